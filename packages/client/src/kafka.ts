@@ -284,6 +284,11 @@ export class Kafka {
     });
   }
 
+  /** @internal Makes `close()` also close a writer, together with the producers. */
+  static track<Child extends Closable>(kafka: Kafka, child: Child): Child {
+    return kafka.#track('producer', child);
+  }
+
   readonly #getDeadLetterProducer = (): Producer =>
     (this.#deadLetterProducer ??= this.producer({ maxRequestSize: MAX_FAILED_RECORD_BYTES }));
 

@@ -202,3 +202,71 @@ test('a job runs if a worker receives it before its command is visible', () =>
     await world.sleep(SECOND);
     assert.deepEqual(ran, ['a', 'b']);
   }));
+
+test('jobs run after the topic of their ids was deleted', () =>
+  simulate({}, async (world) => {
+    const { kafka, jobs, ran, work } = setUp(world);
+    work();
+    await jobs.addMany([
+      { value: 'a', id: 'a' },
+      { value: 'c', id: 'c', delay: 20 * SECOND },
+    ]);
+    await jobs.wait('a');
+    await kafka.admin.topics.delete('jobs.ids');
+    await jobs.add('b', { id: 'b' });
+    await world.until(MINUTE, () => ran.length === 3);
+    assert.deepEqual(ran, ['a', 'b', 'c']);
+  }));
+
+test('a job keeps its id if its caller closes at once', () =>
+  simulate({}, async (world) => {
+    const { kafka, jobs, open } = setUp(world);
+    await Promise.all(['a', 'b'].map((id) => jobs.add(id, { id })));
+    await kafka.close();
+    await world.skip(2 * DAY, 2 * DAY);
+    for (const id of ['a', 'b', 'a']) assert.equal((await open().get(id))?.state, 'waiting');
+  }));
+
+test('a redrive does not run a job that was retried, even after its id was forgotten', () =>
+  simulate({}, async (world) => {
+    const { kafka, jobs, ran } = setUp(world);
+    void jobs.work(({ value }) => assert(ran.push(value) > 2), { retry: { attempts: 1 } });
+    await kafka.producer().send(jobs.topic(), { value: 'a', headers: { 'moldau.job.id': 'a' } });
+    await jobs.add('b', { id: 'b' });
+    await world.sleep(10 * SECOND);
+    for (const id of ['a', 'b']) await jobs.retry(id).then(() => jobs.wait(id));
+    await world.skip(8 * DAY, 8 * DAY);
+    await jobs.get('a');
+    await redriveDeadJobs(kafka, 'jobs', [], { signal: kafka.cluster.closed, timeout: MINUTE });
+    await world.sleep(10 * SECOND);
+    assert.deepEqual(ran, ['a', 'b', 'a', 'b']);
+  }));
+
+for (const options of [{}, { onFailure: 'skip' }] as const)
+  test(`a job is dead if the broker ends its deliveries, with ${JSON.stringify(options)}`, () =>
+    simulate({}, async (world) => {
+      const { kafka, jobs } = setUp(world);
+      await jobs.add('a', { id: 'retrying', retry: { backoff: [10 * SECOND] } });
+      const worker = jobs.work(() => assert.fail(), options);
+      await world.sleep(8 * SECOND);
+      await worker.close();
+      await jobs.add('b', { id: 'new' });
+      const releaseAll = async (): Promise<void> => {
+        for await (const record of kafka.shareConsumer({ group: 'jobs', topics: ['jobs', '_retries.jobs'] }))
+          record.release();
+      };
+      void releaseAll();
+      for (const id of ['retrying', 'new'])
+        await assert.rejects(jobs.wait(id, { timeout: MINUTE }), { code: 'JOB_DEAD' });
+    }));
+
+test('a purge frees the id of a job that its worker has given back', () =>
+  simulate({}, async (world) => {
+    const { jobs, ran } = setUp(world);
+    await jobs.add('a', { id: 'a' });
+    const worker = jobs.work(({ value }) => new Promise(() => void ran.push(value)), { drainTimeout: 0 });
+    await world.until(MINUTE, () => ran.length > 0);
+    await worker.close();
+    assert.equal(await jobs.purge(), 1);
+    assert.equal((await jobs.get('a'))?.state, 'canceled');
+  }));

@@ -154,6 +154,7 @@ function createSharePartitions(
   const deadLetters = new DeadLetterWriter({
     ...base,
     findTopic: (groupId, sourceTopic) => resolveDeadLetterTopic(getBroker(), groupId, sourceTopic),
+    hasJobIds: (groupId, topic) => isQueue(base, groupId) && metadata.image.topics.has(topic),
     produce: (topic, partition, records) => produceToLeader(base, topic, partition, records),
     onFailure: (id, archived, reason) =>
       logger.error(

@@ -32,6 +32,7 @@ import type { Decompressor } from '../resources/decompressor.ts';
 import { LogError } from '../storage/partition-log.ts';
 import type { Partition } from '../partition/partition.ts';
 import type { ArchivedRange } from './delivery.ts';
+import { DeadJobCommands, idsTopicOf } from './jobs/dead-job-commands.ts';
 
 export interface DeadLetterTopic {
   readonly name: string;
@@ -51,6 +52,8 @@ export interface DeadLetterWriterOptions {
    * reason if the topic is unusable.
    */
   findTopic(groupId: string, sourceTopic: string): Promise<DeadLetterTopic | string | undefined>;
+  /** Returns whether the group is that of a queue, and has this topic for its job ids. */
+  hasJobIds(groupId: string, topic: string): boolean;
   produce(topic: string, partition: number, records: Uint8Array): Promise<Outcome>;
   readonly onFailure: (id: SharePartitionId, archived: readonly ArchivedRange[], reason: string) => void;
 }
@@ -99,6 +102,7 @@ export class DeadLetterWriter {
     const written: ArchivedRange[] = [];
     let failure: string | undefined;
     try {
+      await this.#reportDeadJobs(id, source, archived);
       const topic = await this.#options.findTopic(id.groupId, source.id.topic);
       if (topic === undefined) return { written: archived, isComplete: true };
       failure = typeof topic === 'string' ? topic : await this.#writeTo(topic, id, source, archived, written);
@@ -114,6 +118,33 @@ export class DeadLetterWriter {
       failure,
     );
     return { written, isComplete: false };
+  }
+
+  /** Returns the topic of the job ids, if the share partition belongs to a queue that has one. */
+  findIdsTopic({ groupId }: SharePartitionId, source: Partition): string | undefined {
+    const topic = idsTopicOf(groupId, source.id.topic);
+    return topic !== undefined && this.#options.hasJobIds(groupId, topic) ? topic : undefined;
+  }
+
+  /** Repeating this has no effect, so it precedes the dead letters. */
+  async #reportDeadJobs(
+    id: SharePartitionId,
+    source: Partition,
+    archived: readonly ArchivedRange[],
+  ): Promise<void> {
+    const topic = this.findIdsTopic(id, source);
+    if (topic === undefined) return;
+    for (const range of archived.filter(({ reason }) => reason === 'exhausted')) {
+      for (let from = range.firstOffset; from <= range.lastOffset;) {
+        const commands = new DeadJobCommands(this.#options.clock.now(), source.id);
+        from = await this.#copy(commands, source, range, from);
+        const records = commands.build();
+        const { errorCode } =
+          records === undefined ? SUCCESS : await this.#options.produce(topic, 0, records);
+        if (errorCode !== ErrorCode.NONE)
+          throw new Error(`failed to produce to ${topic}: ${errorName(errorCode)}`);
+      }
+    }
   }
 
   /** Adds the finished ranges to `written`. Returns the reason of a failure. */
@@ -156,7 +187,7 @@ export class DeadLetterWriter {
    * process.
    */
   async #copy(
-    batch: DeadLetterBatch,
+    batch: DeadLetterBatch | DeadJobCommands,
     source: Partition,
     range: ArchivedRange,
     from: number,
@@ -190,7 +221,7 @@ export class DeadLetterWriter {
   }
 
   async #copyBatch(
-    batch: DeadLetterBatch,
+    batch: DeadLetterBatch | DeadJobCommands,
     range: ArchivedRange,
     from: number,
     buffer: Uint8Array,
@@ -208,7 +239,7 @@ export class DeadLetterWriter {
       while (cursor.next()) {
         if (cursor.offset < from || cursor.offset > range.lastOffset) continue;
         if (batch.isFull) return cursor.offset;
-        batch.add(cursor.offset, contentOf(cursor));
+        batch.copy(cursor);
       }
       return end;
     });
@@ -283,7 +314,11 @@ class DeadLetterBatch {
     return this.recordCount > 0 && this.#builder.sizeInBytes >= this.#targetBytes;
   }
 
-  add(offset: number, content: Content): void {
+  copy(record: RecordCursor): void {
+    this.#add(record.offset, contentOf(record));
+  }
+
+  #add(offset: number, content: Content): void {
     const { topic, partition } = this.#source;
     const draft = new DeadLetterDraft({ topic, partition, offset, ...content }, this.#failure);
     const letter = draft.build();
@@ -297,7 +332,7 @@ class DeadLetterBatch {
   /** Adds dead letters without the original content. Returns the next offset to process. */
   addWithoutContent({ lastOffset }: ArchivedRange, from: number): number {
     let offset = from;
-    for (; offset <= lastOffset && !this.isFull; offset++) this.add(offset, NO_CONTENT);
+    for (; offset <= lastOffset && !this.isFull; offset++) this.#add(offset, NO_CONTENT);
     return offset;
   }
 

@@ -76,6 +76,8 @@ export interface DeliveryLimits {
   readonly renewsLocks?: boolean;
   /** If not empty, a record is archived only after its dead letter has been written. */
   readonly deadLetterTopic?: string;
+  /** If it returns true, a record at the delivery limit is archived only after its job's id is freed. */
+  readonly hasJobIds?: () => boolean;
 }
 
 /** Records that were archived without being accepted. */

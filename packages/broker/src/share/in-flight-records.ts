@@ -56,8 +56,8 @@ const settled = (state: SettledState, deliveryCount: number) =>
   state === 'done' ? DONE : { ...IDLE, state, deliveryCount };
 
 /** Returns the state of a record that is not delivered again although it was not accepted. */
-const unaccepted = (reason: ArchivedRange['reason'], { deadLetterTopic = '' }: DeliveryLimits) =>
-  deadLetterTopic === ''
+const unaccepted = (reason: ArchivedRange['reason'], { deadLetterTopic = '', hasJobIds }: DeliveryLimits) =>
+  deadLetterTopic === '' && !(reason === 'exhausted' && hasJobIds?.() === true)
     ? ({ to: 'done', deliveryState: StoredDeliveryState.ARCHIVED } as const)
     : { to: reason, deliveryState: StoredDeliveryState.ARCHIVING };
 

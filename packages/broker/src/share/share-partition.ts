@@ -47,7 +47,7 @@ export interface SharePartitionOptions {
   readonly store: ShareStateStore;
   /** Returns the group's current config. */
   config(isWorker?: boolean): ShareGroupConfig;
-  readonly deadLetters: Pick<DeadLetterWriter, 'write'>;
+  readonly deadLetters: Pick<DeadLetterWriter, 'write' | 'findIdsTopic'>;
   /** Called when records reach the delivery count limit without being accepted. */
   readonly onExhausted: (id: SharePartitionId, ranges: readonly OffsetRange[]) => void;
   /** Called when the log has deleted a range in which the group had not finished `count` offsets. */
@@ -163,7 +163,9 @@ export class SharePartition implements PartitionWaiter {
   }
 
   get #limits(): DeliveryLimits {
-    return this.#options.config();
+    const { id, deadLetters } = this.#options;
+    const hasJobIds = (): boolean => deadLetters.findIdsTopic(id, this.partition) !== undefined;
+    return { ...this.#options.config(), hasJobIds };
   }
 
   get #lockedUntilMs(): number {

@@ -33,7 +33,7 @@ export class JobIds {
   readonly #cluster: Cluster;
   readonly #topics: QueueTopics;
   readonly #pending: Pending[] = [];
-  #isSending = false;
+  #sending: Promise<void> | undefined;
 
   constructor(cluster: Cluster, topics: QueueTopics) {
     this.#cluster = cluster;
@@ -61,7 +61,7 @@ export class JobIds {
         ...Promise.withResolvers<JobResult>(),
       };
       this.#pending.push(pending);
-      if (!this.#isSending) void this.#sendAll();
+      this.#sending ??= this.#sendAll();
       const result = await pending.promise;
       if (result.outcome === 'full')
         throw clientError('TOO_MANY_JOB_IDS', 'the broker has no memory for more job ids', {
@@ -74,13 +74,17 @@ export class JobIds {
     }
   }
 
-  /** Cancels every job with an id that is not running. */
-  async purge(): Promise<void> {
-    if (await this.#topics.hasIds()) await this.apply({ type: 'purge', token: this.newToken() });
+  /** Cancels every job with an id that is not running, and with `force` also the others. */
+  async purge(force: boolean): Promise<void> {
+    if (await this.#topics.hasIds()) await this.apply({ type: 'purge', token: this.newToken(), force });
+  }
+
+  /** Waits for the pending operations, because `add()` does not wait for its confirmation. */
+  async close(): Promise<void> {
+    await this.#sending;
   }
 
   async #sendAll(): Promise<void> {
-    this.#isSending = true;
     while (this.#pending.length > 0) {
       // The callers that the last response has woken join this request.
       await new Promise<void>((resolve) => this.#cluster.clock.defer(resolve));
@@ -93,7 +97,7 @@ export class JobIds {
         for (const { reject } of batch) reject(error);
       }
     }
-    this.#isSending = false;
+    this.#sending = undefined;
   }
 
   /** Lookups need another permission than changes, so a request has only one kind. */
@@ -107,44 +111,50 @@ export class JobIds {
     return fitting.filter((each) => each.isLookup === isLookup);
   }
 
-  async #send(operations: Pending[]): Promise<JobResult[]> {
-    const { isLookup } = operations[0]!;
-    if (!isLookup) await this.#topics.prepareIds();
-    else if (!(await this.#topics.hasIds())) return operations.map(() => ({ outcome: 'ignored' }));
-    try {
+  #send(operations: Pending[]): Promise<JobResult[]> {
+    const cluster = this.#cluster;
+    const { isLookup, deadline } = operations[0]!;
+    const topic = new StateTopic(cluster, this.#topics.ids, { signal: cluster.closed });
+    const send = async (): Promise<JobResult[]> => {
+      const exists = await this.#topics.hasIds();
+      if (!exists && isLookup) return operations.map(() => ({ outcome: 'ignored' }));
+      // The topic can have been deleted since it was prepared.
+      if (!exists) this.#topics.forget();
+      if (!isLookup) await this.#topics.prepareIds();
       return await this.#request(operations);
-    } catch (error) {
-      if (!(isLookup && error instanceof KafkaError && error.code === 'INVALID_CONFIG')) throw error;
-      // The outbox's source has created the topic. Other lookups need no permission for its configs.
-      await this.#topics.prepareIds();
-      return await this.#request(operations);
-    }
+    };
+    return topic.retry(deadline, () =>
+      send().catch(async (error: unknown) => {
+        if (!(error instanceof KafkaError && error.code === 'INVALID_CONFIG')) throw error;
+        // The outbox's source has created the topic. Other lookups need no permission for its configs.
+        this.#topics.forget();
+        await this.#topics.prepareIds();
+        return await this.#request(operations);
+      }),
+    );
   }
 
   async #request(operations: Pending[]): Promise<JobResult[]> {
     const cluster = this.#cluster;
     const topic = this.#topics.ids;
     const { isLookup, deadline } = operations[0]!;
-    return await new StateTopic(cluster, topic, { signal: cluster.closed }).withLeader(
-      0,
-      deadline,
-      async (leader) => {
-        // The broker serves a connection's requests in order, and this one waits for a disk.
-        const lease = acquireConnectionKey(cluster, 'state');
-        const options = {
-          timeout: leader.options.timeout,
-          connectionKey: lease.key,
-          disconnectOnTimeout: true,
-        };
-        const { message } = await cluster
-          .request(leader.id, UPDATE_JOBS, { topic, isLookup, operations }, options)
-          .finally(() => lease.release());
-        if (message.errorCode !== ErrorCode.NONE)
-          throw brokerError(message.errorCode, { message: message.errorMessage, topic });
-        if (message.results.length !== operations.length)
-          throw clientError('PROTOCOL_ERROR', 'the response lacks the result of an operation', { topic });
-        return message.results.map(({ json }) => JSON.parse(decoder.decode(json)) as JobResult);
-      },
-    );
+    const leader = (
+      await new StateTopic(cluster, topic, { signal: cluster.closed }).findLeaders([0], deadline)
+    )[0]!;
+    // The broker serves a connection's requests in order, and this one waits for a disk.
+    const lease = acquireConnectionKey(cluster, 'state');
+    const options = {
+      timeout: leader.options.timeout,
+      connectionKey: lease.key,
+      disconnectOnTimeout: true,
+    };
+    const { message } = await cluster
+      .request(leader.id, UPDATE_JOBS, { topic, isLookup, operations }, options)
+      .finally(() => lease.release());
+    if (message.errorCode !== ErrorCode.NONE)
+      throw brokerError(message.errorCode, { message: message.errorMessage, topic });
+    if (message.results.length !== operations.length)
+      throw clientError('PROTOCOL_ERROR', 'the response lacks the result of an operation', { topic });
+    return message.results.map(({ json }) => JSON.parse(decoder.decode(json)) as JobResult);
   }
 }

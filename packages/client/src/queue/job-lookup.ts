@@ -1,6 +1,6 @@
 // Finds a job by its id: its state in the broker, and the record of a dead job in the dead-letter topic.
 
-import type { StoredJob } from '@moldau/protocol/records/job';
+import { JOB_ID_HEADER, JOB_TOKEN_HEADER, type StoredJob } from '@moldau/protocol/records/job';
 import type { Cluster } from '../cluster/cluster.ts';
 import { cancellableSleep } from '../cluster/wait.ts';
 import { defaultDeadLetterTopic } from '../consumer/retry-topic.ts';
@@ -9,7 +9,7 @@ import { clientError } from '../errors/kafka-error.ts';
 import { withAbort } from '../producer/send-many.ts';
 import { recordsOf } from '../service/partition-cursor.ts';
 import { StateReader } from '../service/state-reader.ts';
-import { JOB_ID_HEADER, JOB_TOKEN_HEADER, type JobRecord, type Priority, priorityOf } from './job-record.ts';
+import { type JobRecord, type Priority, priorityOf } from './job-record.ts';
 
 const MIN_POLL_MS = 5;
 const MAX_POLL_MS = 500;
@@ -88,7 +88,7 @@ export async function waitForJob<R>(
 }
 
 /**
- * Reads the queue's dead letters, and returns the original record of the latest one with this id.
+ * Reads the queue's dead letters, and returns the original record of the latest one with this id and token.
  *
  * @throws KafkaError JOB_NOT_FOUND if there is none, or if it is incomplete
  */
@@ -96,10 +96,13 @@ export async function findDeadJob(
   cluster: Cluster,
   queue: string,
   id: string,
+  token = '',
 ): Promise<JobRecord<Uint8Array | null>> {
   const topic = defaultDeadLetterTopic(queue);
   const partitions = (await cluster.topics([topic], { allowMissing: true })).get(topic)?.partitions ?? [];
-  const [name, wanted] = [Buffer.from(JOB_ID_HEADER), Buffer.from(id)];
+  const wanted = Object.entries({ [JOB_ID_HEADER]: id, [JOB_TOKEN_HEADER]: token }).map(
+    ([name, value]) => [Buffer.from(name), Buffer.from(value)] as const,
+  );
   let found: JobRecord<Uint8Array | null> | undefined;
   const reader = new StateReader(cluster, {
     topic,
@@ -107,7 +110,8 @@ export async function findDeadJob(
     signal: cluster.closed,
     apply(batch) {
       for (const record of recordsOf(batch)) {
-        if (!wanted.equals(record.findHeader(name) ?? new Uint8Array())) continue;
+        if (!wanted.every(([name, value]) => value.equals(record.findHeader(name) ?? new Uint8Array())))
+          continue;
         found = {
           key: record.key,
           value: record.value,

@@ -18,24 +18,22 @@ import type { OptionRules } from '@moldau/primitives';
 import {
   COMMAND_KEY_PREFIX,
   IDS_TOPIC_SUFFIX,
-  type JobClaim,
+  JOB_ID_HEADER,
+  JOB_TOKEN_HEADER,
+  JOB_WINDOW_HEADER,
   type JobOperation,
   MAX_JOB_ID_BYTES,
-  MAX_JOB_TOKEN_LENGTH,
   type NewJob,
 } from '@moldau/protocol/records/job';
 import { MAX_SCHEDULE_MS } from '@moldau/protocol/records/schedule';
 import { RETRY_RULES, type RetryOptions, RetryPolicy } from '../consumer/run/retry-policy.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
-import type { ConsumerRecord, Headers, HeadersToSend, HeaderValue, ScheduleOptions } from '../record.ts';
+import type { Headers, HeadersToSend, HeaderValue, ScheduleOptions } from '../record.ts';
 
 /** From the highest to the lowest. */
 export const PRIORITIES = ['high', 'normal', 'low'] as const;
-export const JOB_ID_HEADER = 'moldau.job.id';
-const JOB_WINDOW_HEADER = 'moldau.job.window';
 export const JOB_RETRY_HEADER = 'moldau.job.retry';
-export const JOB_TOKEN_HEADER = 'moldau.job.token';
 const NO_JITTER = { integer: () => 0 };
 
 export type Priority = (typeof PRIORITIES)[number];
@@ -146,20 +144,6 @@ export function commandRecord(operation: JobOperation & { readonly token: string
   value: string;
 } {
   return { key: COMMAND_KEY_PREFIX + operation.token, value: JSON.stringify(operation) };
-}
-
-/** Returns undefined if the record has no id, or if its headers are invalid. */
-export function readClaim(
-  { topic, partition, offset, timestamp, headers }: Omit<ConsumerRecord, 'key' | 'value' | 'leaderEpoch'>,
-  attempts: number,
-): JobClaim | undefined {
-  const id = headers.text(JOB_ID_HEADER) ?? '';
-  const token = headers.text(JOB_TOKEN_HEADER);
-  const window = Number(headers.text(JOB_WINDOW_HEADER) ?? 0);
-  if (id === '' || id.length > MAX_JOB_ID_BYTES || !Number.isSafeInteger(window)) return undefined;
-  if (token !== undefined && token.length > MAX_JOB_TOKEN_LENGTH) return undefined;
-  const record = `${topic}/${partition}/${offset}`;
-  return { id, token, record, topic, addedAt: timestamp, window: window > 0 ? window : undefined, attempts };
 }
 
 /** Returns undefined if the job has no retry options, or if they are invalid. */

@@ -9,11 +9,13 @@
 // - A job without an id causes no request.
 
 import {
+  JOB_ID_HEADER,
   MAX_JOB_ERROR_LENGTH,
   MAX_JOB_JSON_LENGTH,
   type JobClaim,
   type JobOperation,
   type JobResult,
+  readJobClaim,
 } from '@moldau/protocol/records/job';
 import { isInHandler } from '../consumer/handler-scope.ts';
 import { describeError } from '../consumer/run/dead-letter.ts';
@@ -33,7 +35,7 @@ import {
 import type { ShareRecord } from '../share/share-record.ts';
 import type { AnyTopic } from '../topic.ts';
 import type { JobIds } from './job-ids.ts';
-import { JOB_ID_HEADER, JOB_TOKEN_HEADER, JOB_RETRY_HEADER, readClaim, readRetry } from './job-record.ts';
+import { JOB_RETRY_HEADER, readRetry } from './job-record.ts';
 import type { QueueTopics } from './queue-topics.ts';
 
 const DEFAULT_MAX_RECORDS = 500;
@@ -105,8 +107,6 @@ export function startQueueWorker<V>(parts: QueueParts, handler: JobHandler<V>, o
 }
 
 class QueueWorker implements FailureHooks {
-  /** A redriven job must run even if the broker has forgotten its id. */
-  readonly transientHeader = JOB_TOKEN_HEADER;
   readonly retryOf = readRetry;
   /** Aborted with the error that stops the worker, or when it has stopped. */
   readonly ended = new AbortController();
@@ -130,20 +130,20 @@ class QueueWorker implements FailureHooks {
     if (job.headers.has(JOB_RETRY_HEADER) && readRetry(job.headers) === undefined)
       throw new PermanentError(`the header ${JOB_RETRY_HEADER} is invalid`);
     if (job.id === undefined) return this.#handler(job, Object.assign(call, { progress: ignoreProgress }));
-    const claim = readClaim(job, call.attempt);
+    const claim = readJobClaim(job, call.attempt);
     if (claim === undefined) throw new PermanentError("the job's id, token or window header is invalid");
     return this.#runClaimed(job, call, claim);
   };
 
   readonly afterFailure: FailureHooks['afterFailure'] = async (record, { attempts, error, delay }) => {
-    const claim = readClaim(record, attempts);
+    const claim = readJobClaim(record, attempts);
     if (claim === undefined) return;
     const message = describeError(error).message.slice(0, MAX_JOB_ERROR_LENGTH);
     await this.#apply({ type: 'fail', ...claim, error: message, delay });
   };
 
   async #runClaimed(job: QueueJob, call: JobContext, claim: JobClaim): Promise<void> {
-    const { id, record } = claim;
+    const { id, token, record } = claim;
     if ((await this.#apply({ type: 'claim', ...claim }, call)).outcome !== 'applied') return;
     call.signal.throwIfAborted();
     const progress = coalesce((json) =>
@@ -153,7 +153,7 @@ class QueueWorker implements FailureHooks {
     await progress.flush();
     // After a timeout or a lost lock, the job runs again.
     call.signal.throwIfAborted();
-    await this.#apply({ type: 'complete', id, record, ...encodeResult(result) }, call);
+    await this.#apply({ type: 'complete', id, token, record, ...encodeResult(result) }, call);
   }
 
   async #apply(operation: JobOperation, call?: JobContext): Promise<JobResult> {

@@ -9,7 +9,7 @@ import type { RepeatRule } from '@moldau/protocol/records/schedule';
 import type { Run } from '../consumer/run/run.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
-import type { Kafka } from '../kafka.ts';
+import { Kafka } from '../kafka.ts';
 import type { OutboxConnection, OutboxOptions } from '../outbox/send-to-outbox.ts';
 import type { Producer } from '../producer/producer.ts';
 import { json } from '../serde/json.ts';
@@ -109,7 +109,7 @@ export class Queue<V = unknown, R = unknown> {
     this.#producer = kafka.producer({ autoCreateTopics: false });
     this.#setup = new QueueTopics(kafka, name);
     this.#controls = new QueueControls(kafka, name, this.#setup);
-    this.#ids = new JobIds(kafka.cluster, this.#setup);
+    this.#ids = Kafka.track(kafka, new JobIds(kafka.cluster, this.#setup));
     this.#repeats = new RepeatingJobs({
       cluster: kafka.cluster,
       producer: this.#producer,
@@ -226,8 +226,10 @@ export class Queue<V = unknown, R = unknown> {
       token: this.#ids.newToken(),
     });
     const target = this.#topics.get(result.topic ?? '');
-    if (target !== undefined && result.token !== undefined)
+    if (target !== undefined && result.token !== undefined) {
       await this.#producer.cancelSchedule(target, result.token);
+      await this.#ids.apply({ type: 'abandon', id, token: result.token });
+    }
     return result.outcome === 'applied';
   }
 
@@ -238,10 +240,10 @@ export class Queue<V = unknown, R = unknown> {
    * @throws KafkaError, with code JOB_NOT_FOUND if `dlq.NAME` does not have the job
    */
   async retry(id: string): Promise<boolean> {
-    const dead = await this.get(id);
+    const { job: dead } = await this.#ids.apply({ type: 'get', id: checkJobId(id) });
     if (dead?.state !== 'dead') return false;
-    const record = await findDeadJob(this.#kafka.cluster, this.name, id);
-    const job = newJob(this.name, id, { priority: dead.priority }, this.#ids.newToken());
+    const record = await findDeadJob(this.#kafka.cluster, this.name, id, dead.token);
+    const job = newJob(this.name, id, { priority: priorityOf(this.name, dead.topic) }, this.#ids.newToken());
     return await this.#register({ type: 'revive', ...job }, topic(job.topic), record);
   }
 
@@ -298,7 +300,8 @@ export class Queue<V = unknown, R = unknown> {
    */
   async purge(): Promise<number> {
     const purged = await this.#controls.purge();
-    await this.#ids.purge();
+    // The id of a job that a worker has given back or lost is still `running`.
+    await this.#ids.purge((await this.counts()).running === 0);
     return purged;
   }
 

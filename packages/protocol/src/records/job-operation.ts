@@ -3,8 +3,9 @@
 //
 //   key             value (JSON)             written by
 //   job:ID          StoredJob                the leader
+//   obsolete:...    StoredJob, as a marker   the leader
 //   table           its own position         the leader
-//   command:TOKEN   `add` or `cancel`        any producer. The leader deletes it after applying it.
+//   command:TOKEN   `add`, `cancel`, `fail`  any producer. The leader deletes it after applying it.
 //
 // A token is a random string that tells apart the jobs with one id. See docs/decisions/job-ids.md.
 //
@@ -12,8 +13,11 @@
 
 export const IDS_TOPIC_SUFFIX = '.ids';
 export const COMMAND_KEY_PREFIX = 'command:';
+export const JOB_ID_HEADER = 'moldau.job.id';
+export const JOB_WINDOW_HEADER = 'moldau.job.window';
+export const JOB_TOKEN_HEADER = 'moldau.job.token';
 export const MAX_JOB_ID_BYTES = 256;
-export const MAX_JOB_TOKEN_LENGTH = 64;
+const MAX_JOB_TOKEN_LENGTH = 64;
 /** The maximum length of a result or a progress, as JSON. */
 export const MAX_JOB_JSON_LENGTH = 32_768;
 export const MAX_JOB_ERROR_LENGTH = 500;
@@ -22,6 +26,7 @@ export const MAX_JOB_OPERATIONS = 500;
 /** The maximum size of the operations of one request. */
 export const MAX_JOB_OPERATIONS_BYTES = 1024 * 1024;
 
+const MAX_TOPIC_LENGTH = 249;
 const STATES = ['waiting', 'running', 'completed', 'dead', 'canceled'] as const;
 
 /** Times are in ms since the Unix epoch, by the broker's clock. */
@@ -32,6 +37,8 @@ export interface StoredJob {
   readonly senders?: number | undefined;
   /** The position of the only record that may run. The first claim sets it. */
   readonly record?: string | undefined;
+  /** After `revive`, the token of the dead job, or else its position. */
+  readonly replaces?: string | undefined;
   readonly topic: string;
   readonly addedAt: number;
   readonly window?: number | undefined;
@@ -62,6 +69,7 @@ export interface JobClaim extends Pick<StoredJob, 'token' | 'topic' | 'window' |
 export type JobOperation =
   // `reserve` precedes the job's record, and `add` is in its transaction. `revive` reserves a dead job's id.
   | ({ readonly type: 'reserve' | 'add' | 'revive' } & NewJob)
+  // `abandon` reports that the record was not sent, or that its schedule was canceled.
   | { readonly type: 'confirm' | 'abandon'; readonly id: string; readonly token: string }
   | { readonly type: 'cancel'; readonly id: string; readonly token: string; readonly force?: boolean }
   | ({ readonly type: 'claim' } & JobClaim)
@@ -69,10 +77,10 @@ export type JobOperation =
   | ({ readonly type: 'fail'; readonly error: string; readonly delay?: number | undefined } & JobClaim)
   | ({ readonly type: 'complete' | 'progress'; readonly id: string; readonly record: string } & Pick<
       StoredJob,
-      'progress' | 'result' | 'resultError'
+      'token' | 'progress' | 'result' | 'resultError'
     >)
   | { readonly type: 'get'; readonly id: string }
-  | { readonly type: 'purge'; readonly token: string };
+  | { readonly type: 'purge'; readonly token: string; readonly force?: boolean };
 
 export interface JobResult {
   /**
@@ -89,6 +97,14 @@ export interface JobResult {
   readonly job?: StoredJob;
 }
 
+interface ReceivedJob {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  readonly timestamp: number;
+  readonly headers: { text(name: string): string | undefined };
+}
+
 const text = (max: number) => (value: unknown) => typeof value === 'string' && value.length <= max;
 const isNumber = (value: unknown): boolean => Number.isFinite(value);
 const FIELDS = new Map<string, (value: unknown) => boolean>(
@@ -98,6 +114,7 @@ const FIELDS = new Map<string, (value: unknown) => boolean>(
     state: (value: unknown) => STATES.some((state) => state === value),
     token: text(MAX_JOB_TOKEN_LENGTH),
     record: text(300),
+    replaces: text(300),
     topic: text(300),
     error: text(MAX_JOB_ERROR_LENGTH),
     resultError: text(MAX_JOB_ERROR_LENGTH),
@@ -113,7 +130,6 @@ const FIELDS = new Map<string, (value: unknown) => boolean>(
     dueAt: isNumber,
     finishedAt: isNumber,
     attempts: isNumber,
-    createdAt: isNumber,
     commandOffset: Number.isSafeInteger,
   }),
 );
@@ -148,7 +164,22 @@ export function decodeStoredJob(bytes: Uint8Array): StoredJob | undefined {
 }
 
 export function decodeTablePosition(bytes: Uint8Array) {
-  return decodeObject<{ createdAt: number; commandOffset: number }>(bytes, ['createdAt', 'commandOffset']);
+  return decodeObject<{ commandOffset: number }>(bytes, ['commandOffset']);
+}
+
+/** Returns undefined if the record has no id, or if its headers are invalid. */
+export function readJobClaim(
+  { topic, partition, offset, timestamp, headers }: ReceivedJob,
+  attempts: number,
+): JobClaim | undefined {
+  const id = headers.text(JOB_ID_HEADER) ?? '';
+  const token = headers.text(JOB_TOKEN_HEADER);
+  const window = Number(headers.text(JOB_WINDOW_HEADER) ?? 0);
+  if (id === '' || id.length > MAX_JOB_ID_BYTES || !Number.isSafeInteger(window)) return undefined;
+  if (token !== undefined && token.length > MAX_JOB_TOKEN_LENGTH) return undefined;
+  if (topic.length > MAX_TOPIC_LENGTH) return undefined;
+  const record = `${topic}/${partition}/${offset}`;
+  return { id, token, record, topic, addedAt: timestamp, window: window > 0 ? window : undefined, attempts };
 }
 
 function decodeObject<T>(bytes: Uint8Array, required: readonly (keyof T)[]): T | undefined {

@@ -7,7 +7,7 @@
 // - A result is returned only after the state that it depends on is durable under this leader.
 // - After any failure, the table is discarded and loaded again.
 // - A command is applied once, because the position of the next one is in the batch that has its effects.
-// - A record is never called obsolete while a command that could register it is unread.
+// - A record with an unknown token does not run while a command that could register it is unread.
 // - The memory is bounded, whatever a producer has written to the topic.
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -25,6 +25,7 @@ import type { Partition } from '../../partition/partition.ts';
 import type { AbortedTransaction } from '../../storage/aborted-transaction.ts';
 import type { LogSlice } from '../../storage/partition-log.ts';
 import { JOB_KEY_PREFIX, JobTable } from './job-table.ts';
+import { MARKER_KEY_PREFIX } from './obsolete-records.ts';
 import { type JobLogRecord, type ReadResources, visitJobRecords } from './visit-job-records.ts';
 
 const TABLE_KEY = 'table';
@@ -108,7 +109,7 @@ class JobStore {
   readonly #clock: Clock;
   readonly #memory: Memory;
   readonly #log: PartitionCoordinatorLog;
-  readonly #table: JobTable;
+  readonly #table = new JobTable();
   readonly #requests: Request[] = [];
   #state: 'unloaded' | 'idle' | 'serving' | 'closed' = 'unloaded';
   /** The commands before this offset were applied. */
@@ -120,7 +121,6 @@ class JobStore {
     this.#clock = clock;
     this.#memory = memory;
     this.#log = new PartitionCoordinatorLog(source.partition, source.leaderEpoch, clock);
-    this.#table = new JobTable(clock.now());
   }
 
   get isCurrent(): boolean {
@@ -162,19 +162,15 @@ class JobStore {
   #load(): Promise<void> {
     const table = this.#table;
     const now = this.#clock.now();
-    const restore = ({ key, value, timestamp, producerId }: JobLogRecord): 'continue' => {
-      table.createdAt = Math.min(table.createdAt, timestamp);
+    const restore = ({ key, value, producerId }: JobLogRecord): 'continue' => {
       if (producerId !== undefined) return 'continue';
-      if (key.startsWith(JOB_KEY_PREFIX)) {
+      if (key.startsWith(JOB_KEY_PREFIX) || key.startsWith(MARKER_KEY_PREFIX)) {
         const job = value === null ? undefined : decodeStoredJob(value);
-        table.restore(key.slice(JOB_KEY_PREFIX.length), job, now);
+        table.restore(key, job, now);
         this.#requireMemory();
       }
       const position = key === TABLE_KEY && value !== null ? decodeTablePosition(value) : undefined;
-      if (position !== undefined) {
-        table.createdAt = position.createdAt;
-        this.#commandOffset = position.commandOffset;
-      }
+      if (position !== undefined) this.#commandOffset = position.commandOffset;
       return 'continue';
     };
     return this.#log.scan((buffers, from) => visitJobRecords(this.#source, buffers, from, restore));
@@ -188,15 +184,12 @@ class JobStore {
     const now = this.#clock.now();
     const apply = (operation: JobOperation): JobResult => {
       const { type } = operation;
-      const result = this.#table.apply(
-        operation,
-        now,
-        this.#isFull(type === 'reserve' ? RESERVE_FRACTION : 1),
-      );
-      if (result.outcome !== 'ignored' || (type !== 'claim' && type !== 'fail')) return result;
-      const commandOffset = Math.min(highWatermark, operation.commandOffset ?? Infinity);
-      if (operation.token === undefined || this.#commandOffset >= commandOffset) return result;
-      return { outcome: isBlocked ? 'full' : 'busy', commandOffset };
+      if ((type === 'claim' || type === 'fail') && operation.token !== undefined) {
+        const commandOffset = Math.min(highWatermark, operation.commandOffset ?? Infinity);
+        if (this.#commandOffset < commandOffset && !this.#table.knows(operation))
+          return { outcome: isBlocked ? 'full' : 'busy', commandOffset };
+      }
+      return this.#table.apply(operation, now, this.#isFull(type === 'reserve' ? RESERVE_FRACTION : 1));
     };
     const results = requests.map(({ operations }) => operations.map(apply));
     const changes = this.#table.endRound(now, this.#memory.maxHistoryBytes);
@@ -230,7 +223,7 @@ class JobStore {
       const operation = toCommand(record, aborted);
       if (operation === undefined) return 'continue';
       const { outcome } = this.#table.apply(operation, record.timestamp, this.#isFull(1));
-      if (outcome === 'busy' || outcome === 'full') reason = outcome;
+      if (outcome === 'busy' || (outcome === 'full' && operation.type === 'add')) reason = outcome;
       else this.#table.deleteKey(record.key);
       return reason === 'end' ? 'continue' : 'stop';
     };
@@ -243,10 +236,7 @@ class JobStore {
   }
 
   #append(changes: Map<string, string | null>, now: number): Promise<void> {
-    changes.set(
-      TABLE_KEY,
-      JSON.stringify({ createdAt: this.#table.createdAt, commandOffset: this.#commandOffset }),
-    );
+    changes.set(TABLE_KEY, JSON.stringify({ commandOffset: this.#commandOffset }));
     const records = Array.from(changes, ([key, json]) => ({
       key: Buffer.from(key),
       value: json === null ? null : Buffer.from(json),
@@ -287,5 +277,7 @@ function toCommand(record: JobLogRecord, aborted: readonly AbortedTransaction[])
     producerId === record.producerId && firstOffset <= offset && offset <= lastOffset;
   if (!key.startsWith(COMMAND_KEY_PREFIX) || value === null || aborted.some(covers)) return undefined;
   const operation = decodeJobOperation(value);
-  return operation?.type === 'add' || operation?.type === 'cancel' ? operation : undefined;
+  return operation?.type === 'add' || operation?.type === 'cancel' || operation?.type === 'fail'
+    ? operation
+    : undefined;
 }

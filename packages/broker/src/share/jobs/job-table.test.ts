@@ -3,14 +3,16 @@ import { test } from 'node:test';
 import { decodeJobOperation, decodeStoredJob, type JobOperation } from '@moldau/protocol/records/job';
 import { JobTable } from './job-table.ts';
 
+const DAY_MS = 86_400_000;
+
 function setUp() {
-  const table = new JobTable(10);
+  const table = new JobTable();
   const apply = (operation: JobOperation, isFull = false) =>
     table.apply(decodeJobOperation(Buffer.from(JSON.stringify(operation)))!, 100, isFull);
   const reserve = (id: string, token = 't', window = 0) =>
     apply({ type: 'reserve', id, token, topic: 'q', window });
-  const claim = (id: string, record: string, token?: string, addedAt = 50) =>
-    apply({ type: 'claim', id, record, token, topic: 'q', addedAt, attempts: 1 }).outcome;
+  const claim = (id: string, record: string, token?: string) =>
+    apply({ type: 'claim', id, record, token, topic: 'q', addedAt: 50, attempts: 1 }).outcome;
   return { table, apply, reserve, claim };
 }
 
@@ -28,23 +30,56 @@ test('a caller that has crashed after reserving an id blocks no other, and only 
   assert.equal(claim('b', '2'), 'applied');
 });
 
-test('forgets only finished jobs outside their windows, and does not run their records', () => {
+test('forgets only finished jobs outside their windows, and canceled ones whose records were skipped', () => {
   const { table, apply, reserve, claim } = setUp();
   for (const id of ['done', 'window', 'running']) {
     reserve(id, 't', id === 'window' ? 1000 : 0);
     claim(id, id, 't');
-    if (id !== 'running') apply({ type: 'complete', id, record: id });
+    if (id !== 'running') apply({ type: 'complete', id, token: 't', record: id });
   }
   const states = table
     .endRound(100, 0)
     .values()
     .map((json) => json && decodeStoredJob(Buffer.from(json))?.state);
   assert.deepEqual([...states], [null, 'completed', 'running']);
-  assert.equal(claim('done', 'done', 't'), 'ignored');
   apply({ type: 'cancel', id: 'running', token: 'c', force: true });
-  table.endRound(1100, 0);
+  table.endRound(30 * DAY_MS, 0);
+  assert.equal(claim('running', 'running', 't'), 'ignored');
+  table.endRound(30 * DAY_MS, 0);
   assert.equal(table.bytes, 0);
-  assert.equal(claim('older than the table', '0', 't', 9), 'applied');
+});
+
+test('runs the records whose registrations a lagging copy lacks, but no known duplicate', () => {
+  const { apply, claim } = setUp();
+  for (const token of ['first', 'duplicate']) apply({ type: 'add', id: 'a', token, topic: 'q' });
+  assert.equal(claim('a', '1', 'duplicate'), 'ignored');
+  assert.deepEqual(
+    [claim('b', '3', 'unknown'), claim('a', '2', 'unknown'), claim('a', '0', 'first')],
+    ['applied', 'applied', 'applied'],
+  );
+});
+
+test('does not run a completed record again after its id was reused', () => {
+  const { apply, reserve, claim } = setUp();
+  claim('a', '0', 'old');
+  apply({ type: 'complete', id: 'a', token: 'old', record: '0' });
+  reserve('a');
+  assert.equal(claim('a', '0', 'old'), 'ignored');
+  // A recreated topic reuses the position.
+  assert.equal(claim('a', '0', 't'), 'applied');
+});
+
+test('an unconfirmed reservation expires, and its record still runs', () => {
+  const { table, apply, reserve, claim } = setUp();
+  const ids = ['crashed', 'confirmed', 'window'];
+  for (const id of ids) reserve(id, 't', id === 'window' ? 3 * DAY_MS : 0);
+  apply({ type: 'confirm', id: 'confirmed', token: 't' });
+  table.endRound(2 * DAY_MS, Infinity);
+  assert.deepEqual(
+    ids.map((id) => apply({ type: 'get', id }).job?.state),
+    [undefined, 'waiting', 'waiting'],
+  );
+  assert.equal(claim('crashed', '0', 't'), 'applied');
 });
 
 test('a full table rejects new ids, and lets jobs finish', () => {
@@ -56,14 +91,14 @@ test('a full table rejects new ids, and lets jobs finish', () => {
 
 test('a purge continues over several rounds, and spares running jobs', () => {
   const { table, apply, claim } = setUp();
-  for (let id = 0; id < 600; id++)
-    table.restore(String(id), { state: 'waiting', topic: 'q'.repeat(300), addedAt: 0, attempts: 0 }, 0);
+  for (let id = 0; id < 400; id++)
+    table.restore(`job:${id}`, { state: 'waiting', topic: 'q'.repeat(300), addedAt: 0, attempts: 0 }, 0);
   claim('running', '0');
   assert.equal(apply({ type: 'purge', token: 'p' }).outcome, 'busy');
   table.endRound(100, Infinity);
   assert.equal(apply({ type: 'purge', token: 'p' }).outcome, 'applied');
   assert.deepEqual(
-    ['599', 'running'].map((id) => apply({ type: 'get', id }).job?.state),
+    ['399', 'running'].map((id) => apply({ type: 'get', id }).job?.state),
     ['canceled', 'running'],
   );
 });

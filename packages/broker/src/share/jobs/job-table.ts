@@ -4,12 +4,16 @@
 //
 // Invariants:
 // - A job is never deleted while it is unfinished or within its window. New ids are rejected instead.
+//   The exception is a reservation that was never confirmed. If its record does exist, it still runs.
 // - The changes of one round fit in one batch, so they become durable together.
-import type { JobOperation, JobResult, StoredJob } from '@moldau/protocol/records/job';
+import type { JobClaim, JobOperation, JobResult, StoredJob } from '@moldau/protocol/records/job';
 import { jobTransition, windowEnd } from './job-transition.ts';
+import { endsRecord, MARKER_KEY_PREFIX, markerKey, newMarker, newMarkers } from './obsolete-records.ts';
 
 export const JOB_KEY_PREFIX = 'job:';
 const DAY_MS = 86_400_000;
+/** For how long an unconfirmed reservation outlasts its delay and its window. */
+const RESERVATION_MS = DAY_MS;
 /** The memory of a job besides its id and its JSON. */
 const ENTRY_BYTES = 150;
 /** A round ends when it has read and written this many characters. */
@@ -22,60 +26,72 @@ const RECORD_OVERHEAD = 16;
 
 /** Finished jobs, with the times at which they finished, in about that order. */
 interface History {
-  readonly ids: Map<string, number>;
+  readonly keys: Map<string, number>;
   readonly retentionMs: number;
   bytes: number;
 }
 
 export class JobTable {
-  /** The time of the topic's first record. */
-  createdAt: number;
   /** An estimate of the table's memory. */
   bytes = 0;
-  /** Jobs are kept as JSON, whose size is known, and which is what the log stores. */
+  /** The jobs and markers by record key, as JSON, whose size is known, and which is what the log stores. */
   readonly #jobs = new Map<string, string>();
-  readonly #windowEnds = new Map<string, number>();
-  readonly #done: History = { ids: new Map(), retentionMs: DAY_MS, bytes: 0 };
-  readonly #dead: History = { ids: new Map(), retentionMs: 7 * DAY_MS, bytes: 0 };
-  #sweep = this.#windowEnds.entries();
+  /** When each window or unconfirmed reservation ends. */
+  readonly #holds = new Map<string, number>();
+  readonly #done: History = { keys: new Map(), retentionMs: DAY_MS, bytes: 0 };
+  readonly #dead: History = { keys: new Map(), retentionMs: 7 * DAY_MS, bytes: 0 };
+  #sweep = this.#holds.entries();
   readonly #purges = new Map<string, Iterator<string, undefined>>();
   #changes = new Map<string, string | null>();
   #roundLength = 0;
-
-  constructor(now: number) {
-    this.createdAt = now;
-  }
 
   get isRoundFull(): boolean {
     return this.#roundLength >= MAX_ROUND_LENGTH;
   }
 
   /** Sets a job without recording a change. */
-  restore(id: string, job: StoredJob | undefined, now: number): void {
-    const previousBytes = this.#sizeOf(id);
-    this.#windowEnds.delete(id);
+  restore(key: string, job: StoredJob | undefined, now: number): void {
+    const previousBytes = this.#sizeOf(key);
+    this.#holds.delete(key);
     for (const history of [this.#done, this.#dead])
-      if (history.ids.delete(id)) history.bytes -= previousBytes;
-    if (job === undefined) this.#jobs.delete(id);
-    else this.#jobs.set(id, JSON.stringify(job));
-    this.bytes += this.#sizeOf(id) - previousBytes;
+      if (history.keys.delete(key)) history.bytes -= previousBytes;
+    if (job === undefined) this.#jobs.delete(key);
+    else this.#jobs.set(key, JSON.stringify(job));
+    this.bytes += this.#sizeOf(key) - previousBytes;
+    if (job?.senders !== undefined)
+      this.#holds.set(key, Math.max(job.addedAt, job.dueAt ?? 0, windowEnd(job)) + RESERVATION_MS);
     if (job?.finishedAt === undefined) return;
-    if (windowEnd(job) > now) return void this.#windowEnds.set(id, windowEnd(job));
+    if (windowEnd(job) > now) return void this.#holds.set(key, windowEnd(job));
     const history = job.state === 'dead' ? this.#dead : this.#done;
-    history.ids.set(id, job.finishedAt);
-    history.bytes += this.#sizeOf(id);
+    history.keys.set(key, job.finishedAt);
+    history.bytes += this.#sizeOf(key);
   }
 
   /** @param isFull whether there is no memory for another id, or for a progress, an error or a result */
   apply(operation: JobOperation, now: number, isFull: boolean): JobResult {
     if (this.isRoundFull) return { outcome: 'busy' };
-    if (operation.type === 'purge') return this.#purge(operation.token, now);
-    const job = this.#get(operation.id);
-    const { result, next } = jobTransition(job, operation, { now, createdAt: this.createdAt });
+    if (operation.type === 'purge') return this.#purge(operation, now);
+    const obsolete = this.#applyToMarker(operation, now);
+    if (obsolete !== undefined) return obsolete;
+    const key = JOB_KEY_PREFIX + operation.id;
+    const job = this.#get(key);
+    const transition = jobTransition(job, operation, now);
+    const { result, next } = transition;
+    const grows =
+      next !== job && (job === undefined || operation.type === 'progress' || operation.type === 'reserve');
+    if (isFull && (grows || operation.type === 'add')) return { outcome: 'full' };
+    for (const [name, marker] of newMarkers(job, operation, transition, now)) this.#set(name, marker, now);
     if (next === job) return result;
-    if (isFull && (job === undefined || operation.type === 'progress')) return { outcome: 'full' };
-    this.#set(operation.id, isFull && next !== undefined ? withoutNewTexts(next, job!, now) : next, now);
+    this.#set(key, isFull && next !== undefined ? withoutNewTexts(next, job!, now) : next, now);
     return result;
+  }
+
+  /** Returns whether the table has seen the registration of a record that has a token. */
+  knows(claim: JobClaim): boolean {
+    return (
+      this.#jobs.has(markerKey(claim.id, claim)) ||
+      this.#get(JOB_KEY_PREFIX + claim.id)?.token === claim.token
+    );
   }
 
   /** Deletes a record that is not a job, together with the changes of this round. */
@@ -90,17 +106,21 @@ export class JobTable {
     for (let left = MIN_SWEEP + 2 * this.#changes.size; left > 0 && !this.isRoundFull; left--) {
       const { value: entry } = this.#sweep.next();
       if (entry === undefined) {
-        this.#sweep = this.#windowEnds.entries();
+        this.#sweep = this.#holds.entries();
         break;
       }
-      if (entry[1] <= now) this.restore(entry[0], this.#get(entry[0]), now);
+      const [key, endsAt] = entry;
+      if (endsAt > now) continue;
+      const job = this.#get(key)!;
+      if (job.senders === undefined) this.restore(key, job, now);
+      else this.#set(key, undefined, now);
     }
     this.#roundLength = 0;
     for (const history of [this.#done, this.#dead]) {
-      for (const [id, finishedAt] of history.ids) {
+      for (const [key, finishedAt] of history.keys) {
         if (this.isRoundFull || (history.bytes <= maxHistoryBytes && now < finishedAt + history.retentionMs))
           break;
-        this.#set(id, undefined, now);
+        this.#set(key, undefined, now);
       }
     }
     const changes = this.#changes;
@@ -109,36 +129,57 @@ export class JobTable {
     return changes;
   }
 
-  /** Cancels the waiting jobs, over as many rounds as that takes. */
-  #purge(token: string, now: number): JobResult {
-    const ids = this.#purges.get(token) ?? this.#jobs.keys();
+  /** Returns undefined unless the operation concerns an obsolete record. */
+  #applyToMarker(operation: Exclude<JobOperation, { type: 'purge' }>, now: number): JobResult | undefined {
+    if (operation.type === 'get') return undefined;
+    const key = markerKey(operation.id, operation);
+    const marker = this.#get(key);
+    if (marker === undefined) return undefined;
+    // In a recreated topic, a later record can have the same position.
+    if (operation.token === undefined && !('addedAt' in operation && operation.addedAt <= marker.addedAt))
+      return undefined;
+    if (endsRecord(marker, operation, now)) this.#release(key, now);
+    // A caller has repeated a request that was applied.
+    return { outcome: 'record' in operation ? 'ignored' : 'applied' };
+  }
+
+  #release(key: string, now: number): void {
+    if (this.#holds.has(key)) this.#set(key, newMarker('finished', now), now);
+  }
+
+  /** Cancels the waiting jobs, whose records were removed, over as many rounds as that takes. */
+  #purge({ token, force = false }: JobOperation & { type: 'purge' }, now: number): JobResult {
+    const keys = this.#purges.get(token) ?? this.#jobs.keys();
     this.#purges.delete(token);
     while (!this.isRoundFull) {
-      const { value: id } = ids.next();
-      if (id === undefined) return { outcome: 'applied' };
-      this.apply({ type: 'cancel', id, token }, now, false);
+      const { value: key } = keys.next();
+      if (key === undefined) return { outcome: 'applied' };
+      // The iteration also reaches the markers that it adds. A purge does not remove dead letters.
+      if (!key.startsWith(MARKER_KEY_PREFIX))
+        this.apply({ type: 'cancel', id: key.slice(JOB_KEY_PREFIX.length), token, force }, now, false);
+      else if (this.#get(key)!.state !== 'dead') this.#release(key, now);
     }
     if (this.#purges.size >= MAX_PURGES) this.#purges.clear();
-    this.#purges.set(token, ids);
+    this.#purges.set(token, keys);
     return { outcome: 'busy' };
   }
 
-  #get(id: string): StoredJob | undefined {
-    const json = this.#jobs.get(id);
+  #get(key: string): StoredJob | undefined {
+    const json = this.#jobs.get(key);
     this.#roundLength += json?.length ?? 0;
     return json === undefined ? undefined : (JSON.parse(json) as StoredJob);
   }
 
-  #set(id: string, job: StoredJob | undefined, now: number): void {
-    this.restore(id, job, now);
-    const json = this.#jobs.get(id) ?? null;
-    this.#changes.set(JOB_KEY_PREFIX + id, json);
-    this.#roundLength += RECORD_OVERHEAD + id.length + (json?.length ?? 0);
+  #set(key: string, job: StoredJob | undefined, now: number): void {
+    this.restore(key, job, now);
+    const json = this.#jobs.get(key) ?? null;
+    this.#changes.set(key, json);
+    this.#roundLength += RECORD_OVERHEAD + key.length + (json?.length ?? 0);
   }
 
-  #sizeOf(id: string): number {
-    const json = this.#jobs.get(id);
-    return json === undefined ? 0 : ENTRY_BYTES + id.length + json.length;
+  #sizeOf(key: string): number {
+    const json = this.#jobs.get(key);
+    return json === undefined ? 0 : ENTRY_BYTES + key.length + json.length;
   }
 }
 

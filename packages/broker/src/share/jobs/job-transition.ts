@@ -8,6 +8,7 @@
 // Invariants:
 // - Only one record of a job can run: the first that a worker claims. Its retries have the same position.
 // - A caller is told that its job is a duplicate only if the other job's record is durable.
+// - A record with an unknown token runs. The table rejects obsolete tokens before they get here.
 // - Repeating an operation whose response was lost neither loses a job nor adds one.
 import assert from 'node:assert/strict';
 import {
@@ -28,18 +29,11 @@ interface Transition {
   readonly next: StoredJob | undefined;
 }
 
-interface Times {
-  readonly now: number;
-  /** When the table was created. It cannot know the jobs that were added before. */
-  readonly createdAt: number;
-}
-
 export function jobTransition(
   job: StoredJob | undefined,
   operation: Exclude<JobOperation, { type: 'purge' }>,
-  times: Times,
+  now: number,
 ): Transition {
-  const { now } = times;
   const to = (next: StoredJob | undefined): Transition => ({ result: APPLIED, next });
   const ignored = { result: IGNORED, next: job };
   switch (operation.type) {
@@ -57,16 +51,24 @@ export function jobTransition(
       return cancel(job, operation, now);
     case 'claim':
     case 'fail': {
-      const claimed = claim(job, operation, times);
+      const claimed = claim(job, operation);
       if (claimed === undefined) return ignored;
       if (operation.type === 'claim') return to(claimed);
-      return to(fail(job?.record === operation.record ? job : claimed, operation, now));
+      return to(
+        fail(
+          job?.record === operation.record && job.token === operation.token ? job : claimed,
+          operation,
+          now,
+        ),
+      );
     }
     case 'progress':
       return isOwner(job, operation.record) ? to({ ...job, progress: operation.progress }) : ignored;
     case 'complete': {
       const { record, result, resultError } = operation;
-      return isOwner(job, record) ? to({ ...finish(job, 'completed', now), result, resultError }) : ignored;
+      return isOwner(job, record) && job.token === operation.token
+        ? to({ ...finish(job, 'completed', now), result, resultError })
+        : ignored;
     }
     case 'get':
       if (job === undefined) return ignored;
@@ -102,9 +104,10 @@ function register(
     job === undefined || job.senders !== undefined || (job.finishedAt !== undefined && now >= windowEnd(job));
   if (type === 'revive' ? job?.state !== 'dead' : !isFree) return { result: IGNORED, next: job };
   const senders = type === 'add' ? undefined : 1;
+  const replaces = type === 'revive' ? (job?.token ?? job?.record) : undefined;
   return {
     result: APPLIED,
-    next: { state: 'waiting', token, senders, topic, addedAt: now, window, dueAt, attempts: 0 },
+    next: { state: 'waiting', token, senders, replaces, topic, addedAt: now, window, dueAt, attempts: 0 },
   };
 }
 
@@ -125,17 +128,17 @@ function cancel(
 }
 
 /** Returns the running job, or undefined if the record must not run. */
-function claim(job: StoredJob | undefined, claimed: JobClaim, { createdAt }: Times): StoredJob | undefined {
+function claim(job: StoredJob | undefined, claimed: JobClaim): StoredJob | undefined {
   const { token, record, topic, addedAt, window, attempts } = claimed;
   const running = { state: 'running', record, attempts } as const;
   const fresh = { ...running, token, topic, addedAt, window };
-  // An unfinished job is never forgotten. So if the table has known this job, it has finished.
-  const wasKnown = token !== undefined;
-  if (job === undefined) return wasKnown && addedAt >= createdAt ? undefined : fresh;
-  const isOwn = job.record === undefined ? token !== undefined && job.token === token : job.record === record;
-  if (isOwn && (job.finishedAt === undefined || job.state === 'dead'))
+  if (job === undefined || (token !== undefined && token !== job.token)) return fresh;
+  const isOwn = token === job.token && (job.record ?? record) === record;
+  // A redrive to the job's topic gives it a new position.
+  const isRedriven = job.state === 'dead' && token !== undefined && addedAt > job.finishedAt!;
+  if (isRedriven || (isOwn && (job.finishedAt === undefined || job.state === 'dead')))
     return { ...job, ...running, senders: undefined, dueAt: undefined, finishedAt: undefined };
-  if (wasKnown) return undefined;
+  if (token !== undefined) return undefined;
   if (job.finishedAt === undefined) return job.senders === undefined ? undefined : fresh;
   return addedAt < Math.max(job.finishedAt + Number(isOwn), windowEnd(job)) ? undefined : fresh;
 }

@@ -6,7 +6,6 @@ import type { ProcessingMessage } from '../../diagnostics/channels.ts';
 import type { Logger } from '../../diagnostics/logger.ts';
 import { reportProcessing } from '../../diagnostics/processing-events.ts';
 import type { Headers } from '../../record.ts';
-import { LazyHeaders } from '../fetch/fetched-record.ts';
 import type { RawRecord } from '../record-source.ts';
 import { restoreRetry, type RetriedRecord, RETRY_FORWARDS_HEADER, retryHeaders } from '../retry-topic.ts';
 import { describeError } from './dead-letter.ts';
@@ -26,8 +25,6 @@ export interface FailureContext extends FailureWriterContext {
 
 /** What a queue adds to the handling of failures. */
 export interface FailureHooks {
-  /** A header that dead letters omit. */
-  readonly transientHeader: string;
   /** Returns the retry options of one record, if it has its own. */
   retryOf(headers: Headers): RetryOptions | undefined;
   /** Awaited before the record counts as processed. Without a `delay`, there is no retry. */
@@ -120,8 +117,7 @@ export class FailureHandler {
     if (this.#onFailure === 'stop' || isSerdeLoadError(error)) return 'stopped';
     if (this.#onFailure === 'skip') return 'skipped';
     const failure = { error, attempts: original.attempts, group: this.#context.group };
-    const letter = withoutHeader(original.raw(), this.#context.hooks?.transientHeader);
-    const isSent = await this.writer.sendDeadLetter(this.#onFailure, letter, failure, failed);
+    const isSent = await this.writer.sendDeadLetter(this.#onFailure, original.raw(), failure, failed);
     return isSent ? 'dead-lettered' : 'obsolete';
   }
 
@@ -151,11 +147,6 @@ export class FailureHandler {
     const { clientId, group, logger } = this.#context;
     reportProcessing(logger, { clientId, group, event, topic, partition, offset, key, attempts, ...details });
   }
-}
-
-function withoutHeader(record: RawRecord, name: string | undefined): RawRecord {
-  if (name === undefined) return record;
-  return { ...record, headers: LazyHeaders.of([...record.headers].filter(([each]) => each !== name)) };
 }
 
 function toOriginal(failed: FailedRecord, { record, attempts }: RetriedRecord<RawRecord>): OriginalRecord {
