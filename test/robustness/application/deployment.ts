@@ -110,8 +110,6 @@ export class Deployment implements AsyncDisposable {
     await using kafka = this.connect();
     for (const topic of [...KINDS, 'totals', 'summary', `${name}.public.orders`])
       await kafka.admin.topics.create({ topic, partitions: PARTITIONS });
-    const set = { 'share.auto.offset.reset': 'earliest', 'share.isolation.level': 'read_committed' };
-    await kafka.admin.configs.alter({ type: 'group', name: 'workers', set });
     mkdirSync(join(directory, 'archive'));
     writeFileSync(join(directory, 'shop.json'), JSON.stringify({ connectors: this.#connectors }));
     await Promise.all([this.startWorker(), this.startShop()]);

@@ -60,7 +60,7 @@ const DESTINATIONS: Readonly<Record<string, Destination>> = {
       { waiting, running, scheduled, dead },
       { waiting: 0, running: 0, scheduled: 0, dead: 0 },
     );
-    const sourceIds = await readIds(deployment, 'jobs');
+    const sourceIds = (await deployment.topics.read('jobs')).map(jobNumber);
     return { kind: 'jobs', ids: deployment.doneJobs, sourceIds, mayKeepLost: true, isAtLeastOnce: true };
   },
 
@@ -111,6 +111,11 @@ export async function checkDestinations(deployment: Deployment): Promise<string>
       if (lost > 0) losses.push(`${name} ${lost}`);
     });
   return losses.length === 0 ? 'exact' : `exact except for reported losses (${losses.join(', ')})`;
+}
+
+/** A job without an id has no key. */
+export function jobNumber({ value }: { readonly value: string | null }): number {
+  return (JSON.parse(value!) as { id: number }).id;
 }
 
 async function readIds({ topics }: Deployment, topic: string): Promise<number[]> {

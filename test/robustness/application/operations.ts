@@ -8,7 +8,7 @@ import type { SeededRandom } from '@moldau/runtime/simulated';
 import { CLEAN_EXIT } from '@moldau/runtime/test-support';
 import type { ServiceName } from '../../harness/killable-service.ts';
 import { type Deployment, type Host, PARTITIONS } from './deployment.ts';
-import { checkDestinations } from './destinations.ts';
+import { checkDestinations, jobNumber } from './destinations.ts';
 import { KINDS } from './ledger.ts';
 import { serviceUrl, SINKS } from './sinks.ts';
 
@@ -151,9 +151,9 @@ async function failBack(deployment: Deployment): Promise<void> {
     `mirror failback standby --from ${primary.address} --save ${file} -b ${standby.address}`,
   );
   const lines = readFileSync(join(deployment.options.directory, file), 'utf8').trimEnd().split('\n');
-  const saved = lines.map((line) => JSON.parse(line) as { topic: string; key: string });
+  const saved = lines.map((line) => JSON.parse(line) as { topic: string; value: string });
   const jobs = [...saved.filter(({ topic }) => topic === 'jobs'), ...(await deployment.topics.read('jobs'))];
-  const unsaved = deployment.jobsAtRisk.filter((id) => !jobs.some(({ key }) => Number(key) === id));
+  const unsaved = deployment.jobsAtRisk.filter((id) => !jobs.some((job) => jobNumber(job) === id));
   assert.deepEqual(unsaved, [], 'the failback has removed jobs without saving them');
 }
 

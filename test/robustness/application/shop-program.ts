@@ -2,7 +2,7 @@
 // reads a `Request` from each line of stdin, and prints a `Notice` on each line of stdout. Its first argument
 // is the version of the stream application. With the second argument `extra`, it works on no jobs.
 import { createInterface } from 'node:readline';
-import { connect, json, sendToOutbox, string, topic } from '@moldau/client';
+import { connect, json, queue, sendToOutbox, string, topic } from '@moldau/client';
 import { createLogger, formatLogEvent } from '@moldau/client/logger';
 import { SchemaRegistry } from '@moldau/registry';
 import { streams } from '@moldau/streams';
@@ -39,7 +39,7 @@ const producer = kafka.producer();
 
 const notify = (notice: Notice): void => console.log(JSON.stringify(notice));
 const jsonTopic = <T = { id: number }>(name: string) => topic(name, { key: string(), value: json<T>() });
-const jobs = jsonTopic('jobs');
+const jobs = queue<{ id: number }>(kafka, 'jobs');
 const payments = jsonTopic('payments');
 const reminders = jsonTopic<{ id: number; dueMs: number }>('reminders');
 const eventTopics: ReturnType<typeof defineEvents>[] = [];
@@ -56,7 +56,7 @@ const SENDERS: Record<Kind, (request: Request) => Promise<unknown>> = {
     eventTopics[version] ??= defineEvents(version);
     return producer.send(eventTopics[version], { key: `${id}`, value: { id, version, [`v${version}`]: id } });
   },
-  jobs: ({ id }) => producer.send(jobs, { key: `${id}`, value: { id } }),
+  jobs: ({ id }) => jobs.add({ id }, id % 2 === 0 ? { id: `job-${id}` } : {}),
   reminders({ id }) {
     const key = `${id}`;
     const dueMs = Date.now() + (id % 5 === 0 ? LONG_DELAY_MS : SHORT_DELAY_MS);
@@ -98,14 +98,13 @@ async function send(request: Request): Promise<void> {
 }
 
 const work = () =>
-  kafka.shareConsumer({ group: 'workers', topics: [jobs] }).run({
-    concurrency: 4,
-    retry: { backoff: [SHORT_DELAY_MS] },
-    handler({ value: { id } }, { attempt }) {
+  jobs.work(
+    ({ value: { id } }, { attempt }) => {
       if (id % 7 === 0 && attempt === 1) throw PLANNED_FAILURE;
       notify({ type: 'job-done', id });
     },
-  });
+    { concurrency: 4, retry: { backoff: [SHORT_DELAY_MS] } },
+  );
 
 const app = streams(kafka, { id: 'stats', stateDirectory: 'state' });
 defineStream(app, defineEvents(0), Number(process.argv[2]) as StreamVersion);

@@ -40,7 +40,7 @@ export class TopicReader {
     const consume = async (): Promise<void> => {
       for await (const record of consumer) {
         const { partition, offset, timestamp } = record;
-        const key = decoder.decode(record.key!);
+        const key = decoder.decode(record.key ?? undefined);
         const value = record.value && decoder.decode(record.value);
         records.set(`${partition} ${offset} ${key}`, { partition, timestamp, key, value });
       }
