@@ -270,3 +270,18 @@ test('a purge frees the id of a job that its worker has given back', () =>
     assert.equal(await jobs.purge(), 1);
     assert.equal((await jobs.get('a'))?.state, 'canceled');
   }));
+
+test("waiting for the broker does not count toward a job's timeout", () =>
+  simulate({}, async (world) => {
+    const { jobs } = setUp(world);
+    const errors: unknown[] = [];
+    await jobs.add('a', { id: 'a', retry: { attempts: 1 } });
+    const crash = (): void => {
+      world.brokers.crash(0);
+      void world.sleep(5 * SECOND).then(() => world.brokers.start(0));
+    };
+    const worker = jobs.work(crash, { timeout: SECOND, onDead: ({ error }) => errors.push(error) });
+    await jobs.wait('a');
+    await worker.close();
+    assert.deepEqual(errors, []);
+  }));

@@ -31,6 +31,8 @@ import {
   type JobContext,
   QUEUE_HOOKS,
   type ShareRunOptions,
+  UNTIMED,
+  type Untimed,
 } from '../share/run/share-run-options.ts';
 import type { ShareRecord } from '../share/share-record.ts';
 import type { AnyTopic } from '../topic.ts';
@@ -144,16 +146,17 @@ class QueueWorker implements FailureHooks {
 
   async #runClaimed(job: QueueJob, call: JobContext, claim: JobClaim): Promise<void> {
     const { id, token, record } = claim;
-    if ((await this.#apply({ type: 'claim', ...claim }, call)).outcome !== 'applied') return;
+    const untimed = (call as JobContext & { [UNTIMED]: Untimed })[UNTIMED];
+    if ((await untimed(this.#apply({ type: 'claim', ...claim }, call))).outcome !== 'applied') return;
     call.signal.throwIfAborted();
     const progress = coalesce((json) =>
       this.#parts.ids.apply({ type: 'progress', id, record, progress: json }),
     );
     const result = await this.#handler(job, Object.assign(call, { progress: progress.report }));
-    await progress.flush();
+    await untimed(progress.flush());
     // After a timeout or a lost lock, the job runs again.
     call.signal.throwIfAborted();
-    await this.#apply({ type: 'complete', id, token, record, ...encodeResult(result) }, call);
+    await untimed(this.#apply({ type: 'complete', id, token, record, ...encodeResult(result) }, call));
   }
 
   async #apply(operation: JobOperation, call?: JobContext): Promise<JobResult> {

@@ -97,6 +97,10 @@ export interface ShareRunLimits {
 
 /** The key under which `queue.work()` passes its FailureHooks with the options. */
 export const QUEUE_HOOKS = Symbol('queue hooks');
+/** The key under which the context of such a run has an `Untimed`. */
+export const UNTIMED = Symbol('untimed');
+/** Stops the call's `timeout` until `work` has settled, and then starts it anew. */
+export type Untimed = <T>(work: Promise<T>) => Promise<T>;
 
 const RULES: OptionRules<ShareRunOptions> = {
   handler: true,

@@ -36,7 +36,13 @@ import type { HeldRecord } from '../held-records.ts';
 import { SUSPECT_DELIVERY_COUNT } from '../share-fetch-window.ts';
 import { LastDelivery } from './last-delivery.ts';
 import type { ShareRetryTarget } from './share-retry-target.ts';
-import type { Job, ShareRunLimits, ShareRunOptions } from './share-run-options.ts';
+import {
+  type Job,
+  type ShareRunLimits,
+  type ShareRunOptions,
+  UNTIMED,
+  type Untimed,
+} from './share-run-options.ts';
 import { TimeSlice } from './time-slice.ts';
 
 const RETRY_DEFAULTS = { attempts: 10, initial: 1000, max: 60_000 };
@@ -335,7 +341,7 @@ export class ShareRun {
     try {
       if (isCalled) {
         this.#watchdog.begin(job);
-        await this.#invoke(job.record!, call);
+        await this.#invoke(job, call);
       }
     } catch (error) {
       failure = { error };
@@ -358,8 +364,15 @@ export class ShareRun {
     this.startJobs();
   }
 
-  #invoke(record: Job, call: HandlerCall): Promise<void> {
-    const invoke = async (): Promise<void> => void (await this.#options.handler(record, call));
+  #invoke(job: ActiveJob, call: HandlerCall): Promise<void> {
+    const record = job.record!;
+    const untimed: Untimed = (work) => {
+      const isCurrent = (): boolean => job.phase.state === 'running' && job.phase.call === call;
+      if (isCurrent()) this.#watchdog.end(job);
+      return work.finally(() => isCurrent() && this.#watchdog.begin(job));
+    };
+    const context = this.#context.hooks === undefined ? call : Object.assign(call, { [UNTIMED]: untimed });
+    const invoke = async (): Promise<void> => void (await this.#options.handler(record, context));
     const { clientId, group, owners } = this.#context;
     if (!processChannel.hasSubscribers) return runInHandlerScope(owners, invoke);
     const { topic, partition, offset, key, value, headers } = record;
