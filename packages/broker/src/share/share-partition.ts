@@ -76,6 +76,8 @@ const MAX_DEAD_LETTER_RETRY_MS = 10_000;
 
 /** How long after an acquisition a worker's locks are stored. Quick jobs are done by then. */
 const STORE_LOCKS_MS = 100;
+/** How long workers have to claim the locks that the previous leader had not stored. */
+const CLAIM_GRACE_MS = 2500;
 
 export class SharePartition implements PartitionWaiter {
   readonly partition: Partition;
@@ -106,7 +108,7 @@ export class SharePartition implements PartitionWaiter {
     | { failures: number; timer?: Timer | undefined; readonly ended: PromiseWithResolvers<void> }
     | undefined;
   #writesDeadLetters = true;
-  /** Set while the group's rate limit allows no delivery. */
+  /** Set while the group's rate limit or the wait for claims allows no delivery. */
   #throttleTimer: Timer | undefined;
 
   constructor(options: SharePartitionOptions, { stateEpoch, startOffset, stateBatches }: StateRead) {
@@ -185,6 +187,16 @@ export class SharePartition implements PartitionWaiter {
     if (acquired.length > 0) this.#lockExpiryTimer.setTo(lockedUntilMs);
     void this.#persist(this.#state.takeSkipped());
     return acquired;
+  }
+
+  /** Delivers nothing at first, if a worker can have received a record from the previous leader. */
+  serveWorkers(): void {
+    if (this.servesWorkers) return;
+    this.servesWorkers = true;
+    if (this.leaderEpoch === 0) return;
+    const { log, highWatermark } = this.partition;
+    const previousEnd = log.endOffsetForEpoch(this.leaderEpoch - 1)?.endOffset ?? highWatermark;
+    if (this.#state.startOffset < previousEnd) this.throttle(CLAIM_GRACE_MS);
   }
 
   /** Stores a worker's locks soon, so that the next leader gives its jobs to no other member. */

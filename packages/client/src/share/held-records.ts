@@ -57,6 +57,8 @@ const LOCK_MARGIN = 0.05;
 const WORKER_RENEWAL_FRACTION = 0.8;
 /** A worker session returns its buffered records if it has started none for this long. */
 const MAX_BUSY_MS = 400;
+/** A busy worker sends no fetches, so only this renewal shows that the leader failed before storing a lock. */
+const FIRST_RENEWAL_MS = 250;
 
 export class HeldRecords {
   readonly #held = new Map<string, HeldRecord>();
@@ -164,7 +166,7 @@ export class HeldRecords {
       const remaining = held.lockedUntil - now;
       const isExpiring = remaining <= renewalMs;
       if (held.state !== 'buffered') {
-        if (isExpiring && isActive(held)) renew.push(held);
+        if ((isExpiring || this.#needsFirstRenewal(held, now)) && isActive(held)) renew.push(held);
       } else if (!keepBuffered && this.#mayDrop(held)) {
         if (isBusy || isExpiring || this.lockMs * (1 - LOCK_MARGIN) - remaining >= maxBufferedTime)
           release.push(held);
@@ -173,10 +175,16 @@ export class HeldRecords {
     return { renew, release };
   }
 
+  #needsFirstRenewal({ isRenewed = false, deliveredAt }: HeldRecord, now: number): boolean {
+    return this.hasWorkerSessions && !isRenewed && now - deliveredAt >= FIRST_RENEWAL_MS;
+  }
+
   renewed(partition: SharePartition, offsets: readonly number[], now: number, lockMs: number): void {
     for (const offset of offsets) {
       const held = this.#held.get(recordKey(partition, offset));
-      if (held !== undefined) held.lockedUntil = now + lockMs * (1 - LOCK_MARGIN);
+      if (held === undefined) continue;
+      held.lockedUntil = now + lockMs * (1 - LOCK_MARGIN);
+      held.isRenewed = true;
     }
   }
 

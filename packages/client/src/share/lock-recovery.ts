@@ -17,11 +17,6 @@ import { sharePartitionKey } from './share-session.ts';
 const MAX_RESULT_AGE_MS = 600_000;
 /** The time between two claims, in case the acknowledgements keep failing. */
 export const CLAIM_INTERVAL_MS = 100;
-/**
- * How long a worker acquires nothing after it has reconnected. A restarted broker does not know the newest
- * locks, so the other workers need time to claim them.
- */
-export const RECONNECT_GRACE_MS = 1500;
 
 export class LockRecovery {
   readonly #held: HeldRecords;
@@ -29,7 +24,6 @@ export class LockRecovery {
   readonly #inDoubt = new Map<HeldRecord, number>();
   readonly #lostSessions = new Set<ShareBrokerSession>();
   readonly #claimedAt = new Map<ShareBrokerSession, number>();
-  readonly #reconnectedAt = new Map<ShareBrokerSession, number>();
 
   constructor(held: HeldRecords) {
     this.#held = held;
@@ -64,10 +58,6 @@ export class LockRecovery {
     return now >= (this.#claimedAt.get(broker) ?? -Infinity) + CLAIM_INTERVAL_MS;
   }
 
-  mayAcquire(broker: ShareBrokerSession, now: number): boolean {
-    return now >= (this.#reconnectedAt.get(broker) ?? -Infinity) + RECONNECT_GRACE_MS;
-  }
-
   /** Returns the records to claim, and forgets those that the worker no longer needs. */
   pruneAndList(now: number): HeldRecord[] {
     for (const [held, until] of this.#inDoubt)
@@ -84,7 +74,7 @@ export class LockRecovery {
     now: number,
   ): HeldRecord[] {
     this.#claimedAt.set(broker, now);
-    if (this.#lostSessions.delete(broker)) this.#reconnectedAt.set(broker, now);
+    this.#lostSessions.delete(broker);
     const byPartition = Map.groupBy(claimed, ({ partition }) => sharePartitionKey(partition));
     const settled: HeldRecord[] = [];
     for (const result of results) {

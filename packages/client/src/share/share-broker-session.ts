@@ -55,6 +55,7 @@ export interface HeldRecord {
   readonly raw: RawAcquiredRecord;
   /** Monotonic time at which the acquisition lock expires, in ms. */
   lockedUntil: number;
+  isRenewed?: boolean;
   /** `processing` lasts until the loop that received the record acknowledges it or asks for more. */
   state: 'buffered' | 'processing' | 'delivered' | 'dropped';
   /** Monotonic time at which the record was handed to the application, in ms. */

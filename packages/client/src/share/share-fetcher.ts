@@ -17,7 +17,7 @@ import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { AcknowledgeType } from './acknowledgements.ts';
 import { BackoffTracker } from './backoff-tracker.ts';
 import { type HeldRecord, type HeldRecords, type LockLimits, readAcquiredRecords } from './held-records.ts';
-import { CLAIM_INTERVAL_MS, LockRecovery, RECONNECT_GRACE_MS } from './lock-recovery.ts';
+import { CLAIM_INTERVAL_MS, LockRecovery } from './lock-recovery.ts';
 import {
   type ShareAcknowledgeOutcome,
   ShareBrokerSession,
@@ -155,7 +155,7 @@ export class ShareFetcher {
       const requested = byLeader.get(broker.id) ?? [];
       const claimed = claims.get(broker.id) ?? [];
       const mustClaim = claimed.length > 0 || (requested.length > 0 && this.#recovery.hasLostSession(broker));
-      const mayAcquire = requested.length > 0 && !mustClaim && this.#recovery.mayAcquire(broker, now);
+      const mayAcquire = requested.length > 0 && !mustClaim;
       const limit = mayAcquire ? this.#fetchLimit(now, byLeader.size) : undefined;
       if (mustClaim && this.#recovery.mayClaim(broker, now)) {
         void this.#run(broker, () => this.#claim(broker, requested, claimed));
@@ -297,7 +297,6 @@ export class ShareFetcher {
     const results = await broker.fetch(requested, { maxRecords: 0, strict: true, claimed }, true);
     this.#reportRecords(this.#recovery.resolve(broker, claimed, results, this.#cluster.clock.monotonic()));
     this.#wakeAfter(CLAIM_INTERVAL_MS);
-    this.#wakeAfter(RECONNECT_GRACE_MS);
     this.#handleFetchResults(
       broker,
       requested,

@@ -231,7 +231,7 @@ async function readSessionPartitions(
       continue;
     }
     sharePartitions.add(share);
-    share.servesWorkers ||= session.isWorker;
+    if (session.isWorker) share.serveWorkers();
     if (broker.fence.pausesAcquisition) continue;
     const fromOffset = share.nextOffset;
     const remainingBytes = maxBytes - byteLength;

@@ -40,7 +40,7 @@ export async function claimRecords(
       results.push({ ...result, error: share });
       continue;
     }
-    share.servesWorkers = true;
+    share.serveWorkers();
     await broker.scheduler.forEach(context.connection, claims, (claim) => {
       const { offset, deliveryCount } = claim;
       if (share.claim(memberId, claim))
