@@ -182,6 +182,16 @@ export const SIMULATIONS = {
       return [];
     },
   },
+  queues: {
+    description: 'A job queue with every option, during deployments, resets, restarts and crashes',
+    weight: 2,
+    regressions: [],
+    sample: 1_000_001,
+    run: async (swarm) => {
+      await (await import('./jobs/queue-simulation.ts')).runQueueSimulation(swarm);
+      return [];
+    },
+  },
   streams: {
     description: 'A stream processing application for weeks, with crashes, zombies and lost state',
     weight: 2,

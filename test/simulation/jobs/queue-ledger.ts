@@ -1,0 +1,103 @@
+// The jobs that were added to a queue, and the handler calls for them. These are the safety checks:
+//
+// - An attempt runs once, and never beside another one, unless the job's worker crashed, was cut off beyond
+//   its lock, or gave up on the call in a shutdown.
+// - Only a job's own failure uses an attempt, and only a job that has used all of them is dead.
+// - A job does not run early, as a duplicate, after it was canceled, or if it was added during the pause.
+//
+// `findUnfinished` is the progress check: every added job that is due completes or becomes a dead letter.
+import type { JobOptions } from '@moldau/client';
+import type { Clock } from '@moldau/runtime';
+import type { Journal } from '../applications/journal.ts';
+import { SECOND } from '../world.ts';
+
+export const ATTEMPTS = 3;
+/** For this long after a call, its worker may not have acknowledged the result. */
+const ACKNOWLEDGE_MS = 5 * SECOND;
+
+export interface PlannedJob {
+  readonly name: string;
+  readonly options: JobOptions;
+  /** The number of attempts that fail. */
+  readonly failures: number;
+  readonly failsBy: 'error' | 'timeout';
+  readonly durationMs: number;
+}
+
+export interface LedgerJob extends PlannedJob {
+  state: 'adding' | 'added' | 'duplicate' | 'canceled';
+  outcome?: 'completed' | 'dead';
+  readonly addedMs: number;
+  readonly calls: Call[];
+}
+
+interface Call {
+  readonly host: string;
+  readonly attempt: number;
+  endedMs: number;
+  mayRepeat: boolean;
+}
+
+export class QueueLedger {
+  readonly jobs = new Map<string, LedgerJob>();
+  pausedAtMs: number | undefined;
+  readonly #clock: Clock;
+  readonly #journal: Journal;
+
+  constructor(clock: Clock, journal: Journal) {
+    this.#clock = clock;
+    this.#journal = journal;
+  }
+
+  add(planned: PlannedJob, state: LedgerJob['state'], addedMs = this.#clock.now()): LedgerJob {
+    const job = { ...planned, state, addedMs, calls: [] };
+    this.jobs.set(job.name, job);
+    this.#journal.note(`add ${JSON.stringify(planned)}`);
+    return job;
+  }
+
+  startCall(job: LedgerJob, host: string, attempt: number): Call {
+    const now = this.#clock.now();
+    const fail = (kind: string): void => this.#journal.fail(`${kind}: attempt ${attempt} of ${job.name}`);
+    this.#journal.note(`${host} starts attempt ${attempt} of ${job.name}`);
+    const mayRepeat = job.calls.some((call) => call.mayRepeat);
+    if (job.state === 'duplicate' || job.state === 'canceled') fail(`${job.state} job ran`);
+    if (now < dueMs(job) - 1) fail('early');
+    if (job.addedMs >= (this.pausedAtMs ?? Infinity)) fail('ran in a pause');
+    if (attempt > Math.min(job.failures + 1, attemptsOf(job), job.calls.length + 1)) fail('attempt was used');
+    if (!mayRepeat && attempt <= job.calls.length) fail('ran twice');
+    if (job.calls.some((call) => call.endedMs > now && (!mayRepeat || call.host === host))) fail('overlap');
+    const call = { host, attempt, endedMs: Infinity, mayRepeat: false };
+    job.calls.push(call);
+    return call;
+  }
+
+  /** Allows the repetition of the calls that a worker may not have acknowledged. */
+  excuse(host: string): void {
+    const sinceMs = this.#clock.now() - ACKNOWLEDGE_MS;
+    for (const call of this.jobs.values().flatMap(({ calls }) => calls))
+      call.mayRepeat ||= call.host === host && call.endedMs >= sinceMs;
+  }
+
+  checkDeadLetter(name: string): void {
+    const job = this.jobs.get(name);
+    if (job === undefined || job.failures < attemptsOf(job) || job.calls.length < attemptsOf(job))
+      return this.#journal.fail(`healthy job died: ${name}`);
+    job.outcome = 'dead';
+  }
+
+  findUnfinished(): LedgerJob | undefined {
+    const isOwed = (job: LedgerJob): boolean => job.state === 'added' && dueMs(job) <= this.#clock.now();
+    return this.jobs
+      .values()
+      .find((job) => job.state === 'adding' || (isOwed(job) && job.outcome === undefined));
+  }
+}
+
+function attemptsOf({ options }: PlannedJob): number {
+  return options.retry?.attempts ?? ATTEMPTS;
+}
+
+function dueMs({ options, addedMs }: LedgerJob): number {
+  return Number(options.deliverAt ?? addedMs + (options.delay ?? 0));
+}
