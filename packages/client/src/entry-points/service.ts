@@ -34,7 +34,8 @@ export { draftDeadLetter, sendDeadLetter } from '../consumer/run/dead-letter.ts'
 export { MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
 
 // Operating a job queue.
-export { JOB_ID_HEADER, JOB_TOKEN_HEADER, jobTopic, PRIORITIES } from '../queue/job-record.ts';
+export { JOB_ID_HEADER, JOB_TOKEN_HEADER } from '@moldau/protocol/records/job';
+export { jobTopic, PRIORITIES } from '../queue/job-record.ts';
 export { PAUSED } from '../queue/queue-controls.ts';
 export { type OperatedQueue, Queue as JobQueue } from '../queue/queue.ts';
 export { hasQueueExtensions } from '../share/queue-retention.ts';

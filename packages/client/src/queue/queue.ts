@@ -53,7 +53,7 @@ export interface OperatedQueue extends AsyncDisposable {
   readonly jobs: Queue;
   /**
    * Adds the job of a dead letter again if its id is dead. The dead letter is `obsolete` if the job has
-   * finished since, or if a later job has the id. An id stays `unfinished` if the broker wrote it.
+   * finished since, or if a later job has the id. An id is `unfinished` until its failure is reported.
    */
   revive(
     id: string,

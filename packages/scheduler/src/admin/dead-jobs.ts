@@ -147,10 +147,11 @@ async function redriveJob(
   // A worker checks the origin of a retry against its own subscription.
   if (topics.length > 0 && !topics.includes(job.topic)) return await keep();
   const { key, value } = record;
-  const headers = [...job.headers].filter(([name]) => name !== JOB_TOKEN_HEADER);
+  const headers = [...job.headers];
   const id = job.headers.text(JOB_ID_HEADER) ?? '';
   if (queue !== undefined && id !== '' && id.length <= MAX_JOB_ID_BYTES) {
-    const outcome = await queue.revive(id, job, { key, value, headers });
+    const withoutToken = headers.filter(([name]) => name !== JOB_TOKEN_HEADER);
+    const outcome = await queue.revive(id, job, { key, value, headers: withoutToken });
     if (outcome === 'redriven' || outcome === 'obsolete') return outcome;
     // Only a retry keeps the position that owns the id. A new record would be skipped as a duplicate.
     if (outcome === 'unfinished' && !readsRetries) return await keep();
