@@ -74,6 +74,9 @@ test('an unconfirmed reservation expires, and its record still runs', () => {
   const ids = ['crashed', 'confirmed', 'window'];
   for (const id of ids) reserve(id, 't', id === 'window' ? 3 * DAY_MS : 0);
   apply({ type: 'confirm', id: 'confirmed', token: 't' });
+  reserve('reused');
+  const reuse = { type: 'reserve', id: 'reused', token: 'new', topic: 'q' } as const;
+  assert.equal(table.apply(reuse, 2 * DAY_MS, false).outcome, 'applied');
   table.endRound(2 * DAY_MS, Infinity);
   assert.deepEqual(
     ids.map((id) => apply({ type: 'get', id }).job?.state),

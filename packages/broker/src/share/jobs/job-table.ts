@@ -74,6 +74,7 @@ export class JobTable {
     const obsolete = this.#applyToMarker(operation, now);
     if (obsolete !== undefined) return obsolete;
     const key = JOB_KEY_PREFIX + operation.id;
+    this.#endHoldIfDue(key, now);
     const job = this.#get(key);
     const transition = jobTransition(job, operation, now);
     const { result, next } = transition;
@@ -109,11 +110,7 @@ export class JobTable {
         this.#sweep = this.#holds.entries();
         break;
       }
-      const [key, endsAt] = entry;
-      if (endsAt > now) continue;
-      const job = this.#get(key)!;
-      if (job.senders === undefined) this.restore(key, job, now);
-      else this.#set(key, undefined, now);
+      this.#endHoldIfDue(entry[0], now);
     }
     this.#roundLength = 0;
     for (const history of [this.#done, this.#dead]) {
@@ -141,6 +138,13 @@ export class JobTable {
     if (endsRecord(marker, operation, now)) this.#release(key, now);
     // A caller has repeated a request that was applied.
     return { outcome: 'record' in operation ? 'ignored' : 'applied' };
+  }
+
+  #endHoldIfDue(key: string, now: number): void {
+    if ((this.#holds.get(key) ?? Infinity) > now) return;
+    const job = this.#get(key)!;
+    if (job.senders === undefined) this.restore(key, job, now);
+    else this.#set(key, undefined, now);
   }
 
   #release(key: string, now: number): void {
