@@ -18,7 +18,7 @@ import {
 import type { Decompressor } from '../../resources/decompressor.ts';
 
 /** No valid id or token has a longer key. */
-const MAX_KEY_BYTES = 1024;
+const MAX_KEY_BYTES = 2048;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 export interface ReadResources {
