@@ -298,6 +298,7 @@ it(
   withTopic(async (cluster, client) => {
     const group = { resourceType: ConfigResourceType.GROUP, resourceName: 'group' };
     await setConfig(client, group, 'share.auto.offset.reset', 'earliest');
+    await setConfig(client, group, 'share.isolation.level', 'read_committed');
     await produce(client, 't', batchAt(cluster.now(), 1));
     await findCoordinator(client, 'group');
     const member = await ShareMember.create(client, 't');
@@ -322,10 +323,18 @@ it(
     const producer = await initProducerWithRetry(cluster, coordinator, 'tx');
     await addPartitions(coordinator, producer, 't', [0]);
     await produce(client, 't', transactional(['a'], producer), { transactionalId: 'tx' });
-    await worker.fetch();
     await endTransaction(coordinator, producer, true);
+    await cluster.sleep(100);
+    await worker.fetch();
     await cluster.sleep(5000);
     assert.deepEqual(await read(cluster, 'moldau_sharegroup_lag_seconds group t'), [0], 'its commit marker');
+
+    const aborting = await initProducerWithRetry(cluster, coordinator, 'tx');
+    await addPartitions(coordinator, aborting, 't', [0]);
+    await produce(client, 't', transactional(['a'], aborting), { transactionalId: 'tx' });
+    await endTransaction(coordinator, aborting, false);
+    await cluster.sleep(5000);
+    assert.deepEqual(await read(cluster, 'moldau_sharegroup_lag_seconds group t'), [0], 'an aborted job');
   }),
 );
 

@@ -162,7 +162,7 @@ async function findFirstWaiting(broker: BrokerContext, target: Target): Promise<
   if (state === undefined) return {};
   const first = state.waitingRanges(highWatermark)[0]?.firstOffset ?? highWatermark;
   if (first >= limitOffset || limitOffset - first > MAX_CHECKED_OFFSETS) return { firstWaitingOffset: first };
-  // A worker that is busy with a long job does not fetch the commit marker after it.
+  // A worker that is busy with a long job does not skip the aborted records after it.
   const { firstOffset = limitOffset } = await countRecords(broker, target, state.waitingRanges(limitOffset));
   return { firstWaitingOffset: firstOffset };
 }
