@@ -11,7 +11,7 @@ function reject(transforms: readonly string[], mode: string): string {
   const chain = planTransforms(
     { transforms, predicates: [] },
     { ...ROUTER, ...MASK },
-    { connector: 'c' },
+    { connector: 'c' } as never,
     [],
   )!;
   const config = { rejectedTopic: 'r', configs: { 'event.processing.failure.handling.mode': mode } };
