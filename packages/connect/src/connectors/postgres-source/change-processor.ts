@@ -266,8 +266,10 @@ export class ChangeProcessor {
     if (!isOutbox && !message.isCut) return events.addMessage(message, origin);
     if (!isNew) return;
     const event = { lsn, origin: prefix, content };
-    if (message.isCut)
-      return events.addRejected(event, `The message ${TOO_LARGE}, so only its start is kept.`);
+    if (message.isCut) {
+      const reason = `The message ${TOO_LARGE}, so only its start is kept.`;
+      return isOutbox ? events.addRejected(event, reason) : events.addUntransformed(event, reason);
+    }
     if (!message.isTransactional) return events.addRejected(event, 'The message is not transactional.');
     return this.#addOutboxRecord(event);
   }

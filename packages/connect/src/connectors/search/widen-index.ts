@@ -1,13 +1,14 @@
 // Gives fields of a replica's index wider types, after a migration of their columns. A mapping cannot
 // change, so the documents move to a new index, and the former name becomes its alias.
 //
-//     note the types in _meta ─> block writes ─> create NAME-moldau-N ─> copy ─> swap in one request
+//     note the types in _meta ─> block writes ─> create NAME-moldau-ID ─> copy ─> swap in one request
 //
 // Invariants:
 // - A search finds every document at every step, and each document keeps its version.
 // - Any task can repeat or continue the steps, because the types are noted before the writes are blocked.
 // - A wider type also accepts the earlier values, which other partitions can still have.
 
+import { hash } from 'node:crypto';
 import { isNumeric } from '@moldau/schemas/data/exact-number';
 import { getTemporalType } from '@moldau/schemas/data/logical-type';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
@@ -59,7 +60,8 @@ export async function widenIndex(
   const [source, { aliases, mappings, settings }] = (await describe())[0]!;
   if (!blocked.acknowledged || settings['index.blocks.write'] !== 'true')
     throw new RetriableError(`Cannot ${action}: it still accepts writes.`);
-  const target = `${name}-moldau-${Number(/-moldau-(\d+)$/.exec(source)?.[1] ?? 0) + 1}`;
+  // A counter could name an index with other documents, such as the unfinished copy of a deleted index.
+  const target = `${name}-moldau-${hash('sha256', String(settings['index.uuid'])).slice(0, 12)}`;
   const widened = Object.fromEntries(types.entries().map(([field, type]) => [field, toFieldMapping(type)]));
   const created = await send('PUT', `/${encodeURIComponent(target)}`, {
     settings: Object.fromEntries(Object.entries(settings).filter(([key]) => !INTERNAL.test(key))),

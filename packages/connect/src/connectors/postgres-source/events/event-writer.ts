@@ -171,7 +171,7 @@ export class EventWriter {
     if (row === undefined) return;
     const content = Buffer.from(JSON.stringify({ after: format.toTextRow(row) }));
     const event = { lsn, origin: qualify(format.table), content };
-    this.records.push(...this.#rejected.setUntransformedAside(event, error.message));
+    this.addUntransformed(event, error.message);
   }
 
   #addChange(
@@ -273,6 +273,11 @@ export class EventWriter {
 
   addRejected(event: RawEvent, reason: string): void {
     this.records.push(...this.#rejected.setAside(event, reason));
+  }
+
+  /** Like `addRejected`, for an event that should have passed through the transforms. */
+  addUntransformed(event: RawEvent, reason: string): void {
+    this.records.push(...this.#rejected.setUntransformedAside(event, reason));
   }
 
   /** Adds the END event of a transaction that had events, if the config asks for transaction metadata. */
