@@ -13,6 +13,12 @@ interface TopicCleanup {
   readonly deleteRetentionMs: number;
 }
 
+interface ReaderTimes {
+  readonly nowMs: number;
+  /** When the reader's copy was still empty, if that is known. */
+  readonly startedAtMs: number | undefined;
+}
+
 /**
  * Omits the topics that do not exist, or whose configs the client may not describe.
  *
@@ -55,11 +61,13 @@ export async function canMissTombstones(
     partition,
     offset,
   }: { readonly topic: string; readonly partition: number; readonly offset: number },
-  { nowMs, signal }: { readonly nowMs: number; readonly signal: AbortSignal },
+  { nowMs, startedAtMs, signal }: ReaderTimes & { readonly signal: AbortSignal },
 ): Promise<boolean> {
   if (offset === 0) return false;
   const cleanup = (await describeCleanup(kafka, [topic], signal)).get(topic);
   if (cleanup?.compacts !== true) return false;
+  // A tombstone stays for this long after compaction has removed the row that the reader has seen.
+  if (startedAtMs !== undefined && nowMs - startedAtMs < cleanup.deleteRetentionMs) return false;
   const completeSinceMs = nowMs - cleanup.compactionLagMs - cleanup.deleteRetentionMs;
   if (completeSinceMs <= 0) return false;
   const list = async (at: OffsetLookup): Promise<number> =>

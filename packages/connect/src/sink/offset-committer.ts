@@ -38,6 +38,7 @@ export interface TaskOffsetBackup {
 const MAX_COMMIT_PARTITIONS = 1000;
 /** The lowest value of offsets.retention.minutes. */
 const MIN_RETENTION_MS = 60_000;
+const START_TIME = /\bmoldau\.started=(\d+)/;
 
 export class OffsetCommitter {
   readonly #options: OffsetCommitterOptions;
@@ -47,6 +48,8 @@ export class OffsetCommitter {
   #failingCommits: { readonly since: number; error?: string } | undefined;
   /** The partitions that were reset, and have neither delivered a batch nor committed their start since. */
   readonly #unstarted = new Set<string>();
+  /** The part of a commit's metadata that START_TIME matches, by partition. */
+  readonly #startTimes = new Map<string, string>();
   readonly #createdAt: number;
   #hasRestored = false;
   /** Whether the task has restored an offset, and has not yet ruled out a reset. */
@@ -63,6 +66,14 @@ export class OffsetCommitter {
 
   onBatch(partition: TopicPartition): void {
     this.#unstarted.delete(partitionKey(partition));
+  }
+
+  /** Returns when the sink first read a partition, if that is known. Its later commits keep that time. */
+  trackStartTime(place: TopicPartition & { readonly offset: number }, metadata = ''): number | undefined {
+    const nowMs = Math.floor(this.#options.clock.now());
+    const match = START_TIME.exec(place.offset === 0 ? `moldau.started=${nowMs}` : metadata);
+    this.#startTimes.set(partitionKey(place), match?.[0] ?? '');
+    return match === null ? undefined : Number(match[1]);
   }
 
   /** Set if no periodic commit has succeeded for a while. */
@@ -107,7 +118,9 @@ export class OffsetCommitter {
       topic,
       partition,
       offset: position.offset,
-      metadata: `${prefix} ${toCommitMetadata(position)}`.trimStart(),
+      metadata: [prefix, this.#startTimes.get(partitionKey({ topic, partition })), toCommitMetadata(position)]
+        .filter(Boolean)
+        .join(' '),
     }));
     const starts = this.#uncommittedStarts();
     if (durable.length + starts.length === 0) return;

@@ -366,7 +366,9 @@ export class SinkTask {
         signal,
       });
       const place = { topic, partition, offset: commit?.offset ?? 0 };
-      if (!(await canMissTombstones(kafka, place, { nowMs: kafka.cluster.clock.now(), signal }))) return;
+      const startedAtMs = this.#committer.trackStartTime(place, commit?.metadata);
+      const nowMs = kafka.cluster.clock.now();
+      if (!(await canMissTombstones(kafka, place, { nowMs, startedAtMs, signal }))) return;
       logger.warn(
         { event: 'sink.deletes_missed', ...place },
         'compaction can have removed unread tombstones',

@@ -122,11 +122,13 @@ export interface RecoveryPoint {
 
 /** Lets a source repair its topics. The asynchronous methods throw RetriableError or KafkaError. */
 export interface SourceTopics {
-  /** Applies to the following records of this session. */
+  /** Applies to the following records of this session. The retention follows them to another topic. */
   setLayout(topic: string, layout: TopicLayout): void;
   /** Returns the bytes that the key converter writes for the key of a table. */
   encodeKey(topic: string, schema: DataSchema, key: unknown): Promise<Uint8Array | null>;
   findTransformEffect(topic: string): TransformEffect;
+  /** Returns the topic after the transforms that route by its name. */
+  findDestination(topic: string): string;
   /** Returns the original topic of the largest record that the last transaction has routed to this one. */
   findOrigin(topic: string): string | undefined;
   /** Omits the topics that do not exist, or that the source may not describe. */
@@ -204,6 +206,8 @@ export interface StoredKey {
   /** The record's header `__moldau.types`, if it has one. */
   readonly types: Uint8Array | null;
   readonly isTombstone: boolean;
+  /** A view of the fetch response. Absent for a tombstone. */
+  readonly value?: Uint8Array | undefined;
 }
 
 /**

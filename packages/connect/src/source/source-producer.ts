@@ -173,6 +173,7 @@ export class SourceProducer {
     return {
       setLayout: (topic, layout) => void this.#layouts.set(topic, layout),
       findTransformEffect: (topic) => conversion.transform?.findEffect(topic) ?? 'keeps-keys',
+      findDestination: (topic) => conversion.transform?.findDestination(topic) ?? topic,
       findOrigin: (topic) => this.#origins.get(topic)?.topic,
       describe: (topics) => this.#read(() => describeExtents(kafka, topics, scope.signal)),
       checkRecords: (records) => this.#read(() => checkRecords(kafka, records, scope.signal)),
@@ -326,7 +327,7 @@ export class SourceProducer {
         if (serialized !== undefined && internalTopics.includes(serialized.topic))
           throw new DataError(`A source cannot write to the internal topic ${serialized.topic}.`);
         if (serialized !== undefined && !this.#knownTopics.has(serialized.topic))
-          await this.#createTopic(serialized.topic);
+          await this.#createTopic(serialized.topic, record.topic);
       } catch (error) {
         if (record.fallback !== undefined && allowsFallback(error))
           await this.#serialize(record.fallback(error), reject, byTopic);
@@ -361,7 +362,7 @@ export class SourceProducer {
   }
 
   /** Creates a missing topic, if the source is configured to (KIP-158). */
-  async #createTopic(topic: string): Promise<void> {
+  async #createTopic(topic: string, origin = topic): Promise<void> {
     const { kafka, config } = this.#options;
     const target = scheduleTargetOf(topic);
     if (target !== undefined) {
@@ -371,7 +372,7 @@ export class SourceProducer {
     }
     const spec =
       target === undefined
-        ? specifyTopic(config, topic, this.#layouts.get(topic)?.retention)
+        ? specifyTopic(config, topic, this.#layouts.get(origin)?.retention)
         : { topic, partitions: 1, configs: SCHEDULE_TOPIC_CONFIGS };
     if (spec !== undefined) await createTopicIfMissing(kafka, spec);
     if (this.#knownTopics.size === MAX_KNOWN_TOPICS) this.#knownTopics.clear();

@@ -89,7 +89,13 @@ export async function* readKeys(
         for (const { key, value, headers } of recordsOf(batch)) {
           const types = headers.find((header) => header.key === TYPES_HEADER)?.value ?? null;
           const bytes = key && Buffer.from(key);
-          fetched.push({ partition, bytes, types: types && Buffer.from(types), isTombstone: value === null });
+          fetched.push({
+            partition,
+            bytes,
+            types: types && Buffer.from(types),
+            isTombstone: value === null,
+            value: value ?? undefined,
+          });
         }
       },
     });

@@ -87,6 +87,7 @@ export interface TransformAliases {
 
 export type TransformChain = Transform & {
   readonly findEffect: (topic: string) => TransformEffect;
+  readonly findDestination: (topic: string) => string;
   readonly appliesTo: (topic: string) => boolean;
   readonly hasEventRouter: boolean;
   readonly hidesEventFields: boolean;
@@ -135,7 +136,8 @@ export function planTransforms(
   const has = (...wanted: TransformDefinition[]): boolean =>
     steps.some(({ definition }) => wanted.includes(definition));
   return Object.assign(chain, {
-    findEffect: (topic: string) => findEffect(steps, topic),
+    findEffect: (topic: string) => traceSample(steps, topic).effect,
+    findDestination: (topic: string) => traceSample(steps, topic).topic,
     appliesTo: (topic: string) => steps.some(({ selects }) => selects(createSample(topic))),
     hasEventRouter: has(eventRouter),
     hidesEventFields: has(eventRouter, decodeLogicalMessage) && has(maskField, replaceField),
@@ -149,17 +151,17 @@ function createSample(topic: string): DataRecord {
   return { topic, ...position, key: data, value: data, headers: [] };
 }
 
-function findEffect(steps: readonly Step[], topic: string): TransformEffect {
+function traceSample(steps: readonly Step[], topic: string): { effect: TransformEffect; topic: string } {
   let record = createSample(topic);
   const { key } = record;
   let effect: TransformEffect = 'keeps-keys';
   for (const { definition, changesKeys, selects, apply } of steps) {
     if (!selects(record)) continue;
-    if (definition === eventRouter) return 'makes-events';
+    if (definition === eventRouter) return { effect: 'makes-events', topic };
     if (TOPIC_ROUTERS.has(definition)) record = apply(record)!;
     if (changesKeys || record.topic !== topic || record.key !== key) effect = 'changes-keys';
   }
-  return effect;
+  return { effect, topic: record.topic };
 }
 
 /** A predicate selects the records that a transform applies to (KIP-585). */

@@ -114,6 +114,7 @@ export class KafkaModel {
     return {
       encodeKey: (_topic, _schema, key) => Promise.resolve(Buffer.from(JSON.stringify(key))),
       setLayout: () => {},
+      findDestination: (topic) => topic,
       findTransformEffect: (topic) => (topic === routedTopic ? 'makes-events' : 'keeps-keys'),
       findOrigin: () => undefined,
       describe: (topics) =>

@@ -230,6 +230,7 @@ export class CaptureSession {
     else if (stored === undefined && slot !== undefined)
       repairs.onMissingOffsets(extents, start.position.lsn, start.endLsn);
     else if (stored === undefined) repairs.onFirstStart(extents);
+    if (plan.hasNewKeySchemas) repairs.repair(plan.tables, '"stable.key.schemas" has changed.');
     const isSameCluster = repairs.clusterId === extents.clusterId;
     repairs.checkTopics(extents);
     await this.#checkEarlierCommits(start, { isInTransaction: stored?.partial !== undefined, isSameCluster });
@@ -325,6 +326,7 @@ export class CaptureSession {
       config,
       formats: { ...config.configs, moneyScale },
       filter: this.#filter,
+      hasStableKeys: plan.hasStableKeys,
       canResend: (table: Table) => this.#work.repairs.canResend(table),
       hasEvents: (table: Table) => this.#work.repairs.hasEvents(table),
       onDiscarded: (reason: string) =>
@@ -355,6 +357,7 @@ export class CaptureSession {
         database,
         toUuid(random.bytes(16)),
         new RejectedEvents(config, repairs, logger, this.#transactions),
+        repairs.keyVersions,
       ),
       createFormat: (table) => {
         repairs.layOutTopic(table);

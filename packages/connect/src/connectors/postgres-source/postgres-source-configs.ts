@@ -124,10 +124,12 @@ export const CONFIG_DEF = {
       'and a retention that expires rows is reported. Default with the short name: true',
     { default: false },
   ),
-  'stable.key.schemas': boolean(
+  'stable.key.schemas': oneOf(
     'whether the integers of a key are always int64, and its fields have no defaults, so that a migration ' +
-      "from integer to bigint keeps each key's bytes and partition. Default with the short name: true",
-    { default: false },
+      "from integer to bigint keeps each key's bytes and partition. `auto` is true, unless Debezium or an " +
+      'earlier version has written the topics. Default with the short name: `auto`',
+    ['true', 'false', 'auto'],
+    { default: 'false' },
   ),
   'migration.copy.max.rows': integer(
     'the estimated rows up to which a table is copied again after a migration. A larger table is reported, and with 0 every table. Default with the short name: 10000000',
@@ -246,7 +248,7 @@ export type SourceConfigs = ParsedConfig<typeof CONFIG_DEF>;
 
 export const SHORT_NAME_DEFAULTS = {
   'whole.table.topics': 'true',
-  'stable.key.schemas': 'true',
+  'stable.key.schemas': 'auto',
   'publish.via.partition.root': 'true',
   'skipped.operations': 'none',
   'offset.mismatch.strategy': 'repair',

@@ -177,7 +177,7 @@ export class TablePlan {
       if (array !== Array.isArray(value)) continue;
       for (const label of [value].flat())
         if (typeof label === 'string' && !known.labels.includes(label))
-          this.addedLabels.add(`alter type ${known.type} add value if not exists ${quoteLiteral(label)}`);
+          this.addedLabels.add(`alter type ${known.type} add value if not exists ${toEscapeString(label)}`);
     }
   }
 
@@ -368,6 +368,7 @@ export function ddlStatement(table: string, plan: TablePlan): string | undefined
   return [...addedLabels, ...alter].join('; ') || undefined;
 }
 
-function quoteLiteral(text: string): string {
+/** Unlike a plain literal, it does not depend on the destination's standard_conforming_strings. */
+function toEscapeString(text: string): string {
   return `E'${text.replaceAll(/['\\]/g, '$&$&')}'`;
 }

@@ -79,13 +79,14 @@ async function write(
     config,
     formats: { ...config.configs, moneyScale: 2 },
     filter: new ColumnFilter(config.columnRules),
+    hasStableKeys: true,
     canResend: () => true,
     hasEvents: () => false,
     onDiscarded: (reason) => assert.fail(reason),
   });
   const counts = config.configs['provide.transaction.metadata'] && { counts: new Map<string, number>() };
   const origin = { xid: 700, time: toEventTime(1500), previousLsn: 8, ...counts };
-  const events = new EventWriter(config, 'shop', 'run', {} as RejectedEvents);
+  const events = new EventWriter(config, 'shop', 'run', {} as RejectedEvents, new Map());
   events.addChange(format, { ...change, oid: table.oid, lsn: 9 }, origin, false);
   events.addCommit(origin, 10);
   return events.drain();

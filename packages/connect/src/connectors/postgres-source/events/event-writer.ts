@@ -15,7 +15,13 @@ import type { SourceRecord } from '../../../source/source-api.ts';
 import { DELETE_HEADER } from '../../../sink/convert-records.ts';
 import { COPY_HEADER, INSERT_HEADER } from '../../../sink/insert-journal.ts';
 import { TYPES_HEADER } from '../../../converters/field-types.ts';
-import { FORMER_KEY_HEADER, type FormerKeyKind, KEY_VALUES_HEADER } from '../../former-key-header.ts';
+import {
+  FORMER_KEY_HEADER,
+  FORMER_VALUE_HEADER,
+  type FormerKeyKind,
+  KEY_VALUES_HEADER,
+  KEY_VERSION_HEADER,
+} from '../../former-key-header.ts';
 import { UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
 import { type CaptureConfig, qualify } from '../capture-config.ts';
 import type { RawEvent, RejectedEvents } from '../outbox/rejected-events.ts';
@@ -78,6 +84,8 @@ export interface FormerKey {
   readonly partition: number;
   /** The TYPES_HEADER of its last record. */
   readonly types: Uint8Array | null;
+  /** The value of that record, unless it is too large. */
+  readonly lastValue: Uint8Array | null;
 }
 
 type Header = readonly [string, string | Uint8Array];
@@ -102,13 +110,24 @@ export class EventWriter {
   readonly #config: CaptureConfig;
   readonly #database: string;
   readonly #rejected: RejectedEvents;
+  readonly #keyVersions: ReadonlyMap<string, number>;
   readonly #headers: readonly Header[];
   readonly #insertHeaders: readonly Header[];
   #now = toEventTime(0);
   #latestRowMs = 0;
 
-  /** @param runId identifies this run of the connector in the headers */
-  constructor(config: CaptureConfig, database: string, runId: string, rejected: RejectedEvents) {
+  /**
+   * @param runId identifies this run of the connector in the headers
+   * @param keyVersions the current KEY_VERSION_HEADER, by topic
+   */
+  constructor(
+    config: CaptureConfig,
+    database: string,
+    runId: string,
+    rejected: RejectedEvents,
+    keyVersions: ReadonlyMap<string, number>,
+  ) {
+    this.#keyVersions = keyVersions;
     this.#rejected = rejected;
     this.#config = config;
     this.#database = database;
@@ -212,12 +231,14 @@ export class EventWriter {
 
   /** The delete has no old row, because the key does not fit the table's columns. */
   addFormerKey(format: TableFormat, former: FormerKey, origin: Origin, lsn: number): void {
-    const { kind, bytes: keyBytes, partition, types } = former;
+    const { kind, bytes: keyBytes, partition, types, lastValue } = former;
     const headers: Header[] = [
       ...this.#headers,
       [FORMER_KEY_HEADER, kind],
       [KEY_VALUES_HEADER, former.values],
+      [KEY_VERSION_HEADER, String(this.#keyVersions.get(format.topic))],
     ];
+    if (lastValue !== null) headers.push([FORMER_VALUE_HEADER, lastValue]);
     if (types !== null) headers.push([TYPES_HEADER, types]);
     this.#add(
       format,
@@ -319,6 +340,8 @@ export class EventWriter {
     if (unavailable !== undefined) headers = [...headers, [UNAVAILABLE_HEADER, JSON.stringify(unavailable)]];
     const { topic, keySchema, valueSchema, typesHeader, hasExternalSchemas } = format;
     if (typesHeader !== undefined) headers = [...headers, typesHeader];
+    const keyVersion = this.#keyVersions.get(topic);
+    if (keyVersion !== undefined) headers = [...headers, [KEY_VERSION_HEADER, String(keyVersion)]];
     const value = { before, after, source, transaction, op, ts_ms: ms, ts_us: us, ts_ns: ns };
     const isEvent = format.hasEvents && (op === 'c' || op === 'r');
     const fallback = isEvent ? this.#createFallback(format, value, source['lsn'] as number) : undefined;

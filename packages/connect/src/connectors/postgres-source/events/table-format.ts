@@ -34,6 +34,8 @@ export interface TableFormatOptions {
   readonly config: CaptureConfig;
   readonly formats: FormatOptions;
   readonly filter: ColumnFilter;
+  /** See "stable.key.schemas". */
+  readonly hasStableKeys: boolean;
   /** Returns whether the source sends a table's rows again if the log loses them. */
   readonly canResend: (table: Table) => boolean;
   /** Returns whether a transform turns the table's rows into the events of an outbox. */
@@ -231,7 +233,7 @@ export class TableFormat {
     const isText = config.sendsAsText(this.table, column.name);
     const plain = isText ? textFormat() : formatOfType(column.type, formats, isKey);
     const format = mask?.apply(plain, column.type) ?? plain;
-    const isStable = isKey && config.configs['stable.key.schemas'];
+    const isStable = isKey && this.#options.hasStableKeys;
     return {
       name: config.toFieldName(column.name),
       index,

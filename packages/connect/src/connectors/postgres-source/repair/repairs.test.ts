@@ -89,6 +89,19 @@ test('events are reported, and never copied as a repair', async () => {
   }
 });
 
+test("after a reset, an outbox is copied only with Debezium's class name, which is reported", async () => {
+  for (const [raw, copies, warning] of [
+    [ROUTER, 0, /twice if .* LSN 0\/10 and/],
+    [{ ...ROUTER, ...DEBEZIUM }, 1, /twice if .* LSN 0\/0 and/],
+  ] as const) {
+    const { plan, repairs } = await open(raw);
+    plan.request(() => true, 'first');
+    repairs.onMissingOffsets(extents('a', 'x', 0), 16, 32);
+    assert.equal(plan.pending.length, copies);
+    assert.match(repairs.warnings.join(), warning);
+  }
+});
+
 test('no row is deleted from a topic whose keys can belong to something else', async () => {
   for (const [step, deletes] of [
     [{ 'transforms.a.type': 'ExtractNewRecordState' }, true],
@@ -269,6 +282,7 @@ async function open(raw: RawConfig, stored: Readonly<Record<string, SourceOffset
   const { transform } = planned!.conversion(clock as never);
   const topics = {
     findOrigin: () => undefined,
+    findDestination: (topic: string) => transform?.findDestination(topic) ?? topic,
     setLayout: () => {},
     findTransformEffect: (topic: string) => transform?.findEffect(topic) ?? 'keeps-keys',
   };

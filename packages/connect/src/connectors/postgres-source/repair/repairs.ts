@@ -46,7 +46,7 @@ const MISSING_DELETES = {
 export interface RepairsOptions {
   readonly config: CaptureConfig;
   readonly plan: SnapshotPlan;
-  readonly topics: Pick<SourceTopics, 'findTransformEffect' | 'setLayout'>;
+  readonly topics: Pick<SourceTopics, 'findTransformEffect' | 'findDestination' | 'setLayout'>;
   readonly clock: Pick<Clock, 'now'>;
   readonly logger: Logger;
 }
@@ -81,11 +81,14 @@ interface StoredRepairs {
   readonly clusterId: string | null;
   readonly topics: Readonly<Record<string, KnownTopic>>;
   readonly warnings: readonly Warning[];
+  readonly keyVersions?: Readonly<Record<string, number>>;
 }
 
 export class Repairs {
   /** True until the next call of `toOffsets`. */
   isChanged = false;
+  /** When the source last began to replace the keys of a topic, in ms since the Unix epoch. */
+  readonly keyVersions = new Map<string, number>();
   readonly #options: RepairsOptions;
   #extents: TopicExtents['topics'] = new Map();
   #clusterId: string | null = null;
@@ -97,7 +100,8 @@ export class Repairs {
     this.#options = options;
     if (stored === undefined) return;
     try {
-      const { clusterId, topics, warnings } = stored as unknown as StoredRepairs;
+      const { clusterId, topics, warnings, keyVersions = {} } = stored as unknown as StoredRepairs;
+      this.keyVersions = new Map(Object.entries(keyVersions));
       this.#clusterId = clusterId;
       this.#topics = new Map(Object.entries(topics).map(([name, known]) => [name, [...known]]));
       this.#warnings = warnings.map(({ table, text, timeMs }) => ({ table, text, timeMs }));
@@ -133,11 +137,11 @@ export class Repairs {
   /** How the topics differed from what their tables need, at the last call of `checkTopics`. */
   get topicWarnings(): string[] {
     const warnings = this.#options.plan.tables.flatMap((table) => {
-      const topic = this.#options.config.topicOf(table);
+      const topic = this.#destinationOf(table);
       const extent = this.#extents.get(topic);
       return extent && this.#isWhole(table) ? findTopicWarnings(topic, extent, this.#layoutOf(table)) : [];
     });
-    return warnings.slice(0, MAX_WARNINGS);
+    return [...new Set(warnings)].slice(0, MAX_WARNINGS);
   }
 
   /** The cluster's id at the last call of `checkTopics`, which can be from an earlier session. */
@@ -147,7 +151,9 @@ export class Repairs {
 
   /** The topics that `checkTopics` needs. */
   get topicNames(): string[] {
-    return this.#readableTables.map((table) => this.#options.config.topicOf(table));
+    return this.#options.plan.tables
+      .filter((table) => this.#effectOn(table) === 'keeps-keys' || this.#isWhole(table))
+      .map((table) => this.#destinationOf(table));
   }
 
   /** Makes the topics of these tables equal to them, or reports why it does not. */
@@ -184,12 +190,18 @@ export class Repairs {
 
   /** Called if the slot exists, but the offsets were reset or lost. */
   onMissingOffsets(extents: TopicExtents, slotLsn: number, endLsn: number): void {
+    const { config, plan } = this.#options;
+    if (config.repairsGaps) plan.cancel((table) => this.hasEvents(table));
+    // Debezium copies an outbox whenever it has no offset.
+    const copiesEvents = plan.tables.some(
+      (table) => this.hasEvents(table) && plan.pending.some(({ oid }) => oid === table.oid),
+    );
     // The slot is behind what was published, above all while it keeps WAL for a standby or the backup.
     this.#reportRepeatedEvents(
-      { fromLsn: slotLsn, toLsn: endLsn },
+      { fromLsn: copiesEvents ? 0 : slotLsn, toLsn: endLsn },
       'the source has started from its slot without a stored offset.',
     );
-    if (!this.#options.config.repairsGaps) return this.onFirstStart(extents);
+    if (!config.repairsGaps) return this.onFirstStart(extents);
     this.#reportLostEvents({ fromLsn: 0, toLsn: slotLsn, fromTimeMs: undefined });
     this.repair(this.#findTablesWithRecords(extents), 'The source has a slot, but no stored offset.');
   }
@@ -228,7 +240,9 @@ export class Repairs {
     const losses = found.filter(({ topic }) => topic !== config.heartbeatTopic);
     if (losses.length === 0) return;
     const topics = new Set(losses.map(({ topic }) => topic));
-    const otherTopics = topics.difference(new Set(this.topicNames));
+    const otherTopics = topics.difference(
+      new Set(this.#readableTables.map((table) => config.topicOf(table))),
+    );
     // The source does not know to which topic a transform has sent a table.
     const damaged = plan.tables.filter((table) =>
       this.#effectOn(table) === 'keeps-keys' ? topics.has(config.topicOf(table)) : otherTopics.size > 0,
@@ -365,7 +379,7 @@ export class Repairs {
 
   /** If the topic's configs are unknown, it assumes those with which the source creates the topic. */
   isCompacted(table: KeyedName): boolean {
-    const cleanup = this.#extents.get(this.#options.config.topicOf(table))?.cleanup;
+    const cleanup = this.#extents.get(this.#destinationOf(table))?.cleanup;
     return cleanup?.compacts ?? (this.#isWhole(table) && this.#hasUniqueKey(table));
   }
 
@@ -394,6 +408,13 @@ export class Repairs {
     return this.#effectOn(table) === 'keeps-keys';
   }
 
+  /** Called before the first delete of a former key. */
+  onRekeying(topic: string): void {
+    const nowMs = Math.floor(this.#options.clock.now());
+    this.keyVersions.set(topic, Math.max(nowMs, (this.keyVersions.get(topic) ?? 0) + 1));
+    this.isChanged = true;
+  }
+
   reportMissingDeletes(table: TableName, cause: keyof typeof MISSING_DELETES): void {
     this.#reportTable(
       table,
@@ -406,8 +427,14 @@ export class Repairs {
     if (!this.isChanged) return {};
     this.isChanged = false;
     const topics = Object.fromEntries(this.#topics);
+    const keyVersions = Object.fromEntries(this.keyVersions);
     return {
-      repairs: { clusterId: this.#clusterId, topics, warnings: this.#warnings } satisfies StoredRepairs,
+      repairs: {
+        clusterId: this.#clusterId,
+        topics,
+        warnings: this.#warnings,
+        keyVersions,
+      } satisfies StoredRepairs,
     };
   }
 
@@ -424,16 +451,23 @@ export class Repairs {
   /** Returns whether the table's topic is meant to have all its rows. */
   #isWhole(table: TableName): boolean {
     const isWanted = this.#options.config.configs['whole.table.topics'];
-    return isWanted && this.#effectOn(table) === 'keeps-keys' && this.canResend(table);
+    return isWanted && this.canResend(table);
   }
 
+  /** A transform can give several rows one key, or several tables one topic. */
   #hasUniqueKey(table: KeyedName): boolean {
+    if (this.#effectOn(table) !== 'keeps-keys') return false;
     return table.key.length > 0 && !this.#options.config.overridesKey(table);
   }
 
   #layoutOf(table: KeyedName): TopicLayout {
-    const keyPartitions = this.#topics.get(this.#options.config.topicOf(table))?.[1];
+    const known = this.#topics.get(this.#options.config.topicOf(table));
+    const keyPartitions = this.#effectOn(table) === 'keeps-keys' ? known?.[1] : undefined;
     return { retention: chooseRetention(this.#hasUniqueKey(table)), keyPartitions };
+  }
+
+  #destinationOf(table: TableName): string {
+    return this.#options.topics.findDestination(this.#options.config.topicOf(table));
   }
 
   #effectOn(table: TableName): TransformEffect {

@@ -154,6 +154,7 @@ export class TableSweep implements Disposable {
   }
 
   #finish(): void {
+    if (!this.#formerKeys.isEmpty) this.#context.repairs.onRekeying(this.#format.topic);
     this.#context.plan.endRemoval(this.pending, this.#formerKeys.isEmpty ? 'copying' : 'rekeying');
     this.#context.logger.info(
       { event: 'postgres.rows_deleted', table: qualify(this.#format.table), rows: this.#deletedRows },

@@ -61,6 +61,8 @@ export class IncrementalSnapshot implements Disposable {
   #visibility: Visibility | undefined;
   #held: HeldChunk | undefined;
   #sweep: TableSweep | undefined;
+  /** True if the last step was the sweep's. It emits no watermark that would wake the stream for the next. */
+  #hasSwept = false;
   #wait: { readonly reason: string; readonly sinceMs: number; readonly untilMs: number } | undefined;
   /** When a throttled copy may read its next chunk. */
   #nextChunkMs = -Infinity;
@@ -79,6 +81,10 @@ export class IncrementalSnapshot implements Disposable {
 
   /** True if `step` has work that does not depend on the stream. */
   get canStep(): boolean {
+    return this.#hasSwept || this.#canSweep;
+  }
+
+  get #canSweep(): boolean {
     return this.#held === undefined && this.#sweep?.canStep === true;
   }
 
@@ -89,7 +95,8 @@ export class IncrementalSnapshot implements Disposable {
     if (this.#held?.pending !== pending) this.#held = undefined;
     if (this.#sweep?.pending !== pending || pending?.repair === 'copying') this.#closeSweep();
     if (pending?.repair === 'rekeying' && this.#sweep === undefined) plan.beginRemoval(pending, false);
-    if (this.canStep) return await this.#sweep!.step();
+    this.#hasSwept = this.#canSweep;
+    if (this.#hasSwept) return await this.#sweep!.step();
     if (pending === undefined) {
       this.#open?.connection.close();
       this.#unseen.clear();

@@ -77,6 +77,39 @@ test('a table that was set aside is repaired by the next session', () => {
   assert.equal(restart(plan).next?.repair, 'deleting');
 });
 
+test('with no_data, a new table is reported instead of copied', async () => {
+  const plan = restart(
+    copyOrders(),
+    new CaptureConfig(await parseSourceConfigs({ 'snapshot.mode': 'no_data' })),
+  );
+  plan.update(publish(ORDERS, ITEMS));
+  assert.deepEqual([plan.pending, [...plan.divergences.keys()]], [[], ['public.items']]);
+});
+
+test('the topics of an earlier version keep their key schemas, unless the config changes them', async () => {
+  const { snapshots, tables } = copyOrders().toOffsets();
+  const upgraded = () => new SnapshotPlan(CONFIG, { ...snapshots, ...tables, hasStableKeys: undefined });
+  const stable = new CaptureConfig(await parseSourceConfigs({ 'stable.key.schemas': true }));
+  for (const [plan, ...expected] of [
+    [restart(copyOrders()), true, false],
+    [restart(upgraded()), false, false],
+    [restart(upgraded(), stable), true, true],
+  ] as const)
+    assert.deepEqual([plan.hasStableKeys, plan.hasNewKeySchemas], expected);
+});
+
+test('the keys that only a replica has outlast a truncate and another request', () => {
+  const plan = copyOrders();
+  plan.request(() => true, 'repair');
+  plan.next!.extraKeys = ['{"id":1}'];
+  plan.request(() => true, 'repair');
+  plan.beginRemoval(plan.next!, true);
+  plan.endRemoval(plan.next!);
+  assert.deepEqual(plan.next!.extraKeys, ['{"id":1}']);
+  plan.endRemoval(plan.next!);
+  assert.equal(plan.next!.extraKeys, undefined);
+});
+
 test('a malformed plan is rejected', () => {
   assert.throws(() => new SnapshotPlan(CONFIG, { pending: 1 }), ConnectorFailure);
 });

@@ -3,7 +3,7 @@
 //
 // Invariants:
 // - A new table is copied whenever the stream can lack some of its history, unless the config asks for no
-//   copy of the rows that existed before. `Migrations` decides about a table that already has a topic.
+//   copy. Missed inserts are then reported. `Migrations` decides about a table that already has a topic.
 // - If its topic can have rows that the table lacks, a truncate or deletes precede the copy.
 
 import { invariant } from '@moldau/primitives';
@@ -62,6 +62,7 @@ interface StoredPlan {
   }[];
   readonly newestOid: number;
   readonly requestId?: string | undefined;
+  readonly hasStableKeys?: boolean;
   readonly outbox?: string | undefined;
 }
 
@@ -69,6 +70,10 @@ interface StoredPlan {
 const RENAMED = -1;
 const MAX_FORMER_NAMES = 1000;
 const SET_ASIDE: Divergence = { extent: 'rows', reason: 'Its changes were skipped while it was set aside.' };
+const UNSTREAMED: Divergence = {
+  extent: 'values',
+  reason: 'It can have received rows before it was captured.',
+};
 
 export class SnapshotPlan {
   /** The tables to copy, in order. */
@@ -91,6 +96,8 @@ export class SnapshotPlan {
   /** A table with a higher OID is newer than the source. No table is, until the first update. */
   #newestOid = Infinity;
   #requestId: string | undefined;
+  /** Undefined if no earlier session has written keys. */
+  #hadStableKeys: boolean | undefined;
 
   /**
    * @param stored the two offsets merged, or undefined for a source that has copied nothing
@@ -100,7 +107,8 @@ export class SnapshotPlan {
     this.#config = config;
     this.#requestId = config.configs['snapshot.request.id'];
     if (stored === undefined) return;
-    const { outbox } = stored;
+    const { outbox, hasStableKeys } = stored;
+    this.#hadStableKeys = hasStableKeys === true;
     // The slot would advance past its events.
     if (typeof outbox === 'string' && outbox !== config.outbox && !config.configs['outbox.allow.change'])
       throw new ConnectorFailure(
@@ -128,8 +136,20 @@ export class SnapshotPlan {
     }
   }
 
+  /** Other key schemas would change the bytes and the partitions of the keys that the topics already have. */
+  get hasStableKeys(): boolean {
+    const mode = this.#config.configs['stable.key.schemas'];
+    return mode === 'auto' ? (this.#hadStableKeys ?? true) : mode === 'true';
+  }
+
+  /** True if the config has changed the key schemas since the previous session. */
+  get hasNewKeySchemas(): boolean {
+    return this.#hadStableKeys === !this.hasStableKeys;
+  }
+
   /** Records that Debezium has copied the tables that were published before the source took over. */
   adopt({ captured }: PublicationState): void {
+    this.#hadStableKeys = false;
     for (const table of captured) this.#tables.set(table.oid, describe(table));
   }
 
@@ -197,17 +217,17 @@ export class SnapshotPlan {
     const formerNames = new Set([...this.#formerNames, ...changed.values().map((oid) => known.get(oid)![1])]);
     this.#formerNames = [...formerNames].slice(-MAX_FORMER_NAMES);
     this.pending = this.pending.filter(({ oid }) => this.#tables.has(oid));
-    const isWanted = (table: CapturedTable): boolean =>
-      (changed.has(table.oid) && this.#config.includesInSnapshot(table)) ||
-      (!known.has(table.oid) &&
-        ((table.oid > this.#newestOid && !hasAllTables) || this.#config.includesInSnapshot(table)));
     // A copy would repeat the events that the stream has, and send the others out of order.
     const isStreamedOutbox = (table: CapturedTable): boolean =>
       (table.oid > this.#newestOid || known.has(table.oid)) && hasEvents(table);
-    this.request(
-      (table) => isWanted(table) && !isStreamedOutbox(table) && !formerNames.has(qualify(table)),
-      'first',
-    );
+    const isAdded = (table: CapturedTable): boolean =>
+      (changed.has(table.oid) || !known.has(table.oid)) &&
+      !isStreamedOutbox(table) &&
+      !formerNames.has(qualify(table));
+    this.request((table) => isAdded(table) && this.#config.includesInSnapshot(table), 'first');
+    for (const table of this.tables.filter(isAdded))
+      if (table.oid > this.#newestOid && !hasAllTables && !this.#config.includesInSnapshot(table))
+        this.addDivergence(qualify(table), UNSTREAMED);
     // A new table can be captured late, for example once it has a primary key.
     this.#newestOid = Math.min(this.#newestOid, newestOid);
     this.#applyRequest(hasEvents);
@@ -283,6 +303,7 @@ export class SnapshotPlan {
       pending.delete(oid);
       pending.set(oid, {
         oid,
+        extraKeys: earlier?.extraKeys,
         isFirstCopy: kind === 'first' || undefined,
         replaces: divergence?.extent === 'all' || earlier?.replaces,
         hasNewKey: divergence?.extent === 'keys' || earlier?.hasNewKey,
@@ -371,7 +392,7 @@ export class SnapshotPlan {
     const isEmptied = table.isThrottled === true && !this.#config.skippedOperations.includes('t');
     if (table.replaces !== true || isEmptied) table.repair = next;
     table.replaces = undefined;
-    table.extraKeys = undefined;
+    if (table.repair !== 'deleting') table.extraKeys = undefined;
     this.isChanged = true;
   }
 
@@ -412,6 +433,7 @@ export class SnapshotPlan {
       overlaps: this.#overlaps.map(({ visibility, ...rest }) => ({ ...rest, snapshot: visibility.text })),
       newestOid: this.#newestOid,
       requestId: this.#requestId,
+      hasStableKeys: this.hasStableKeys,
       outbox: this.#config.outbox,
     } satisfies StoredPlan;
     const names = new Set(this.#divergences.size === 0 ? [] : [...this.names, ...this.#formerNames]);

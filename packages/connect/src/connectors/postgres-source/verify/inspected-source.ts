@@ -49,6 +49,7 @@ export async function openInspectedSource(
   const options = {
     config,
     formats: { ...config.configs, moneyScale },
+    hasStableKeys: config.configs['stable.key.schemas'] !== 'false',
     canResend: () => false,
     hasEvents: () => false,
     onDiscarded: () => {},
