@@ -25,6 +25,7 @@ import {
   withKnownRows,
 } from './change-events.ts';
 import type { Graph } from './graph.ts';
+import { KEY_VERSIONS_KIND, withKeyVersions } from './key-versions.ts';
 import { tableQueries } from './queries.ts';
 import { DslStream, storedTable } from './streams-and-tables.ts';
 import { resolveVersion, VERSION_RULES } from './versions.ts';
@@ -121,7 +122,8 @@ export class Builder implements TopologyBuilder {
       values,
     });
     const node = storedTableNode(graph.repartition(rows, store.name), store, keepUnavailableColumns);
-    return storedTable(graph, withKnownRows(node)) as never;
+    const versions = graph.defineStore(`${store.name}-key-versions`, KEY_VERSIONS_KIND);
+    return storedTable(graph, withKeyVersions(withKnownRows(node), versions)) as never;
   }
 
   store<K, V>(name: string, options: Versioned<V> = {}): KeyValueStore<K, V> {

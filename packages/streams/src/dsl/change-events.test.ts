@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { json, string, topic } from '@moldau/client';
+import { deserialize, serialize } from 'node:v8';
+import { custom, json, string, topic } from '@moldau/client';
 import { testDriver } from '../test-driver.ts';
 
 const events = topic('shop.public.users', { key: string(), value: json<object>() });
@@ -46,6 +47,64 @@ it('deletes a former key, unless the row still has the same key in the table', a
     await send({ op: 'r', after: { id: 1, name: 'Ada' } });
     await send({ op: 'd', before: null }, { '__moldau.keyvalues': JSON.stringify(values) });
     assert.equal((await users.get(1)) !== undefined, isKept);
+  }
+});
+
+const VERSION = { '__moldau.keyversion': '100' };
+const toFormerHeaders = (...values: object[]) => ({
+  ...VERSION,
+  '__moldau.formerkey': 'replaced',
+  '__moldau.keyvalues': JSON.stringify(values),
+});
+
+it('ignores the late events of a former key, but not those of a source that was reset', async () => {
+  for (const options of [{}, { timestamp: () => 1 }]) {
+    const driver = testDriver();
+    const users = driver.cdcTable(events.name, {
+      key: (row: { id: number; name: string }) => row.id,
+      ...options,
+    });
+    for (const [time, op, name, headers, expected] of [
+      [101, 'r', 'new', VERSION, 'new'],
+      [50, 'u', 'old', {}, 'new'],
+      [51, 'd', 'old', {}, 'new'],
+      [102, 'd', 'old', toFormerHeaders({ id: 1 }), 'new'],
+      [103, 'd', 'new', VERSION, undefined],
+      [52, 'c', 'old', {}, undefined],
+      [104, 'c', 'reset', {}, 'reset'],
+    ] as const) {
+      const value = { ...changeAt(time, op, name), ts_ms: time };
+      await driver.send(events, { key: '{"id":1}', value, headers, timestamp: time });
+      assert.equal((await users.get(1))?.name, expected, `at ${time}`);
+    }
+  }
+});
+
+it('deletes the former key of a row whose key becomes a bigint, and then a date', async () => {
+  const typed = topic('typed', {
+    key: string(),
+    value: custom<object>({ name: 'v8', serialize, deserialize }),
+  });
+  const driver = testDriver();
+  const rows = driver.cdcTable(typed, {
+    key: ({ id }: { id: number | bigint | Date }) => (id instanceof Date ? id.getTime() : id),
+  });
+  const read = (id: unknown) => ({ op: 'r', after: { id }, source: { snapshot: 'incremental' } });
+  const listKeys = async () => {
+    const keys = [];
+    for await (const { key } of rows.range()) keys.push(key);
+    return keys;
+  };
+  await driver.send(typed, { key: '1', value: read(1) });
+  for (const [id, key] of [
+    [1n, 1n],
+    [new Date(7), 7],
+  ] as const) {
+    await driver.send(typed, { key: '1', value: read(id) });
+    assert.deepEqual(await listKeys(), [key]);
+    const headers = { ...toFormerHeaders({ id: 1 }), '__moldau.formervalue': serialize(read(id)) };
+    await driver.send(typed, { key: '1', value: { op: 'd' }, headers });
+    assert.deepEqual(await listKeys(), []);
   }
 });
 

@@ -7,6 +7,7 @@ import type { RowMapping } from '../state/omitted-fields.ts';
 import { backdateTimeZero, readBackdating, withBackdating } from '../time/backdating.ts';
 import type { Backdate, Backdating, Forward, Source, TaskContext } from '../topology/node.ts';
 import { hasLargeNumber, parseExactJson } from './change-event-json.ts';
+import { FORMER_KEY_HEADER, KEY_VERSION_HEADER, SENT_HEADER, takeHeader } from './key-versions.ts';
 
 /** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
 const UNAVAILABLE = '__debezium_unavailable_value';
@@ -18,9 +19,16 @@ const DELETE_HEADER = '__moldau.delete';
 const KEY_VALUES_HEADER = '__moldau.keyvalues';
 /** In a delete event, the values of the required columns that PostgreSQL has not sent. */
 const STAND_INS = new Set<unknown>([0, '', '00000000-0000-0000-0000-000000000000']);
+/** On that delete, the value of the key's last event. Unlike JSON, it has the types that `key` has seen. */
+const FORMER_VALUE_HEADER = '__moldau.formervalue';
+const TRUNCATED =
+  'the table was truncated, and the event does not name the deleted rows. Skipping it would keep them. Create ' +
+  'the topic again with cleanup.policy=compact, copy the table with "moldau cdc --copy", and reset the application';
 
 interface ChangeEvent {
   readonly op?: unknown;
+  /** When the connector has sent the event. */
+  readonly ts_ms?: unknown;
   readonly before?: object | null;
   readonly after?: object | null;
   /** `ts_ms` is the time of the commit, or of the snapshot. */
@@ -39,28 +47,48 @@ export function readChangeEvents(
   /** The record key of the previous event, if that was a deletion. */
   let deletedKey: unknown;
   const applyEvent = (recordKey: unknown, event: ChangeEvent, timestamp: number): void => {
-    if (event.op === 't')
-      throw new TypeError('the table was truncated, and the event does not name the deleted rows');
+    if (event.op === 't') throw new TypeError(TRUNCATED);
     const row = rowOf(event);
     if (typeof row !== 'object' || row === null)
       throw new TypeError('the value is not a change event with `op`, `before` and `after`');
     const key = keyOf(row);
     checkKey(key, row);
     if (event.op === 'd') checkDeletedKey(key, recordKey, keyOf);
+    if (event.op === 'd' || event.source?.snapshot === 'incremental') deleteOtherWidth(key, timestamp);
+    if (source.changeTime === 'option') addHeader(context, SENT_HEADER, String(event.ts_ms));
     forward(key, event.op === 'd' ? null : row, timestamp);
   };
+  /** A migration between integer and bigint keeps the topic's keys, but Avro then decodes another type. */
+  const deleteOtherWidth = (key: unknown, timestamp: number): void => {
+    if (source.value.name.includes('json')) return;
+    const other = Number.isInteger(key) ? BigInt(key as number) : toNarrowKey(key);
+    if (isDeepStrictEqual(other, key)) return;
+    const { headers } = context;
+    takeHeader(context, KEY_VERSION_HEADER);
+    addHeader(context, FORMER_KEY_HEADER, 'replaced');
+    forward(other, null, timestamp);
+    context.headers = headers;
+  };
+  const decode = (bytes: Uint8Array): ChangeEvent =>
+    unwrap(source.value.deserialize(bytes, source.topic, 'value'))!;
+  /** `key` need not accept the columns of a former key, or their JSON. */
+  const findKey = (row: object | null | undefined): unknown => {
+    try {
+      return (row && keyOf(row)) ?? null;
+    } catch {
+      return null;
+    }
+  };
   const deleteFormerKey = (values: Uint8Array, timestamp: number): void => {
-    const [former = null, current] = (parseExactJson(values) as object[]).map((row) => keyOf(row));
-    // The row can already have arrived from the partition of its new key.
-    if (former !== null && !isDeepStrictEqual(former, current)) forward(former, null, timestamp);
+    const [former = null, current] = (parseExactJson(values) as object[]).map(findKey);
+    const last = takeHeader(context, FORMER_VALUE_HEADER);
+    const key = last === undefined ? former : findKey(rowOf(decode(last)));
+    if (isIncomplete(key)) return context.count('dropped');
+    // Otherwise the row's next event replaces it.
+    if (!isDeepStrictEqual(toNarrowKey(key), toNarrowKey(current))) forward(key, null, timestamp);
   };
   const applyTombstone = (recordKey: unknown, deletion: Uint8Array | undefined, timestamp: number): void => {
-    if (deletion !== undefined)
-      return applyEvent(
-        recordKey,
-        unwrap(source.value.deserialize(deletion, source.topic, 'value'))!,
-        timestamp,
-      );
+    if (deletion !== undefined) return applyEvent(recordKey, decode(deletion), timestamp);
     const columns = parseJsonKey(recordKey);
     const key = columns && keyOf(columns);
     if (isIncomplete(key)) context.count('dropped');
@@ -205,12 +233,16 @@ function backdateUpdate(event: ChangeEvent | null, time: number, sentAt: number)
   return event.op === 'u' || event.op === 'd' ? { kind: 'update', since: time, timestamp: time } : undefined;
 }
 
-/** Returns the value of a header, which the outputs then lack. */
-function takeHeader(context: TaskContext, header: string): Uint8Array | undefined {
-  const headers = [...(context.headers ?? [])];
-  const value = headers.find(([name]) => name === header)?.[1] ?? undefined;
-  if (value !== undefined) context.headers = headers.filter(([name]) => name !== header);
-  return value;
+function addHeader(context: TaskContext, name: string, text: string): void {
+  context.headers = [...(context.headers ?? []), [name, Buffer.from(text)]];
+}
+
+/** Returns the key with numbers in place of its bigints. */
+function toNarrowKey(key: unknown): unknown {
+  if (typeof key === 'bigint') return Number(key);
+  if (Array.isArray(key)) return key.map(toNarrowKey);
+  if (typeof key !== 'object' || key?.constructor !== Object) return key;
+  return Object.fromEntries(Object.entries(key).map(([name, value]) => [name, toNarrowKey(value)]));
 }
 
 /** Returns the columns of a record's key, or undefined if it has another format. */

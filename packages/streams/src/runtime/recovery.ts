@@ -363,16 +363,17 @@ async function findStart(
 
 /** Warns about the tables that a task has not read for so long that their topics can lack tombstones. */
 export async function reportMissedDeletes(
-  env: Environment,
+  { env, description: { startedAtMs }, signal }: Recovery,
   { inputs }: TaskToRecover,
   { offsets }: RecoveredTask,
-  signal: AbortSignal,
 ): Promise<void> {
   for (const [index, { topic, partition, source }] of inputs.entries()) {
     if (source.kind !== 'table') continue;
     const place = { topic, partition, offset: offsets[index]!.offset };
     if (
-      await retry(env, signal, () => canMissTombstones(env.kafka, place, { nowMs: env.clock.now(), signal }))
+      await retry(env, signal, () =>
+        canMissTombstones(env.kafka, place, { nowMs: env.clock.now(), startedAtMs, signal }),
+      )
     )
       env.logger.warn(
         { event: 'streams.deletes_missed', ...place },

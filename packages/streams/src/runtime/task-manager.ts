@@ -298,8 +298,9 @@ export class TaskManager {
     const env = this.#env;
     const { clock, config, topology, counters, state } = env;
     const { signal } = this.#stopped;
-    const recovered = await recoverTask({ ...this.#options, env, restorer: this.restorer, signal }, assigned);
-    await reportMissedDeletes(env, assigned, recovered, signal);
+    const recovery = { ...this.#options, env, restorer: this.restorer, signal };
+    const recovered = await recoverTask(recovery, assigned);
+    await reportMissedDeletes(recovery, assigned, recovered);
     signal.throwIfAborted();
     const retries = new RetryPolicy(config.retry ?? {}, env.kafka.cluster.random);
     recovered.rollBack();

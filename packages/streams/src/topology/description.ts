@@ -50,6 +50,8 @@ export interface Description {
   readonly stateInputs?: readonly StateInput[];
   /** Where the latest topology starts to read a new stream. */
   readonly from?: 'earliest' | 'latest';
+  /** The time of the first start, or of the first after a reset. Older descriptions lack it. */
+  readonly startedAtMs?: number | undefined;
 }
 
 /**
@@ -58,7 +60,15 @@ export interface Description {
  * @throws StreamsError INCOMPATIBLE_CHANGE if the existing state would give wrong results
  */
 export function describeTopology(
-  { topology, config }: { readonly topology: Topology; readonly config: Pick<Description, 'from'> },
+  {
+    topology,
+    config,
+    clock,
+  }: {
+    readonly topology: Topology;
+    readonly clock: { now(): number };
+    readonly config: Pick<Description, 'from'>;
+  },
   counts: PartitionCounts,
   previous: Description | undefined,
 ): Description {
@@ -110,6 +120,7 @@ export function describeTopology(
     tableOutputs: topology.nodes.flatMap(({ backfill, sinks }) => (backfill && sinks ? backfill.id : [])),
     stateInputs: listStateInputs(topology),
     from: config.from ?? 'earliest',
+    startedAtMs: previous === undefined ? clock.now() : previous.startedAtMs,
   };
   const isSame = JSON.stringify(next) === JSON.stringify(previous);
   return isSame ? previous! : { ...next, revision: next.revision + 1 };
