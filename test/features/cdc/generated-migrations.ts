@@ -75,7 +75,7 @@ async function compare(
     .map(({ row }) => toText(row))
     .sort();
   const subject = `${table} after:\n${history.slice(-4).join(';\n')}\n`;
-  for (const copy of copies.filter((each) => each.has?.(table) ?? true)) {
+  for (const copy of copies) {
     let actual: string[] = [];
     const findReport = (): string | undefined =>
       [f.status.reason, f.status.warning].find((text) => text?.includes(`--copy public.${table}`)) ??

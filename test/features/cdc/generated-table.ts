@@ -181,17 +181,18 @@ export class GeneratedTable {
     const id = this.#id;
     const name = `k${++this.#counter}`;
     const dropKey = `do $$ begin execute (select 'alter table ${t} drop constraint ' || conname from pg_constraint
-      where conrelid = '${t}'::regclass and contype = 'p'); end $$; alter table ${t}`;
+      where conrelid = '${t}'::regclass and contype = 'p'); end $$;
+      alter table ${t} drop if exists uuid; alter table ${t}`;
     return [
       () => {
-        this.#id = name;
-        return `alter table ${t} rename ${id} to ${name}`;
+        this.#id = `id_${name}`;
+        return `alter table ${t} rename ${id} to ${this.#id}`;
       },
       () => {
         this.#hasTextId = !this.#hasTextId;
         return `alter table ${t} alter ${id} type ${this.#hasTextId ? 'text' : `int using ${id}::int`}`;
       },
-      () => `${dropKey} add ${name} uuid primary key default gen_random_uuid()`,
+      () => `${dropKey} add uuid uuid primary key default gen_random_uuid()`,
       () => `${dropKey} add ${name} int default 1, add primary key (${name}, ${id})`,
       () => `${dropKey} add primary key (${id})`,
     ];
@@ -200,6 +201,11 @@ export class GeneratedTable {
   #pick<T>(items: readonly T[]): T {
     return items[this.#random.integer(items.length)]!;
   }
+}
+
+/** The `key` function of an application that knows every key that the table can have. */
+export function readKey(row: Readonly<Record<string, unknown>>): unknown {
+  return row['uuid'] ?? Object.entries(row).find(([name]) => name.startsWith('id'))?.[1];
 }
 
 function toBounds(partition: number): string {

@@ -6,7 +6,7 @@ import { recordInto } from '@moldau/connect/test-support';
 import { SchemaRegistry } from '@moldau/registry';
 import { streams } from '@moldau/streams';
 import { type Fixture, type Json, type RawRecord, sinkConfig, toEvent } from './fixture.ts';
-import type { GeneratedTable } from './generated-table.ts';
+import { type GeneratedTable, readKey } from './generated-table.ts';
 
 export const PARTITIONS = 3;
 
@@ -19,8 +19,6 @@ export interface CopyContext {
 
 export interface TableCopy {
   readonly name: string;
-  /** Default: true. */
-  has?(table: string): boolean;
   read(table: string): Promise<readonly object[]>;
   restart?(): Promise<void>;
   /** Returns why the copy has stopped, if it has. */
@@ -64,21 +62,17 @@ export function openTopics({ f, format, tables }: CopyContext): TableCopy {
   };
 }
 
-/** The application's `key` function names the key, so another key needs another deployment. */
 export async function openCdcTables({ f, format, tables }: CopyContext): Promise<TableCopy> {
   const value = format === 'avro' ? openRegistry(f).avro<Json>() : json<Json>();
   const app = f.cleanup.use(streams(f.kafka, { id: `${f.name}-app`, stateDirectory: f.options.scratch() }));
   const open = (name: string) => {
     const topic = { name: topicOf(f, name), value };
-    return app.cdcTable(topic, { key: (row: { id: unknown }) => Number(row.id) });
+    return app.cdcTable(topic, { key: readKey });
   };
-  const stores = new Map(
-    tables.filter(({ kind }) => kind !== 'rekeyed').map(({ name }) => [name, open(name)]),
-  );
+  const stores = new Map(tables.map(({ name }) => [name, open(name)]));
   await app.start();
   return {
     name: 'cdcTable()',
-    has: (table) => stores.has(table),
     async read(table) {
       const rows: object[] = [];
       for await (const row of stores.get(table)!.range()) rows.push(row.value);

@@ -58,6 +58,38 @@ export const CASES: CaseTable = {
     await f.until(() => f.status.warning === undefined);
   },
 
+  async 'the topic to which a transform routes a table keeps its rows, or is reported'(f) {
+    await f.sql(`${TABLE}; ${insert(1, 1)}; alter table t rename to routed`);
+    await f.start({
+      transforms: 'a',
+      'transforms.a.type': 'RegexRouter',
+      'transforms.a.regex': '(.*)routed',
+      'transforms.a.replacement': '$1t',
+    });
+    await f.events('t', 1);
+    const configs = await f.kafka.admin.configs.describe({ type: 'topic', name: topicOf(f) });
+    assert.equal(configs.get('retention.ms')?.value, '-1');
+    await configure(f, { 'retention.ms': days(7) });
+    await f.until(() => /public\.t expires rows.*retention.ms=-1/.test(f.status.warning ?? ''));
+  },
+
+  async 'readers that restart during their first load of old records report no missed deletes'(f) {
+    await f.sql(TABLE);
+    const configs = { 'cleanup.policy': 'compact' };
+    await f.kafka.admin.topics.create({ topic: topicOf(f), partitions: 1, configs });
+    const producer = f.cleanup.use(f.kafka.producer());
+    for (const first of [1, 4]) {
+      for (const after of await f.sql(`${insert(first, first + 2)} returning *`))
+        await producer.send(topicOf(f), {
+          key: JSON.stringify({ id: after.id }),
+          value: JSON.stringify({ op: 'c', before: null, after, source: { schema: 'public', table: 't' } }),
+          timestamp: Date.now() - days(100),
+        });
+      const converters = { 'key.converter.schemas.enable': false, 'value.converter.schemas.enable': false };
+      assert.deepEqual(await readBoth(f, 'new', 'json', converters), []);
+    }
+  },
+
   async "an event meets its transaction's row, or an older snapshot's, across a restart"(f) {
     const events = topic(`${f.name}-events`, { key: json<number>(), value: json<string>() });
     const config = { 'outbox.topics': events.name, 'topic.creation.default.partitions': 3 };

@@ -91,8 +91,8 @@ const DESTINATIONS: Readonly<Record<string, Destination>> = {
 
   async cdc(deployment) {
     const differences = await deployment.sql(`
-      select id, orders.total, orders_copy.total as copy from orders full join orders_copy using (id)
-      where orders.total is distinct from orders_copy.total order by id`);
+      select id, to_jsonb(orders) as row, to_jsonb(orders_copy) as copy from orders full join orders_copy using (id)
+      where to_jsonb(orders) is distinct from to_jsonb(orders_copy) order by id`);
     assert(differences.length === 0, `the copy differs from the table: ${JSON.stringify(differences)}`);
   },
 };

@@ -43,6 +43,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   restore: { weight: 3, run: restore },
   'restore-without-wal': { weight: 2, run: (deployment) => restore(deployment, releaseWal) },
   migrate: { weight: 2, run: migrate, service: 's3' },
+  'alter-table': { weight: 4, run: alterTable },
   'recreate-topic': { weight: 2, run: recreateTopic },
   deploy: { weight: 4, run: deploy, canFollow: (earlier) => !earlier.includes('deploy') },
   // A cluster uses the clock of PostgreSQL, which is not shifted. The idle week ends at the real time.
@@ -249,6 +250,24 @@ async function migrate(deployment: Deployment): Promise<void> {
   primary.disk = deployment.newDisk();
   await deployment.moldau(`migrate --from ${cluster} --to ${primary.disk}/data`);
   await deployment.startBroker(primary);
+}
+
+/** Changes the orders in ways that stream no rows. The worker is killed after one of the migrations. */
+async function alterTable(deployment: Deployment): Promise<void> {
+  const column = `c${deployment.schemaVersion}`;
+  const migrations = [
+    `alter table orders add ${column} int not null default 7`,
+    'alter table orders alter id type bigint, alter total type bigint using total + 1',
+    `alter table orders rename ${column} to ${column}_renamed`,
+    `lock orders; create table next (like orders including all); insert into next select * from orders where id % 5 <> 0;
+      drop table orders; alter table next rename to orders`,
+  ];
+  const killedAfter = deployment.options.random.integer(migrations.length);
+  for (const [index, migration] of migrations.entries()) {
+    await deployment.sql(migration);
+    await deployment.runLoad();
+    if (index === killedAfter) await killWorker(deployment);
+  }
 }
 
 /** Deletes `events` while its consumers run, and creates it again. */
