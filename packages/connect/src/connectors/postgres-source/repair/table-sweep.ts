@@ -18,6 +18,8 @@ import type { Chunk } from '../snapshot/table-reader.ts';
 import { FormerKeys } from './former-keys.ts';
 import { conformKey, KeySweep } from './key-sweep.ts';
 
+const PROGRESS_INTERVAL_MS = 10_000;
+
 export class TableSweep implements Disposable {
   readonly pending: PendingTable;
   /** Where the next chunk of the table starts. */
@@ -27,6 +29,7 @@ export class TableSweep implements Disposable {
   readonly #formerKeys: FormerKeys;
   readonly #format: TableFormat;
   readonly #topicKeys: AsyncIterator<readonly StoredKey[], void>;
+  #progressAtMs: number;
   #deletedRows = 0;
   #isCopied = false;
   #hasMovedKeys = false;
@@ -36,6 +39,7 @@ export class TableSweep implements Disposable {
     this.#context = context;
     this.pending = pending;
     this.#format = format;
+    this.#progressAtMs = context.clock.monotonic();
     this.#keys = new KeySweep(format.keySchema!);
     this.#formerKeys = new FormerKeys(format.keySchema!, format.rowSchema);
     this.#topicKeys = context.topics.readKeys(format.topic);
@@ -47,6 +51,7 @@ export class TableSweep implements Disposable {
   }
 
   async step(): Promise<void> {
+    this.#noteProgress();
     if (this.#keys.state === 'reading-topic') await this.#readTopic();
     else if (this.#keys.state === 'deleting') this.#addDeletes();
     else if (this.#isCopied) this.#deleteUnmatchedKeys();
@@ -60,6 +65,7 @@ export class TableSweep implements Disposable {
 
   /** Called when the stream has reached the watermark of a chunk. */
   onChunk({ cursor, isLast }: Chunk): void {
+    this.#noteProgress();
     this.cursor = cursor;
     if (isLast) this.#keys.endTable();
   }
@@ -88,6 +94,14 @@ export class TableSweep implements Disposable {
   [Symbol.dispose](): void {
     this.#keys[Symbol.dispose]();
     this.#formerKeys[Symbol.dispose]();
+  }
+
+  #noteProgress(): void {
+    const { clock, plan } = this.#context;
+    if (clock.monotonic() - this.#progressAtMs < PROGRESS_INTERVAL_MS) return;
+    this.#progressAtMs = clock.monotonic();
+    this.pending.sweptAtMs = clock.now();
+    plan.isChanged = true;
   }
 
   async #readTopic(): Promise<void> {

@@ -31,6 +31,8 @@ export interface PendingTable {
   extraKeys?: readonly string[] | undefined;
   /** True if the copy follows a migration, so that its rate is limited. */
   isThrottled?: boolean | undefined;
+  /** When the search for deleted rows last advanced. `moldau cdc verify` takes that as progress. */
+  sweptAtMs?: number | undefined;
   /** The number of rows that have been published. */
   rows?: number | undefined;
   /** The key of the last row that was published, and the columns and types of that key. */
