@@ -81,6 +81,12 @@ export class Scheduler extends BaseService<CloseOptions> {
     return this.#tasks.get(target)?.isIdle(offset) === true;
   }
 
+  /** Returns the first time after `nowMs` at which a target's next schedule is due, or Infinity. */
+  nextDueMs(nowMs: number): number {
+    const times = Array.from(this.#tasks.values(), ({ nextDueMs }) => nextDueMs);
+    return Math.min(...times.filter((dueMs) => dueMs > nowMs));
+  }
+
   collectMetrics(): MetricFamily[] {
     return schedulerMetrics([...this.#tasks.values()], this.#lateness);
   }

@@ -153,6 +153,7 @@ export class TestBroker implements Service {
     this.#clock = new TestClock(
       options.clock ?? 'real',
       () => this.#run && this.#scheduler.whenIdle(this.#run.running),
+      (nowMs) => this.#scheduler.nextDueMs(nowMs),
     );
     this.#security = options.secure === true ? createTestSecurity(HOST) : undefined;
     this.#config = parseTestConfig({ ...this.#security?.config, ...options.config });

@@ -11,7 +11,8 @@
 // heartbeat and is removed. It does wait for the broker's own scheduler, which is also a client.
 //
 // The broker's periodic timers fire thousands of times in a day. After MAX_EXACT_TIMERS timers, `advance`
-// therefore covers the rest in at most MAX_STEPS steps, and a timer fires at the end of its step.
+// therefore covers the rest in at most MAX_STEPS steps, and a timer fires at the end of its step. A step also
+// ends when a schedule is due, up to MAX_SCHEDULE_STOPS times, so that a repeating job misses no occurrence.
 //
 // Invariants:
 // - `monotonic` never decreases.
@@ -38,6 +39,7 @@ const MAX_TIMEOUT_MS = 0x7fffffff;
 
 const MAX_EXACT_TIMERS = 300;
 const MAX_STEPS = 50;
+const MAX_SCHEDULE_STOPS = 2000;
 
 interface PendingTimer extends Timer {
   /** When the timer is due, in `monotonic` time. */
@@ -60,9 +62,18 @@ export class TestClock implements ControllableClock {
   #realTimerAtMs = Infinity;
   readonly #advancing = new Mutex();
   readonly #whenIdle: () => Promise<void> | undefined;
+  readonly #nextDueMs: (nowMs: number) => number;
 
-  /** @param whenIdle is awaited before time moves on */
-  constructor(mode: ClockMode, whenIdle: () => Promise<void> | undefined = () => undefined) {
+  /**
+   * @param whenIdle is awaited before time moves on
+   * @param nextDueMs returns the wall-clock time at which the next schedule is due
+   */
+  constructor(
+    mode: ClockMode,
+    whenIdle: () => Promise<void> | undefined = () => undefined,
+    nextDueMs: (nowMs: number) => number = () => Infinity,
+  ) {
+    this.#nextDueMs = nextDueMs;
     this.#whenIdle = whenIdle;
     this.#mode = mode;
   }
@@ -113,10 +124,15 @@ export class TestClock implements ControllableClock {
     const end = this.monotonic() + ms;
     await this.#settle();
     let fired = 0;
+    let stops = 0;
     for (let next = this.#earliest(end); next !== undefined; next = this.#earliest(end)) {
       const now = this.monotonic();
       const stepEnd = fired++ < MAX_EXACT_TIMERS ? now : Math.min(end, now + ms / MAX_STEPS);
-      if (next.dueMs > now) this.#advancedMs += Math.max(next.dueMs, stepEnd) - now;
+      if (next.dueMs > now) {
+        const scheduleDue = this.#nextDueMs(this.now()) - this.#wallAtStartMs;
+        const stopsEarly = scheduleDue < stepEnd && stops++ < MAX_SCHEDULE_STOPS;
+        this.#advancedMs += Math.max(next.dueMs, stopsEarly ? scheduleDue : stepEnd) - now;
+      }
       this.#fire(next);
       await this.#settle();
     }

@@ -24,6 +24,10 @@ export class TestScheduler {
     return this.#waitUntilIdle(running);
   }
 
+  nextDueMs(nowMs: number): number {
+    return this.#loaded?.nextDueMs(nowMs) ?? Infinity;
+  }
+
   /** A killed broker does not close its scheduler, which has timers in real time. */
   async close(): Promise<void> {
     const loading = this.#loading;

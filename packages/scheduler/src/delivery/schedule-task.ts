@@ -96,6 +96,11 @@ export class ScheduleTask {
     );
   }
 
+  /** When the first schedule is due, in ms since the Unix epoch. Infinity if none is known. */
+  get nextDueMs(): number {
+    return this.#reader?.nextDueMs ?? Infinity;
+  }
+
   /** Applies a lower memory limit. */
   enforceLimit(): void {
     this.#reader?.enforceLimit();
