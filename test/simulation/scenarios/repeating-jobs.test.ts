@@ -139,3 +139,27 @@ test('rejects an invalid declaration', () =>
         message,
       });
   }));
+
+test('racing declarations that change a job while it is due add each occurrence once', () =>
+  simulate({}, async (world) => {
+    const { kafka, mails, startMs } = setUp(world);
+    const instances = [mails, queue(world.connect(), 'mails')];
+    const rule = { every: 2 * SECOND };
+    await mails.repeat('a', rule, 'first');
+    const expected = Array.from({ length: 24 }, (_, round) => startMs + (round + 1) * rule.every);
+    for (const [round, dueMs] of expected.entries()) {
+      await world.sleep(dueMs - world.clock.now() - Math.floor(round / 2));
+      const priority = round % 4 < 2 ? 'high' : 'normal';
+      await Promise.all(instances.map((each) => each.repeat('a', rule, round, { priority })));
+    }
+    await world.sleep(SECOND / 2);
+    await mails.removeRepeat('a');
+    const added = [
+      ...(await readOccurrences(kafka, 'mails')),
+      ...(await readOccurrences(kafka, 'mails.high')),
+    ];
+    assert.deepEqual(
+      added.map(({ dueMs }) => dueMs).sort((a, b) => a - b),
+      expected,
+    );
+  }));

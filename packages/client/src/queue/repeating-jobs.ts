@@ -2,7 +2,9 @@
 // for the topic of its priority. The scheduler computes its times, so the client's clock does not matter.
 //
 // Invariants:
-// - An unchanged declaration writes nothing. A write would replace an occurrence that is due.
+// - An unchanged declaration writes nothing.
+// - A declaration that replaces an occurrence which is due adds that job itself. The order of the schedule
+//   topic decides this, so of the scheduler and any racing declarations, exactly one adds the job.
 // - Calls take effect in order, and each reads only what was appended since the previous one.
 
 import { inspect } from 'node:util';
@@ -12,6 +14,7 @@ import {
   decodeSchedule,
   encodeSchedule,
   findRepeatError,
+  OCCURRENCE_HEADER,
   type RepeatRule,
   SCHEDULE_ERROR_HEADER,
   SCHEDULE_TOMBSTONE_RETENTION_MS,
@@ -65,8 +68,25 @@ interface QueueParts {
   prepare(options: RepeatOptions): Promise<void>;
 }
 
+interface Declaration {
+  readonly job: RepeatingJob;
+  readonly digest: string;
+  /** When the broker appended this version, in ms since the Unix epoch. */
+  readonly appendedAt: number;
+  /** Since when the name has had this priority. */
+  readonly declaredAt: number;
+}
+
 /** The repeating jobs of one priority, by name. */
-type Declarations = Map<string, { readonly job: RepeatingJob; readonly digest: string }>;
+type Declarations = Map<string, Declaration>;
+
+/** What one record of a schedule topic has done. */
+interface Change {
+  readonly before: Declaration | undefined;
+  readonly after: Declaration | undefined;
+}
+
+type ChangeListener = (offset: number, change: Change) => void;
 
 interface TopicView {
   readonly topicId: string;
@@ -78,6 +98,7 @@ export class RepeatingJobs {
   readonly #queue: QueueParts;
   readonly #calls = new Mutex();
   readonly #views = new Map<Priority, TopicView>();
+  #onChange: ChangeListener | undefined;
 
   constructor(queue: QueueParts) {
     this.#queue = queue;
@@ -89,15 +110,19 @@ export class RepeatingJobs {
       const schedule = await this.#toSchedule(rule, value, options);
       const { priority = 'normal' } = options;
       await this.#queue.prepare(options);
-      await this.#removeFrom(
+      const moved = await this.#removeFrom(
         PRIORITIES.filter((each) => each !== priority),
         name,
       );
       const declarations = await this.#read(priority);
       const current = declarations.get(name);
       if (current === undefined) checkRoom(declarations, MAX_REPEATS);
-      if (current?.digest !== digestOf(schedule) || current.job.state === 'failed')
-        await this.#write(priority, id, schedule);
+      const isChanged = current?.digest !== digestOf(schedule) || current.job.state === 'failed';
+      const change = isChanged
+        ? await this.#write(priority, id, schedule)
+        : { before: undefined, after: current };
+      for (const dueMs of await findReplacedOccurrences(change, moved))
+        await this.#addOccurrence(priority, schedule, dueMs);
       await this.#awaitStart(priority, name);
     });
   }
@@ -112,7 +137,7 @@ export class RepeatingJobs {
   }
 
   remove(name: string): Promise<boolean> {
-    return this.#calls.run(() => this.#removeFrom(PRIORITIES, name));
+    return this.#calls.run(async () => (await this.#removeFrom(PRIORITIES, name)).length > 0);
   }
 
   async #toSchedule(rule: RepeatRule, value: unknown, options: RepeatOptions): Promise<ScheduleRecord> {
@@ -142,27 +167,42 @@ export class RepeatingJobs {
     };
   }
 
-  async #write(priority: Priority, id: string, schedule: ScheduleRecord): Promise<void> {
+  /** Without a schedule, it writes a tombstone. */
+  async #write(priority: Priority, id: string, schedule?: ScheduleRecord): Promise<Change> {
     const { cluster, producer } = this.#queue;
     const topic = this.#scheduleTopic(priority);
     await ensureTopic(cluster, topic, SCHEDULE_TOPIC_CONFIGS, START_TIMEOUT_MS);
-    const { value, headers } = encodeSchedule(schedule);
-    await producer.send(topic, {
-      key: id,
+    const { value, headers } =
+      schedule === undefined ? { value: null, headers: [] } : encodeSchedule(schedule);
+    const stored = await producer.send(topic, { key: id, value, headers: toPairs(headers) });
+    let own: Change = { before: undefined, after: undefined };
+    this.#onChange = (offset, change) => {
+      if (offset === stored.offset) own = change;
+    };
+    await this.#read(priority).finally(() => (this.#onChange = undefined));
+    return own;
+  }
+
+  async #addOccurrence(
+    priority: Priority,
+    { key, value, headers }: ScheduleRecord,
+    dueMs: number,
+  ): Promise<void> {
+    await this.#queue.producer.send(this.#queue.topic(priority).name, {
+      key,
       value,
-      headers: headers.map((each) => [each.key, each.value] as const),
+      headers: [...toPairs(headers), [OCCURRENCE_HEADER, String(dueMs)]],
     });
   }
 
-  async #removeFrom(priorities: readonly Priority[], name: string): Promise<boolean> {
+  async #removeFrom(priorities: readonly Priority[], name: string): Promise<Change[]> {
     const id = toScheduleId(name);
-    let isFound = false;
+    const removals: Change[] = [];
     for (const priority of priorities) {
       if (!(await this.#read(priority)).has(name)) continue;
-      await this.#queue.producer.cancelSchedule(this.#queue.topic(priority), id);
-      isFound = true;
+      removals.push(await this.#write(priority, id));
     }
-    return isFound;
+    return removals;
   }
 
   /** Without this, a job would silently never run on a cluster that has no scheduler. */
@@ -213,7 +253,7 @@ export class RepeatingJobs {
       partitions: [0],
       signal: this.#queue.cluster.closed,
       maxLagMs: SCHEDULE_TOMBSTONE_RETENTION_MS / 2,
-      apply: (batch) => applyBatch(declarations, priority, batch),
+      apply: (batch) => applyBatch(declarations, priority, batch, this.#onChange),
     });
     return { topicId: uuidToString(id), reader, declarations };
   }
@@ -223,12 +263,19 @@ export class RepeatingJobs {
   }
 }
 
-function applyBatch(declarations: Declarations, priority: Priority, batch: StateBatch): void {
+function applyBatch(
+  declarations: Declarations,
+  priority: Priority,
+  batch: StateBatch,
+  onChange: ChangeListener | undefined,
+): void {
   for (const record of recordsOf(batch)) {
     const id = Buffer.from(record.key ?? []).toString();
     if (!id.startsWith(ID_PREFIX)) continue;
     const name = id.slice(ID_PREFIX.length);
+    const before = declarations.get(name);
     declarations.delete(name);
+    if (!record.hasValue) onChange?.(record.offset, { before, after: undefined });
     const decoded = record.value && decodeSchedule(record.value, record.headers);
     if (decoded?.ok !== true) continue;
     const { repeat, due } = decoded.schedule;
@@ -240,8 +287,42 @@ function applyBatch(declarations: Declarations, priority: Priority, batch: State
     if (error !== undefined)
       job = { ...job, state: 'failed', reason: Buffer.from(error.value ?? []).toString() };
     else if (repeat.isStarted && 'atMs' in due) job = { ...job, state: 'running', nextAt: due.atMs };
-    declarations.set(name, { job, digest: digestOf(decoded.schedule) });
+    const appendedAt = record.timestamp;
+    const declaredAt = before?.declaredAt ?? appendedAt;
+    const after = { job, digest: digestOf(decoded.schedule), appendedAt, declaredAt };
+    declarations.set(name, after);
+    onChange?.(record.offset, { before, after });
   }
+}
+
+/**
+ * Returns the times of the occurrences that neither the new declaration nor those before it will add.
+ *
+ * @param moved the removals from the other priorities
+ */
+async function findReplacedOccurrences(
+  { before, after }: Change,
+  moved: readonly Change[],
+): Promise<number[]> {
+  if (after === undefined) return [];
+  const times = await Promise.all([
+    ...moved.map((removal) => findDueBy(removal.before, after.declaredAt)),
+    findDueBy(before, after.appendedAt),
+  ]);
+  return times.filter((dueMs) => dueMs !== undefined);
+}
+
+/** Returns the time of the next occurrence, unless it is after `limitMs`. */
+async function findDueBy(declaration: Declaration | undefined, limitMs: number): Promise<number | undefined> {
+  if (declaration === undefined || declaration.job.state === 'failed') return undefined;
+  const { job, appendedAt } = declaration;
+  if (job.state === 'running') return job.nextAt <= limitMs ? job.nextAt : undefined;
+  const first = await nextOccurrence(job.rule, appendedAt);
+  return first.ok && first.atMs <= limitMs ? first.atMs : undefined;
+}
+
+function toPairs(headers: ScheduleRecord['headers']): (readonly [string, Uint8Array | null])[] {
+  return headers.map(({ key, value }) => [key, value]);
 }
 
 function checkRoom({ size }: Declarations, limit: number): void {
