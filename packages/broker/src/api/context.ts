@@ -113,6 +113,8 @@ export interface ProcessContext extends StorageContext {
   readonly requestMetrics: RequestMetrics;
   /** `source` is set once the brokers exist, because it reads their state. */
   readonly activity: { readonly producers: ProducerRates; source?: ActivitySource };
+  /** Whether this process delivers scheduled records. */
+  readonly deliversSchedules: boolean;
   /** `host` is set once the brokers serve, and only if the process can run mirrors. */
   readonly mirrors: {
     host?: MirrorAccess;

@@ -37,7 +37,7 @@ import { ClientQuotas, QUOTA_TYPE_COUNT } from '../security/quotas/client-quotas
 import { createAuthenticationPolicy } from '../security/sasl/authentication-policy.ts';
 import { createAnonymousAuthenticator } from '../security/sasl/authenticator.ts';
 import { findPeerAddress } from './broker-addresses.ts';
-import { createShareServices } from './share-services.ts';
+import { applyPauses, createShareServices } from './share-services.ts';
 import { createPartitionVerifier, createTransactionCoordinator } from './transaction-services.ts';
 
 const METADATA = { request: metadataRequest, response: metadataResponse };
@@ -86,9 +86,7 @@ export class Broker {
         current.delegationTokens !== previous.delegationTokens
       )
         this.#server.checkCredentials();
-      // A group may have been resumed.
-      if (current.groupConfigs !== previous.groupConfigs)
-        for (const share of this.context.shares.partitions.all()) share.wake();
+      if (current.groupConfigs !== previous.groupConfigs) applyPauses(this.context.shares);
     });
     const base: BaseBrokerContext = {
       ...shared,

@@ -125,6 +125,14 @@ export function createShareServices(
   };
 }
 
+/** Call this when the group configs have changed, because a group may have been paused or resumed. */
+export function applyPauses(shares: ShareGroupServices): void {
+  for (const share of shares.partitions.all()) share.wake();
+  for (const groupId of shares.sessions.groupIds())
+    if (shares.getConfig(groupId).isPaused)
+      for (const { recalls } of shares.sessions.workersOf(groupId)) recalls.pause();
+}
+
 /** Releases the records of a session that has ended. A worker that may reconnect keeps them. */
 async function releaseRecords({ scheduler, shares }: BrokerContext, session: ShareSession): Promise<void> {
   const { groupId, memberId, isWorker, isClosing } = session;

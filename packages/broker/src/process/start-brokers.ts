@@ -334,7 +334,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       cleanup.push(() => host.close());
     }
     if (openFence !== undefined) await awaitStandbys(shared).finally(openFence);
-    if (loadScheduler !== undefined && config.schedulerEnabled && storage.logs.readOnly !== true) {
+    if (loadScheduler !== undefined && shared.deliversSchedules) {
       const host = new SchedulerHost(shared, storage.brokerIds, () => loadScheduler(running));
       cleanup.push(() => host.close());
     }
@@ -387,7 +387,7 @@ function createBatchWorkers(
 }
 
 function createProcessContext(
-  { runtime, config, logger, loadSchemaValidator }: StartOptions,
+  { runtime, config, logger, loadSchemaValidator, loadScheduler }: StartOptions,
   storage: Storage,
   memoryBudget: MemoryBudget,
   metrics: BrokerMetrics,
@@ -416,6 +416,7 @@ function createProcessContext(
     metrics,
     requestMetrics: new RequestMetrics(),
     activity: { producers: new ProducerRates() },
+    deliversSchedules: loadScheduler !== undefined && config.schedulerEnabled && logs.readOnly !== true,
     mirrors: { standbys: new Standbys(clock) },
     staticConfig: config,
     scheduler,

@@ -306,6 +306,8 @@ export class SharePartition implements PartitionWaiter {
 
   /** Archives the waiting records, which are all before `endOffset`. Resolves once that is persisted. */
   async purge(): Promise<{ ranges: readonly OffsetRange[]; endOffset: number } | ErrorCode> {
+    // The records that workers have returned for a pause wait only once that is persisted.
+    if (this.#options.config().isPaused) await this.#writes;
     if (this.closed) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
     this.followLogStart();
     const endOffset = this.fetchLimitOffset;

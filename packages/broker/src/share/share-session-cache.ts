@@ -12,6 +12,7 @@ import { ErrorCode } from '@moldau/protocol';
 import { nextInt32 } from '../resources/int32-counter.ts';
 import { FairPool, toHolderPath, type HolderPath, type PoolClient } from '../resources/fair-pool.ts';
 import { partitionIdKey } from '../storage/partition-log.ts';
+import { WorkerRecalls } from './worker-recalls.ts';
 
 export const FINAL_EPOCH = -1;
 export const INITIAL_EPOCH = 0;
@@ -54,6 +55,14 @@ export class ShareSessionCache {
   /** The total number of partitions in all sessions. */
   get partitions(): number {
     return this.#partitionPool.weight;
+  }
+
+  workersOf(groupId: string): ShareSession[] {
+    return [...(this.#sessions.get(groupId)?.values() ?? [])].filter(({ isWorker }) => isWorker);
+  }
+
+  groupIds(): Iterable<string> {
+    return this.#sessions.keys();
   }
 
   hasGroup(groupId: string): boolean {
@@ -159,6 +168,7 @@ export class ShareSession {
   epoch = 1;
   /** Whether the member has opted into the extensions for workers (docs/decisions/worker-sessions.md). */
   isWorker = false;
+  readonly recalls = new WorkerRecalls();
   /** Whether the member has sent the final epoch. */
   isClosing = false;
   /** True once the session has been closed, replaced or evicted, or its connection has closed. */

@@ -93,6 +93,9 @@ export interface ShareFetchLimit {
   readonly claimed?: readonly HeldRecord[];
 }
 
+/** Tells a worker which of its buffered records must not start. */
+export type Recall = Pick<ShareAcknowledgeResponse, 'isPaused' | 'purgedPartitions'>;
+
 const RENEW_VERSION = 2;
 const EMPTY_FETCHES_UNTIL_IDLE = 4;
 const metadataApi = { request: metadataRequest, response: metadataResponse };
@@ -126,6 +129,7 @@ export class ShareBrokerSession {
   #busy = false;
   #acknowledging = false;
   #emptyFetches = 0;
+  #recall: Recall | undefined;
   /** The partitions of the in-flight fetch, if it is an idle one that has not been interrupted. */
   #idlePartitions: readonly SharePartition[] | undefined;
 
@@ -177,6 +181,13 @@ export class ShareBrokerSession {
     this.#cluster
       .request(this.id, metadataApi, newMetadataRequest({ topics: [] }), { connectionKey })
       .catch(() => {});
+  }
+
+  /** Returns the recall of the last response once, if it had one. */
+  takeRecall(): Recall | undefined {
+    const recall = this.#recall;
+    this.#recall = undefined;
+    return recall;
   }
 
   add(partition: SharePartition, offset: number, acknowledgement: AcknowledgeType): void {
@@ -356,15 +367,18 @@ export class ShareBrokerSession {
   }
 
   async #send<
-    Result extends { readonly message: { readonly errorCode: number; readonly errorMessage: string | null } },
+    Result extends {
+      readonly message: Recall & Pick<ShareAcknowledgeResponse, 'errorCode' | 'errorMessage'>;
+    },
   >(sent: readonly PendingAcknowledgements[], request: () => Promise<Result>): Promise<Result> {
     this.#busy = true;
     this.#acknowledging = sent.length > 0;
     try {
       const response = await request();
-      const { errorCode, errorMessage } = response.message;
+      const { errorCode, errorMessage, isPaused, purgedPartitions } = response.message;
       if (errorCode !== 0) throw brokerError(errorCode, { message: errorMessage, broker: String(this.id) });
       this.#session.succeeded();
+      if (isPaused || purgedPartitions.length > 0) this.#recall = { isPaused, purgedPartitions };
       return response;
     } catch (error) {
       const failure =

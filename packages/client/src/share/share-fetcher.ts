@@ -352,6 +352,7 @@ export class ShareFetcher {
   async #run(broker: ShareBrokerSession, send: () => Promise<void>): Promise<void> {
     try {
       await send();
+      this.#applyRecall(broker);
       this.#brokerBackoff.recordSuccess(broker.id);
     } catch (error) {
       this.#handleFailure(error, broker);
@@ -442,7 +443,22 @@ export class ShareFetcher {
     for (const key of healthy) this.#partitionBackoff.recordSuccess(key);
     if (isMetadataStale) void this.#refresh();
     this.#scheduleLockCheck();
+    this.#applyRecall(broker);
     this.#events.received();
+  }
+
+  /** Discards the buffered records that were purged, and returns the others if the group is paused. */
+  #applyRecall(broker: ShareBrokerSession): void {
+    const recall = broker.takeRecall();
+    if (recall === undefined) return;
+    const purgedEnds = new Map(
+      recall.purgedPartitions.map((each) => [sharePartitionKey(each), each.endOffset]),
+    );
+    for (const held of this.#held.lockedBy(broker)) {
+      if (held.state !== 'buffered') continue;
+      const isPurged = held.raw.offset < (purgedEnds.get(sharePartitionKey(held.partition)) ?? 0);
+      if (isPurged || recall.isPaused) this.acknowledge(held, isPurged ? 'accept' : 'return');
+    }
   }
 
   #isTransient(partition: SharePartition, { code }: KafkaError): boolean {

@@ -7,7 +7,14 @@
 import type { Codec, Flexible } from '../codec.ts';
 import type { Reader } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec, notInVersion, readUnknownTags, readArray, writeArray } from '../codec.ts';
+import {
+  countUnknownTags,
+  defineCodec,
+  notInVersion,
+  readUnknownTags,
+  readArray,
+  writeArray,
+} from '../codec.ts';
 import { within } from '../protocol-error.ts';
 import { ZERO_UUID } from '../uuid.ts';
 
@@ -189,6 +196,8 @@ export interface ShareAcknowledgeResponse extends Flexible {
   acquisitionLockTimeoutMs: number;
   responses: ShareAcknowledgeTopicResponse[];
   nodeEndpoints: NodeEndpoint[];
+  isPaused: boolean;
+  purgedPartitions: PurgedPartition[];
 }
 
 export interface LeaderIdAndEpoch extends Flexible {
@@ -215,6 +224,12 @@ export interface NodeEndpoint extends Flexible {
   rack: string | null;
 }
 
+export interface PurgedPartition extends Flexible {
+  topicId: Uint8Array;
+  partition: number;
+  endOffset: number;
+}
+
 /** Omitted fields get their schema defaults. */
 export function newShareAcknowledgeResponse(
   init: Partial<ShareAcknowledgeResponse> = {},
@@ -226,6 +241,8 @@ export function newShareAcknowledgeResponse(
     acquisitionLockTimeoutMs: init.acquisitionLockTimeoutMs ?? 0,
     responses: init.responses ?? [],
     nodeEndpoints: init.nodeEndpoints ?? [],
+    isPaused: init.isPaused ?? false,
+    purgedPartitions: init.purgedPartitions ?? [],
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -277,6 +294,17 @@ export function newNodeEndpoint(init: Partial<NodeEndpoint> = {}): NodeEndpoint 
   return m;
 }
 
+/** Omitted fields get their schema defaults. */
+export function newPurgedPartition(init: Partial<PurgedPartition> = {}): PurgedPartition {
+  const m: PurgedPartition = {
+    topicId: init.topicId ?? ZERO_UUID,
+    partition: init.partition ?? 0,
+    endOffset: init.endOffset ?? 0,
+  };
+  if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
+  return m;
+}
+
 export const shareAcknowledgeResponse: Codec<ShareAcknowledgeResponse> = defineCodec(
   'ShareAcknowledgeResponse',
   79,
@@ -307,8 +335,31 @@ function readShareAcknowledgeResponse(r: Reader, v: number): ShareAcknowledgeRes
       r.compactArrayLength('nodeEndpoints', 11),
       'nodeEndpoints',
     ),
+    isPaused: false,
+    purgedPartitions: [],
   };
-  readUnknownTags(r, m);
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 12:
+        m.isPaused = r.bool('isPaused');
+        r.expectTagEnd(end, 'isPaused');
+        break;
+      case 13:
+        m.purgedPartitions = readArray(
+          r,
+          v,
+          readPurgedPartition,
+          r.compactArrayLength('purgedPartitions', 29),
+          'purgedPartitions',
+        );
+        r.expectTagEnd(end, 'purgedPartitions');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -321,7 +372,27 @@ function writeShareAcknowledgeResponse(w: Writer, m: ShareAcknowledgeResponse, v
   writeArray(w, v, writeShareAcknowledgeTopicResponse, m.responses, 'responses');
   w.compactArrayLength(m.nodeEndpoints, 'nodeEndpoints');
   writeArray(w, v, writeNodeEndpoint, m.nodeEndpoints, 'nodeEndpoints');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [12, 13]);
+  const has12 = m.isPaused;
+  if (has12) count++;
+  const has13 = m.purgedPartitions.length > 0;
+  if (has13) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 12);
+  if (has12) {
+    const tag = w.beginTag(12);
+    w.bool(m.isPaused, 'isPaused');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 12, 13);
+  if (has13) {
+    const tag = w.beginTag(13);
+    w.compactArrayLength(m.purgedPartitions, 'purgedPartitions');
+    writeArray(w, v, writePurgedPartition, m.purgedPartitions, 'purgedPartitions');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 13, Infinity);
 }
 
 function readLeaderIdAndEpoch(r: Reader, _v: number): LeaderIdAndEpoch {
@@ -409,5 +480,22 @@ function writeNodeEndpoint(w: Writer, m: NodeEndpoint, _v: number): void {
   w.unknownTags(m.unknownTaggedFields);
 }
 
+function readPurgedPartition(r: Reader, _v: number): PurgedPartition {
+  const m: PurgedPartition = {
+    topicId: r.uuid('topicId'),
+    partition: r.int32('partition'),
+    endOffset: r.int64('endOffset'),
+  };
+  readUnknownTags(r, m);
+  return m;
+}
+
+function writePurgedPartition(w: Writer, m: PurgedPartition, _v: number): void {
+  w.uuid(m.topicId, 'topicId');
+  w.int32(m.partition, 'partition');
+  w.int64(m.endOffset, 'endOffset');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
 // For the incremental codec.
-export { writePartitionData, writeNodeEndpoint };
+export { writePartitionData, writeNodeEndpoint, writePurgedPartition };

@@ -380,6 +380,8 @@ export interface ShareFetchResponse extends Flexible {
   nodeEndpoints: NodeEndpoint[];
   /** Versions 2+; omitted in other versions. */
   supportsIdleWait: boolean;
+  isPaused: boolean;
+  purgedPartitions: PurgedPartition[];
 }
 
 export interface LeaderIdAndEpoch extends Flexible {
@@ -417,6 +419,12 @@ export interface NodeEndpoint extends Flexible {
   rack: string | null;
 }
 
+export interface PurgedPartition extends Flexible {
+  topicId: Uint8Array;
+  partition: number;
+  endOffset: number;
+}
+
 /** Omitted fields get their schema defaults. */
 export function newShareFetchResponse(init: Partial<ShareFetchResponse> = {}): ShareFetchResponse {
   const m: ShareFetchResponse = {
@@ -427,6 +435,8 @@ export function newShareFetchResponse(init: Partial<ShareFetchResponse> = {}): S
     responses: init.responses ?? [],
     nodeEndpoints: init.nodeEndpoints ?? [],
     supportsIdleWait: init.supportsIdleWait ?? false,
+    isPaused: init.isPaused ?? false,
+    purgedPartitions: init.purgedPartitions ?? [],
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -493,6 +503,17 @@ export function newNodeEndpoint(init: Partial<NodeEndpoint> = {}): NodeEndpoint 
   return m;
 }
 
+/** Omitted fields get their schema defaults. */
+export function newPurgedPartition(init: Partial<PurgedPartition> = {}): PurgedPartition {
+  const m: PurgedPartition = {
+    topicId: init.topicId ?? ZERO_UUID,
+    partition: init.partition ?? 0,
+    endOffset: init.endOffset ?? 0,
+  };
+  if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
+  return m;
+}
+
 export const shareFetchResponse: Codec<ShareFetchResponse> = defineCodec(
   'ShareFetchResponse',
   78,
@@ -524,6 +545,8 @@ function readShareFetchResponse(r: Reader, v: number): ShareFetchResponse {
       'nodeEndpoints',
     ),
     supportsIdleWait: false,
+    isPaused: false,
+    purgedPartitions: [],
   };
   for (let count = r.tagCount(); count > 0; count--) {
     const tag = r.uvarint('tag');
@@ -533,6 +556,20 @@ function readShareFetchResponse(r: Reader, v: number): ShareFetchResponse {
         if (!(v >= 2)) throw r.misplacedTag('supportsIdleWait', v);
         m.supportsIdleWait = r.bool('supportsIdleWait');
         r.expectTagEnd(end, 'supportsIdleWait');
+        break;
+      case 12:
+        m.isPaused = r.bool('isPaused');
+        r.expectTagEnd(end, 'isPaused');
+        break;
+      case 13:
+        m.purgedPartitions = readArray(
+          r,
+          v,
+          readPurgedPartition,
+          r.compactArrayLength('purgedPartitions', 29),
+          'purgedPartitions',
+        );
+        r.expectTagEnd(end, 'purgedPartitions');
         break;
       default:
         m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
@@ -551,9 +588,13 @@ function writeShareFetchResponse(w: Writer, m: ShareFetchResponse, v: number): v
   w.compactArrayLength(m.nodeEndpoints, 'nodeEndpoints');
   writeArray(w, v, writeNodeEndpoint, m.nodeEndpoints, 'nodeEndpoints');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10, 12, 13]);
   const has10 = v >= 2 && m.supportsIdleWait;
   if (has10) count++;
+  const has12 = m.isPaused;
+  if (has12) count++;
+  const has13 = m.purgedPartitions.length > 0;
+  if (has13) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 10);
   if (has10) {
@@ -561,7 +602,20 @@ function writeShareFetchResponse(w: Writer, m: ShareFetchResponse, v: number): v
     w.bool(m.supportsIdleWait, 'supportsIdleWait');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 10, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 10, 12);
+  if (has12) {
+    const tag = w.beginTag(12);
+    w.bool(m.isPaused, 'isPaused');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 12, 13);
+  if (has13) {
+    const tag = w.beginTag(13);
+    w.compactArrayLength(m.purgedPartitions, 'purgedPartitions');
+    writeArray(w, v, writePurgedPartition, m.purgedPartitions, 'purgedPartitions');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 13, Infinity);
 }
 
 function readLeaderIdAndEpoch(r: Reader, _v: number): LeaderIdAndEpoch {
@@ -681,6 +735,23 @@ function writeNodeEndpoint(w: Writer, m: NodeEndpoint, _v: number): void {
   w.unknownTags(m.unknownTaggedFields);
 }
 
+function readPurgedPartition(r: Reader, _v: number): PurgedPartition {
+  const m: PurgedPartition = {
+    topicId: r.uuid('topicId'),
+    partition: r.int32('partition'),
+    endOffset: r.int64('endOffset'),
+  };
+  readUnknownTags(r, m);
+  return m;
+}
+
+function writePurgedPartition(w: Writer, m: PurgedPartition, _v: number): void {
+  w.uuid(m.topicId, 'topicId');
+  w.int32(m.partition, 'partition');
+  w.int64(m.endOffset, 'endOffset');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
 // For the incremental codec.
 export {
   readRecordClaim,
@@ -688,4 +759,5 @@ export {
   writeLeaderIdAndEpochField,
   writeAcquiredRecords,
   writeNodeEndpoint,
+  writePurgedPartition,
 };

@@ -86,6 +86,7 @@ export async function acquireRecords(
   let sharePartitions: ReadonlySet<SharePartition> = new Set();
   let isWaitOver = limits.maxWaitMs <= 0;
   const unsubscribe = context.onClosed(() => delayedFetch?.end('closed'));
+  session.recalls.onRecall = () => delayedFetch?.end('closed');
   const isIdle = limits.maxIdleWaitMs > limits.maxWaitMs;
   let unsubscribeFromRequests: (() => void) | undefined;
   try {
@@ -112,7 +113,7 @@ export async function acquireRecords(
         }
       }
       releaseReads(pass, []);
-      if (isWaitOver) return [];
+      if (isWaitOver || session.recalls.isPending) return [];
       if (delayedFetch === undefined) {
         // Register the delayed fetch and then read once more, in case records arrived since the last read.
         delayedFetch = broker.delayedFetches.open(
@@ -130,6 +131,7 @@ export async function acquireRecords(
     }
   } finally {
     unsubscribe();
+    session.recalls.onRecall = undefined;
     unsubscribeFromRequests?.();
     delayedFetch?.end('closed');
     for (const share of sharePartitions) share.wake();

@@ -45,7 +45,8 @@ export const shareAcknowledge = defineApi<ShareAcknowledgeRequest, ShareAcknowle
     const acknowledged = await acknowledge(broker, context, session, requested, request.isRenewAck);
     if (shareSessionEpoch === FINAL_EPOCH) broker.shares.sessions.end(session);
     await session.released;
-    return buildAcknowledgeResponse(broker, context, acknowledged, recordLockDurationMs);
+    const response = buildAcknowledgeResponse(broker, context, acknowledged, recordLockDurationMs);
+    return Object.assign(response, session.recalls.take());
   },
 });
 

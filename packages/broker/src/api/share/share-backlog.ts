@@ -7,7 +7,7 @@
 // Invariants:
 // - The results are in the order of the request.
 // - Without `includeCounts`, a request reads only the end of the log, and not the share coordinator.
-// - A purge changes neither the records that members hold, nor the log, nor another group.
+// - A purge changes neither the records that members are processing, nor the log, nor another group.
 import { ErrorCode } from '@moldau/protocol';
 import { AclOperation } from '@moldau/protocol/acls';
 import {
@@ -55,6 +55,7 @@ import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
 import type { Guard } from '../guard.ts';
 import { findLeaderPartition } from '../leader-partition.ts';
 import { isAborted } from './acquire-records.ts';
+import { RETRY_TOPIC_PREFIX } from './share-session-request.ts';
 
 interface BacklogRequest {
   readonly groupId: string;
@@ -136,6 +137,8 @@ async function mapTargets<Result>(
   { groupId, partitions }: BacklogRequest,
   handle: (broker: BrokerContext, target: Target) => Result | Promise<Result>,
 ): Promise<(Result | { errorCode: ErrorCode })[]> {
+  // Workers create this topic, so it identifies their group while none of them runs.
+  const isWorker = broker.metadata.image.topics.has(RETRY_TOPIC_PREFIX + groupId);
   const handleOne = async ({ topic, partition }: BacklogPartition) => {
     if (!isGroupProtocolEnabled(broker, 'share')) return { errorCode: ErrorCode.UNSUPPORTED_VERSION };
     if (groupId === '') return { errorCode: ErrorCode.INVALID_GROUP_ID };
@@ -143,7 +146,12 @@ async function mapTargets<Result>(
     if (found.partition === undefined) return { errorCode: found.error };
     const id = { groupId, topicId: found.topic.id, partition };
     try {
-      return await handle(broker, { id, partition: found.partition, leaderEpoch: found.image.leaderEpoch });
+      return await handle(broker, {
+        id,
+        partition: found.partition,
+        leaderEpoch: found.image.leaderEpoch,
+        isWorker,
+      });
     } catch (error) {
       if (error instanceof LogError) return { errorCode: ErrorCode.KAFKA_STORAGE_ERROR };
       throw error;
@@ -170,7 +178,9 @@ async function findFirstWaiting(broker: BrokerContext, target: Target): Promise<
 async function countBacklog(broker: BrokerContext, target: Target): Promise<Partial<BacklogResult>> {
   const { shares, clock, scheduler, decompression } = broker;
   const { id, partition } = target;
-  const state = shares.partitions.find(id)?.state ?? (await shares.partitions.readStored(id, partition));
+  const { autoOffsetReset } = shares.getConfig(id.groupId, target.isWorker);
+  const state =
+    shares.partitions.find(id)?.state ?? (await shares.partitions.readStored(id, partition, autoOffsetReset));
   if (typeof state === 'number') return { errorCode: state };
   const limitOffset = readsCommitted(broker, target) ? partition.lastStableOffset : partition.highWatermark;
   const [waiting, running] = await Promise.all([
@@ -212,14 +222,18 @@ async function purge(broker: BrokerContext, target: Target): Promise<Partial<Pur
     });
     if (errorCode !== ErrorCode.NONE && errorCode !== ErrorCode.FENCED_STATE_EPOCH) return { errorCode };
   }
-  const purged = await shares.withPartition(target.id, target, (share) => share.purge());
+  const purged = await shares.withPartition(target.id, target, (share) => {
+    for (const session of shares.sessions.workersOf(groupId))
+      if (session.has(target.id)) session.recalls.purge(target.id, share.fetchLimitOffset);
+    return share.purge();
+  });
   if (purged === ErrorCode.INVALID_REQUEST) return { errorCode: ErrorCode.GROUP_ID_NOT_FOUND };
   if (typeof purged === 'number') return { errorCode: purged };
   return { purged: (await countRecords(broker, target, purged.ranges)).records, endOffset: purged.endOffset };
 }
 
-function readsCommitted({ shares }: BrokerContext, { id }: Target): boolean {
-  return shares.partitions.find(id)?.readsCommitted ?? shares.getConfig(id.groupId).readCommitted;
+function readsCommitted({ shares }: BrokerContext, { id, isWorker }: Target): boolean {
+  return shares.partitions.find(id)?.readsCommitted ?? shares.getConfig(id.groupId, isWorker).readCommitted;
 }
 
 function countRecords(

@@ -90,7 +90,7 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
     });
     // Only Moldau's client sets `trimsBatches`. Other clients get exactly Kafka's response.
     response.supportsIdleWait = request.trimsBatches;
-    return response;
+    return Object.assign(response, session.recalls.take());
   },
 });
 

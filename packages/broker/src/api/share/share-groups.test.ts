@@ -197,3 +197,11 @@ test('reports no start offset until a record arrives, but keeps the start across
     client = await cluster.connect();
     assert.equal(await (await ShareMember.create(client, 'jobs')).fetchSummary(), 'a x1');
   }));
+
+test('a process that cannot load a scheduler advertises none to workers', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    const request = newShareGroupHeartbeatRequest({ groupId: GROUP, workerRetryTopic: `_retries.${GROUP}` });
+    const response = await client.request(shareGroupHeartbeatRequest, shareGroupHeartbeatResponse, request);
+    assert.partialDeepStrictEqual(response, { supportsWorkers: true, hasScheduler: false });
+  }));

@@ -45,7 +45,7 @@ export const shareGroupHeartbeat = defineApi<ShareGroupHeartbeatRequest, ShareGr
     return {
       ...response,
       supportsWorkers: true,
-      hasScheduler: broker.config.schedulerEnabled,
+      hasScheduler: broker.deliversSchedules,
       allowsRetryTopic: allowsReadAndWrite(broker, context, request.workerRetryTopic),
     };
   },

@@ -14,7 +14,7 @@ import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 
 /** A group's retries must never be skipped. */
-const RETRY_TOPIC_PREFIX = '_retries.';
+export const RETRY_TOPIC_PREFIX = '_retries.';
 
 /** One partition of a request, with its acknowledgements. */
 export interface RequestedPartition {
@@ -156,7 +156,7 @@ export async function acknowledge(
 async function acknowledgePartition(
   broker: BrokerContext,
   context: RequestContext,
-  { groupId, memberId, isWorker }: ShareSession,
+  { groupId, memberId, isWorker, recalls }: ShareSession,
   { partition, batches }: RequestedPartition,
   allowsRenew: boolean,
 ): Promise<AcknowledgeResult> {
@@ -169,7 +169,7 @@ async function acknowledgePartition(
   const failure =
     share === undefined
       ? { error: ErrorCode.INVALID_RECORD_STATE, message: 'No records of this partition are acquired.' }
-      : await share.acknowledge(memberId, batches);
+      : await share.acknowledge(memberId, recalls.discardPurged(partition, batches));
   return { partition, failure, image: resolved.image };
 }
 

@@ -13,10 +13,11 @@ import {
   type ShareAcknowledgeTopicResponse,
   writePartitionData,
   writeNodeEndpoint,
+  writePurgedPartition,
 } from '../share-acknowledge.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { readUnknownTags } from '../../codec.ts';
+import { countUnknownTags, readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
 import { readElements, readArray, writeArray } from '../../incremental.ts';
 
@@ -92,7 +93,27 @@ function* writeShareAcknowledgeResponse(
   yield* writeArray(w, v, writeShareAcknowledgeTopicResponse, m.responses, 'responses');
   w.compactArrayLength(m.nodeEndpoints, 'nodeEndpoints');
   yield* writeArray(w, v, writeNodeEndpoint, m.nodeEndpoints, 'nodeEndpoints');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [12, 13]);
+  const has12 = m.isPaused;
+  if (has12) count++;
+  const has13 = m.purgedPartitions.length > 0;
+  if (has13) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 12);
+  if (has12) {
+    const tag = w.beginTag(12);
+    w.bool(m.isPaused, 'isPaused');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 12, 13);
+  if (has13) {
+    const tag = w.beginTag(13);
+    w.compactArrayLength(m.purgedPartitions, 'purgedPartitions');
+    yield* writeArray(w, v, writePurgedPartition, m.purgedPartitions, 'purgedPartitions');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 13, Infinity);
 }
 
 function* writeShareAcknowledgeTopicResponse(

@@ -17,6 +17,7 @@ import {
   writeLeaderIdAndEpochField,
   writeAcquiredRecords,
   writeNodeEndpoint,
+  writePurgedPartition,
 } from '../share-fetch.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
@@ -142,9 +143,13 @@ function* writeShareFetchResponse(w: Writer, m: ShareFetchResponse, v: number): 
   w.compactArrayLength(m.nodeEndpoints, 'nodeEndpoints');
   yield* writeArray(w, v, writeNodeEndpoint, m.nodeEndpoints, 'nodeEndpoints');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10, 12, 13]);
   const has10 = v >= 2 && m.supportsIdleWait;
   if (has10) count++;
+  const has12 = m.isPaused;
+  if (has12) count++;
+  const has13 = m.purgedPartitions.length > 0;
+  if (has13) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 10);
   if (has10) {
@@ -152,7 +157,20 @@ function* writeShareFetchResponse(w: Writer, m: ShareFetchResponse, v: number): 
     w.bool(m.supportsIdleWait, 'supportsIdleWait');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 10, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 10, 12);
+  if (has12) {
+    const tag = w.beginTag(12);
+    w.bool(m.isPaused, 'isPaused');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 12, 13);
+  if (has13) {
+    const tag = w.beginTag(13);
+    w.compactArrayLength(m.purgedPartitions, 'purgedPartitions');
+    yield* writeArray(w, v, writePurgedPartition, m.purgedPartitions, 'purgedPartitions');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 13, Infinity);
 }
 
 function* writePartitionData(w: Writer, m: PartitionData, v: number): Generator<undefined, void> {
