@@ -165,7 +165,6 @@ export class SharePartitionManager {
       { id, partition, leaderEpoch, clock, random, store, config, deadLetters, onExhausted, onLost },
       { ...state, startOffset },
     );
-    opened.servesWorkers = isWorker === true;
     if (needsStartOffset) {
       const error = await opened.storeStartOffset();
       if (error !== ErrorCode.NONE) {

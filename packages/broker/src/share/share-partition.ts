@@ -304,13 +304,12 @@ export class SharePartition implements PartitionWaiter {
     void this.#persist([{ ...range, deliveryState: StoredDeliveryState.ARCHIVED, deliveryCount: 0 }]);
   }
 
-  /** Archives the waiting records, which are all before `endOffset`. Resolves once that is persisted. */
-  async purge(): Promise<{ ranges: readonly OffsetRange[]; endOffset: number } | ErrorCode> {
+  /** Archives the waiting records before `endOffset`. Resolves once that is persisted. */
+  async purge(endOffset: number): Promise<{ ranges: readonly OffsetRange[]; endOffset: number } | ErrorCode> {
     // The records that workers have returned for a pause wait only once that is persisted.
     if (this.#options.config().isPaused) await this.#writes;
     if (this.closed) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
     this.followLogStart();
-    const endOffset = this.fetchLimitOffset;
     const { stored } = this.#state.purge(endOffset, this.#nextWriteId);
     const error = await this.#persist(stored);
     return error === ErrorCode.NONE ? { ranges: stored, endOffset } : toMemberError(error);

@@ -2,6 +2,7 @@
 //
 // Invariants:
 // - A config that was set on a topic is never replaced.
+// - A topic that becomes a queue keeps its records for at least its former `retention.ms`.
 // - `Q.ids` is created only when a job has an id.
 
 import { updateJobsRequest, updateJobsResponse } from '@moldau/protocol/messages/update-jobs';
@@ -11,11 +12,14 @@ import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { Kafka } from '../kafka.ts';
 import { StateTopic } from '../service/state-topic.ts';
 import { hasQueueExtensions, queueRetention } from '../share/queue-retention.ts';
+import { requireScheduler } from '../share/require-scheduler.ts';
 import { idsTopic, type JobOptions, jobTopic, type Priority } from './job-record.ts';
 
 export const UPDATE_JOBS = { request: updateJobsRequest, response: updateJobsResponse };
 /** Deduplication compares the times of records with the broker's clock. */
 const BROKER_TIME = { 'message.timestamp.type': 'LogAppendTime' };
+const RETENTION_GROUP = 'moldau.retention.share.group';
+const FINISHED_RETENTION = 'moldau.retention.finished.ms';
 const IDS_CONFIGS = {
   ...BROKER_TIME,
   'cleanup.policy': 'compact',
@@ -61,10 +65,12 @@ export class QueueTopics {
   }
 
   /** Prepares everything that a job with these options needs. */
-  async prepareFor({ id, priority = 'normal' }: JobOptions): Promise<void> {
+  async prepareFor({ id, priority = 'normal', delay, deliverAt }: JobOptions): Promise<void> {
     await this.prepare();
     if (priority !== 'normal') await this.requireMoldau('priorities');
     if (id !== undefined) await this.prepareIds();
+    if ((delay ?? deliverAt) !== undefined && !(await this.#isMoldau()))
+      await this.#once('scheduler', () => requireScheduler(this.#kafka.cluster, this.#queue));
   }
 
   async hasIds(): Promise<boolean> {
@@ -99,8 +105,14 @@ export class QueueTopics {
     await ensureTopic(cluster, name, configs, CREATE_TOPIC_TIMEOUT_MS, replicas);
     const { partitions } = (await cluster.topics([name])).get(name)!;
     try {
-      const current = await admin.configs.describe({ type: 'topic', name }, { names: Object.keys(configs) });
-      const missing = Object.entries(configs).filter(
+      const names = [...Object.keys(configs), FINISHED_RETENTION];
+      const current = await admin.configs.describe({ type: 'topic', name }, { names });
+      const wanted = { ...configs };
+      if (RETENTION_GROUP in configs && current.get(RETENTION_GROUP)?.source !== 'topic') {
+        const formerMs = current.get('retention.ms')!.value!;
+        wanted[FINISHED_RETENTION] = Number(formerMs) < 0 ? String(Number.MAX_SAFE_INTEGER) : formerMs;
+      }
+      const missing = Object.entries(wanted).filter(
         ([key, value]) => current.get(key)?.source !== 'topic' && current.get(key)?.value !== value,
       );
       if (missing.length > 0)
@@ -115,7 +127,7 @@ export class QueueTopics {
     return partitions[0]!.replicas;
   }
 
-  #once<T>(step: 'jobs' | 'ids' | 'version', run: () => Promise<T>): Promise<T> {
+  #once<T>(step: 'jobs' | 'ids' | 'version' | 'scheduler', run: () => Promise<T>): Promise<T> {
     const known = this.#steps.get(step) as Promise<T> | undefined;
     if (known !== undefined) return known;
     const started = run();

@@ -168,6 +168,11 @@ class QueueWorker implements FailureHooks {
         if (operation.type === 'fail') return { outcome: 'full' };
         throw error;
       }
+      // Another client has added a job with an id on Apache Kafka. That must not stop the other jobs.
+      if (error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') {
+        if (operation.type === 'fail') return { outcome: 'ignored' };
+        throw new PermanentError(error.message, { cause: error });
+      }
       if (!this.#parts.kafka.cluster.closed.aborted) this.ended.abort(error);
       // A handler that has seen this signal gives its job back when it throws.
       call?.stopSignal.throwIfAborted();

@@ -62,6 +62,15 @@ export interface OperatedQueue extends AsyncDisposable {
   ): Promise<'redriven' | 'obsolete' | 'unfinished' | 'forgotten'>;
 }
 
+/** What the queue objects with one name and one client have in common. */
+interface SharedParts {
+  readonly producer: Producer;
+  readonly setup: QueueTopics;
+  readonly ids: JobIds;
+}
+
+const SHARED_PARTS = new WeakMap<Kafka, Map<string, SharedParts>>();
+
 type JobTopic<V> = Topic<string, Uint8Array | null, V>;
 
 /**
@@ -79,12 +88,8 @@ export function queue<V = unknown, R = unknown>(
   options: QueueOptions<V> = {},
 ): Queue<V, R> {
   checkOptions('queue()', options, { value: 'opaque' });
-  if (typeof name !== 'string' || !/^[\w.-]{1,200}$/.test(name) || /\.(high|low|ids)$/.test(name))
-    throw clientError(
-      'INVALID_ARGUMENT',
-      `a queue's name must have 1 to 200 letters, digits, '.', '_' or '-', and must not end in .high, .low or .ids, got ${inspect(name)}`,
-    );
-  return new Queue(kafka, name, options);
+  checkName(name);
+  return new Queue(kafka, name, options, getSharedParts(kafka, name));
 }
 
 /** A queue of jobs of the type `V`, with results of the type `R`. `kafka.close()` closes it. */
@@ -101,20 +106,21 @@ export class Queue<V = unknown, R = unknown> {
   readonly #repeats: RepeatingJobs;
   readonly #outbox: QueueOutbox<V>;
 
-  constructor(kafka: Kafka, name: string, { value = json<V>() }: QueueOptions<V>) {
+  constructor(kafka: Kafka, name: string, { value = json<V>() }: QueueOptions<V>, parts: SharedParts) {
     this.name = name;
     this.#kafka = kafka;
     const names = PRIORITIES.map((priority) => jobTopic(name, priority));
     this.#topics = new Map(names.map((each) => [each, topic(each, { value })]));
-    this.#producer = kafka.producer({ autoCreateTopics: false });
-    this.#setup = new QueueTopics(kafka, name);
+    const { producer, setup, ids } = parts;
+    this.#producer = producer;
+    this.#setup = setup;
     this.#controls = new QueueControls(kafka, name, this.#setup);
-    this.#ids = Kafka.track(kafka, new JobIds(kafka.cluster, this.#setup));
+    this.#ids = ids;
     this.#repeats = new RepeatingJobs({
       cluster: kafka.cluster,
       producer: this.#producer,
       topic: (priority) => this.topic(priority),
-      prepare: (options) => this.#setup.prepareFor(options),
+      prepare: (options) => this.#setup.prepareFor({ ...options, delay: 0 }),
     });
     this.#outbox = new QueueOutbox({
       cluster: kafka.cluster,
@@ -127,7 +133,8 @@ export class Queue<V = unknown, R = unknown> {
 
   /** For the CLI and the console. The package exports only the type of this class. */
   static operate(kafka: Kafka, name: string): OperatedQueue {
-    const jobs = queue(kafka, name);
+    checkName(name);
+    const jobs = new Queue(kafka, name, {}, createParts(kafka, name));
     return {
       jobs,
       [Symbol.asyncDispose]: () => jobs.#producer.close(),
@@ -160,8 +167,7 @@ export class Queue<V = unknown, R = unknown> {
   async add(value: V, options: JobOptions = {}): Promise<AddedJob> {
     const record = jobRecord(value, options);
     const target = this.topic(options.priority);
-    await this.#prepare();
-    if (target.name !== this.name) await this.#setup.requireMoldau('priorities');
+    await this.#setup.prepareFor(options);
     if (options.id !== undefined) {
       const job = newJob(this.name, options.id, options, this.#ids.newToken());
       return { isDuplicate: !(await this.#register({ type: 'reserve', ...job }, target, record)) };
@@ -257,7 +263,7 @@ export class Queue<V = unknown, R = unknown> {
   }
 
   /**
-   * Stops the delivery of jobs to all workers until `resume()`. Workers finish the jobs that they hold.
+   * Stops the delivery of jobs to all workers until `resume()`. Running jobs continue.
    *
    * @throws KafkaError
    */
@@ -317,7 +323,7 @@ export class Queue<V = unknown, R = unknown> {
    * startup: the same arguments change nothing, and others replace the repeating job with this name. The
    * occurrences that the brokers have missed become one job.
    *
-   * @throws KafkaError, with code TIMED_OUT if the cluster has no scheduler
+   * @throws KafkaError, with code UNSUPPORTED_BY_BROKER or TIMED_OUT if no scheduler runs
    */
   repeat(name: string, rule: RepeatRule, value: V, options: RepeatOptions = {}): Promise<void> {
     return this.#repeats.declare(name, rule, value, options);
@@ -353,10 +359,6 @@ export class Queue<V = unknown, R = unknown> {
     return this.#outbox.bind(connection, options);
   }
 
-  #prepare(): Promise<void> {
-    return this.#setup.prepare();
-  }
-
   /** Reserves the id, sends the record and confirms it. Returns false for a duplicate. */
   async #register<T>(
     job: NewJob & { type: 'reserve' | 'revive' },
@@ -389,4 +391,26 @@ export class Queue<V = unknown, R = unknown> {
       throw error;
     }
   }
+}
+
+function checkName(name: string): void {
+  if (typeof name !== 'string' || !/^[\w.-]{1,200}$/.test(name) || /\.(high|low|ids)$/.test(name))
+    throw clientError(
+      'INVALID_ARGUMENT',
+      `a queue's name must have 1 to 200 letters, digits, '.', '_' or '-', and must not end in .high, .low or .ids, got ${inspect(name)}`,
+    );
+}
+
+/** Applications call `queue()` for each job, and a producer that has sent lives as long as its client. */
+function getSharedParts(kafka: Kafka, name: string): SharedParts {
+  const byName = SHARED_PARTS.get(kafka) ?? new Map<string, SharedParts>();
+  const parts = byName.get(name) ?? createParts(kafka, name);
+  SHARED_PARTS.set(kafka, byName.set(name, parts));
+  return parts;
+}
+
+function createParts(kafka: Kafka, name: string): SharedParts {
+  const producer = kafka.producer({ autoCreateTopics: false });
+  const setup = new QueueTopics(kafka, name);
+  return { producer, setup, ids: Kafka.track(kafka, new JobIds(kafka.cluster, setup)) };
 }

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { connect, string, topic } from '@moldau/client';
+import { connect, queue, string, topic } from '@moldau/client';
 import { eventually } from '@moldau/runtime/test-support';
 import { clusterForFile } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
@@ -110,4 +110,56 @@ it('a worker retries through the scheduler, and its dead job is shown and redriv
   await eventually(async () => assert.deepEqual(done.toSorted(), values.toSorted()), POLLING);
   await worker.close();
   await running;
+});
+
+it('a queue runs earlier, retried, delayed and repeating jobs, and no aborted one', async (t) => {
+  if (await skipUnlessSupported(t, cluster.brokers, { ShareFetch: 2 })) return;
+  await using kafka = connect({ brokers: cluster.brokers });
+  const mails = queue<string>(kafka, cluster.uniqueName('cli-queue'));
+  await mails.addMany([{ value: 'early' }, { value: 'flaky' }]);
+  const rollback = kafka.producer({ transactionalId: mails.name }).transaction(async (tx) => {
+    await tx.send(mails.topic(), { value: 'aborted' });
+    throw new Error('rollback');
+  });
+  await assert.rejects(rollback, /rollback/);
+  await using _scheduler = startScheduler(mails.name);
+  await mails.add('delayed', { delay: 100 });
+  await mails.repeat('tick', { every: 1000 }, 'repeating');
+  const done = new Set<string>();
+  const worker = mails.work(({ value }, { attempt }) => {
+    if (value === 'flaky' && attempt === 1) throw new Error('unavailable');
+    done.add(value);
+  });
+  await eventually(
+    () => assert.deepEqual(done, new Set(['early', 'flaky', 'delayed', 'repeating'])),
+    POLLING,
+  );
+  await mails.removeRepeat('tick');
+  await worker.close();
+});
+
+it("a queue's features that need Moldau or a scheduler fail on Apache Kafka", async (t) => {
+  if (cluster.kind === 'moldau') return t.skip('Moldau has these features');
+  if (await skipUnlessSupported(t, cluster.brokers, { ShareFetch: 2 })) return;
+  await using kafka = connect({ brokers: cluster.brokers });
+  const mails = queue<number>(kafka, cluster.uniqueName('cli-plain-queue'));
+  const calls = [
+    () => mails.add(1, { id: 'a' }),
+    () => mails.add(1, { priority: 'high' }),
+    () => mails.add(1, { delay: 1 }),
+    () => mails.repeat('a', { every: 1000 }, 1),
+    () => mails.get('a'),
+    () => mails.cancel('a'),
+    () => mails.counts(),
+    () => mails.pause(),
+    () => mails.setRateLimit(null),
+    () => mails.purge(),
+    async () => await mails.work(() => {}, { retry: { backoff: [1] } }),
+  ];
+  await Promise.all(calls.map((call) => assert.rejects(call, { code: 'UNSUPPORTED_BY_BROKER' })));
+  await kafka.producer().send(mails.topic(), { value: 1, headers: { 'moldau.job.id': 'a' } });
+  const dead = Promise.withResolvers<unknown>();
+  const worker = mails.work(() => {}, { onDead: ({ error }) => dead.resolve(error) });
+  assert.match(String(await Promise.race([dead.promise, worker])), /job ids need a Moldau broker/);
+  await worker.close();
 });

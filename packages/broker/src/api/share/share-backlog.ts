@@ -222,10 +222,12 @@ async function purge(broker: BrokerContext, target: Target): Promise<Partial<Pur
     });
     if (errorCode !== ErrorCode.NONE && errorCode !== ErrorCode.FENCED_STATE_EPOCH) return { errorCode };
   }
+  const { lastStableOffset, highWatermark } = target.partition;
+  const endOffset = readsCommitted(broker, target) ? lastStableOffset : highWatermark;
   const purged = await shares.withPartition(target.id, target, (share) => {
     for (const session of shares.sessions.workersOf(groupId))
-      if (session.has(target.id)) session.recalls.purge(target.id, share.fetchLimitOffset);
-    return share.purge();
+      if (session.has(target.id)) session.recalls.purge(target.id, endOffset);
+    return share.purge(endOffset);
   });
   if (purged === ErrorCode.INVALID_REQUEST) return { errorCode: ErrorCode.GROUP_ID_NOT_FOUND };
   if (typeof purged === 'number') return { errorCode: purged };

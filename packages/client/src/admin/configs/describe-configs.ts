@@ -8,7 +8,7 @@ import {
   describeConfigsResponse,
   newDescribeConfigsRequest,
 } from '@moldau/protocol/messages/describe-configs';
-import type { Target } from '../../cluster/cluster.ts';
+import type { Cluster, Target } from '../../cluster/cluster.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 import type { AdminContext } from '../core/admin-context.ts';
 import type { CallOptions } from '../core/call-options.ts';
@@ -211,4 +211,27 @@ function toConfigEntry(config: DescribeConfigsResourceResult): ConfigEntry {
     })),
     documentation: config.documentation ?? undefined,
   };
+}
+
+/**
+ * Returns whether any broker reports the default for one of these configs. Apache Kafka confirms a change
+ * before its brokers have applied it.
+ *
+ * @throws KafkaError
+ */
+export async function isDefaultOnAnyBroker(
+  cluster: Cluster,
+  { type, name }: ConfigResource,
+  names: string[],
+): Promise<boolean> {
+  const request = newDescribeConfigsRequest({
+    resources: [{ resourceType: resourceTypeId(type), resourceName: name, configurationKeys: names }],
+  });
+  await cluster.refreshMetadata();
+  const responses = await Promise.all(
+    Array.from(cluster.image.brokers.keys(), (id) => cluster.request(id, describeConfigsApi, request)),
+  );
+  return responses.some(({ message }) =>
+    message.results[0]?.configs.some((config) => toConfigEntry(config).isDefault),
+  );
 }

@@ -18,7 +18,7 @@ export interface RetryOptions {
   readonly backoff?: {
     /** Delay before the first retry, in ms. Default: 200. */
     readonly initial?: number;
-    /** Maximum delay before jitter, in ms. Default: 30,000. */
+    /** Maximum delay before jitter, in ms. Default: 30,000, or `initial` if that is longer. */
     readonly max?: number;
     /** Multiplier applied to the delay after each retry. Default: 2. */
     readonly factor?: number;
@@ -84,7 +84,7 @@ export class RetryPolicy {
       );
     this.#backoff = {
       initial: checkMinimum(policy?.initial ?? defaults.initial, 0, 'retry.backoff.initial'),
-      max: checkMinimum(policy?.max ?? defaults.max, 0, 'retry.backoff.max'),
+      max: checkMinimum(policy?.max ?? Math.max(defaults.max, policy?.initial ?? 0), 0, 'retry.backoff.max'),
       factor: checkMinimum(policy?.factor ?? 2, 1, 'retry.backoff.factor'),
       jitter: checkMinimum(policy?.jitter ?? 0.2, 0, 'retry.backoff.jitter'),
     };

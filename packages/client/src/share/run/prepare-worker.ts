@@ -8,10 +8,12 @@
 
 import { backoff } from '@moldau/primitives';
 import { createAdmin } from '../../admin/admin.ts';
+import { isDefaultOnAnyBroker } from '../../admin/configs/describe-configs.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { cancellableSleep } from '../../cluster/wait.ts';
 import { isScheduledRetry } from '../../consumer/run/retry-policy.ts';
-import { KafkaError } from '../../errors/kafka-error.ts';
+import { clientError, KafkaError } from '../../errors/kafka-error.ts';
+import { requireScheduler } from '../require-scheduler.ts';
 import { ShareRetryTarget, type WorkerContext } from './share-retry-target.ts';
 import type { ShareRunOptions } from './share-run-options.ts';
 
@@ -20,7 +22,7 @@ const GROUP_DEFAULTS = { 'share.auto.offset.reset': 'earliest', 'share.isolation
 /**
  * Returns the retry topic, or undefined if retries wait in the worker.
  *
- * @throws KafkaError if `retry` has a list of delays, and the retry topic cannot be created
+ * @throws KafkaError if `retry` has a list of delays, and the retry topic cannot be used
  */
 export async function prepareWorker(
   context: WorkerContext,
@@ -41,9 +43,13 @@ export async function prepareWorker(
   if (!isRequired && !support.hasScheduler) return undefined;
   const retries = new ShareRetryTarget(context);
   const { topic } = retries;
+  const create = async (): Promise<void> => {
+    await retries.create();
+    if (!support.supportsWorkers) await requireScheduler(cluster, topic, stopping);
+  };
   const err =
     isRequired || support.allowsRetryTopic
-      ? await attempt(cluster, () => retries.create(), stopping)
+      ? await attempt(cluster, create, stopping)
       : new KafkaError('TOPIC_AUTHORIZATION_FAILED', { topic, hint: 'Grant READ, WRITE and CREATE on it.' });
   if (err === undefined) return retries;
   if (isRequired) throw err;
@@ -61,6 +67,12 @@ async function configureNewGroup({ cluster, group }: WorkerContext): Promise<voi
   const current = await configs.describe(resource);
   const unset = Object.entries(GROUP_DEFAULTS).filter(([name]) => current.get(name)?.isDefault === true);
   if (unset.length > 0) await configs.alter({ ...resource, set: Object.fromEntries(unset) });
+  // A leader that has not applied them would start the group after its waiting jobs.
+  if (await isDefaultOnAnyBroker(cluster, resource, Object.keys(GROUP_DEFAULTS)))
+    throw clientError('INVALID_STATE', 'a broker has not applied the group configs yet', {
+      group,
+      retriable: true,
+    });
 }
 
 /** Repeats `work` after transient errors. Returns the first other error. */

@@ -445,7 +445,14 @@ export class ShareRun {
     }
     if (delay === undefined) return void this.#recover(job, error);
     if (this.#stopping.signal.aborted) return this.#finish(job, 'return');
-    this.#failureHandler.publish('retry', job.record!, job.earlierAttempts + job.attempts, { delay, error });
+    const attempts = job.earlierAttempts + job.attempts;
+    const { key, value } = job.held.raw;
+    const { topic, partition, offset, timestamp, headers, leaderEpoch } = job.record!;
+    const raw = { topic, partition, offset, timestamp, headers, leaderEpoch, key, value };
+    this.#context.hooks
+      ?.afterFailure(raw, { attempts, error, delay })
+      .catch((thrown: unknown) => this.#stopping.signal.aborted || this.stop({ error: thrown }));
+    this.#failureHandler.publish('retry', job.record!, attempts, { delay, error });
     const timer = this.#context.clock.setTimer(delay, () => {
       job.phase = { state: 'ready' };
       this.#ready.push(job);
