@@ -225,6 +225,7 @@ class QueueSystem {
       deploy: () => this.#deploy(),
       'restart-broker': () => restart('stop'),
       'crash-broker': () => restart('crash'),
+      'deploy-during-restart': async () => void (await Promise.all([this.#deploy(), restart('stop')])),
       'reset-connections': async () => {
         for (const { host } of [this.#caller, ...this.#workers.map(({ process }) => process)])
           for (const broker of brokers.hosts)

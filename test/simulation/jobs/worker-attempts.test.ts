@@ -201,3 +201,21 @@ test('a dead job causes a callback and a warning, even if the callback throws', 
       /dead-letter topic.*typo.*pager is down/,
     );
   }));
+
+test('a busy worker keeps a job whose lock the broker has not stored, although another worker is idle', () =>
+  simulate({}, async (world) => {
+    const { send } = await createQueue(world, []);
+    const running = Promise.withResolvers<void>();
+    const workers = range(2).map(() =>
+      startWorker(world, (_, sleep) => {
+        running.resolve();
+        return sleep(10 * SECOND);
+      }),
+    );
+    await world.sleep(12 * SECOND);
+    await Promise.all([send([0]), running.promise]);
+    world.brokers.crash(0);
+    await world.brokers.start(0);
+    await world.sleep(15 * SECOND);
+    assert.deepEqual(started(workers), [0]);
+  }));
