@@ -95,6 +95,8 @@ export interface SourceTransactions {
   readonly topics: SourceTopics;
   /** The id of the latest transaction's producer. A failover always changes it, and a restart rarely does. */
   readonly producerId: number;
+  /** Returns true while a topic gets one record per round trip, because it has rejected a record. */
+  sendsSingly(): boolean;
   /** True if a transform can make any table an outbox, also one that does not exist yet. */
   readonly hasEventRouter: boolean;
   /** True if a transform can mask or remove a field of an outbox event. */

@@ -136,6 +136,7 @@ export class SourceProducer {
         get producerId() {
           return getProducerId();
         },
+        sendsSingly: () => this.#rejecting.size > 0,
         hasEventRouter: conversion.transform?.hasEventRouter === true,
         hidesEventFields: conversion.transform?.hidesEventFields === true,
         lastFailoverMs,

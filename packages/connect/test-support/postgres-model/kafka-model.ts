@@ -62,6 +62,7 @@ export class KafkaModel {
       findRecoveryPoints: () => Promise.resolve([]),
       topics: this.#connectTopics(process),
       producerId: PRODUCER_ID,
+      sendsSingly: () => false,
       hidesEventFields: false,
       hasEventRouter: this.#options.routedTopic !== undefined,
       lastFailoverMs: undefined,

@@ -452,6 +452,7 @@ export class CaptureSession {
       snapshot,
       maintain: () => this.#maintain(),
       hasChangedState: () => [plan, repairs, migrations, this.#written].some(({ isChanged }) => isChanged),
+      sendsSingly: () => this.#transactions.sendsSingly(),
       canSlotAdvance: () => position.lsn > this.#confirmableLsn,
     });
     await loop.run();

@@ -17,6 +17,8 @@ import type { SnapshotContext } from './snapshot/snapshot-context.ts';
 const MAX_ATOMIC_CHANGES = new InternalLimit('connect.atomic-changes', 100_000);
 const MAX_ATOMIC_MS = 30_000;
 const BATCH_BYTES = 512 * 1024;
+/** If each record needs a round trip, a full batch could outlast its Kafka transaction at every attempt. */
+const SINGLY_SENT_RECORDS = 20;
 /** With a backlog, a Kafka transaction takes up further database transactions for this long. */
 const COMMIT_AFTER_MS = 100;
 /** Without a backlog, commits are this far apart. Each costs a marker in every partition. */
@@ -34,6 +36,8 @@ export interface StreamLoopOptions {
   readonly hasChangedState: () => boolean;
   /** Returns whether a commit of the position could release WAL. */
   readonly canSlotAdvance: () => boolean;
+  /** See `SourceTransactions`. */
+  readonly sendsSingly: () => boolean;
 }
 
 export class StreamLoop {
@@ -103,7 +107,8 @@ export class StreamLoop {
     events.setTime(clock.now());
     const endBytes = stream.takenBytes + BATCH_BYTES;
     const endMs = clock.monotonic() + COMMIT_AFTER_MS;
-    while (events.records.length < BATCH_RECORDS && stream.takenBytes < endBytes) {
+    const maxRecords = this.#options.sendsSingly() ? SINGLY_SENT_RECORDS : BATCH_RECORDS;
+    while (events.records.length < maxRecords && stream.takenBytes < endBytes) {
       const message = stream.take();
       if (message === undefined) return;
       const querying = processor.apply(message);
