@@ -99,6 +99,8 @@ export interface SourceTransactions {
   sendsSingly(): boolean;
   /** True if a transform can make any table an outbox, also one that does not exist yet. */
   readonly hasEventRouter: boolean;
+  /** True if a transform can mask or remove a field of any record. */
+  readonly hidesFields: boolean;
   /** True if a transform can mask or remove a field of an outbox event. */
   readonly hidesEventFields: boolean;
   /** When the cluster last took over in a failover, by its clock. Undefined if never, and on Apache Kafka. */

@@ -138,6 +138,7 @@ export class SourceProducer {
         },
         sendsSingly: () => this.#rejecting.size > 0,
         hasEventRouter: conversion.transform?.hasEventRouter === true,
+        hidesFields: conversion.transform?.hidesFields === true,
         hidesEventFields: conversion.transform?.hidesEventFields === true,
         lastFailoverMs,
         findClusterRegistry: () => this.#read(() => ClusterRegistry.find(kafka, scope.signal)),

@@ -90,6 +90,7 @@ export type TransformChain = Transform & {
   readonly findDestination: (topic: string) => string;
   readonly appliesTo: (topic: string) => boolean;
   readonly hasEventRouter: boolean;
+  readonly hidesFields: boolean;
   readonly hidesEventFields: boolean;
 };
 
@@ -140,6 +141,7 @@ export function planTransforms(
     findDestination: (topic: string) => traceSample(steps, topic).topic,
     appliesTo: (topic: string) => steps.some(({ selects }) => selects(createSample(topic))),
     hasEventRouter: has(eventRouter),
+    hidesFields: has(maskField, replaceField),
     hidesEventFields: has(eventRouter, decodeLogicalMessage) && has(maskField, replaceField),
   });
 }

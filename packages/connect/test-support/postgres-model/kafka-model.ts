@@ -63,6 +63,7 @@ export class KafkaModel {
       topics: this.#connectTopics(process),
       producerId: PRODUCER_ID,
       sendsSingly: () => false,
+      hidesFields: false,
       hidesEventFields: false,
       hasEventRouter: this.#options.routedTopic !== undefined,
       lastFailoverMs: undefined,

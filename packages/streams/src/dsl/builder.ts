@@ -14,7 +14,7 @@ import { backdateByHeader, backdateTimeZero } from '../time/backdating.ts';
 import { toMermaid } from '../topology/mermaid.ts';
 import { type Node, PROCESSOR_STORE_KIND, type Source } from '../topology/node.ts';
 import { isAmbiguousFormat } from '../topology/topology.ts';
-import { changeEventJson } from './change-event-json.ts';
+import { withExactIntegers } from './change-event-json.ts';
 import {
   backdateEvent,
   backdateTimedEvent,
@@ -101,7 +101,7 @@ export class Builder implements TopologyBuilder {
     const graph = this.#graph;
     const typed = typeof topic === 'string' ? { name: topic, value: json() } : topic;
     const { value: serde } = typed as AnyTopic;
-    const value = serde === json() ? changeEventJson : serde;
+    const value = withExactIntegers(serde);
     // The connector's keys are structs whose bytes depend on its converter, so the rows are repartitioned.
     const events = { ...typed, key: nullable(bytes()), value } as AnyTopic;
     const keyOf = options.key as (row: object) => unknown;

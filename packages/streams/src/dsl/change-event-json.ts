@@ -14,7 +14,42 @@ const PLAIN = json<Envelope | null>();
 const INTEGER = /^-?\d+$/;
 const TEXT = new TextDecoder();
 
-export const changeEventJson: Serde<Envelope | null> = {
+/** Returns the serde, or its replacement if it would round integers. */
+export function withExactIntegers(serde: Serde<unknown>): Serde<unknown> {
+  if (serde === json()) return changeEventJson;
+  if (!serde.name.startsWith('json (')) return serde;
+  return {
+    ...serde,
+    deserialize(bytes, ...rest) {
+      const quoted = bytes && quoteLargeIntegers(bytes);
+      if (quoted === null) return serde.deserialize(bytes, ...rest);
+      try {
+        return serde.deserialize(quoted, ...rest);
+      } catch (cause) {
+        throw new TypeError(
+          `${(cause as Error).message}. The row has an integer beyond 2^53, which the schema receives as a ` +
+            'string. Accept that, as z.coerce.bigint() does',
+          { cause },
+        );
+      }
+    },
+  };
+}
+
+/** Returns null if the rows of the event have no large number. */
+function quoteLargeIntegers(bytes: Uint8Array): Uint8Array | null {
+  const value = PLAIN.deserialize(bytes);
+  const event = value?.payload ?? value;
+  if (!hasLargeNumber(event?.after) && !hasLargeNumber(event?.before)) return null;
+  const exact = parseExactJson(bytes) as Envelope;
+  const { before, after } = exact.payload ?? exact;
+  Object.assign(event!, { before, after });
+  return Buffer.from(
+    JSON.stringify(value, (_name, part: unknown) => (typeof part === 'bigint' ? String(part) : part)),
+  );
+}
+
+const changeEventJson: Serde<Envelope | null> = {
   ...PLAIN,
   deserialize(bytes) {
     const value = PLAIN.deserialize(bytes);

@@ -156,6 +156,48 @@ it('fails on a key that would merge rows, or keep a deleted one', async () => {
   await send((row) => row.id, deletion);
 });
 
+it('gives a schema the digits of an integer beyond 2^53, and fails if it needs a number', async () => {
+  const read = async (type: string) => {
+    const validate = (value: unknown) =>
+      typeof (value as { after: { total: unknown } }).after.total === type
+        ? { value }
+        : { issues: [{ message: 'wrong type' }] };
+    const value = json({ '~standard': { version: 1 as const, vendor: 'test', validate } });
+    const driver = testDriver();
+    const rows = driver.cdcTable(topic(texts.name, { key: string(), value }), {
+      key: (row: { id: number }) => row.id,
+    });
+    await driver.send(texts, { key: '1', value: '{"op":"c","after":{"id":1,"total":9007199254740993}}' });
+    return rows.get(1);
+  };
+  await assert.rejects(read('number'), /z\.coerce\.bigint/);
+  assert.deepEqual(await read('string'), { id: 1, total: '9007199254740993' });
+});
+
+function sendBinary(key: string, value: object, headers = {}) {
+  const typed = topic('typed', {
+    key: string(),
+    value: custom<object>({ name: 'v8', serialize, deserialize }),
+  });
+  const driver = testDriver();
+  driver.cdcTable(typed, { key: (row: { code: number | bigint | string }) => row.code });
+  return driver.send(typed, { key: `\0\0\0\0\u0001${key}`, value, headers });
+}
+
+it('fails on a delete whose key in the format of a registry lacks the column', async () => {
+  for (const code of [0, 0n, '']) {
+    const deletion = { op: 'd', before: { id: 1, code } };
+    for (const key of ['\u0002', '{"id":1}'])
+      await assert.rejects(sendBinary(key, deletion), /reads another/);
+    for (const key of ['\0', '{"code":0}']) await sendBinary(key, deletion);
+  }
+});
+
+it('fails on a former key whose types are unknown, unless its row keeps the key', async () => {
+  await assert.rejects(sendBinary('', { op: 'd' }, toFormerHeaders({ code: 1 })), /types are unknown/);
+  await sendBinary('', { op: 'd' }, toFormerHeaders({ code: 1 }, { code: 1, tenant: 2 }));
+});
+
 const clicks = topic('clicks', { key: json<number>(), value: json<number>() });
 
 function createJoin(options: { timestamp?: () => number }) {

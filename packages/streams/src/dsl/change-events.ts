@@ -17,10 +17,16 @@ const UNAVAILABLE_BASE64 = UNAVAILABLE_BYTES.toString('base64');
 const DELETE_HEADER = '__moldau.delete';
 /** On the delete of a key that a migration has replaced: that key and the row's new one, as a JSON array. */
 const KEY_VALUES_HEADER = '__moldau.keyvalues';
+const NIL_UUID = '00000000-0000-0000-0000-000000000000';
+/** A zero byte and the id of a schema. */
+const REGISTRY_PREFIX_BYTES = 5;
 /** In a delete event, the values of the required columns that PostgreSQL has not sent. */
-const STAND_INS = new Set<unknown>([0, '', '00000000-0000-0000-0000-000000000000']);
+const STAND_INS = new Set<unknown>([0, 0n, '', NIL_UUID]);
 /** On that delete, the value of the key's last event. Unlike JSON, it has the types that `key` has seen. */
 const FORMER_VALUE_HEADER = '__moldau.formervalue';
+const UNTYPED_KEY =
+  'a migration has replaced a key whose types are unknown, because its row is large or has hidden columns. ' +
+  'Delete the topic, so that the source copies the table again, and reset the application';
 const TRUNCATED =
   'the table was truncated, and the event does not name the deleted rows. Skipping it would keep them. Create ' +
   'the topic again with cleanup.policy=compact, copy the table with "moldau cdc --copy", and reset the application';
@@ -84,8 +90,10 @@ export function readChangeEvents(
     const last = takeHeader(context, FORMER_VALUE_HEADER);
     const key = last === undefined ? former : findKey(rowOf(decode(last)));
     if (isIncomplete(key)) return context.count('dropped');
-    // Otherwise the row's next event replaces it.
-    if (!isDeepStrictEqual(toNarrowKey(key), toNarrowKey(current))) forward(key, null, timestamp);
+    // The row's next event replaces it.
+    if (isDeepStrictEqual(toNarrowKey(key), toNarrowKey(current))) return;
+    if (last === undefined && !source.value.name.includes('json')) throw new TypeError(UNTYPED_KEY);
+    forward(key, null, timestamp);
   };
   const applyTombstone = (recordKey: unknown, deletion: Uint8Array | undefined, timestamp: number): void => {
     if (deletion !== undefined) return applyEvent(recordKey, decode(deletion), timestamp);
@@ -205,17 +213,25 @@ function checkKey(key: unknown, row: object): void {
     );
   if (hasLargeNumber(key))
     throw new TypeError(
-      '`key` returned a number beyond 2^53, which can be rounded. Return a bigint or a string, ' +
-        "and pass the topic's name instead of a json() serde with a schema",
+      '`key` returned a number beyond 2^53, which can be rounded. Return a bigint or a string',
     );
 }
 
 /** @throws TypeError if the key comes from a column that the delete event lacks */
 function checkDeletedKey(key: unknown, recordKey: unknown, keyOf: (row: object) => unknown): void {
-  const columns = partsOf(key).some((part) => STAND_INS.has(part)) ? parseJsonKey(recordKey) : undefined;
-  if (columns === undefined || !isIncomplete(keyOf(columns))) return;
+  if (!(recordKey instanceof Uint8Array) || !partsOf(key).some((part) => STAND_INS.has(part))) return;
+  const hasPrefix = recordKey[0] === 0 && recordKey.length > REGISTRY_PREFIX_BYTES;
+  const body = Buffer.from(recordKey.subarray(hasPrefix ? REGISTRY_PREFIX_BYTES : 0));
+  const columns = parseJsonKey(body);
+  // Avro writes a zero byte for 0 and for an empty string.
+  const isMissing =
+    columns === undefined
+      ? hasPrefix && !body.includes(0) && !body.includes(NIL_UUID)
+      : isIncomplete(keyOf(columns));
+  if (!isMissing) return;
+  const names = columns === undefined ? 'of its record key' : Object.keys(columns).join(', ');
   throw new TypeError(
-    `a delete event has only the columns ${Object.keys(columns).join(', ')}, but \`key\` reads another. ` +
+    `a delete event has only the columns ${names}, but \`key\` reads another. ` +
       'If a migration has changed the key since, delete the topic, so that the source copies the table again',
   );
 }

@@ -90,6 +90,23 @@ it('joins older records with the tables that are derived from snapshots', async 
   assert.equal(driver.counters.unsorted, 0);
 });
 
+it('counts an older record that joins the former group of a migrated row', async () => {
+  for (const arrival of ['backlog', 'table first', 'record first']) {
+    const driver = testDriver({ partitions: 4 });
+    const sizes = driver
+      .cdcTable('users', { key })
+      .groupBy(({ name }) => name.length)
+      .count({ name: 'sizes' });
+    driver.stream(orders).leftJoin(sizes, () => 0);
+    await driver.send(eventsOf('users'), event('c', 1, 'Ada', 10), event('c', 2, 'Ada', 10));
+    const copy = () => driver.send(eventsOf('users'), event('r', 1, 'Bo'));
+    const order = () => driver.send(orders, { key: 'Ada'.length, value: 0, timestamp: 30 });
+    if (arrival === 'backlog') await Promise.all([copy(), order()]);
+    else await (arrival === 'table first' ? copy().then(order) : order().then(copy));
+    assert.ok(driver.counters.unsorted > 0, arrival);
+  }
+});
+
 it('keeps the timestamps of backdated rows in the outputs', async () => {
   for (const kind of ['snapshot', 'cdcTable() at 0', 'table() at 0']) {
     const driver = testDriver();

@@ -329,6 +329,7 @@ export class CaptureSession {
       hasStableKeys: plan.hasStableKeys,
       canResend: (table: Table) => this.#work.repairs.canResend(table),
       hasEvents: (table: Table) => this.#work.repairs.hasEvents(table),
+      hidesFields: this.#transactions.hidesFields,
       onDiscarded: (reason: string) =>
         logger.warn(
           { event: 'postgres.value_discarded', reason },

@@ -5,6 +5,7 @@ import { type ModelTable, PostgresModel } from '../../../../test-support/postgre
 import { parseSourceConfigs } from '../../../../test-support/postgres-model/simulated-source.ts';
 import type { RawConfig } from '../../../config/parse-config.ts';
 import type { SourceRecord } from '../../../source/source-api.ts';
+import { FORMER_VALUE_HEADER } from '../../former-key-header.ts';
 import { UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
 import { CaptureConfig } from '../capture-config.ts';
 import { ColumnFilter } from '../column-filter.ts';
@@ -67,18 +68,47 @@ test('transaction metadata surrounds the events, and counts no tombstone', async
   assert.partialDeepStrictEqual(records.at(-1)!.value, { event_count: 1 });
 });
 
+test('the delete of a former key repeats no event that can have a hidden column', async () => {
+  const bytes = Buffer.from('1');
+  const former = {
+    kind: 'unmatched',
+    bytes,
+    partition: 0,
+    types: null,
+    values: '[]',
+    lastValue: bytes,
+  } as const;
+  const repeats = async (raw: RawConfig, hidesFields = false) => {
+    const { events, format, origin } = await setUp(raw, 'keyed', hidesFields);
+    events.addFormerKey(format, former, origin, 9);
+    return JSON.stringify(events.drain().map(({ headers }) => headers)).includes(FORMER_VALUE_HEADER);
+  };
+  assert.equal(await repeats({}), true);
+  assert.equal(await repeats({}, true), false);
+  for (const name of ['column.exclude.list', 'column.include.list', 'column.mask.with.8.chars'])
+    assert.equal(await repeats({ [name]: 'public.orders.body' }), false, name);
+});
+
 /** Returns the records of a transaction with one change. */
 async function write(
   change: Omit<RowChange, 'oid' | 'lsn'>,
   raw: RawConfig = {},
   kind: ModelTable['kind'] = 'keyed',
 ): Promise<SourceRecord[]> {
+  const { events, format, origin } = await setUp(raw, kind);
+  events.addChange(format, { ...change, oid: format.table.oid, lsn: 9 }, origin, false);
+  events.addCommit(origin, 10);
+  return events.drain();
+}
+
+async function setUp(raw: RawConfig, kind: ModelTable['kind'], hidesFields = false) {
   const config = new CaptureConfig(await parseSourceConfigs(raw));
   const table = toTable(new PostgresModel().createTable('orders', kind).shapes[0]!.relation);
   const format = new TableFormat(table, {
     config,
     formats: { ...config.configs, moneyScale: 2 },
     filter: new ColumnFilter(config.columnRules),
+    hidesFields,
     hasStableKeys: true,
     canResend: () => true,
     hasEvents: () => false,
@@ -87,9 +117,7 @@ async function write(
   const counts = config.configs['provide.transaction.metadata'] && { counts: new Map<string, number>() };
   const origin = { xid: 700, time: toEventTime(1500), previousLsn: 8, ...counts };
   const events = new EventWriter(config, 'shop', 'run', {} as RejectedEvents, new Map());
-  events.addChange(format, { ...change, oid: table.oid, lsn: 9 }, origin, false);
-  events.addCommit(origin, 10);
-  return events.drain();
+  return { events, format, origin };
 }
 
 function listKinds(records: readonly SourceRecord[]): unknown[] {

@@ -238,7 +238,7 @@ export class EventWriter {
       [KEY_VALUES_HEADER, former.values],
       [KEY_VERSION_HEADER, String(this.#keyVersions.get(format.topic))],
     ];
-    if (lastValue !== null) headers.push([FORMER_VALUE_HEADER, lastValue]);
+    if (lastValue !== null && !format.hidesColumns) headers.push([FORMER_VALUE_HEADER, lastValue]);
     if (types !== null) headers.push([TYPES_HEADER, types]);
     this.#add(
       format,

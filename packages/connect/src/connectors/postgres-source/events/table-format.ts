@@ -36,6 +36,8 @@ export interface TableFormatOptions {
   readonly filter: ColumnFilter;
   /** See "stable.key.schemas". */
   readonly hasStableKeys: boolean;
+  /** True if a transform can mask or remove a field. */
+  readonly hidesFields?: boolean;
   /** Returns whether the source sends a table's rows again if the log loses them. */
   readonly canResend: (table: Table) => boolean;
   /** Returns whether a transform turns the table's rows into the events of an outbox. */
@@ -116,6 +118,12 @@ export class TableFormat {
   get publishedColumns(): TableColumn[] {
     const indexes = new Set([...this.#fields, ...this.#keyFields].map(({ index }) => index));
     return this.table.columns.filter((_, index) => indexes.has(index));
+  }
+
+  /** Whether the config excludes or masks a column, which an earlier event can still have. */
+  get hidesColumns(): boolean {
+    if (this.#options.hidesFields === true) return true;
+    return this.#fields.length < this.table.columns.length || this.#fields.some(({ isMasked }) => isMasked);
   }
 
   get keyNames(): string[] {
