@@ -27,15 +27,19 @@ function setUp(letters: Record<string, string>[], { end = letters.length, reads 
     events.push(`send ${Buffer.from(value).toString()} to ${topic}`);
   };
   const disposable = { [Symbol.asyncDispose]: async () => {} };
+  let start = 0;
   const kafka = {
     cluster: { ...memory.kafka.cluster, topics: async () => new Map([['dlq.g', topic]]) },
     admin: {
       groups: { describe: async () => [{ value: { type: 'share', members: [] } }] },
       shareGroups: { offsets: async () => [{ topic: reads }] },
-      offsets: { list: async ({ at }: { at: string }) => ({ offset: at === 'latest' ? end : 0 }) },
+      offsets: { list: async ({ at }: { at: string }) => ({ offset: at === 'latest' ? end : start }) },
       topics: {
         list: async () => [],
-        deleteRecords: async ({ before }: { before: number }) => events.push(`delete before ${before}`),
+        deleteRecords: async ({ before }: { before: number }) => {
+          start = Math.max(start, before);
+          events.push(`delete before ${before}`);
+        },
       },
     },
     producer: () => ({ send, ...disposable }),
@@ -45,7 +49,7 @@ function setUp(letters: Record<string, string>[], { end = letters.length, reads 
     using _limits = overrideLimits(({ name, usual }) => (name === 'client.state-fetch-bytes' ? 1 : usual));
     return await memory.run(redriveDeadJobs(kafka, 'g', to, call));
   };
-  return { memory, events, redrive };
+  return { memory, kafka, call, events, redrive };
 }
 
 test("sends back only the group's own jobs of the named topics, and keeps the others", async () => {
@@ -85,4 +89,10 @@ test('deletes the markers at the end, but not the records that have not arrived'
   const stalled = setUp([from('a')], { end: 3 });
   await assert.rejects(stalled.redrive('a'), { code: 'TIMED_OUT' });
   assert.deepEqual([markers.events.at(-1), stalled.events.at(-1)], ['delete before 3', 'delete before 1']);
+});
+
+test('sends a job back once when two redrives overlap', async () => {
+  const { memory, kafka, call, events } = setUp([from('a')]);
+  await memory.run(Promise.all([kafka, kafka].map((each) => redriveDeadJobs(each, 'g', ['a'], call))));
+  assert.deepEqual(events, ['delete before 0', 'send 0 to a', 'delete before 1']);
 });

@@ -8,6 +8,7 @@
 //
 // Invariants:
 // - A dead letter is deleted only after its copy is acknowledged. An interruption can duplicate a job.
+// - In one process, the redrives of a group run one at a time. Those of two processes can duplicate a job.
 // - A worker can forge dead-letter headers and its subscription, so neither chooses a destination.
 
 import { type Kafka, KafkaError, type Producer, type TopicPartition } from '@moldau/client';
@@ -26,11 +27,14 @@ import {
   retryTopic,
   StateReader,
 } from '@moldau/client/service';
-import { invariant } from '@moldau/primitives';
+import { invariant, KeyedMutex } from '@moldau/primitives';
 import { MAX_JOB_ID_BYTES } from '@moldau/protocol/records/job';
 import { hasIdOrKey } from './find-jobs.ts';
 import { findQueue } from './queues.ts';
 import type { CallOptions } from './schedules.ts';
+
+/** By group. Clients share it, because the users of a console do not share a client. */
+const redrives = new KeyedMutex<string>();
 
 interface DeadLetter extends TopicPartition {
   readonly timestamp: number;
@@ -79,12 +83,16 @@ export async function redriveDeadJobs(
   const partitions =
     (await cluster.topics([topic], { ...call, allowMissing: true })).get(topic)?.partitions ?? [];
   await using producer = kafka.producer({ autoCreateTopics: false, maxRequestSize: MAX_FAILED_RECORD_BYTES });
-  for (const { partition } of partitions) {
-    for await (const letters of drainPartition(kafka, { topic, partition }, call)) {
-      const outcomes = await Promise.all(letters.map((letter) => redriveJob(producer, letter, destination)));
-      for (const outcome of outcomes) result[outcome]++;
+  await redrives.run(group, async () => {
+    for (const { partition } of partitions) {
+      for await (const letters of drainPartition(kafka, { topic, partition }, call)) {
+        const outcomes = await Promise.all(
+          letters.map((letter) => redriveJob(producer, letter, destination)),
+        );
+        for (const outcome of outcomes) result[outcome]++;
+      }
     }
-  }
+  });
   return result;
 }
 
