@@ -18,7 +18,7 @@ const WORKERS = 2;
 const PROGRESS_BOUND_MS = 20 * MINUTE;
 /** Longer than any outage, so that no occurrence is missed. */
 const REPEAT_MS = 90 * SECOND;
-/** A job is dead after it has lost four locks, whoever has caused that. */
+/** A job is dead after it has lost four locks, for any reason. */
 const MAX_LOST_LOCKS = 3;
 const HEALTHY = { failures: 0, failsBy: 'error', durationMs: 5 } as const;
 
@@ -288,12 +288,12 @@ class QueueSystem {
       // The application repeats the call of a process that has died, which must add the job once.
       'crash-caller': async () => {
         const process = world.spawn('caller');
-        const doomed = queue<string>(process.connect(), NAME);
-        await doomed.cancel('none');
+        const caller = queue<string>(process.connect(), NAME);
+        await caller.cancel('none');
         const planned = this.#plan();
         const options = { ...planned.options, id: planned.name, deduplicateFor: DAY };
         const job = ledger.add({ ...planned, options }, 'added');
-        doomed.add(job.name, options).catch(() => {});
+        caller.add(job.name, options).catch(() => {});
         await this.#sleepUpTo(20, 200);
         process.kill();
         await jobs.add(job.name, options);

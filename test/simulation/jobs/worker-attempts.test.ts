@@ -158,7 +158,10 @@ test('a job that kills busy workers dies alone', () =>
         world,
         async ({ job }, sleep) => {
           await sleep(job.value === 5 ? 100 : SECOND);
-          if (job.value !== 5) return void done.add(job.value);
+          if (job.value !== 5) {
+            done.add(job.value);
+            return;
+          }
           worker.process.kill();
           start();
         },

@@ -153,7 +153,7 @@ export class RepeatingJobs {
     const topic = this.#queue.topic(options.priority ?? 'normal');
     const record = jobRecord(value, options);
     const headers = serializeHeaders(topic, record.headers) ?? [];
-    let bytes = serializeValue(topic, record as never);
+    let bytes = serializeValue(topic, record);
     while (bytes instanceof DeferredPart) {
       await bytes.notReady.load();
       bytes = serializeDeferred(topic.name, 'value', bytes);

@@ -131,7 +131,7 @@ it('a queue runs earlier, retried, delayed and repeating jobs, and no aborted on
     done.add(value);
   });
   await eventually(
-    () => assert.deepEqual(done, new Set(['early', 'flaky', 'delayed', 'repeating'])),
+    async () => assert.deepEqual(done, new Set(['early', 'flaky', 'delayed', 'repeating'])),
     POLLING,
   );
   await mails.removeRepeat('tick');

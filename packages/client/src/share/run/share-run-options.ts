@@ -99,7 +99,7 @@ export interface ShareRunLimits {
 export const QUEUE_HOOKS = Symbol('queue hooks');
 /** The key under which the context of such a run has an `Untimed`. */
 export const UNTIMED = Symbol('untimed');
-/** Stops the call's `timeout` until `work` has settled, and then starts it anew. */
+/** Stops the call's `timeout` until `work` has settled, and then starts it again. */
 export type Untimed = <T>(work: Promise<T>) => Promise<T>;
 
 const RULES: OptionRules<ShareRunOptions> = {

@@ -16,7 +16,7 @@ import type { InspectedSource } from './inspected-source.ts';
 
 const POLL_MS = 250;
 
-export interface VerifyProgress {
+interface VerifyProgress {
   readonly label: string;
   /** Undefined during a wait. */
   readonly count?: { readonly done: number; readonly total: number };
