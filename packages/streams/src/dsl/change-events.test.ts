@@ -193,6 +193,12 @@ it('fails on a delete whose key in the format of a registry lacks the column', a
   }
 });
 
+it('fails on a delete that names other columns than those of the key, whatever the stand-in', async () => {
+  const deletion = { op: 'd', before: { id: 1, code: 'a default' } };
+  await assert.rejects(sendBinary('\0', deletion, { '__moldau.identity': '["id"]' }), /only the columns id,/);
+  await sendBinary('\0', deletion, { '__moldau.identity': '["code"]' });
+});
+
 it('fails on a former key whose types are unknown, unless its row keeps the key', async () => {
   await assert.rejects(sendBinary('', { op: 'd' }, toFormerHeaders({ code: 1 })), /types are unknown/);
   await sendBinary('', { op: 'd' }, toFormerHeaders({ code: 1 }, { code: 1, tenant: 2 }));

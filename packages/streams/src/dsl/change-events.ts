@@ -17,6 +17,8 @@ const UNAVAILABLE_BASE64 = UNAVAILABLE_BYTES.toString('base64');
 const DELETE_HEADER = '__moldau.delete';
 /** On the delete of a key that a migration has replaced: that key and the row's new one, as a JSON array. */
 const KEY_VALUES_HEADER = '__moldau.keyvalues';
+/** On a delete of `moldau cdc`, a JSON array of the columns that are not stand-ins. */
+const IDENTITY_HEADER = '__moldau.identity';
 const NIL_UUID = '00000000-0000-0000-0000-000000000000';
 /** A zero byte and the id of a schema. */
 const REGISTRY_PREFIX_BYTES = 5;
@@ -59,7 +61,9 @@ export function readChangeEvents(
       throw new TypeError('the value is not a change event with `op`, `before` and `after`');
     const key = keyOf(row);
     checkKey(key, row);
-    if (event.op === 'd') checkDeletedKey(key, recordKey, keyOf);
+    const identity = event.op === 'd' ? takeHeader(context, IDENTITY_HEADER) : undefined;
+    if (identity !== undefined) checkIdentity(key, row, parseExactJson(identity) as string[], findKey);
+    else if (event.op === 'd') checkDeletedKey(key, recordKey, keyOf);
     if (event.op === 'd' || event.source?.snapshot === 'incremental') deleteOtherWidth(key, timestamp);
     if (source.changeTime === 'option') addHeader(context, SENT_HEADER, String(event.ts_ms));
     forward(key, event.op === 'd' ? null : row, timestamp);
@@ -218,6 +222,12 @@ function checkKey(key: unknown, row: object): void {
 }
 
 /** @throws TypeError if the key comes from a column that the delete event lacks */
+function checkIdentity(key: unknown, row: object, names: string[], keyOf: (row: object) => unknown): void {
+  const known = Object.fromEntries(Object.entries(row).filter(([name]) => names.includes(name)));
+  if (!isDeepStrictEqual(keyOf(known), key)) throw missingColumnError(names.join(', '));
+}
+
+/** Like `checkIdentity`, for an event that does not name its columns, such as Debezium's. */
 function checkDeletedKey(key: unknown, recordKey: unknown, keyOf: (row: object) => unknown): void {
   if (!(recordKey instanceof Uint8Array) || !partsOf(key).some((part) => STAND_INS.has(part))) return;
   const hasPrefix = recordKey[0] === 0 && recordKey.length > REGISTRY_PREFIX_BYTES;
@@ -229,8 +239,11 @@ function checkDeletedKey(key: unknown, recordKey: unknown, keyOf: (row: object) 
       ? hasPrefix && !body.includes(0) && !body.includes(NIL_UUID)
       : isIncomplete(keyOf(columns));
   if (!isMissing) return;
-  const names = columns === undefined ? 'of its record key' : Object.keys(columns).join(', ');
-  throw new TypeError(
+  throw missingColumnError(columns === undefined ? 'of its record key' : Object.keys(columns).join(', '));
+}
+
+function missingColumnError(names: string): TypeError {
+  return new TypeError(
     `a delete event has only the columns ${names}, but \`key\` reads another. ` +
       'If a migration has changed the key since, delete the topic, so that the source copies the table again',
   );

@@ -41,6 +41,11 @@ test('a new key deletes the old one first', async () => {
   );
 });
 
+test('a delete and its tombstone name the fields that are not stand-ins', async () => {
+  const named = { headers: [['__moldau.identity', '["id"]']] };
+  assert.partialDeepStrictEqual(await write(DELETE), [named, named]);
+});
+
 test('the config can omit tombstones or deletes', async () => {
   assert.deepEqual(listKinds(await write(DELETE, { 'tombstones.on.delete': 'false' })), ['d']);
   assert.deepEqual(await write(DELETE, { 'skipped.operations': 'd' }), []);

@@ -100,6 +100,8 @@ const MAX_EVENT_AGE_MS = 60 * 60 * 1000;
 /** The clock of the database can be ahead, but a broker rejects a timestamp far in the future. */
 const MAX_EVENT_LEAD_MS = 60_000;
 const PHYSICAL = {};
+/** On a delete, a JSON array of the fields of `before` that are neither stand-ins nor omitted. */
+const IDENTITY_HEADER = '__moldau.identity';
 const INSERT_MARK: Header = [INSERT_HEADER, Buffer.from('1')];
 const COPY_MARK: Header = [COPY_HEADER, Buffer.from('1')];
 const NO_ROW: ConvertedRow = { row: null as never, unavailable: undefined };
@@ -340,6 +342,10 @@ export class EventWriter {
     if (unavailable !== undefined) headers = [...headers, [UNAVAILABLE_HEADER, JSON.stringify(unavailable)]];
     const { topic, keySchema, valueSchema, typesHeader, hasExternalSchemas } = format;
     if (typesHeader !== undefined) headers = [...headers, typesHeader];
+    if (op === 'd' && key !== null && this.#config.configs['whole.table.topics']) {
+      const known = source['snapshot'] === 'incremental' ? Object.keys(key) : format.identityFields;
+      if (known !== undefined) headers = [...headers, [IDENTITY_HEADER, JSON.stringify(known)]];
+    }
     const keyVersion = this.#keyVersions.get(topic);
     if (keyVersion !== undefined) headers = [...headers, [KEY_VERSION_HEADER, String(keyVersion)]];
     const value = { before, after, source, transaction, op, ts_ms: ms, ts_us: us, ts_ns: ns };

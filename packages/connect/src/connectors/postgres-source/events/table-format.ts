@@ -126,6 +126,12 @@ export class TableFormat {
     return this.#fields.length < this.table.columns.length || this.#fields.some(({ isMasked }) => isMasked);
   }
 
+  /** The fields whose values PostgreSQL sends with a delete. Undefined if it sends all. */
+  get identityFields(): string[] | undefined {
+    if (this.table.hasFullIdentity) return undefined;
+    return this.#fields.filter(({ column }) => column.isIdentity).map(({ name }) => name);
+  }
+
   get keyNames(): string[] {
     return this.#keyFields.map(({ column }) => column.name);
   }
