@@ -7,9 +7,9 @@ import { openSink, recordInto, sinkRecord, writeAndFlush } from '@moldau/connect
 import { eventually } from '@moldau/runtime/test-support';
 import { KillableService } from '../../harness/killable-service.ts';
 import { type CaseTable, type Fixture, type Json, WITH_SCHEMAS } from './fixture.ts';
-import { generatedMigrations } from './generated-migrations.ts';
+import { generatedMigrations } from './migrations/generated-migrations.ts';
 import { moldau, startPair } from './recovery-cases.ts';
-import { openIndexes } from './table-copies.ts';
+import { openIndexes } from './migrations/table-copies.ts';
 
 const TABLE = 'create table t (id int primary key, v int not null)';
 

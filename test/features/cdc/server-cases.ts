@@ -7,7 +7,7 @@ import type { RawConfig } from '@moldau/connect';
 import { createTestCa } from '@moldau/runtime/test-support';
 import { POSTGRES_VERSIONS } from '../../harness/postgres-server.ts';
 import { brief, type CaseTable, type Fixture, toEvent } from './fixture.ts';
-import { MigratedDatabase } from './migrated-database.ts';
+import { MigratedDatabase } from './migrations/migrated-database.ts';
 
 const UNUSUAL_SETTINGS = [
   "datestyle = 'German'",

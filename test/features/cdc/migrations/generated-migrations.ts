@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { waitUntil } from '@moldau/runtime/test-support';
-import type { Fixture } from './fixture.ts';
+import type { Fixture } from '../fixture.ts';
 import { GeneratedTable } from './generated-table.ts';
 import { MigratedDatabase, toText } from './migrated-database.ts';
 import { type CopyContext, type OpenCopy, PARTITIONS, type TableCopy } from './table-copies.ts';

@@ -1,6 +1,6 @@
 // A database whose owner is no superuser, and the comparison of its tables with their topics.
 import type { RawConfig } from '@moldau/connect';
-import { type Fixture, type Json, type RawRecord, toEvent } from './fixture.ts';
+import { type Fixture, type Json, type RawRecord, toEvent } from '../fixture.ts';
 
 export class MigratedDatabase {
   readonly #fixture: Fixture;

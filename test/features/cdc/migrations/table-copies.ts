@@ -5,7 +5,7 @@ import { type RawConfig, startConnectors } from '@moldau/connect';
 import { recordInto } from '@moldau/connect/test-support';
 import { SchemaRegistry } from '@moldau/registry';
 import { streams } from '@moldau/streams';
-import { type Fixture, type Json, type RawRecord, sinkConfig, toEvent } from './fixture.ts';
+import { type Fixture, type Json, type RawRecord, sinkConfig, toEvent } from '../fixture.ts';
 import { type GeneratedTable, readKey } from './generated-table.ts';
 
 export const PARTITIONS = 3;

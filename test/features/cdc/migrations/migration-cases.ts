@@ -1,6 +1,6 @@
 // Migrations that change rows without streaming them. The topic must equal the table, or the status says why.
 import assert from 'node:assert/strict';
-import type { CaseTable, Fixture } from './fixture.ts';
+import type { CaseTable, Fixture } from '../fixture.ts';
 import { generatedMigrations } from './generated-migrations.ts';
 import { MigratedDatabase } from './migrated-database.ts';
 import { openCdcTables, openReplica, openTopics } from './table-copies.ts';
