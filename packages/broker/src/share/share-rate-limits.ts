@@ -14,7 +14,7 @@ const STEPS_PER_WINDOW = 100;
 /** A denied broker asks at least this often, because permits can be returned and the limit can be raised. */
 export const MAX_PERMIT_RETRY_MS = 1000;
 const NEXT_TURN_MS = 10;
-/** A broker loses its turn if it asks this much later than it was told to. */
+/** A broker loses its turn if it asks this much later than its `retryAfterMs`. */
 const TURN_TIMEOUT_MS = 100;
 const EVICTION_INTERVAL_MS = 60_000;
 

@@ -1,4 +1,4 @@
-// Tells a worker about a pause or a purge, so that it does not start the jobs that it has acquired ahead.
+// Notifies a worker of a pause or a purge, so that it does not start the jobs that it has acquired ahead.
 // Only the worker knows which jobs those are. It returns them after a pause, and discards them after a purge.
 //
 // Invariant: each recall goes into one response, and a fetch does not wait while one is pending.

@@ -57,7 +57,7 @@ const LOCK_MARGIN = 0.05;
 const WORKER_RENEWAL_FRACTION = 0.8;
 /** A worker session returns its buffered records if it has started none for this long. */
 const MAX_BUSY_MS = 400;
-/** A busy worker sends no fetches, so only this renewal tells it to claim an unstored lock. */
+/** A busy worker sends no fetches, so only this renewal makes it claim an unstored lock. */
 const FIRST_RENEWAL_MS = 250;
 
 export class HeldRecords {

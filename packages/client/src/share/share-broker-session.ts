@@ -93,7 +93,7 @@ export interface ShareFetchLimit {
   readonly claimed?: readonly HeldRecord[];
 }
 
-/** Tells a worker which of its buffered records must not start. */
+/** Names the buffered records that a worker must not start. */
 export type Recall = Pick<ShareAcknowledgeResponse, 'isPaused' | 'purgedPartitions'>;
 
 const RENEW_VERSION = 2;

@@ -7,7 +7,7 @@
 //   table           its own position         the leader
 //   command:TOKEN   `add`, `cancel`, `fail`  any producer. The leader deletes it after applying it.
 //
-// A token is a random string that tells apart the jobs with one id. See docs/decisions/job-ids.md.
+// A token is a random string that distinguishes the jobs with one id. See docs/decisions/job-ids.md.
 //
 // Invariant: the decoders return undefined for any invalid input, and every field has a bounded size.
 

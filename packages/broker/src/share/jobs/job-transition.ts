@@ -7,7 +7,7 @@
 //
 // Invariants:
 // - Only one record of a job can run: the first that a worker claims. Its retries have the same position.
-// - A caller is told that its job is a duplicate only if the other job's record is durable.
+// - A job is reported as a duplicate only if the other job's record is durable.
 // - A record with an unknown token runs. The table rejects obsolete tokens before they get here.
 // - Repeating an operation whose response was lost neither loses a job nor adds one.
 import assert from 'node:assert/strict';
