@@ -108,6 +108,31 @@ it('deletes the former key of a row whose key becomes a bigint, and then a date'
   }
 });
 
+it('keeps one row when parts of a composite key change between integer and bigint', async () => {
+  const typed = topic('typed', {
+    key: string(),
+    value: custom<object>({ name: 'v8', serialize, deserialize }),
+  });
+  for (const { former, current } of [
+    { former: [1n, 2], current: [1n, 2n] },
+    { former: [1n, 2n], current: [1n, 2] },
+    { former: { a: 1n, b: 'x', c: 2 }, current: { a: 1, b: 'x', c: 2n } },
+    { former: [2n ** 60n, 2], current: [2n ** 60n, 2n] },
+    { former: [1n, 2, 3, 4, 5, 6], current: [1n, 2, 3, 4, 5, 6n] },
+  ])
+    for (const op of ['r', 'd']) {
+      const driver = testDriver();
+      const rows = driver.cdcTable(typed, { key: ({ id }: { id: object }) => id });
+      await driver.send(typed, { key: '1', value: { op: 'c', after: { id: former } } });
+      const row = { id: current };
+      const value = { op, before: row, after: row, source: { snapshot: 'incremental' } };
+      await driver.send(typed, { key: '1', value });
+      const stored: object[] = [];
+      for await (const entry of rows.range()) stored.push(entry.value);
+      assert.deepEqual(stored, op === 'r' ? [row] : []);
+    }
+});
+
 it('fails on a truncation and on a value that is not a change event', async () => {
   await assert.rejects(createDriver().send({ op: 't' }), /the table was truncated/);
   await assert.rejects(createDriver().send({ id: 1 }), /not a change event/);

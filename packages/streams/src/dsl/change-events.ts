@@ -26,6 +26,8 @@ const REGISTRY_PREFIX_BYTES = 5;
 const STAND_INS = new Set<unknown>([0, 0n, '', NIL_UUID]);
 /** On that delete, the value of the key's last event. Unlike JSON, it has the types that `key` has seen. */
 const FORMER_VALUE_HEADER = '__moldau.formervalue';
+/** Each combination of widths costs a record. In a key with more integers, one or all of them can change. */
+const MAX_COMBINED_PARTS = 4;
 const UNTYPED_KEY =
   'a migration has replaced a key whose types are unknown, because its row is large or has hidden columns. ' +
   'Delete the topic, so that the source copies the table again, and reset the application';
@@ -71,13 +73,13 @@ export function readChangeEvents(
   /** A migration between integer and bigint keeps the topic's keys, but Avro then decodes another type. */
   const deleteOtherWidth = (key: unknown, timestamp: number): void => {
     if (source.value.name.includes('json')) return;
-    const other = Number.isInteger(key) ? BigInt(key as number) : toNarrowKey(key);
-    if (isDeepStrictEqual(other, key)) return;
     const { headers } = context;
-    takeHeader(context, KEY_VERSION_HEADER);
-    addHeader(context, FORMER_KEY_HEADER, 'replaced');
-    forward(other, null, timestamp);
-    context.headers = headers;
+    for (const other of listOtherWidths(key)) {
+      takeHeader(context, KEY_VERSION_HEADER);
+      addHeader(context, FORMER_KEY_HEADER, 'replaced');
+      forward(other, null, timestamp);
+      context.headers = headers;
+    }
   };
   const decode = (bytes: Uint8Array): ChangeEvent =>
     unwrap(source.value.deserialize(bytes, source.topic, 'value'))!;
@@ -268,10 +270,34 @@ function addHeader(context: TaskContext, name: string, text: string): void {
 
 /** Returns the key with numbers in place of its bigints. */
 function toNarrowKey(key: unknown): unknown {
-  if (typeof key === 'bigint') return Number(key);
-  if (Array.isArray(key)) return key.map(toNarrowKey);
+  return mapIntegers(key, Number);
+}
+
+/** Returns the keys that differ from this one only in which parts are bigints. */
+function listOtherWidths(key: unknown): unknown[] {
+  let count = 0;
+  mapIntegers(key, () => count++);
+  const keys = [key];
+  for (let changed = 0; changed < count; changed++) {
+    const others = (count <= MAX_COMBINED_PARTS ? keys : [key]).map((base) => {
+      let position = 0;
+      return mapIntegers(base, (part) => (position++ === changed ? toOtherWidth(part) : part));
+    });
+    keys.push(...others);
+  }
+  if (count > MAX_COMBINED_PARTS) keys.push(toNarrowKey(key), mapIntegers(key, BigInt));
+  return keys.filter((other) => !isDeepStrictEqual(other, key));
+}
+
+function toOtherWidth(part: number | bigint): number | bigint {
+  return typeof part === 'bigint' ? Number(part) : BigInt(part);
+}
+
+function mapIntegers(key: unknown, convert: (part: number | bigint) => unknown): unknown {
+  if (typeof key === 'bigint' || Number.isInteger(key)) return convert(key as number | bigint);
+  if (Array.isArray(key)) return key.map((part) => mapIntegers(part, convert));
   if (typeof key !== 'object' || key?.constructor !== Object) return key;
-  return Object.fromEntries(Object.entries(key).map(([name, value]) => [name, toNarrowKey(value)]));
+  return Object.fromEntries(Object.entries(key).map(([name, part]) => [name, mapIntegers(part, convert)]));
 }
 
 /** Returns the columns of a record's key, or undefined if it has another format. */
