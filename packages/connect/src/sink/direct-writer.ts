@@ -22,6 +22,7 @@ export function toBufferingWriter(writer: SinkWriter | BufferingSinkWriter): Buf
     openPartition: async (partition, signal) =>
       new DirectWriter(writer, partition, await writer.histories?.read(partition, signal), signal),
     undoesInserts: writer.trackInserts !== undefined,
+    findWarning: () => writer.findWarning?.(),
     close: () => writer.close?.(),
   };
 }

@@ -45,6 +45,8 @@ export interface SinkWriter {
   readonly histories?: HistoryStore | undefined;
   /** Provide it, with `histories`, to delete the rows that lost records have inserted. */
   readonly trackInserts?: ((partition: TopicPartition, signal: AbortSignal) => InsertTracker) | undefined;
+  /** Returns how the destination can differ from the records, for the `warning` of the status. */
+  findWarning?(): string | undefined;
   close?(): Promise<void> | void;
 }
 

@@ -35,6 +35,7 @@ import {
   type MappingNode,
   mappingUpdate,
 } from './index-mapping.ts';
+import type { LateEvents } from './late-events.ts';
 import { isTruncate, type ReplicaIndex, toRowRecord } from './replica-index.ts';
 import { type IndexCatalog, requireJson, type SearchEngine } from './search-engine.ts';
 
@@ -55,6 +56,7 @@ export interface SearchWriterOptions {
   readonly bulk: BulkOptions;
   /** Present if the documents are the rows of change events. */
   readonly replica?: ReplicaIndex | undefined;
+  readonly lateEvents?: LateEvents | undefined;
   readonly documentOptions: (topic: string) => Omit<DocumentOptions, 'merged'>;
   readonly maxRequestBytes: number;
   /** Whether a record overwrites a stored document that has a higher version. */
@@ -92,7 +94,16 @@ export class SearchWriter implements SinkWriter {
     this.trackInserts = options.trackInserts;
   }
 
-  async write(records: readonly SinkRecord[], context: WriteContext): Promise<void> {
+  write(records: readonly SinkRecord[], context: WriteContext): Promise<void> {
+    const write = (run: readonly SinkRecord[]): Promise<void> => this.#writeRecords(run, context);
+    return this.#options.lateEvents?.watch(records, context.signal, write) ?? write(records);
+  }
+
+  findWarning(): string | undefined {
+    return this.#options.lateEvents?.findWarning();
+  }
+
+  async #writeRecords(records: readonly SinkRecord[], context: WriteContext): Promise<void> {
     const { replica } = this.#options;
     let start = 0;
     if (replica !== undefined)

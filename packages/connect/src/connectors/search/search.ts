@@ -25,6 +25,7 @@ import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-config.ts';
 import type { BulkOptions } from './bulk-request.ts';
 import { HistoryIndex } from './history-index.ts';
 import { InsertedDocuments } from './inserted-documents.ts';
+import { LateEvents } from './late-events.ts';
 import { ReplicaIndex } from './replica-index.ts';
 import { IndexCatalog, SearchEngine } from './search-engine.ts';
 import { type RejectionReason, SearchWriter, type SearchWriterOptions } from './search-writer.ts';
@@ -276,6 +277,10 @@ export const search = defineSink({
               ownsMappings: creates === 'index' && template === undefined,
               hasOneTopic: (config as Partial<SinkConfig>).topics?.length === 1,
             })
+          : undefined,
+      lateEvents:
+        bulk.method === 'replica' && histories !== undefined
+          ? new LateEvents({ histories, countPartitions, now: () => clock.now() })
           : undefined,
       documentOptions: (topic) => ({
         usesSchema: !config['schema.ignore'] && !schemaless.has(topic),
