@@ -147,6 +147,33 @@ for (const engine of ['local', 'cluster'] as const) {
     }));
 }
 
+for (const brokers of [1, 3])
+  test(`a rate-limited worker saves up no jobs while its slots are busy (${brokers} brokers)`, () =>
+    simulate({ brokers }, async (world) => {
+      const kafka = await createQueue(world);
+      await configure(kafka, { 'moldau.share.rate.limit.records': '20' });
+      const producer = kafka.producer();
+      await Promise.all(
+        Array.from({ length: 200 }, (_, job) => producer.send('jobs', { value: 'job', partition: job % 3 })),
+      );
+      const starts: number[] = [];
+      void kafka.shareConsumer({ group: 'workers', topics: ['jobs'] }).run({
+        concurrency: 1,
+        async handler() {
+          starts.push(world.clock.monotonic());
+          // A slow job delays any buffered jobs toward the next window of the limit.
+          await world.sleep([65, 125, 185].includes(starts.length) ? 400 : 5);
+        },
+      });
+      assert.ok(await world.until(MINUTE, () => starts.length === 200));
+      const peak = Math.max(
+        ...starts.map((from) => starts.filter((ms) => ms >= from && ms < from + 950).length),
+      );
+      // Each leader can answer for the same free slot.
+      assert.ok(peak <= 20 + brokers - 1, `${peak} starts in one window`);
+      assert.ok(starts.at(-1)! - starts[0]! < 11 * SECOND, starts.join());
+    }));
+
 test('a queue keeps, counts, purges, pauses, limits and deletes its jobs without an admin call', () =>
   simulate({ brokers: 2 }, async (world) => {
     const kafka = world.connect();

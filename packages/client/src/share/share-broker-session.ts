@@ -89,6 +89,8 @@ export interface ShareFetchLimit {
   readonly maxRecords: number;
   /** Whether the broker must not round `maxRecords` up to whole batches (KIP-1206). */
   readonly strict: boolean;
+  /** How many jobs a worker can start at once. A group with a rate limit acquires no more than that. */
+  readonly freeSlots?: number | undefined;
   /** The records whose locks a worker wants back. `maxRecords` must then be 0. */
   readonly claimed?: readonly HeldRecord[];
 }
@@ -129,6 +131,7 @@ export class ShareBrokerSession {
   #busy = false;
   #acknowledging = false;
   #emptyFetches = 0;
+  #nextPrefetchAt = 0;
   #recall: Recall | undefined;
   /** The partitions of the in-flight fetch, if it is an idle one that has not been interrupted. */
   #idlePartitions: readonly SharePartition[] | undefined;
@@ -168,6 +171,14 @@ export class ShareBrokerSession {
 
   get isIdle(): boolean {
     return this.#idlePartitions !== undefined;
+  }
+
+  /**
+   * Whether a worker without a free slot may fetch. With a rate limit, the broker answers such a fetch at
+   * once and without records, so the rest of `maxWait` passes here.
+   */
+  mayPrefetch(now: number): boolean {
+    return now >= this.#nextPrefetchAt;
   }
 
   /** Ends the wait of an idle fetch, unless it waits for exactly the `wanted` partitions. */
@@ -211,7 +222,7 @@ export class ShareBrokerSession {
    */
   async fetch(
     requested: readonly SharePartition[],
-    { maxRecords, strict, claimed = [] }: ShareFetchLimit,
+    { maxRecords, strict, freeSlots, claimed = [] }: ShareFetchLimit,
     holdsRecords: boolean,
   ): Promise<readonly ShareFetchResult[]> {
     this.#failPendingIfSessionEnded();
@@ -221,10 +232,9 @@ export class ShareBrokerSession {
     const request = this.#session.fetch(requested, acknowledged);
     const topics = buildRequestTopics([...request.added, ...acknowledged], sent, claimed);
     if (holdsRecords || sent.length > 0 || this.#session.isNew) this.#emptyFetches = 0;
+    const now = this.#cluster.clock.monotonic();
     const maxIdleWaitMs =
-      this.#emptyFetches < EMPTY_FETCHES_UNTIL_IDLE
-        ? 0
-        : alignedDelay(this.#cluster.clock.monotonic(), this.#config.maxIdleWait);
+      this.#emptyFetches < EMPTY_FETCHES_UNTIL_IDLE ? 0 : alignedDelay(now, this.#config.maxIdleWait);
     if (maxIdleWaitMs > 0) this.#idlePartitions = requested;
     const message = newShareFetchRequest({
       groupId: group,
@@ -240,6 +250,7 @@ export class ShareBrokerSession {
       trimsBatches: true,
       topics,
       isWorker: this.#config.isWorker,
+      freeSlots: freeSlots ?? -1,
       forgottenTopicsData: byTopic(request.forgotten, ({ partition }) => partition),
     });
     const { message: response } = await this.#send(sent, () =>
@@ -258,6 +269,8 @@ export class ShareBrokerSession {
         lockMs,
       })),
     );
+    if (freeSlots === 0 && results.every(({ data }) => data.acquiredRecords.length === 0))
+      this.#nextPrefetchAt = now + maxWait;
     this.#reportResults(sent, lockMs, (partition) => {
       const result = results.find((item) => sharePartitionKey(item) === sharePartitionKey(partition));
       return {

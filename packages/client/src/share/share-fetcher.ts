@@ -155,7 +155,8 @@ export class ShareFetcher {
       const requested = byLeader.get(broker.id) ?? [];
       const claimed = claims.get(broker.id) ?? [];
       const mustClaim = claimed.length > 0 || (requested.length > 0 && this.#recovery.hasLostSession(broker));
-      const mayAcquire = requested.length > 0 && !mustClaim;
+      const mayAcquire =
+        requested.length > 0 && !mustClaim && (this.window.demand > 0 || broker.mayPrefetch(now));
       const limit = mayAcquire ? this.#fetchLimit(now, byLeader.size) : undefined;
       if (mustClaim && this.#recovery.mayClaim(broker, now)) {
         void this.#run(broker, () => this.#claim(broker, requested, claimed));
@@ -346,6 +347,7 @@ export class ShareFetcher {
     return {
       maxRecords: Math.max(1, Math.floor(count / brokers)),
       strict: strictLimit || window < maxRecords,
+      freeSlots: this.#held.hasWorkerSessions ? Math.ceil(this.window.demand / brokers) : undefined,
     };
   }
 

@@ -40,6 +40,7 @@ export interface ShareFetchRequest extends Flexible {
   /** Versions 2+; omitted in other versions. */
   maxIdleWaitMs: number;
   isWorker: boolean;
+  freeSlots: number;
 }
 
 export interface AcknowledgementBatch extends Flexible {
@@ -89,6 +90,7 @@ export function newShareFetchRequest(init: Partial<ShareFetchRequest> = {}): Sha
     trimsBatches: init.trimsBatches ?? false,
     maxIdleWaitMs: init.maxIdleWaitMs ?? 0,
     isWorker: init.isWorker ?? false,
+    freeSlots: init.freeSlots ?? -1,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -181,6 +183,7 @@ function readShareFetchRequest(r: Reader, v: number): ShareFetchRequest {
     trimsBatches: false,
     maxIdleWaitMs: 0,
     isWorker: false,
+    freeSlots: -1,
   };
   for (let count = r.tagCount(); count > 0; count--) {
     const tag = r.uvarint('tag');
@@ -199,6 +202,10 @@ function readShareFetchRequest(r: Reader, v: number): ShareFetchRequest {
       case 12:
         m.isWorker = r.bool('isWorker');
         r.expectTagEnd(end, 'isWorker');
+        break;
+      case 13:
+        m.freeSlots = r.int32('freeSlots');
+        r.expectTagEnd(end, 'freeSlots');
         break;
       default:
         m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
@@ -226,13 +233,15 @@ function writeShareFetchRequest(w: Writer, m: ShareFetchRequest, v: number): voi
   w.compactArrayLength(m.forgottenTopicsData, 'forgottenTopicsData');
   writeArray(w, v, writeForgottenTopic, m.forgottenTopicsData, 'forgottenTopicsData');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10, 11, 12]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10, 11, 12, 13]);
   const has10 = v >= 2 && m.trimsBatches;
   if (has10) count++;
   const has11 = v >= 2 && m.maxIdleWaitMs !== 0;
   if (has11) count++;
   const has12 = m.isWorker;
   if (has12) count++;
+  const has13 = m.freeSlots !== -1;
+  if (has13) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 10);
   if (has10) {
@@ -252,7 +261,13 @@ function writeShareFetchRequest(w: Writer, m: ShareFetchRequest, v: number): voi
     w.bool(m.isWorker, 'isWorker');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 12, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 12, 13);
+  if (has13) {
+    const tag = w.beginTag(13);
+    w.int32(m.freeSlots, 'freeSlots');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 13, Infinity);
 }
 
 function readAcknowledgementBatch(r: Reader, _v: number): AcknowledgementBatch {

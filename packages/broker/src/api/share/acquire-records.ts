@@ -41,6 +41,8 @@ export interface AcquireLimits {
   readonly minBytes: number;
   readonly maxBytes: number;
   readonly maxRecords: number;
+  /** How many records the member can start at once. With a rate limit, it acquires no more than that. */
+  readonly freeSlots: number;
   readonly batchSize: number;
   /** If true, no more than `maxRecords` records are acquired, even if that splits a batch. */
   readonly strict: boolean;
@@ -95,7 +97,9 @@ export async function acquireRecords(
       const pass = await readSessionPartitions(broker, context, session, { ...limits, maxBytes });
       sharePartitions = pass.sharePartitions;
       const isPaused = broker.fence.pausesAcquisition && pass.byteLength > 0;
-      if (session.ended || isPaused) return releaseReads(pass, []);
+      // A busy worker must not wait here, because it could not report its next free slot.
+      const isBusy = limits.freeSlots === 0 && hasRateLimit(broker, session);
+      if (session.ended || isPaused || isBusy) return releaseReads(pass, []);
       if (isWaitOver || pass.failed.length > 0 || pass.byteLength >= limits.minBytes) {
         const results = [...pass.failed, ...(await acquireWithinRate(broker, pass, session, limits))];
         if (results.length > 0) {
@@ -143,6 +147,10 @@ function missesWakeups({ fence }: BrokerContext, watched: ReadonlySet<ShareParti
   return fence.pausesAcquisition || watched.values().some(({ closed }) => closed);
 }
 
+function hasRateLimit({ shares }: BrokerContext, { groupId }: ShareSession): boolean {
+  return shares.getConfig(groupId).rateLimit.records !== undefined;
+}
+
 /** Acquires as many of the records that were read as the group's rate limit allows. */
 async function acquireWithinRate(
   broker: BrokerContext,
@@ -151,13 +159,14 @@ async function acquireWithinRate(
   limits: AcquireLimits,
 ): Promise<AcquiredPartitionRecords[]> {
   const { groupId } = session;
-  if (pass.byteLength === 0 || broker.shares.getConfig(groupId).rateLimit.records === undefined)
-    return acquireFromPass(pass, session, limits);
+  if (pass.byteLength === 0 || !hasRateLimit(broker, session)) return acquireFromPass(pass, session, limits);
   const offsets = pass.reads.reduce(
     (sum, { share, fromOffset }) => sum + share.fetchLimitOffset - fromOffset,
     0,
   );
-  const grant = await requestPermits(broker, groupId, { wanted: Math.min(limits.maxRecords, offsets) });
+  // A buffered record could start in a later window, in addition to that window's records.
+  const wanted = Math.min(limits.maxRecords, limits.freeSlots, offsets);
+  const grant = await requestPermits(broker, groupId, { wanted });
   if (grant.permits === 0) {
     for (const { share } of pass.reads) share.throttle(grant.retryAfterMs);
     if (grant.errorCode === ErrorCode.NONE) return [];

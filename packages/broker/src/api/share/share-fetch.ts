@@ -144,6 +144,7 @@ async function acquireForRequest(
     minBytes: Math.max(1, request.minBytes),
     maxBytes: Math.min(request.maxBytes, broker.config.fetchMaxBytes),
     maxRecords: request.maxRecords,
+    freeSlots: request.freeSlots < 0 ? Infinity : request.freeSlots,
     batchSize: Math.max(1, request.batchSize),
     strict: request.shareAcquireMode === RECORD_LIMIT_MODE,
   });

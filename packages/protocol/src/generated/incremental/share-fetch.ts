@@ -53,6 +53,7 @@ function* readShareFetchRequest(r: Reader, v: number): Generator<undefined, Shar
     trimsBatches: false,
     maxIdleWaitMs: 0,
     isWorker: false,
+    freeSlots: -1,
   };
   for (let count = r.tagCount(); count > 0; count--) {
     const tag = r.uvarint('tag');
@@ -71,6 +72,10 @@ function* readShareFetchRequest(r: Reader, v: number): Generator<undefined, Shar
       case 12:
         m.isWorker = r.bool('isWorker');
         r.expectTagEnd(end, 'isWorker');
+        break;
+      case 13:
+        m.freeSlots = r.int32('freeSlots');
+        r.expectTagEnd(end, 'freeSlots');
         break;
       default:
         m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
