@@ -121,6 +121,11 @@ export interface ShareBrokerConfig extends ShareConsumerConfig {
 }
 
 export class ShareBrokerSession {
+  /**
+   * True from a failed request until the caller has handled its error. No request may start meanwhile,
+   * because `abandon()` would reset its session.
+   */
+  hasUnhandledFailure = false;
   readonly id: number;
   readonly #cluster: Cluster;
   readonly #config: ShareBrokerConfig;
@@ -394,6 +399,7 @@ export class ShareBrokerSession {
       if (isPaused || purgedPartitions.length > 0) this.#recall = { isPaused, purgedPartitions };
       return response;
     } catch (error) {
+      this.hasUnhandledFailure = true;
       const failure =
         error instanceof KafkaError
           ? error

@@ -151,7 +151,8 @@ export class ShareFetcher {
             ? (byLeader.get(broker.id) ?? [])
             : [],
         );
-      if (broker.busy || this.#brokerBackoff.isBackingOff(broker.id, now)) continue;
+      if (broker.busy || broker.hasUnhandledFailure) continue;
+      if (this.#brokerBackoff.isBackingOff(broker.id, now)) continue;
       const requested = byLeader.get(broker.id) ?? [];
       const claimed = claims.get(broker.id) ?? [];
       const mustClaim = claimed.length > 0 || (requested.length > 0 && this.#recovery.hasLostSession(broker));
@@ -359,6 +360,7 @@ export class ShareFetcher {
     } catch (error) {
       this.#handleFailure(error, broker);
     }
+    broker.hasUnhandledFailure = false;
     this.#wakeIdle();
     this.sendRequests();
   }
