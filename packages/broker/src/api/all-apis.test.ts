@@ -397,6 +397,7 @@ const EXPECTED_ERRORS: Readonly<Record<string, readonly string[]>> = {
   LeaveGroup: ['UNKNOWN_MEMBER_ID'],
   JoinGroup: ['MEMBER_ID_REQUIRED'],
   OffsetDelete: ['GROUP_SUBSCRIBED_TO_TOPIC'],
+  PurgeShareBacklog: ['GROUP_ID_NOT_FOUND'],
   PushTelemetry: ['UNKNOWN_SUBSCRIPTION_ID'],
   ReadShareGroupState: ['NOT_COORDINATOR'],
   ReadShareGroupStateSummary: ['NOT_COORDINATOR'],
