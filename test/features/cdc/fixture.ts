@@ -14,7 +14,8 @@ import { startBroker, type TestBroker } from '@moldau/testing';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { PostgresServer } from '../../harness/postgres-server.ts';
 
-const TIMEOUT = { timeoutMs: 90_000, intervalMs: 50 };
+/** This only ends a case that hangs. Beside other suites, the largest COPY can take minutes. */
+const TIMEOUT = { timeoutMs: 300_000, intervalMs: 50 };
 
 export type CaseTable = Readonly<Record<string, (fixture: Fixture) => Promise<string | void>>>;
 
