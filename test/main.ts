@@ -379,7 +379,7 @@ const TIER_FLAGS = {
   list: flag.boolean('prints the steps instead of running them'),
 };
 /** On a slow machine with empty caches, even a short step can need 15 minutes to install its tools. */
-const MIN_TIMEOUT_SECONDS = 1500;
+const MIN_TIMEOUT_SECONDS = 2400;
 
 function listSuites(): string {
   const entries = Object.entries(SUITES).map(
