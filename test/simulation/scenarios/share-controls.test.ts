@@ -169,7 +169,7 @@ for (const brokers of [1, 3])
       const peak = Math.max(
         ...starts.map((from) => starts.filter((ms) => ms >= from && ms < from + 950).length),
       );
-      // Each leader can answer for the same free slot.
+      // Each leader can fill the same free slot.
       assert.ok(peak <= 20 + brokers - 1, `${peak} starts in one window`);
       assert.ok(starts.at(-1)! - starts[0]! < 11 * SECOND, starts.join());
     }));

@@ -179,7 +179,7 @@ export class ShareBrokerSession {
   }
 
   /**
-   * Whether a worker without a free slot may fetch. With a rate limit, the broker answers such a fetch at
+   * Whether a worker without a free slot may fetch. With a rate limit, the broker ends such a fetch at
    * once and without records, so the rest of `maxWait` passes here.
    */
   mayPrefetch(now: number): boolean {
