@@ -27,6 +27,8 @@ const EXPIRE_GRACE_PERIOD = `update objects set since = since - interval '25 hou
 /** Deletion takes two garbage collection passes, and each process runs a pass at least every 90 s. */
 const GC_TIMEOUT_MS = 240_000;
 const GC_POLL_MS = 2_000;
+/** The age from which a starting broker deletes the objects of a probe (object-store-probe.ts). */
+const PROBE_LIFETIME_MS = 3_600_000;
 
 interface BucketObject {
   readonly key: string;
@@ -101,7 +103,7 @@ export class StorageMonitor {
     // List the bucket first. An object's row is inserted before the upload and removed after the deletion.
     // The ownership records and the config encryption key are permanent and have no row.
     const objects = (await this.#services.objects()).filter(
-      ({ key }) => !/^(cluster|owner|keys)\//.test(key),
+      ({ key }) => !/^(cluster|owner|keys)\//.test(key) && !isRecentProbe(key),
     );
     const rows = await this.#services.query(OBJECTS);
     const known = new Map(rows.map(([id = '', needed]) => [id, needed === 't']));
@@ -133,6 +135,11 @@ export class StorageMonitor {
     const chosen = this.#samples.filter((_, i) => Math.floor(i / step) > Math.floor((i - 1) / step));
     return ['rows and MB over time', ...names.map((name) => line(name, chosen))].join('\n');
   }
+}
+
+/** A probe's object never has a row. The probe may be running, or the suite has killed its process. */
+function isRecentProbe(key: string): boolean {
+  return Number(/^probe\/(\d+)-/.exec(key)?.[1]) > Date.now() - PROBE_LIFETIME_MS;
 }
 
 function line(name: string, samples: readonly Sample[]): string {

@@ -41,6 +41,15 @@ describe('a probe', () => {
     assert.equal(await scheduler.run(health.probe('object_store')), 'no response within 10000 ms');
   });
 
+  it('deletes the object that a failed probe has left', async () => {
+    const { scheduler, objects, health } = createHealth();
+    objects.faults.fail({ operation: 'get' });
+    assert.notEqual(await scheduler.run(health.probe('object_store')), undefined);
+    assert.equal(objects.objects.size, 1);
+    assert.equal(await scheduler.run(health.probe('object_store')), undefined);
+    assert.equal(objects.objects.size, 0);
+  });
+
   it('tests only the named service, and writes nothing in read-only mode', async () => {
     const { scheduler, objects, events, health } = createHealth({ isDatabaseUp: false, readOnly: true });
     assert.equal(await scheduler.run(health.probe('object_store')), undefined);

@@ -19,6 +19,7 @@ import { objectExists } from './store-identity.ts';
 const TIME_LIMIT_MS = 10_000;
 const LISTING_PAGE = 1000;
 const MAX_REPORTED = 5;
+const MAX_LEFTOVERS = 100;
 const FIRST_ID = '00000000-0000-0000-0000-000000000000';
 const LAST_ID = 'ffffffff-ffff-ffff-ffff-ffffffffffff';
 const OBJECT_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
@@ -50,6 +51,8 @@ export interface StorageHealthDeps {
 
 export class StorageHealth {
   readonly #deps: StorageHealthDeps;
+  /** The keys of failed probes. The next successful probe deletes their objects. */
+  readonly #leftovers = new Set<string>();
   #running: Promise<readonly StorageProblem[]> | undefined;
 
   constructor(deps: StorageHealthDeps) {
@@ -106,14 +109,21 @@ export class StorageHealth {
 
   async #writeAndRead(): Promise<void> {
     const { objects, clock, random } = this.#deps;
-    // If this object is not deleted below, a later startup probe removes it, because its key has the same
+    // If this process does not delete the object, a later startup probe does, because its key has the same
     // format as the probe's keys (object-store-probe.ts).
     const key = `probe/${clock.now()}-${newObjectId(random)}/health`;
     const content = Buffer.from(key);
-    await objects.put(key, [content]);
-    const read = await objects.get(key);
-    await objects.remove([key]);
-    if (!content.equals(read)) throw new Error(`${key} was read back with different content`);
+    try {
+      await objects.put(key, [content]);
+      const read = await objects.get(key);
+      const leftovers = [...this.#leftovers];
+      await objects.remove([key, ...leftovers]);
+      for (const leftover of leftovers) this.#leftovers.delete(leftover);
+      if (!content.equals(read)) throw new Error(`${key} was read back with different content`);
+    } catch (error) {
+      if (this.#leftovers.size < MAX_LEFTOVERS) this.#leftovers.add(key);
+      throw error;
+    }
   }
 
   async #findMissing(): Promise<StorageProblem[]> {
