@@ -29,6 +29,14 @@ export {
   type RecordContent,
   redrive,
 } from '@moldau/protocol/records/dead-letter';
+export {
+  DELETE_HEADER,
+  FORMER_KEY_HEADER,
+  FORMER_VALUE_HEADER,
+  IDENTITY_HEADER,
+  KEY_VALUES_HEADER,
+  KEY_VERSION_HEADER,
+} from '@moldau/protocol/records/change-headers';
 export { defaultDeadLetterTopic, restoreRetry, retryHeaders, retryTopic } from '../consumer/retry-topic.ts';
 export { draftDeadLetter, sendDeadLetter } from '../consumer/run/dead-letter.ts';
 export { MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';

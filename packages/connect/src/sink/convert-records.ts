@@ -5,6 +5,7 @@
 
 import type { ConsumerRecord, Headers, HeaderValue } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/service';
+import { DELETE_HEADER } from '@moldau/client/service';
 import type { Data } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import type { SinkRecord } from './writer-api.ts';
@@ -13,9 +14,6 @@ import type { Converter } from '../converters/converter.ts';
 import type { Transform } from '../transforms/transform.ts';
 import type { RejectedRecord } from './dead-letters.ts';
 import type { ConvertedBatch } from './partition-pipeline.ts';
-
-/** On a tombstone of the PostgreSQL source, the value of its delete event, which compaction removes first. */
-export const DELETE_HEADER = '__moldau.delete';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

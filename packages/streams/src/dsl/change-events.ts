@@ -1,31 +1,31 @@
 // Converts the change events of `moldau cdc` and Debezium to the changes of a table.
 
 import { isDeepStrictEqual } from 'node:util';
+import {
+  DELETE_HEADER,
+  FORMER_KEY_HEADER,
+  FORMER_VALUE_HEADER,
+  IDENTITY_HEADER,
+  KEY_VALUES_HEADER,
+  KEY_VERSION_HEADER,
+} from '@moldau/client/service';
 import { copy } from '../operators/copies.ts';
 import type { Combine, TableNode } from '../operators/tables.ts';
 import type { RowMapping } from '../state/omitted-fields.ts';
 import { backdateTimeZero, readBackdating, withBackdating } from '../time/backdating.ts';
 import type { Backdate, Backdating, Forward, Source, TaskContext } from '../topology/node.ts';
 import { hasLargeNumber, parseExactJson } from './change-event-json.ts';
-import { FORMER_KEY_HEADER, KEY_VERSION_HEADER, SENT_HEADER, takeHeader } from './key-versions.ts';
+import { SENT_HEADER, takeHeader } from './key-versions.ts';
 
 /** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
 const UNAVAILABLE = '__debezium_unavailable_value';
 const UNAVAILABLE_BYTES = Buffer.from(UNAVAILABLE);
 const UNAVAILABLE_BASE64 = UNAVAILABLE_BYTES.toString('base64');
-/** On a tombstone of `moldau cdc`, the value of its delete event. */
-const DELETE_HEADER = '__moldau.delete';
-/** On the delete of a key that a migration has replaced: that key and the row's new one, as a JSON array. */
-const KEY_VALUES_HEADER = '__moldau.keyvalues';
-/** On a delete of `moldau cdc`, a JSON array of the columns that are not stand-ins. */
-const IDENTITY_HEADER = '__moldau.identity';
 const NIL_UUID = '00000000-0000-0000-0000-000000000000';
 /** A zero byte and the id of a schema. */
 const REGISTRY_PREFIX_BYTES = 5;
 /** In a delete event, the values of the required columns that PostgreSQL has not sent. */
 const STAND_INS = new Set<unknown>([0, 0n, '', NIL_UUID]);
-/** On that delete, the value of the key's last event. Unlike JSON, it has the types that `key` has seen. */
-const FORMER_VALUE_HEADER = '__moldau.formervalue';
 /** Each combination of widths costs a record. In a key with more integers, one or all of them can change. */
 const MAX_COMBINED_PARTS = 4;
 const UNTYPED_KEY =

@@ -13,14 +13,12 @@
 // - An event that is newer than the version applies. A source forgets the version if its offsets are reset.
 
 import { days } from '@moldau/client';
+import { FORMER_KEY_HEADER, KEY_VERSION_HEADER } from '@moldau/client/service';
 import type { TableNode } from '../operators/tables.ts';
 import { decodeValue, encodeValue } from '../state/encoding.ts';
 import type { Forward, StoreDefinition, TaskContext } from '../topology/node.ts';
 
 export const KEY_VERSIONS_KIND = 'the key versions of a table';
-export const KEY_VERSION_HEADER = '__moldau.keyversion';
-/** Marks the deletion of a key that a migration has replaced. */
-export const FORMER_KEY_HEADER = '__moldau.formerkey';
 /** When the source has sent an event, if the `timestamp` option has replaced its time. */
 export const SENT_HEADER = 'moldau.sent';
 

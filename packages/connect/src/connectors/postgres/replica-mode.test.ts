@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { after, before, describe, test, type TestContext } from 'node:test';
 import { testDatabase } from '@moldau/broker/test-support/database';
 import { Client } from 'pg';
+import { FORMER_KEY_HEADER } from '@moldau/client/service';
 import type { RawConfig } from '../../config/parse-config.ts';
 import { TYPES_HEADER } from '../../converters/field-types.ts';
-import { FORMER_KEY_HEADER } from '../former-key-header.ts';
 import { openSink, sinkRecord, writeAndFlush } from '../../../test-support/open-sink.ts';
 
 type Row = Readonly<Record<string, unknown>>;

@@ -7,8 +7,8 @@
 // written. So concurrent writes cannot both miss each other.
 
 import { days } from '@moldau/client';
+import { KEY_VERSION_HEADER } from '@moldau/client/service';
 import type { HistoryStore, SinkRecord } from '../../sink/writer-api.ts';
-import { KEY_VERSION_HEADER } from '../former-key-header.ts';
 
 export interface LateEventsOptions {
   readonly histories: HistoryStore;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FORMER_VALUE_HEADER } from '@moldau/client/service';
 import { toTable } from '../../../../test-support/postgres-model/model-database.ts';
 import { type ModelTable, PostgresModel } from '../../../../test-support/postgres-model/postgres-model.ts';
 import { parseSourceConfigs } from '../../../../test-support/postgres-model/simulated-source.ts';
 import type { RawConfig } from '../../../config/parse-config.ts';
 import type { SourceRecord } from '../../../source/source-api.ts';
-import { FORMER_VALUE_HEADER } from '../../former-key-header.ts';
 import { UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
 import { CaptureConfig } from '../capture-config.ts';
 import { ColumnFilter } from '../column-filter.ts';

@@ -9,19 +9,20 @@
 //
 // Invariant: the events without a key go to partition 0, so they stay in order.
 
+import {
+  DELETE_HEADER,
+  FORMER_KEY_HEADER,
+  FORMER_VALUE_HEADER,
+  IDENTITY_HEADER,
+  KEY_VALUES_HEADER,
+  KEY_VERSION_HEADER,
+} from '@moldau/client/service';
 import { ExactNumber } from '@moldau/schemas/data/exact-number';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import type { SourceRecord } from '../../../source/source-api.ts';
-import { DELETE_HEADER } from '../../../sink/convert-records.ts';
 import { COPY_HEADER, INSERT_HEADER } from '../../../sink/insert-journal.ts';
 import { TYPES_HEADER } from '../../../converters/field-types.ts';
-import {
-  FORMER_KEY_HEADER,
-  FORMER_VALUE_HEADER,
-  type FormerKeyKind,
-  KEY_VALUES_HEADER,
-  KEY_VERSION_HEADER,
-} from '../../former-key-header.ts';
+import { type FormerKeyKind } from '../../former-key-header.ts';
 import { UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
 import { type CaptureConfig, qualify } from '../capture-config.ts';
 import type { RawEvent, RejectedEvents } from '../outbox/rejected-events.ts';
@@ -100,8 +101,6 @@ const MAX_EVENT_AGE_MS = 60 * 60 * 1000;
 /** The clock of the database can be ahead, but a broker rejects a timestamp far in the future. */
 const MAX_EVENT_LEAD_MS = 60_000;
 const PHYSICAL = {};
-/** On a delete, a JSON array of the fields of `before` that are neither stand-ins nor omitted. */
-const IDENTITY_HEADER = '__moldau.identity';
 const INSERT_MARK: Header = [INSERT_HEADER, Buffer.from('1')];
 const COPY_MARK: Header = [COPY_HEADER, Buffer.from('1')];
 const NO_ROW: ConvertedRow = { row: null as never, unavailable: undefined };

@@ -5,13 +5,12 @@
 // - No schema is registered.
 
 import type { Kafka } from '@moldau/client';
-import { recordsOf, type StateBatch, StateReader } from '@moldau/client/service';
+import { FORMER_KEY_HEADER, recordsOf, type StateBatch, StateReader } from '@moldau/client/service';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { isObject, parseJsonBytes } from '@moldau/schemas/data/json';
 import { READABLE, stringifyJson, toPayload } from '@moldau/schemas/data/payload';
 import type { Conversion } from '../../../conversion.ts';
 import type { Converter } from '../../../converters/converter.ts';
-import { FORMER_KEY_HEADER } from '../../former-key-header.ts';
 import { isPlaceholder, UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
 import type { Row, TableFormat } from '../events/table-format.ts';
 import { conformKey } from '../repair/key-sweep.ts';
