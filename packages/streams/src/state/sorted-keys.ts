@@ -8,12 +8,18 @@ import { InternalLimit, invariant } from '@moldau/primitives';
 const MAX_CHUNK_KEYS = new InternalLimit('streams.chunk-keys', 256, [2, 4]);
 
 export class SortedKeys {
-  readonly #chunks: string[][] = [];
+  #chunks: string[][] = [];
   #unsorted: string[] = [];
 
   /** The key must not be in the set yet. */
   add(key: string): void {
     this.#unsorted.push(key);
+  }
+
+  /** Calls `keep` once for each key, and removes the keys for which it returns false. */
+  retain(keep: (key: string) => boolean): void {
+    this.#chunks = this.#chunks.map((chunk) => chunk.filter(keep)).filter(({ length }) => length > 0);
+    this.#unsorted = this.#unsorted.filter(keep);
   }
 
   /** Calls `visit` for each key from `from` on, in order, until it returns false. */

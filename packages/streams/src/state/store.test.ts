@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { overrideLimits } from '@moldau/primitives';
 import fc from 'fast-check';
 import { applyChangelogRecord, toChangelogRecords } from './changelog.ts';
 import { AFTER_ALL } from './encoding.ts';
@@ -10,10 +11,12 @@ const NO_UNDO = { remember() {} };
 const sorted = (rows: ReadonlyMap<string, Entry>) => [...rows].sort(([a], [b]) => (a < b ? -1 : 1));
 
 it('behaves like two maps, for any order of writes, commits, flushes and crashes', () => {
+  using _ = overrideLimits(({ name, usual }) => (name === 'streams.cached-deletions' ? 1 : usual));
   const kinds = [
     'put',
     'put',
     'put',
+    'delete',
     'delete',
     'seal',
     'commit',
@@ -91,4 +94,18 @@ it('prefetches few entries if they are large, and still reaches every key', () =
     store.evict();
   }
   assert.deepEqual(found, keys.slice(5));
+});
+
+it('frees the memory of deleted entries before the cache is full', () => {
+  const store = new Store(new StateDatabase(), 'test/0');
+  const keyOf = (index: number): string => String(index).padStart(5, '0');
+  for (let index = 0; index < 10_000; index++) {
+    store.put(keyOf(index), { value: 1, timestamp: 1 }, NO_UNDO);
+    if (index >= 2) store.put(keyOf(index - 2), undefined, NO_UNDO);
+    if (index % 100 === 0) store.commit(store.seal()!);
+    if (index % 3000 === 0) store.flush();
+    if (index % 700 === 0) assert.equal(store.scan('', AFTER_ALL, 9).at(-1)![0], keyOf(index));
+    assert(store.bytes < 300_000, `the cache has ${store.bytes} bytes`);
+  }
+  assert.deepEqual(store.prefetch('', AFTER_ALL, 9), ['09998', '09999']);
 });

@@ -118,6 +118,8 @@ const UNKNOWN_COUNT = -1;
 const SPARE_ROWS = 16;
 /** The heap that a slot and its entry take, without their text. */
 const SLOT_BYTES = 200;
+/** A store looks for the slots of deleted entries after at least this many deletions. */
+const CACHED_DELETIONS = new InternalLimit('streams.cached-deletions', 1024);
 const ROWS_PER_FLUSH = new InternalLimit('streams.rows-per-flush', 4096);
 const ROWS_PER_SCAN = new InternalLimit('streams.rows-per-scan', 1024);
 const PREFETCH_BYTES = new InternalLimit('streams.prefetch-bytes', 256 * 1024, [1, 200]);
@@ -149,6 +151,8 @@ export class Store implements Undoable {
   #checksum: number;
   /** How many of the entries in SQLite have a slot. If all have, a missing key needs no query. */
   #cachedRows = 0;
+  /** The number of deletions since the slots of deleted entries were last removed. */
+  #deletions = 0;
   /** The progress at the last `seal()`. */
   #sealedProgress: Progress;
 
@@ -211,6 +215,7 @@ export class Store implements Undoable {
     undoLog.remember(slot, slot.current);
     this.bytes += sizeOf(entry) - sizeOf(slot.current);
     slot.current = entry;
+    if (entry === undefined) this.#deletions++;
     if (slot.isChanged) return replacedBytes;
     slot.isChanged = true;
     this.#changed.push(slot);
@@ -305,6 +310,8 @@ export class Store implements Undoable {
     for (let index = 0; index < slots.length; index++) this.#setCommitted(slots[index]!, entries[index]);
     this.header = header;
     invariant(this.isConsistent, 'committed header does not describe the committed entries');
+    // The share of the slots keeps the cost of a deletion constant.
+    if (this.#deletions >= Math.max(CACHED_DELETIONS.value, this.#slots.size / 2)) this.#evictDeleted();
   }
 
   /** Discards all changes that are not committed, including sealed ones. */
@@ -428,11 +435,27 @@ export class Store implements Undoable {
     return slot;
   }
 
+  /**
+   * Removes the slots of deleted entries that SQLite does not have. Closed windows and fired timers would
+   * otherwise fill the cache. No transaction may be sealed.
+   */
+  #evictDeleted(): void {
+    this.#deletions = 0;
+    this.#unflushed = this.#unflushed.filter((slot) => !slot.isEmpty);
+    this.#written.retain((key) => {
+      if (!this.#slots.get(key)!.isEmpty) return true;
+      this.#slots.delete(key);
+      this.bytes -= SLOT_BYTES + key.length;
+      return false;
+    });
+  }
+
   #emptyCache(): void {
     this.#slots = new Map();
     this.#written = new SortedKeys();
     this.bytes = 0;
     this.#cachedRows = 0;
+    this.#deletions = 0;
   }
 
   #index(slot: Slot): void {
@@ -467,6 +490,12 @@ class Slot implements Undoable {
     this.current = stored;
     this.committed = stored;
     this.storedHash = hash(key, stored);
+  }
+
+  /** Whether neither view nor SQLite has an entry, and the next `seal()` does not need the slot. */
+  get isEmpty(): boolean {
+    const hasEntry = this.current !== undefined || this.committed !== undefined;
+    return !hasEntry && this.storedHash === NO_ENTRY && !this.isChanged;
   }
 
   undo(previous: unknown): void {
