@@ -90,6 +90,26 @@ export const CASES: CaseTable = {
     }
   },
 
+  async 'a join counts a record whose migrated row was updated before the repair'(f) {
+    const events = topic(`${f.name}-events`, { key: json<number>(), value: json<string>() });
+    await f.sql(`${TABLE}; ${insert(1, 1)}`);
+    await f.start();
+    await f.stopAndRelease();
+    await f.sql('alter table t alter n type int using n + 1');
+    await f.cleanup.use(f.kafka.producer()).send(events, { key: 1, value: 'after the migration' });
+    await f.sql('update t set n = 2');
+    await f.start();
+    await f.events('t', 3);
+    await using app = streams(f.kafka, {
+      id: f.name,
+      stateDirectory: f.options.scratch(),
+      logger: recordInto([]),
+    });
+    app.stream(events).join(app.cdcTable(topicOf(f), { key: (row: Json): number => row.id }), () => 0);
+    await app.start();
+    await f.until(() => app.status.counters.unsorted > 0);
+  },
+
   async "an event meets its transaction's row, or an older snapshot's, across a restart"(f) {
     const events = topic(`${f.name}-events`, { key: json<number>(), value: json<string>() });
     const config = { 'outbox.topics': events.name, 'topic.creation.default.partitions': 3 };

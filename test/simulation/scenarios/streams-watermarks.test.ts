@@ -75,6 +75,29 @@ it('names the stores at which records were late or unsorted, or found no row', (
     ]);
   }));
 
+it('counts a record that joins the former group of a row whose earlier events are compacted', () =>
+  simulate({}, async (world) => {
+    const { app, producer } = await setUp(world);
+    const users = topic('users', { key: string(), value: json<object>() });
+    const configs = { 'cleanup.policy': 'compact', 'min.compaction.lag.ms': String(10 * MINUTE) };
+    (await world.connect().admin.topics.create([{ topic: users.name, partitions: 2, configs }])).orThrow();
+    const sizes = app
+      .cdcTable(users.name, { key: (row: { id: number; team: string }) => row.id })
+      .groupBy(({ team }) => team)
+      .count({ name: 'sizes' });
+    const met: unknown[] = [];
+    app.stream(orders).leftJoin(sizes, (_, size) => met.push(size));
+    const now = Math.floor(world.clock.now());
+    // Compaction has removed the insert, whose team was red.
+    const value = { op: 'u', after: { id: 1, team: 'blue' } };
+    await producer.send(users, { key: '1', value, timestamp: now - 20 * MINUTE });
+    for (const timestamp of [now - 30 * MINUTE, now])
+      await producer.send(orders, { key: 'red', value: 0, timestamp });
+    await world.within(MINUTE, app.start());
+    assert(await world.until(MINUTE, () => met.length === 2));
+    assert.deepEqual([met, app.status.counters.unsorted], [[null, null], 1]);
+  }));
+
 it('reports a quiet partition only until the idle timeout has released its results', () =>
   simulate({}, async (world) => {
     const { app, producer } = await setUp(world);

@@ -36,6 +36,7 @@ export {
   IDENTITY_HEADER,
   KEY_VALUES_HEADER,
   KEY_VERSION_HEADER,
+  REPAIR_HEADER,
 } from '@moldau/protocol/records/change-headers';
 export { defaultDeadLetterTopic, restoreRetry, retryHeaders, retryTopic } from '../consumer/retry-topic.ts';
 export { draftDeadLetter, sendDeadLetter } from '../consumer/run/dead-letter.ts';

@@ -4,6 +4,8 @@
 export const DELETE_HEADER = '__moldau.delete';
 /** On a delete, a JSON array of the fields of `before` that are neither stand-ins nor omitted. */
 export const IDENTITY_HEADER = '__moldau.identity';
+/** Marks a row that is copied because the topic can have missed changes, such as those of a migration. */
+export const REPAIR_HEADER = '__moldau.repair';
 /** Marks the delete of a former key, which a migration has replaced. */
 export const FORMER_KEY_HEADER = '__moldau.formerkey';
 /** A JSON array: the former key and, if a row matches it, that row's former and current key columns. */

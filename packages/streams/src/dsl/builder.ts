@@ -26,6 +26,7 @@ import {
 } from './change-events.ts';
 import type { Graph } from './graph.ts';
 import { KEY_VERSIONS_KIND, withKeyVersions } from './key-versions.ts';
+import { KEY_WIDTHS_KIND, KeyWidths } from './key-widths.ts';
 import { tableQueries } from './queries.ts';
 import { DslStream, storedTable } from './streams-and-tables.ts';
 import { resolveVersion, VERSION_RULES } from './versions.ts';
@@ -113,15 +114,22 @@ export class Builder implements TopologyBuilder {
     );
     const { values } = source;
     const store = graph.defineStore(storeName(typed, options), 'a table', { reflects: typed.name, values });
+    // In JSON, the type of an integer depends only on its value.
+    const stores = value.name.includes('json')
+      ? []
+      : [graph.defineStore(`${store.name}-key-widths`, KEY_WIDTHS_KIND)];
     const rows = graph.add<Node>({
       label: 'cdcTable',
       parents: [source],
-      create: (context, next = discard) => ({
-        inputs: [readChangeEvents(context, source.source!, keyOf, next)],
-      }),
+      stores,
+      create(context, next = discard) {
+        const widths = stores[0] && new KeyWidths(context, stores[0].name, placed.source!.topic);
+        return { inputs: [readChangeEvents(context, source.source!, keyOf, widths, next)] };
+      },
       values,
     });
-    const node = storedTableNode(graph.repartition(rows, store.name), store, keepUnavailableColumns);
+    const placed: Node = graph.repartition(rows, store.name);
+    const node = storedTableNode(placed, store, keepUnavailableColumns);
     const versions = graph.defineStore(`${store.name}-key-versions`, KEY_VERSIONS_KIND);
     return storedTable(graph, withKeyVersions(withKnownRows(node), versions)) as never;
   }

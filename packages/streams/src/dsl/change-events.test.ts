@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { deserialize, serialize } from 'node:v8';
-import { custom, json, string, topic } from '@moldau/client';
+import { custom, json, type Serde, string, topic } from '@moldau/client';
 import { testDriver } from '../test-driver.ts';
 
 const events = topic('shop.public.users', { key: string(), value: json<object>() });
@@ -119,6 +119,7 @@ it('keeps one row when parts of a composite key change between integer and bigin
     { former: { a: 1n, b: 'x', c: 2 }, current: { a: 1, b: 'x', c: 2n } },
     { former: [2n ** 60n, 2], current: [2n ** 60n, 2n] },
     { former: [1n, 2, 3, 4, 5, 6], current: [1n, 2, 3, 4, 5, 6n] },
+    { former: [1n, 2, 3, 4, 5], current: [1n, 2n, 3n, 4, 5] },
   ])
     for (const op of ['r', 'd']) {
       const driver = testDriver();
@@ -131,6 +132,32 @@ it('keeps one row when parts of a composite key change between integer and bigin
       for await (const entry of rows.range()) stored.push(entry.value);
       assert.deepEqual(stored, op === 'r' ? [row] : []);
     }
+});
+
+it('copies and deletes a row although the key serde of a joined stream rejects its other width', async () => {
+  const typed = topic('typed', {
+    key: string(),
+    value: custom<object>({ name: 'v8', serialize, deserialize }),
+  });
+  const int64 = custom<bigint>({
+    name: 'int64',
+    serialize: (id) => new Uint8Array(BigInt64Array.of(id).buffer),
+    deserialize: (bytes) => Buffer.from(bytes).readBigInt64LE(),
+  });
+  for (const [id, serde] of [
+    [1, json()],
+    [1n, int64],
+  ] as const) {
+    const driver = testDriver();
+    const rows = driver.cdcTable(typed, { key: (row: { id: number | bigint }) => row.id });
+    const visits = topic('visits', { key: serde as Serde<number | bigint>, value: string() });
+    driver.stream(visits, { repartition: false }).join(rows, () => 0);
+    for (const op of ['r', 'd']) {
+      const value = { op, before: { id }, after: { id }, source: { snapshot: 'incremental' } };
+      await driver.send(typed, { key: '1', value });
+      assert.deepEqual(await rows.get(id), op === 'r' ? { id } : undefined);
+    }
+  }
 });
 
 it('fails on a truncation and on a value that is not a change event', async () => {

@@ -8,14 +8,16 @@ import {
   IDENTITY_HEADER,
   KEY_VALUES_HEADER,
   KEY_VERSION_HEADER,
+  REPAIR_HEADER,
 } from '@moldau/client/service';
 import { copy } from '../operators/copies.ts';
 import type { Combine, TableNode } from '../operators/tables.ts';
 import type { RowMapping } from '../state/omitted-fields.ts';
-import { backdateTimeZero, readBackdating, withBackdating } from '../time/backdating.ts';
+import { backdateTimeZero, readBackdating, readHeader, withBackdating } from '../time/backdating.ts';
 import type { Backdate, Backdating, Forward, Source, TaskContext } from '../topology/node.ts';
 import { hasLargeNumber, parseExactJson } from './change-event-json.ts';
 import { SENT_HEADER, takeHeader } from './key-versions.ts';
+import { type KeyWidths, toNarrowKey } from './key-widths.ts';
 
 /** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
 const UNAVAILABLE = '__debezium_unavailable_value';
@@ -26,8 +28,6 @@ const NIL_UUID = '00000000-0000-0000-0000-000000000000';
 const REGISTRY_PREFIX_BYTES = 5;
 /** In a delete event, the values of the required columns that PostgreSQL has not sent. */
 const STAND_INS = new Set<unknown>([0, 0n, '', NIL_UUID]);
-/** Each combination of widths costs a record. In a key with more integers, one or all of them can change. */
-const MAX_COMBINED_PARTS = 4;
 const UNTYPED_KEY =
   'a migration has replaced a key whose types are unknown, because its row is large or has hidden columns. ' +
   'Delete the topic, so that the source copies the table again, and reset the application';
@@ -52,6 +52,7 @@ export function readChangeEvents(
   context: TaskContext,
   source: Source,
   keyOf: (row: object) => unknown,
+  widths: KeyWidths | undefined,
   forward: Forward,
 ): Forward {
   /** The record key of the previous event, if that was a deletion. */
@@ -66,15 +67,16 @@ export function readChangeEvents(
     const identity = event.op === 'd' ? takeHeader(context, IDENTITY_HEADER) : undefined;
     if (identity !== undefined) checkIdentity(key, row, parseExactJson(identity) as string[], findKey);
     else if (event.op === 'd') checkDeletedKey(key, recordKey, keyOf);
+    widths?.observe(key);
+    if (event.op === 'r') takeHeader(context, REPAIR_HEADER);
     if (event.op === 'd' || event.source?.snapshot === 'incremental') deleteOtherWidth(key, timestamp);
     if (source.changeTime === 'option') addHeader(context, SENT_HEADER, String(event.ts_ms));
     forward(key, event.op === 'd' ? null : row, timestamp);
   };
-  /** A migration between integer and bigint keeps the topic's keys, but Avro then decodes another type. */
   const deleteOtherWidth = (key: unknown, timestamp: number): void => {
-    if (source.value.name.includes('json')) return;
+    if (widths === undefined) return;
     const { headers } = context;
-    for (const other of listOtherWidths(key)) {
+    for (const other of widths.listFormerKeys(key)) {
       takeHeader(context, KEY_VERSION_HEADER);
       addHeader(context, FORMER_KEY_HEADER, 'replaced');
       forward(other, null, timestamp);
@@ -149,9 +151,12 @@ export function readChangeTime(
 export const backdateEvent: Backdate = (value, time, record, highest) => {
   const event = unwrap(value);
   if (event?.op !== 'r') return backdateUpdate(event, time, record.timestamp);
+  const since = Math.min(time, Math.max(highest, 0));
+  if (readHeader(record.headers, REPAIR_HEADER) !== undefined)
+    return { kind: 'repair', since, timestamp: time };
   // An incremental snapshot follows other events of its rows, which compaction can have removed.
   const kind = event.source?.snapshot === 'incremental' ? 'uncertain' : 'snapshot';
-  return { kind, since: Math.min(time, Math.max(highest, 0)), timestamp: time };
+  return { kind, since, timestamp: time };
 };
 
 /** Like `backdateEvent`, for a table whose `timestamp` option says since when a row has existed. */
@@ -172,6 +177,8 @@ export function withKnownRows(table: TableNode): TableNode {
           return known === undefined ? { ...backdating, kind: 'uncertain' } : undefined;
         // No event has inserted the row, so it is older than all of them.
         if (known === undefined) return { ...backdating, since: 0 };
+        // An equal row proves nothing here, because an update can have replaced the migrated row.
+        if (backdating.kind === 'repair') return backdating;
         const isRepeated = isDeepStrictEqual(values.decode(known.value), row);
         return { ...backdating, kind: isRepeated ? 'assumed' : 'uncertain' };
       };
@@ -266,38 +273,6 @@ function backdateUpdate(event: ChangeEvent | null, time: number, sentAt: number)
 
 function addHeader(context: TaskContext, name: string, text: string): void {
   context.headers = [...(context.headers ?? []), [name, Buffer.from(text)]];
-}
-
-/** Returns the key with numbers in place of its bigints. */
-function toNarrowKey(key: unknown): unknown {
-  return mapIntegers(key, Number);
-}
-
-/** Returns the keys that differ from this one only in which parts are bigints. */
-function listOtherWidths(key: unknown): unknown[] {
-  let count = 0;
-  mapIntegers(key, () => count++);
-  const keys = [key];
-  for (let changed = 0; changed < count; changed++) {
-    const others = (count <= MAX_COMBINED_PARTS ? keys : [key]).map((base) => {
-      let position = 0;
-      return mapIntegers(base, (part) => (position++ === changed ? toOtherWidth(part) : part));
-    });
-    keys.push(...others);
-  }
-  if (count > MAX_COMBINED_PARTS) keys.push(toNarrowKey(key), mapIntegers(key, BigInt));
-  return keys.filter((other) => !isDeepStrictEqual(other, key));
-}
-
-function toOtherWidth(part: number | bigint): number | bigint {
-  return typeof part === 'bigint' ? Number(part) : BigInt(part);
-}
-
-function mapIntegers(key: unknown, convert: (part: number | bigint) => unknown): unknown {
-  if (typeof key === 'bigint' || Number.isInteger(key)) return convert(key as number | bigint);
-  if (Array.isArray(key)) return key.map((part) => mapIntegers(part, convert));
-  if (typeof key !== 'object' || key?.constructor !== Object) return key;
-  return Object.fromEntries(Object.entries(key).map(([name, part]) => [name, mapIntegers(part, convert)]));
 }
 
 /** Returns the columns of a record's key, or undefined if it has another format. */

@@ -59,6 +59,7 @@ export class TableRows {
       // The rows of a table that has the time 0 are not meant to be in order.
       const canBeMissed = backdating === undefined ? time > 0 : backdating.kind !== 'assumed';
       if (backdating?.kind === 'uncertain') this.#history.markUncertain(id, timestamp);
+      else if (backdating?.kind === 'repair') this.#history.markAllUncertain(timestamp);
       else if (canBeMissed) this.#history.countIfRead(id, time);
       this.#history.replace(id, this.store.get(id), time, value === undefined);
     }
@@ -152,6 +153,10 @@ class History {
   readonly #readTimes = new Float64Array(READ_TIME_SLOTS);
   /** The time before which the row of a key is unknown, by the key's hash. */
   readonly #certainTimes = new Float64Array(READ_TIME_SLOTS);
+  /** The time before which the rows of all keys are unknown. */
+  #certainTime: number;
+  /** Whether a row has been read since the last call of `markAllUncertain()`. */
+  #hasNewReads: boolean;
 
   constructor(context: TaskContext, store: Store) {
     this.#context = context;
@@ -159,7 +164,8 @@ class History {
     this.#expiries = new TimeQueue(context, store, 'x');
     // The previous owner of the task can have read any key.
     this.#readTimes.fill(store.progress.sequence);
-    this.#certainTimes.fill(this.#latestUncertain());
+    this.#hasNewReads = store.progress.sequence > 0;
+    this.#certainTime = this.#latestUncertain();
   }
 
   get progress(): Progress {
@@ -186,6 +192,14 @@ class History {
     this.countIfRead(id, 0);
     const slot = slotOf(id);
     if (timestamp > this.#certainTimes[slot]!) this.#certainTimes[slot] = timestamp;
+    if (timestamp > this.#latestUncertain()) this.#context.put(this.#store, UNCERTAIN_KEY, 0, timestamp);
+  }
+
+  /** Like `markUncertain()`, also for the keys that no longer have a row. The past reads count as one. */
+  markAllUncertain(timestamp: number): void {
+    if (this.#hasNewReads) this.#context.count('unsorted', this.#store.name);
+    this.#hasNewReads = false;
+    this.#certainTime = Math.max(this.#certainTime, timestamp);
     if (timestamp > this.#latestUncertain()) this.#context.put(this.#store, UNCERTAIN_KEY, 0, timestamp);
   }
 
@@ -226,7 +240,9 @@ class History {
 
   #noteRead(id: string, asOf: number): void {
     const slot = slotOf(id);
-    if (asOf < this.#certainTimes[slot]!) this.#context.count('unsorted', this.#store.name);
+    if (asOf < Math.max(this.#certainTime, this.#certainTimes[slot]!))
+      this.#context.count('unsorted', this.#store.name);
+    else this.#hasNewReads = true;
     if (asOf > this.#readTimes[slot]!) this.#readTimes[slot] = asOf;
     const { observed, time, sequence, head } = this.progress;
     if (asOf > sequence) this.#store.setProgress({ observed, time, sequence: asOf, head }, this.#context);

@@ -107,6 +107,41 @@ it('counts an older record that joins the former group of a migrated row', async
   }
 });
 
+it('counts a record whose migrated row is updated or deleted before the repair copies it', async () => {
+  for (const op of ['u', 'd'])
+    for (const isGrouped of [false, true])
+      for (const arrival of ['backlog', 'table first', 'record first', 'after the repair', 'no repair']) {
+        const driver = testDriver({ partitions: op === 'u' && !isGrouped ? 4 : 1 });
+        const users = driver.cdcTable('users', { key });
+        const table = isGrouped
+          ? users.groupBy(({ name }) => name.length).count({ name: 'sizes' })
+          : users.mapValues(key);
+        driver.stream(orders).leftJoin(table, () => 0);
+        await driver.send(eventsOf('users'), event('c', 3, 'Ada', 10), event('c', 4, 'Bo', 10));
+        // A migration changes Ada at the time 20. Every row of the copy repeats a known row.
+        const row = { id: 3, name: 'Bo' };
+        const copies = (op === 'u' ? [3, 4] : [4]).map((id) => ({
+          ...event('r', id, 'Bo'),
+          headers: arrival === 'no repair' ? {} : { '__moldau.repair': '1' },
+        }));
+        const change = () =>
+          driver.send(
+            eventsOf('users'),
+            { key: '3', value: { op, before: row, after: row }, timestamp: 40 },
+            ...copies,
+          );
+        const timestamp = arrival === 'after the repair' ? SNAPSHOT_AT : 30;
+        const order = () => driver.send(orders, { key: 3, value: 0, timestamp });
+        if (arrival === 'backlog' || arrival === 'no repair') await Promise.all([change(), order()]);
+        else await (arrival === 'record first' ? order().then(change) : change().then(order));
+        assert.equal(
+          driver.counters.unsorted > 0,
+          !arrival.endsWith('repair'),
+          `${op} ${isGrouped} ${arrival}`,
+        );
+      }
+});
+
 it('keeps the timestamps of backdated rows in the outputs', async () => {
   for (const kind of ['snapshot', 'cdcTable() at 0', 'table() at 0']) {
     const driver = testDriver();

@@ -13,7 +13,7 @@ import type { Backdate, Backdating, Forward, TaskContext } from '../topology/nod
 type Headers = TaskContext['headers'];
 
 const ROW_HEADER = 'moldau.row';
-const FORMAT = /^(assumed|snapshot|uncertain|update) (\d{1,15}) (\d{1,15})$/;
+const FORMAT = /^(assumed|snapshot|uncertain|repair|update) (\d{1,15}) (\d{1,15})$/;
 const TEXT = new TextDecoder();
 
 /** Backdates the rows of a partition for as long as the `timestamp` option has returned only 0. */
@@ -28,15 +28,16 @@ export const backdateByHeader: Backdate = (_value, time, { headers }) =>
 
 /** Returns how a change with this timestamp is backdated, if it is. */
 export function readBackdating(headers: Headers, timestamp: number): Backdating | undefined {
-  const match = headers && FORMAT.exec(readHeader(headers) ?? '');
-  if (match === undefined || match === null) return undefined;
+  if (headers === undefined) return undefined;
+  const match = FORMAT.exec(readHeader(headers, ROW_HEADER) ?? '');
+  if (match === null) return undefined;
   const kind = match[1] as Backdating['kind'];
   const original = Number(match[3]);
   if (timestamp === original) return { kind, since: Math.min(Number(match[2]), timestamp), timestamp };
   // An operator or a broker has replaced the timestamp. Only a later one hides the row from older records.
   return timestamp < original || kind === 'assumed'
     ? undefined
-    : { kind: 'uncertain', since: timestamp, timestamp };
+    : { kind: kind === 'repair' ? kind : 'uncertain', since: timestamp, timestamp };
 }
 
 /** Returns the headers with this backdating, or without any. */
@@ -52,7 +53,11 @@ export function withBackdating(headers: Headers, backdating: Backdating | undefi
 export function notBefore(backdating: Backdating, time: number): Backdating {
   const { kind, since, timestamp } = backdating;
   if (time <= since) return backdating;
-  return { kind: kind === 'assumed' ? kind : 'uncertain', since: Math.min(time, timestamp), timestamp };
+  return {
+    kind: kind === 'assumed' || kind === 'repair' ? kind : 'uncertain',
+    since: Math.min(time, timestamp),
+    timestamp,
+  };
 }
 
 /** Applies `notBefore()` to a result of the current record. */
@@ -70,13 +75,14 @@ export function forwardNotBefore(context: TaskContext, time: number, forward: Fo
   };
 }
 
-function readHeader(headers: NonNullable<Headers>): string | undefined {
+export function readHeader(headers: Headers, header: string): string | undefined {
+  if (headers === undefined) return undefined;
   if (!('text' in headers)) {
-    const value = headers.find(([name]) => name === ROW_HEADER)?.[1];
+    const value = headers.find(([name]) => name === header)?.[1];
     return value ? TEXT.decode(value) : undefined;
   }
   try {
-    return headers.text(ROW_HEADER);
+    return headers.text(header);
   } catch {
     // Another program has written more headers than the client decodes.
     return undefined;

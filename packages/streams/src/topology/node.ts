@@ -185,9 +185,10 @@ export interface Backdating {
    * - `assumed`: no record can have missed the row, because it is repeated or its table has the time 0.
    * - `snapshot`: the row has existed from `since` on.
    * - `uncertain`: the key can have had another row at any time before `timestamp`.
+   * - `repair`: like `uncertain`, for every key of the table, because the topic has missed changes.
    * - `update`: the key had a row before. `cdcTable()` makes this `uncertain` if it lacks that row.
    */
-  readonly kind: 'assumed' | 'snapshot' | 'uncertain' | 'update';
+  readonly kind: 'assumed' | 'snapshot' | 'uncertain' | 'repair' | 'update';
   /** The time from which the row counts. */
   readonly since: number;
   readonly timestamp: number;

@@ -16,6 +16,7 @@ import {
   IDENTITY_HEADER,
   KEY_VALUES_HEADER,
   KEY_VERSION_HEADER,
+  REPAIR_HEADER,
 } from '@moldau/client/service';
 import { ExactNumber } from '@moldau/schemas/data/exact-number';
 import { stringifyJson } from '@moldau/schemas/data/payload';
@@ -54,6 +55,8 @@ interface Read {
   readonly marker: SnapshotMarker;
   /** True if the topic has no earlier record of the row. */
   readonly isFirstCopy: boolean;
+  /** True if the topic can have missed changes of the table. */
+  readonly isRepair?: boolean;
 }
 
 /** A database transaction, or a read of a snapshot. */
@@ -103,6 +106,7 @@ const MAX_EVENT_LEAD_MS = 60_000;
 const PHYSICAL = {};
 const INSERT_MARK: Header = [INSERT_HEADER, Buffer.from('1')];
 const COPY_MARK: Header = [COPY_HEADER, Buffer.from('1')];
+const REPAIR_MARK: Header = [REPAIR_HEADER, Buffer.from('1')];
 const NO_ROW: ConvertedRow = { row: null as never, unavailable: undefined };
 
 export class EventWriter {
@@ -160,13 +164,14 @@ export class EventWriter {
     tuple: Tuple,
     origin: Origin,
     lsn: number,
-    { marker, isFirstCopy }: Read,
+    { marker, isFirstCopy, isRepair = false }: Read,
   ): void {
     const source = this.#toSource(format.table, origin, lsn, marker);
     const mark = isFirstCopy ? INSERT_MARK : COPY_MARK;
     const header = format.marksInserts ? mark : null;
+    const repair = isRepair && this.#config.configs['whole.table.topics'] ? REPAIR_MARK : null;
     try {
-      this.#add(format, 'r', format.toKey(tuple), null, format.toRow(tuple), source, null, header);
+      this.#add(format, 'r', format.toKey(tuple), null, format.toRow(tuple), source, null, header, repair);
     } catch (error) {
       this.#setRowAside(format, tuple, lsn, error);
     }
@@ -333,11 +338,11 @@ export class EventWriter {
     { row: after, unavailable }: ConvertedRow,
     source: Row,
     transaction: Row | null,
-    header?: Header | null,
+    ...marks: readonly (Header | null | undefined)[]
   ): void {
     const { ms, us, ns } = this.#now;
     let headers = op === 'c' && format.marksInserts ? this.#insertHeaders : this.#headers;
-    if (header) headers = [header, ...headers];
+    for (const mark of marks) if (mark) headers = [mark, ...headers];
     if (unavailable !== undefined) headers = [...headers, [UNAVAILABLE_HEADER, JSON.stringify(unavailable)]];
     const { topic, keySchema, valueSchema, typesHeader, hasExternalSchemas } = format;
     if (typesHeader !== undefined) headers = [...headers, typesHeader];

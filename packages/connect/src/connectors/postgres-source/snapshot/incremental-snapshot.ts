@@ -176,8 +176,12 @@ export class IncrementalSnapshot implements Disposable {
 
   #addRows({ format, origin }: Pick<HeldChunk, 'format' | 'origin'>, rows: Iterable<TextRow>): void {
     const { events, position, plan } = this.#context;
-    const isFirstCopy = plan.pending.find(({ oid }) => oid === format.table.oid)?.isFirstCopy === true;
-    const read = { marker: 'incremental', isFirstCopy } as const;
+    const pending = plan.pending.find(({ oid }) => oid === format.table.oid);
+    const read = {
+      marker: 'incremental',
+      isFirstCopy: pending?.isFirstCopy === true,
+      isRepair: pending?.repair !== undefined,
+    } as const;
     for (const row of rows) {
       this.#sweep?.beforeRow(format, row);
       events.addRead(format, row, origin, position.lsn, read);

@@ -309,7 +309,7 @@ export class SnapshotPlan {
         isFirstCopy: kind === 'first' || undefined,
         replaces: divergence?.extent === 'all' || earlier?.replaces,
         hasNewKey: divergence?.extent === 'keys' || earlier?.hasNewKey,
-        repair: kind === 'repair' ? 'deleting' : earlier?.repair,
+        repair: kind === 'repair' ? 'deleting' : (earlier?.repair ?? (divergence && 'copying')),
       });
     }
     this.pending = [...pending.values()];
