@@ -16,18 +16,24 @@ if (Number.parseInt(process.versions.node, 10) < MIN_NODE_VERSION) {
 
 (await import('./compile-cache.ts')).enablePrivateCompileCache();
 
-// The installed CLI's modules are in the same directory as this file. This hook resolves them without Node's
-// resolver, whose file system calls would take about 10% of the startup time.
-const directory = new URL('.', import.meta.url).href;
+// This hook resolves the imports between Moldau's own modules without Node's resolver. Its file system calls
+// would take about 10% of the installed CLI's startup time, and 30% in a checkout.
+const own = import.meta.url.endsWith('.ts')
+  ? { directory: new URL('../..', import.meta.url).href, extension: '.ts', format: 'module-typescript' }
+  : { directory: new URL('.', import.meta.url).href, extension: '.js', format: 'module' };
+const packageEntries = new Map<string, string>();
 nodeModule.registerHooks({
   resolve(specifier, context, next) {
     // Node.js keeps each module's code cache in native memory until the cache is flushed.
     nodeModule.flushCompileCache();
-    return specifier.startsWith('./') &&
-      specifier.endsWith('.js') &&
-      context.parentURL?.startsWith(directory) === true
-      ? { url: new URL(specifier, directory).href, format: 'module', shortCircuit: true }
-      : next(specifier, context);
+    if (context.parentURL?.startsWith(own.directory) !== true) return next(specifier, context);
+    const url = specifier.startsWith('.')
+      ? new URL(specifier, context.parentURL).href
+      : packageEntries.get(specifier);
+    if (url?.endsWith(own.extension) === true) return { url, format: own.format, shortCircuit: true };
+    const resolved = next(specifier, context);
+    if (specifier.startsWith('@moldau/')) packageEntries.set(specifier, resolved.url);
+    return resolved;
   },
 });
 
