@@ -39,10 +39,25 @@ const imports = readImportGraph();
 const checks: readonly Check[] = [
   { name: 'format (fix with npm run format)', run: program(OXFMT, '--check', '.') },
   {
-    name: 'lint',
-    run: program(OXLINT, '--type-aware', '--deny-warnings', 'packages', 'tools', 'bench', 'test', 'examples'),
+    // The lint rules need all types, so a separate run of tsc would compute them again.
+    name: 'lint and types',
+    run: program(
+      OXLINT,
+      '--type-aware',
+      '--type-check',
+      '--deny-warnings',
+      'packages',
+      'tools',
+      'bench',
+      'test',
+      'examples',
+    ),
   },
-  { name: 'types', run: program(TSC, '-p', 'tsconfig.json') },
+  // The linter ignores these files.
+  {
+    name: 'types of the generated code',
+    run: program(TSC, '-p', 'packages/protocol/tsconfig.generated.json'),
+  },
   {
     name: "types of the example's web pages",
     run: program(TSC, '-p', 'examples/shop/page'),
