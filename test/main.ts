@@ -6,7 +6,7 @@
 //
 // | Tier    | Runs                       | Needs                           | Limit on two cores |
 // | quick   | npm test                   | Node.js                         | 3 minutes          |
-// | ci      | .ci/run, for every change  | see .ci/run                     | 15 minutes         |
+// | ci      | .ci/run, for every change  | see .ci/run                     | 20 minutes         |
 // | nightly | a scheduled workflow       | the same, and a C++ compiler    | none               |
 import { join } from 'node:path';
 import { flag, parseFlags } from './harness/flags.ts';
@@ -42,9 +42,9 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `for --tier ci: Python 3, ${SERVICES}; for --tier nightly: ${JAVA}`,
     short: '',
     runs: [
-      ['quick', 280, ''],
-      ['ci', 200, '--tier ci'],
-      ['nightly', 330, '--tier nightly'],
+      ['quick', 740, ''],
+      ['ci', 880, '--tier ci'],
+      ['nightly', 380, '--tier nightly'],
     ],
   },
   check: {
@@ -52,7 +52,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     script: 'check',
     description: 'Formatting, lint, types, layers, unused code and generated files',
     short: '',
-    runs: [['ci', 150, '']],
+    runs: [['ci', 220, '']],
   },
   docs: {
     program: '../tools/site/main.ts',
@@ -67,7 +67,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, ${SERVICES}`,
     short: '--on moldau',
     runs: [
-      ['ci', 110, '--on moldau --limit 400 --except cli/records --except group/mixed-groups'],
+      ['ci', 200, '--on moldau --limit 400 --except cli/records --except group/mixed-groups'],
       ['nightly', 60, '--on moldau --limit 400 --only cli/records --only group/mixed-groups'],
       ['nightly', 300, '--on kafka --limit 400'],
       ['nightly', 200, '--on isolated --limit 400'],
@@ -100,7 +100,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, Go, Python 3`,
     short: '--client kafkajs',
     runs: [
-      ['ci', 70, '--client kafkajs --client confluent-kafka'],
+      ['ci', 90, '--client kafkajs --client confluent-kafka'],
       ['nightly', 380, ''],
       ['nightly', 400, '--on cluster'],
       ['nightly', 70, '--secured'],
@@ -112,7 +112,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: JAVA,
     short: '--short --jobs 2',
     runs: [
-      ['ci', 65, '--slice commit --jobs 2'],
+      ['ci', 130, '--slice commit --jobs 2'],
       ['nightly', 2400, '--jobs 2'],
     ],
   },
@@ -150,7 +150,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, Python 3`,
     short: '--kills 10 --records 20000 --copy-kills 3',
     runs: [
-      ['ci', 50, '--kills 4 --records 10000 --copy-kills 2'],
+      ['ci', 90, '--kills 2 --records 10000 --copy-kills 2'],
       ['nightly', 900, ''],
       ['nightly', 300, '--only readers'],
     ],
@@ -160,9 +160,10 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     script: 'simulate',
     description: 'All deterministic simulations, with fresh seeds',
     needs: 'for --branches: PostgreSQL',
-    short: '--regressions',
+    short: '--regressions --short',
     runs: [
-      ['ci', 130, '--regressions'],
+      ['ci', 180, '--regressions --short'],
+      ['nightly', 500, '--regressions'],
       ['nightly', 1300, '--minutes 20 --branches'],
     ],
   },
@@ -172,7 +173,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, ${SERVICES}`,
     short: '--short --rate 20',
     runs: [
-      ['ci', 150, '--short --rate 20'],
+      ['ci', 280, '--short --rate 20'],
       ['nightly', 1500, ''],
     ],
     // It limits the pauses that clients see.
@@ -191,7 +192,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `Debian, root, ${SERVICES}; for the full form: ${JAVA}, micromamba`,
     short: '--short',
     runs: [
-      ['ci', 55, '--short'],
+      ['ci', 100, '--short'],
       ['nightly', 2400, ''],
     ],
   },
@@ -215,7 +216,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, Go, Python 3, ${SERVICES}`,
     short: '--short',
     runs: [
-      ['ci', 55, '--short --only avro,command-line,validation'],
+      ['ci', 30, '--short --only command-line'],
       ['nightly', 900, ''],
     ],
   },
@@ -248,7 +249,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: "Compares the connector worker's REST API with Kafka Connect's",
     needs: JAVA,
     short: '',
-    runs: [['ci', 20, '']],
+    runs: [['nightly', 40, '']],
   },
   'connect-parity': {
     program: 'features/connect/parity/main.ts',
@@ -278,7 +279,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: 'micromamba, S3; for --sinks search,hdfs: OpenSearch, HDFS',
     short: '--operations failover,failback,switch',
     runs: [
-      ['ci', 100, `--seed 1 --sinks table,bucket --operations ${APPLICATION_IN_CI}`],
+      ['ci', 140, `--seed 1 --sinks table,bucket --operations ${APPLICATION_IN_CI}`],
       ['nightly', 3000, '--sequences 20'],
       ['nightly', 900, `${APPLICATION_ON_ALL_SINKS} --rewinds`],
     ],
@@ -289,7 +290,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `micromamba; for the parts debezium and search: ${JAVA}`,
     short: '--short --only stream,ddl,safety,security,outbox,commands',
     runs: [
-      ['ci', 60, '--short --only stream,safety,repair'],
+      ['ci', 140, '--short --only stream,safety,repair'],
       ['nightly', 60, '--short --only ddl,security,outbox,commands'],
       ['nightly', 600, '--only migrations'],
       ['nightly', 150, '--only verify'],

@@ -12,6 +12,11 @@ export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.ur
 export const interopDirectory: string = join(root, 'test/compatibility/interop');
 export const cacheDirectory: string = join(root, '.cache', 'interop');
 
+/** Maven and javac exit before the JVM's optimizing compiler pays off. */
+const SHORT_LIVED_JVM = {
+  JAVA_TOOL_OPTIONS: `-XX:TieredStopAtLevel=1 ${process.env['JAVA_TOOL_OPTIONS'] ?? ''}`,
+};
+
 /**
  * Runs `install` to populate `directory`, unless it has already run for the same `inputs` (a pom, a lock
  * file, sources).
@@ -126,10 +131,13 @@ export async function installJava(
     // Maven keeps the jars of an earlier version, and a class path with two versions fails in obscure ways.
     rmSync(target, { recursive: true, force: true });
     const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${target}`];
-    await runCommand(maven, ['-q', '-B', '-f', pom, ...mavenFlags, ...goal], { deadlineMs: 600_000 });
+    await runCommand(maven, ['-q', '-B', '-f', pom, ...mavenFlags, ...goal], {
+      env: SHORT_LIVED_JVM,
+      deadlineMs: 600_000,
+    });
     // Java 17 reads sources in the locale's encoding, which is ASCII on a minimal machine.
     const compile = ['-encoding', 'UTF-8', '-cp', jars, '-d', target, ...sources];
-    if (javac !== undefined) await runCommand(javac, compile, { deadlineMs: 300_000 });
+    if (javac !== undefined) await runCommand(javac, compile, { env: SHORT_LIVED_JVM, deadlineMs: 300_000 });
   });
   return { java, classPath: [target, jars].join(delimiter) };
 }

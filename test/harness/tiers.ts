@@ -20,7 +20,7 @@ export interface SuiteEntry {
   readonly needs?: string;
   /** Flags for a run of a few minutes at most. Empty if the full run is that short. */
   readonly short: string;
-  /** The runs of the suite: the lowest tier, the approximate duration on two cores in seconds, the flags. */
+  /** The runs of the suite: the lowest tier, the approximate seconds within that tier's run, the flags. */
   readonly runs: readonly (readonly [tier: Tier, seconds: number, flags: string])[];
   /** True if the suite's nightly runs must not share the CPU with another suite. */
   readonly runsAlone?: boolean;

@@ -1,5 +1,6 @@
 // `npm run simulate` runs all simulations on all cores with fresh seeds, until it is stopped. See
 // docs/internals/simulation.md.
+import assert from 'node:assert/strict';
 import { availableParallelism } from 'node:os';
 import { flag } from '../harness/flags.ts';
 import { print, Suite } from '../harness/suite.ts';
@@ -13,6 +14,7 @@ const suite = new Suite('simulate', {
   seed: flag.integer('replays one seed, and prints its history', undefined, 0),
   without: flag.text('with --seed: the choices and steps to leave out, separated by commas', 'NAMES'),
   regressions: flag.boolean('runs the seeds that once failed, instead of fresh ones'),
+  short: flag.boolean('with --regressions: runs only a few seeds of each slow simulation'),
   jobs: flag.integer('the number of worker processes', availableParallelism()),
   'stop-at-failure': flag.boolean('stops at the first failure'),
   branches: flag.boolean('counts the error and recovery branches, and fails if one is never reached'),
@@ -24,10 +26,15 @@ const isFresh = !regressions && seed === undefined;
 if (seed === undefined && without.length > 0) suite.rejectFlags('--without needs --seed.');
 if (regressions && (minutes !== undefined || seed !== undefined))
   suite.rejectFlags('--regressions runs the whole list. Remove --minutes and --seed.');
+if (suite.flags.short && !regressions) suite.rejectFlags('--short needs --regressions.');
 const seedsOf = (kind: Kind): Simulation['regressions'] => {
   if (seed !== undefined) return [{ seed, without }];
-  const { regressions: recorded, sample }: Simulation = SIMULATIONS[kind];
-  return sample === undefined ? recorded : [...recorded, { seed: sample, without: [] }];
+  const { regressions: recorded, sample, short }: Simulation = SIMULATIONS[kind];
+  const all = sample === undefined ? recorded : [...recorded, { seed: sample, without: [] }];
+  if (!suite.flags.short || short === undefined) return all;
+  return short.map(
+    (each) => all.findLast((run) => run.seed === each) ?? assert.fail(`${kind} has no seed ${each}`),
+  );
 };
 
 await suite.run(async () => {
@@ -49,6 +56,7 @@ await suite.run(async () => {
         without: run.without.length === 0 ? undefined : run.without.join(),
         minutes: undefined,
         regressions: undefined,
+        short: undefined,
         branches: undefined,
       };
       suite.record(`${run.kind} seed ${run.seed}`, 'failed', {

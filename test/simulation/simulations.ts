@@ -16,6 +16,7 @@ export const SIMULATIONS = {
         3_167_719_525, 1_567_103_604, 1_874_831_773, 383_595_050,
       ],
     ),
+    short: [3_167_719_525, 1_567_103_604, 1_874_831_773, 383_595_050],
     run: async (swarm) => {
       await (await import('./disk/disk-simulation.ts')).runDiskSimulation(swarm);
       return [];
@@ -52,6 +53,7 @@ export const SIMULATIONS = {
         2_260_269_977, 3_337_748_691,
       ],
     ),
+    short: [1_000_008, 2_857_782_128, 713_507_712],
     run: async (swarm) => {
       await (await loadStorage()).runCompactionSimulation(swarm);
       return [];
@@ -64,6 +66,7 @@ export const SIMULATIONS = {
       ['small-limits'],
       [1_000_001, 1_000_002, 3_053_809_038, 3_375_298_061, 4_090_843_824, 2_901_739_142, 1_523_769_153],
     ),
+    short: [1_000_001, 3_053_809_038],
     run: async (swarm) => (await (await loadBroker()).runClusterSimulation(swarm)).violations,
   },
   transactions: {
@@ -98,6 +101,7 @@ export const SIMULATIONS = {
       ],
     ),
     sample: 1_000_001,
+    short: [900_019, 1_000_001],
     run: async (swarm) => (await (await loadBroker()).runMachinesSimulation(swarm)).violations,
   },
   'machines-transactions': {
@@ -107,6 +111,7 @@ export const SIMULATIONS = {
       ['small-limits', 'engine-options'],
       [1_000_001, 2_815_374_517, 2_789_681_683],
     ),
+    short: [1_000_001],
     run: async (swarm) => (await (await loadBroker()).runMachinesTransactions(swarm)).violations,
   },
   sequencer: {
@@ -144,6 +149,7 @@ export const SIMULATIONS = {
         1_067_275_498, 1_067_275_500, 1_067_275_506,
       ],
     ),
+    short: [316_669_197, 1_011_143_247, 2_443_810_750, 1_067_275_500],
     // A snapshot of a used heap would be too large: Node.js keeps the abort listeners of killed applications,
     // and with them earlier simulations.
     needsNewProcess: async (seed) => (await import('./applications/plan.ts')).choosePlan(seed).checksHeap,
@@ -177,6 +183,7 @@ export const SIMULATIONS = {
       [1_000_001, 1_000_026],
     ),
     sample: 3_000_002,
+    short: [3_000_002],
     run: async (swarm) => {
       await (await import('./jobs/job-simulation.ts')).runJobSimulation(swarm);
       return [];
@@ -218,6 +225,7 @@ export const SIMULATIONS = {
       ],
     ),
     sample: 3_000_008,
+    short: [1_112_651_735],
     run: async (swarm) => {
       await (await import('./streams/streams-simulation.ts')).runStreamsSimulation(swarm);
       return [];
@@ -261,6 +269,7 @@ export const SIMULATIONS = {
       [2_000_026],
     ),
     sample: 3_000_002,
+    short: [3_000_002],
     run: async (swarm) => {
       await (await import('./mirror/mirror-simulation.ts')).runMirrorSimulation(swarm);
       return [];
@@ -271,6 +280,7 @@ export const SIMULATIONS = {
       'A primary and its standby that switch and fail back under faults, while an application runs',
     weight: 1,
     regressions: recordedWithout([], [1, 2]),
+    short: [2],
     run: async (swarm) => {
       await (await import('./mirror/switch-simulation.ts')).runSwitchSimulation(swarm);
       return [];
@@ -297,6 +307,8 @@ export interface Simulation {
   readonly regressions: readonly Regression[];
   /** A seed that runs with the regressions, but with all choices. */
   readonly sample?: number;
+  /** The regressions and the sample that run with `--short`, as in the ci tier. Default: all of them. */
+  readonly short?: readonly number[];
   readonly needsNewProcess?: (seed: number) => Promise<boolean>;
   /** Runs one seed. Returns the violated guarantees, or throws the first one. */
   readonly run: (swarm: Swarm) => Promise<readonly string[]>;

@@ -15,6 +15,8 @@ import type { Simulation } from '../test-support/scripted/scripted-broker.ts';
 
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
+// With a changed flag, V8 would reject the cached code of every later test file.
+setFlagsFromString('--no-expose-gc');
 
 /** Waits first, because a WeakRef target cannot be collected in the tick that created it. */
 async function collectLater(simulation: Simulation): Promise<void> {

@@ -8,6 +8,8 @@ import { PendingAppends } from './pending-appends.ts';
 
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
+// With a changed flag, V8 would reject the cached code of every later test file.
+setFlagsFromString('--no-expose-gc');
 
 test('drops a completed append while later appends are still pending', async () => {
   const pending = new PendingAppends();

@@ -170,6 +170,8 @@ describe('PostgresDatabase', { skip: real.missing }, () => {
   it('lets a minor garbage collection free the rows of finished statements', async () => {
     setFlagsFromString('--expose-gc');
     const collect = runInNewContext('gc') as (options: object) => void;
+    // With a changed flag, V8 would reject the cached code of every later test file.
+    setFlagsFromString('--no-expose-gc');
     const heapBytes = (): number => {
       collect({ type: 'minor' });
       return getHeapStatistics().used_heap_size;
