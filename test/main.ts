@@ -294,7 +294,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ['nightly', 60, '--short --only ddl,security,outbox,commands'],
       ['nightly', 600, '--only migrations'],
       ['nightly', 150, '--only verify'],
-      ['nightly', 90, '--only topics'],
+      ['nightly', 120, '--only topics,isolation'],
       ['nightly', 400, '--only recovery,replicas,search'],
       ['nightly', 90, '--only snapshots,configs,schemas,docs,fidelity'],
       ['nightly', 400, '--only servers,debezium'],

@@ -246,10 +246,12 @@ export class Fixture implements AsyncDisposable {
       tables.map((table) => `${this.name}.public.${table}`),
       overrides,
     );
-    const running = this.cleanup.use(
-      await startConnectors({ kafka: this.kafka, connectors: { [database]: sink } }),
-    );
-    running.stopped.catch(() => {});
+    const start = async (): Promise<RunningConnectors> => {
+      const started = await startConnectors({ kafka: this.kafka, connectors: { [database]: sink } });
+      started.stopped.catch(() => {});
+      return this.cleanup.use(started);
+    };
+    let running = await start();
     const assertEqual = async (columns?: readonly string[]): Promise<void> => {
       for (const table of tables) {
         const [copy, original] = await Promise.all(
@@ -262,6 +264,10 @@ export class Fixture implements AsyncDisposable {
     };
     return {
       status: () => running.status.connectors[0]!,
+      async restart() {
+        await running.close();
+        running = await start();
+      },
       waitUntilEqual: async (columns) => {
         const hasFailed = (): boolean =>
           [running.status.connectors[0]!, this.status].some(({ state }) => state === 'failed');
@@ -284,6 +290,7 @@ export class Fixture implements AsyncDisposable {
 
 export interface Replica {
   status(): ConnectorStatus;
+  restart(): Promise<void>;
   /**
    * Fails with the difference if the tables do not become equal.
    *

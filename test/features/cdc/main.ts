@@ -11,6 +11,7 @@ const PARTS: Readonly<Record<string, () => Promise<{ readonly CASES: CaseTable }
   migrations: () => import('./migrations/migration-cases.ts'),
   topics: () => import('./topic-cases.ts'),
   safety: () => import('./safety-cases.ts'),
+  isolation: () => import('./isolation-cases.ts'),
   repair: () => import('./repair-cases.ts'),
   recovery: () => import('./recovery-cases.ts'),
   replicas: () => import('./replica-cases.ts'),

@@ -13,22 +13,19 @@ const TABLE = 'create table t (id int primary key, v int not null)';
 
 export const CASES: CaseTable = {
   async 'a running source resumes exactly after a failover to a standby that was behind'(f) {
-    const { primary, standby, data } = await startPair(f);
+    const pair = await startPair(f);
     await checkExact(f, {
-      interrupt: () => standby.kill(),
+      interrupt: () => pair.standby.kill(),
       async recover() {
-        await primary.kill();
-        await standby.start();
-        await moldau('mirror', 'failover', 'standby', '--yes', '-b', standby.bootstrap);
-        // The clients reach the standby at the primary's address.
-        await standby.stop();
-        await f.startBroker(data, [], primary.port);
+        await pair.primary.kill();
+        await pair.standby.start();
+        await takeOver(f, pair);
       },
     });
   },
 
   async 'a failover that keeps the offset but not the records repairs the table, and reports the events'(f) {
-    const { primary, standby, data } = await startPair(f);
+    const pair = await startPair(f);
     const table = `${f.name}.public.t`;
     const config = { 'outbox.topics': 'events' };
     await f.kafka.admin.topics.create({ topic: 'events', partitions: 1 });
@@ -37,19 +34,15 @@ export const CASES: CaseTable = {
     await f.start(config);
     await sendToOutbox(client, 'events', { value: '1' });
     await insertAndConfirm(f, 11);
-    const failOver = (...flags: readonly string[]) =>
-      moldau('mirror', 'failover', 'standby', '--yes', '-b', standby.bootstrap, ...flags);
-    await failOver('--topics', `events|${table}`);
+    await failOver(pair, '--topics', `events|${table}`);
 
     await f.sql('delete from t where id = 1; update t set v = 1');
     const [before] = await f.sql('select pg_current_wal_insert_lsn() as lsn');
     await sendToOutbox(client, 'events', { value: '2' });
     await insertAndConfirm(f, 12);
     await f.stopAndRelease();
-    await primary.kill();
-    await failOver('--keep-newer');
-    await standby.stop();
-    await f.startBroker(data, [], primary.port);
+    await pair.primary.kill();
+    await takeOver(f, pair, '--keep-newer');
     // Another writer takes the offset of the lost event.
     await using producer = f.kafka.producer();
     await producer.sendMany('events', [{ value: '7' }, { value: '8' }, { value: '9' }]);
@@ -66,7 +59,7 @@ export const CASES: CaseTable = {
   },
 
   async 'a failover that keeps the events but not the offset reports the events that it repeats'(f) {
-    const { primary, standby, data } = await startPair(f);
+    const pair = await startPair(f);
     const config = { 'outbox.topics': 'events,refunds' };
     for (const topic of ['events', 'refunds']) await f.kafka.admin.topics.create({ topic, partitions: 1 });
     await f.sql(TABLE);
@@ -77,21 +70,17 @@ export const CASES: CaseTable = {
     await f.stopAndRelease();
     // On Apache Kafka, the slot is behind the position only for a moment.
     await f.sql(`select pg_copy_logical_replication_slot('${f.slot}', '${f.slot}_old')`);
-    const failOver = (...flags: readonly string[]) =>
-      moldau('mirror', 'failover', 'standby', '--yes', '-b', standby.bootstrap, ...flags);
-    await failOver('--topics', '.*connect.*offsets');
+    await failOver(pair, '--topics', '.*connect.*offsets');
 
     await f.start(config);
     await sendToOutbox(client, 'events', { value: '2' });
     await sendToOutbox(client, 'refunds', { value: '3' });
     await insertAndConfirm(f, 2);
     await f.stopAndRelease();
-    await primary.kill();
     await f.sql(`select pg_drop_replication_slot('${f.slot}')`);
     await f.sql(`select pg_copy_logical_replication_slot('${f.slot}_old', '${f.slot}')`);
-    await failOver('--keep-newer');
-    await standby.stop();
-    await f.startBroker(data, [], primary.port);
+    await pair.primary.kill();
+    await takeOver(f, pair, '--keep-newer');
 
     await f.start(config);
     const events = f.follow('events');
@@ -106,37 +95,17 @@ export const CASES: CaseTable = {
   },
 
   async 'a running source resumes exactly after a restore from a backup that was behind'(f) {
-    const directory = f.options.scratch();
-    const backup = join(directory, 'backup');
-    const broker = await f.startBroker(join(directory, 'a'), ['--backup', backup]);
-    await f.useBroker(broker);
-    await checkExact(f, {
-      interrupt: () => breakBackup(backup),
-      async recover() {
-        await broker.kill();
-        await moldau('restore', `${backup}.kept`, '--takeover', '--data', join(directory, 'b'));
-        await f.startBroker(join(directory, 'b'), [], broker.port);
-      },
-    });
+    await checkRestore(f, ['--takeover'], (start) => start());
   },
 
   async 'a source leaves its slot alone on a drill, and resumes exactly when that takes over'(f) {
-    const directory = f.options.scratch();
-    const backup = join(directory, 'backup');
-    const broker = await f.startBroker(join(directory, 'a'), ['--backup', backup]);
-    await f.useBroker(broker);
-    await checkExact(f, {
-      interrupt: () => breakBackup(backup),
-      async recover() {
-        await broker.kill();
-        await moldau('restore', `${backup}.kept`, '--data', join(directory, 'b'));
-        const confirmed = await f.readSlot('confirmed_flush_lsn');
-        await f.startBroker(join(directory, 'b'), [], broker.port);
-        await f.until(() => f.status.reason?.includes('is a drill') === true);
-        assert.equal(await f.readSlot('confirmed_flush_lsn'), confirmed);
-        const [, remedy] = /"moldau (.*?)"/.exec(f.status.reason!)!;
-        await moldau(...remedy!.split(' '), '-b', broker.bootstrap);
-      },
+    await checkRestore(f, [], async (start) => {
+      const confirmed = await f.readSlot('confirmed_flush_lsn');
+      const broker = await start();
+      await f.until(() => f.status.reason?.includes('is a drill') === true);
+      assert.equal(await f.readSlot('confirmed_flush_lsn'), confirmed);
+      const [, remedy] = /"moldau (.*?)"/.exec(f.status.reason!)!;
+      await moldau(...remedy!.split(' '), '-b', broker.bootstrap);
     });
   },
 
@@ -190,6 +159,13 @@ export const CASES: CaseTable = {
   },
 };
 
+interface Pair {
+  readonly primary: BrokerProcess;
+  readonly standby: BrokerProcess;
+  /** The standby's data directory. */
+  readonly data: string;
+}
+
 interface Recovery {
   /** Keeps further records from reaching the standby or the backup. */
   interrupt(): Promise<unknown>;
@@ -232,9 +208,37 @@ async function checkExact(f: Fixture, recovery: Recovery): Promise<void> {
   assert.equal(f.status.warning, undefined);
 }
 
-export async function startPair(
+async function checkRestore(
   f: Fixture,
-): Promise<{ primary: BrokerProcess; standby: BrokerProcess; data: string }> {
+  flags: readonly string[],
+  resume: (startRestored: () => Promise<BrokerProcess>) => Promise<unknown>,
+): Promise<void> {
+  const directory = f.options.scratch();
+  const backup = join(directory, 'backup');
+  const broker = await f.startBroker(join(directory, 'a'), ['--backup', backup]);
+  await f.useBroker(broker);
+  await checkExact(f, {
+    interrupt: () => breakBackup(backup),
+    async recover() {
+      await broker.kill();
+      await moldau('restore', `${backup}.kept`, ...flags, '--data', join(directory, 'b'));
+      await resume(() => f.startBroker(join(directory, 'b'), [], broker.port));
+    },
+  });
+}
+
+function failOver({ standby }: Pair, ...flags: readonly string[]): Promise<unknown> {
+  return moldau('mirror', 'failover', 'standby', '--yes', '-b', standby.bootstrap, ...flags);
+}
+
+/** Fails over, and moves the standby to the primary's address, where the clients reach it. */
+async function takeOver(f: Fixture, pair: Pair, ...flags: readonly string[]): Promise<void> {
+  await failOver(pair, ...flags);
+  await pair.standby.stop();
+  await f.startBroker(pair.data, [], pair.primary.port);
+}
+
+export async function startPair(f: Fixture): Promise<Pair> {
   const directory = f.options.scratch();
   const data = join(directory, 'b');
   const primary = await f.startBroker(join(directory, 'a'));

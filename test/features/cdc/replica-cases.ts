@@ -45,6 +45,8 @@ export const CASES: CaseTable = {
     });
     await f.sql('alter table t drop gone');
     await f.until(() => replica.status().warning !== undefined);
+    await replica.restart();
+    await f.until(() => replica.status().warning !== undefined);
     const statement = 'ALTER TABLE "t" DROP "gone";';
     assert.equal(replica.status().warning!.split('run: ')[1], statement);
     await f.postgres.sql(statement, `${f.name}_copy`);

@@ -30,6 +30,8 @@ export interface Converter {
   read(bytes: Uint8Array, topic: string): Data | Promise<Data>;
   /** @param isExternal see `SourceRecord.hasExternalSchemas` */
   write(data: Data, topic: string, isExternal?: boolean): Uint8Array | null | Promise<Uint8Array | null>;
+  /** Like `write`, with the schema id of `original`, so that it registers nothing. */
+  rewrite?(original: Uint8Array, data: Data): Promise<Uint8Array>;
 }
 
 export interface ConverterContext {

@@ -6,6 +6,7 @@
 // Invariant: a topic is forgotten only after a commit, so repeated attempts always make progress.
 
 import { KafkaError } from '@moldau/client';
+import { MissingTopicError } from './missing-topics.ts';
 import { classifyRecordError } from './source-record.ts';
 
 /** After this many accepted records in a row, a topic gets batches again. */
@@ -41,5 +42,5 @@ export class RejectingTopics {
 /** Returns whether the error is about a record or its topic, so that other records can still be written. */
 export function allowsFallback(error: unknown): error is Error {
   const isDenied = error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED';
-  return isDenied || classifyRecordError(error) !== undefined;
+  return isDenied || error instanceof MissingTopicError || classifyRecordError(error) !== undefined;
 }

@@ -1,7 +1,7 @@
 // The part of the connector SDK through which a source writes records and offsets, and reads them back.
 
 import type { HeadersToSend } from '@moldau/client';
-import type { DataSchema } from '@moldau/schemas/data/schema';
+import type { Data, DataSchema } from '@moldau/schemas/data/schema';
 import type { ConverterRegistry } from '../converters/converter-registry.ts';
 
 /**
@@ -37,8 +37,11 @@ export interface SourceRecord {
   /**
    * Returns the records to write instead, if a transform, a converter or the topic rejects this one. It needs
    * a transaction. A topic's first rejection causes a RetriableError, and the next attempt uses the fallback.
+   * `converted` is the result of the transforms and the converters, if they have accepted the record.
    */
-  readonly fallback?: ((error: Error) => readonly SourceRecord[]) | undefined;
+  readonly fallback?: ((error: Error, converted?: SourceRecord) => readonly SourceRecord[]) | undefined;
+  /** True if even the first rejection must use `fallback`. Each record then costs a round trip. */
+  readonly isSentSingly?: boolean;
 }
 
 /** A position within a source partition, for example `{ position: 1024 }`. */
@@ -130,6 +133,8 @@ export interface SourceTopics {
   setLayout(topic: string, layout: TopicLayout): void;
   /** Returns the bytes that the key converter writes for the key of a table. */
   encodeKey(topic: string, schema: DataSchema, key: unknown): Promise<Uint8Array | null>;
+  /** Changes a stored value, and keeps its schema. Returns undefined if its converter cannot do that. */
+  editValue(topic: string, bytes: Uint8Array, edit: (data: Data) => unknown): Promise<Uint8Array | undefined>;
   findTransformEffect(topic: string): TransformEffect;
   /** Returns the topic after the transforms that route by its name. */
   findDestination(topic: string): string;

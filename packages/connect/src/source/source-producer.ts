@@ -40,11 +40,13 @@ import type { TaskScope } from '../task-scope.ts';
 import { ClusterRegistry } from './cluster-registry.ts';
 import { CommittedOffsets } from './committed-offsets.ts';
 import { findLastFailover, findRecoveryPoints, rejectDrill } from '../cluster-recovery.ts';
+import { MissingTopics } from './missing-topics.ts';
 import { allowsFallback, RejectingTopics } from './rejecting-topics.ts';
 import type { SourceConfig } from './source-config.ts';
 import { canonicalJson, type OffsetsTopic } from './source-offsets.ts';
 import {
   classifyRecordError,
+  editValue,
   type SerializedRecord,
   serializeKey,
   serializeRecord,
@@ -92,6 +94,7 @@ export class SourceProducer {
   readonly #origins = new Map<string, { readonly topic: string | undefined; readonly bytes: number }>();
   readonly #layouts = new Map<string, TopicLayout>();
   readonly #rejecting = new RejectingTopics();
+  readonly #missing: MissingTopics;
   #producer: TransactionalProducer | undefined;
   #producerId = -1;
   /** The monotonic time at which the previous transaction was ready to commit. */
@@ -99,6 +102,7 @@ export class SourceProducer {
 
   constructor(options: SourceProducerOptions) {
     this.#options = options;
+    this.#missing = new MissingTopics(options.kafka.cluster);
   }
 
   /** @throws RetriableError, or KafkaError if the cluster rejects the source */
@@ -155,7 +159,7 @@ export class SourceProducer {
         topics: this.#openTopics(),
         createTopic: (topic) =>
           writes.run(async () => {
-            if (conversion.transform === undefined)
+            if (conversion.transform === undefined && specifyTopic(config, topic) !== undefined)
               await this.#explainFailure(() => this.#createTopic(topic));
           }),
         run: (body) => writes.run(() => this.#transact(producer, offsets, committed, body)),
@@ -182,6 +186,7 @@ export class SourceProducer {
       findCommitted: (topic, starts) =>
         this.#read(() => findCommitted(kafka, { topic, starts, producerId: this.#producerId }, scope.signal)),
       encodeKey: async (topic, schema, value) => await serializeKey(topic, { schema, value }, conversion),
+      editValue: (topic, bytes, edit) => editValue(conversion.value, topic, bytes, edit),
       readKeys: (topic) => {
         const keys = readKeys(kafka, topic, conversion.key, scope.signal);
         return { next: () => this.#read(() => keys.next()) };
@@ -243,7 +248,7 @@ export class SourceProducer {
           const fallback = fallbacks.get(record);
           if (fallback === undefined) throw result.error;
           this.#rejecting.onRejected(name);
-          replacements.push(...fallback(result.error));
+          replacements.push(...fallback(result.error, { topic: name, ...record }));
         }
         return replacements;
       };
@@ -319,10 +324,10 @@ export class SourceProducer {
   ): Promise<Map<string, Batch>> {
     const { config, conversion, internalTopics } = this.#options;
     for (const record of records) {
-      let serialized;
+      let serialized: SerializedRecord | undefined;
       try {
-        serialized = serializeRecord(record, config.topic, conversion);
-        if (serialized instanceof Promise) serialized = await serialized;
+        const converting = serializeRecord(record, config.topic, conversion);
+        serialized = converting instanceof Promise ? await converting : converting;
         if (serialized !== undefined && serialized.topic !== record.topic)
           this.#noteOrigin(record, serialized);
         // A router can take the topic from the record's data.
@@ -331,8 +336,9 @@ export class SourceProducer {
         if (serialized !== undefined && !this.#knownTopics.has(serialized.topic))
           await this.#createTopic(serialized.topic, record.topic);
       } catch (error) {
+        const converted = serialized && { topic: serialized.topic, ...serialized.record };
         if (record.fallback !== undefined && allowsFallback(error))
-          await this.#serialize(record.fallback(error), reject, byTopic);
+          await this.#serialize(record.fallback(error, converted), reject, byTopic);
         else if (reject !== undefined && error instanceof DataError) reject(record, error);
         else throw error;
         continue;
@@ -344,6 +350,7 @@ export class SourceProducer {
       if (record.previousValueHeader !== undefined)
         sent = withPreviousValue(sent, batch.records.at(-1), record.previousValueHeader);
       batch.records.push(sent);
+      if (record.isSentSingly === true) this.#rejecting.onRejected(serialized.topic);
       if (record.fallback !== undefined) batch.fallbacks.set(sent, record.fallback);
     }
     return byTopic;
@@ -376,7 +383,7 @@ export class SourceProducer {
       target === undefined
         ? specifyTopic(config, topic, this.#layouts.get(origin)?.retention)
         : { topic, partitions: 1, configs: SCHEDULE_TOPIC_CONFIGS };
-    if (spec !== undefined) await createTopicIfMissing(kafka, spec);
+    await (spec === undefined ? this.#missing.check(topic) : createTopicIfMissing(kafka, spec));
     if (this.#knownTopics.size === MAX_KNOWN_TOPICS) this.#knownTopics.clear();
     this.#knownTopics.add(topic);
   }

@@ -10,6 +10,7 @@ import { type HeadersToSend, type HeaderValue, KafkaError } from '@moldau/client
 import { checkOptions, MoldauError, type OptionRules } from '@moldau/primitives';
 import { conform } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
+import { parseJsonBytes } from '@moldau/schemas/data/json';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import { type Data, type DataSchema, isPlainObject } from '@moldau/schemas/data/schema';
 import { encodeUtf8 } from '@moldau/schemas/data/value-text';
@@ -51,6 +52,7 @@ const RECORD_RULES: OptionRules<SourceRecord> = {
   previousValueHeader: true,
   hasExternalSchemas: 'boolean',
   fallback: true,
+  isSentSingly: 'boolean',
 };
 
 /**
@@ -127,6 +129,26 @@ export function serializeKey(
   conversion: Conversion,
 ): Bytes | Promise<Bytes> {
   return serialize(conversion.key, toData(schema, value, false), topic, true);
+}
+
+/** See `SourceTopics.editValue`. */
+export async function editValue(
+  converter: Converter | undefined,
+  topic: string,
+  bytes: Uint8Array,
+  edit: (data: Data) => unknown,
+): Promise<Uint8Array | undefined> {
+  try {
+    const data = (await converter?.read(bytes, topic)) ?? { schema: undefined, value: parseJsonBytes(bytes) };
+    const edited = { ...data, value: edit(data) };
+    if (edited.value === data.value) return bytes;
+    return (
+      (await (converter?.rewrite?.(bytes, edited) ?? serialize(converter, edited, topic, true))) ?? undefined
+    );
+  } catch (error) {
+    if (error instanceof DataError) return undefined;
+    throw error;
+  }
 }
 
 function toSerialized(

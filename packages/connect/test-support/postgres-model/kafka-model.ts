@@ -35,6 +35,7 @@ export interface KafkaModelOptions {
 }
 
 export class KafkaModel {
+  sendsSingly = false;
   readonly #options: KafkaModelOptions;
   readonly #topics = new Map<string, CommittedRecord[]>();
   readonly #offsets = new Map<string, SourceOffset | null>();
@@ -62,7 +63,7 @@ export class KafkaModel {
       findRecoveryPoints: () => Promise.resolve([]),
       topics: this.#connectTopics(process),
       producerId: PRODUCER_ID,
-      sendsSingly: () => false,
+      sendsSingly: () => this.sendsSingly,
       hidesFields: false,
       hidesEventFields: false,
       hasEventRouter: this.#options.routedTopic !== undefined,
@@ -115,6 +116,7 @@ export class KafkaModel {
     const read = this.read.bind(this);
     return {
       encodeKey: (_topic, _schema, key) => Promise.resolve(Buffer.from(JSON.stringify(key))),
+      editValue: () => assert.fail('the model reads no values'),
       setLayout: () => {},
       findDestination: (topic) => topic,
       findTransformEffect: (topic) => (topic === routedTopic ? 'makes-events' : 'keeps-keys'),

@@ -1,6 +1,7 @@
 // Migrations that change rows without streaming them. The topic must equal the table, or the status says why.
 import assert from 'node:assert/strict';
-import type { CaseTable, Fixture } from '../fixture.ts';
+import type { RawConfig } from '@moldau/connect';
+import { type CaseTable, type Fixture, WITH_SCHEMAS } from '../fixture.ts';
 import { generatedMigrations } from './generated-migrations.ts';
 import { MigratedDatabase } from './migrated-database.ts';
 import { openCdcTables, openReplica, openTopics } from './table-copies.ts';
@@ -94,6 +95,64 @@ export const CASES: CaseTable = {
     await f.until(() => f.status.warning === undefined);
     await db.start(config);
     assert.deepEqual(findMigrated(f), []);
+  },
+
+  async 'repairs a former label within a composite or a range that no check has seen'(f) {
+    const db = await MigratedDatabase.create(
+      f,
+      `${PLAN} create type pair as (p plan); create type span as range (subtype = plan);
+      create table a (id int primary key, v pair[]); create table b (id int primary key, v span);
+      create table c (id int primary key); ${plain('flat')}`,
+    );
+    await db.start();
+    await f.stop();
+    await db.sql("alter type plan add value 'x'; alter table c add v pair");
+    await db.sql(
+      "insert into a values (1, '{(x)}'); insert into b values (1, '[x,)'); insert into c values (1, '(x)')",
+    );
+    await db.sql("alter type plan rename value 'x' to 'y'");
+    await db.start();
+    assert.deepEqual(findMigrated(f), ['public.a', 'public.b', 'public.c']);
+    await db.waitUntilEqual('b');
+    await db.start();
+    assert.deepEqual(findMigrated(f), []);
+  },
+
+  'the delete of a former key repeats no dropped column, with JSON': (f) => checkFormerValue(f, {}),
+  'the delete of a former key repeats no dropped column, with schemas': (f) =>
+    checkFormerValue(f, WITH_SCHEMAS),
+  'the delete of a former key repeats no dropped column, with Avro': (f) => checkFormerValue(f, f.avro),
+
+  async 'reports the truncate of a former table without a key'(f) {
+    const db = await MigratedDatabase.create(
+      f,
+      'create table t (id int); alter table t replica identity full; insert into t values (1), (2)',
+    );
+    await db.start();
+    await f.stop();
+    await db.sql('alter table t add primary key (id)');
+    await db.start();
+    await f.until(() => db.listOperations('t') === 'rrtrr');
+    await db.waitUntilEqual('t');
+    await db.start();
+    assert.match(f.status.warning ?? '', /public\.t .* truncate event/);
+  },
+
+  async 'does not truncate the former keys of a table in the topic of several'(f) {
+    const db = await MigratedDatabase.create(f, PLAN + plain('t1') + plain('t2'));
+    const config = {
+      transforms: 'a',
+      'transforms.a.type': 'ByLogicalTableRouter',
+      'transforms.a.topic.regex': '(.*)\\d',
+      'transforms.a.topic.replacement': '$1',
+    };
+    await db.start(config);
+    await f.stop();
+    await db.sql('alter table t1 alter id type text');
+    await db.start(config);
+    await f.until(() => db.listOperations('t').length >= 6);
+    assert.equal(db.listOperations('t'), 'rrrrrr');
+    assert.match(f.status.warning!, /public\.t1 can keep deleted rows/);
   },
 
   async 'repairs the deletes that the publication has omitted for a while'(f) {
@@ -243,3 +302,23 @@ export const CASES: CaseTable = {
     await f.until(() => f.status.warning === undefined);
   },
 };
+
+async function checkFormerValue(f: Fixture, converters: RawConfig): Promise<void> {
+  const config = { ...converters, 'decimal.handling.mode': 'precise' };
+  await f.sql(`create table t (id text primary key, v text, a text not null, b text, c numeric not null,
+      d numeric(5, 2) not null, e date not null, g text[] not null, h uuid not null, i bool not null);
+    insert into t values ('old-key', 'kept', 'secret', 'secret', 1, 1, now(), '{secret}', gen_random_uuid(), true)`);
+  await f.start(config);
+  await f.stop();
+  await f.sql(
+    'alter table t drop id, drop a, drop b, drop c, drop d, drop e, drop g, drop h, drop i, add n serial primary key',
+  );
+  await f.start(config);
+  const records = f.follow(`${f.name}.public.t`);
+  await f.until(() => records.length === 4);
+  for (const { headers } of records.slice(2)) {
+    const text = Buffer.from(headers.get('__moldau.formervalue')!).toString();
+    assert.match(text, /old-key[^]*kept/);
+    assert.doesNotMatch(text, /secret/);
+  }
+}

@@ -146,6 +146,26 @@ test('a source that crashes while it replaces an invalidated slot still repairs 
   assert.match((await source.findProblem())!, /Outbox events may be lost/);
 });
 
+test('the first snapshot of an outbox has small transactions while its events are sent singly', async () => {
+  const routedTopic = 'shop.public.outbox';
+  for (const isResumed of [false, true]) {
+    const source = new SimulatedSource({ seed: 1, config, partitions: 1, routedTopic, maxLatencyMs: 0 });
+    source.writers.fill(source.model.createTable('outbox', 'outbox'), 100);
+    source.kafka.sendsSingly = !isResumed;
+    source.onStep = (name) => {
+      if (name !== 'send' || source.kafka.sendsSingly) return undefined;
+      source.kafka.sendsSingly = true;
+      return 'error';
+    };
+    await source.run(() => copy(source));
+    const transactions = Map.groupBy(source.kafka.read(routedTopic), ({ transaction }) => transaction);
+    assert.deepEqual(
+      Array.from(transactions.values(), ({ length }) => length),
+      [16, 20, 20, 20, 20, 4],
+    );
+  }
+});
+
 /** Returns the names of the steps. */
 async function run(
   { prepare = copy, act, interfere, splits = false, routedTopic }: Scenario,

@@ -234,7 +234,7 @@ export class CaptureSession {
     const isSameCluster = repairs.clusterId === extents.clusterId;
     repairs.checkTopics(extents);
     await this.#checkEarlierCommits(start, { isInTransaction: stored?.partial !== undefined, isSameCluster });
-    status.setAside.onSessionStart(plan);
+    status.setAside.onSessionStart(this.#work);
     const confirmedLsn = (await this.#catalog.readSlot())?.confirmedLsn ?? start.position.lsn;
     this.#retention = new WalRetention(confirmedLsn, offset?.['moldau_standby'] === true);
     await this.#updateRetention();
@@ -367,6 +367,7 @@ export class CaptureSession {
         else this.#formatWarnings.set(table.oid, format.warning);
         return format;
       },
+      sendsSingly: () => this.#transactions.sendsSingly(),
       commit: (sendMore) => this.#commit(sendMore),
       onCopied: (table, rows, isLast) => this.#reportCopy(table, rows, isLast),
     };
@@ -453,7 +454,6 @@ export class CaptureSession {
       snapshot,
       maintain: () => this.#maintain(),
       hasChangedState: () => [plan, repairs, migrations, this.#written].some(({ isChanged }) => isChanged),
-      sendsSingly: () => this.#transactions.sendsSingly(),
       canSlotAdvance: () => position.lsn > this.#confirmableLsn,
     });
     await loop.run();

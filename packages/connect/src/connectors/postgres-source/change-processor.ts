@@ -116,16 +116,13 @@ export class ChangeProcessor {
   }
 
   async #describe(relation: Relation): Promise<void> {
-    const { config, plan, topics, catalog, createFormat } = this.#context;
+    const { config, plan, catalog, createFormat } = this.#context;
     // The stream does not report dropped tables. A new session frees them.
     if (this.#tables.size >= MAX_TABLES && !this.#tables.has(relation.oid))
       throw new RetriableError(`The session has seen ${MAX_TABLES} tables, and starts again.`);
     this.#describedOid = relation.oid;
     plan.observeName(relation.oid, qualify(relation));
-    // A repair cannot find the deleted rows behind a transform that changes keys, so those deletes continue.
-    const isSkipped =
-      plan.isSuspended(relation.oid) && topics.findTransformEffect(config.topicOf(relation)) === 'keeps-keys';
-    const selected = isSkipped ? undefined : config.roleOf(relation);
+    const selected = plan.getSuspension(relation.oid) === 'skips-all' ? undefined : config.roleOf(relation);
     // A publication FOR ALL TABLES also sends Moldau's own tables.
     const role = selected === 'data' && (await catalog.isMoldauTable(relation)) ? undefined : selected;
     if (role !== 'data') return void this.#tables.set(relation.oid, { role, relation });
@@ -246,8 +243,10 @@ export class ChangeProcessor {
     const column = (name: string): string =>
       change.row![relation.columns.findIndex((each) => each.name === name)] ?? '';
     if (role === 'signal') return this.#applySignal(column('type'), column('data'));
-    const content = Buffer.from(column('message'));
-    return this.#addOutboxRecord({ lsn: change.lsn, origin: qualify(relation), content });
+    const message = column('message');
+    const event = { lsn: change.lsn, origin: qualify(relation), content: Buffer.from(message) };
+    if (message.isWellFormed()) return this.#addOutboxRecord(event);
+    this.#context.events.addRejected(event, 'The message is not valid UTF-8.');
   }
 
   #applySignal(type: string, data: string): void {

@@ -32,7 +32,7 @@ import {
 } from './postgres-source-configs.ts';
 import { checkColumnFilter, inspectDatabase } from './preflight.ts';
 import { SetAsideTables } from './repair/set-aside-tables.ts';
-import { type Connection, Server, stateOf } from './server/connection.ts';
+import { type Connection, isEncodingError, Server } from './server/connection.ts';
 import type { Database } from './server/database.ts';
 import { dropPublication, ownsPublication } from './server/publication.ts';
 import { dropIdleSlot, listSlots, readServerState, readSlot } from './server/server-state.ts';
@@ -42,7 +42,6 @@ import { createCatalog, createSqlDatabase } from './server/sql-database.ts';
 const RELEASE_TIMEOUT_MS = 40_000;
 const CALL_TIMEOUT_MS = 55_000;
 
-const ENCODING_STATES = ['22021', '22P05'];
 const REMEDIES = {
   'too-large':
     'For this source, raise the topic\'s max.message.bytes up to 64 MiB, or add the large column to "column.exclude.list".',
@@ -137,7 +136,7 @@ function addRemedy(error: unknown): never {
   if (error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED')
     throw new ConnectorFailure(error.message, { cause: error });
   const kind = error instanceof KafkaError ? classifyRecordError(error) : undefined;
-  const remedy = kind ?? (ENCODING_STATES.includes(stateOf(error) ?? '') ? 'encoding' : undefined);
+  const remedy = kind ?? (isEncodingError(error) ? 'encoding' : undefined);
   if (remedy === undefined) throw error;
   throw new ConnectorFailure(`${asSentence(errorMessage(error))} ${REMEDIES[remedy]}`, { cause: error });
 }

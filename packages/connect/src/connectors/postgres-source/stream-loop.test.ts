@@ -16,6 +16,7 @@ test('ends a Kafka transaction before its timeout when each record needs a slow 
     config: { configs: { 'heartbeat.interval.ms': 0 } },
     events: { records, setTime() {}, drain: () => records.splice(0) },
     position: { isInTransaction: true },
+    sendsSingly: () => true,
     async commit(sendMore: (tx: object) => Promise<void>) {
       send(records.splice(0));
       await sendMore({ send });
@@ -25,7 +26,6 @@ test('ends a Kafka transaction before its timeout when each record needs a slow 
   const options = {
     stream: { takenBytes: 0, hasMessages: true, wait() {}, take: () => ({ kind: 'insert' }) },
     processor: { changes: 0, apply: (change: object) => void records.push(change) },
-    sendsSingly: () => true,
   };
   await new StreamLoop(context as never, options as never).run();
   assert(nowMs > 0 && nowMs < TRANSACTION_TIMEOUT_MS, `the transaction took ${nowMs} ms`);

@@ -8,7 +8,7 @@
 import { InternalLimit, invariant, sleep } from '@moldau/primitives';
 import type { SourceTransaction } from '../../source/source-api.ts';
 import type { ChangeProcessor } from './change-processor.ts';
-import { BATCH_RECORDS } from './events/event-writer.ts';
+import { BATCH_RECORDS, SINGLY_SENT_RECORDS } from './events/event-writer.ts';
 import type { ChangeStream } from './server/database.ts';
 import type { IncrementalSnapshot } from './snapshot/incremental-snapshot.ts';
 import type { SnapshotContext } from './snapshot/snapshot-context.ts';
@@ -17,8 +17,6 @@ import type { SnapshotContext } from './snapshot/snapshot-context.ts';
 const MAX_ATOMIC_CHANGES = new InternalLimit('connect.atomic-changes', 100_000);
 const MAX_ATOMIC_MS = 30_000;
 const BATCH_BYTES = 512 * 1024;
-/** If each record needs a round trip, a full batch could outlast its Kafka transaction at every attempt. */
-const SINGLY_SENT_RECORDS = 20;
 /** With a backlog, a Kafka transaction takes up further database transactions for this long. */
 const COMMIT_AFTER_MS = 100;
 /** Without a backlog, commits are this far apart. Each costs a marker in every partition. */
@@ -36,8 +34,6 @@ export interface StreamLoopOptions {
   readonly hasChangedState: () => boolean;
   /** Returns whether a commit of the position could release WAL. */
   readonly canSlotAdvance: () => boolean;
-  /** See `SourceTransactions`. */
-  readonly sendsSingly: () => boolean;
 }
 
 export class StreamLoop {
@@ -107,7 +103,7 @@ export class StreamLoop {
     events.setTime(clock.now());
     const endBytes = stream.takenBytes + BATCH_BYTES;
     const endMs = clock.monotonic() + COMMIT_AFTER_MS;
-    const maxRecords = this.#options.sendsSingly() ? SINGLY_SENT_RECORDS : BATCH_RECORDS;
+    const maxRecords = this.#context.sendsSingly() ? SINGLY_SENT_RECORDS : BATCH_RECORDS;
     while (events.records.length < maxRecords && stream.takenBytes < endBytes) {
       const message = stream.take();
       if (message === undefined) return;

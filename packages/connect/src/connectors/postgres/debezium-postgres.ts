@@ -190,7 +190,13 @@ export const debeziumPostgres = defineSink({
         instants: 'timestamp',
         creationHint: hint,
         evolutionHint: hint,
-        unsentColumns: evolves ? undefined : new UnsentColumns(rules.includes),
+        unsentColumns: evolves
+          ? undefined
+          : new UnsentColumns({
+              connector: name,
+              offsetsTable: config['offsets.table'],
+              includes: rules.includes,
+            }),
       },
       { logger, dryRun, clock, countPartitions },
     );

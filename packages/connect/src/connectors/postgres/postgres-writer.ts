@@ -128,6 +128,7 @@ const NEW_KEY_HEADER = '__debezium.newkey';
 
 class PostgresWriter implements PartitionWriter {
   readonly #options: WriterOptions;
+  readonly #topic: string;
   readonly #offset: OffsetRow;
   readonly #inserts: InsertsTable;
   readonly #followed: FollowedTables;
@@ -150,6 +151,7 @@ class PostgresWriter implements PartitionWriter {
     { clock, countPartitions, logger }: WriterContext,
   ) {
     this.#options = options;
+    this.#topic = partition.topic;
     this.#offset = new OffsetRow(options.offsetsTable, options.connector, partition);
     this.#inserts = new InsertsTable(options.offsetsTable, options.connector, partition);
     this.#followed = new FollowedTables({ ...options, logger });
@@ -166,7 +168,12 @@ class PostgresWriter implements PartitionWriter {
   }
 
   async open(): Promise<this> {
-    await this.#options.database.use((query) => this.#offset.open(query)).catch(rethrowAsConnectorFailure);
+    await this.#options.database
+      .use(async (query) => {
+        await this.#offset.open(query);
+        await this.#options.unsentColumns?.load(query, this.#topic);
+      })
+      .catch(rethrowAsConnectorFailure);
     this.#position = this.#offset.stored.next;
     return this;
   }
@@ -449,8 +456,14 @@ class PostgresWriter implements PartitionWriter {
       if (batch.rejected.has(pending)) this.#reject(pending.record, batch.rejected.get(pending));
     this.#pending = this.#pending.filter((pending) => !batch.rejected.has(pending));
     await this.#flushDeadLetters();
+    const onCommitted = await this.#options.unsentColumns?.observe(
+      query,
+      this.#topic,
+      this.#pending,
+      batch.plans,
+    );
     await query('commit');
-    this.#options.unsentColumns?.observe(this.#pending, batch.plans);
+    onCommitted?.();
   }
 
   /**

@@ -98,10 +98,7 @@ export class RegistryConverter implements Converter {
         `The record does not start with the magic byte 0 and a schema id. Check that "${this.#options.part}.converter" matches the producer's serializer.`,
       );
     const { schemaId: id, body } = readFrame(bytes);
-    const codec = this.#readers.getOrLoad(id, async (cached) => {
-      const resolver = cached === undefined ? this.#lostIds : this.#registry;
-      return this.#createCodec(id, await this.#ask(resolver.resolveId(id)));
-    });
+    const codec = this.#readerFor(id);
     return codec instanceof Promise ? codec.then((loaded) => loaded.read(body)) : codec.read(body);
   }
 
@@ -111,6 +108,18 @@ export class RegistryConverter implements Converter {
     return writerSchema instanceof Promise
       ? writerSchema.then((loaded) => encodeWithHeader(loaded, data))
       : encodeWithHeader(writerSchema, data);
+  }
+
+  async rewrite(original: Uint8Array, data: Data): Promise<Uint8Array> {
+    const codec = await this.#readerFor(readFrame(original).schemaId);
+    return Buffer.concat([original.subarray(0, prefixLength(original)), codec.write(data)]);
+  }
+
+  #readerFor(id: SchemaId): Codec | Promise<Codec> {
+    return this.#readers.getOrLoad(id, async (cached) => {
+      const resolver = cached === undefined ? this.#lostIds : this.#registry;
+      return this.#createCodec(id, await this.#ask(resolver.resolveId(id)));
+    });
   }
 
   /**

@@ -98,6 +98,8 @@ type Header = readonly [string, string | Uint8Array];
  * The number of events to collect before they are sent. More would outlive the young generation of the heap.
  */
 export const BATCH_RECORDS = 500;
+/** If each record needs a round trip, a full batch could outlast its Kafka transaction at every attempt. */
+export const SINGLY_SENT_RECORDS = 20;
 
 /** Retention could delete an older outbox event before a consumer has seen it. */
 const MAX_EVENT_AGE_MS = 60 * 60 * 1000;
@@ -172,6 +174,9 @@ export class EventWriter {
     const repair = isRepair && this.#config.configs['whole.table.topics'] ? REPAIR_MARK : null;
     try {
       this.#add(format, 'r', format.toKey(tuple), null, format.toRow(tuple), source, null, header, repair);
+      // After an aborted batch, such a copy would start again and repeat its events.
+      if (format.hasEvents && format.table.key.length === 0)
+        this.records.push({ ...this.records.pop()!, isSentSingly: true });
     } catch (error) {
       this.#setRowAside(format, tuple, lsn, error);
     }
@@ -282,8 +287,8 @@ export class EventWriter {
       keySchema: MESSAGE_KEY,
       value: { op: 'm', ts_ms: this.#now.ms, source, transaction, message },
       valueSchema: mode === 'bytes' ? MESSAGE_VALUES.bytes : MESSAGE_VALUES.text,
-      fallback: (error) =>
-        this.#rejected.setUntransformedAside({ lsn, origin: prefix, content }, error.message),
+      fallback: (error, converted) =>
+        this.#rejected.setUntransformedAside({ lsn, origin: prefix, content }, error.message, converted),
     });
   }
 
@@ -363,9 +368,13 @@ export class EventWriter {
   }
 
   #createFallback({ table, valueSchema }: TableFormat, value: Row, lsn: number): SourceRecord['fallback'] {
-    return (error) => {
+    return (error, converted) => {
       const content = Buffer.from(stringifyJson(value, valueSchema));
-      return this.#rejected.setUntransformedAside({ lsn, origin: qualify(table), content }, error.message);
+      return this.#rejected.setUntransformedAside(
+        { lsn, origin: qualify(table), content },
+        error.message,
+        converted,
+      );
     };
   }
 

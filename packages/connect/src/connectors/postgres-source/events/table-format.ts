@@ -211,6 +211,7 @@ export class TableFormat {
     const text = tuple[field.index];
     if (typeof text === 'string')
       try {
+        if (!text.isWellFormed()) throw new DataError('The value is not valid UTF-8.');
         return field.format.parse(text);
       } catch (error) {
         if (!(error instanceof DataError)) throw error;
@@ -232,11 +233,10 @@ export class TableFormat {
     );
     const column = `${schema}.${name}.${field.column.name}`;
     const reason = `Cannot convert ${column}${key.length === 0 ? '' : ` of the row with ${values.join(', ')}`}. ${cause.message}`;
-    if (isKey || !config.discardsInvalidValues)
-      throw new TableFailure(
-        this.table,
-        `${reason} To send the column as PostgreSQL's text, add ${column} to "text.columns".`,
-      );
+    const remedy = tuple[field.index]!.isWellFormed()
+      ? `To send the column as PostgreSQL's text, add ${column} to "text.columns".`
+      : 'Correct the row.';
+    if (isKey || !config.discardsInvalidValues) throw new TableFailure(this.table, `${reason} ${remedy}`);
     if (!field.hasDiscarded) onDiscarded(reason);
     field.hasDiscarded = true;
   }

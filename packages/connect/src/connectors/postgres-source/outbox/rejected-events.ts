@@ -3,11 +3,12 @@
 //
 // Invariants:
 // - The records bypass the transforms and the converters, which can be what has rejected the event.
-// - The content is complete, in parts that fit into a topic with the default limit.
+// - The content is in parts that fit into a topic with the default limit.
 // - No value is written that a transform would have masked or removed.
 // - Each event is logged, and the status has a warning.
 
 import type { Logger } from '@moldau/client';
+import { stringifyJson } from '@moldau/schemas/data/payload';
 import { ConnectorFailure } from '../../../connector.ts';
 import { asSentence } from '../../../sink/retry.ts';
 import type { SourceRecord, SourceTransactions } from '../../../source/source-api.ts';
@@ -17,6 +18,7 @@ import { formatLsn } from '../server/pgoutput.ts';
 
 const PART_BYTES = 512 * 1024;
 const MAX_HEADER_CHARS = 1000;
+const HIDDEN = 'A transform hides fields of the event, so its values are not kept. The log has the cause.';
 
 export interface RawEvent {
   readonly lsn: number;
@@ -46,9 +48,10 @@ export class RejectedEvents {
   /**
    * Reports the event, and returns the records that take its place.
    *
+   * @param published replaces `cause` in the topic
    * @throws ConnectorFailure if the config asks for a failure instead
    */
-  setAside({ lsn, origin, content }: RawEvent, cause: string): SourceRecord[] {
+  setAside({ lsn, origin, content }: RawEvent, cause: string, published?: string): SourceRecord[] {
     const { rejectedTopic: topic, configs } = this.#config;
     if (configs['event.processing.failure.handling.mode'] === 'fail')
       throw new ConnectorFailure(
@@ -67,7 +70,7 @@ export class RejectedEvents {
       partition: 0,
       value: content.subarray(index * PART_BYTES, (index + 1) * PART_BYTES),
       headers: {
-        reason,
+        reason: published ?? reason,
         origin: origin.slice(0, MAX_HEADER_CHARS).toWellFormed(),
         lsn: formatLsn(lsn),
         part: `${index + 1}/${parts}`,
@@ -79,21 +82,16 @@ export class RejectedEvents {
   /**
    * Like `setAside`, for an event that should have passed through the transforms.
    *
-   * @throws ConnectorFailure also if the event could only be kept with values that a transform hides
+   * @param converted the record after the transforms and the converters, if they have accepted it
    */
-  setUntransformedAside(event: RawEvent, cause: string): SourceRecord[] {
+  setUntransformedAside(event: RawEvent, cause: string, converted?: SourceRecord): SourceRecord[] {
     if (!this.#hidesEventFields) return this.setAside(event, cause);
-    const { rejectedTopic, configs } = this.#config;
     // The cause can quote a value.
-    if (configs['event.processing.failure.handling.mode'] === 'skip')
-      return this.setAside(
-        { ...event, content: new Uint8Array() },
-        'The event was rejected, and a transform hides its values.',
-      );
-    throw new ConnectorFailure(
-      `The event at LSN ${formatLsn(event.lsn)} cannot be published. ${asSentence(cause)} ` +
-        `${rejectedTopic} would reveal the fields that MaskField or ReplaceField hides. Correct the cause, or ` +
-        'set "event.processing.failure.handling.mode" to skip, which drops such events.',
+    if (converted === undefined) return this.setAside({ ...event, content: new Uint8Array() }, cause, HIDDEN);
+    const { topic, key, value, headers = [] } = converted;
+    return this.setAside(
+      { ...event, content: Buffer.from(stringifyJson({ topic, key, value, headers })) },
+      cause,
     );
   }
 }

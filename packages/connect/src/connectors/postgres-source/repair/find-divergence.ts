@@ -78,12 +78,12 @@ function* compareColumns(before: TableDefinition, after: TableDefinition): Gener
 }
 
 function describeAddition(
-  { number, isFilled }: ColumnDefinition,
+  column: ColumnDefinition,
   before: TableDefinition,
   isRewritten: boolean,
 ): string | undefined {
-  if (number <= before.lastColumn) return 'was not captured before';
-  return isFilled || isRewritten ? 'was added with a value' : undefined;
+  if (column.number <= before.lastColumn) return 'was not captured before';
+  return column.isFilled || isRewritten ? 'was added with a value' : describeNewLabels(null, column);
 }
 
 function describeChange(
@@ -100,7 +100,17 @@ function describeChange(
     return 'has a type whose labels or attributes have changed';
   if (Object.entries(old.labelXids ?? {}).some(([oid, xid]) => column.labelXids?.[oid] !== xid))
     return 'has a type that was different for a while';
-  return undefined;
+  return describeNewLabels(old.labels, column);
+}
+
+/** The catalog does not show whether a new label has been renamed since an event had it. */
+function describeNewLabels(
+  known: ColumnDefinition['labels'],
+  { isNested, labels }: ColumnDefinition,
+): string | undefined {
+  if (isNested !== true || Object.keys(labels ?? {}).every((oid) => known?.[oid] !== undefined))
+    return undefined;
+  return 'has a composite or range type with new labels or attributes';
 }
 
 function* comparePartitions(before: TableDefinition, after: TableDefinition): Generator<Divergence> {

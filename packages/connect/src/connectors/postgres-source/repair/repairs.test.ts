@@ -219,7 +219,7 @@ test('a table that is set aside is repaired after a doubling delay', async () =>
   let session = await open({});
   const restart = async (): Promise<void> => {
     session = await open({}, session.store());
-    tables.onSessionStart(session.plan);
+    tables.onSessionStart(session);
   };
   for (const delayMs of [30_000, 60_000]) {
     assert.ok(tables.onFailure(new TableFailure(TABLE, 'A reason.'), session) instanceof RetriableError);
@@ -245,7 +245,7 @@ test("with Debezium's class name, a table is set aside, and is reported if it ma
     const tables = new SetAsideTables({ clock: { monotonic: () => 0 }, logger: recordInto([]) });
     const session = await open(raw);
     assert.ok(tables.onFailure(new TableFailure(TABLE, 'A reason.'), session) instanceof RetriableError);
-    tables.onSessionStart(session.plan);
+    tables.onSessionStart(session);
     const { plan } = await open(raw, session.store());
     assert.deepEqual([plan.namesInRepair, [...plan.divergences.keys()]], [repaired, reported]);
   }
@@ -254,12 +254,23 @@ test("with Debezium's class name, a table is set aside, and is reported if it ma
 test('a table that no repair can restore fails the task', async () => {
   const tables = new SetAsideTables({ clock: { monotonic: () => 0 }, logger: recordInto([]) });
   const failure = new TableFailure(TABLE, 'A reason.');
-  for (const raw of [
-    ROUTER,
-    { 'event.processing.failure.handling.mode': 'fail' },
-    { 'skipped.operations': 'd' },
-  ])
+  for (const raw of [ROUTER, { 'event.processing.failure.handling.mode': 'fail' }])
     assert.equal(tables.onFailure(failure, await open(raw)), failure);
+});
+
+test('a replaced table is reported, also during its repair, with what its consumers must do', async () => {
+  for (const [raw, partitions, warning] of [
+    [{}, 1, /ignores truncate events/],
+    [{}, 3, /only with partition 0/],
+    [DEBEZIUM, 1, /omits the truncate event/],
+  ] as const) {
+    const { repairs } = await open(raw);
+    const extent = { id: 'x', partitions, startOffset: 1, endOffset: 2 };
+    repairs.checkTopics({ clusterId: 'a', topics: new Map([['shop.public.t', extent]]) });
+    repairs.onReplaced(TABLE);
+    repairs.beginTable(TABLE);
+    assert.match(repairs.warnings.join(), warning);
+  }
 });
 
 /** Starts a session of a source that has copied its table. */

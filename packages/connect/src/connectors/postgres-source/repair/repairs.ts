@@ -43,6 +43,13 @@ const MISSING_DELETES = {
   unreadable: `its topic has keys in another format. ${REBUILD}`,
 };
 
+const TRUNCATE_EFFECTS = {
+  ordered: 'A truncate event precedes the copy. Rebuild any destination that ignores truncate events.',
+  unordered:
+    'Its truncate event is ordered only with partition 0. Delete the topic, and rebuild its destinations.',
+  skipped: `"skipped.operations" omits the truncate event, so its earlier rows remain. ${REBUILD}`,
+};
+
 export interface RepairsOptions {
   readonly config: CaptureConfig;
   readonly plan: SnapshotPlan;
@@ -69,7 +76,7 @@ export interface AcceptedGap extends LostRange {
 }
 
 interface Warning {
-  /** The qualified name. Undefined if the warning is about events. */
+  /** The qualified name, or the topic if no repair ends the warning. Undefined if it is about events. */
   readonly table?: string | undefined;
   readonly text: string;
   readonly timeMs: number;
@@ -288,6 +295,30 @@ export class Repairs {
     );
   }
 
+  onSetAside(table: TableName): void {
+    const { config } = this.#options;
+    if (!config.skippedOperations.includes('d')) return;
+    this.#addWarning(
+      config.topicOf(table),
+      `The topic of ${qualify(table)} lacks the last changes of any row that was deleted while it was set aside. ` +
+        'To stop the source instead, set "event.processing.failure.handling.mode" to fail.',
+    );
+  }
+
+  /** Called when only a truncate event can remove a table's earlier rows. */
+  onReplaced(table: TableName): void {
+    const { config, logger } = this.#options;
+    const topic = config.topicOf(table);
+    const sent = this.#hasSeveralPartitions(table) ? 'unordered' : 'ordered';
+    const effect = TRUNCATE_EFFECTS[config.skippedOperations.includes('t') ? 'skipped' : sent];
+    const reason = `The table ${qualify(table)} is copied again, and its former keys are unknown. ${effect}`;
+    logger.warn(
+      { event: 'postgres.table_replaced', table: qualify(table), topic, reason },
+      'the topic no longer matches its table, which is copied again',
+    );
+    this.#addWarning(topic, reason);
+  }
+
   onRejectedEvent(): void {
     const topic = this.#options.config.rejectedTopic;
     this.#addWarning(
@@ -398,6 +429,15 @@ export class Repairs {
     return extent?.partitions !== 1 || extent.startOffset === 0 || config.skippedOperations.includes('t');
   }
 
+  /** Returns false if the topic would reject a truncate event, or if that could remove current rows. */
+  canTruncate(table: KeyedName): boolean {
+    if (this.isCompacted(table)) return false;
+    if (this.#effectOn(table) !== 'changes-keys') return true;
+    const topic = this.#destinationOf(table);
+    const writers = this.#options.plan.tables.filter((each) => this.#destinationOf(each) === topic);
+    return writers.length === 1 && !this.#hasSeveralPartitions(table);
+  }
+
   /** Starts the repair of one table. Returns whether the keys of its topic decide which rows to delete. */
   beginTable(table: KeyedName): boolean {
     this.#warnings = this.#warnings.filter((warning) => warning.table !== qualify(table));
@@ -464,6 +504,11 @@ export class Repairs {
     const known = this.#topics.get(this.#options.config.topicOf(table));
     const keyPartitions = this.#effectOn(table) === 'keeps-keys' ? known?.[1] : undefined;
     return { retention: chooseRetention(this.#hasUniqueKey(table)), keyPartitions };
+  }
+
+  /** Returns true also if the source does not describe the topic. */
+  #hasSeveralPartitions(table: TableName): boolean {
+    return this.#extents.get(this.#destinationOf(table))?.partitions !== 1;
   }
 
   #destinationOf(table: TableName): string {

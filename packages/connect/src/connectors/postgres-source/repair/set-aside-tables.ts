@@ -15,10 +15,11 @@ import type { Clock } from '@moldau/runtime';
 import { ConnectorFailure, RetriableError } from '../../../connector.ts';
 import { asSentence } from '../../../sink/retry.ts';
 import type { SourceRecord } from '../../../source/source-api.ts';
+import { MissingTopicError } from '../../../source/missing-topics.ts';
 import { allowsFallback } from '../../../source/rejecting-topics.ts';
 import { qualify } from '../capture-config.ts';
 import type { SnapshotContext } from '../snapshot/snapshot-context.ts';
-import type { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
+import type { SnapshotPlan, Suspension } from '../snapshot/snapshot-plan.ts';
 import { TableFailure } from '../table-failure.ts';
 
 /** Each attempt can read the table and its topic, so the delay doubles. */
@@ -30,6 +31,7 @@ interface FailedTable {
   readonly state: 'set-aside' | 'resumed';
   readonly name: string;
   readonly problem: string;
+  readonly suspension: Suspension;
   readonly delayMs: number;
   /** In monotonic time. */
   readonly retryAtMs: number;
@@ -41,7 +43,7 @@ interface SetAsideOptions {
 }
 
 type Session = Pick<SnapshotContext, 'config' | 'plan' | 'repairs'> & {
-  readonly topics: Pick<SnapshotContext['topics'], 'findOrigin'>;
+  readonly topics: Pick<SnapshotContext['topics'], 'findOrigin' | 'findTransformEffect'>;
 };
 
 export class SetAsideTables {
@@ -69,24 +71,27 @@ export class SetAsideTables {
 
   /** Returns the error with which the session ends. It is retriable if a table has been set aside. */
   onFailure(error: unknown, { config, plan, repairs, topics }: Session): unknown {
-    if (!(error instanceof ConnectorFailure)) return error;
+    if (!(error instanceof ConnectorFailure || error instanceof MissingTopicError)) return error;
     const topic =
       error instanceof TableFailure ? config.topicOf(error.table) : findRejectingTopic(error, topics);
     const table = plan.tables.find((each) => config.topicOf(each) === topic);
-    if (table === undefined || plan.isSuspended(table.oid)) return error;
+    if (table === undefined || plan.getSuspension(table.oid) === 'skips-all') return error;
     if (config.configs['event.processing.failure.handling.mode'] === 'fail') return error;
-    // Without deletes, the topic needs the rows that the table no longer has.
-    if (repairs.hasEvents(table) || config.skippedOperations.includes('d')) return error;
+    if (repairs.hasEvents(table)) return error;
+    // A repair cannot find the deleted rows behind a transform that changes keys, and reports that. Those
+    // deletes therefore continue, until one of them is rejected too.
+    const hasOtherKeys = topics.findTransformEffect(config.topicOf(table)) !== 'keeps-keys';
+    const suspension = hasOtherKeys && !plan.isSuspended(table.oid) ? 'sends-deletes' : 'skips-all';
     const { clock, logger } = this.#options;
     const name = qualify(table);
     const earlier = this.#tables.get(table.oid);
     const delayMs = earlier === undefined ? FIRST_DELAY_MS : Math.min(2 * earlier.delayMs, MAX_DELAY_MS);
-    const action = config.includesInSnapshot(table) ? 'repairs' : 'resumes';
+    const action = plan.repairsSuspended(table) ? 'repairs' : 'resumes';
     const problem =
       `The table ${name} is set aside, and the others continue. ${asSentence(error.message)} ` +
       `Once that is corrected, the source ${action} the table within an hour, or at once if you restart it.`;
     const retryAtMs = clock.monotonic() + delayMs;
-    this.#tables.set(table.oid, { state: 'set-aside', name, problem, delayMs, retryAtMs });
+    this.#tables.set(table.oid, { state: 'set-aside', name, problem, suspension, delayMs, retryAtMs });
     logger.warn(
       { event: 'postgres.table_set_aside', table: name, reason: problem },
       'a table cannot continue',
@@ -95,8 +100,10 @@ export class SetAsideTables {
   }
 
   /** Suspends the tables that are set aside. */
-  onSessionStart(plan: SnapshotPlan): void {
-    for (const [oid, table] of this.#tables) if (table.state === 'set-aside') plan.suspend(oid);
+  onSessionStart({ plan, repairs }: Session): void {
+    for (const [oid, { state, suspension }] of this.#tables)
+      if (state === 'set-aside') plan.suspend(oid, suspension);
+    for (const table of plan.tables) if (plan.isSuspended(table.oid)) repairs.onSetAside(table);
   }
 
   /**
@@ -134,8 +141,9 @@ class RejectedRecord extends ConnectorFailure {
   }
 }
 
-function findRejectingTopic(error: ConnectorFailure, topics: Session['topics']): string | undefined {
+function findRejectingTopic(error: Error, topics: Session['topics']): string | undefined {
   if (error instanceof RejectedRecord) return error.topic;
+  if (error instanceof MissingTopicError) return topics.findOrigin(error.topic) ?? error.topic;
   const { cause } = error;
   if (!(cause instanceof KafkaError && allowsFallback(cause)) || cause.topic === undefined) return undefined;
   return topics.findOrigin(cause.topic) ?? cause.topic;

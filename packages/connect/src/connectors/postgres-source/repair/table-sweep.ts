@@ -15,6 +15,7 @@ import type { RowChange, Tuple } from '../server/pgoutput.ts';
 import type { SnapshotContext } from '../snapshot/snapshot-context.ts';
 import type { PendingTable } from '../snapshot/snapshot-plan.ts';
 import type { Chunk } from '../snapshot/table-reader.ts';
+import { eraseColumns } from './erase-columns.ts';
 import { FormerKeys } from './former-keys.ts';
 import { conformKey, KeySweep } from './key-sweep.ts';
 
@@ -129,8 +130,22 @@ export class TableSweep implements Disposable {
         ({ bytes, partition }) => bytes !== null && partitionForKey(bytes, count) !== partition,
       );
     for (const stored of keys)
-      if (await this.#isFormerKey(stored)) this.#formerKeys.add(stored);
+      if (await this.#isFormerKey(stored)) this.#formerKeys.add(await this.#eraseDroppedColumns(stored));
       else this.#keys.addTopicKeys([stored]);
+  }
+
+  /** The delete of a former key repeats its last value, and outlasts it in the topic. */
+  async #eraseDroppedColumns(stored: StoredKey): Promise<StoredKey> {
+    if (stored.value === undefined) return stored;
+    const { topic, rowSchema } = this.#format;
+    const kept = new Set([
+      ...Object.keys(stored.key as object),
+      ...rowSchema.fields!.map(({ field }) => field),
+    ]);
+    const value = await this.#context.topics.editValue(topic, stored.value, (data) =>
+      eraseColumns(data, (name) => kept.has(name)),
+    );
+    return { ...stored, value };
   }
 
   /** The bytes decide, because they choose the partition, and compaction compares them. */

@@ -8,8 +8,10 @@
 //
 // Invariants:
 // - A result holds no reference to the input, whose buffer the driver reuses.
+// - A value that is not UTF-8 is never well-formed text. Its bytes from 0x80 become U+DC80 to U+DCFF.
 // - Malformed input causes a ConnectorFailure.
 
+import { isUtf8 } from 'node:buffer';
 import { ConnectorFailure } from '../../../connector.ts';
 import { MAX_MESSAGE_BYTES } from '../../postgres/bounded-client.ts';
 
@@ -183,6 +185,12 @@ function readTuple(reader: Reader): Tuple {
   return tuple;
 }
 
+function escapeBytes(bytes: Buffer): string {
+  const units = Buffer.from(bytes.toString('latin1'), 'utf16le');
+  for (let at = 0; at < units.length; at += 2) if (units[at]! >= 0x80) units[at + 1] = 0xdc;
+  return units.toString('utf16le');
+}
+
 function malformed(what: string): ConnectorFailure {
   return new ConnectorFailure(
     `The replication stream has an invalid ${what}. Check that the server is PostgreSQL.`,
@@ -235,7 +243,11 @@ class Reader {
 
   /** Reads a string that follows its length. */
   text(): string {
-    return this.#bytes.toString('utf8', this.skip(this.uint32()), this.#at);
+    const start = this.skip(this.uint32());
+    const text = this.#bytes.toString('utf8', start, this.#at);
+    if (!text.includes('\uFFFD')) return text;
+    const bytes = this.#bytes.subarray(start, this.#at);
+    return isUtf8(bytes) ? text : escapeBytes(bytes);
   }
 
   /** Returns the first kilobyte of the rest. */

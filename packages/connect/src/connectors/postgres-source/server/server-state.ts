@@ -152,7 +152,7 @@ export function findServerWarnings(server: ServerState, config: CaptureConfig): 
     server.maxRetainedBytes === null &&
       'The slot retains WAL without a limit while the source is stopped. To protect the disk, set max_slot_wal_keep_size.',
     server.encoding === 'SQL_ASCII' &&
-      'The database has the encoding SQL_ASCII. A value that is not valid UTF-8 stops the source until its slot is dropped.',
+      'The database has the encoding SQL_ASCII. A value that is not valid UTF-8 sets its table aside.',
     server.exposesSuperuser &&
       'The source connects as a superuser, so the owner of a captured table could run code with those privileges. Use a role with only REPLICATION.',
     server.outrunsStandby &&

@@ -9,7 +9,7 @@ import { ResponseTooLargeError } from '../../postgres/bounded-client.ts';
 import { quoteIdentifier } from '../../postgres/table-definition.ts';
 import { TableFailure } from '../table-failure.ts';
 import { type CurrentTable, describeCurrentTable } from './catalog.ts';
-import { type Connection, quoteLiteral, stateOf, type TextRow } from './connection.ts';
+import { type Connection, isEncodingError, quoteLiteral, stateOf, type TextRow } from './connection.ts';
 import { type RowPage, type RowReader, TableChangedError } from './database.ts';
 import type { Tuple } from './pgoutput.ts';
 import { Visibility } from './visibility.ts';
@@ -94,7 +94,7 @@ export class SqlRowReader implements RowReader {
   async readRow(table: CurrentTable, key: Tuple, columns: readonly string[]): Promise<TextRow | undefined> {
     const select = toSelect(table, toCondition(table, '='), columns.map(quoteIdentifier));
     try {
-      return (await this.#connection.readRows(select, key)).rows[0];
+      return (await this.#readRows(table, select, key)).rows[0];
     } catch (cause) {
       if (!ALTERED_STATES.includes(stateOf(cause) ?? '')) throw cause;
       throw new TableChangedError(`The table ${table.schema}.${table.name} was altered while it was read.`, {
@@ -114,6 +114,10 @@ export class SqlRowReader implements RowReader {
     try {
       return await this.#connection.readRows(...query);
     } catch (cause) {
+      if (cause instanceof Error && isEncodingError(cause))
+        throw new TableFailure(table, `${cause.message} Correct that value of ${quoteName(table)}.`, {
+          cause,
+        });
       if (!(cause instanceof Error && cause.cause instanceof ResponseTooLargeError)) throw cause;
       throw new TableFailure(table, cause.message, { cause });
     }

@@ -24,6 +24,8 @@ export interface ColumnDefinition {
   readonly labels: Readonly<Record<string, string>> | null;
   /** The transaction that has last changed each of `labels`. */
   readonly labelXids?: Readonly<Record<string, string>> | null;
+  /** True if the type has a composite or a range. The source does not see the labels in such a value. */
+  readonly isNested?: true | null;
   /** The column's index in the stream. */
   readonly position?: number;
   /** The id of the column's mask, if it has one. */
@@ -127,6 +129,8 @@ types(root, oid) as (
     union all select atttypid from pg_attribute where attrelid = typrelid
     union all select rngsubtype from pg_range where t.oid in (rngtypid, rngmultitypid)) p(part)
   where part >= ${FIRST_USER_OID}),
+nested as (
+  select distinct root, true as is_nested from types join pg_type using (oid) where typtype in ('c', 'r', 'm')),
 labels as (
   select root, jsonb_object_agg(id, label) as labels, jsonb_object_agg(id, xid) as xids
   from types join pg_type t using (oid), lateral (
@@ -141,11 +145,11 @@ select c.oid, c.relfilenode as file, c.relnatts as "lastColumn", coalesce(rows, 
   case when not p.listed then coalesce(nullif(c.reltoastrelid, 0), c.relfilenode) end as storage,
   (select coalesce(max(attnum), 0) from pg_attribute where attrelid = c.oid and attisdropped) as "lastDroppedColumn",
   (select coalesce(json_agg(json_build_object('number', attnum, 'name', attname, 'typeOid', atttypid::int8,
-      'modifier', atttypmod, 'xid', a.xmin::text, 'labels', labels, 'labelXids', xids,
+      'modifier', atttypmod, 'xid', a.xmin::text, 'labels', labels, 'labelXids', xids, 'isNested', is_nested,
       'isFilled', exists (select from pg_attribute where attrelid = any(oids) and attname = a.attname and atthasmissing),
       'isPublished', attgenerated = '' or p.list is not null or (attgenerated = 's' and p.generated))
       order by attnum), '[]')
-    from pg_attribute a left join labels on labels.root = atttypid
+    from pg_attribute a left join labels on labels.root = atttypid left join nested on nested.root = atttypid
     where attrelid = c.oid and attnum > 0 and not attisdropped and coalesce(p.list @> to_jsonb(attnum), true)) as columns
 from members join pg_class c on c.oid = members.root, lateral (
   select nullif(to_jsonb(r) -> 'prattrs', 'null') as list, r.oid is not null as listed, p.xmin, puballtables,

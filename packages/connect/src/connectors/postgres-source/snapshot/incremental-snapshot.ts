@@ -17,7 +17,6 @@
 //   stream lacks what they wrote before the table was added to the publication.
 
 import { invariant } from '@moldau/primitives';
-import { qualify } from '../capture-config.ts';
 import { type Origin, wallClockEventTime } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';
 import type { TableSweep } from '../repair/table-sweep.ts';
@@ -28,7 +27,7 @@ import type { RowChange, Tuple } from '../server/pgoutput.ts';
 import type { Visibility } from '../server/visibility.ts';
 import type { SnapshotContext } from './snapshot-context.ts';
 import type { PendingTable } from './snapshot-plan.ts';
-import { type Chunk, TableReader } from './table-reader.ts';
+import { type Chunk, limitChunk, TableReader } from './table-reader.ts';
 
 /** The stream waits while a chunk is read. */
 const LOCK_TIMEOUT_MS = 1000;
@@ -107,7 +106,10 @@ export class IncrementalSnapshot implements Disposable {
     if (pending.isThrottled === true && clock.monotonic() < this.#nextChunkMs) return;
     if (this.#open === undefined) {
       const connection = await database.openReader(LOCK_TIMEOUT_MS);
-      this.#open = { connection, reader: new TableReader(connection) };
+      this.#open = {
+        connection,
+        reader: new TableReader(connection, (table) => limitChunk(this.#context, table)),
+      };
     }
     const result = await this.#read(pending).catch(async (error: unknown): Promise<ReadResult> => {
       if (!(error instanceof TableChangedError)) throw error;
@@ -165,12 +167,9 @@ export class IncrementalSnapshot implements Disposable {
   }
 
   #removeEarlierRows({ pending, table, format, origin }: HeldChunk): void {
-    const { config, events, position, plan, logger } = this.#context;
+    const { config, events, position, plan, repairs } = this.#context;
     if (!config.skippedOperations.includes('t')) events.addTruncate(format, origin, position.lsn);
-    logger.warn(
-      { event: 'postgres.table_replaced', table: qualify(table), topic: format.topic },
-      'the topic no longer matches its table, which is copied again',
-    );
+    repairs.onReplaced(table);
     plan.endRemoval(pending);
   }
 
@@ -232,7 +231,7 @@ export class IncrementalSnapshot implements Disposable {
     const { plan, repairs } = this.#context;
     const { pending, table, format } = target;
     if (pending.hasNewKey === true) plan.beginRemoval(pending, !repairs.replacesTruncate(table, 'new-key'));
-    if (pending.replaces === true && repairs.isCompacted(table)) plan.cancelTruncate(pending);
+    if (pending.replaces === true && !repairs.canTruncate(table)) plan.cancelTruncate(pending);
     // The truncate event waits for the watermark, so that it follows the changes of the topic's earlier
     // table.
     if (pending.replaces === true) return NO_ROWS;

@@ -10,7 +10,7 @@ import type { CurrentTable } from '../server/catalog.ts';
 import { type RowReader, TableChangedError } from '../server/database.ts';
 import type { SnapshotContext } from './snapshot-context.ts';
 import type { PendingTable } from './snapshot-plan.ts';
-import { type Chunk, TableReader } from './table-reader.ts';
+import { type Chunk, limitChunk, TableReader } from './table-reader.ts';
 
 const LOCK_TIMEOUT_MS = 10_000;
 
@@ -81,7 +81,7 @@ async function* readChunks(context: SnapshotContext, reader: RowReader): AsyncGe
     const format = context.createFormat(table);
     context.migrations.observeCopy(format);
     let isEmpty = true;
-    for await (const chunk of new TableReader(reader).readAll(table))
+    for await (const chunk of new TableReader(reader, () => limitChunk(context, table)).readAll(table))
       if (chunk.rows.length > 0) {
         isEmpty = false;
         yield { ...chunk, pending, table, format };

@@ -27,6 +27,8 @@ export interface SnapshotContext {
   readonly position: StreamPosition;
   readonly events: EventWriter;
   readonly createFormat: (table: Table) => TableFormat;
+  /** See `SourceTransactions`. */
+  readonly sendsSingly: () => boolean;
   /** Commits the collected events, those that `sendMore` sends, the position and the plan, atomically. */
   readonly commit: (sendMore?: (tx: SourceTransaction) => Promise<void>) => Promise<void>;
   /** Reports rows that were added to the events. */

@@ -72,7 +72,7 @@ test('the stream skips the transactions that a copy includes, until it has passe
 
 test('a table that was set aside is repaired by the next session', () => {
   const plan = copyOrders();
-  plan.suspend(ORDERS.oid);
+  plan.suspend(ORDERS.oid, 'skips-all');
   assert.equal(plan.next, undefined);
   assert.equal(restart(plan).next?.repair, 'deleting');
 });

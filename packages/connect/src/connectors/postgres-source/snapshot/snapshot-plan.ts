@@ -39,6 +39,9 @@ export interface PendingTable {
   cursor?: { readonly signature: string; readonly values: readonly string[] } | undefined;
 }
 
+/** What the stream does with the changes of a table that is set aside. */
+export type Suspension = 'sends-deletes' | 'skips-all';
+
 /** The copy of a table without a key includes the transactions of this snapshot, so the stream skips them. */
 interface Overlap {
   readonly oid: number;
@@ -86,7 +89,7 @@ export class SnapshotPlan {
   isChanged = true;
   #areTablesChanged = true;
   #isUpdated = false;
-  readonly #suspended = new Set<number>();
+  readonly #suspended = new Map<number, Suspension>();
   readonly #config: CaptureConfig;
   #captured: readonly CapturedTable[] = [];
   #tables = new Map<number, KnownTable>();
@@ -354,14 +357,24 @@ export class SnapshotPlan {
   }
 
   /** Skips a table's changes and its copy in this session. The stored plan has its repair, or reports it. */
-  suspend(oid: number): void {
-    this.#suspended.add(oid);
+  suspend(oid: number, suspension: Suspension): void {
+    this.#suspended.set(oid, suspension);
     const table = this.tables.find((each) => each.oid === oid);
     if (table === undefined) return;
-    if (this.#config.includesInSnapshot(table) || this.pending.some((each) => each.oid === oid))
+    if (this.repairsSuspended(table) || this.pending.some((each) => each.oid === oid))
       return this.request((each) => each === table, 'repair');
     const name = qualify(table);
     this.addDivergence(name, widest([this.#divergences.get(name), SET_ASIDE])!);
+  }
+
+  /** The copy of a table without a key starts with a truncate, which would undo the skipping of deletes. */
+  repairsSuspended(table: CapturedTable): boolean {
+    if (table.key.length === 0 && this.#config.skippedOperations.includes('d')) return false;
+    return this.#config.includesInSnapshot(table);
+  }
+
+  getSuspension(oid: number): Suspension | undefined {
+    return this.#suspended.get(oid);
   }
 
   isSuspended(oid: number): boolean {
@@ -382,7 +395,7 @@ export class SnapshotPlan {
     this.isChanged = true;
   }
 
-  /** Removes the earlier rows with deletes alone, because all records of the topic have keys. */
+  /** Removes the earlier rows with deletes alone. The repair reports those that it cannot find. */
   cancelTruncate(table: PendingTable): void {
     table.replaces = undefined;
     this.beginRemoval(table, false);

@@ -4,9 +4,11 @@
 // Invariant: a chunk of a table with a key takes at most MAX_CHUNK_BYTES, plus one row.
 
 import { InternalLimit } from '@moldau/primitives';
+import { SINGLY_SENT_RECORDS } from '../events/event-writer.ts';
 import type { CurrentTable } from '../server/catalog.ts';
 import type { TextRow } from '../server/connection.ts';
 import type { RowReader } from '../server/database.ts';
+import type { SnapshotContext } from './snapshot-context.ts';
 import type { PendingTable } from './snapshot-plan.ts';
 
 const MAX_CHUNK_BYTES = 2 * 1024 * 1024;
@@ -26,9 +28,11 @@ export interface Chunk {
 
 export class TableReader {
   readonly #reader: RowReader;
+  readonly #findMaxRows: (table: CurrentTable) => number;
   #limit = FIRST_CHUNK_ROWS;
 
-  constructor(reader: RowReader) {
+  constructor(reader: RowReader, findMaxRows: (table: CurrentTable) => number = () => Infinity) {
+    this.#findMaxRows = findMaxRows;
     this.#reader = reader;
   }
 
@@ -42,7 +46,7 @@ export class TableReader {
       .map((index) => `${table.columns[index]!.name} ${table.columns[index]!.typeOid}`)
       .join();
     const key = after?.signature === signature ? after.values : undefined;
-    const limit = Math.min(this.#limit, MAX_CHUNK_ROWS.value);
+    const limit = Math.min(this.#limit, MAX_CHUNK_ROWS.value, this.#findMaxRows(table));
     const { rows, bytes, isCut } = await this.#reader.readAfter(table, key, {
       rows: limit,
       bytes: MAX_CHUNK_BYTES,
@@ -67,7 +71,7 @@ export class TableReader {
         yield (chunk = await this.readChunk(table, chunk?.cursor));
     else {
       const scan = await this.#reader.scan(table);
-      const maxRows = Math.min(MAX_FETCH_ROWS, MAX_CHUNK_ROWS.value);
+      const maxRows = Math.min(MAX_FETCH_ROWS, MAX_CHUNK_ROWS.value, this.#findMaxRows(table));
       for (let limit = Math.min(FIRST_CHUNK_ROWS, maxRows), isLast = false; !isLast;) {
         const { rows, bytes } = await scan.fetch(limit);
         isLast = rows.length < limit;
@@ -77,6 +81,12 @@ export class TableReader {
       await scan.close();
     }
   }
+}
+
+/** Returns how many rows of a table fit into the time of one Kafka transaction. */
+export function limitChunk({ repairs, sendsSingly }: SnapshotContext, table: CurrentTable): number {
+  const isSentSingly = repairs.hasEvents(table) && (sendsSingly() || table.key.length === 0);
+  return isSentSingly ? SINGLY_SENT_RECORDS : Infinity;
 }
 
 function nextLimit(rows: number, bytes: number, max: number): number {

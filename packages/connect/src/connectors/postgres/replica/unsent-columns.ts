@@ -1,11 +1,16 @@
 // Reports the columns of replicas that their sources do not send. A sink that may not alter its tables keeps
-// the last values of a column that the source has dropped. It does no I/O.
+// the last values of a column that the source has dropped.
+//
+// Such a sink can lack the privilege to create a table. Each finding is therefore stored in the offsets
+// table, in a row whose partition is -1, and whose topic is followed by a space and the table.
 //
 // Invariant: a table's latest event decides, in whichever order the partitions arrive.
 
+import { isDeepStrictEqual } from 'node:util';
 import type { Change, EventPosition } from '../changes.ts';
+import type { Query } from '../postgres-database.ts';
 import type { TablePlan } from '../rows.ts';
-import { quoteIdentifier, quoteTable, type TableDefinition } from '../table-definition.ts';
+import { quoteIdentifier, quoteTable, readTable, type TableDefinition } from '../table-definition.ts';
 import { isBefore } from './source-shape.ts';
 
 const MAX_TABLES = 10_000;
@@ -16,14 +21,30 @@ interface Written {
   readonly change: Change;
 }
 
+interface Finding {
+  readonly table: string;
+  /** After the transforms. */
+  readonly topic: string;
+  readonly position: EventPosition;
+  readonly unsent: readonly string[];
+}
+
+interface UnsentColumnsOptions {
+  readonly connector: string;
+  readonly offsetsTable: string;
+  /** Returns false for a column that the config excludes. */
+  readonly includes: (column: string, topic: string) => boolean;
+}
+
 /** The writers of all partitions use one instance. */
 export class UnsentColumns {
-  readonly #includes: (column: string, topic: string) => boolean;
-  readonly #tables = new Map<string, { readonly position: EventPosition; readonly unsent: string[] }>();
+  readonly #options: UnsentColumnsOptions;
+  readonly #tables = new Map<string, Finding>();
+  /** The columns of each table's stored finding. */
+  readonly #stored = new Map<string, readonly string[]>();
 
-  /** @param includes returns false for a column that the config excludes */
-  constructor(includes: (column: string, topic: string) => boolean) {
-    this.#includes = includes;
+  constructor(options: UnsentColumnsOptions) {
+    this.#options = options;
   }
 
   get warning(): string | undefined {
@@ -41,24 +62,59 @@ export class UnsentColumns {
     );
   }
 
-  /** Call it with each committed batch. */
-  observe(batch: readonly Written[], plans: ReadonlyMap<string, TablePlan>): void {
-    for (const [table, { existing }] of plans) {
-      const last = batch.findLast(({ change }) => change.table === table && change.action !== 'delete');
-      if (last !== undefined && existing !== undefined)
-        this.#compare(last.change, last.record.topic, existing);
+  /** Restores the findings of a topic, except for the columns that were dropped or excluded since. */
+  async load(query: Query, topic: string): Promise<void> {
+    const { offsetsTable, connector } = this.#options;
+    const { rows } = await query<{ finding: Finding }>(
+      `select history::json as finding from ${quoteTable(offsetsTable)} where connector = $1 and "partition" = -1 and starts_with(topic, $2)`,
+      [connector, `${topic} `],
+    );
+    for (const { finding } of rows) {
+      const existing = await readTable(query, finding.table);
+      if (existing !== undefined && this.#add(finding, existing))
+        this.#stored.set(finding.table, finding.unsent);
     }
   }
 
-  #compare({ table, event }: Change, topic: string, { columns }: TableDefinition): void {
-    if (event === undefined) return;
+  /** Call it within the transaction of each batch of a topic, and call the result after its commit. */
+  async observe(
+    query: Query,
+    topic: string,
+    batch: readonly Written[],
+    plans: ReadonlyMap<string, TablePlan>,
+  ): Promise<() => void> {
+    const { offsetsTable, connector } = this.#options;
+    const written: Finding[] = [];
+    for (const table of [...plans.keys()].sort()) {
+      const { existing } = plans.get(table)!;
+      const last = batch.findLast(({ change }) => change.table === table && change.action !== 'delete');
+      if (last?.change.event === undefined || existing === undefined) continue;
+      const { position, columns } = last.change.event;
+      const unsent = [...new Set(existing.columns.keys()).difference(new Set(columns))];
+      this.#add({ table, topic: last.record.topic, position, unsent }, existing);
+      const finding = this.#tables.get(table);
+      if (finding === undefined || isDeepStrictEqual(finding.unsent, this.#stored.get(table) ?? [])) continue;
+      await query(
+        `insert into ${quoteTable(offsetsTable)} (connector, topic, "partition", next, history) values ($1, $2, -1, 0, $3) on conflict (connector, topic, "partition") do update set history = $3`,
+        [connector, `${topic} ${table}`, JSON.stringify(finding)],
+      );
+      written.push(finding);
+    }
+    return () => {
+      for (const { table, unsent } of written) this.#stored.set(table, unsent);
+    };
+  }
+
+  /** Returns false if it has ignored the finding. */
+  #add(finding: Finding, { columns }: TableDefinition): boolean {
+    const { table, topic, position } = finding;
     const known = this.#tables.get(table);
-    if (known === undefined && this.#tables.size === MAX_TABLES) return;
-    if (known !== undefined && isBefore(event.position, known.position)) return;
-    const sent = new Set(event.columns);
-    const unsent = [...columns]
-      .filter(([name, { generated }]) => generated === null && !sent.has(name) && this.#includes(name, topic))
-      .map(([name]) => name);
-    this.#tables.set(table, { position: event.position, unsent });
+    if (known === undefined ? this.#tables.size === MAX_TABLES : isBefore(position, known.position))
+      return false;
+    const unsent = finding.unsent.filter(
+      (name) => columns.get(name)?.generated === null && this.#options.includes(name, topic),
+    );
+    this.#tables.set(table, { ...finding, unsent });
+    return true;
   }
 }
