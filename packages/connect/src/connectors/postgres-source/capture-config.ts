@@ -5,7 +5,7 @@ import { hash } from 'node:crypto';
 import type { RawConfig } from '../../config/parse-config.ts';
 import type { ConversionConfig } from '../../conversion.ts';
 import { parseConnectionUrl } from '../postgres/connection-url.ts';
-import { validateUrl } from '../postgres/postgres-writer.ts';
+import { validateUrl } from '../postgres/common-configs.ts';
 import { findIneffectiveFilters } from './filter-configs.ts';
 import { compilePatterns, type SourceConfigs } from './postgres-source-configs.ts';
 import { TableFailure } from './table-failure.ts';

@@ -18,7 +18,7 @@ import {
 } from '../../config/config-def.ts';
 import type { RawConfig } from '../../config/parse-config.ts';
 import { anchored, javaPattern } from '../../transforms/java-pattern.ts';
-import { tlsFiles } from '../postgres/postgres-writer.ts';
+import { tlsFiles } from '../postgres/common-configs.ts';
 import { DEFAULT_PLACEHOLDER } from '../unavailable-values.ts';
 import { columnMask } from './values/column-mask.ts';
 

@@ -14,7 +14,7 @@ import {
 import { asSentence, errorMessage } from '../../sink/retry.ts';
 import { classifyRecordError } from '../../source/source-record.ts';
 import { SourceSessions } from '../../source/source-sessions.ts';
-import { urlWarnings } from '../postgres/postgres-writer.ts';
+import { urlWarnings } from '../postgres/common-configs.ts';
 import { CaptureConfig, findConfigErrors } from './capture-config.ts';
 import { CaptureSession, type CaptureStatus } from './capture-session.ts';
 import { ColumnFilter } from './column-filter.ts';

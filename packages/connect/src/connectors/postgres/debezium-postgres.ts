@@ -20,16 +20,11 @@ import type { SinkRecord } from '../../sink/writer-api.ts';
 import { TYPES_HEADER } from '../../converters/field-types.ts';
 import { type Change, type ChangeEvent, type ChangeRules, foldCase, tableFor, toChange } from './changes.ts';
 import { UTC } from './column-values.ts';
+import { COMMON_CONFIG_DEF, timeZoneConfig, urlWarnings, validateUrl } from './common-configs.ts';
 import { parseConnectionUrl } from './connection-url.ts';
 import { resetStoredOffsets } from './offset-row.ts';
 import { PostgresDatabase } from './postgres-database.ts';
-import {
-  COMMON_CONFIG_DEF,
-  openPostgresSink,
-  timeZoneConfig,
-  urlWarnings,
-  validateUrl,
-} from './postgres-writer.ts';
+import { openPostgresSink } from './postgres-writer.ts';
 import { UnsentColumns } from './replica/unsent-columns.ts';
 
 const DEFAULT_TABLE_NAMING = 'io.debezium.sink.naming.DefaultCollectionNamingStrategy';

@@ -1,4 +1,4 @@
-// The partition writer of the `postgres` and `debezium-postgres` sinks, and the configs that they share.
+// The partition writer of the `postgres` and `debezium-postgres` sinks.
 //
 // The writer writes the records of one partition exactly once. The transaction that writes the rows also
 // advances the partition's offset in the offsets table.
@@ -19,14 +19,6 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Logger, TopicPartition } from '@moldau/client';
 import { DataError } from '@moldau/schemas/data/data-error';
 import {
-  type ConfigKey,
-  important,
-  nonEmptyString,
-  optional,
-  readablePath,
-  secret,
-} from '../../config/config-def.ts';
-import {
   ConnectorFailure,
   type DryRun,
   RecordError,
@@ -44,10 +36,9 @@ import type {
 } from '../../sink/writer-api.ts';
 import { bisectBatch } from '../../sink/bisect-batch.ts';
 import { COPY_HEADER, INSERT_HEADER, InsertJournal } from '../../sink/insert-journal.ts';
-import { errorMessage, probeDestination } from '../../sink/retry.ts';
+import { probeDestination } from '../../sink/retry.ts';
 import type { Change } from './changes.ts';
-import { parseTimeZone, type TimeZone } from './column-values.ts';
-import { parseConnectionUrl } from './connection-url.ts';
+import { DEFAULT_OFFSETS_TABLE } from './common-configs.ts';
 import {
   findAddedRows,
   hasCascadingDeletes,
@@ -122,7 +113,6 @@ const DEFINITION_CHANGED = new Set(['42P01', '42703', '42804']);
  * first, the next round adds the missing columns. Further rounds cover other writers.
  */
 const MAX_DDL_ROUNDS = 4;
-const DEFAULT_OFFSETS_TABLE = 'moldau_offsets';
 /** The header of a delete event whose row continues to exist under another key. */
 const NEW_KEY_HEADER = '__debezium.newkey';
 
@@ -557,53 +547,6 @@ function definitionChangedError(table: string): RetriableError {
 function requireRecordError(error: unknown): Error {
   if (error instanceof RecordError || error instanceof DataError) return error;
   throw error;
-}
-
-export const COMMON_CONFIG_DEF = {
-  'connection.url': readablePath(
-    nonEmptyString(
-      'the database, as in postgres://user:password@host:5432/shop or ' +
-        'jdbc:postgresql://host:5432/shop?currentSchema=sales',
-    ),
-    tlsFiles,
-  ),
-  'connection.password': important(optional(secret(nonEmptyString('the password')))),
-  'offsets.table': nonEmptyString('the table that stores the offsets of written records', {
-    default: DEFAULT_OFFSETS_TABLE,
-  }),
-};
-
-/** Defines a config that names a time zone. */
-export function timeZoneConfig(doc: string): ConfigKey<TimeZone | undefined> {
-  return {
-    ...optional(nonEmptyString(doc)),
-    default: undefined,
-    kind: 'a time zone such as Asia/Seoul or GMT+9',
-    parse: parseTimeZone,
-  };
-}
-
-export function validateUrl(url: string): readonly string[] {
-  try {
-    parseConnectionUrl(url);
-    return [];
-  } catch (error) {
-    return [`"connection.url" is invalid. ${errorMessage(error)}`];
-  }
-}
-
-/** Returns the TLS certificate and key files that the URL names. */
-export function tlsFiles(url: string): readonly string[] {
-  if (validateUrl(url).length > 0) return [];
-  const { rootCertFile, certFile, keyFile } = parseConnectionUrl(url).tls;
-  return [rootCertFile, certFile, keyFile].filter((file) => file !== undefined);
-}
-
-/** Returns a warning for each ignored parameter of a valid URL. */
-export function urlWarnings(url: string): readonly string[] {
-  return parseConnectionUrl(url).ignored.map(
-    (name) => `The parameter ${name} of "connection.url" has no effect: it only tunes another driver.`,
-  );
 }
 
 /** Opens the sink. The sink takes ownership of `options.database` and closes it. */

@@ -20,16 +20,11 @@ import type { SinkRecord } from '../../sink/writer-api.ts';
 import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-config.ts';
 import { type ChangeRules, foldCase, tableFor, toChange } from './changes.ts';
 import { UTC } from './column-values.ts';
+import { COMMON_CONFIG_DEF, timeZoneConfig, urlWarnings, validateUrl } from './common-configs.ts';
 import { parseConnectionUrl } from './connection-url.ts';
 import { resetStoredOffsets } from './offset-row.ts';
 import { PostgresDatabase } from './postgres-database.ts';
-import {
-  COMMON_CONFIG_DEF,
-  openPostgresSink,
-  timeZoneConfig,
-  urlWarnings,
-  validateUrl,
-} from './postgres-writer.ts';
+import { openPostgresSink } from './postgres-writer.ts';
 
 const CONFIG_DEF = {
   ...COMMON_CONFIG_DEF,
