@@ -148,7 +148,7 @@ async function checkFaults(f: Fixture): Promise<string> {
   await runFaults(f.options.short ? 0 : 2);
   await stopLoad();
 
-  const sink = sinkConfig(target.url(f.name), topics, { 'schema.evolution': 'basic' });
+  const sink = sinkConfig(target.url(f.name), topics, { 'schema.evolution': 'full' });
   await using running = await startConnectors({ kafka, connectors: { copy: sink } });
   for (const table of TABLES) {
     const original = await dump(standby, f.name, table);

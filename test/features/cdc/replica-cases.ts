@@ -64,7 +64,7 @@ export const CASES: CaseTable = {
     );
     const config = { ...f.avro, 'topic.creation.default.partitions': 3 };
     await f.start(config);
-    const replica = await f.replicate(schema, ['p', 'c'], { ...f.avro, 'schema.evolution': 'basic' });
+    const replica = await f.replicate(schema, ['p', 'c'], { ...f.avro, 'schema.evolution': 'full' });
     await replica.waitUntilEqual();
     await f.stop();
     await f.sql(`alter table c drop constraint c_p_fkey, alter p type uuid using md5(p::text)::uuid;

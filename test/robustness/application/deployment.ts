@@ -156,7 +156,7 @@ export class Deployment implements AsyncDisposable {
         'collection.name.format': 'orders_copy',
         'insert.mode': 'upsert',
         'primary.key.mode': 'record_key',
-        'schema.evolution': 'basic',
+        'schema.evolution': 'full',
         'delete.enabled': 'true',
         'key.converter': 'org.apache.kafka.connect.json.JsonConverter',
         'key.converter.schemas.enable': 'false',

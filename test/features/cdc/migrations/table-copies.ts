@@ -92,7 +92,7 @@ export async function openReplica(context: CopyContext): Promise<TableCopy> {
   await client.query(`set role ${name}`);
   for (const table of tables.filter((_, index) => index % 2 === 0)) await client.query(table.createPlain());
   const config = sinkConfig(f.postgres.url(name, name), [], {
-    'schema.evolution': 'basic',
+    'schema.evolution': 'full',
     'key.converter': undefined,
     'value.converter': undefined,
   });

@@ -74,7 +74,7 @@ const CONFIG_DEF = {
   'collection.naming.strategy': TABLE_NAMING,
   'table.naming.strategy': TABLE_NAMING,
   'column.naming.strategy': optional(oneOf('how columns are named', [DEFAULT_COLUMN_NAMING])),
-  'schema.evolution': oneOf('with `basic`, the sink creates missing tables and columns', ['none', 'basic'], {
+  'schema.evolution': oneOf('with `basic`, the sink creates missing tables and columns. With `full`, it also renames, retypes and ' + 'drops the columns and constraints of a replica, which every writer of the topic can then cause', ['none', 'basic', 'full'], {
     default: 'none',
   }),
   'replica.mode': boolean(
@@ -141,6 +141,8 @@ export const debeziumPostgres = defineSink({
       errors.push(`"insert.mode" is ${mode}, which needs a primary key. Set "primary.key.mode".`);
     if (config['delete.enabled'] && keyMode !== 'record_key')
       errors.push('"delete.enabled" needs "primary.key.mode" to be record_key.');
+    if (config['schema.evolution'] === 'full' && !config['replica.mode'])
+      errors.push('"schema.evolution" is full, which needs "replica.mode".');
     if (config['field.include.list'] !== undefined && config['field.exclude.list'] !== undefined)
       errors.push('"field.include.list" and "field.exclude.list" are mutually exclusive. Remove one.');
     if (tableFormat(config).replaceAll(PLACEHOLDER, '').includes('${'))
@@ -164,7 +166,8 @@ export const debeziumPostgres = defineSink({
   supportsDryRun: true,
   async open({ name, config, logger, dryRun, allowedPaths, clock, countPartitions }) {
     const rules = changeRules(config);
-    const evolves = config['schema.evolution'] === 'basic';
+    const followsSource = config['schema.evolution'] === 'full';
+    const evolves = config['schema.evolution'] !== 'none';
     const hint = evolves ? undefined : 'Create it, or set "schema.evolution" to basic.';
     return openPostgresSink(
       {
@@ -174,6 +177,7 @@ export const debeziumPostgres = defineSink({
         mode: config['insert.mode'],
         deletes: rules.deletes,
         isReplica: config['replica.mode'],
+        followsSource,
         toChange: (record) => eventToChange(record, rules, config),
         async checkTruncate({ topic, originalTopic = topic }) {
           if ((await countPartitions(originalTopic)) > 1)
@@ -185,7 +189,7 @@ export const debeziumPostgres = defineSink({
         instants: 'timestamp',
         creationHint: hint,
         evolutionHint: hint,
-        unsentColumns: evolves
+        unsentColumns: followsSource
           ? undefined
           : new UnsentColumns({
               connector: name,

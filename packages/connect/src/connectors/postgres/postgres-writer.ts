@@ -54,7 +54,6 @@ import type { UnsentColumns } from './replica/unsent-columns.ts';
 import { findViolatedConstraint } from './replica/violated-constraint.ts';
 import {
   ddlStatement,
-  followsSource,
   groupRows,
   type InsertMode,
   type Row,
@@ -291,7 +290,7 @@ class PostgresWriter implements PartitionWriter {
    * them. Returns the encoded batch.
    */
   async #prepare(query: Query): Promise<Batch> {
-    if (followsSource(this.#options))
+    if (this.#options.followsSource)
       await this.#followed.follow(
         query,
         this.#pending.map(({ change }) => change),
@@ -338,12 +337,12 @@ class PostgresWriter implements PartitionWriter {
 
   /** @throws RetriableError or RewindError if a constraint has rejected a row that the source has */
   async #checkConstraints(query: Query, { rejected }: Batch): Promise<void> {
-    const mayAlter = followsSource(this.#options);
+    const mayAlter = this.#options.followsSource;
     for (const [{ change }, error] of rejected) {
       const violated = change.event && (await findViolatedConstraint(query, change.table, error));
       if (violated === undefined || !(mayAlter || violated.dependsOnOrder)) continue;
       const { name: constraint, removal } = violated;
-      if (!mayAlter) throw waitForOtherRow(error, `set "schema.evolution" to basic, or run: ${removal}`);
+      if (!mayAlter) throw waitForOtherRow(error, `set "schema.evolution" to full, or run: ${removal}`);
       // Another writer can have removed it before this one has the lock.
       await query(`rollback; begin; lock table ${quoteTable(change.table)}`);
       await query(`${(await findViolatedConstraint(query, change.table, error))?.removal ?? ''} commit`);

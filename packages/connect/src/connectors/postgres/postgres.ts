@@ -178,6 +178,7 @@ export const postgres = defineSink({
         mode: config['insert.mode'],
         deletes: rules.deletes,
         isReplica: false,
+        followsSource: false,
         toChange: (record) => toChange(record, rules),
         tableOf: (topic) => tableFor({ topic } as SinkRecord, rules),
         zone: config['db.timezone'] ?? UTC,

@@ -20,7 +20,7 @@ type Event = readonly [
 const testDb = await testDatabase('replica');
 const USER = `replica_${process.pid}`;
 const GRANT = `GRANT SET ON PARAMETER session_replication_role TO ${USER};`;
-const EVOLVING = { 'schema.evolution': 'basic' };
+const EVOLVING = { 'schema.evolution': 'full' };
 after(() => testDb.drop());
 
 async function sql(text: string, user = USER): Promise<unknown[]> {
@@ -105,12 +105,14 @@ describe('a replica', { skip: testDb.missing }, () => {
     }
   });
 
-  void test("drops no column and no constraint under Debezium's class name", async () => {
+  void test("drops no column and no constraint with basic evolution", async () => {
     await sql('create table kept (id int primary key, n int check (n > 0), note text)');
-    const config = { ...EVOLVING, 'connector.class': 'io.debezium.connector.jdbc.JdbcSinkConnector' };
-    await apply('kept', [at(1, 'c', { id: 1, n: 1, note: 'a' })], config);
-    assert.match((await apply('kept', [at(2, 'r', { id: 2, n: 0 })], config)).join(), /kept_n_check/);
-    assert.deepEqual(await sql('table kept'), [[1, 1, 'a']]);
+    for (const name of ['io.debezium.connector.jdbc.JdbcSinkConnector', 'debezium-postgres']) {
+      const config = { 'schema.evolution': 'basic', 'connector.class': name };
+      await apply('kept', [at(1, 'c', { id: 1, n: 1, note: 'a', added: true })], config);
+      assert.match((await apply('kept', [at(2, 'r', { id: 2, n: 0 })], config)).join(), /kept_n_check/);
+      assert.deepEqual(await sql('table kept'), [[1, 1, 'a', true]]);
+    }
   });
 
   void test('keeps the constraint of another table that a trigger writes to', async (t) => {

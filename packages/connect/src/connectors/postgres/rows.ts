@@ -42,6 +42,8 @@ export interface RowOptions {
   readonly evolutionHint: string | undefined;
   /** Whether the tables are replicas of the tables that the records come from. */
   readonly isReplica: boolean;
+  /** Whether the sink alters its replicas as their sources were altered, which can destroy data. */
+  readonly followsSource: boolean;
 }
 
 export interface Row {
@@ -143,15 +145,11 @@ export class TablePlan {
     if (this.existing === undefined) this.primaryKey ??= [...key.keys()];
     for (const [name, column] of widened)
       (this.added.has(name) ? this.added : this.widened).set(name, column);
-    if (this.#followsSource && action !== 'delete' && action !== 'truncate') this.#planNullable(change);
-    if (this.#followsSource) this.#planLabels(change);
+    if (this.#options.followsSource && action !== 'delete' && action !== 'truncate') this.#planNullable(change);
+    if (this.#options.followsSource) this.#planLabels(change);
     const isOrdered =
       this.existing?.hasSideEffects === true || keys.some((name) => !isComparable(findColumn(name)!));
     return { table, action, columns, keyCount: keys.length, values, identity, isOrdered };
-  }
-
-  get #followsSource(): boolean {
-    return followsSource(this.#options);
   }
 
   /** A replica computes its generated columns itself. */
@@ -194,7 +192,7 @@ export class TablePlan {
 
   /** Returns a wider type for a value that the column cannot hold. */
   #findWiderColumn(column: Column, data: Data, isKey: boolean): Column | undefined {
-    if (!this.#followsSource || fitsColumn(data, column)) return undefined;
+    if (!this.#options.followsSource || fitsColumn(data, column)) return undefined;
     const wider = widerColumn(column, data, isKey);
     return wider !== undefined && fitsColumn(data, wider) ? wider : undefined;
   }
@@ -244,11 +242,6 @@ export class TablePlan {
       );
     }
   }
-}
-
-/** Returns whether the sink alters its tables as their sources were altered. */
-export function followsSource({ isReplica, evolutionHint }: RowOptions): boolean {
-  return isReplica && evolutionHint === undefined;
 }
 
 export type InsertMode = 'insert' | 'upsert' | 'update';
