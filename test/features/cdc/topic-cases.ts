@@ -1,11 +1,11 @@
 // A topic has its whole table, also after compaction, and its readers are right or say that they may not be.
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import { days, json, sendToOutbox, topic } from '@moldau/client';
+import { bytes, days, json, sendToOutbox, topic } from '@moldau/client';
 import { type RawConfig, startConnectors } from '@moldau/connect';
 import { type LoggedEvent, recordInto } from '@moldau/connect/test-support';
 import { SchemaRegistry } from '@moldau/registry';
-import { streams } from '@moldau/streams';
+import { streams, testDriver } from '@moldau/streams';
 import { brief, type CaseTable, dump, type Fixture, type Json, sinkConfig, WITH_SCHEMAS } from './fixture.ts';
 
 const TABLE =
@@ -40,6 +40,35 @@ export const CASES: CaseTable = {
     await f.sql(`drop table t; ${TABLE.replace('id int', 'id text')}; ${insert(1, 5)}`);
     await f.start();
     await readTable(f, 'new');
+  },
+
+  async "cdcTable() fails on Debezium's Avro delete that lacks a column of a newer key"(f) {
+    const registry = new SchemaRegistry({ url: f.broker.schemaRegistryUrl });
+    const record = (name: string, types: Json) => ({
+      type: 'record',
+      name,
+      fields: Object.entries(types).map(([field, type]) => ({ name: field, type })),
+    });
+    const after = record('Value', { id: 'int', code: ['null', 'string'] });
+    const typed = registry.avro<Json>({ schema: record('Envelope', { op: 'string', after, before: 'Value' }) });
+    const events = topic(topicOf(f), { key: bytes(), value: typed });
+    const key = await registry.avro({ schema: record('Key', { id: 'int' }) }).encode({ id: 0 }, events.name, 'key');
+    for (const value of [typed, registry.avro<Json>()]) {
+      const insertAndDelete = async (code: string | null, keyOf: (row: Json) => unknown) => {
+        const driver = testDriver();
+        const input = { ...events, value };
+        const table = driver.cdcTable(input, { key: keyOf });
+        const rows = { before: { id: 0, code }, after: { id: 0, code: 'a' } };
+        for (const op of ['c', 'd']) await driver.send(events, { key, value: { op, ...rows } });
+        return await table.get(keyOf(rows.after) as never);
+      };
+      for (const standIn of ['', null, 'a default']) {
+        await assert.rejects(insertAndDelete(standIn, ({ id, code }) => [id, code]), /only the columns id,/);
+        assert.equal(await insertAndDelete(standIn, ({ id }) => id), undefined);
+      }
+      // With REPLICA IDENTITY FULL, the delete has every column.
+      assert.equal(await insertAndDelete('a', ({ code }) => code), undefined);
+    }
   },
 
   async 'a truncate deletes the rows of a table that the source has seen only in the stream'(f) {

@@ -1,6 +1,7 @@
 // Converts the change events of `moldau cdc` and Debezium to the changes of a table.
 
 import { isDeepStrictEqual } from 'node:util';
+import { SerdeNotReadyError } from '@moldau/client';
 import {
   DELETE_HEADER,
   FORMER_KEY_HEADER,
@@ -16,8 +17,8 @@ import type { RowMapping } from '../state/omitted-fields.ts';
 import { backdateTimeZero, readBackdating, readHeader, withBackdating } from '../time/backdating.ts';
 import type { Backdate, Backdating, Forward, Source, TaskContext } from '../topology/node.ts';
 import { hasLargeNumber, parseExactJson } from './change-event-json.ts';
-import { SENT_HEADER, takeHeader } from './key-versions.ts';
 import { type KeyWidths, toNarrowKey } from './key-widths.ts';
+import { KEY_COLUMNS_HEADER, missingColumnError, SENT_HEADER, takeHeader } from './key-versions.ts';
 
 /** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
 const UNAVAILABLE = '__debezium_unavailable_value';
@@ -57,7 +58,7 @@ export function readChangeEvents(
 ): Forward {
   /** The record key of the previous event, if that was a deletion. */
   let deletedKey: unknown;
-  const applyEvent = (recordKey: unknown, event: ChangeEvent, timestamp: number): void => {
+  const applyEvent = (recordKey: unknown, event: ChangeEvent, timestamp: number, isTombstone = false): void => {
     if (event.op === 't') throw new TypeError(TRUNCATED);
     const row = rowOf(event);
     if (typeof row !== 'object' || row === null)
@@ -66,12 +67,22 @@ export function readChangeEvents(
     checkKey(key, row);
     const identity = event.op === 'd' ? takeHeader(context, IDENTITY_HEADER) : undefined;
     if (identity !== undefined) checkIdentity(key, row, parseExactJson(identity) as string[], findKey);
-    else if (event.op === 'd') checkDeletedKey(key, recordKey, keyOf);
     widths?.observe(key);
     if (event.op === 'r') takeHeader(context, REPAIR_HEADER);
     if (event.op === 'd' || event.source?.snapshot === 'incremental') deleteOtherWidth(key, timestamp);
+    if (event.op === 'd' && identity === undefined && !isTombstone) checkDeletedKey(key, row, recordKey);
     if (source.changeTime === 'option') addHeader(context, SENT_HEADER, String(event.ts_ms));
     forward(key, event.op === 'd' ? null : row, timestamp);
+  };
+  /** Like `checkIdentity`, for an event that does not name its columns, such as Debezium's. */
+  const checkDeletedKey = (key: unknown, row: object, recordKey: unknown): void => {
+    if (!(recordKey instanceof Uint8Array)) return;
+    const columns = decodeKey(source, recordKey);
+    if (columns === undefined) return checkOpaqueKey(key, recordKey);
+    const names = Object.keys(columns);
+    if (partsOf(key).some((part) => STAND_INS.has(part))) checkIdentity(key, row, names, findKey);
+    // A null or a default can be a stand-in too. Only the table can tell that from a full replica identity.
+    else if (!isDeepStrictEqual(findKey(pick(row, names)), key)) addHeader(context, KEY_COLUMNS_HEADER, names.join(', '));
   };
   const deleteOtherWidth = (key: unknown, timestamp: number): void => {
     if (widths === undefined) return;
@@ -104,7 +115,7 @@ export function readChangeEvents(
     forward(key, null, timestamp);
   };
   const applyTombstone = (recordKey: unknown, deletion: Uint8Array | undefined, timestamp: number): void => {
-    if (deletion !== undefined) return applyEvent(recordKey, decode(deletion), timestamp);
+    if (deletion !== undefined) return applyEvent(recordKey, decode(deletion), timestamp, true);
     const columns = parseJsonKey(recordKey);
     const key = columns && keyOf(columns);
     if (isIncomplete(key)) context.count('dropped');
@@ -232,30 +243,34 @@ function checkKey(key: unknown, row: object): void {
 
 /** @throws TypeError if the key comes from a column that the delete event lacks */
 function checkIdentity(key: unknown, row: object, names: string[], keyOf: (row: object) => unknown): void {
-  const known = Object.fromEntries(Object.entries(row).filter(([name]) => names.includes(name)));
-  if (!isDeepStrictEqual(keyOf(known), key)) throw missingColumnError(names.join(', '));
+  if (!isDeepStrictEqual(keyOf(pick(row, names)), key)) throw missingColumnError(names.join(', '));
 }
 
-/** Like `checkIdentity`, for an event that does not name its columns, such as Debezium's. */
-function checkDeletedKey(key: unknown, recordKey: unknown, keyOf: (row: object) => unknown): void {
-  if (!(recordKey instanceof Uint8Array) || !partsOf(key).some((part) => STAND_INS.has(part))) return;
-  const hasPrefix = recordKey[0] === 0 && recordKey.length > REGISTRY_PREFIX_BYTES;
-  const body = Buffer.from(recordKey.subarray(hasPrefix ? REGISTRY_PREFIX_BYTES : 0));
-  const columns = parseJsonKey(body);
-  // Avro writes a zero byte for 0 and for an empty string.
-  const isMissing =
-    columns === undefined
-      ? hasPrefix && !body.includes(0) && !body.includes(NIL_UUID)
-      : isIncomplete(keyOf(columns));
-  if (!isMissing) return;
-  throw missingColumnError(columns === undefined ? 'of its record key' : Object.keys(columns).join(', '));
+function pick(row: object, names: readonly string[]): object {
+  return Object.fromEntries(Object.entries(row).filter(([name]) => names.includes(name)));
 }
 
-function missingColumnError(names: string): TypeError {
-  return new TypeError(
-    `a delete event has only the columns ${names}, but \`key\` reads another. ` +
-      'If a migration has changed the key since, delete the topic, so that the source copies the table again',
-  );
+/** Returns the columns of a record key. A registry's serde can read it with the schema of its writer. */
+function decodeKey({ value: serde, topic }: Source, bytes: Uint8Array): object | undefined {
+  if (!hasRegistryPrefix(bytes)) return parseJsonKey(bytes);
+  try {
+    const key = serde.deserializeAll?.(bytes)?.value ?? serde.deserialize(bytes, topic, 'key');
+    return typeof key === 'object' && key !== null ? key : undefined;
+  } catch (error) {
+    if (error instanceof SerdeNotReadyError) throw error;
+    return parseJsonKey(bytes.subarray(REGISTRY_PREFIX_BYTES));
+  }
+}
+
+/** Avro writes a zero byte for 0 and for an empty string, so a record key without one has neither. */
+function checkOpaqueKey(key: unknown, bytes: Uint8Array): void {
+  if (!hasRegistryPrefix(bytes) || !partsOf(key).some((part) => STAND_INS.has(part))) return;
+  const body = Buffer.from(bytes.subarray(REGISTRY_PREFIX_BYTES));
+  if (!body.includes(0) && !body.includes(NIL_UUID)) throw missingColumnError('of its record key');
+}
+
+function hasRegistryPrefix(bytes: Uint8Array): boolean {
+  return bytes[0] === 0 && bytes.length > REGISTRY_PREFIX_BYTES;
 }
 
 function isIncomplete(key: unknown): boolean {

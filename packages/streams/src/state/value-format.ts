@@ -194,6 +194,7 @@ export function inputFormat(
   const noting: Serde<unknown> = {
     name: serde.name,
     serialize: serde.serialize.bind(serde),
+    deserializeAll: (bytes, headers) => serde.deserializeAll!(bytes, headers),
     deserialize(bytes, name, part, headers) {
       const value = serde.deserialize(bytes, name, part, headers);
       if (isStored && bytes !== null) noteOmittedFields(source, value, bytes, headers);
