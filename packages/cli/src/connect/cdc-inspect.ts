@@ -138,7 +138,7 @@ async function runVerify(context: CommandContext, flags: VerifyFlags, url: strin
   if (!verdicts.some(({ state }) => state === 'different')) return EXIT.ok;
   context.note(
     flags.repair === true
-      ? "These differences remain after a repair. Check that --config has the source's configs, and that the sink applies deletes and has every column."
+      ? "These differences remain after a repair. Check that --config has the source's configs, and that the sink applies deletes and has every column. A repair deletes no extra row if a transform changes the topic or the key."
       : 'To repair the differences, run this command with --repair.',
   );
   return EXIT.different;

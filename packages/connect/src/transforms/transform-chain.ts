@@ -88,13 +88,15 @@ export interface TransformAliases {
 export type TransformChain = Transform & {
   readonly findEffect: (topic: string) => TransformEffect;
   readonly findDestination: (topic: string) => string;
-  readonly appliesTo: (topic: string) => boolean;
+  /** Returns the names of the transforms that a topic's records pass, such as `Cast$Key`. */
+  readonly listApplied: (topic: string) => readonly string[];
   readonly hasEventRouter: boolean;
   readonly hidesFields: boolean;
   readonly hidesEventFields: boolean;
 };
 
 interface Step {
+  readonly name: string;
   readonly definition: TransformDefinition;
   readonly changesKeys: boolean;
   readonly selects: Predicate;
@@ -139,7 +141,7 @@ export function planTransforms(
   return Object.assign(chain, {
     findEffect: (topic: string) => traceSample(steps, topic).effect,
     findDestination: (topic: string) => traceSample(steps, topic).topic,
-    appliesTo: (topic: string) => steps.some(({ selects }) => selects(createSample(topic))),
+    listApplied: (topic: string) => traceSample(steps, topic).names,
     hasEventRouter: has(eventRouter),
     hidesFields: has(maskField, replaceField),
     hidesEventFields: has(eventRouter, decodeLogicalMessage) && has(maskField, replaceField),
@@ -153,17 +155,19 @@ function createSample(topic: string): DataRecord {
   return { topic, ...position, key: data, value: data, headers: [] };
 }
 
-function traceSample(steps: readonly Step[], topic: string): { effect: TransformEffect; topic: string } {
+function traceSample(steps: readonly Step[], topic: string): { effect: TransformEffect; topic: string; names: string[] } {
   let record = createSample(topic);
   const { key } = record;
   let effect: TransformEffect = 'keeps-keys';
-  for (const { definition, changesKeys, selects, apply } of steps) {
+  const names: string[] = [];
+  for (const { name, definition, changesKeys, selects, apply } of steps) {
     if (!selects(record)) continue;
-    if (definition === eventRouter) return { effect: 'makes-events', topic };
+    names.push(name);
+    if (definition === eventRouter) return { effect: 'makes-events', topic, names };
     if (TOPIC_ROUTERS.has(definition)) record = apply(record)!;
     if (changesKeys || record.topic !== topic || record.key !== key) effect = 'changes-keys';
   }
-  return { effect, topic: record.topic };
+  return { effect, topic: record.topic, names };
 }
 
 /** A predicate selects the records that a transform applies to (KIP-585). */
@@ -290,8 +294,10 @@ function planStep(
   if (predicate === undefined && negate)
     errors.push(`${options.connector}: "${prefix}negate" needs "${prefix}predicate".`);
   if (errors.length > initialErrorCount) return undefined;
-  const isRouter = found === timestampRouter || raw[`${prefix}route.by.field`] !== undefined;
+  const routesByField = raw[`${prefix}route.by.field`] !== undefined;
+  const isRouter = found === timestampRouter || routesByField;
   return {
+ name: `${found.name}${part === undefined ? '' : `$${part}`}${routesByField ? ' with route.by.field' : ''}`,
     definition: found,
     changesKeys: isRouter || part === 'Key' || found === valueToKey,
     selects: (record) => condition === undefined || condition(record) !== negate,

@@ -10,6 +10,7 @@ import { CLI } from '../command-cases.ts';
 import { type CaseTable, type Fixture, WITH_SCHEMAS } from '../fixture.ts';
 
 const NO_CONVERTERS = { 'key.converter': undefined, 'value.converter': undefined };
+const UNWRAP = { 'transforms.u.type': 'ExtractNewRecordState', 'transforms.u.add.fields': 'op,source.ts_ms' };
 
 export const CASES: CaseTable = {
   'finds and repairs exactly the damaged rows during writes, with JSON': (f) => checkRepair(f, {}),
@@ -17,6 +18,35 @@ export const CASES: CaseTable = {
   'finds no difference in any column type, with JSON': (f) => checkTypes(f, {}),
   'finds no difference in any column type, with Avro': (f) => checkTypes(f, f.avro),
   'finds no difference in any column type, with JSON and schemas': (f) => checkTypes(f, WITH_SCHEMAS),
+
+  async 'finds and repairs the damaged rows of a transform that unwraps them'(f) {
+    const config = { transforms: 'u', ...UNWRAP, 'transforms.u.delete.tombstone.handling.mode': 'rewrite' };
+    await checkTransforms(f, config);
+    const { status, stdout, stderr } = await verify(f, config, '--repair');
+    assert.equal(status, 0, stdout + stderr);
+    const masked = { transforms: 'm', 'transforms.m.type': 'MaskField$Value', 'transforms.m.fields': 'op' };
+    assert.match((await verify(f, masked)).stderr, /MaskField\$Value changes its events/);
+  },
+
+  'finds the damaged rows after transforms that route them and extract their keys': (f) =>
+    checkTransforms(f, {
+      transforms: 'u,k,r',
+      ...UNWRAP,
+      'transforms.k.type': 'ExtractField$Key',
+      'transforms.k.field': 'id',
+      'transforms.r.type': 'RegexRouter',
+      'transforms.r.regex': '(.*)\\.public\\.(.*)',
+      'transforms.r.replacement': '$1-$2',
+    }, 'text'),
+
+  'finds the damaged rows after a transform that merges two tables, with Avro': (f) =>
+    checkTransforms(f, {
+      ...f.avro,
+      transforms: 'r',
+      'transforms.r.type': 'ByLogicalTableRouter',
+      'transforms.r.topic.regex': '(.*)\\.public\\..*',
+      'transforms.r.topic.replacement': '$1.all',
+    }),
 
   async 'fails instead of reporting differences if the source is stopped, or hides other columns'(f) {
     await f.sql('create table t (id int primary key, secret text)');
@@ -87,6 +117,26 @@ export const CASES: CaseTable = {
     assert.equal(await print({}), json);
   },
 };
+
+/** @param keyType that of the second table, which has no damage */
+async function checkTransforms(f: Fixture, transforms: RawConfig, keyType = 'int'): Promise<void> {
+  await f.sql(`create table a (id int primary key, v int default 7, day date);
+    create table b (id ${keyType} primary key, v int default 7, day date);
+    insert into a select n, null, now() from generate_series(1, 5) n; insert into b select id, 9 from a`);
+  const config = { ...transforms, 'offset.mismatch.strategy': 'trust_slot' };
+  await f.start(config);
+  assert.equal((await verify(f, config)).status, 0);
+  await f.loseChanges('insert into a values (0); update a set v = 1 where id = 1; delete from a where id = 2');
+  await f.start(config);
+  await f.sql('delete from a where id = 3; update a set v = 4 where id = 4');
+  const { status, stdout, stderr } = await verify(f, config, '-o', 'json');
+  assert.equal(status, 6, stdout + stderr);
+  const verdicts = JSON.parse(stdout) as Exclude<TableVerdict, { state: 'failed' }>[];
+  assert.deepEqual(
+    verdicts.flatMap(({ table, differences }) => differences.map(({ kind, key }) => `${table} ${kind} ${key}`)),
+    ['public.a missing {"id":0}', 'public.a stale {"id":1}', 'public.a extra {"id":2}'],
+  );
+}
 
 async function checkRepair(f: Fixture, converters: RawConfig): Promise<void> {
   await f.sql(`create role ${f.name} login replication; alter database ${f.name} owner to ${f.name}; set role ${f.name};

@@ -22,6 +22,7 @@ import { type Chunk, TableReader } from '../snapshot/table-reader.ts';
 import type { InspectedSource } from './inspected-source.ts';
 import type { PipelineWatch, WatchOptions } from './pipeline-watch.ts';
 import { type Copy, type Difference, RowLedger } from './row-ledger.ts';
+import { TopicForm } from './topic-form.ts';
 import { TopicRows } from './topic-rows.ts';
 
 const LOCK_TIMEOUT_MS = 10_000;
@@ -58,6 +59,7 @@ export interface Comparison {
 interface Subject {
   readonly table: CurrentTable;
   readonly format: TableFormat;
+  readonly form: TopicForm;
   readonly ledger: RowLedger;
   readonly topic: TopicRows;
 }
@@ -80,18 +82,20 @@ export async function compareTable(context: CompareContext, oid: number): Promis
     throw new ConnectorFailure(
       '"message.key.columns" omits a part of the primary key, so a key can have several rows.',
     );
+  const form = new TopicForm(format, source.conversion.transform);
+  checkOtherTables(context, oid, form);
   const ledger = cleanup.use(new RowLedger());
-  const topic = new TopicRows({ ...context, conversion: source.conversion, format, ledger });
-  const subject = { table, format, ledger, topic };
+  const topic = new TopicRows({ ...context, conversion: source.conversion, format, form, ledger });
+  const subject = { table, format, form, ledger, topic };
   const readTopic = () =>
-    topic.readToEnd((done, total) => onProgress({ label: format.topic, count: { done, total } }));
+    topic.readToEnd((done, total) => onProgress({ label: form.topic, count: { done, total } }));
   await readTopic();
   if (topic.values.readable === 0 && topic.values.unreadable > 0)
     throw new ConnectorFailure(
-      `No record of ${format.topic} is a readable change event. Pass the converters of the source with --config.`,
+      `No record of ${form.topic} is a readable change event. Pass the converters of the source with --config.`,
     );
   ledger.watch(await source.catalog.readOpenTransactions());
-  if (replica !== undefined) await watch.waitForSink(replica.group, format.topic, topic.ends);
+  if (replica !== undefined) await watch.waitForSink(replica.group, form.topic, topic.ends);
   const rows = await scanTable(context, subject, reader);
   if (replica !== undefined) await scanReplica(context, subject, replica, rows);
   const preliminary = summarize(context, subject, rows);
@@ -104,9 +108,23 @@ export async function compareTable(context: CompareContext, oid: number): Promis
   return summarize(context, subject, rows);
 }
 
+/** @throws ConnectorFailure if the rows of another table would count as differences */
+function checkOtherTables({ source, replica }: CompareContext, oid: number, form: TopicForm): void {
+  const { publication, conversion, config } = source;
+  if (form.hasTableInKey && (replica === undefined || replica.table?.includes('{table}') === true)) return;
+  const other = publication.captured.find(
+    (each) => each.oid !== oid && conversion.transform?.findDestination(config.topicOf(each)) === form.topic,
+  );
+  if (other === undefined) return;
+  const remedy = form.hasTableInKey
+    ? 'Omit --replica, or pass --replica-table with {table}.'
+    : 'Route them with ToLogicalTopicRouter, which keeps their keys distinct.';
+  throw new ConnectorFailure(`The topic ${form.topic} also has the rows of ${qualify(other)}. ${remedy}`);
+}
+
 async function scanTable(
   { onProgress }: CompareContext,
-  { table, format, ledger, topic }: Subject,
+  { table, format, form, ledger, topic }: Subject,
   reader: RowReader,
 ): Promise<number> {
   let done = 0;
@@ -115,7 +133,7 @@ async function scanTable(
       ledger.addRow(
         'table',
         topic.toKeyText(format.toKey(tuple)),
-        await topic.toComparable(format.toRow(tuple).row),
+        await topic.toComparable(form.toPublished(format.toRow(tuple).row)),
       );
     done += rows.length;
     onProgress({ label: qualify(table), count: { done, total: Math.max(done, table.estimatedRows) } });
@@ -138,7 +156,7 @@ async function* readChunks(reader: RowReader, table: CurrentTable): AsyncGenerat
 
 async function scanReplica(
   { source, filter, onProgress }: CompareContext,
-  { table, format, ledger, topic }: Subject,
+  { table, format, form, ledger, topic }: Subject,
   replica: Replica,
   total: number,
 ): Promise<void> {
@@ -154,7 +172,7 @@ async function scanReplica(
   using cleanup = new DisposableStack();
   const connection = cleanup.adopt(await replica.server.connect(), (opened) => opened.close());
   let done = 0;
-  const names = toReplicaNames(format, replica.table);
+  const names = toReplicaNames(table, form.topic, replica.table);
   // The sink creates a table with its first row.
   const mayBeMissing = total === 0 && topic.values.readable === 0;
   for await (const rows of readReplica(connection, names, columns, { mayBeMissing })) {
@@ -170,7 +188,8 @@ async function scanReplica(
 }
 
 function toReplicaNames(
-  { table: { schema, name }, topic }: TableFormat,
+  { schema, name }: CurrentTable,
+ topic: string,
   pattern: string | undefined,
 ): string[] {
   const parts = pattern

@@ -15,6 +15,7 @@ import { isPlaceholder, UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
 import type { Row, TableFormat } from '../events/table-format.ts';
 import { conformKey } from '../repair/key-sweep.ts';
 import type { EventOrigin, RowLedger } from './row-ledger.ts';
+import type { TopicForm } from './topic-form.ts';
 
 const PHYSICAL = {};
 
@@ -23,6 +24,7 @@ interface TopicRowsOptions {
   readonly signal: AbortSignal;
   readonly conversion: Conversion;
   readonly format: TableFormat;
+  readonly form: TopicForm;
   readonly ledger: RowLedger;
 }
 
@@ -54,7 +56,7 @@ export class TopicRows {
     const {
       kafka,
       signal,
-      format: { topic },
+      form: { topic },
     } = this.#options;
     const { partitions } = await kafka.admin.topics.describe(topic, { signal });
     const specs = partitions.map((_, partition) => ({ topic, partition, at: 'latest' as const }));
@@ -99,10 +101,12 @@ export class TopicRows {
   }
 
   async #apply(partition: number, record: FetchedRecord): Promise<void> {
-    const { ledger, conversion, format } = this.#options;
+    const { ledger, conversion, format, form } = this.#options;
     this.ends.set(partition, record.offset + 1);
-    const decoded = await this.#decode(record.value, conversion.value);
-    const { op, source, before, after } = isObject(decoded) ? decoded : ({} as Row);
+    const event = form.toEvent(await this.#decode(record.value, conversion.value));
+    const recordKey = await this.#decodeKey(record.key);
+    if (form.isForeign(recordKey, event)) return;
+    const { op, source, before, after } = event;
     if (record.value !== null) this.values[typeof op === 'string' ? 'readable' : 'unreadable']++;
     const xid = isObject(source) && typeof source.txId === 'number' ? source.txId : null;
     const origin: EventOrigin = {
@@ -121,7 +125,7 @@ export class TopicRows {
       return;
     }
     if (record.key === null) return;
-    const fields = await this.#decode(record.key, conversion.key);
+    const fields = form.toKey(recordKey);
     const key = this.toKeyText(fields) ?? stringifyJson(fields ?? record.key.toString('base64'));
     if (record.isFormerKey) return ledger.forget(key, origin);
     if (record.value === null || op === 'd') return ledger.put(key, null, origin);
@@ -135,12 +139,22 @@ export class TopicRows {
     ledger.put(key, row, origin, unavailable);
   }
 
+  /** A key of one column can be plain text, whatever the column's type. */
+  async #decodeKey(bytes: Buffer | null): Promise<unknown> {
+    const { conversion, form, format } = this.#options;
+    const decoded = await this.#decode(bytes, conversion.key);
+    if (!form.hasBareKey || bytes === null) return decoded;
+    if (conversion.key === undefined && format.keySchema!.fields![0]!.type === 'string') return bytes.toString();
+    const fits = this.toKeyText(form.toKey(decoded)) !== undefined;
+    return fits ? decoded : ((await this.#decode(bytes, undefined)) ?? bytes.toString());
+  }
+
   /** Returns JSON data, or undefined if the bytes are absent or invalid. */
   async #decode(bytes: Uint8Array | null, converter: Converter | undefined): Promise<unknown> {
     if (bytes === null) return undefined;
     try {
       if (converter === undefined) return parseJsonBytes(bytes);
-      const { schema, value } = await converter.read(bytes, this.#options.format.topic);
+      const { schema, value } = await converter.read(bytes, this.#options.form.topic);
       return toPayload(schema, value, READABLE);
     } catch (error) {
       if (error instanceof DataError) return undefined;

@@ -103,11 +103,6 @@ async function verifyTable(
   context: CompareContext & Pick<VerifyOptions, 'repairs'>,
   table: CapturedTable,
 ): Promise<TableVerdict> {
-  const { conversion, config } = context.source;
-  if (conversion.transform?.appliesTo(config.topicOf(table)) === true)
-    throw new ConnectorFailure(
-      'A transform can change its events, so they cannot be compared with its rows.',
-    );
   const first = await compareWithRetries(context, table.oid);
   let last = first;
   // One request holds a limited number of keys, so the repair is repeated while it helps.
