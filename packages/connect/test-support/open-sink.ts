@@ -34,6 +34,7 @@ export async function openSink(
   config: RawConfig,
   dryRun?: DryRun,
   access = trustedAccess({}),
+  partitionCount = 1,
 ): Promise<TestSink> {
   const connectors = { sink: { topics: 'clicks', ...config } };
   const [planned] = await planConnectors(connectors, { directory: '.', access });
@@ -49,7 +50,7 @@ export async function openSink(
     clock: new NodeClock(),
     random: new NodeRandom(),
     logger: createLogger((_, fields, message) => logged.push(formatLogEvent(fields, message))),
-    countPartitions: () => Promise.resolve(1),
+    countPartitions: () => Promise.resolve(partitionCount),
     produce: async (topic: string, { value, headers }: { value: Uint8Array; headers: unknown }) =>
       void produced.push({ topic, value: Buffer.from(value).toString(), headers }),
   };
@@ -59,6 +60,7 @@ export async function openSink(
     produced,
     resetOffsets: async (partitions) => definition.resetOffsets?.(context, partitions),
     openPartition: (partition, signal) => sink.openPartition(partition, signal),
+    findWarning: () => sink.findWarning?.(),
     close: async () => sink.close?.(),
   };
 }

@@ -8,6 +8,7 @@ import { eventually } from '@moldau/runtime/test-support';
 import { KillableService } from '../../harness/killable-service.ts';
 import { type CaseTable, type Fixture, type Json, WITH_SCHEMAS } from './fixture.ts';
 import { generatedMigrations } from './migrations/generated-migrations.ts';
+import { searchWriteCases } from './migrations/search-write-cases.ts';
 import { moldau, startPair } from './recovery-cases.ts';
 import { openIndexes } from './migrations/table-copies.ts';
 
@@ -134,6 +135,8 @@ export const CASES: CaseTable = {
 };
 
 export const SEARCH_CASES: CaseTable = {
+  ...searchWriteCases(startSearch),
+
   async 'the indexes equal the tables after generated migrations, with JSON'(f) {
     const url = await startSearch();
     return await generatedMigrations(f, 'json', [(context) => openIndexes(context, url)]);

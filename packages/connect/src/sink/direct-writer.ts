@@ -19,8 +19,10 @@ import { bisectBatch } from './bisect-batch.ts';
 export function toBufferingWriter(writer: SinkWriter | BufferingSinkWriter): BufferingSinkWriter {
   if ('openPartition' in writer) return writer;
   return {
-    openPartition: async (partition, signal) =>
-      new DirectWriter(writer, partition, await writer.histories?.read(partition, signal), signal),
+    async openPartition(partition, signal) {
+ await writer.acquire?.(partition, signal);
+ return new DirectWriter(writer, partition, await writer.histories?.read(partition, signal), signal);
+},
     undoesInserts: writer.trackInserts !== undefined,
     findWarning: () => writer.findWarning?.(),
     close: () => writer.close?.(),

@@ -41,6 +41,8 @@ export interface SinkWriter {
    * Writes records of one partition, in offset order. Calls for different partitions can run concurrently.
    */
   write(records: readonly SinkRecord[], context: WriteContext): Promise<void>;
+  /** Called before this task writes a partition, for example to fence its former owner. */
+  acquire?(partition: TopicPartition, signal: AbortSignal): Promise<void>;
   /** Provide it if ids or versions in the destination come from offsets, and use `uniqueOffset` for them. */
   readonly histories?: HistoryStore | undefined;
   /** Provide it, with `histories`, to delete the rows that lost records have inserted. */

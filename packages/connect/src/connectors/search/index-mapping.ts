@@ -33,11 +33,15 @@ import {
 /** A field or an index, as the mapping API describes it. */
 export interface MappingNode {
   readonly type?: string;
+  readonly format?: string;
   readonly dynamic?: string | boolean;
   readonly enabled?: boolean;
   readonly dynamic_templates?: readonly unknown[];
   readonly fields?: Readonly<Record<string, object>>;
-  readonly _meta?: { readonly moldau_widened?: readonly (readonly [field: string, type: string])[] };
+  readonly _meta?: {
+ /** The UUID of the first index, if this one is a widened copy. */
+ readonly moldau_origin?: string;
+readonly moldau_widened?: readonly (readonly [field: string, type: string])[] };
   readonly properties?: Readonly<Record<string, MappingNode>>;
 }
 

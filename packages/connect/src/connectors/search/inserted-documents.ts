@@ -80,7 +80,7 @@ export class InsertedDocuments implements InsertTracker {
     const items = rows.map(
       ([, index, id]) => ({ type: 'delete', index: index!, id, version, source: undefined }) as const,
     );
-    const body = items.map(formatItem).join('');
+    const body = items.map((item) => formatItem(item)).join('');
     const response = await engine.send({ method: 'POST', path: '/_bulk', body, signal });
     const results = readResponse(requireJson(response, 'delete documents'), items);
     return results.filter(({ outcome }) => outcome !== 'stored').length;

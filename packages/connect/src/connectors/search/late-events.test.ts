@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { days } from '@moldau/client';
 import { sinkRecord } from '../../../test-support/open-sink.ts';
 import { toBufferingWriter } from '../../sink/direct-writer.ts';
 import type { HistoryStore } from '../../sink/writer-api.ts';
@@ -21,11 +20,12 @@ function createCluster(partitions = 2) {
     read: async () => stored,
     write: async (_, { text }) => void (stored = text),
   };
-  const clock = { nowMs: 200 };
+  const index = { index: 'rows', origin: 'first' };
   const startWorker = () => {
     const lateEvents = new LateEvents({
       histories,
-      now: () => clock.nowMs,
+      indexOf: () => 'rows',
+identify: async () => index,
       countPartitions: async () => partitions,
     });
     // The writer skips tombstones, so it needs no search engine.
@@ -39,11 +39,11 @@ function createCluster(partitions = 2) {
       findWarning: () => toBufferingWriter(writer).findWarning?.() ?? '',
     };
   };
-  return { clock, startWorker };
+  return { index, startWorker };
 }
 
-it('warns for seven days if another worker has written a later key first, also after a restart', async () => {
-  const { clock, startWorker } = createCluster();
+it('warns until the index is new if another worker has written a later key first, also after a restart', async () => {
+  const { index, startWorker } = createCluster();
   const lagging = startWorker();
   await lagging.write(FORMER);
   await startWorker().write(CURRENT);
@@ -52,7 +52,8 @@ it('warns for seven days if another worker has written a later key first, also a
   const restarted = startWorker();
   await restarted.write(event(301, '300'));
   assert.equal(restarted.findWarning(), lagging.findWarning());
-  clock.nowMs += days(7);
+  index.origin = 'second';
+  await restarted.write(event(302, '300'));
   assert.equal(restarted.findWarning(), '');
 });
 

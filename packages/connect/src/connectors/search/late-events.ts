@@ -6,23 +6,23 @@
 // Invariant: a key version is stored before its events are written, and read after earlier events are
 // written. So concurrent writes cannot both miss each other.
 
-import { days } from '@moldau/client';
 import { KEY_VERSION_HEADER } from '@moldau/client/service';
 import type { HistoryStore, SinkRecord } from '../../sink/writer-api.ts';
+import type { IndexIdentity } from './widen-index.ts';
 
 export interface LateEventsOptions {
   readonly histories: HistoryStore;
-  readonly now: () => number;
+  readonly indexOf: (record: SinkRecord) => string;
+  readonly identify: (name: string, signal: AbortSignal) => Promise<IndexIdentity | undefined>;
   readonly countPartitions: (topic: string) => Promise<number>;
 }
 
 interface KeyState {
   readonly version: number;
-  /** When a late event was last written. */
-  readonly lateAtMs?: number;
+  /** The index that has received a late event. */
+  readonly late?: { readonly name: string; readonly origin: string };
 }
 
-const WARNING_MS = days(7);
 /** In the id of a document that describes a whole topic. */
 const ALL_PARTITIONS = -1;
 
@@ -30,6 +30,8 @@ export class LateEvents {
   readonly #options: LateEventsOptions;
   /** By topic, as it was last read or stored. */
   readonly #states = new Map<string, KeyState>();
+  /** By topic, the existing index that has received a late event. */
+  readonly #staleIndexes = new Map<string, string>();
 
   constructor(options: LateEventsOptions) {
     this.#options = options;
@@ -54,22 +56,40 @@ export class LateEvents {
       const latest = await this.#read(topic, signal);
       // A source forgets the version if its offsets are reset, so a newer event is not late.
       const isLate = version < latest.version && first.timestamp <= latest.version;
-      if (isLate && (await this.#options.countPartitions(topic)) > 1)
-        await this.#store(topic, { ...latest, lateAtMs: this.#options.now() }, 'late', signal);
+      if (isLate && (await this.#options.countPartitions(topic)) > 1) {
+        const name = this.#options.indexOf(first);
+        const origin = (await this.#options.identify(name, signal))?.origin;
+        if (origin !== undefined) await this.#store(topic, { ...latest, late: { name, origin } }, 'late', signal);
+      }
+      await this.#checkIndex(topic, signal);
     }
   }
 
+  /** Restores the warning of a topic that has no new records. */
+  async refresh(topic: string, signal: AbortSignal): Promise<void> {
+    await this.#read(topic, signal);
+    await this.#checkIndex(topic, signal);
+  }
+
   findWarning(): string | undefined {
-    const topics = [...this.#states]
-      .filter(([, { lateAtMs }]) => lateAtMs !== undefined && this.#options.now() < lateAtMs + WARNING_MS)
-      .map(([topic]) => topic);
-    if (topics.length === 0) return undefined;
+    if (this.#staleIndexes.size === 0) return undefined;
+    const topics = [...this.#staleIndexes.keys()].join(', ');
+    const indexes = [...new Set(this.#staleIndexes.values())].join();
     return (
-      `A migration has changed the key of ${topics.join(', ')}, and a lagging partition has written earlier ` +
+      `A migration has changed the key of ${topics}, and a lagging partition has written earlier ` +
       'events after later ones. If the document ids have stayed the same, documents can be stale or missing. ' +
-      'When the connector has no lag, delete the index, and copy the table with "moldau cdc --copy". ' +
-      'This warning stays for seven days.'
+      `When the connector has no lag, send "DELETE /${indexes}" to the search engine, which removes all documents. ` +
+      'Then restart "moldau cdc" with "--copy TABLES", for all tables of that index.'
     );
+  }
+
+  async #checkIndex(topic: string, signal: AbortSignal): Promise<void> {
+    const late = this.#states.get(topic)?.late;
+    if (late === undefined) return;
+    const found = await this.#options.identify(late.name, signal);
+    // A deleted index stays wrong until the copy creates it again.
+    if (found === undefined || found.origin === late.origin) this.#staleIndexes.set(topic, found?.index ?? late.name);
+    else this.#staleIndexes.delete(topic);
   }
 
   async #read(topic: string, signal: AbortSignal): Promise<KeyState> {

@@ -34,6 +34,7 @@ import type { MappingNode } from './index-mapping.ts';
 import type { IndexCatalog, SearchEngine } from './search-engine.ts';
 import { StoredDocuments } from './stored-documents.ts';
 import { findWiderTypes, widenIndex } from './widen-index.ts';
+import type { WriteFence } from './write-fence.ts';
 
 export interface ReplicaIndexOptions {
   readonly engine: SearchEngine;
@@ -62,12 +63,14 @@ export class ReplicaIndex {
    *
    * @throws ConnectorFailure if that could delete the documents of other records
    */
-  async truncate(record: SinkRecord, signal: AbortSignal): Promise<void> {
+  async truncate(record: SinkRecord, fence: WriteFence | undefined, signal: AbortSignal): Promise<void> {
     const { engine, bulk } = this.#options;
     await this.#checkTruncate(record);
     const documents = new StoredDocuments(engine, signal);
     const index = indexName(record, bulk);
     await this.readMapping(index, [], signal);
+    // A former owner must not add a document after the listing.
+    await fence?.run(index, () => Promise.resolve());
     const version = toVersion(record, bulk);
     for await (const page of documents.list(index, 'ids'))
       await documents.write(

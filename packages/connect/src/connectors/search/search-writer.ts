@@ -6,6 +6,7 @@
 // - write() resolves only after every record is stored, rejected, or skipped by configuration.
 // - The changes of one document are sent in the order of their records.
 
+import type { TopicPartition } from '@moldau/client';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { RecordError } from '../../connector.ts';
 import type {
@@ -38,6 +39,7 @@ import {
 import type { LateEvents } from './late-events.ts';
 import { isTruncate, type ReplicaIndex, toRowRecord } from './replica-index.ts';
 import { type IndexCatalog, requireJson, type SearchEngine } from './search-engine.ts';
+import type { WriteFence } from './write-fence.ts';
 
 /**
  * The reason that a record is not stored. The connector's config determines how each reason is handled.
@@ -57,6 +59,7 @@ export interface SearchWriterOptions {
   /** Present if the documents are the rows of change events. */
   readonly replica?: ReplicaIndex | undefined;
   readonly lateEvents?: LateEvents | undefined;
+  readonly acquireFence?: ((partition: TopicPartition, signal: AbortSignal) => Promise<WriteFence>) | undefined;
   readonly documentOptions: (topic: string) => Omit<DocumentOptions, 'merged'>;
   readonly maxRequestBytes: number;
   /** Whether a record overwrites a stored document that has a higher version. */
@@ -87,11 +90,19 @@ export class SearchWriter implements SinkWriter {
   readonly histories: HistoryStore | undefined;
   readonly trackInserts: SinkWriter['trackInserts'];
   readonly #options: SearchWriterOptions;
+  /** By the signal of the partition's assignment. */
+  readonly #fences = new WeakMap<AbortSignal, WriteFence>();
 
   constructor(options: SearchWriterOptions) {
     this.#options = options;
     this.histories = options.histories;
     this.trackInserts = options.trackInserts;
+  }
+
+  async acquire(partition: TopicPartition, signal: AbortSignal): Promise<void> {
+    const { acquireFence, lateEvents } = this.#options;
+    if (acquireFence !== undefined) this.#fences.set(signal, await acquireFence(partition, signal));
+    await lateEvents?.refresh(partition.topic, signal);
   }
 
   write(records: readonly SinkRecord[], context: WriteContext): Promise<void> {
@@ -110,7 +121,7 @@ export class SearchWriter implements SinkWriter {
       for (const [position, record] of records.entries()) {
         if (!isTruncate(record)) continue;
         await this.#writeDocuments(records.slice(start, position), context);
-        await replica.truncate(record, context.signal);
+        await replica.truncate(record, this.#fences.get(context.signal), context.signal);
         start = position + 1;
       }
     await this.#writeDocuments(start === 0 ? records : records.slice(start), context);
@@ -242,13 +253,18 @@ export class SearchWriter implements SinkWriter {
     for (const failure of failures) reject(...failure);
   }
 
+  #send(items: readonly BulkItem[], signal: AbortSignal): Promise<readonly ItemResult[]> {
+    const send = (alias?: string) => this.#sendBulk(items, alias, signal);
+    return this.#fences.get(signal)?.run(items[0]!.index, send) ?? send();
+  }
+
   /**
    * Sends one bulk request.
    *
    * @throws RecordError if the search engine rejects the entire request for its size or syntax
    */
-  async #send(items: readonly BulkItem[], signal: AbortSignal): Promise<readonly ItemResult[]> {
-    const body = items.map(formatItem).join('');
+  async #sendBulk(items: readonly BulkItem[], alias: string | undefined, signal: AbortSignal): Promise<readonly ItemResult[]> {
+    const body = items.map((item) => formatItem(item, alias)).join('');
     const response = await this.#options.engine.send({ method: 'POST', path: '/_bulk', body, signal });
     if (response.status === 400 || response.status === 413)
       throw new RecordError(

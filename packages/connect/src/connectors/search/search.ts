@@ -22,13 +22,15 @@ import { errorMessage, probeDestination } from '../../sink/retry.ts';
 import type { SinkConfig } from '../../sink/sink-config.ts';
 import { basicAuthHeader, PROXY_UNSUPPORTED, TLS_UNSUPPORTED } from '../http-client.ts';
 import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-config.ts';
-import type { BulkOptions } from './bulk-request.ts';
+import { type BulkOptions, indexName } from './bulk-request.ts';
 import { HistoryIndex } from './history-index.ts';
 import { InsertedDocuments } from './inserted-documents.ts';
 import { LateEvents } from './late-events.ts';
 import { ReplicaIndex } from './replica-index.ts';
 import { IndexCatalog, SearchEngine } from './search-engine.ts';
 import { type RejectionReason, SearchWriter, type SearchWriterOptions } from './search-writer.ts';
+import { identifyIndex } from './widen-index.ts';
+import { WriteFence } from './write-fence.ts';
 
 const CONFIG_DEF = {
   'connection.url': urls('the addresses of the search engine; the next one is used when one is unavailable'),
@@ -230,7 +232,7 @@ export const search = defineSink({
   batchSize: (config) => config['batch.size'],
   retryPolicy,
   supportsDryRun: true,
-  async open({ name, config, logger, dryRun, allowedPaths, clock, countPartitions }) {
+  async open({ name, config, logger, dryRun, allowedPaths, clock, random, countPartitions }) {
     const template = await readTemplate(config['template.file'], allowedPaths);
     const endpoint = {
       displayName: 'The search engine',
@@ -252,6 +254,8 @@ export const search = defineSink({
     const undoesInserts =
       histories !== undefined && bulk.nulls === 'delete' && bulk.versionHeader === undefined;
     const catalog = new IndexCatalog({ connector: name, engine, template, creates });
+    const createId = (): string => Buffer.from(random.bytes(6)).toString('hex');
+    const taskId = createId();
     return new SearchWriter({
       engine,
       catalog,
@@ -280,8 +284,11 @@ export const search = defineSink({
           : undefined,
       lateEvents:
         bulk.method === 'replica' && histories !== undefined
-          ? new LateEvents({ histories, countPartitions, now: () => clock.now() })
+          ? new LateEvents({ histories, countPartitions, indexOf: (record) => indexName(record, bulk), identify: (index, signal) => identifyIndex(engine, index, signal) })
           : undefined,
+      acquireFence: bulk.method === 'replica' && histories !== undefined
+        ? (partition, signal) => WriteFence.acquire({ engine, histories, connector: name, partition, taskId, createId, signal })
+        : undefined,
       documentOptions: (topic) => ({
         usesSchema: !config['schema.ignore'] && !schemaless.has(topic),
         compactMaps: config['compact.map.entries'],

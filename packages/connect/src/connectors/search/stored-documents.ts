@@ -67,7 +67,7 @@ export class StoredDocuments {
 
   /** A document with a higher version stays. */
   async write(items: readonly Omit<BulkItem, 'record'>[]): Promise<void> {
-    const body = items.map(formatItem).join('');
+    const body = items.map((item) => formatItem(item)).join('');
     const response = await this.#engine.send({ method: 'POST', path: '/_bulk', body, signal: this.#signal });
     for (const result of readResponse(requireJson(response, 'write documents'), items))
       if (result.outcome === 'rejected')

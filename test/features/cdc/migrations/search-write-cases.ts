@@ -1,0 +1,96 @@
+// Writes change events directly to search replicas, in the orders that zombies and migrations cause.
+import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { openSink, sinkRecord, writeAndFlush } from '@moldau/connect/test-support';
+import { eventually } from '@moldau/runtime/test-support';
+import type { Json } from '../fixture.ts';
+
+/** The topic has the name of the index, and two partitions. */
+async function startTask(url: string, index: string, partition = 0) {
+  const config = { 'connection.url': url, index, topics: index, 'write.method': 'replica' };
+  const sink = await openSink({ 'connector.class': 'search', ...config }, undefined, undefined, 2);
+  const writer = await sink.openPartition({ topic: index, partition }, new AbortController().signal);
+  return {
+    findWarning: () => sink.findWarning?.() ?? '',
+    async write(offset: number, op: string, after: Json, texts: Readonly<Record<string, string>> = {}) {
+      const headers = { has: (name: string) => name in texts, text: (name: string) => texts[name] } as never;
+      const record = sinkRecord(offset, { id: after.id }, { op, source: {}, after });
+      const place = { topic: index, partition, timestamp: 1 };
+      assert.deepEqual(await writeAndFlush(writer, [{ ...record, ...place, headers }]), []);
+    },
+  };
+}
+
+async function send(method: string, url: string, body?: object): Promise<Json> {
+  const headers = { 'content-type': 'application/json' };
+  return await (await fetch(url, { method, headers, ...(body && { body: JSON.stringify(body) }) })).json();
+}
+
+async function findIds(indexUrl: string, query = '*'): Promise<number[]> {
+  await send('POST', `${indexUrl}/_refresh`);
+  const { hits } = await send('GET', `${indexUrl}/_search?sort=id&q=${query}`);
+  return hits.hits.map(({ _source }: Json) => _source.id);
+}
+
+export const searchWriteCases = (startSearch: () => Promise<string>) => ({
+  async 'a zombie task restores no document whose delete the index has forgotten'() {
+    const url = await startSearch();
+    await send('PUT', `${url}/forgotten`, { settings: { gc_deletes: '0s' } });
+    const idle = await startTask(url, 'forgotten');
+    const zombie = await startTask(url, 'forgotten');
+    await zombie.write(0, 'c', { id: 1 });
+    const bulk = await captureBulk(() => zombie.write(1, 'c', { id: 2 }));
+    const owner = await startTask(url, 'forgotten');
+    await owner.write(2, 'd', { id: 2 });
+    const forgotten = `${url}/forgotten/_doc/{"id":2}?version=1&version_type=external_gte`;
+    await eventually(async () => assert.equal((await send('DELETE', forgotten)).result, 'not_found'));
+    await fetch(...bulk);
+    assert.deepEqual(await findIds(`${url}/forgotten`), [1]);
+    for (const task of [idle, zombie]) await assert.rejects(task.write(1, 'c', { id: 2 }), /Another task/);
+    await owner.write(3, 'c', { id: 3 });
+    assert.deepEqual(await findIds(`${url}/forgotten`), [1, 3]);
+  },
+
+  async 'a task follows an alias to its new write index'() {
+    const url = await startSearch();
+    await send('PUT', `${url}/moved-1`, { aliases: { moved: {} } });
+    const task = await startTask(url, 'moved');
+    await task.write(0, 'c', { id: 1 });
+    await send('PUT', `${url}/moved-2`, { aliases: { moved: { is_write_index: true } } });
+    await task.write(1, 'c', { id: 2 });
+    assert.deepEqual(await findIds(`${url}/moved-2`), [2]);
+  },
+
+  async 'a date field and a binary field become text when their columns do'() {
+    const url = await startSearch();
+    const task = await startTask(url, 'retyped');
+    const types = { '__moldau.types': '{"day":"time.Date","data":"bytes"}' };
+    for (const id of [1, 2]) await task.write(id, 'c', { id, day: '2026-01-02', data: 'YWI=' }, types);
+    assert.deepEqual(Object.keys(await send('GET', `${url}/retyped`)), ['retyped']);
+    await task.write(3, 'r', { id: 2, day: 'soon', data: 'some words' }, { '__moldau.types': '{}' });
+    assert.deepEqual(await findIds(`${url}/retyped`, 'day:soon AND data:words'), [2]);
+    assert.deepEqual(await findIds(`${url}/retyped`), [1, 2]);
+  },
+
+  async 'a late event of a former key is reported until its index is deleted'() {
+    const url = await startSearch();
+    const current = { '__moldau.keyversion': '100' };
+    await (await startTask(url, 'late', 1)).write(0, 'r', { id: 1, n: 2 }, current);
+    const lagging = await startTask(url, 'late');
+    await lagging.write(0, 'u', { id: 1, n: 1 });
+    await lagging.write(1, 'u', { id: 2, n: 'wider' }, current);
+    const restarted = await startTask(url, 'late');
+    const [, path] = /DELETE (\/late-moldau-\w+)/.exec(restarted.findWarning())!;
+    await send('DELETE', `${url}${path}`);
+    await restarted.write(2, 'r', { id: 1, n: 2 }, current);
+    assert.equal(restarted.findWarning(), '');
+  },
+});
+
+/** Returns the bulk request of `write`, which a network could deliver much later. */
+async function captureBulk(write: () => Promise<void>): Promise<Parameters<typeof fetch>> {
+  const spy = mock.method(globalThis, 'fetch');
+  await write().finally(() => spy.mock.restore());
+  const [url, request] = spy.mock.calls.find((call) => (call.arguments[0] as string).endsWith('/_bulk'))!.arguments;
+  return [url, { ...request, signal: null }];
+}
