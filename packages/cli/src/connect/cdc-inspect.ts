@@ -162,11 +162,12 @@ function createProgressBar(line: StatusLine): VerifyOptions['onProgress'] {
     const startedAt = label === previous.label ? previous.startedAt : previous.updatedAt;
     previous = { label, startedAt, updatedAt: performance.now() };
     if (!line.due) return;
+    const width = (process.stderr.columns || 80) - 1;
     const text =
       count === undefined
         ? label
-        : formatProgressLine({ label, ...count, elapsed: previous.updatedAt - startedAt });
-    line.draw(escapeControlChars(text).slice(0, (process.stderr.columns || 80) - 1));
+        : formatProgressLine({ label, ...count, elapsed: previous.updatedAt - startedAt, width });
+    line.draw(escapeControlChars(text).slice(0, width));
   };
 }
 

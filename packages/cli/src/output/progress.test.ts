@@ -21,3 +21,8 @@ test('shows no bar if the total is unknown', () => {
     'produce  500,000  50,000/s  1 MB',
   );
 });
+
+test('a progress line omits the rate before the remaining time in a narrow terminal', () => {
+  const state = { label: 'shop.public.orders', done: 150_000, total: 300_000, elapsed: 40_000, width: 79 };
+  assert.match(formatProgressLine(state), /300,000 {2}40 s left$/);
+});

@@ -80,9 +80,12 @@ export interface ProgressState {
   /** Elapsed time in ms. */
   readonly elapsed: number;
   readonly detail?: ProgressDetail;
+  /** A line that would have more characters omits the rate, and then the counts. */
+  readonly width?: number;
 }
 
-export function formatProgressLine({ label, done, total, elapsed, detail }: ProgressState): string {
+export function formatProgressLine(state: ProgressState): string {
+  const { label, done, total, elapsed, detail, width = Infinity } = state;
   const rate = `${formatCount(elapsed > 0 ? (done / elapsed) * 1000 : 0)}/s`;
   const counted = total === undefined ? formatCount(done) : `${formatCount(done)} of ${formatCount(total)}`;
   const fraction = total === undefined || total <= 0 ? detail?.fraction : done / total;
@@ -91,7 +94,11 @@ export function formatProgressLine({ label, done, total, elapsed, detail }: Prog
     fraction !== undefined && fraction > 0 && fraction < 1 && elapsed > 0
       ? `  ${formatDuration(Math.ceil((elapsed * (1 - fraction)) / fraction / 1000) * 1000)} left`
       : '';
-  return `${label}${bar}  ${counted}  ${rate}${left}${detail === undefined ? '' : `  ${detail.text}`}`;
+  const end = `${left}${detail === undefined ? '' : `  ${detail.text}`}`;
+  const lines = [`  ${counted}  ${rate}`, `  ${counted}`, ''].map(
+    (middle) => `${label}${bar}${middle}${end}`,
+  );
+  return lines.find((line) => line.length <= width) ?? lines.at(-1)!;
 }
 
 function formatBar(fraction: number): string {
