@@ -50,9 +50,13 @@ export const CASES: CaseTable = {
       fields: Object.entries(types).map(([field, type]) => ({ name: field, type })),
     });
     const after = record('Value', { id: 'int', code: ['null', 'string'] });
-    const typed = registry.avro<Json>({ schema: record('Envelope', { op: 'string', after, before: 'Value' }) });
+    const typed = registry.avro<Json>({
+      schema: record('Envelope', { op: 'string', after, before: 'Value' }),
+    });
     const events = topic(topicOf(f), { key: bytes(), value: typed });
-    const key = await registry.avro({ schema: record('Key', { id: 'int' }) }).encode({ id: 0 }, events.name, 'key');
+    const key = await registry
+      .avro({ schema: record('Key', { id: 'int' }) })
+      .encode({ id: 0 }, events.name, 'key');
     for (const value of [typed, registry.avro<Json>()]) {
       const insertAndDelete = async (code: string | null, keyOf: (row: Json) => unknown) => {
         const driver = testDriver();
@@ -60,10 +64,13 @@ export const CASES: CaseTable = {
         const table = driver.cdcTable(input, { key: keyOf });
         const rows = { before: { id: 0, code }, after: { id: 0, code: 'a' } };
         for (const op of ['c', 'd']) await driver.send(events, { key, value: { op, ...rows } });
-        return await table.get(keyOf(rows.after) as never);
+        return await table.get(keyOf(rows.after));
       };
       for (const standIn of ['', null, 'a default']) {
-        await assert.rejects(insertAndDelete(standIn, ({ id, code }) => [id, code]), /only the columns id,/);
+        await assert.rejects(
+          insertAndDelete(standIn, ({ id, code }) => [id, code]),
+          /only the columns id,/,
+        );
         assert.equal(await insertAndDelete(standIn, ({ id }) => id), undefined);
       }
       // With REPLICA IDENTITY FULL, the delete has every column.

@@ -20,9 +20,9 @@ export function toBufferingWriter(writer: SinkWriter | BufferingSinkWriter): Buf
   if ('openPartition' in writer) return writer;
   return {
     async openPartition(partition, signal) {
- await writer.acquire?.(partition, signal);
- return new DirectWriter(writer, partition, await writer.histories?.read(partition, signal), signal);
-},
+      await writer.acquire?.(partition, signal);
+      return new DirectWriter(writer, partition, await writer.histories?.read(partition, signal), signal);
+    },
     undoesInserts: writer.trackInserts !== undefined,
     findWarning: () => writer.findWarning?.(),
     close: () => writer.close?.(),

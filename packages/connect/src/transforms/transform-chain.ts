@@ -155,7 +155,10 @@ function createSample(topic: string): DataRecord {
   return { topic, ...position, key: data, value: data, headers: [] };
 }
 
-function traceSample(steps: readonly Step[], topic: string): { effect: TransformEffect; topic: string; names: string[] } {
+function traceSample(
+  steps: readonly Step[],
+  topic: string,
+): { effect: TransformEffect; topic: string; names: string[] } {
   let record = createSample(topic);
   const { key } = record;
   let effect: TransformEffect = 'keeps-keys';
@@ -297,7 +300,7 @@ function planStep(
   const routesByField = raw[`${prefix}route.by.field`] !== undefined;
   const isRouter = found === timestampRouter || routesByField;
   return {
- name: `${found.name}${part === undefined ? '' : `$${part}`}${routesByField ? ' with route.by.field' : ''}`,
+    name: `${found.name}${part === undefined ? '' : `$${part}`}${routesByField ? ' with route.by.field' : ''}`,
     definition: found,
     changesKeys: isRouter || part === 'Key' || found === valueToKey,
     selects: (record) => condition === undefined || condition(record) !== negate,

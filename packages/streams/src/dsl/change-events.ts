@@ -58,7 +58,12 @@ export function readChangeEvents(
 ): Forward {
   /** The record key of the previous event, if that was a deletion. */
   let deletedKey: unknown;
-  const applyEvent = (recordKey: unknown, event: ChangeEvent, timestamp: number, isTombstone = false): void => {
+  const applyEvent = (
+    recordKey: unknown,
+    event: ChangeEvent,
+    timestamp: number,
+    isTombstone = false,
+  ): void => {
     if (event.op === 't') throw new TypeError(TRUNCATED);
     const row = rowOf(event);
     if (typeof row !== 'object' || row === null)
@@ -82,7 +87,8 @@ export function readChangeEvents(
     const names = Object.keys(columns);
     if (partsOf(key).some((part) => STAND_INS.has(part))) checkIdentity(key, row, names, findKey);
     // A null or a default can be a stand-in too. Only the table can tell that from a full replica identity.
-    else if (!isDeepStrictEqual(findKey(pick(row, names)), key)) addHeader(context, KEY_COLUMNS_HEADER, names.join(', '));
+    else if (!isDeepStrictEqual(findKey(pick(row, names)), key))
+      addHeader(context, KEY_COLUMNS_HEADER, names.join(', '));
   };
   const deleteOtherWidth = (key: unknown, timestamp: number): void => {
     if (widths === undefined) return;

@@ -52,7 +52,8 @@ export function withKeyVersions(table: TableNode, definition: StoreDefinition): 
           if (isLate) return;
         }
         const columns = row === null ? takeHeader(context, KEY_COLUMNS_HEADER) : undefined;
-        if (columns !== undefined && rows.get(id) === undefined) throw missingColumnError(TEXT.decode(columns));
+        if (columns !== undefined && rows.get(id) === undefined)
+          throw missingColumnError(TEXT.decode(columns));
         operator.inputs[0]!(key, row, timestamp);
         if (isFormer || version === undefined) return;
         if (version > versions.progress.observed)

@@ -5,33 +5,6 @@ import { openSink, sinkRecord, writeAndFlush } from '@moldau/connect/test-suppor
 import { eventually } from '@moldau/runtime/test-support';
 import type { Json } from '../fixture.ts';
 
-/** The topic has the name of the index, and two partitions. */
-async function startTask(url: string, index: string, partition = 0) {
-  const config = { 'connection.url': url, index, topics: index, 'write.method': 'replica' };
-  const sink = await openSink({ 'connector.class': 'search', ...config }, undefined, undefined, 2);
-  const writer = await sink.openPartition({ topic: index, partition }, new AbortController().signal);
-  return {
-    findWarning: () => sink.findWarning?.() ?? '',
-    async write(offset: number, op: string, after: Json, texts: Readonly<Record<string, string>> = {}) {
-      const headers = { has: (name: string) => name in texts, text: (name: string) => texts[name] } as never;
-      const record = sinkRecord(offset, { id: after.id }, { op, source: {}, after });
-      const place = { topic: index, partition, timestamp: 1 };
-      assert.deepEqual(await writeAndFlush(writer, [{ ...record, ...place, headers }]), []);
-    },
-  };
-}
-
-async function send(method: string, url: string, body?: object): Promise<Json> {
-  const headers = { 'content-type': 'application/json' };
-  return await (await fetch(url, { method, headers, ...(body && { body: JSON.stringify(body) }) })).json();
-}
-
-async function findIds(indexUrl: string, query = '*'): Promise<number[]> {
-  await send('POST', `${indexUrl}/_refresh`);
-  const { hits } = await send('GET', `${indexUrl}/_search?sort=id&q=${query}`);
-  return hits.hits.map(({ _source }: Json) => _source.id);
-}
-
 export const searchWriteCases = (startSearch: () => Promise<string>) => ({
   async 'a zombie task restores no document whose delete the index has forgotten'() {
     const url = await startSearch();
@@ -87,10 +60,39 @@ export const searchWriteCases = (startSearch: () => Promise<string>) => ({
   },
 });
 
+/** The topic has the name of the index, and two partitions. */
+async function startTask(url: string, index: string, partition = 0) {
+  const config = { 'connection.url': url, index, topics: index, 'write.method': 'replica' };
+  const sink = await openSink({ 'connector.class': 'search', ...config }, undefined, undefined, 2);
+  const writer = await sink.openPartition({ topic: index, partition }, new AbortController().signal);
+  return {
+    findWarning: () => sink.findWarning?.() ?? '',
+    async write(offset: number, op: string, after: Json, texts: Readonly<Record<string, string>> = {}) {
+      const headers = { has: (name: string) => name in texts, text: (name: string) => texts[name] } as never;
+      const record = sinkRecord(offset, { id: after.id }, { op, source: {}, after });
+      const place = { topic: index, partition, timestamp: 1 };
+      assert.deepEqual(await writeAndFlush(writer, [{ ...record, ...place, headers }]), []);
+    },
+  };
+}
+
+async function send(method: string, url: string, body?: object): Promise<Json> {
+  const headers = { 'content-type': 'application/json' };
+  return await (await fetch(url, { method, headers, ...(body && { body: JSON.stringify(body) }) })).json();
+}
+
+async function findIds(indexUrl: string, query = '*'): Promise<number[]> {
+  await send('POST', `${indexUrl}/_refresh`);
+  const { hits } = await send('GET', `${indexUrl}/_search?sort=id&q=${query}`);
+  return hits.hits.map(({ _source }: Json) => _source.id);
+}
+
 /** Returns the bulk request of `write`, which a network could deliver much later. */
 async function captureBulk(write: () => Promise<void>): Promise<Parameters<typeof fetch>> {
   const spy = mock.method(globalThis, 'fetch');
   await write().finally(() => spy.mock.restore());
-  const [url, request] = spy.mock.calls.find((call) => (call.arguments[0] as string).endsWith('/_bulk'))!.arguments;
+  const [url, request] = spy.mock.calls.find((call) =>
+    (call.arguments[0] as string).endsWith('/_bulk'),
+  )!.arguments;
   return [url, { ...request, signal: null }];
 }

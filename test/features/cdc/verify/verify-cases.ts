@@ -29,15 +29,19 @@ export const CASES: CaseTable = {
   },
 
   'finds the damaged rows after transforms that route them and extract their keys': (f) =>
-    checkTransforms(f, {
-      transforms: 'u,k,r',
-      ...UNWRAP,
-      'transforms.k.type': 'ExtractField$Key',
-      'transforms.k.field': 'id',
-      'transforms.r.type': 'RegexRouter',
-      'transforms.r.regex': '(.*)\\.public\\.(.*)',
-      'transforms.r.replacement': '$1-$2',
-    }, 'text'),
+    checkTransforms(
+      f,
+      {
+        transforms: 'u,k,r',
+        ...UNWRAP,
+        'transforms.k.type': 'ExtractField$Key',
+        'transforms.k.field': 'id',
+        'transforms.r.type': 'RegexRouter',
+        'transforms.r.regex': '(.*)\\.public\\.(.*)',
+        'transforms.r.replacement': '$1-$2',
+      },
+      'text',
+    ),
 
   'finds the damaged rows after a transform that merges two tables, with Avro': (f) =>
     checkTransforms(f, {
@@ -126,14 +130,18 @@ async function checkTransforms(f: Fixture, transforms: RawConfig, keyType = 'int
   const config = { ...transforms, 'offset.mismatch.strategy': 'trust_slot' };
   await f.start(config);
   assert.equal((await verify(f, config)).status, 0);
-  await f.loseChanges('insert into a values (0); update a set v = 1 where id = 1; delete from a where id = 2');
+  await f.loseChanges(
+    'insert into a values (0); update a set v = 1 where id = 1; delete from a where id = 2',
+  );
   await f.start(config);
   await f.sql('delete from a where id = 3; update a set v = 4 where id = 4');
   const { status, stdout, stderr } = await verify(f, config, '-o', 'json');
   assert.equal(status, 6, stdout + stderr);
   const verdicts = JSON.parse(stdout) as Exclude<TableVerdict, { state: 'failed' }>[];
   assert.deepEqual(
-    verdicts.flatMap(({ table, differences }) => differences.map(({ kind, key }) => `${table} ${kind} ${key}`)),
+    verdicts.flatMap(({ table, differences }) =>
+      differences.map(({ kind, key }) => `${table} ${kind} ${key}`),
+    ),
     ['public.a missing {"id":0}', 'public.a stale {"id":1}', 'public.a extra {"id":2}'],
   );
 }

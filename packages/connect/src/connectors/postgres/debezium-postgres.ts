@@ -74,9 +74,14 @@ const CONFIG_DEF = {
   'collection.naming.strategy': TABLE_NAMING,
   'table.naming.strategy': TABLE_NAMING,
   'column.naming.strategy': optional(oneOf('how columns are named', [DEFAULT_COLUMN_NAMING])),
-  'schema.evolution': oneOf('with `basic`, the sink creates missing tables and columns. With `full`, it also renames, retypes and ' + 'drops the columns and constraints of a replica, which every writer of the topic can then cause', ['none', 'basic', 'full'], {
-    default: 'none',
-  }),
+  'schema.evolution': oneOf(
+    'with `basic`, the sink creates missing tables and columns. With `full`, it also renames, retypes and ' +
+      'drops the columns and constraints of a replica, which every writer of the topic can then cause',
+    ['none', 'basic', 'full'],
+    {
+      default: 'none',
+    },
+  ),
   'replica.mode': boolean(
     'whether the tables are replicas, whose foreign keys and triggers the sink disables for its own ' +
       'writes. Default if connector.class is debezium-postgres and insert.mode is upsert: true',

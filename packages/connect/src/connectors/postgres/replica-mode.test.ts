@@ -105,7 +105,7 @@ describe('a replica', { skip: testDb.missing }, () => {
     }
   });
 
-  void test("drops no column and no constraint with basic evolution", async () => {
+  void test('drops no column and no constraint with basic evolution', async () => {
     await sql('create table kept (id int primary key, n int check (n > 0), note text)');
     for (const name of ['io.debezium.connector.jdbc.JdbcSinkConnector', 'debezium-postgres']) {
       const config = { 'schema.evolution': 'basic', 'connector.class': name };

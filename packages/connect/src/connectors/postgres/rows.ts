@@ -145,7 +145,8 @@ export class TablePlan {
     if (this.existing === undefined) this.primaryKey ??= [...key.keys()];
     for (const [name, column] of widened)
       (this.added.has(name) ? this.added : this.widened).set(name, column);
-    if (this.#options.followsSource && action !== 'delete' && action !== 'truncate') this.#planNullable(change);
+    if (this.#options.followsSource && action !== 'delete' && action !== 'truncate')
+      this.#planNullable(change);
     if (this.#options.followsSource) this.#planLabels(change);
     const isOrdered =
       this.existing?.hasSideEffects === true || keys.some((name) => !isComparable(findColumn(name)!));

@@ -227,8 +227,14 @@ export function withTimestamp(
  *
  * @param alias must exist for a document to be written. A delete would create an index of that name instead.
  */
-export function formatItem({ type, index, id, version, source }: Omit<BulkItem, 'record'>, alias?: string): string {
-  let metadata = alias !== undefined && type !== 'delete' ? `"_index":${JSON.stringify(alias)},"require_alias":true` : `"_index":${JSON.stringify(index)}`;
+export function formatItem(
+  { type, index, id, version, source }: Omit<BulkItem, 'record'>,
+  alias?: string,
+): string {
+  let metadata =
+    alias !== undefined && type !== 'delete'
+      ? `"_index":${JSON.stringify(alias)},"require_alias":true`
+      : `"_index":${JSON.stringify(index)}`;
   if (id !== undefined) metadata += `,"_id":${JSON.stringify(id)}`;
   if (version !== undefined) metadata += `,"version":${version},"version_type":"external_gte"`;
   if (type === 'update')

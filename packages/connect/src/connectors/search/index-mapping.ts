@@ -39,9 +39,10 @@ export interface MappingNode {
   readonly dynamic_templates?: readonly unknown[];
   readonly fields?: Readonly<Record<string, object>>;
   readonly _meta?: {
- /** The UUID of the first index, if this one is a widened copy. */
- readonly moldau_origin?: string;
-readonly moldau_widened?: readonly (readonly [field: string, type: string])[] };
+    /** The UUID of the first index, if this one is a widened copy. */
+    readonly moldau_origin?: string;
+    readonly moldau_widened?: readonly (readonly [field: string, type: string])[];
+  };
   readonly properties?: Readonly<Record<string, MappingNode>>;
 }
 

@@ -25,7 +25,7 @@ function createCluster(partitions = 2) {
     const lateEvents = new LateEvents({
       histories,
       indexOf: () => 'rows',
-identify: async () => index,
+      identify: async () => index,
       countPartitions: async () => partitions,
     });
     // The writer skips tombstones, so it needs no search engine.

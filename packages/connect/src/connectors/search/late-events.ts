@@ -59,7 +59,8 @@ export class LateEvents {
       if (isLate && (await this.#options.countPartitions(topic)) > 1) {
         const name = this.#options.indexOf(first);
         const origin = (await this.#options.identify(name, signal))?.origin;
-        if (origin !== undefined) await this.#store(topic, { ...latest, late: { name, origin } }, 'late', signal);
+        if (origin !== undefined)
+          await this.#store(topic, { ...latest, late: { name, origin } }, 'late', signal);
       }
       await this.#checkIndex(topic, signal);
     }
@@ -88,7 +89,8 @@ export class LateEvents {
     if (late === undefined) return;
     const found = await this.#options.identify(late.name, signal);
     // A deleted index stays wrong until the copy creates it again.
-    if (found === undefined || found.origin === late.origin) this.#staleIndexes.set(topic, found?.index ?? late.name);
+    if (found === undefined || found.origin === late.origin)
+      this.#staleIndexes.set(topic, found?.index ?? late.name);
     else this.#staleIndexes.delete(topic);
   }
 

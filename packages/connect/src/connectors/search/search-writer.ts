@@ -59,7 +59,9 @@ export interface SearchWriterOptions {
   /** Present if the documents are the rows of change events. */
   readonly replica?: ReplicaIndex | undefined;
   readonly lateEvents?: LateEvents | undefined;
-  readonly acquireFence?: ((partition: TopicPartition, signal: AbortSignal) => Promise<WriteFence>) | undefined;
+  readonly acquireFence?:
+    | ((partition: TopicPartition, signal: AbortSignal) => Promise<WriteFence>)
+    | undefined;
   readonly documentOptions: (topic: string) => Omit<DocumentOptions, 'merged'>;
   readonly maxRequestBytes: number;
   /** Whether a record overwrites a stored document that has a higher version. */
@@ -263,7 +265,11 @@ export class SearchWriter implements SinkWriter {
    *
    * @throws RecordError if the search engine rejects the entire request for its size or syntax
    */
-  async #sendBulk(items: readonly BulkItem[], alias: string | undefined, signal: AbortSignal): Promise<readonly ItemResult[]> {
+  async #sendBulk(
+    items: readonly BulkItem[],
+    alias: string | undefined,
+    signal: AbortSignal,
+  ): Promise<readonly ItemResult[]> {
     const body = items.map((item) => formatItem(item, alias)).join('');
     const response = await this.#options.engine.send({ method: 'POST', path: '/_bulk', body, signal });
     if (response.status === 400 || response.status === 413)

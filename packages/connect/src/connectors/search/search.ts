@@ -284,11 +284,18 @@ export const search = defineSink({
           : undefined,
       lateEvents:
         bulk.method === 'replica' && histories !== undefined
-          ? new LateEvents({ histories, countPartitions, indexOf: (record) => indexName(record, bulk), identify: (index, signal) => identifyIndex(engine, index, signal) })
+          ? new LateEvents({
+              histories,
+              countPartitions,
+              indexOf: (record) => indexName(record, bulk),
+              identify: (index, signal) => identifyIndex(engine, index, signal),
+            })
           : undefined,
-      acquireFence: bulk.method === 'replica' && histories !== undefined
-        ? (partition, signal) => WriteFence.acquire({ engine, histories, connector: name, partition, taskId, createId, signal })
-        : undefined,
+      acquireFence:
+        bulk.method === 'replica' && histories !== undefined
+          ? (partition, signal) =>
+              WriteFence.acquire({ engine, histories, connector: name, partition, taskId, createId, signal })
+          : undefined,
       documentOptions: (topic) => ({
         usesSchema: !config['schema.ignore'] && !schemaless.has(topic),
         compactMaps: config['compact.map.entries'],

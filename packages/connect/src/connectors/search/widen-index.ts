@@ -39,7 +39,8 @@ const WIDE_TYPES = ['long', 'double', 'text'];
 const INTEGER_BITS: Readonly<Partial<Record<string, number>>> = { short: 16, integer: 32, long: 64 };
 const WIDENED_TYPES = new Set([...Object.keys(INTEGER_BITS), 'float', 'double', 'boolean', 'date', 'binary']);
 /** The default format of a date field: epoch milliseconds, or ISO 8601 with a year of four digits. */
-const DATE = /^(?:-?\d{1,18}|(\d{4}-\d\d-\d\d)(?:T(?:[01]\d|2[0-3])(?::[0-5]\d){1,2}(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)?)?)$/;
+const DATE =
+  /^(?:-?\d{1,18}|(\d{4}-\d\d-\d\d)(?:T(?:[01]\d|2[0-3])(?::[0-5]\d){1,2}(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)?)?)$/;
 const BASE64 = /^[A-Za-z\d+/]*={0,2}$/;
 const NUMBER = /^-?\d+(?:\.\d+)?(?:e[+-]?\d+)?$/i;
 /** The search engine sets these itself. */
@@ -77,7 +78,11 @@ export async function widenIndex(
   const widened = Object.fromEntries(types.entries().map(([field, type]) => [field, toFieldMapping(type)]));
   const created = await send('PUT', `/${encodeURIComponent(target)}`, {
     settings: Object.fromEntries(Object.entries(settings).filter(([key]) => !INTERNAL.test(key))),
-    mappings: { ...mappings, _meta: { moldau_origin: settings['index.uuid'], ...meta }, properties: { ...mappings.properties, ...widened } },
+    mappings: {
+      ...mappings,
+      _meta: { moldau_origin: settings['index.uuid'], ...meta },
+      properties: { ...mappings.properties, ...widened },
+    },
   });
   if (!created.text.includes('resource_already_exists')) requireJson(created, action);
   const documents = new StoredDocuments(engine, signal);
@@ -96,7 +101,11 @@ export async function widenIndex(
 }
 
 /** Returns undefined if the index does not exist. For an alias, it describes the newest index. */
-export async function identifyIndex(engine: SearchEngine, name: string, signal: AbortSignal): Promise<IndexIdentity | undefined> {
+export async function identifyIndex(
+  engine: SearchEngine,
+  name: string,
+  signal: AbortSignal,
+): Promise<IndexIdentity | undefined> {
   const path = `/${encodeURIComponent(name)}?flat_settings&ignore_unavailable=true`;
   const response = await engine.send({ method: 'GET', path, signal });
   const indexes = requireJson(response, `read the index ${name}`) as Record<string, IndexDescription>;
@@ -118,7 +127,9 @@ export function findWiderTypes(mapping: MappingNode, records: readonly SinkRecor
       const current = types.get(field) ?? type;
       const schema = record.valueSchema?.fields?.find((each) => each.field === field);
       const isFormatted = type === 'date' || type === 'binary';
-      const needed = [isFormatted ? tryToPayload(schema, value) : value].flat().map((item) => findWiderType(current, item));
+      const needed = [isFormatted ? tryToPayload(schema, value) : value]
+        .flat()
+        .map((item) => findWiderType(current, item));
       const wider = WIDE_TYPES.findLast((each) => needed.includes(each));
       if (wider === undefined || findUnavailableFields(record, record.value).includes(field)) continue;
       types.set(field, getTemporalType(schema) === undefined ? wider : 'text');

@@ -189,7 +189,7 @@ async function scanReplica(
 
 function toReplicaNames(
   { schema, name }: CurrentTable,
- topic: string,
+  topic: string,
   pattern: string | undefined,
 ): string[] {
   const parts = pattern

@@ -144,7 +144,8 @@ export class TopicRows {
     const { conversion, form, format } = this.#options;
     const decoded = await this.#decode(bytes, conversion.key);
     if (!form.hasBareKey || bytes === null) return decoded;
-    if (conversion.key === undefined && format.keySchema!.fields![0]!.type === 'string') return bytes.toString();
+    if (conversion.key === undefined && format.keySchema!.fields![0]!.type === 'string')
+      return bytes.toString();
     const fits = this.toKeyText(form.toKey(decoded)) !== undefined;
     return fits ? decoded : ((await this.#decode(bytes, undefined)) ?? bytes.toString());
   }
