@@ -115,6 +115,28 @@ const MAX_DDL_ROUNDS = 4;
 /** The header of a delete event whose row continues to exist under another key. */
 const NEW_KEY_HEADER = '__debezium.newkey';
 
+/** Opens the sink. The sink takes ownership of `options.database` and closes it. */
+export async function openPostgresSink(
+  options: WriterOptions & { readonly database: PostgresDatabase },
+  context: WriterContext & Pick<SinkContext<never>, 'dryRun'>,
+): Promise<BufferingSinkWriter> {
+  const { database } = options;
+  try {
+    await probeDestination(() => database.ping(), context);
+    if (context.dryRun !== undefined)
+      await new PostgresWriter(options, { topic: '', partition: 0 }, context).verify(context.dryRun);
+  } catch (error) {
+    await database.close();
+    throw error;
+  }
+  return {
+    openPartition: (partition) => new PostgresWriter(options, partition, context).open(),
+    undoesInserts: undoesInserts(options),
+    findWarning: () => options.unsentColumns?.warning,
+    close: () => database.close(),
+  };
+}
+
 class PostgresWriter implements PartitionWriter {
   readonly #options: WriterOptions;
   readonly #topic: string;
@@ -546,28 +568,6 @@ function definitionChangedError(table: string): RetriableError {
 function requireRecordError(error: unknown): Error {
   if (error instanceof RecordError || error instanceof DataError) return error;
   throw error;
-}
-
-/** Opens the sink. The sink takes ownership of `options.database` and closes it. */
-export async function openPostgresSink(
-  options: WriterOptions & { readonly database: PostgresDatabase },
-  context: WriterContext & Pick<SinkContext<never>, 'dryRun'>,
-): Promise<BufferingSinkWriter> {
-  const { database } = options;
-  try {
-    await probeDestination(() => database.ping(), context);
-    if (context.dryRun !== undefined)
-      await new PostgresWriter(options, { topic: '', partition: 0 }, context).verify(context.dryRun);
-  } catch (error) {
-    await database.close();
-    throw error;
-  }
-  return {
-    openPartition: (partition) => new PostgresWriter(options, partition, context).open(),
-    undoesInserts: undoesInserts(options),
-    findWarning: () => options.unsentColumns?.warning,
-    close: () => database.close(),
-  };
 }
 
 function unqualified(table: string): string {
