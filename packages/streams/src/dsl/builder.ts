@@ -131,7 +131,7 @@ export class Builder implements TopologyBuilder {
     const placed: Node = graph.repartition(rows, store.name);
     const node = storedTableNode(placed, store, keepUnavailableColumns);
     const versions = graph.defineStore(`${store.name}-key-versions`, KEY_VERSIONS_KIND);
-    return storedTable(graph, withKeyVersions(withKnownRows(node), versions)) as never;
+    return storedTable(graph, withKeyVersions(withKnownRows(node, changeTime), versions)) as never;
   }
 
   store<K, V>(name: string, options: Versioned<V> = {}): KeyValueStore<K, V> {

@@ -18,7 +18,7 @@ import { backdateTimeZero, readBackdating, readHeader, withBackdating } from '..
 import type { Backdate, Backdating, Forward, Source, TaskContext } from '../topology/node.ts';
 import { hasLargeNumber, parseExactJson } from './change-event-json.ts';
 import { type KeyWidths, toNarrowKey } from './key-widths.ts';
-import { KEY_COLUMNS_HEADER, missingColumnError, SENT_HEADER, takeHeader } from './key-versions.ts';
+import { SENT_HEADER, takeHeader, UNVERIFIED_KEY_HEADER } from './key-versions.ts';
 
 /** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
 const UNAVAILABLE = '__debezium_unavailable_value';
@@ -88,7 +88,7 @@ export function readChangeEvents(
     if (partsOf(key).some((part) => STAND_INS.has(part))) checkIdentity(key, row, names, findKey);
     // A null or a default can be a stand-in too. Only the table can tell that from a full replica identity.
     else if (!isDeepStrictEqual(findKey(pick(row, names)), key))
-      addHeader(context, KEY_COLUMNS_HEADER, names.join(', '));
+      addHeader(context, UNVERIFIED_KEY_HEADER, '1');
   };
   const deleteOtherWidth = (key: unknown, timestamp: number): void => {
     if (widths === undefined) return;
@@ -177,11 +177,17 @@ export const backdateEvent: Backdate = (value, time, record, highest) => {
 };
 
 /** Like `backdateEvent`, for a table whose `timestamp` option says since when a row has existed. */
-export const backdateTimedEvent: Backdate = (value, time, record, highest) =>
-  backdateTimeZero(value, time, record, highest) ?? backdateUpdate(unwrap(value), time, record.timestamp);
+export const backdateTimedEvent: Backdate = (value, time, record, highest) => {
+  const atZero = backdateTimeZero(value, time, record, highest);
+  if (atZero !== undefined) return atZero;
+  const event = unwrap(value);
+  return event?.op === 'r' && readHeader(record.headers, REPAIR_HEADER) !== undefined
+    ? { kind: 'repair', since: time, timestamp: time }
+    : backdateUpdate(event, time, record.timestamp);
+};
 
 /** Makes a table correct the backdating of each event by the row that it already has. */
-export function withKnownRows(table: TableNode): TableNode {
+export function withKnownRows(table: TableNode, changeTime: Source['changeTime']): TableNode {
   const { name, values } = table.stores![0]!;
   return {
     ...table,
@@ -192,6 +198,7 @@ export function withKnownRows(table: TableNode): TableNode {
         const known = rows.get(rows.keyOf(key));
         if (backdating.kind === 'update')
           return known === undefined ? { ...backdating, kind: 'uncertain' } : undefined;
+        if (changeTime === 'option') return backdating;
         // No event has inserted the row, so it is older than all of them.
         if (known === undefined) return { ...backdating, since: 0 };
         // An equal row proves nothing here, because an update can have replaced the migrated row.
@@ -250,6 +257,13 @@ function checkKey(key: unknown, row: object): void {
 /** @throws TypeError if the key comes from a column that the delete event lacks */
 function checkIdentity(key: unknown, row: object, names: string[], keyOf: (row: object) => unknown): void {
   if (!isDeepStrictEqual(keyOf(pick(row, names)), key)) throw missingColumnError(names.join(', '));
+}
+
+function missingColumnError(names: string): TypeError {
+  return new TypeError(
+    `a delete event has only the columns ${names}, but \`key\` reads another. ` +
+      'If a migration has changed the key since, delete the topic, so that the source copies the table again',
+  );
 }
 
 function pick(row: object, names: readonly string[]): object {

@@ -21,8 +21,8 @@ import type { Forward, StoreDefinition, TaskContext } from '../topology/node.ts'
 export const KEY_VERSIONS_KIND = 'the key versions of a table';
 /** When the source has sent an event, if the `timestamp` option has replaced its time. */
 export const SENT_HEADER = 'moldau.sent';
-/** On a delete whose key needs more columns than its record key has: the names of the latter. */
-export const KEY_COLUMNS_HEADER = 'moldau.keycolumns';
+/** Marks a delete whose key needs more columns than its record key has. */
+export const UNVERIFIED_KEY_HEADER = 'moldau.unverified';
 
 /** A row that first appears later than this after its version has no former key that could restore it. */
 const MAX_COPY_MS = days(1);
@@ -51,9 +51,9 @@ export function withKeyVersions(table: TableNode, definition: StoreDefinition): 
             : (version ?? 0) < known && sentAt <= known;
           if (isLate) return;
         }
-        const columns = row === null ? takeHeader(context, KEY_COLUMNS_HEADER) : undefined;
-        if (columns !== undefined && rows.get(id) === undefined)
-          throw missingColumnError(TEXT.decode(columns));
+        const isUnverified = row === null && takeHeader(context, UNVERIFIED_KEY_HEADER) !== undefined;
+        // This is no error, because a delete can also be repeated, or precede the copy of its row.
+        if (isUnverified && rows.get(id) === undefined) context.count('unsorted', rows.name);
         operator.inputs[0]!(key, row, timestamp);
         if (isFormer || version === undefined) return;
         if (version > versions.progress.observed)
@@ -64,13 +64,6 @@ export function withKeyVersions(table: TableNode, definition: StoreDefinition): 
       return { ...operator, inputs: [input] };
     },
   };
-}
-
-export function missingColumnError(names: string): TypeError {
-  return new TypeError(
-    `a delete event has only the columns ${names}, but \`key\` reads another. ` +
-      'If a migration has changed the key since, delete the topic, so that the source copies the table again',
-  );
 }
 
 /** Returns the value of a header, which the outputs then lack. */

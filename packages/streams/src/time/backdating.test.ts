@@ -237,3 +237,23 @@ it('expires a backdated row by its timestamp', async () => {
   await driver.send(eventsOf('users'), event('c', 3, 'Cy', SNAPSHOT_AT + 100));
   assert.equal(await recent.get(1), undefined);
 });
+
+it('counts a record whose migrated row is updated before the repair, with the time from a column', async () => {
+  const driver = testDriver({ partitions: 1 });
+  const users = driver.cdcTable('users', { key, timestamp: (row) => (row?.name === 'Ada' ? 10 : 40) });
+  const met: unknown[] = [];
+  driver.stream(orders).leftJoin(users, (_, user) => met.push(user?.name));
+  const copies = [3, 4].map((id) => ({ ...event('r', id, 'Bo'), headers: { '__moldau.repair': '1' } }));
+  await driver.send(eventsOf('users'), event('c', 3, 'Ada', 10), event('u', 3, 'Bo', 40), ...copies);
+  await driver.send(orders, ...[3, 4].map((id) => ({ key: id, value: 0, timestamp: 30 })));
+  assert.deepEqual([met, driver.counters.unsorted], [['Ada', undefined], 2]);
+});
+
+it('counts a delete that matches no row if its record key lacks a column of `key`, and continues', async () => {
+  const driver = testDriver();
+  const users = driver.cdcTable('users', { key: ({ name }: Row) => name });
+  const row = { id: 1, name: 'Ada' };
+  for (const op of ['c', 'd', 'd', 'c'])
+    await driver.send(eventsOf('users'), { key: '{"id":1}', value: { op, before: row, after: row } });
+  assert.deepEqual([await users.get('Ada'), driver.counters.unsorted], [row, 1]);
+});
