@@ -43,9 +43,14 @@ async function repeat(callers: number, ms: number, step: () => Promise<unknown>)
 }
 
 /** Starts a worker, and waits for its first job, so that no measurement includes joining or connecting. */
-async function startWorker(queue: QueueDriver, concurrency: number, onJob: (job: Payload) => void) {
+async function startWorker(
+  queue: QueueDriver,
+  concurrency: number,
+  onJob: (job: Payload) => void,
+  id?: string,
+) {
   const started = Promise.withResolvers<void>();
-  await queue.add(newJob());
+  await queue.add(newJob(), id);
   const stop = await queue.work(concurrency, (job) => {
     started.resolve();
     onJob(job);
@@ -62,7 +67,7 @@ async function addAndWork(
   newId?: () => string,
 ): Promise<number> {
   let done = 0;
-  const stop = await startWorker(queue, callers, () => done++);
+  const stop = await startWorker(queue, callers, () => done++, newId?.());
   const startMs = performance.now();
   const added = await repeat(callers, ms, () => queue.add(newJob(), newId?.()));
   // The callers can starve the worker, so the measurement lasts until every job is done.

@@ -67,6 +67,8 @@ interface SharedParts {
   readonly producer: Producer;
   readonly setup: QueueTopics;
   readonly ids: JobIds;
+  /** Workers have their own requests, so that `add()` does not wait while an outcome is written. */
+  readonly workerIds: JobIds;
 }
 
 const SHARED_PARTS = new WeakMap<Kafka, Map<string, SharedParts>>();
@@ -102,6 +104,7 @@ export class Queue<V = unknown, R = unknown> {
   readonly #producer: Producer;
   readonly #setup: QueueTopics;
   readonly #ids: JobIds;
+  readonly #workerIds: JobIds;
   readonly #controls: QueueControls;
   readonly #repeats: RepeatingJobs;
   readonly #outbox: QueueOutbox<V>;
@@ -111,11 +114,12 @@ export class Queue<V = unknown, R = unknown> {
     this.#kafka = kafka;
     const names = PRIORITIES.map((priority) => jobTopic(name, priority));
     this.#topics = new Map(names.map((each) => [each, topic(each, { value })]));
-    const { producer, setup, ids } = parts;
+    const { producer, setup, ids, workerIds } = parts;
     this.#producer = producer;
     this.#setup = setup;
     this.#controls = new QueueControls(kafka, name, this.#setup);
     this.#ids = ids;
+    this.#workerIds = workerIds;
     this.#repeats = new RepeatingJobs({
       cluster: kafka.cluster,
       producer: this.#producer,
@@ -314,7 +318,13 @@ export class Queue<V = unknown, R = unknown> {
   /** Runs jobs until the run is stopped. Returning completes a job, and throwing retries it. */
   work(handler: JobHandler<V, R>, options: WorkOptions<V> = {}): Run {
     const jobTopics = [...this.#topics.values()];
-    const parts = { kafka: this.#kafka, name: this.name, jobTopics, topics: this.#setup, ids: this.#ids };
+    const parts = {
+      kafka: this.#kafka,
+      name: this.name,
+      jobTopics,
+      topics: this.#setup,
+      ids: this.#workerIds,
+    };
     return startQueueWorker(parts, handler, options);
   }
 
@@ -412,5 +422,6 @@ function getSharedParts(kafka: Kafka, name: string): SharedParts {
 function createParts(kafka: Kafka, name: string): SharedParts {
   const producer = kafka.producer({ autoCreateTopics: false });
   const setup = new QueueTopics(kafka, name);
-  return { producer, setup, ids: Kafka.track(kafka, new JobIds(kafka.cluster, setup)) };
+  const newIds = (): JobIds => Kafka.track(kafka, new JobIds(kafka.cluster, setup));
+  return { producer, setup, ids: newIds(), workerIds: newIds() };
 }
