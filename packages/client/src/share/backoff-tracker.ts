@@ -9,7 +9,7 @@ const STALL_THRESHOLD = 3;
 
 interface BackoffState {
   readonly count: number;
-  readonly error: KafkaError;
+  readonly error: KafkaError | undefined;
   /** Monotonic time at which the backoff ends, in ms. */
   readonly until: number;
 }
@@ -22,8 +22,8 @@ export class BackoffTracker<Key> {
     this.#cluster = cluster;
   }
 
-  /** Records a failure. Returns the backoff in ms. */
-  recordFailure(key: Key, error: KafkaError): number {
+  /** Records a failure, which cannot cause a stall if it has no `error`. Returns the backoff in ms. */
+  recordFailure(key: Key, error: KafkaError | undefined): number {
     const { clock, random, retryBackoff } = this.#cluster;
     const count = (this.#states.get(key)?.count ?? 0) + 1;
     const delayMs = backoff(retryBackoff, count, random);
@@ -47,6 +47,7 @@ export class BackoffTracker<Key> {
 
   /** The error of a broker or partition that keeps failing, or undefined if there is none. */
   get stallError(): KafkaError | undefined {
-    return this.#states.values().find(({ count }) => count >= STALL_THRESHOLD)?.error;
+    return this.#states.values().find(({ count, error }) => count >= STALL_THRESHOLD && error !== undefined)
+      ?.error;
   }
 }

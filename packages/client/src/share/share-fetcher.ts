@@ -404,11 +404,11 @@ export class ShareFetcher {
           partition: partitionIndex,
           broker: String(broker.id),
         });
-        if (FATAL_ERRORS.has(error.code) && !this.#isTransient(partition, error))
-          return this.#events.failed(error);
+        const reported = this.#isTransient(partition, error) ? undefined : error;
+        if (reported !== undefined && FATAL_ERRORS.has(error.code)) return this.#events.failed(error);
         isMetadataStale ||= STALE_METADATA_ERRORS.has(data.errorCode);
         healthy.delete(sharePartitionKey(partition));
-        this.#wakeAfter(this.#partitionBackoff.recordFailure(sharePartitionKey(partition), error));
+        this.#wakeAfter(this.#partitionBackoff.recordFailure(sharePartitionKey(partition), reported));
         continue;
       }
       const records = readAcquiredRecords(concatRecords(data.records), data.acquiredRecords, (offset) =>

@@ -21,7 +21,10 @@ import {
 
 import { forEachSeed, type Simulation } from '../../test-support/scripted/scripted-broker.ts';
 import { ScriptedCluster } from '../../test-support/scripted/scripted-cluster.ts';
+import { HeldRecords } from './held-records.ts';
 import { createShareConsumer, type ShareConsumer } from './share-consumer.ts';
+import { ShareFetcher } from './share-fetcher.ts';
+import { resolveShareConfig } from './share-options.ts';
 
 interface Scenario {
   readonly simulation: Simulation;
@@ -191,6 +194,26 @@ void describe('share consumer status', () => {
     context.errorCode = 0;
     await simulation.sleep(5_000);
     assert.equal(stallReason(consumer), 'running');
+  });
+
+  scenario('does not report an unassigned partition that is not initialized yet', async (context) => {
+    const { simulation, cluster, client, consumer } = context;
+    await simulation.sleep(2_000);
+    await consumer.close();
+    const config = resolveShareConfig({ group: 'g', topics: ['t'] });
+    const events = { received() {}, acknowledged() {}, failed: assert.ifError };
+    const fetcher = new ShareFetcher(client, config, 'member', ['t'], new HeldRecords(), events);
+    const partition = { topicId: cluster.topics.get('t')!.id, partition: 0 };
+    const stallAfter = async (errorCode: ErrorCode): Promise<string | undefined> => {
+      context.errorCode = errorCode;
+      await simulation.sleep(5_000);
+      return fetcher.stallError?.code;
+    };
+    fetcher.window.demand = 1;
+    fetcher.assign([{ topic: 't', partition, isExtra: true }]);
+    assert.equal(await stallAfter(ErrorCode.INVALID_REQUEST), undefined);
+    assert.equal(await stallAfter(ErrorCode.KAFKA_STORAGE_ERROR), 'KAFKA_STORAGE_ERROR');
+    await fetcher.close();
   });
 
   scenario('reports failing heartbeats', async (context) => {
