@@ -30,6 +30,7 @@ export {
   redrive,
 } from '@moldau/protocol/records/dead-letter';
 export {
+  BIGINTS_HEADER,
   DELETE_HEADER,
   FORMER_KEY_HEADER,
   FORMER_VALUE_HEADER,

@@ -3,12 +3,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import { SerdeNotReadyError } from '@moldau/client';
 import {
+  BIGINTS_HEADER,
   DELETE_HEADER,
-  FORMER_KEY_HEADER,
   FORMER_VALUE_HEADER,
   IDENTITY_HEADER,
   KEY_VALUES_HEADER,
-  KEY_VERSION_HEADER,
   REPAIR_HEADER,
 } from '@moldau/client/service';
 import { copy } from '../operators/copies.ts';
@@ -17,8 +16,8 @@ import type { RowMapping } from '../state/omitted-fields.ts';
 import { backdateTimeZero, readBackdating, readHeader, withBackdating } from '../time/backdating.ts';
 import type { Backdate, Backdating, Forward, Source, TaskContext } from '../topology/node.ts';
 import { hasLargeNumber, parseExactJson } from './change-event-json.ts';
-import { type KeyWidths, toNarrowKey } from './key-widths.ts';
-import { SENT_HEADER, takeHeader, UNVERIFIED_KEY_HEADER } from './key-versions.ts';
+import { type KeyWidths, toNarrowKey, withBigints } from './key-widths.ts';
+import { OTHER_WIDTH_HEADER, SENT_HEADER, takeHeader, UNVERIFIED_KEY_HEADER } from './key-versions.ts';
 
 /** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
 const UNAVAILABLE = '__debezium_unavailable_value';
@@ -74,9 +73,10 @@ export function readChangeEvents(
     if (identity !== undefined) checkIdentity(key, row, parseExactJson(identity) as string[], findKey);
     widths?.observe(key);
     if (event.op === 'r') takeHeader(context, REPAIR_HEADER);
-    if (event.op === 'd' || event.source?.snapshot === 'incremental') deleteOtherWidth(key, timestamp);
-    if (event.op === 'd' && identity === undefined && !isTombstone) checkDeletedKey(key, row, recordKey);
     if (source.changeTime === 'option') addHeader(context, SENT_HEADER, String(event.ts_ms));
+    const isDeleteOrCopy = event.op === 'd' || event.source?.snapshot === 'incremental';
+    deleteOtherWidths(isDeleteOrCopy ? widths?.listPossibleKeys(key) : widths?.listKnownKeys(key), timestamp);
+    if (event.op === 'd' && identity === undefined && !isTombstone) checkDeletedKey(key, row, recordKey);
     forward(key, event.op === 'd' ? null : row, timestamp);
   };
   /** Like `checkIdentity`, for an event that does not name its columns, such as Debezium's. */
@@ -90,13 +90,12 @@ export function readChangeEvents(
     else if (!isDeepStrictEqual(findKey(pick(row, names)), key))
       addHeader(context, UNVERIFIED_KEY_HEADER, '1');
   };
-  const deleteOtherWidth = (key: unknown, timestamp: number): void => {
-    if (widths === undefined) return;
-    const { headers } = context;
-    for (const other of widths.listFormerKeys(key)) {
-      takeHeader(context, KEY_VERSION_HEADER);
-      addHeader(context, FORMER_KEY_HEADER, 'replaced');
-      forward(other, null, timestamp);
+  const deleteOtherWidths = (keys: readonly unknown[] | undefined, timestamp: number): void => {
+    if (keys === undefined) return;
+    for (const key of keys) {
+      const { headers } = context;
+      addHeader(context, OTHER_WIDTH_HEADER, '1');
+      forward(key, null, timestamp);
       context.headers = headers;
     }
   };
@@ -111,21 +110,28 @@ export function readChangeEvents(
     }
   };
   const deleteFormerKey = (values: Uint8Array, timestamp: number): void => {
-    const [former = null, current] = (parseExactJson(values) as object[]).map(findKey);
+    const [former, current] = parseExactJson(values) as object[];
     const last = takeHeader(context, FORMER_VALUE_HEADER);
-    const key = last === undefined ? former : findKey(rowOf(decode(last)));
+    const bigints = takeHeader(context, BIGINTS_HEADER);
+    const key = findKey(last === undefined ? former : rowOf(decode(last)));
     if (isIncomplete(key)) return context.count('dropped');
-    // The row's next event replaces it.
-    if (isDeepStrictEqual(toNarrowKey(key), toNarrowKey(current))) return;
-    if (last === undefined && !source.value.name.includes('json')) throw new TypeError(UNTYPED_KEY);
-    forward(key, null, timestamp);
+    if (!isDeepStrictEqual(toNarrowKey(key), toNarrowKey(findKey(current)))) {
+      if (last === undefined && widths !== undefined) throw new TypeError(UNTYPED_KEY);
+      deleteOtherWidths(widths?.listPossibleKeys(key), timestamp);
+      forward(key, null, timestamp);
+    } else if (widths !== undefined && bigints !== undefined) {
+      // The row's next event replaces only this key, because its partition need not know the other widths.
+      const kept = findKey(withBigints(current!, parseExactJson(bigints) as string[])) ?? key;
+      deleteOtherWidths(widths.listPossibleKeys(kept), timestamp);
+    }
   };
   const applyTombstone = (recordKey: unknown, deletion: Uint8Array | undefined, timestamp: number): void => {
     if (deletion !== undefined) return applyEvent(recordKey, decode(deletion), timestamp, true);
     const columns = parseJsonKey(recordKey);
     const key = columns && keyOf(columns);
-    if (isIncomplete(key)) context.count('dropped');
-    else forward(key, null, timestamp);
+    if (isIncomplete(key)) return context.count('dropped');
+    deleteOtherWidths(widths?.listPossibleKeys(key), timestamp);
+    forward(key, null, timestamp);
   };
   return (recordKey, value, timestamp) => {
     const event = unwrap(value);

@@ -23,6 +23,8 @@ export const KEY_VERSIONS_KIND = 'the key versions of a table';
 export const SENT_HEADER = 'moldau.sent';
 /** Marks a delete whose key needs more columns than its record key has. */
 export const UNVERIFIED_KEY_HEADER = 'moldau.unverified';
+/** Marks the delete of an event's key in another width. It is late if that event is. */
+export const OTHER_WIDTH_HEADER = 'moldau.width';
 
 /** A row that first appears later than this after its version has no former key that could restore it. */
 const MAX_COPY_MS = days(1);
@@ -39,10 +41,11 @@ export function withKeyVersions(table: TableNode, definition: StoreDefinition): 
       const operator = table.create(context, forward);
       const input: Forward = (key, row, timestamp) => {
         const isFormer = takeHeader(context, FORMER_KEY_HEADER) !== undefined;
+        const isOtherWidth = takeHeader(context, OTHER_WIDTH_HEADER) !== undefined;
         const version = takeTime(context, KEY_VERSION_HEADER);
         const sentAt = takeTime(context, SENT_HEADER) ?? timestamp;
         const id = rows.keyOf(key);
-        if (isFormer && rows.get(id) === undefined) return;
+        if ((isFormer || isOtherWidth) && rows.get(id) === undefined) return;
         const entry = versions.progress.observed > 0 ? versions.get(id) : undefined;
         const known = entry && (decodeValue(entry.value) as number);
         if (known !== undefined) {

@@ -5,8 +5,11 @@
 // returned. Instead, the task that reads the events stores the widths that its partition has had:
 //
 //   w --> a list such as ["nn", "nb"], with a letter for each integer of a key: n number, b bigint
+//
+// Invariants:
+// - Every event deletes its row under the other widths that its partition has had.
+// - When a migration moves a row, its former partition deletes every width except the current one.
 
-import { isDeepStrictEqual } from 'node:util';
 import { SerdeNotReadyError } from '@moldau/client';
 import { decodeValue, encodeValue } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
@@ -15,8 +18,10 @@ import type { TaskContext } from '../topology/node.ts';
 export const KEY_WIDTHS_KIND = 'the key widths of a table';
 
 const WIDTHS_KEY = 'w';
-/** Each costs a record per deleted or copied row. A migration adds at most one. */
+/** Each costs a record per event. A migration adds at most one. */
 const MAX_WIDTHS = 256;
+/** Each integer of a key doubles the guesses, and each guess costs a record per deleted or copied row. */
+const MAX_GUESSED_INTEGERS = 3;
 
 export class KeyWidths {
   readonly #context: TaskContext;
@@ -42,14 +47,22 @@ export class KeyWidths {
     this.#context.put(this.#store, WIDTHS_KEY, encodeValue([...known, widths]), 0);
   }
 
-  /** Returns the other keys under which the table can have this row. */
-  listFormerKeys(key: unknown): unknown[] {
-    const { length } = widthsOf(key);
-    // Numbers always count, because a row can be older than the store, or come from another partition.
-    return [...new Set(['n'.repeat(length), ...this.#read()])]
-      .filter((widths) => widths.length === length)
+  /** Returns the other keys under which this partition can have written the row. */
+  listKnownKeys(key: unknown): unknown[] {
+    return this.#listOtherKeys(key, this.#read());
+  }
+
+  /** Adds guesses to `listKnownKeys()`, because a row can be older than the store or than its partition. */
+  listPossibleKeys(key: unknown): unknown[] {
+    return this.#listOtherKeys(key, [...new Set([...guessWidths(widthsOf(key).length), ...this.#read()])]);
+  }
+
+  #listOtherKeys(key: unknown, candidates: readonly string[]): unknown[] {
+    const own = widthsOf(key);
+    return candidates
+      .filter((widths) => widths.length === own.length && widths !== own)
       .map((widths) => withWidths(key, widths))
-      .filter((other) => !isDeepStrictEqual(other, key) && this.#hasPartition(other));
+      .filter((other) => this.#hasPartition(other));
   }
 
   #read(): string[] {
@@ -73,6 +86,21 @@ export class KeyWidths {
 /** Returns the key with numbers in place of its bigints. */
 export function toNarrowKey(key: unknown): unknown {
   return mapIntegers(key, Number);
+}
+
+/** Returns a row from JSON with bigints in some columns, as a binary format decodes it. */
+export function withBigints(row: object, columns: readonly string[]): object {
+  return Object.fromEntries(
+    Object.entries(row).map(([name, cell]) => [
+      name,
+      columns.includes(name) ? mapIntegers(cell, BigInt) : cell,
+    ]),
+  );
+}
+
+function guessWidths(length: number): string[] {
+  if (length > MAX_GUESSED_INTEGERS) return ['n'.repeat(length), 'b'.repeat(length)];
+  return length === 0 ? [''] : guessWidths(length - 1).flatMap((widths) => [`${widths}n`, `${widths}b`]);
 }
 
 function widthsOf(key: unknown): string {

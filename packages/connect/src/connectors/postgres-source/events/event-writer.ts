@@ -10,6 +10,7 @@
 // Invariant: the events without a key go to partition 0, so they stay in order.
 
 import {
+  BIGINTS_HEADER,
   DELETE_HEADER,
   FORMER_KEY_HEADER,
   FORMER_VALUE_HEADER,
@@ -243,10 +244,12 @@ export class EventWriter {
   /** The delete has no old row, because the key does not fit the table's columns. */
   addFormerKey(format: TableFormat, former: FormerKey, origin: Origin, lsn: number): void {
     const { kind, bytes: keyBytes, partition, types, lastValue } = former;
+    const bigints = format.rowSchema.fields!.filter(({ type }) => type === 'int64').map(({ field }) => field);
     const headers: Header[] = [
       ...this.#headers,
       [FORMER_KEY_HEADER, kind],
       [KEY_VALUES_HEADER, former.values],
+      [BIGINTS_HEADER, JSON.stringify(bigints)],
       [KEY_VERSION_HEADER, String(this.#keyVersions.get(format.topic))],
     ];
     if (lastValue !== null && !format.hidesColumns) headers.push([FORMER_VALUE_HEADER, lastValue]);
