@@ -139,12 +139,12 @@ async function expectRedriven(
   expected: readonly RecordContent[],
   redrive: () => Promise<unknown>,
 ) {
-  const end = async () =>
-    (await kafka.admin.offsets.list({ topic: INPUT, partition: 0, at: 'latest' })).offset;
-  const start = await end();
+  const { offset: start } = await kafka.admin.offsets.list({ topic: INPUT, partition: 0, at: 'latest' });
   await redrive();
-  assert.equal((await end()) - start, expected.length);
-  const stored = await read(kafka, INPUT, start, expected.length);
+  // A transaction marker also takes an offset, so this record marks the end.
+  const last = await kafka.producer().send(INPUT, { value: null });
+  const stored = await read(kafka, INPUT, start, expected.length + 1);
+  assert.equal(stored.pop()!.offset, last.offset);
   assert.deepEqual(new Set(stored.map(({ content }) => content)), new Set(expected));
 }
 

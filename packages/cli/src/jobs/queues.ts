@@ -187,7 +187,7 @@ function toRow(queue: Queue): (string | null)[] {
   const state = queue.isPaused === true ? 'paused' : 'active';
   const counts = COUNTS.map((name) => {
     const count = queue[name];
-    const isEstimate = !queue.isExact && count !== 0 && (name === 'waiting' || name === 'scheduled');
+    const isEstimate = !queue.isExact && count !== 0 && ['waiting', 'scheduled', 'dead'].includes(name);
     return count === null ? null : `${isEstimate ? 'about ' : ''}${formatCount(count)}`;
   });
   return [

@@ -7,6 +7,7 @@
 import { sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import {
+  isJobLookup,
   type JobOperation,
   type JobResult,
   MAX_JOB_OPERATIONS,
@@ -49,15 +50,15 @@ export class JobIds {
    *
    * @throws KafkaError, with code TOO_MANY_JOB_IDS if the broker has no memory for the operation
    */
-  async apply(operation: JobOperation): Promise<JobResult> {
+  async apply(operation: JobOperation, timeoutMs = TIMEOUT_MS): Promise<JobResult> {
     const { clock, closed } = this.#cluster;
     let json = Buffer.from(JSON.stringify(operation));
     for (;;) {
-      const deadline = clock.monotonic() + TIMEOUT_MS;
+      const deadline = clock.monotonic() + timeoutMs;
       const pending = {
         json,
         deadline,
-        isLookup: operation.type === 'get',
+        isLookup: isJobLookup(operation),
         ...Promise.withResolvers<JobResult>(),
       };
       this.#pending.push(pending);

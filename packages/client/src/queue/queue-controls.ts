@@ -6,7 +6,9 @@
 
 import { inspect } from 'node:util';
 import { forEachConcurrent } from '@moldau/primitives';
+import type { RecordCursor } from '@moldau/protocol/records';
 import { SCHEDULE_HEADER_PREFIX, scheduleTopicOf } from '@moldau/protocol/records/schedule';
+import type { Cluster } from '../cluster/cluster.ts';
 import { retryTopic } from '../consumer/retry-topic.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
@@ -14,6 +16,7 @@ import type { Kafka } from '../kafka.ts';
 import { recordsOf } from '../service/partition-cursor.ts';
 import { StateReader } from '../service/state-reader.ts';
 import { jobTopic, PRIORITIES } from './job-record.ts';
+import { countObsoleteJobs } from './obsolete-jobs.ts';
 import type { QueueTopics } from './queue-topics.ts';
 
 export const PAUSED = 'moldau.share.paused';
@@ -36,7 +39,7 @@ export interface JobCounts {
   readonly running: number;
   /** For how many ms the oldest waiting job has been due. Undefined if none waits. */
   readonly oldestWaitingMs: number | undefined;
-  /** False if the counts are upper bounds, because the brokers have not read all of a large backlog yet. */
+  /** False for upper bounds: a large backlog is not counted yet, or `NAME.ids` is unreadable. */
   readonly isExact: boolean;
 }
 
@@ -76,11 +79,16 @@ export class QueueControls {
     await this.#setup.requireMoldau('job counts');
     const backlog = await this.#kafka.admin.shareGroups.backlog(this.#group.name, this.#topics);
     const ages = backlog.flatMap(({ oldestWaitingMs }) => oldestWaitingMs ?? []);
+    const oldestMs = Math.max(0, ...ages);
+    const records = backlog.reduce((sum, each) => sum + each.waiting, 0);
+    const obsolete =
+      records === 0 ? { due: 0 } : await countObsoleteJobs(this.#kafka, this.#group.name, oldestMs);
+    const waiting = Math.max(0, records - (obsolete?.due ?? 0));
     return {
-      waiting: backlog.reduce((sum, { waiting }) => sum + waiting, 0),
+      waiting,
       running: backlog.reduce((sum, { running }) => sum + running, 0),
-      oldestWaitingMs: ages.length === 0 ? undefined : Math.max(...ages),
-      isExact: backlog.every(({ isExact }) => isExact),
+      oldestWaitingMs: ages.length === 0 || waiting === 0 ? undefined : oldestMs,
+      isExact: obsolete !== undefined && backlog.every(({ isExact }) => isExact),
     };
   }
 
@@ -98,28 +106,37 @@ export class QueueControls {
 
   /** Cancels the schedules in a schedule topic that do not repeat. Returns their number. */
   async #cancelDelayed(topic: string): Promise<number> {
-    const { cluster } = this.#kafka;
-    const ids = new Set<string>();
-    await new StateReader(cluster, {
-      topic,
-      partitions: [0],
-      signal: cluster.closed,
-      apply(batch) {
-        for (const record of recordsOf(batch)) {
-          // Latin-1 preserves any bytes.
-          const id = Buffer.from(record.key!).toString('latin1');
-          const repeats = REPEAT_HEADERS.some((name) => record.findHeader(name) !== undefined);
-          if (record.hasValue && !repeats) ids.add(id);
-          else ids.delete(id);
-        }
-      },
-    }).readToEnd('high-watermark');
+    const ids = await findSchedules(this.#kafka.cluster, topic, () => true);
     await using producer = this.#kafka.producer({ autoCreateTopics: false });
     await forEachConcurrent(ids, CONCURRENT_CANCELS, async (id) => {
       await producer.send(topic, { key: Buffer.from(id, 'latin1'), value: null });
     });
     return ids.size;
   }
+}
+
+/** Returns the ids, as Latin-1, of the matching schedules in a schedule topic that do not repeat. */
+export async function findSchedules(
+  cluster: Cluster,
+  topic: string,
+  matches: (record: RecordCursor) => boolean,
+): Promise<Set<string>> {
+  const ids = new Set<string>();
+  await new StateReader(cluster, {
+    topic,
+    partitions: [0],
+    signal: cluster.closed,
+    apply(batch) {
+      for (const record of recordsOf(batch)) {
+        // Latin-1 preserves any bytes.
+        const id = Buffer.from(record.key!).toString('latin1');
+        const repeats = REPEAT_HEADERS.some((name) => record.findHeader(name) !== undefined);
+        if (record.hasValue && !repeats && matches(record)) ids.add(id);
+        else ids.delete(id);
+      }
+    },
+  }).readToEnd('high-watermark');
+  return ids;
 }
 
 function toConfigs(limit: RateLimit): Record<string, number> {

@@ -5,7 +5,7 @@
 //
 // Invariants:
 // - A record is acknowledged only after its id's state is durable, so a crash cannot leave the id taken.
-// - An unavailable broker or a missing permission does not use an attempt.
+// - An unavailable or full broker, or a missing permission, does not use an attempt.
 // - A job without an id causes no request.
 
 import {
@@ -23,6 +23,7 @@ import type { FailureHooks } from '../consumer/run/failure-handler.ts';
 import { type Run, startRun } from '../consumer/run/run.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import { PermanentError } from '../errors/permanent-error.ts';
+import { PostponedError } from '../errors/postponed-error.ts';
 import type { Kafka } from '../kafka.ts';
 import { withAbort } from '../producer/send-many.ts';
 import { SupervisedLoop } from '../service/supervised-loop.ts';
@@ -38,6 +39,7 @@ import type { ShareRecord } from '../share/share-record.ts';
 import type { AnyTopic } from '../topic.ts';
 import type { JobIds } from './job-ids.ts';
 import { JOB_RETRY_HEADER, readRetry } from './job-record.ts';
+import { watchForLostJobs } from './lost-jobs.ts';
 import type { QueueTopics } from './queue-topics.ts';
 
 const DEFAULT_MAX_RECORDS = 500;
@@ -99,6 +101,7 @@ export function startQueueWorker<V>(parts: QueueParts, handler: JobHandler<V>, o
       if (isStopped()) return;
       const signal = AbortSignal.any([stop, worker.ended.signal]);
       const hooked = { ...options, handler: worker.handle, signal, [QUEUE_HOOKS]: worker };
+      void watchForLostJobs(parts, signal);
       await consumer.run(hooked);
       worker.ended.signal.throwIfAborted();
     } finally {
@@ -115,6 +118,7 @@ class QueueWorker implements FailureHooks {
   readonly loop: SupervisedLoop;
   readonly #parts: QueueParts;
   readonly #handler: JobHandler;
+  #nextWarningAt = -Infinity;
 
   constructor(parts: QueueParts, handler: JobHandler) {
     this.#parts = parts;
@@ -159,6 +163,18 @@ class QueueWorker implements FailureHooks {
     await untimed(this.#apply({ type: 'complete', id, token, record, ...encodeResult(result) }, call));
   }
 
+  #postpone(err: KafkaError): PostponedError {
+    const { clock, logger } = this.#parts.kafka.cluster;
+    const postponed = new PostponedError(err.message, { cause: err });
+    if (clock.monotonic() < this.#nextWarningAt) return postponed;
+    this.#nextWarningAt = clock.monotonic() + postponed.delay;
+    logger.warn(
+      { event: 'queue.jobs_postponed', group: this.#parts.name, err },
+      'jobs wait until the broker has memory for their ids',
+    );
+    return postponed;
+  }
+
   async #apply(operation: JobOperation, call?: JobContext): Promise<JobResult> {
     try {
       return await this.loop.retry(() => this.#parts.ids.apply(operation));
@@ -166,7 +182,7 @@ class QueueWorker implements FailureHooks {
       // Only finishing other jobs frees the broker's memory, so the worker must not stop or wait.
       if (error instanceof KafkaError && error.code === 'TOO_MANY_JOB_IDS') {
         if (operation.type === 'fail') return { outcome: 'full' };
-        throw error;
+        throw this.#postpone(error);
       }
       // Another client has added a job with an id on Apache Kafka. That must not stop the other jobs.
       if (error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') {

@@ -4,7 +4,7 @@
 // Invariant: a job is sent only after its topic exists with configs under which the job cannot expire.
 
 import { inspect } from 'node:util';
-import type { NewJob } from '@moldau/protocol/records/job';
+import type { JobClaim, NewJob } from '@moldau/protocol/records/job';
 import type { RepeatRule } from '@moldau/protocol/records/schedule';
 import type { Run } from '../consumer/run/run.ts';
 import { checkOptions } from '../errors/check-options.ts';
@@ -54,12 +54,12 @@ export interface OperatedQueue extends AsyncDisposable {
   /**
    * Adds the job of a dead letter again if its id is dead. The dead letter is `obsolete` if the job has
    * finished since, or if a later job has the id. An id is `unfinished` until its failure is reported.
+   * It is `contested` while a later job is being added, which can still fail.
    */
   revive(
-    id: string,
-    origin: { readonly topic: string; readonly partition: number; readonly offset: number },
+    dead: JobClaim,
     record: JobRecord<Uint8Array | null>,
-  ): Promise<'redriven' | 'obsolete' | 'unfinished' | 'forgotten'>;
+  ): Promise<'redriven' | 'obsolete' | 'unfinished' | 'contested' | 'forgotten'>;
 }
 
 /** What the queue objects with one name and one client have in common. */
@@ -142,16 +142,22 @@ export class Queue<V = unknown, R = unknown> {
     return {
       jobs,
       [Symbol.asyncDispose]: () => jobs.#producer.close(),
-      async revive(id, origin, record) {
-        const { job } = await jobs.#ids.apply({ type: 'get', id });
-        if (job === undefined) return 'forgotten';
-        const isOwn = job.record === `${origin.topic}/${origin.partition}/${origin.offset}`;
+      async revive(dead, record) {
+        const { job, isRetried } = await jobs.#ids.apply({ type: 'get', ...dead });
+        if (job === undefined) return isRetried === true ? 'obsolete' : 'forgotten';
+        const isOwn = job.record === dead.record;
         if (isOwn && job.finishedAt === undefined) return 'unfinished';
+        const replaces = dead.token ?? dead.record;
         // An interrupted redrive leaves the id unconfirmed.
         const isUnconfirmed = job.senders !== undefined;
+        if (isUnconfirmed && job.replaces !== replaces) return 'contested';
         if (!isOwn && !isUnconfirmed) return 'obsolete';
-        const next = newJob(name, id, { priority: priorityOf(name, job.topic) }, jobs.#ids.newToken());
-        const isAdded = await jobs.#register({ type: 'revive', ...next }, topic(next.topic), record);
+        const next = newJob(name, dead.id, { priority: priorityOf(name, job.topic) }, jobs.#ids.newToken());
+        const isAdded = await jobs.#register(
+          { type: 'revive', ...next, replaces },
+          topic(next.topic),
+          record,
+        );
         return isAdded || isUnconfirmed ? 'redriven' : 'obsolete';
       },
     };
@@ -254,7 +260,8 @@ export class Queue<V = unknown, R = unknown> {
     if (dead?.state !== 'dead') return false;
     const record = await findDeadJob(this.#kafka.cluster, this.name, id, dead.token);
     const job = newJob(this.name, id, { priority: priorityOf(this.name, dead.topic) }, this.#ids.newToken());
-    return await this.#register({ type: 'revive', ...job }, topic(job.topic), record);
+    const replaces = dead.token ?? dead.record;
+    return await this.#register({ type: 'revive', ...job, replaces }, topic(job.topic), record);
   }
 
   /**

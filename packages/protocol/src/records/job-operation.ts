@@ -52,7 +52,7 @@ export interface StoredJob {
   readonly resultError?: string | undefined;
 }
 
-export interface NewJob extends Pick<StoredJob, 'topic' | 'window' | 'dueAt'> {
+export interface NewJob extends Pick<StoredJob, 'topic' | 'window' | 'dueAt' | 'replaces'> {
   readonly id: string;
   readonly token: string;
   readonly delay?: number | undefined;
@@ -79,8 +79,23 @@ export type JobOperation =
       StoredJob,
       'token' | 'progress' | 'result' | 'resultError'
     >)
-  | { readonly type: 'get'; readonly id: string }
+  // With the claim of a dead letter, `get` also says whether that job was retried.
+  | ({ readonly type: 'get'; readonly id: string } & Partial<JobClaim>)
+  // Counts the obsolete records, except those that were due and obsolete more than `age` ms ago.
+  | { readonly type: 'count'; readonly age: number }
+  // Looks for a job that has been due and unchanged since `dueAt`, or for `age` ms. `expire` makes them dead.
+  | { readonly type: 'overdue'; readonly age?: number; readonly dueAt?: number }
+  | { readonly type: 'expire'; readonly dueAt: number }
   | { readonly type: 'purge'; readonly token: string; readonly force?: boolean };
+
+/** The operations on one id. */
+export type IdOperation = Extract<JobOperation, { readonly id: string }>;
+
+/** The records of canceled and duplicate jobs that no worker has skipped yet. */
+export interface ObsoleteCounts {
+  readonly due: number;
+  readonly delayed: number;
+}
 
 export interface JobResult {
   /**
@@ -95,6 +110,11 @@ export interface JobResult {
   readonly commandOffset?: number;
   /** The result of `get`. It has `dueAt` only until then. */
   readonly job?: StoredJob;
+  readonly isRetried?: boolean;
+  /** The result of `count`. */
+  readonly obsolete?: ObsoleteCounts;
+  /** If `overdue` has found a job, the time with which it has compared. */
+  readonly dueAt?: number;
 }
 
 interface ReceivedJob {
@@ -127,6 +147,7 @@ const FIELDS = new Map<string, (value: unknown) => boolean>(
     addedAt: isNumber,
     window: isNumber,
     delay: isNumber,
+    age: isNumber,
     dueAt: isNumber,
     finishedAt: isNumber,
     attempts: isNumber,
@@ -148,6 +169,9 @@ const REQUIRED = new Map<unknown, readonly string[]>(
     complete: ['id', 'record'],
     progress: ['id', 'record'],
     get: ['id'],
+    count: ['age'],
+    overdue: [],
+    expire: ['dueAt'],
     purge: ['token'],
   } satisfies Record<JobOperation['type'], string[]>),
 );
@@ -157,6 +181,11 @@ export function decodeJobOperation(bytes: Uint8Array): JobOperation | undefined 
   const operation = decodeObject<JobOperation>(bytes, ['type']);
   if (operation === undefined) return undefined;
   return REQUIRED.get(operation.type)?.every((name) => name in operation) === true ? operation : undefined;
+}
+
+/** A lookup needs READ on `Q.ids`, and any other operation needs WRITE. */
+export function isJobLookup({ type }: JobOperation): boolean {
+  return type === 'get' || type === 'count';
 }
 
 export function decodeStoredJob(bytes: Uint8Array): StoredJob | undefined {

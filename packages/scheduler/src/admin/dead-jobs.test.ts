@@ -26,12 +26,16 @@ function setUp(letters: Record<string, string>[], { end = letters.length, reads 
     if (topic === 'denied') throw new Error('denied');
     events.push(`send ${Buffer.from(value).toString()} to ${topic}`);
   };
-  const disposable = { [Symbol.asyncDispose]: async () => {} };
+  const transaction = (body: (tx: object) => unknown) => body({ send, sendOffsets() {} });
   let start = 0;
   const kafka = {
     cluster: { ...memory.kafka.cluster, topics: async () => new Map([['dlq.g', topic]]) },
     admin: {
-      groups: { describe: async () => [{ value: { type: 'share', members: [] } }] },
+      groups: {
+        describe: async () => [{ value: { type: 'share', members: [] } }],
+        committed: async () => [],
+        delete() {},
+      },
       shareGroups: { offsets: async () => [{ topic: reads }] },
       offsets: { list: async ({ at }: { at: string }) => ({ offset: at === 'latest' ? end : start }) },
       topics: {
@@ -42,7 +46,7 @@ function setUp(letters: Record<string, string>[], { end = letters.length, reads 
         },
       },
     },
-    producer: () => ({ send, ...disposable }),
+    producer: () => ({ transaction, close() {} }),
   } as unknown as Kafka;
   const call = { signal: new AbortController().signal, timeout: 1000 };
   const redrive = async (...to: string[]) => {

@@ -7,17 +7,16 @@
 //             ──> the end of dlq.GROUP, if the dead letter is not a complete copy of one of the selected jobs
 //
 // Invariants:
-// - A dead letter is deleted only after its copy is acknowledged. An interruption can duplicate a job.
-// - In one process, the redrives of a group run one at a time. Those of two processes can duplicate a job.
+// - A dead letter is deleted only after its copy is committed.
+// - A dead letter is copied once: its id ensures that, or else the transaction in redrive-progress.ts.
+// - In one process, the redrives of a group run one at a time. That of another process fences them.
 // - A worker can forge dead-letter headers and its subscription, so neither chooses a destination.
 
-import { type Kafka, KafkaError, type Producer, type TopicPartition } from '@moldau/client';
+import { type Kafka, KafkaError, type TopicPartition, type Transaction } from '@moldau/client';
 import {
-  JOB_ID_HEADER,
   JOB_TOKEN_HEADER,
   JobQueue,
   LazyHeaders,
-  MAX_FAILED_RECORD_BYTES,
   type OperatedQueue,
   type RecordContent,
   recordsOf,
@@ -28,9 +27,10 @@ import {
   StateReader,
 } from '@moldau/client/service';
 import { invariant, KeyedMutex } from '@moldau/primitives';
-import { MAX_JOB_ID_BYTES } from '@moldau/protocol/records/job';
+import { readJobClaim } from '@moldau/protocol/records/job';
 import { hasIdOrKey } from './find-jobs.ts';
 import { findQueue } from './queues.ts';
+import { RedriveProgress } from './redrive-progress.ts';
 import type { CallOptions } from './schedules.ts';
 
 /** By group. Clients share it, because the users of a console do not share a client. */
@@ -56,7 +56,7 @@ export type RedriveResult = Readonly<Record<Outcome, number>>;
 
 /**
  * Redrives the jobs that are dead at the time of the call. Requires READ, WRITE and DELETE on the dead-letter
- * topic.
+ * topic, and the transactional id and the group `moldau-redrive.GROUP`.
  *
  * @param to the topics to which jobs may be sent back. A queue or a group with a retry topic needs none.
  * @param only selects the jobs with this id or key. The others are rewritten in order, and count as kept.
@@ -80,18 +80,24 @@ export async function redriveDeadJobs(
   await using queue = kind === 'queue' ? JobQueue.operate(kafka, group) : undefined;
   const destination = { group, topics: allowed, readsRetries: hasRetryTopic, queue, only };
   const result = { redriven: 0, obsolete: 0, kept: 0 };
-  const partitions =
-    (await cluster.topics([topic], { ...call, allowMissing: true })).get(topic)?.partitions ?? [];
-  await using producer = kafka.producer({ autoCreateTopics: false, maxRequestSize: MAX_FAILED_RECORD_BYTES });
+  const metadata = (await cluster.topics([topic], { ...call, allowMissing: true })).get(topic);
+  if (metadata === undefined) return result;
   await redrives.run(group, async () => {
-    for (const { partition } of partitions) {
-      for await (const letters of drainPartition(kafka, { topic, partition }, call)) {
-        const outcomes = await Promise.all(
-          letters.map((letter) => redriveJob(producer, letter, destination)),
+    await using progress = new RedriveProgress(
+      kafka,
+      group,
+      Buffer.from(metadata.id ?? []).toString('base64url'),
+      call,
+    );
+    for (const { partition } of metadata.partitions) {
+      for await (const { letters, offset } of drainPartition(kafka, { topic, partition }, progress, call)) {
+        const outcomes = await progress.commit({ topic, partition, offset }, (tx) =>
+          Promise.all(letters.map((letter) => redriveJob(tx, letter, destination))),
         );
         for (const outcome of outcomes) result[outcome]++;
       }
     }
+    await progress.clear();
   });
   return result;
 }
@@ -100,15 +106,20 @@ export async function redriveDeadJobs(
 async function* drainPartition(
   kafka: Kafka,
   at: TopicPartition,
+  progress: RedriveProgress,
   call: CallOptions,
-): AsyncGenerator<DeadLetter[]> {
+): AsyncGenerator<{ letters: DeadLetter[]; offset: number }> {
   const { admin, cluster } = kafka;
-  const committed = { ...call, isolation: 'read_committed' } as const;
-  const { offset: start } = await admin.offsets.list({ ...at, at: 'earliest' }, committed);
-  const { offset: end } = await admin.offsets.list({ ...at, at: 'latest' }, committed);
-  if (start >= end) return;
-  // Deleting nothing checks the permission before any job is duplicated.
-  await admin.topics.deleteRecords({ ...at, before: start }, call);
+  const list = async (which: 'earliest' | 'latest', isolation: 'read_committed' | 'read_uncommitted') =>
+    (await admin.offsets.list({ ...at, at: which }, { ...call, isolation })).offset;
+  const earliest = await list('earliest', 'read_committed');
+  if (earliest >= (await list('latest', 'read_uncommitted'))) return;
+  // Deleting nothing checks the permission before any job is copied.
+  await admin.topics.deleteRecords({ ...at, before: earliest }, call);
+  const copied = await progress.read(at);
+  if (copied > earliest) await admin.topics.deleteRecords({ ...at, before: copied }, call);
+  const start = await list('earliest', 'read_committed');
+  const end = await list('latest', 'read_committed');
   const letters: DeadLetter[] = [];
   const reader = new StateReader(cluster, {
     topic: at.topic,
@@ -125,20 +136,20 @@ async function* drainPartition(
   let position = start;
   while (position < end) {
     await reader.readTo(at.partition, position + 1);
-    yield letters.splice(0);
     position = Math.min(end, reader.position(at.partition));
+    yield { letters: letters.splice(0), offset: position };
     await admin.topics.deleteRecords({ ...at, before: position }, call);
   }
 }
 
 async function redriveJob(
-  producer: Producer,
+  tx: Transaction,
   letter: DeadLetter,
   { group, topics, readsRetries, queue, only }: Destination,
 ): Promise<Outcome> {
   const { content } = letter;
   const keep = async (): Promise<'kept'> => {
-    await producer.send(letter.topic, {
+    await tx.send(letter.topic, {
       ...content,
       partition: letter.partition,
       timestamp: letter.timestamp,
@@ -156,20 +167,21 @@ async function redriveJob(
   if (topics.length > 0 && !topics.includes(job.topic)) return await keep();
   const { key, value } = record;
   const headers = [...job.headers];
-  const id = job.headers.text(JOB_ID_HEADER) ?? '';
-  if (queue !== undefined && id !== '' && id.length <= MAX_JOB_ID_BYTES) {
+  const dead = readJobClaim(job, 0);
+  if (queue !== undefined && dead !== undefined) {
     const withoutToken = headers.filter(([name]) => name !== JOB_TOKEN_HEADER);
-    const outcome = await queue.revive(id, job, { key, value, headers: withoutToken });
+    const outcome = await queue.revive(dead, { key, value, headers: withoutToken });
     if (outcome === 'redriven' || outcome === 'obsolete') return outcome;
+    if (outcome === 'contested') return await keep();
     // Only a retry keeps the position that owns the id. A new record would be skipped as a duplicate.
     if (outcome === 'unfinished' && !readsRetries) return await keep();
   }
   if (readsRetries) {
     const added = retryHeaders(job, 0, undefined);
-    await producer.send(retryTopic(group), { key, value, headers: [...headers, ...added] });
+    await tx.send(retryTopic(group), { key, value, headers: [...headers, ...added] });
   } else {
     invariant(topics.includes(job.topic), 'a dead letter has chosen its own destination');
-    await producer.send(job.topic, { key, value, headers });
+    await tx.send(job.topic, { key, value, headers });
   }
   return 'redriven';
 }

@@ -8,21 +8,21 @@
 import { type JobInfo, type Kafka, KafkaError, type TopicPartition } from '@moldau/client';
 import {
   findOrigin,
+  findRetriedJobs,
   JOB_ID_HEADER,
   JobQueue,
   LazyHeaders,
   type RecordContent,
-  recordsOf,
   restoreRetry,
   retryTopic,
-  StateReader,
 } from '@moldau/client/service';
-import type { RecordCursor } from '@moldau/protocol/records';
-import { MAX_JOB_ID_BYTES } from '@moldau/protocol/records/job';
+import { type JobClaim, MAX_JOB_ID_BYTES } from '@moldau/protocol/records/job';
 import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
 import { toText } from '../log/schedule-counter.ts';
 import { decodeStored, viewSchedule } from '../log/schedule-window.ts';
+import { readDeadJob } from './count-dead-jobs.ts';
 import { dueTopics, findQueue, type QueueLayout } from './queues.ts';
+import { type Position, scanTopic, toContent } from './scan-topic.ts';
 import type { CallOptions, ScanOptions } from './schedules.ts';
 
 const MAX_JOBS = 100;
@@ -43,10 +43,6 @@ export interface FoundJob {
   /** When a delayed job is due, when a job died or its id finished, or else when it was added. */
   readonly timeMs: number;
   readonly value: string | null;
-}
-
-interface Position extends TopicPartition {
-  readonly offset: number;
 }
 
 /** The jobs by the position of their first record, in the order in which they were found. */
@@ -71,14 +67,14 @@ export async function findJobs(
   const stateAt = await readStates(kafka, queue, call);
   const jobs: Jobs = new Map();
   for (const topic of dueTopics(queue))
-    await scan(kafka, topic, options, (record, at) => {
+    await scanTopic(kafka, topic, options, (record, at) => {
       const content = toContent(record);
       if (hasIdOrKey(content, idOrKey))
         keepLatest(jobs, ...toJob(group, content, at, stateAt(at), record.timestamp));
     });
   for (const topic of [...queue.topics, retryTopic(group)]) {
     const pending = new Map<string, [string, FoundJob]>();
-    await scan(kafka, scheduleTopicOf(topic), options, (record, at) => {
+    await scanTopic(kafka, scheduleTopicOf(topic), options, (record, at) => {
       const id = toText(record.key!);
       pending.delete(id);
       if (!record.hasValue) return;
@@ -147,14 +143,15 @@ async function readStates({ admin }: Kafka, queue: QueueLayout, call: CallOption
   };
 }
 
-function addDeadJobs(
+async function addDeadJobs(
   kafka: Kafka,
   queue: QueueLayout,
   idOrKey: string | undefined,
   jobs: Jobs,
   options: ScanOptions,
 ): Promise<void> {
-  return scan(kafka, queue.deadLetterTopic, options, (record, at) => {
+  const claims = new Map<string, JobClaim>();
+  await scanTopic(kafka, queue.deadLetterTopic, options, (record, at) => {
     const content = toContent(record);
     if (idOrKey !== undefined && !hasIdOrKey(content, idOrKey)) return;
     const origin = findOrigin(content);
@@ -163,7 +160,11 @@ function addDeadJobs(
     const count = Number(headers.text('moldau.dlt.attempts') ?? headers.text('__dlq.errors.delivery.count'));
     const attempts = Number.isSafeInteger(count) ? count : null;
     keepLatest(jobs, position, { ...job, attempts, lastError: origin?.reason ?? null });
+    const claim = readDeadJob(queue.group, content, record.timestamp);
+    if (claim !== undefined) keepLatest(claims, position, claim);
   });
+  for (const { record } of (await findRetriedJobs(kafka, queue.group, [...claims.values()])) ?? [])
+    jobs.delete(record);
 }
 
 function toJob(
@@ -193,49 +194,6 @@ function toJob(
       value: text(content.value),
     },
   ];
-}
-
-/** Visits the committed records that a topic has now. A topic that does not exist has none. */
-async function scan(
-  { admin, cluster }: Kafka,
-  topic: string,
-  { pace, ...call }: ScanOptions,
-  visit: (record: RecordCursor, at: Position) => void,
-): Promise<void> {
-  const metadata = (await cluster.topics([topic], { ...call, allowMissing: true })).get(topic);
-  for (const { partition } of metadata?.partitions ?? []) {
-    const committed = { ...call, isolation: 'read_committed' } as const;
-    const { offset: startOffset } = await admin.offsets.list({ topic, partition, at: 'earliest' }, committed);
-    const { offset: end } = await admin.offsets.list({ topic, partition, at: 'latest' }, committed);
-    let bytes = 0;
-    const reader = new StateReader(cluster, {
-      topic,
-      partitions: [partition],
-      startOffset,
-      signal: call.signal,
-      apply(batch) {
-        for (const record of recordsOf(batch)) {
-          bytes += record.sizeInBytes;
-          visit(record, { topic, partition, offset: record.offset });
-        }
-      },
-    });
-    while (reader.position(partition) < end) {
-      await reader.readTo(partition, reader.position(partition) + 1);
-      await pace?.(bytes);
-      bytes = 0;
-    }
-  }
-}
-
-function toContent({
-  key,
-  value,
-  headers,
-}: Pick<RecordCursor, 'key' | 'value'> & {
-  readonly headers: Readonly<RecordCursor['headers']>;
-}): RecordContent {
-  return { key, value, headers: headers.map((each) => [each.key, each.value]) };
 }
 
 function keepLatest<Value>(map: Map<string, Value>, key: string, value: Value): void {

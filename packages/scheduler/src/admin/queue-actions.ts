@@ -5,6 +5,7 @@
 
 import { type Kafka, KafkaError } from '@moldau/client';
 import { hasQueueExtensions, JobQueue, PAUSED } from '@moldau/client/service';
+import { countDeadJobs } from './count-dead-jobs.ts';
 import { redriveDeadJobs, type RedriveResult } from './dead-jobs.ts';
 import { listDeadJobs } from './find-jobs.ts';
 import { dueTopics, findQueue } from './queues.ts';
@@ -42,13 +43,16 @@ export async function purgeDeadJobs(kafka: Kafka, group: string, call: CallOptio
   const { admin, cluster } = kafka;
   const { deadLetterTopic: topic } = await findQueue(kafka, group, call);
   const metadata = (await cluster.topics([topic], { ...call, allowMissing: true })).get(topic);
-  let purged = 0;
+  const ends = [];
+  let offsets = 0;
   for (const { partition } of metadata?.partitions ?? []) {
     const start = await admin.offsets.list({ topic, partition, at: 'earliest' }, call);
     const end = await admin.offsets.list({ topic, partition, at: 'latest' }, call);
-    await admin.topics.deleteRecords({ topic, partition, before: end.offset }, call);
-    purged += end.offset - start.offset;
+    ends.push({ topic, partition, before: end.offset });
+    offsets += end.offset - start.offset;
   }
+  const purged = (await countDeadJobs(kafka, group, offsets, call)) ?? offsets;
+  for (const end of ends) await admin.topics.deleteRecords(end, call);
   return purged;
 }
 

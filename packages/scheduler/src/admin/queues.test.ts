@@ -47,6 +47,10 @@ async function describe({ isMoldau = true, hasReport = true } = {}) {
     describe: async (groups: string[]) =>
       toResults(groups, (group) => ({ group, members: group === 'b' ? [member] : [] })),
   });
+  const findTopics = kafka.cluster.topics.bind(kafka.cluster);
+  // The caller may not read the dead letters, so their offsets count.
+  kafka.cluster.topics = (names, options) =>
+    [...names].includes('dlq.b') ? Promise.reject(DENIED) : findTopics(names, options);
   Object.assign(kafka.admin.topics, {
     describe: async (topics: string[]) => toResults(topics, (topic) => deadLetters[topic]),
   });

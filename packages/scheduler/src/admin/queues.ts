@@ -3,15 +3,25 @@
 //   waiting     the partition leaders, or the group's lag on Apache Kafka
 //   running     the records that workers hold, which only Moldau reports
 //   scheduled   the scheduler's checkpoints for the group's topics and for its retry topic
-//   dead        the offsets of the group's default dead-letter topic
+//   dead        the group's default dead-letter topic
+//
+// The records of canceled and retried jobs are then subtracted.
 //
 // Invariant: a count that the cluster does not report, or that the caller may not see, is null and never 0.
 
 import { type Kafka, KafkaError } from '@moldau/client';
 import type { GroupDescription } from '@moldau/client/admin';
-import { defaultDeadLetterTopic, jobTopic, PAUSED, PRIORITIES, retryTopic } from '@moldau/client/service';
+import {
+  countObsoleteJobs,
+  defaultDeadLetterTopic,
+  jobTopic,
+  PAUSED,
+  PRIORITIES,
+  retryTopic,
+} from '@moldau/client/service';
 import { forEachConcurrent } from '@moldau/primitives';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
+import { countDeadJobs } from './count-dead-jobs.ts';
 import { type CallOptions, ignoreDenial, readReports } from './schedules.ts';
 
 const QUEUE_CONFIG = 'moldau.retention.share.group';
@@ -32,7 +42,7 @@ export interface QueueLayout {
 export interface Queue extends QueueLayout {
   readonly workers: number;
   readonly isPaused: boolean | null;
-  /** False if `waiting` is an upper bound, or if `scheduled` is an estimate. */
+  /** False if `waiting` or `dead` is an upper bound, or if `scheduled` is an estimate. */
   readonly isExact: boolean;
   /** On Apache Kafka, it includes the running jobs, transaction markers and aborted jobs. */
   readonly waiting: number | null;
@@ -77,7 +87,7 @@ export async function describeQueues(kafka: Kafka, call: CallOptions): Promise<Q
     const reports = scheduled.filter(
       ({ topic }) => topic === retryTopic(group) || layout.topics.includes(topic),
     );
-    queues.push({
+    const records: Queue = {
       ...layout,
       workers: members.length,
       isPaused: paused.get(group) ?? null,
@@ -87,7 +97,8 @@ export async function describeQueues(kafka: Kafka, call: CallOptions): Promise<Q
       scheduled: sum(reports.map(({ checkpoint }) => checkpoint?.pending ?? null)),
       dead: dead.get(layout.deadLetterTopic) ?? null,
       oldestMs: counts?.oldestMs ?? null,
-    });
+    };
+    queues.push(await omitObsolete(kafka, records, call));
   });
   return queues.toSorted((a, b) => (a.group < b.group ? -1 : 1));
 }
@@ -146,6 +157,25 @@ function toLayout(
     topics: [...new Set(topics)].filter((topic) => topic !== retryTopic(group)).toSorted(),
     hasRetryTopic: read.includes(retryTopic(group)),
     deadLetterTopic: defaultDeadLetterTopic(group),
+  };
+}
+
+/** Turns the counts of records into those of jobs. */
+async function omitObsolete(kafka: Kafka, records: Queue, call: CallOptions): Promise<Queue> {
+  const { group, kind, oldestMs } = records;
+  const hasJobs = kind === 'queue' && (records.waiting !== 0 || records.scheduled !== 0);
+  const obsolete = hasJobs ? await countObsoleteJobs(kafka, group, oldestMs ?? 0) : { due: 0, delayed: 0 };
+  const dead = records.dead === null ? null : await countDeadJobs(kafka, group, records.dead, call);
+  const subtract = (count: number | null, omitted = 0) =>
+    count === null ? null : Math.max(0, count - omitted);
+  const waiting = subtract(records.waiting, obsolete?.due);
+  return {
+    ...records,
+    waiting,
+    scheduled: subtract(records.scheduled, obsolete?.delayed),
+    dead: dead ?? records.dead,
+    oldestMs: waiting === 0 ? null : oldestMs,
+    isExact: records.isExact && obsolete !== undefined && dead !== undefined,
   };
 }
 

@@ -12,6 +12,7 @@ import {
 import {
   decodeJobOperation,
   IDS_TOPIC_SUFFIX,
+  isJobLookup,
   type JobOperation,
   MAX_JOB_OPERATIONS,
   MAX_JOB_OPERATIONS_BYTES,
@@ -80,7 +81,7 @@ function decodeOperations({ operations, isLookup }: UpdateJobsRequest): JobOpera
   if (countBytes(operations) > MAX_JOB_OPERATIONS_BYTES) return undefined;
   const decoded = operations.map(({ json }) => decodeJobOperation(json));
   const isValid = (each: JobOperation | undefined): each is JobOperation =>
-    each !== undefined && (each.type === 'get') === isLookup;
+    each !== undefined && isJobLookup(each) === isLookup;
   return decoded.every(isValid) ? decoded : undefined;
 }
 

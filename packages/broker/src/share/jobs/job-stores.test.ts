@@ -71,3 +71,11 @@ test('ignores oversized and malformed records, and decompresses them off the eve
   assert.deepEqual(await stores.apply(topic, [RESERVE]), [{ outcome: 'applied' }]);
   assert.equal(acquire.mock.callCount(), 2);
 });
+
+test('a queue whose writer has exceeded the limit leaves memory for another', async () => {
+  const stores = new JobStores(new SimulatedClock(), MAX_BYTES);
+  const forged = createTopic(IDS.slice(0, 68).map((id) => [`job:${id}`, JOB]));
+  assert.deepEqual(await stores.apply(forged, [RESERVE]), [{ outcome: 'full' }]);
+  const other = createTopic(IDS.slice(0, 10).map((id) => [`job:${id}`, JOB]));
+  assert.deepEqual(await stores.apply(other, [RESERVE]), [{ outcome: 'applied' }]);
+});

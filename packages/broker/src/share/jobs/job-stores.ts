@@ -264,7 +264,9 @@ class JobStore {
   }
 
   #countMemory(): void {
-    const bytes = this.#state === 'closed' ? 0 : this.#table.bytes;
+    // A writer can exceed the limit of `add()` with raw records. The excess counts only against its queue.
+    const maxBytes = this.#memory.maxBytes * RESERVE_FRACTION;
+    const bytes = this.#state === 'closed' ? 0 : Math.min(this.#table.bytes, maxBytes);
     this.#memory.usedBytes += bytes - this.#countedBytes;
     this.#countedBytes = bytes;
   }

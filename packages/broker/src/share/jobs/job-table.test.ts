@@ -94,14 +94,14 @@ test('a full table rejects new ids, and lets jobs finish', () => {
 
 test('a purge continues over several rounds, and spares running jobs', () => {
   const { table, apply, claim } = setUp();
-  for (let id = 0; id < 400; id++)
+  for (let id = 0; id < 250; id++)
     table.restore(`job:${id}`, { state: 'waiting', topic: 'q'.repeat(300), addedAt: 0, attempts: 0 }, 0);
   claim('running', '0');
   assert.equal(apply({ type: 'purge', token: 'p' }).outcome, 'busy');
   table.endRound(100, Infinity);
   assert.equal(apply({ type: 'purge', token: 'p' }).outcome, 'applied');
   assert.deepEqual(
-    ['399', 'running'].map((id) => apply({ type: 'get', id }).job?.state),
+    ['249', 'running'].map((id) => apply({ type: 'get', id }).job?.state),
     ['canceled', 'running'],
   );
 });

@@ -6,8 +6,8 @@
 // - A job is never deleted while it is unfinished or within its window. New ids are rejected instead.
 //   The exception is a reservation that was never confirmed. If its record does exist, it still runs.
 // - The changes of one round fit in one batch, so they become durable together.
-import type { JobClaim, JobOperation, JobResult, StoredJob } from '@moldau/protocol/records/job';
-import { jobTransition, windowEnd } from './job-transition.ts';
+import type { IdOperation, JobClaim, JobOperation, JobResult, StoredJob } from '@moldau/protocol/records/job';
+import { jobTransition, loseJob, windowEnd } from './job-transition.ts';
 import { endsRecord, MARKER_KEY_PREFIX, markerKey, newMarker, newMarkers } from './obsolete-records.ts';
 
 export const JOB_KEY_PREFIX = 'job:';
@@ -38,6 +38,10 @@ export class JobTable {
   readonly #jobs = new Map<string, string>();
   /** When each window or unconfirmed reservation ends. */
   readonly #holds = new Map<string, number>();
+  /** When each unfinished job with a durable record is due, or when it last changed if that is later. */
+  readonly #unfinished = new Map<string, number>();
+  /** When the waiting record of each marker is due, or when it became obsolete if that is later. */
+  readonly #obsolete = new Map<string, number>();
   readonly #done: History = { keys: new Map(), retentionMs: DAY_MS, bytes: 0 };
   readonly #dead: History = { keys: new Map(), retentionMs: 7 * DAY_MS, bytes: 0 };
   #sweep = this.#holds.entries();
@@ -53,6 +57,7 @@ export class JobTable {
   restore(key: string, job: StoredJob | undefined, now: number): void {
     const previousBytes = this.#sizeOf(key);
     this.#holds.delete(key);
+    this.#index(key, job, now);
     for (const history of [this.#done, this.#dead])
       if (history.keys.delete(key)) history.bytes -= previousBytes;
     if (job === undefined) this.#jobs.delete(key);
@@ -71,6 +76,16 @@ export class JobTable {
   apply(operation: JobOperation, now: number, isFull: boolean): JobResult {
     if (this.isRoundFull) return { outcome: 'busy' };
     if (operation.type === 'purge') return this.#purge(operation, now);
+    if (operation.type === 'count') return this.#countObsolete(now - operation.age, now);
+    if (operation.type === 'expire') return this.#expire(operation.dueAt, now);
+    if (operation.type !== 'overdue') return this.#applyToId(operation, now, isFull);
+    const { age = 0, dueAt = now - age } = operation;
+    this.#roundLength += this.#unfinished.size;
+    const isFound = this.#unfinished.values().some((time) => time < dueAt);
+    return isFound ? { outcome: 'applied', dueAt } : { outcome: 'ignored' };
+  }
+
+  #applyToId(operation: IdOperation, now: number, isFull: boolean): JobResult {
     const obsolete = this.#applyToMarker(operation, now);
     if (obsolete !== undefined) return obsolete;
     const key = JOB_KEY_PREFIX + operation.id;
@@ -127,17 +142,46 @@ export class JobTable {
   }
 
   /** Returns undefined unless the operation concerns an obsolete record. */
-  #applyToMarker(operation: Exclude<JobOperation, { type: 'purge' }>, now: number): JobResult | undefined {
-    if (operation.type === 'get') return undefined;
+  #applyToMarker(operation: IdOperation, now: number): JobResult | undefined {
     const key = markerKey(operation.id, operation);
     const marker = this.#get(key);
     if (marker === undefined) return undefined;
     // In a recreated topic, a later record can have the same position.
     if (operation.token === undefined && !('addedAt' in operation && operation.addedAt <= marker.addedAt))
       return undefined;
+    if (operation.type === 'get')
+      return marker.state === 'dead' ? { outcome: 'ignored', isRetried: true } : undefined;
     if (endsRecord(marker, operation, now)) this.#release(key, now);
     // A caller has repeated a request that was applied.
     return { outcome: 'record' in operation ? 'ignored' : 'applied' };
+  }
+
+  #index(key: string, job: StoredJob | undefined, now: number): void {
+    if (key.startsWith(MARKER_KEY_PREFIX)) {
+      if (job === undefined || job.topic === '') this.#obsolete.delete(key);
+      else this.#obsolete.set(key, Math.max(job.addedAt, job.dueAt ?? 0));
+    } else if (job === undefined || (job.finishedAt ?? job.senders) !== undefined)
+      this.#unfinished.delete(key);
+    else this.#unfinished.set(key, Math.max(now, job.dueAt ?? 0));
+  }
+
+  #countObsolete(since: number, now: number): JobResult {
+    const obsolete = { due: 0, delayed: 0 };
+    this.#roundLength += this.#obsolete.size;
+    for (const time of this.#obsolete.values()) if (time >= since) obsolete[time > now ? 'delayed' : 'due']++;
+    return { outcome: 'applied', obsolete };
+  }
+
+  #expire(before: number, now: number): JobResult {
+    let outcome: JobResult['outcome'] = 'ignored';
+    for (const [key, time] of this.#unfinished) {
+      if (time >= before) continue;
+      if (this.isRoundFull) return { outcome: 'busy' };
+      this.#set(key, loseJob(this.#get(key)!, now), now);
+      outcome = 'applied';
+    }
+    this.#roundLength += this.#unfinished.size;
+    return { outcome };
   }
 
   #endHoldIfDue(key: string, now: number): void {

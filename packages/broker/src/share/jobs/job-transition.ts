@@ -12,6 +12,7 @@
 // - Repeating an operation whose response was lost neither loses a job nor adds one.
 import assert from 'node:assert/strict';
 import {
+  type IdOperation,
   type JobClaim,
   type JobOperation,
   type JobResult,
@@ -29,11 +30,7 @@ interface Transition {
   readonly next: StoredJob | undefined;
 }
 
-export function jobTransition(
-  job: StoredJob | undefined,
-  operation: Exclude<JobOperation, { type: 'purge' }>,
-  now: number,
-): Transition {
+export function jobTransition(job: StoredJob | undefined, operation: IdOperation, now: number): Transition {
   const to = (next: StoredJob | undefined): Transition => ({ result: APPLIED, next });
   const ignored = { result: IGNORED, next: job };
   switch (operation.type) {
@@ -86,29 +83,48 @@ export function windowEnd({ addedAt, window = 0 }: StoredJob): number {
   return window > 0 ? addedAt + window : -Infinity;
 }
 
+/** Ends a job whose record is gone, and frees its id. If the record does arrive, it still runs. */
+export function loseJob(job: StoredJob, now: number): StoredJob {
+  const error = "the job's record was deleted or skipped, or its schedule was canceled or has failed";
+  const errors = [...(job.errors ?? []), error].slice(-MAX_JOB_ERRORS);
+  return { ...finish(job, 'dead', now), errors, window: undefined };
+}
+
 function register(
   job: StoredJob | undefined,
   added: NewJob & Pick<JobOperation, 'type'>,
   now: number,
 ): Transition {
-  const { type, token, topic, delay } = added;
+  const { type, token, topic, delay, replaces } = added;
   const window = type === 'revive' ? job?.window : added.window;
   if (job?.token === token) return { result: APPLIED, next: job };
+  if (type === 'revive' && !isRevivable(job, added)) return { result: IGNORED, next: job };
   const dueAt = delay === undefined ? added.dueAt : now + delay;
   if (job?.senders !== undefined && type !== 'add')
     return {
       result: { outcome: 'unconfirmed', token: job.token },
-      next: { ...job, senders: job.senders + 1 },
+      // The caller's record may be the only one, so the job is not overdue before that is due.
+      next: { ...job, senders: job.senders + 1, dueAt: later(job.dueAt, dueAt) },
     };
   const isFree =
     job === undefined || job.senders !== undefined || (job.finishedAt !== undefined && now >= windowEnd(job));
-  if (type === 'revive' ? job?.state !== 'dead' : !isFree) return { result: IGNORED, next: job };
+  if (type !== 'revive' && !isFree) return { result: IGNORED, next: job };
   const senders = type === 'add' ? undefined : 1;
-  const replaces = type === 'revive' ? (job?.token ?? job?.record) : undefined;
   return {
     result: APPLIED,
     next: { state: 'waiting', token, senders, replaces, topic, addedAt: now, window, dueAt, attempts: 0 },
   };
+}
+
+/** Returns whether the id belongs to the named dead job, or to an interrupted revival of it. */
+function isRevivable(job: StoredJob | undefined, { replaces }: NewJob): boolean {
+  if (job === undefined || replaces === undefined) return false;
+  if (job.senders !== undefined) return job.replaces === replaces;
+  return job.state === 'dead' && (job.token ?? job.record) === replaces;
+}
+
+function later(a: number | undefined, b: number | undefined): number | undefined {
+  return (a ?? 0) > (b ?? 0) ? a : b;
 }
 
 function cancel(

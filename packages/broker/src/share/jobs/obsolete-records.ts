@@ -4,15 +4,15 @@
 //
 //   held ── a worker skips the record, or the record is removed ──> history ──> deleted
 //
+// A marker has a topic only while its record waits there, or in its schedules. The counts omit those records.
+//
 // Invariant: a job that the table has never seen has no marker, so missing state cannot drop a job.
-import type { JobOperation, JobResult, StoredJob } from '@moldau/protocol/records/job';
+import type { IdOperation, JobResult, StoredJob } from '@moldau/protocol/records/job';
 
 export const MARKER_KEY_PREFIX = 'obsolete:';
 const DAY_MS = 86_400_000;
 /** For how long after its record was due a marker is held, by whether a worker will receive that record. */
 const HOLD_MS = { expected: 365 * DAY_MS, possible: 7 * DAY_MS, finished: 0 };
-
-type IdOperation = Exclude<JobOperation, { type: 'purge' }>;
 
 /** Returns the key of a job's marker. The position of its record identifies a job without a token. */
 export function markerKey(id: string, { token, record }: Pick<StoredJob, 'token' | 'record'>): string {
@@ -29,7 +29,7 @@ export function* newMarkers(
   const { id, type } = operation;
   if (type === 'add' && result.outcome === 'ignored') {
     const dueAt = operation.dueAt ?? now + (operation.delay ?? 0);
-    yield [markerKey(id, operation), newMarker('expected', now, dueAt)];
+    yield [markerKey(id, operation), { ...newMarker('expected', now, dueAt), topic: operation.topic }];
   }
   if (job === undefined || type === 'revive') return;
   if (next !== undefined && next.token === job.token) {
@@ -37,7 +37,7 @@ export function* newMarkers(
     if (job.replaces !== undefined && job.senders !== undefined && next.senders === undefined)
       yield [markerKey(id, { token: job.replaces }), { ...newMarker('expected', now), state: 'dead' }];
   } else if (job.senders !== undefined) yield [markerKey(id, job), newMarker('possible', now, job.dueAt)];
-  else if (type === 'cancel') yield [markerKey(id, job), newMarker('expected', now, job.dueAt)];
+  else if (type === 'cancel') yield [markerKey(id, job), canceledMarker(job, now)];
   else if (job.finishedAt !== undefined) yield [markerKey(id, job), newMarker('finished', now)];
 }
 
@@ -52,4 +52,8 @@ export function endsRecord(marker: StoredJob, operation: IdOperation, now: numbe
 export function newMarker(record: keyof typeof HOLD_MS, now: number, dueAt?: number): StoredJob {
   const window = Math.max(0, (dueAt ?? now) - now) + HOLD_MS[record];
   return { state: 'canceled', topic: '', addedAt: now, finishedAt: now, attempts: 0, window, dueAt };
+}
+
+function canceledMarker({ state, topic, dueAt }: StoredJob, now: number): StoredJob {
+  return { ...newMarker('expected', now, dueAt), topic: state === 'waiting' ? topic : '' };
 }

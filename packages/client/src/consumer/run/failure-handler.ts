@@ -86,6 +86,19 @@ export class FailureHandler {
     return await this.#decide(failed, failed);
   }
 
+  /**
+   * Schedules a record again with the attempts that it had. Returns false if that is impossible.
+   *
+   * @throws as `recover()` does
+   */
+  async postpone(failed: FailedRecord, delay: number): Promise<boolean> {
+    const { retries } = this.#context;
+    if (retries === undefined) return false;
+    const raw = failed.raw();
+    const headers = raw.topic === retries.topic ? [] : retryHeaders(raw, 0, undefined);
+    return (await this.writer.scheduleRetry(raw, headers, delay, failed)) !== 'rejected';
+  }
+
   /** Schedules a retry if the policy allows one, and otherwise applies `onFailure`. Publishes the outcome. */
   async #decide(failed: FailedRecord, original: OriginalRecord): Promise<Outcome> {
     const { error } = failed;

@@ -27,11 +27,16 @@ import { runInHandlerScope } from '../../consumer/handler-scope.ts';
 import type { DeserializationError } from '../../consumer/record-source.ts';
 import { restoreRetry, RETRY_TOPIC_HEADER } from '../../consumer/retry-topic.ts';
 import { type DeadLetter, deadLetter, describeError } from '../../consumer/run/dead-letter.ts';
-import { type FailureContext, FailureHandler } from '../../consumer/run/failure-handler.ts';
+import {
+  type FailedRecord,
+  type FailureContext,
+  FailureHandler,
+} from '../../consumer/run/failure-handler.ts';
 import { HandlerCall, ProcessingWatchdog } from '../../consumer/run/handler-invoker.ts';
 import { RetryPolicy } from '../../consumer/run/retry-policy.ts';
 import { processChannel } from '../../diagnostics/channels.ts';
 import { abortedError, clientError, KafkaError } from '../../errors/kafka-error.ts';
+import { PostponedError } from '../../errors/postponed-error.ts';
 import type { HeldRecord } from '../held-records.ts';
 import { SUSPECT_DELIVERY_COUNT } from '../share-fetch-window.ts';
 import { LastDelivery } from './last-delivery.ts';
@@ -429,7 +434,7 @@ export class ShareRun {
 
   #fail(job: ActiveJob, error: unknown): void {
     if (job.isLost) return this.#finish(job, 'return');
-    if (this.#context.retries !== undefined && !isSerdeLoadError(error))
+    if (error instanceof PostponedError || (this.#context.retries !== undefined && !isSerdeLoadError(error)))
       return void this.#recover(job, error);
     job.lastError = describeError(error).message;
     let delay: number | undefined;
@@ -453,6 +458,17 @@ export class ShareRun {
       ?.afterFailure(raw, { attempts, error, delay })
       .catch((thrown: unknown) => this.#stopping.signal.aborted || this.stop({ error: thrown }));
     this.#failureHandler.publish('retry', job.record!, attempts, { delay, error });
+    this.#wait(job, delay);
+  }
+
+  async #postpone(job: ActiveJob, failed: FailedRecord, delay: number): Promise<void> {
+    job.attempts--;
+    if (await this.#failureHandler.postpone(failed, delay)) this.#finish(job, 'accept');
+    else if (this.#stopping.signal.aborted) this.#finish(job, 'return');
+    else if (this.#jobs.has(job)) this.#wait(job, delay);
+  }
+
+  #wait(job: ActiveJob, delay: number): void {
     const timer = this.#context.clock.setTimer(delay, () => {
       job.phase = { state: 'ready' };
       this.#ready.push(job);
@@ -466,16 +482,18 @@ export class ShareRun {
     job.phase = { state: 'recovering' };
     const { topic, partition, raw } = job.held;
     const bytes = { ...raw, topic, partition: partition.partition };
+    const failed: FailedRecord = {
+      record: { ...bytes, key: job.record === undefined ? raw.key : job.record.key },
+      raw: () => bytes,
+      error,
+      attempts: job.attempts,
+      isObsolete: () => !this.#jobs.has(job),
+      onStall: (reason) =>
+        void (reason === undefined ? this.#stalls.delete(job) : this.#stalls.set(job, reason)),
+    };
     try {
-      const outcome = await this.#failureHandler.recover({
-        record: { ...bytes, key: job.record === undefined ? raw.key : job.record.key },
-        raw: () => bytes,
-        error,
-        attempts: job.attempts,
-        isObsolete: () => !this.#jobs.has(job),
-        onStall: (reason) =>
-          void (reason === undefined ? this.#stalls.delete(job) : this.#stalls.set(job, reason)),
-      });
+      if (error instanceof PostponedError) return await this.#postpone(job, failed, error.delay);
+      const outcome = await this.#failureHandler.recover(failed);
       if (outcome === 'stopped') throw error;
       if (outcome === 'dead-lettered' || outcome === 'skipped') await this.#reportDead(job, error);
       this.#finish(job, outcome === 'skipped' ? 'reject' : 'accept');

@@ -9,7 +9,9 @@ export const Queue = z
     group: z.string(),
     kind: z.enum(['queue', 'share-group']).describe('A `queue` has the topics of `queue()`.'),
     isPaused: z.boolean().nullable(),
-    isExact: z.boolean().describe('False if `waiting` is an upper bound, or if `scheduled` is an estimate.'),
+    isExact: z
+      .boolean()
+      .describe('False if `waiting` or `dead` is an upper bound, or if `scheduled` is an estimate.'),
     topics: z.array(z.string()).readonly(),
     hasRetryTopic: z.boolean(),
     workers: z.number().int(),

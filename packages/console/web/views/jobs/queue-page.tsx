@@ -84,7 +84,7 @@ export const QUEUE_FIGURES: readonly Column<Queue>[] = [
   { title: t.states.waiting, cell: ({ waiting, isExact }) => formatJobs(waiting, isExact) },
   { title: t.states.running, secondary: true, cell: ({ running }) => formatCount(running) },
   { title: t.scheduled, secondary: true, cell: ({ scheduled, isExact }) => formatJobs(scheduled, isExact) },
-  { title: t.states.dead, cell: ({ dead }) => formatCount(dead) },
+  { title: t.states.dead, cell: ({ dead, isExact }) => formatJobs(dead, isExact) },
   { title: t.oldest, secondary: true, cell: ({ oldestMs }) => formatDuration(oldestMs) },
 ];
 
