@@ -48,7 +48,7 @@ import {
 } from './inserts-table.ts';
 import { checkHistoryColumn, OffsetRow, type StoredOffset } from './offset-row.ts';
 import { rethrowAsConnectorFailure, type PostgresDatabase, type Query } from './postgres-database.ts';
-import { enterReplicaMode, type TableWrite, waitForOtherRow } from './replica-mode.ts';
+import { enterReplicaMode, findOrderedTables, type TableWrite, waitForOtherRow } from './replica-mode.ts';
 import { FollowedTables } from './replica/followed-tables.ts';
 import type { UnsentColumns } from './replica/unsent-columns.ts';
 import { findViolatedConstraint } from './replica/violated-constraint.ts';
@@ -236,7 +236,7 @@ class PostgresWriter implements PartitionWriter {
       const plans = new Map([[table, new TablePlan(existing, this.#options)]]);
       await bisectBatch(
         rows.toReversed(),
-        (part) => this.#write(query, part, plans),
+        (part) => this.#write(query, groupRows(part, new Set()), plans),
         () => keptRows++,
       );
     }
@@ -434,12 +434,16 @@ class PostgresWriter implements PartitionWriter {
       this.#pending.map(({ change }) => change),
     );
     const findBlocker = await enterReplicaMode(query, writes);
+    const orderedTables = await findOrderedTables(query, batch.plans);
     await bisectBatch(
       batch.rows,
       (part) =>
         this.#write(
           query,
-          part.map(({ row }) => row),
+          groupRows(
+            part.map(({ row }) => row),
+            orderedTables,
+          ),
           batch.plans,
         ),
       ({ pending }, error) => {
@@ -478,13 +482,13 @@ class PostgresWriter implements PartitionWriter {
   }
 
   /**
-   * Writes the rows in `part` under a savepoint.
+   * Writes the groups of rows under a savepoint.
    *
    * @throws RecordError if PostgreSQL rejects a row. The transaction is first rolled back to the savepoint.
    */
-  async #write(query: Query, part: readonly Row[], plans: Batch['plans']): Promise<void> {
+  async #write(query: Query, groups: readonly (readonly Row[])[], plans: Batch['plans']): Promise<void> {
     await query('savepoint part');
-    for (const group of groupRows(part)) {
+    for (const group of groups) {
       const { table } = group[0]!;
       const { existing } = plans.get(table)!;
       const statement = writeStatement(group, this.#options.mode, existing!);

@@ -161,6 +161,27 @@ describe('a replica', { skip: testDb.missing }, () => {
     );
   });
 
+  void test('joins alternating inserts and deletes, unless a foreign key or a trigger is active', async (t) => {
+    await sql('create table mixed (id int primary key, parent int references mixed)');
+    const countStatements = async (): Promise<number> => {
+      await sql('truncate mixed');
+      await apply(
+        'mixed',
+        [1, 2, 3].flatMap((id): Event[] => [
+          ['c', { id }],
+          ['d', { id: -id }],
+        ]),
+      );
+      return (await sql('select distinct cmin::text from mixed')).length;
+    };
+    assert.equal(await countStatements(), 3);
+    await grant(t);
+    assert.equal(await countStatements(), 1);
+    await sql(`create trigger same before update on mixed for each row execute function suppress_redundant_updates_trigger();
+      alter table mixed enable always trigger same`);
+    assert.equal(await countStatements(), 3);
+  });
+
   void test('keeps a row whose key changes to an equal text', async () => {
     await sql("create collation nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false)");
     for (const [index, type] of ['citext', 'text collate nocase'].entries()) {

@@ -14,6 +14,7 @@ import { sqlState } from '@moldau/postgres';
 import { ConnectorFailure, RewindError } from '../../connector.ts';
 import { errorMessage } from '../../sink/retry.ts';
 import type { Query } from './postgres-database.ts';
+import type { TablePlan } from './rows.ts';
 import { quoteTable } from './table-definition.ts';
 
 /** What a batch does to a table that has foreign keys or triggers. */
@@ -43,6 +44,12 @@ where confrelid in (table tables) and confdeltype in ('c', 'n', 'd')
   and ($2 = 'unordered' or ($2 = 'ordered' and conrelid not in (table tables)))
 limit 1`;
 
+const DISABLED_QUERY = `
+with tables as (select to_regclass($1) as id union select relid from pg_partition_tree(to_regclass($1)))
+select where current_setting('session_replication_role') = 'replica'
+  and not exists (select from pg_trigger where tgrelid in (table tables) and tgenabled in ('A', 'R'))
+  and not exists (select from pg_rewrite where ev_class in (table tables))`;
+
 /**
  * Disables foreign keys and triggers until the end of the transaction, if the user may do so.
  *
@@ -66,6 +73,20 @@ export async function enterReplicaMode(query: Query, writes: readonly TableWrite
     if (sqlState(cause) !== FOREIGN_KEY_VIOLATION) return undefined;
     return waitForOtherRow(cause, `run this as a superuser: ${grant}`);
   };
+}
+
+/** Returns the tables in which a write of this transaction can affect other rows. */
+export async function findOrderedTables(
+  query: Query,
+  plans: ReadonlyMap<string, TablePlan>,
+): Promise<Set<string>> {
+  const ordered = new Set<string>();
+  for (const [table, { existing }] of plans) {
+    if (existing?.hasSideEffects !== true) continue;
+    const { rowCount } = await query(DISABLED_QUERY, [quoteTable(table)]);
+    if (rowCount === 0) ordered.add(table);
+  }
+  return ordered;
 }
 
 /** Unlike a retry, a rewind does not count towards `max.in.flight.requests`, so the other row can arrive. */

@@ -61,7 +61,7 @@ export interface Row {
    * if the row has no key.
    */
   readonly identity: string | undefined;
-  /** Whether the change can affect a row with another `identity`, and so must keep its place. */
+  /** Whether the key can equal one with another `identity`, so that the change must keep its place. */
   readonly isOrdered: boolean;
 }
 
@@ -148,8 +148,7 @@ export class TablePlan {
     if (this.#options.followsSource && action !== 'delete' && action !== 'truncate')
       this.#planNullable(change);
     if (this.#options.followsSource) this.#planLabels(change);
-    const isOrdered =
-      this.existing?.hasSideEffects === true || keys.some((name) => !isComparable(findColumn(name)!));
+    const isOrdered = keys.some((name) => !isComparable(findColumn(name)!));
     return { table, action, columns, keyCount: keys.length, values, identity, isOrdered };
   }
 
@@ -255,8 +254,13 @@ export interface Statement {
 /**
  * Splits rows into groups that a single statement can write. The rows of a group have the same shape (table,
  * action and columns). The groups must be written in order.
+ *
+ * @param orderedTables the tables whose changes must keep their places
  */
-export function groupRows(rows: readonly Row[]): readonly (readonly Row[])[] {
+export function groupRows(
+  rows: readonly Row[],
+  orderedTables: ReadonlySet<string>,
+): readonly (readonly Row[])[] {
   const groups: Row[][] = [];
   /** The index of the latest group for each shape. */
   const groupByShape = new Map<string, number>();
@@ -266,7 +270,7 @@ export function groupRows(rows: readonly Row[]): readonly (readonly Row[])[] {
     if (row.action === 'truncate') groupByShape.clear();
     const shape = `${row.table}\0${row.action}\0${row.keyCount}\0${row.columns.join('\0')}`;
     let group = groupByShape.get(shape);
-    if (row.isOrdered && group !== groups.length - 1) group = undefined;
+    if ((row.isOrdered || orderedTables.has(row.table)) && group !== groups.length - 1) group = undefined;
     const earlier = row.identity === undefined ? undefined : groupByKey.get(row.identity);
     // Start a new group if joining the existing one would put this change before an earlier change of the
     // same row.
