@@ -223,9 +223,9 @@ export const CONFIG_DEF = {
     { default: 'fail', aliases: { skip: 'warn' } },
   ),
   'event.processing.failure.handling.mode': oneOf(
-    'whether a table that cannot continue, or an outbox event that cannot be published, is set aside (`warn`), or fails the task, so that the slot keeps each of its changes',
-    ['warn', 'fail'],
-    { default: 'warn', aliases: { ignore: 'warn', skip: 'warn' } },
+    'whether a table that cannot continue, or an outbox event that cannot be published, is set aside (`warn`), or fails the task, so that the slot keeps each of its changes. `skip` also drops the values of an event that a transform would hide',
+    ['warn', 'skip', 'fail'],
+    { default: 'warn', aliases: { ignore: 'skip' } },
   ),
   'schema.name.adjustment.mode': oneOf(
     'whether the names of schemas are made valid for Avro',

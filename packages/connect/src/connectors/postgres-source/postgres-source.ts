@@ -47,7 +47,6 @@ const REMEDIES = {
     'For this source, raise the topic\'s max.message.bytes up to 64 MiB, or add the large column to "column.exclude.list".',
   invalid:
     'A compacted topic rejects events without a key. Give the table a primary key, or set the topic to cleanup.policy=delete and retention.ms=-1.',
-  encoding: 'PostgreSQL cannot send a value as UTF-8. Correct the row, drop the slot and reset the offsets.',
 };
 
 type Context = ConnectorContext<typeof CONFIG_DEF>;
@@ -106,7 +105,7 @@ export function openCapture(
     const session = new CaptureSession(context, config, connect(config), status, onProgress);
     return session
       .run()
-      .catch(addRemedy)
+      .catch((error: unknown) => addRemedy(error, config))
       .catch((error: unknown) => session.setAside(error));
   });
   return Promise.resolve({
@@ -132,11 +131,17 @@ export function openCapture(
 }
 
 /** The remedies of the client and of the driver are not the source's. */
-function addRemedy(error: unknown): never {
+function addRemedy(error: unknown, { slot }: CaptureConfig): never {
   if (error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED')
     throw new ConnectorFailure(error.message, { cause: error });
-  const kind = error instanceof KafkaError ? classifyRecordError(error) : undefined;
-  const remedy = kind ?? (isEncodingError(error) ? 'encoding' : undefined);
+  if (isEncodingError(error))
+    throw new ConnectorFailure(
+      `${asSentence(errorMessage(error))} The slot cannot pass that value. Run ` +
+        `SELECT pg_drop_replication_slot('${slot}'); and set "snapshot.mode" to when_needed once. The source then ` +
+        'repairs its topics, and names the table that has the value. Outbox events in the slot are lost.',
+      { cause: error },
+    );
+  const remedy = error instanceof KafkaError ? classifyRecordError(error) : undefined;
   if (remedy === undefined) throw error;
   throw new ConnectorFailure(`${asSentence(errorMessage(error))} ${REMEDIES[remedy]}`, { cause: error });
 }

@@ -29,5 +29,6 @@ function reject(transforms: readonly string[], mode: string): string {
 test('keeps the values of a rejected event only if no transform hides a field', () => {
   assert.match(reject(['route'], 'warn'), /card 4111/);
   assert.throws(() => reject(['route', 'mask'], 'fail'), /cannot be published/);
-  assert.doesNotMatch(reject(['route', 'mask'], 'warn'), /4111/);
+  assert.throws(() => reject(['route', 'mask'], 'warn'), /of outbox .* would reveal the fields/);
+  assert.doesNotMatch(reject(['route', 'mask'], 'skip'), /4111/);
 });

@@ -4,12 +4,12 @@
 // Invariants:
 // - The records bypass the transforms and the converters, which can be what has rejected the event.
 // - The content is in parts that fit into a topic with the default limit.
-// - No value is written that a transform would have masked or removed.
+// - No value is written that a transform would have masked or removed. Only `skip` drops such values.
 // - Each event is logged, and the status has a warning.
 
 import type { Logger } from '@moldau/client';
 import { stringifyJson } from '@moldau/schemas/data/payload';
-import { ConnectorFailure } from '../../../connector.ts';
+import { ConnectorFailure, RetriableError } from '../../../connector.ts';
 import { asSentence } from '../../../sink/retry.ts';
 import type { SourceRecord, SourceTransactions } from '../../../source/source-api.ts';
 import type { CaptureConfig } from '../capture-config.ts';
@@ -51,12 +51,12 @@ export class RejectedEvents {
    * @param published replaces `cause` in the topic
    * @throws ConnectorFailure if the config asks for a failure instead
    */
-  setAside({ lsn, origin, content }: RawEvent, cause: string, published?: string): SourceRecord[] {
+  setAside(event: RawEvent, cause: string, published?: string): SourceRecord[] {
+    const { lsn, origin, content } = event;
     const { rejectedTopic: topic, configs } = this.#config;
     if (configs['event.processing.failure.handling.mode'] === 'fail')
       throw new ConnectorFailure(
-        `The event at LSN ${formatLsn(lsn)} cannot be published. ${asSentence(cause)} ` +
-          'To set it aside, remove "event.processing.failure.handling.mode".',
+        `${describeRejection(event, cause)} To set it aside, remove "event.processing.failure.handling.mode".`,
       );
     const reason = cause.slice(0, MAX_HEADER_CHARS).toWellFormed();
     this.#logger.warn(
@@ -64,6 +64,13 @@ export class RejectedEvents {
       'an event was set aside',
     );
     this.#repairs.onRejectedEvent();
+    const fallback = (error: Error): never => {
+      const problem = `${describeRejection(event, cause)} It cannot be set aside either. ${asSentence(error.message)}`;
+      if (error instanceof RetriableError) throw new RetriableError(problem, { cause: error });
+      throw new ConnectorFailure(`${problem} Let the source write to ${topic}, and restart the task.`, {
+        cause: error,
+      });
+    };
     const parts = Math.max(1, Math.ceil(content.length / PART_BYTES));
     return Array.from({ length: parts }, (_, index) => ({
       topic,
@@ -76,6 +83,7 @@ export class RejectedEvents {
         part: `${index + 1}/${parts}`,
       },
       isSerialized: true,
+      fallback,
     }));
   }
 
@@ -83,15 +91,32 @@ export class RejectedEvents {
    * Like `setAside`, for an event that should have passed through the transforms.
    *
    * @param converted the record after the transforms and the converters, if they have accepted it
+   * @throws ConnectorFailure also if the event could only be kept with values that a transform hides
    */
   setUntransformedAside(event: RawEvent, cause: string, converted?: SourceRecord): SourceRecord[] {
     if (!this.#hidesEventFields) return this.setAside(event, cause);
-    // The cause can quote a value.
-    if (converted === undefined) return this.setAside({ ...event, content: new Uint8Array() }, cause, HIDDEN);
+    if (converted === undefined) return this.#dropValues(event, cause);
     const { topic, key, value, headers = [] } = converted;
     return this.setAside(
       { ...event, content: Buffer.from(stringifyJson({ topic, key, value, headers })) },
       cause,
     );
   }
+
+  #dropValues(event: RawEvent, cause: string): SourceRecord[] {
+    const { rejectedTopic, configs } = this.#config;
+    if (configs['event.processing.failure.handling.mode'] !== 'skip')
+      throw new ConnectorFailure(
+        `${describeRejection(event, cause)} ${rejectedTopic} would reveal the fields that MaskField or ` +
+          'ReplaceField hides. Correct the config, or set "event.processing.failure.handling.mode" to skip, ' +
+          'which drops such events.',
+      );
+    // The cause can quote a value.
+    return this.setAside({ ...event, content: new Uint8Array() }, cause, HIDDEN);
+  }
+}
+
+function describeRejection({ lsn, origin }: RawEvent, cause: string): string {
+  const subject = `The event of ${origin.slice(0, MAX_HEADER_CHARS)} at LSN ${formatLsn(lsn)}`;
+  return `${subject} cannot be published. ${asSentence(cause.slice(0, MAX_HEADER_CHARS))}`;
 }

@@ -254,8 +254,10 @@ test("with Debezium's class name, a table is set aside, and is reported if it ma
 test('a table that no repair can restore fails the task', async () => {
   const tables = new SetAsideTables({ clock: { monotonic: () => 0 }, logger: recordInto([]) });
   const failure = new TableFailure(TABLE, 'A reason.');
-  for (const raw of [ROUTER, { 'event.processing.failure.handling.mode': 'fail' }])
-    assert.equal(tables.onFailure(failure, await open(raw)), failure);
+  const failing = await open({ 'event.processing.failure.handling.mode': 'fail' });
+  assert.equal(tables.onFailure(failure, failing), failure);
+  const error = tables.onFailure(failure, await open(ROUTER));
+  assert.match(String(error), /^ConnectorFailure: The outbox public\.t cannot continue\. A reason\./);
 });
 
 test('a replaced table is reported, also during its repair, with what its consumers must do', async () => {

@@ -341,6 +341,19 @@ export class Repairs {
     this.#addWarning(undefined, reason);
   }
 
+  /** Called when an outbox is copied while the stream continues, as after an interrupted snapshot. */
+  onOutboxCopy(outbox: TableName): void {
+    const table = qualify(outbox);
+    const reason =
+      `The events of ${table} may be published twice or out of order, because its snapshot was interrupted ` +
+      'or has started after the stream. Check your consumers for duplicates.';
+    this.#options.logger.warn(
+      { event: 'postgres.events_repeated', table, reason },
+      'outbox events may be published twice',
+    );
+    this.#addWarning(undefined, reason);
+  }
+
   /** Called with the stored states that are not from the same moment as the position. */
   onMismatchedStates(states: readonly StateName[], toLsn: number, replayed: LsnRange): void {
     if (states.length === 0) return;

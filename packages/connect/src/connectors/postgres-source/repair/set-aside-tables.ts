@@ -76,8 +76,8 @@ export class SetAsideTables {
       error instanceof TableFailure ? config.topicOf(error.table) : findRejectingTopic(error, topics);
     const table = plan.tables.find((each) => config.topicOf(each) === topic);
     if (table === undefined || plan.getSuspension(table.oid) === 'skips-all') return error;
+    if (repairs.hasEvents(table)) return error instanceof TableFailure ? toOutboxFailure(error) : error;
     if (config.configs['event.processing.failure.handling.mode'] === 'fail') return error;
-    if (repairs.hasEvents(table)) return error;
     // A repair cannot find the deleted rows behind a transform that changes keys, and reports that. Those
     // deletes therefore continue, until one of them is rejected too.
     const hasOtherKeys = topics.findTransformEffect(config.topicOf(table)) !== 'keeps-keys';
@@ -139,6 +139,14 @@ class RejectedRecord extends ConnectorFailure {
     super(`A record for ${topic} cannot be written. ${cause.message}`, { cause });
     this.topic = topic;
   }
+}
+
+function toOutboxFailure(cause: TableFailure): ConnectorFailure {
+  return new ConnectorFailure(
+    `The outbox ${qualify(cause.table)} cannot continue. ${asSentence(cause.message)} ` +
+      'Once that is corrected, restart the task.',
+    { cause },
+  );
 }
 
 function findRejectingTopic(error: Error, topics: Session['topics']): string | undefined {

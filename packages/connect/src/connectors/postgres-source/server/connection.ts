@@ -33,9 +33,6 @@ const SETTINGS = Object.entries({
 /** An older server lacks some of the settings. */
 const APPLY_SETTINGS = `select pg_catalog.set_config(name, value, false)
   from (values ${SETTINGS}) as s(name, value) where pg_catalog.current_setting(name, true) is not null`;
-/** Such a database accepts any bytes. If the server checked them, one value would end the stream for good. */
-const SKIP_ENCODING_CHECK = `select set_config('client_encoding', 'SQL_ASCII', false)
-  where getdatabaseencoding() = 'SQL_ASCII'`;
 const AS_TEXT = { getTypeParser: () => (text: string) => text };
 
 export type TextRow = (string | null)[];
@@ -179,7 +176,6 @@ export class Server implements Disposable {
     });
     const connection = new Connection(pg, client, server.name);
     await connection.query(APPLY_SETTINGS);
-    if (kind === 'replication') await connection.query(SKIP_ENCODING_CHECK);
     return connection;
   }
 }

@@ -8,10 +8,11 @@
 //
 // Invariants:
 // - A result holds no reference to the input, whose buffer the driver reuses.
-// - A value that is not UTF-8 is never well-formed text. Its bytes from 0x80 become U+DC80 to U+DCFF.
+// - A value without a UTF-8 form is never well-formed text. Its bytes from 0x80 become U+DC80 to U+DCFF.
 // - Malformed input causes a ConnectorFailure.
 
 import { isUtf8 } from 'node:buffer';
+import type { TextDecoder } from 'node:util';
 import { ConnectorFailure } from '../../../connector.ts';
 import { MAX_MESSAGE_BYTES } from '../../postgres/bounded-client.ts';
 
@@ -80,14 +81,17 @@ export type Message =
 
 /** PostgreSQL counts time from 2000-01-01. */
 export const POSTGRES_EPOCH_MICROS = 946_684_800_000_000;
+/** TextDecoder returns these control characters for the bytes that a Windows code page does not define. */
+const UNDEFINED_BYTE = /[\u0080-\u009F]/;
 
 /**
  * Decodes the payload of a CopyData message. Returns undefined for a message that the source does not need.
  *
+ * @param codePage decodes the names and the values. Default: UTF-8
  * @throws ConnectorFailure
  */
-export function decodeMessage(bytes: Buffer): Message | undefined {
-  const reader = new Reader(bytes);
+export function decodeMessage(bytes: Buffer, codePage?: TextDecoder): Message | undefined {
+  const reader = new Reader(bytes, codePage);
   const frame = reader.tag();
   const lsn = reader.int64();
   if (frame === 'k') return { kind: 'keepalive', lsn };
@@ -199,10 +203,12 @@ function malformed(what: string): ConnectorFailure {
 
 class Reader {
   readonly #bytes: Buffer;
+  readonly #codePage: TextDecoder | undefined;
   #at = 0;
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, codePage: TextDecoder | undefined) {
     this.#bytes = bytes;
+    this.#codePage = codePage;
   }
 
   /** Returns the position before the skipped bytes. */
@@ -236,7 +242,7 @@ class Reader {
   /** Reads a string that ends with NUL. */
   string(): string {
     const end = this.#bytes.indexOf(0, this.#at);
-    const text = this.#bytes.toString('utf8', this.skip(end - this.#at), end);
+    const text = this.#decodeFrom(this.skip(end - this.#at));
     this.skip(1);
     return text;
   }
@@ -244,10 +250,17 @@ class Reader {
   /** Reads a string that follows its length. */
   text(): string {
     const start = this.skip(this.uint32());
-    const text = this.#bytes.toString('utf8', start, this.#at);
+    const text = this.#decodeFrom(start);
+    if (this.#codePage !== undefined && UNDEFINED_BYTE.test(text))
+      return escapeBytes(this.#bytes.subarray(start, this.#at));
     if (!text.includes('\uFFFD')) return text;
     const bytes = this.#bytes.subarray(start, this.#at);
     return isUtf8(bytes) ? text : escapeBytes(bytes);
+  }
+
+  #decodeFrom(start: number): string {
+    if (this.#codePage === undefined) return this.#bytes.toString('utf8', start, this.#at);
+    return this.#codePage.decode(this.#bytes.subarray(start, this.#at));
   }
 
   /** Returns the first kilobyte of the rest. */

@@ -6,6 +6,7 @@
 // - The socket is paused while MAX_BUFFERED_BYTES are waiting, so the server holds back a large transaction.
 // - A failure is reported before any buffered message.
 
+import type { TextDecoder } from 'node:util';
 import { Fifo } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import type { Submittable } from 'pg';
@@ -26,6 +27,8 @@ export interface StreamOptions {
   /** The server skips the transactions that commit before this LSN. */
   readonly startLsn: number;
   readonly includesMessages: boolean;
+  /** See `decodeMessage`. */
+  readonly codePage: TextDecoder | undefined;
 }
 
 export class ReplicationStream implements Disposable {
@@ -61,7 +64,7 @@ export class ReplicationStream implements Disposable {
     });
     connection.submit({
       submit: (wire) => wire.query(text),
-      handleCopyData: ({ chunk }: { chunk: Buffer }) => this.#receive(chunk),
+      handleCopyData: ({ chunk }: { chunk: Buffer }) => this.#receive(chunk, options),
       handleError: (error: unknown) => this.fail(connection.classify(error)),
       handleCommandComplete: onEnd,
       handleReadyForQuery: onEnd,
@@ -122,10 +125,10 @@ export class ReplicationStream implements Disposable {
     this.fail(new RetriableError('The replication stream was closed.'));
   }
 
-  #receive(chunk: Buffer): void {
+  #receive(chunk: Buffer, { codePage }: StreamOptions): void {
     this.#silentIntervals = 0;
     try {
-      const message = decodeMessage(chunk);
+      const message = decodeMessage(chunk, codePage);
       if (message === undefined) return;
       this.#queue.push({ message, size: chunk.length });
     } catch (error) {

@@ -1,5 +1,7 @@
 // Implements the source's Database with connections to a PostgreSQL server.
 
+import { isAscii } from 'node:buffer';
+import { TextDecoder } from 'node:util';
 import type { Clock } from '@moldau/runtime';
 import type { DatabaseOptions } from '../../postgres/postgres-database.ts';
 import { quoteIdentifier } from '../../postgres/table-definition.ts';
@@ -26,7 +28,7 @@ export function createSqlDatabase(
     openCatalog: async () => createCatalog(await server.connect(), config),
     openReader: async (lockTimeoutMs) =>
       await SqlRowReader.open(await server.connect(), config.publication, lockTimeoutMs),
-    openReplication: async () => createReplication(await server.connect('replication'), config, clock),
+    openReplication: async () => await openReplication(await server.connect('replication'), config, clock),
     copySlot: async () => await SlotCopy.open(await server.connect(), config),
     [Symbol.dispose]: () => server[Symbol.dispose](),
   };
@@ -55,9 +57,14 @@ export function createCatalog(connection: Connection, config: CaptureConfig): Ca
   };
 }
 
-function createReplication(connection: Connection, config: CaptureConfig, clock: Clock): Replication {
+async function openReplication(
+  connection: Connection,
+  config: CaptureConfig,
+  clock: Clock,
+): Promise<Replication> {
   const { slot, publication, readsMessages: includesMessages } = config;
   const name = quoteIdentifier(slot);
+  const codePage = await skipConversion(connection, publication);
   return {
     async identifySystem() {
       const [row] = await connection.query<{ systemid: string; timeline: unknown; xlogpos: string }>(
@@ -88,8 +95,21 @@ function createReplication(connection: Connection, config: CaptureConfig, clock:
       await connection.query(`DROP_REPLICATION_SLOT ${name}`);
     },
     stream: (startLsn) =>
-      new ReplicationStream(connection, clock, { slot, publication, includesMessages, startLsn }),
+      new ReplicationStream(connection, clock, { slot, publication, includesMessages, startLsn, codePage }),
   };
+}
+
+/**
+ * A database in SQL_ASCII or WIN1252 accepts any bytes. If the server converted them to UTF-8, one value
+ * would end the stream for good. Returns the stream's decoder, unless that is UTF-8.
+ */
+async function skipConversion(connection: Connection, publication: string): Promise<TextDecoder | undefined> {
+  const [row] = await connection.query<{ encoding: string }>('select getdatabaseencoding() as encoding');
+  const { encoding } = row!;
+  // The driver sends the publication's name as UTF-8.
+  const hasCodePage = encoding === 'WIN1252' && isAscii(Buffer.from(publication));
+  if (hasCodePage || encoding === 'SQL_ASCII') await connection.query(`set client_encoding = '${encoding}'`);
+  return hasCodePage ? new TextDecoder('windows-1252') : undefined;
 }
 
 /** The order of the two queries covers a transaction that is being prepared. */

@@ -119,7 +119,9 @@ export class SqlRowReader implements RowReader {
           cause,
         });
       if (!(cause instanceof Error && cause.cause instanceof ResponseTooLargeError)) throw cause;
-      throw new TableFailure(table, cause.message, { cause });
+      throw new TableFailure(table, `${cause.message} Or shorten those values of ${quoteName(table)}.`, {
+        cause,
+      });
     }
   }
 

@@ -6,6 +6,7 @@
 //
 // The rows of a table without a key cannot be matched with changes. Such a table gets a truncate event and
 // all its rows while the stream waits, and the stream then skips the transactions that the copy includes.
+// Neither applies to an outbox, whose copy lacks the events of deleted rows. Its repeats are reported.
 //
 // A repair reads its table twice. The first pass publishes no rows, and gives their keys to a TableSweep.
 //
@@ -55,6 +56,7 @@ export class IncrementalSnapshot implements Disposable {
   readonly #context: SnapshotContext;
   /** The published transactions that were not visible at the last check. */
   readonly #unseen = new Set<number>();
+  readonly #reportedOutboxes = new WeakSet<PendingTable>();
   #open: { readonly connection: RowReader; readonly reader: TableReader } | undefined;
   #barrier: { readonly generation: number; readonly xids: readonly number[] } | undefined;
   #visibility: Visibility | undefined;
@@ -182,9 +184,16 @@ export class IncrementalSnapshot implements Disposable {
       isRepair: pending?.repair !== undefined,
     } as const;
     for (const row of rows) {
+      if (format.hasEvents && pending !== undefined) this.#reportOutbox(pending, format.table);
       this.#sweep?.beforeRow(format, row);
       events.addRead(format, row, origin, position.lsn, read);
     }
+  }
+
+  #reportOutbox(pending: PendingTable, table: Table): void {
+    if (this.#reportedOutboxes.has(pending)) return;
+    this.#reportedOutboxes.add(pending);
+    this.#context.repairs.onOutboxCopy(table);
   }
 
   /** Reads a chunk and holds it, unless the table cannot be read yet. */
@@ -217,7 +226,7 @@ export class IncrementalSnapshot implements Disposable {
     invariant(watermarkLsn >= position.lsn, 'the stream has passed a new watermark');
     if (chunk !== 'copied') this.#held = { ...target, ...chunk, watermarkLsn };
     else {
-      plan.addOverlap({ oid: table.oid, visibility, untilLsn: watermarkLsn });
+      if (!target.format.hasEvents) plan.addOverlap({ oid: table.oid, visibility, untilLsn: watermarkLsn });
       plan.advance(pending, undefined);
       await this.#context.commit();
     }
@@ -275,7 +284,7 @@ export class IncrementalSnapshot implements Disposable {
     for await (const { rows, isLast } of this.#open!.reader.readAll(target.table)) {
       signal.throwIfAborted();
       events.setTime(clock.now());
-      if (isFirst) events.addTruncate(target.format, target.origin, position.lsn);
+      if (isFirst && !target.format.hasEvents) events.addTruncate(target.format, target.origin, position.lsn);
       isFirst = false;
       this.#addRows(target, rows);
       if (!isLast) await commit();
