@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TestClock } from './test-clock.ts';
 
@@ -12,4 +13,17 @@ test('a short timer fires after an advance has overtaken a long one', async () =
   await fired.promise;
   clearInterval(keepAlive);
   clock.stop();
+});
+
+test('an advance stops at each of thousands of occurrences', async () => {
+  const clock = new TestClock('manual', undefined, (nowMs) => nowMs + 1000);
+  let occurrences = 0;
+  const onDue = (): void => {
+    occurrences++;
+    clock.setTimer(1000, onDue);
+  };
+  clock.setTimer(1000, onDue);
+  await clock.advance(2_500_000);
+  clock.stop();
+  assert.equal(occurrences, 2500);
 });

@@ -12,7 +12,7 @@
 //
 // The broker's periodic timers fire thousands of times in a day. After MAX_EXACT_TIMERS timers, `advance`
 // therefore covers the rest in at most MAX_STEPS steps, and a timer fires at the end of its step. A step also
-// ends when a schedule is due, up to MAX_SCHEDULE_STOPS times, so that a repeating job misses no occurrence.
+// ends when a schedule is due, so that a repeating job misses no occurrence.
 //
 // Invariants:
 // - `monotonic` never decreases.
@@ -39,7 +39,6 @@ const MAX_TIMEOUT_MS = 0x7fffffff;
 
 const MAX_EXACT_TIMERS = 300;
 const MAX_STEPS = 50;
-const MAX_SCHEDULE_STOPS = 2000;
 
 interface PendingTimer extends Timer {
   /** When the timer is due, in `monotonic` time. */
@@ -124,14 +123,12 @@ export class TestClock implements ControllableClock {
     const end = this.monotonic() + ms;
     await this.#settle();
     let fired = 0;
-    let stops = 0;
     for (let next = this.#earliest(end); next !== undefined; next = this.#earliest(end)) {
       const now = this.monotonic();
       const stepEnd = fired++ < MAX_EXACT_TIMERS ? now : Math.min(end, now + ms / MAX_STEPS);
       if (next.dueMs > now) {
         const scheduleDue = this.#nextDueMs(this.now()) - this.#wallAtStartMs;
-        const stopsEarly = scheduleDue < stepEnd && stops++ < MAX_SCHEDULE_STOPS;
-        this.#advancedMs += Math.max(next.dueMs, stopsEarly ? scheduleDue : stepEnd) - now;
+        this.#advancedMs += Math.max(next.dueMs, Math.min(scheduleDue, stepEnd)) - now;
       }
       this.#fire(next);
       await this.#settle();
