@@ -89,3 +89,14 @@ test('a topic that becomes a queue keeps finished records for its former retenti
     });
     assert.deepEqual(await Promise.all(kept), [String(7 * DAY), String(Number.MAX_SAFE_INTEGER), undefined]);
   }));
+
+test('addMany() settles the jobs that it has started before it throws', () =>
+  simulate({}, async (world) => {
+    const mails = queue<number>(world.connect(), 'mails');
+    function* jobsThenError() {
+      yield* [{ value: 1, delay: -1 }, { value: 2 }];
+      fail('no more rows');
+    }
+    await assert.rejects(mails.addMany(jobsThenError()), /no more rows/);
+    assert.equal((await mails.counts()).waiting, 1);
+  }));

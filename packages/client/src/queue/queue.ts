@@ -33,6 +33,7 @@ import { type JobCounts, QueueControls, type RateLimit } from './queue-controls.
 import { type OutboxJobs, QueueOutbox } from './queue-outbox.ts';
 import { QueueTopics } from './queue-topics.ts';
 import { type JobHandler, startQueueWorker, type WorkOptions } from './queue-worker.ts';
+import { RepeatTransactions } from './repeat-transactions.ts';
 import { type RepeatingJob, RepeatingJobs, type RepeatOptions } from './repeating-jobs.ts';
 
 const MAX_CONCURRENT_ADDS = 2000;
@@ -65,6 +66,7 @@ export interface OperatedQueue extends AsyncDisposable {
 /** What the queue objects with one name and one client have in common. */
 interface SharedParts {
   readonly producer: Producer;
+  readonly transactions: RepeatTransactions;
   readonly setup: QueueTopics;
   readonly ids: JobIds;
   /** Workers have their own requests, so that `add()` does not wait while an outcome is written. */
@@ -123,6 +125,7 @@ export class Queue<V = unknown, R = unknown> {
     this.#repeats = new RepeatingJobs({
       cluster: kafka.cluster,
       producer: this.#producer,
+      transactions: parts.transactions,
       topic: (priority) => this.topic(priority),
       prepare: (options) => this.#setup.prepareFor({ ...options, delay: 0 }),
     });
@@ -195,16 +198,22 @@ export class Queue<V = unknown, R = unknown> {
     const results: AddedJob[] = [];
     let adding: Promise<AddedJob>[] = [];
     const ids = new Set<string>();
-    for (const { value, ...options } of jobs) {
-      // Concurrent calls with one id would both send their records.
-      const isRepeated = options.id !== undefined && ids.has(options.id);
-      if (options.id !== undefined) ids.add(options.id);
-      adding.push(isRepeated ? Promise.resolve({ isDuplicate: true }) : this.add(value, options));
-      if (adding.length < MAX_CONCURRENT_ADDS) continue;
-      results.push(...(await Promise.all(adding)));
-      adding = [];
+    try {
+      for (const { value, ...options } of jobs) {
+        // Concurrent calls with one id would both send their records.
+        const isRepeated = options.id !== undefined && ids.has(options.id);
+        if (options.id !== undefined) ids.add(options.id);
+        adding.push(isRepeated ? Promise.resolve({ isDuplicate: true }) : this.add(value, options));
+        if (adding.length < MAX_CONCURRENT_ADDS) continue;
+        results.push(...(await Promise.all(adding)));
+        adding = [];
+      }
+      return results.concat(await Promise.all(adding));
+    } catch (error) {
+      // If the iterator has thrown, nothing else handles the failures of these calls.
+      await Promise.allSettled(adding);
+      throw error;
     }
-    return results.concat(await Promise.all(adding));
   }
 
   /**
@@ -430,5 +439,6 @@ function createParts(kafka: Kafka, name: string): SharedParts {
   const producer = kafka.producer({ autoCreateTopics: false });
   const setup = new QueueTopics(kafka, name);
   const newIds = (): JobIds => Kafka.track(kafka, new JobIds(kafka.cluster, setup));
-  return { producer, setup, ids: newIds(), workerIds: newIds() };
+  const transactions = new RepeatTransactions(kafka, name);
+  return { producer, transactions, setup, ids: newIds(), workerIds: newIds() };
 }

@@ -2,7 +2,7 @@
 // for the topic of its priority. The scheduler computes its times, so the client's clock does not matter.
 //
 // Invariants:
-// - An unchanged declaration writes nothing.
+// - An unchanged declaration writes nothing. Any other is one transaction, so a crash cannot apply a part.
 // - A declaration that replaces an occurrence which is due adds that job itself. The order of the schedule
 //   topic decides this, so of the scheduler and any racing declarations, exactly one adds the job.
 // - Calls take effect in order, and each reads only what was appended since the previous one.
@@ -34,11 +34,13 @@ import {
   serializeValue,
 } from '../producer/record-serialization.ts';
 import { resolveSchedule } from '../producer/scheduled-records.ts';
+import type { Transaction } from '../producer/transaction/transactional-producer.ts';
 import { nextOccurrence } from '../service/next-occurrence.ts';
 import { recordsOf, StaleStateError, type StateBatch } from '../service/partition-cursor.ts';
 import { StateReader } from '../service/state-reader.ts';
 import type { AnyTopic } from '../topic.ts';
 import { JOB_RULES, type JobOptions, jobRecord, PRIORITIES, type Priority } from './job-record.ts';
+import type { RepeatTransactions } from './repeat-transactions.ts';
 
 const ID_PREFIX = 'repeat:';
 const MAX_NAME_BYTES = 256;
@@ -64,6 +66,7 @@ export type RepeatingJob = {
 interface QueueParts {
   readonly cluster: Cluster;
   readonly producer: Producer;
+  readonly transactions: RepeatTransactions;
   topic(priority: Priority): AnyTopic;
   prepare(options: RepeatOptions): Promise<void>;
 }
@@ -73,20 +76,16 @@ interface Declaration {
   readonly digest: string;
   /** When the broker appended this version, in ms since the Unix epoch. */
   readonly appendedAt: number;
-  /** Since when the name has had this priority. */
-  readonly declaredAt: number;
 }
 
 /** The repeating jobs of one priority, by name. */
 type Declarations = Map<string, Declaration>;
 
-/** What one record of a schedule topic has done. */
+/** What one record of a schedule topic replaces, and when. */
 interface Change {
   readonly before: Declaration | undefined;
-  readonly after: Declaration | undefined;
+  readonly appendedAt: number;
 }
-
-type ChangeListener = (offset: number, change: Change) => void;
 
 interface TopicView {
   readonly topicId: string;
@@ -98,7 +97,6 @@ export class RepeatingJobs {
   readonly #queue: QueueParts;
   readonly #calls = new Mutex();
   readonly #views = new Map<Priority, TopicView>();
-  #onChange: ChangeListener | undefined;
 
   constructor(queue: QueueParts) {
     this.#queue = queue;
@@ -106,23 +104,17 @@ export class RepeatingJobs {
 
   declare(name: string, rule: RepeatRule, value: unknown, options: RepeatOptions): Promise<void> {
     return this.#calls.run(async () => {
-      const id = toScheduleId(name);
+      checkName(name);
       const schedule = await this.#toSchedule(rule, value, options);
       const { priority = 'normal' } = options;
       await this.#queue.prepare(options);
-      const moved = await this.#removeFrom(
-        PRIORITIES.filter((each) => each !== priority),
-        name,
-      );
+      const previous = await this.#findPriorities(name);
       const declarations = await this.#read(priority);
       const current = declarations.get(name);
       if (current === undefined) checkRoom(declarations, MAX_REPEATS);
-      const isChanged = current?.digest !== digestOf(schedule) || current.job.state === 'failed';
-      const change = isChanged
-        ? await this.#write(priority, id, schedule)
-        : { before: undefined, after: current };
-      for (const dueMs of await findReplacedOccurrences(change, moved))
-        await this.#addOccurrence(priority, schedule, dueMs);
+      const movedFrom = previous.filter((each) => each !== priority);
+      if (movedFrom.length > 0 || current?.digest !== digestOf(schedule) || current.job.state === 'failed')
+        await this.#replace(name, schedule, priority, movedFrom);
       await this.#awaitStart(priority, name);
     });
   }
@@ -137,7 +129,16 @@ export class RepeatingJobs {
   }
 
   remove(name: string): Promise<boolean> {
-    return this.#calls.run(async () => (await this.#removeFrom(PRIORITIES, name)).length > 0);
+    return this.#calls.run(async () => {
+      checkName(name);
+      const priorities = await this.#findPriorities(name);
+      for (const priority of priorities)
+        await this.#queue.producer.send(this.#scheduleTopic(priority), {
+          key: ID_PREFIX + name,
+          value: null,
+        });
+      return priorities.length > 0;
+    });
   }
 
   async #toSchedule(rule: RepeatRule, value: unknown, options: RepeatOptions): Promise<ScheduleRecord> {
@@ -167,42 +168,60 @@ export class RepeatingJobs {
     };
   }
 
-  /** Without a schedule, it writes a tombstone. */
-  async #write(priority: Priority, id: string, schedule?: ScheduleRecord): Promise<Change> {
-    const { cluster, producer } = this.#queue;
-    const topic = this.#scheduleTopic(priority);
-    await ensureTopic(cluster, topic, SCHEDULE_TOPIC_CONFIGS, START_TIMEOUT_MS);
-    const { value, headers } =
-      schedule === undefined ? { value: null, headers: [] } : encodeSchedule(schedule);
-    const stored = await producer.send(topic, { key: id, value, headers: toPairs(headers) });
-    let own: Change = { before: undefined, after: undefined };
-    this.#onChange = (offset, change) => {
-      if (offset === stored.offset) own = change;
-    };
-    await this.#read(priority).finally(() => (this.#onChange = undefined));
-    return own;
-  }
-
-  async #addOccurrence(
+  async #replace(
+    name: string,
+    schedule: ScheduleRecord,
     priority: Priority,
-    { key, value, headers }: ScheduleRecord,
-    dueMs: number,
+    movedFrom: readonly Priority[],
   ): Promise<void> {
-    await this.#queue.producer.send(this.#queue.topic(priority).name, {
-      key,
-      value,
-      headers: [...toPairs(headers), [OCCURRENCE_HEADER, String(dueMs)]],
+    const { cluster, transactions } = this.#queue;
+    await ensureTopic(cluster, this.#scheduleTopic(priority), SCHEDULE_TOPIC_CONFIGS, START_TIMEOUT_MS);
+    await transactions.run(async (tx) => {
+      // The old schedules must stop before the new one begins, or both could add an occurrence.
+      const removals: Change[] = [];
+      for (const each of movedFrom) removals.push(await this.#write(tx, each, name));
+      const change = await this.#write(tx, priority, name, schedule);
+      const times = [...removals, change].map(({ before }) => findDueBy(before, change.appendedAt));
+      for (const dueMs of new Set(await Promise.all(times))) {
+        if (dueMs === undefined) continue;
+        await tx.send(this.#queue.topic(priority).name, {
+          key: schedule.key,
+          value: schedule.value,
+          headers: [...toPairs(schedule.headers), [OCCURRENCE_HEADER, String(dueMs)]],
+        });
+      }
     });
   }
 
-  async #removeFrom(priorities: readonly Priority[], name: string): Promise<Change[]> {
-    const id = toScheduleId(name);
-    const removals: Change[] = [];
-    for (const priority of priorities) {
-      if (!(await this.#read(priority)).has(name)) continue;
-      removals.push(await this.#write(priority, id));
-    }
-    return removals;
+  /** Without a schedule, it writes a tombstone. */
+  async #write(
+    tx: Transaction,
+    priority: Priority,
+    name: string,
+    schedule?: ScheduleRecord,
+  ): Promise<Change> {
+    const topic = this.#scheduleTopic(priority);
+    const { value, headers } =
+      schedule === undefined ? { value: null, headers: [] } : encodeSchedule(schedule);
+    const { offset, timestamp } = await tx.send(topic, {
+      key: ID_PREFIX + name,
+      value,
+      headers: toPairs(headers),
+    });
+    if (offset < 0 || timestamp < 0)
+      throw clientError(
+        'INVALID_STATE',
+        'the broker has acknowledged a schedule without its offset or time',
+        { topic, retriable: true },
+      );
+    // The transaction is open, so the reader stops exactly before this record.
+    return { before: (await this.#read(priority, offset)).get(name), appendedAt: timestamp };
+  }
+
+  async #findPriorities(name: string): Promise<Priority[]> {
+    const found: Priority[] = [];
+    for (const priority of PRIORITIES) if ((await this.#read(priority)).has(name)) found.push(priority);
+    return found;
   }
 
   /** Without this, a job would silently never run on a cluster that has no scheduler. */
@@ -227,7 +246,7 @@ export class RepeatingJobs {
     }
   }
 
-  async #read(priority: Priority): Promise<Declarations> {
+  async #read(priority: Priority, endOffset?: number): Promise<Declarations> {
     const { cluster } = this.#queue;
     const topic = this.#scheduleTopic(priority);
     const id = (await cluster.topics([topic], { allowMissing: true })).get(topic)?.id;
@@ -235,12 +254,14 @@ export class RepeatingJobs {
     const previous = this.#views.get(priority);
     const view = previous?.topicId === uuidToString(id) ? previous : this.#openView(priority, id);
     try {
-      await view.reader.readToEnd('high-watermark');
+      await (endOffset === undefined
+        ? view.reader.readToEnd('high-watermark')
+        : view.reader.readTo(0, endOffset));
       this.#views.set(priority, view);
       return view.declarations;
     } catch (error) {
       this.#views.delete(priority);
-      if (view === previous && error instanceof StaleStateError) return await this.#read(priority);
+      if (view === previous && error instanceof StaleStateError) return await this.#read(priority, endOffset);
       throw error;
     }
   }
@@ -253,7 +274,7 @@ export class RepeatingJobs {
       partitions: [0],
       signal: this.#queue.cluster.closed,
       maxLagMs: SCHEDULE_TOMBSTONE_RETENTION_MS / 2,
-      apply: (batch) => applyBatch(declarations, priority, batch, this.#onChange),
+      apply: (batch) => applyBatch(declarations, priority, batch),
     });
     return { topicId: uuidToString(id), reader, declarations };
   }
@@ -263,19 +284,12 @@ export class RepeatingJobs {
   }
 }
 
-function applyBatch(
-  declarations: Declarations,
-  priority: Priority,
-  batch: StateBatch,
-  onChange: ChangeListener | undefined,
-): void {
+function applyBatch(declarations: Declarations, priority: Priority, batch: StateBatch): void {
   for (const record of recordsOf(batch)) {
     const id = Buffer.from(record.key ?? []).toString();
     if (!id.startsWith(ID_PREFIX)) continue;
     const name = id.slice(ID_PREFIX.length);
-    const before = declarations.get(name);
     declarations.delete(name);
-    if (!record.hasValue) onChange?.(record.offset, { before, after: undefined });
     const decoded = record.value && decodeSchedule(record.value, record.headers);
     if (decoded?.ok !== true) continue;
     const { repeat, due } = decoded.schedule;
@@ -287,29 +301,8 @@ function applyBatch(
     if (error !== undefined)
       job = { ...job, state: 'failed', reason: Buffer.from(error.value ?? []).toString() };
     else if (repeat.isStarted && 'atMs' in due) job = { ...job, state: 'running', nextAt: due.atMs };
-    const appendedAt = record.timestamp;
-    const declaredAt = before?.declaredAt ?? appendedAt;
-    const after = { job, digest: digestOf(decoded.schedule), appendedAt, declaredAt };
-    declarations.set(name, after);
-    onChange?.(record.offset, { before, after });
+    declarations.set(name, { job, digest: digestOf(decoded.schedule), appendedAt: record.timestamp });
   }
-}
-
-/**
- * Returns the times of the occurrences that neither the new declaration nor those before it will add.
- *
- * @param moved the removals from the other priorities
- */
-async function findReplacedOccurrences(
-  { before, after }: Change,
-  moved: readonly Change[],
-): Promise<number[]> {
-  if (after === undefined) return [];
-  const times = await Promise.all([
-    ...moved.map((removal) => findDueBy(removal.before, after.declaredAt)),
-    findDueBy(before, after.appendedAt),
-  ]);
-  return times.filter((dueMs) => dueMs !== undefined);
 }
 
 /** Returns the time of the next occurrence, unless it is after `limitMs`. */
@@ -342,14 +335,14 @@ function digestOf(schedule: ScheduleRecord): string {
   return createHash('sha256').update(JSON.stringify(pairs)).update(value).digest('base64');
 }
 
-function toScheduleId(name: string): string {
+function checkName(name: string): void {
   if (
     typeof name === 'string' &&
     name !== '' &&
     name.isWellFormed() &&
     Buffer.byteLength(name) <= MAX_NAME_BYTES
   )
-    return ID_PREFIX + name;
+    return;
   const got = inspect(name, { maxStringLength: 100 });
   throw clientError(
     'INVALID_ARGUMENT',
