@@ -18,5 +18,5 @@ test('frees a permit one window after it was taken, or when it is returned', () 
 test('serves denied brokers in turn, and skips one that does not ask again', () => {
   const limits = createLimits();
   const take = (brokerId: number, nowMs: number) => limits.take('group', brokerId, 5, nowMs).permits;
-  assert.deepEqual([take(1, 0), take(2, 1), take(1, 1000), take(2, 1001), take(2, 2500)], [5, 0, 0, 5, 5]);
+  assert.deepEqual([take(1, 0), take(2, 50), take(1, 1000), take(2, 1001), take(2, 2500)], [5, 0, 0, 5, 5]);
 });

@@ -14,6 +14,8 @@ const STEPS_PER_WINDOW = 100;
 /** A denied broker asks at least this often, because permits can be returned and the limit can be raised. */
 export const MAX_PERMIT_RETRY_MS = 1000;
 const NEXT_TURN_MS = 10;
+/** Unused permits usually come back this soon after their grant, so a denied broker asks again then. */
+const RETURN_DELAY_MS = 50;
 /** A broker loses its turn if it asks this much later than its `retryAfterMs`. */
 const TURN_TIMEOUT_MS = 100;
 const EVICTION_INTERVAL_MS = 60_000;
@@ -31,6 +33,7 @@ interface GroupWindow {
   readonly taken: Map<number, number>;
   /** The denied brokers in order, with the time at which each loses its turn. */
   readonly turns: Map<number, number>;
+  lastGrantMs: number;
 }
 
 export class ShareRateLimits {
@@ -46,7 +49,11 @@ export class ShareRateLimits {
     const { records, windowMs } = this.#getLimit(groupId);
     if (records === undefined) return { permits: wanted, grantId: 0, retryAfterMs: 0 };
     this.#evictIdleGroups(nowMs);
-    const window: GroupWindow = this.#groups.get(groupId) ?? { taken: new Map(), turns: new Map() };
+    const window: GroupWindow = this.#groups.get(groupId) ?? {
+      taken: new Map(),
+      turns: new Map(),
+      lastGrantMs: -Infinity,
+    };
     this.#groups.set(groupId, window);
     expire(window, windowMs, nowMs);
     const { taken, turns } = window;
@@ -55,11 +62,13 @@ export class ShareRateLimits {
     if (free <= 0 || nextBrokerId !== brokerId) {
       const waitMs = free > 0 ? NEXT_TURN_MS : Math.min(...taken.keys()) + windowMs - nowMs;
       assert(waitMs > 0, 'an expired permit is still in use');
-      const retryAfterMs = Math.min(Math.ceil(waitMs), MAX_PERMIT_RETRY_MS);
+      const maxWaitMs = nowMs < window.lastGrantMs + RETURN_DELAY_MS ? RETURN_DELAY_MS : MAX_PERMIT_RETRY_MS;
+      const retryAfterMs = Math.min(Math.ceil(waitMs), maxWaitMs);
       turns.set(brokerId, nowMs + retryAfterMs + TURN_TIMEOUT_MS);
       return { permits: 0, grantId: 0, retryAfterMs };
     }
     turns.delete(brokerId);
+    window.lastGrantMs = nowMs;
     const permits = Math.min(wanted, free);
     const stepMs = Math.ceil(windowMs / STEPS_PER_WINDOW);
     const grantId = Math.ceil(nowMs / stepMs) * stepMs;

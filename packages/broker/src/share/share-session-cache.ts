@@ -169,6 +169,8 @@ export class ShareSession {
   /** Whether the member has opted into the extensions for workers (docs/decisions/worker-sessions.md). */
   isWorker = false;
   readonly recalls = new WorkerRecalls();
+  /** The rate limit's permits for the records of the last response. The next request can return them. */
+  lastGrant: { readonly grantId: number; readonly permits: number } | undefined;
   /** Whether the member has sent the final epoch. */
   isClosing = false;
   /** True once the session has been closed, replaced or evicted, or its connection has closed. */

@@ -58,12 +58,20 @@ export class LockRecovery {
     return now >= (this.#claimedAt.get(broker) ?? -Infinity) + CLAIM_INTERVAL_MS;
   }
 
-  /** Returns the records to claim, and forgets those that the worker no longer needs. */
-  pruneAndList(now: number): HeldRecord[] {
-    for (const [held, until] of this.#inDoubt)
-      if (held.acknowledgement === undefined ? !this.#held.has(held) : now > until)
-        this.#inDoubt.delete(held);
+  /** The records to claim. */
+  get records(): HeldRecord[] {
     return [...this.#inDoubt.keys()];
+  }
+
+  /** Forgets the records that the worker no longer needs. Returns those whose result it gives up. */
+  prune(now: number): HeldRecord[] {
+    const expired: HeldRecord[] = [];
+    for (const [held, until] of this.#inDoubt) {
+      if (held.acknowledgement === undefined ? this.#held.has(held) : now <= until) continue;
+      this.#inDoubt.delete(held);
+      if (held.acknowledgement !== undefined) expired.push(held);
+    }
+    return expired;
   }
 
   /** Applies the response to a claim. Returns the acknowledged records that were not granted. */

@@ -126,6 +126,10 @@ export class ShareBrokerSession {
    * because `abandon()` would reset its session.
    */
   hasUnhandledFailure = false;
+  /** Whether the records of the last fetch have used permits of the group's rate limit. */
+  isRateLimited = false;
+  /** How many of those records the worker has not started. The next request frees their permits. */
+  unusedPermits = 0;
   readonly id: number;
   readonly #cluster: Cluster;
   readonly #config: ShareBrokerConfig;
@@ -134,7 +138,8 @@ export class ShareBrokerSession {
   readonly #session = new ShareSession();
   #pending = new Map<string, PendingAcknowledgements>();
   #busy = false;
-  #acknowledging = false;
+  /** The acknowledgements of the in-flight request. */
+  #sent: PendingAcknowledgements[] = [];
   #emptyFetches = 0;
   #nextPrefetchAt = 0;
   #recall: Recall | undefined;
@@ -163,7 +168,7 @@ export class ShareBrokerSession {
 
   /** Whether the in-flight request carries acknowledgements. */
   get acknowledging(): boolean {
-    return this.#acknowledging;
+    return this.#sent.length > 0;
   }
 
   get hasPending(): boolean {
@@ -256,6 +261,7 @@ export class ShareBrokerSession {
       topics,
       isWorker: this.#config.isWorker,
       freeSlots: freeSlots ?? -1,
+      unusedPermits: this.unusedPermits,
       forgottenTopicsData: byTopic(request.forgotten, ({ partition }) => partition),
     });
     const { message: response } = await this.#send(sent, () =>
@@ -264,6 +270,7 @@ export class ShareBrokerSession {
         connectionKey,
       }),
     );
+    this.isRateLimited = response.isRateLimited;
     if (response.supportsIdleWait) this.#emptyFetches++;
     const lockMs = response.acquisitionLockTimeoutMs;
     const results = response.responses.flatMap(({ topicId, partitions }) =>
@@ -316,7 +323,7 @@ export class ShareBrokerSession {
     );
   }
 
-  async #acknowledge(sent: readonly PendingAcknowledgements[], close: boolean): Promise<void> {
+  async #acknowledge(sent: PendingAcknowledgements[], close: boolean): Promise<void> {
     const renews = sent.some(({ acknowledgements }) => acknowledgements.hasRenewals);
     const epoch = close ? this.#session.close() : this.#session.acknowledge();
     const message = newShareAcknowledgeRequest({
@@ -324,6 +331,7 @@ export class ShareBrokerSession {
       memberId: this.#memberId,
       shareSessionEpoch: epoch,
       isRenewAck: renews,
+      unusedPermits: this.unusedPermits,
       topics: buildRequestTopics(
         sent.map(({ partition }) => partition),
         sent,
@@ -360,13 +368,13 @@ export class ShareBrokerSession {
     if (close) this.#session.reset();
   }
 
-  /** Fails all pending acknowledgements without sending them. */
+  /** Fails the pending and the in-flight acknowledgements. A later response reports nothing for them. */
   abandon(error: KafkaError): void {
-    this.#fail(this.#takePending(), error);
+    this.#fail([...this.#sent.splice(0), ...this.#takePending()], error);
     this.#session.reset();
   }
 
-  #takePending(): readonly PendingAcknowledgements[] {
+  #takePending(): PendingAcknowledgements[] {
     const all = [...this.#pending.values()];
     this.#pending = new Map();
     return all;
@@ -388,9 +396,10 @@ export class ShareBrokerSession {
     Result extends {
       readonly message: Recall & Pick<ShareAcknowledgeResponse, 'errorCode' | 'errorMessage'>;
     },
-  >(sent: readonly PendingAcknowledgements[], request: () => Promise<Result>): Promise<Result> {
+  >(sent: PendingAcknowledgements[], request: () => Promise<Result>): Promise<Result> {
     this.#busy = true;
-    this.#acknowledging = sent.length > 0;
+    this.unusedPermits = 0;
+    this.#sent = sent;
     try {
       const response = await request();
       const { errorCode, errorMessage, isPaused, purgedPartitions } = response.message;
@@ -411,7 +420,7 @@ export class ShareBrokerSession {
     } finally {
       this.#busy = false;
       this.#idlePartitions = undefined;
-      this.#acknowledging = false;
+      this.#sent = [];
     }
   }
 

@@ -403,8 +403,9 @@ class ShareGroupConsumer {
   async #close(timeout: number): Promise<void> {
     const { clock } = this.#cluster;
     const startedAt = clock.monotonic();
+    const remaining = (fraction: number): number => startedAt + timeout * fraction - clock.monotonic();
     const within = (fraction: number, work: Promise<unknown>): Promise<void> =>
-      waitAtMost(clock, startedAt + timeout * fraction - clock.monotonic(), work);
+      waitAtMost(clock, remaining(fraction), work);
     const started = this.#state.state !== 'idle';
     if (this.#state.state !== 'failed') this.#state = { state: 'closed' };
     this.#worker?.run.stop(this.#state.state === 'failed' ? { error: this.#state.error } : undefined);
@@ -423,7 +424,8 @@ class ShareGroupConsumer {
       if (this.#held.hasWorkerSessions && this.#state.state !== 'failed')
         await within(FLUSH_TIMEOUT_FRACTION, this.#fetcher.commit());
     }
-    await within(ACKNOWLEDGE_TIMEOUT_FRACTION, this.#fetcher.close());
+    // `onAcknowledged` can throw, and the member must still leave.
+    await this.#fetcher.close(remaining(ACKNOWLEDGE_TIMEOUT_FRACTION)).catch(() => {});
     if (!started) return;
     await within(1, this.#membership.leave());
     this.assignment = [];

@@ -10,12 +10,14 @@
 import { ErrorCode, uuidToString } from '@moldau/protocol';
 import { concatRecords } from '@moldau/protocol/records';
 import type { Timer } from '@moldau/runtime';
+import { waitAtMost } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { acquireConnectionKey, type ConnectionKeyLease } from '../cluster/connection-keys.ts';
 import { fetchChannel } from '../diagnostics/channels.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { AcknowledgeType } from './acknowledgements.ts';
 import { BackoffTracker } from './backoff-tracker.ts';
+import { FetchTurns } from './fetch-turns.ts';
 import { type HeldRecord, type HeldRecords, type LockLimits, readAcquiredRecords } from './held-records.ts';
 import { CLAIM_INTERVAL_MS, LockRecovery } from './lock-recovery.ts';
 import {
@@ -78,6 +80,7 @@ export class ShareFetcher {
   readonly #recovery: LockRecovery;
   readonly #events: ShareFetcherEvents;
   readonly #brokers = new Map<number, ShareBrokerSession>();
+  readonly #turns = new FetchTurns((delayMs) => this.#wakeAfter(delayMs));
   readonly #topics = new Map<string, string>();
   #assigned: readonly NamedPartition[] = [];
   readonly #brokerBackoff: BackoffTracker<number>;
@@ -157,7 +160,9 @@ export class ShareFetcher {
       const claimed = claims.get(broker.id) ?? [];
       const mustClaim = claimed.length > 0 || (requested.length > 0 && this.#recovery.hasLostSession(broker));
       const mayAcquire =
-        requested.length > 0 && !mustClaim && (this.window.demand > 0 || broker.mayPrefetch(now));
+        requested.length > 0 &&
+        !mustClaim &&
+        (this.window.demand > 0 ? this.#turns.mayOffer(broker.id, now) : broker.mayPrefetch(now));
       const limit = mayAcquire ? this.#fetchLimit(now, byLeader.size) : undefined;
       if (mustClaim && this.#recovery.mayClaim(broker, now)) {
         void this.#run(broker, () => this.#claim(broker, requested, claimed));
@@ -228,14 +233,14 @@ export class ShareFetcher {
     return results;
   }
 
-  /** Sends pending acknowledgements and closes all sessions. Never throws. */
-  async close(): Promise<void> {
+  /** Sends pending acknowledgements and closes all sessions, within `timeout` ms. Never throws. */
+  async close(timeout: number): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
     this.#unsubscribe();
     for (const timer of this.#timers) timer.cancel();
     const deadline = this.#cluster.clock.monotonic() + CLOSE_TIMEOUT_MS;
-    await Promise.all(
+    const closed = Promise.all(
       Array.from(this.#brokers.values(), async (broker) => {
         broker.interruptUnless([]);
         while (broker.busy && this.#cluster.clock.monotonic() < deadline && !this.#cluster.closed.aborted) {
@@ -246,11 +251,13 @@ export class ShareFetcher {
         } catch {
           // Ignore the failure. The broker releases the records anyway when their acquisition locks expire.
         }
-        broker.abandon(clientError('CLOSED', 'the share consumer was closed'));
       }),
     );
-    this.#reportRecords(this.#recovery.unsent, clientError('CLOSED', 'the share consumer was closed'));
-    this.#connectionLease.release();
+    await waitAtMost(this.#cluster.clock, timeout, closed);
+    const error = clientError('CLOSED', 'the share consumer was closed');
+    for (const broker of this.#brokers.values()) broker.abandon(error);
+    this.#reportRecords(this.#recovery.unsent, error);
+    void closed.then(() => this.#connectionLease.release());
     this.#wakeIdle();
   }
 
@@ -281,13 +288,13 @@ export class ShareFetcher {
   }
 
   #claimsByLeader(now: number): Map<number, HeldRecord[]> {
-    const due = this.#recovery
-      .pruneAndList(now)
-      .filter(
-        (held) =>
-          this.#leader(held) >= 0 &&
-          !this.#partitionBackoff.isBackingOff(sharePartitionKey(held.partition), now),
-      );
+    const expired = this.#recovery.prune(now);
+    if (expired.length > 0) this.#reportRecords(expired, clientError('TIMED_OUT', 'no leader has responded'));
+    const due = this.#recovery.records.filter(
+      (held) =>
+        this.#leader(held) >= 0 &&
+        !this.#partitionBackoff.isBackingOff(sharePartitionKey(held.partition), now),
+    );
     return Map.groupBy(due, (held) => this.#leader(held));
   }
 
@@ -448,7 +455,14 @@ export class ShareFetcher {
     if (isMetadataStale) void this.#refresh();
     this.#scheduleLockCheck();
     this.#applyRecall(broker);
+    if (!broker.isRateLimited) return this.#events.received();
+    // Several leaders can fill the same slot. A job that waited here would start in a later window.
+    const buffered = this.#held.lockedBy(broker).filter(({ state }) => state === 'buffered');
     this.#events.received();
+    const unstarted = buffered.filter(({ state }) => state === 'buffered');
+    for (const held of unstarted) this.acknowledge(held, 'return');
+    broker.unusedPermits = unstarted.length;
+    this.#turns.onJobs(broker.id, unstarted.length < buffered.length);
   }
 
   /** Discards the buffered records that were purged, and returns the others if the group is paused. */

@@ -109,6 +109,32 @@ void describe('share consumer status', () => {
     assert.equal(stallReason(consumer), 'running');
   });
 
+  scenario('starts no request between a failed fetch and its backoff', async (context) => {
+    const { simulation, cluster, client, consumer } = context;
+    await simulation.sleep(2_000);
+    cluster
+      .broker(1)
+      .on({ request: shareFetchRequest, response: shareFetchResponse }, () =>
+        newShareFetchResponse({ errorCode: ErrorCode.SHARE_SESSION_NOT_FOUND }),
+      );
+    const request = client.request.bind(client);
+    const failed = Promise.withResolvers<unknown>();
+    let fetches = 0;
+    client.request = (...args) => {
+      const response = request(...args);
+      if (args[1].request.apiKey === shareFetchRequest.apiKey && ++fetches === 1)
+        response.then(failed.resolve, failed.reject);
+      return response;
+    };
+    await failed.promise;
+    // The error reaches the fetcher some microtasks later. Each read asks it to send what is due.
+    for (let microtask = 0; microtask < 10; microtask++) {
+      void consumer.batches().next();
+      await Promise.resolve();
+    }
+    assert.equal(fetches, 1);
+  });
+
   scenario('retries after a backoff whose timer fires early', async (context) => {
     const { simulation, consumer } = context;
     await simulation.sleep(2_000);

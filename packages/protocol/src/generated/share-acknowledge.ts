@@ -26,6 +26,7 @@ export interface ShareAcknowledgeRequest extends Flexible {
   /** Versions 2+; must have its default value in other versions. */
   isRenewAck: boolean;
   topics: AcknowledgeTopic[];
+  unusedPermits: number;
 }
 
 export interface AcknowledgementBatch extends Flexible {
@@ -54,6 +55,7 @@ export function newShareAcknowledgeRequest(
     shareSessionEpoch: init.shareSessionEpoch ?? 0,
     isRenewAck: init.isRenewAck ?? false,
     topics: init.topics ?? [],
+    unusedPermits: init.unusedPermits ?? 0,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -107,8 +109,20 @@ function readShareAcknowledgeRequest(r: Reader, v: number): ShareAcknowledgeRequ
     shareSessionEpoch: r.int32('shareSessionEpoch'),
     isRenewAck: v >= 2 ? r.bool('isRenewAck') : false,
     topics: readArray(r, v, readAcknowledgeTopic, r.compactArrayLength('topics', 18), 'topics'),
+    unusedPermits: 0,
   };
-  readUnknownTags(r, m);
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 14:
+        m.unusedPermits = r.int32('unusedPermits');
+        r.expectTagEnd(end, 'unusedPermits');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -122,7 +136,18 @@ function writeShareAcknowledgeRequest(w: Writer, m: ShareAcknowledgeRequest, v: 
   }
   w.compactArrayLength(m.topics, 'topics');
   writeArray(w, v, writeAcknowledgeTopic, m.topics, 'topics');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [14]);
+  const has14 = m.unusedPermits !== 0;
+  if (has14) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 14);
+  if (has14) {
+    const tag = w.beginTag(14);
+    w.int32(m.unusedPermits, 'unusedPermits');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 14, Infinity);
 }
 
 function readAcknowledgementBatch(r: Reader, _v: number): AcknowledgementBatch {

@@ -41,6 +41,7 @@ export interface ShareFetchRequest extends Flexible {
   maxIdleWaitMs: number;
   isWorker: boolean;
   freeSlots: number;
+  unusedPermits: number;
 }
 
 export interface AcknowledgementBatch extends Flexible {
@@ -91,6 +92,7 @@ export function newShareFetchRequest(init: Partial<ShareFetchRequest> = {}): Sha
     maxIdleWaitMs: init.maxIdleWaitMs ?? 0,
     isWorker: init.isWorker ?? false,
     freeSlots: init.freeSlots ?? -1,
+    unusedPermits: init.unusedPermits ?? 0,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -184,6 +186,7 @@ function readShareFetchRequest(r: Reader, v: number): ShareFetchRequest {
     maxIdleWaitMs: 0,
     isWorker: false,
     freeSlots: -1,
+    unusedPermits: 0,
   };
   for (let count = r.tagCount(); count > 0; count--) {
     const tag = r.uvarint('tag');
@@ -206,6 +209,10 @@ function readShareFetchRequest(r: Reader, v: number): ShareFetchRequest {
       case 13:
         m.freeSlots = r.int32('freeSlots');
         r.expectTagEnd(end, 'freeSlots');
+        break;
+      case 14:
+        m.unusedPermits = r.int32('unusedPermits');
+        r.expectTagEnd(end, 'unusedPermits');
         break;
       default:
         m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
@@ -233,7 +240,7 @@ function writeShareFetchRequest(w: Writer, m: ShareFetchRequest, v: number): voi
   w.compactArrayLength(m.forgottenTopicsData, 'forgottenTopicsData');
   writeArray(w, v, writeForgottenTopic, m.forgottenTopicsData, 'forgottenTopicsData');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10, 11, 12, 13]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10, 11, 12, 13, 14]);
   const has10 = v >= 2 && m.trimsBatches;
   if (has10) count++;
   const has11 = v >= 2 && m.maxIdleWaitMs !== 0;
@@ -242,6 +249,8 @@ function writeShareFetchRequest(w: Writer, m: ShareFetchRequest, v: number): voi
   if (has12) count++;
   const has13 = m.freeSlots !== -1;
   if (has13) count++;
+  const has14 = m.unusedPermits !== 0;
+  if (has14) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 10);
   if (has10) {
@@ -267,7 +276,13 @@ function writeShareFetchRequest(w: Writer, m: ShareFetchRequest, v: number): voi
     w.int32(m.freeSlots, 'freeSlots');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 13, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 13, 14);
+  if (has14) {
+    const tag = w.beginTag(14);
+    w.int32(m.unusedPermits, 'unusedPermits');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 14, Infinity);
 }
 
 function readAcknowledgementBatch(r: Reader, _v: number): AcknowledgementBatch {
@@ -397,6 +412,7 @@ export interface ShareFetchResponse extends Flexible {
   supportsIdleWait: boolean;
   isPaused: boolean;
   purgedPartitions: PurgedPartition[];
+  isRateLimited: boolean;
 }
 
 export interface LeaderIdAndEpoch extends Flexible {
@@ -452,6 +468,7 @@ export function newShareFetchResponse(init: Partial<ShareFetchResponse> = {}): S
     supportsIdleWait: init.supportsIdleWait ?? false,
     isPaused: init.isPaused ?? false,
     purgedPartitions: init.purgedPartitions ?? [],
+    isRateLimited: init.isRateLimited ?? false,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -562,6 +579,7 @@ function readShareFetchResponse(r: Reader, v: number): ShareFetchResponse {
     supportsIdleWait: false,
     isPaused: false,
     purgedPartitions: [],
+    isRateLimited: false,
   };
   for (let count = r.tagCount(); count > 0; count--) {
     const tag = r.uvarint('tag');
@@ -586,6 +604,10 @@ function readShareFetchResponse(r: Reader, v: number): ShareFetchResponse {
         );
         r.expectTagEnd(end, 'purgedPartitions');
         break;
+      case 14:
+        m.isRateLimited = r.bool('isRateLimited');
+        r.expectTagEnd(end, 'isRateLimited');
+        break;
       default:
         m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
     }
@@ -603,13 +625,15 @@ function writeShareFetchResponse(w: Writer, m: ShareFetchResponse, v: number): v
   w.compactArrayLength(m.nodeEndpoints, 'nodeEndpoints');
   writeArray(w, v, writeNodeEndpoint, m.nodeEndpoints, 'nodeEndpoints');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10, 12, 13]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10, 12, 13, 14]);
   const has10 = v >= 2 && m.supportsIdleWait;
   if (has10) count++;
   const has12 = m.isPaused;
   if (has12) count++;
   const has13 = m.purgedPartitions.length > 0;
   if (has13) count++;
+  const has14 = m.isRateLimited;
+  if (has14) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 10);
   if (has10) {
@@ -630,7 +654,13 @@ function writeShareFetchResponse(w: Writer, m: ShareFetchResponse, v: number): v
     writeArray(w, v, writePurgedPartition, m.purgedPartitions, 'purgedPartitions');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 13, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 13, 14);
+  if (has14) {
+    const tag = w.beginTag(14);
+    w.bool(m.isRateLimited, 'isRateLimited');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 14, Infinity);
 }
 
 function readLeaderIdAndEpoch(r: Reader, _v: number): LeaderIdAndEpoch {

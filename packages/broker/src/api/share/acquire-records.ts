@@ -176,6 +176,8 @@ async function acquireWithinRate(
   const maxRecords = session.ended || broker.fence.pausesAcquisition ? 0 : grant.permits;
   const results = acquireFromPass(pass, session, { ...limits, maxRecords, strict: true });
   const unused = results.reduce((rest, result) => rest - countDelivered(result), grant.permits);
+  if (session.isWorker && unused < grant.permits)
+    session.lastGrant = { grantId: grant.grantId, permits: grant.permits - unused };
   if (unused > 0) void requestPermits(broker, groupId, { unused, unusedGrantId: grant.grantId });
   return results;
 }

@@ -15,6 +15,7 @@ import {
 import { GROUP_METADATA_TOPIC } from '../../config/internal-topics.ts';
 import { PeerError } from '../../peers/peers.ts';
 import { MAX_PERMIT_RETRY_MS } from '../../share/share-rate-limits.ts';
+import type { ShareSession } from '../../share/share-session-cache.ts';
 import type { BrokerContext } from '../context.ts';
 import { defineApi } from '../define-api.ts';
 
@@ -53,6 +54,15 @@ export async function requestPermits(
     if (error instanceof PeerError) return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE);
     throw error;
   }
+}
+
+/** Frees the permits of the records that a worker has received in its last response and not started. */
+export function returnPermits(broker: BrokerContext, session: ShareSession, count: number): void {
+  const grant = session.lastGrant;
+  session.lastGrant = undefined;
+  if (grant === undefined || count <= 0) return;
+  const unused = Math.min(count, grant.permits);
+  void requestPermits(broker, session.groupId, { unused, unusedGrantId: grant.grantId });
 }
 
 function findCoordinator({ metadata, groups }: BrokerContext, groupId: string): number | undefined {

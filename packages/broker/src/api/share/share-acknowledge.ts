@@ -15,6 +15,7 @@ import { defineApi } from '../define-api.ts';
 import { addCurrentLeader } from '../leader-partition.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
+import { returnPermits } from './acquire-share-permits.ts';
 import {
   acknowledge,
   listRequestedPartitions,
@@ -42,6 +43,7 @@ export const shareAcknowledge = defineApi<ShareAcknowledgeRequest, ShareAcknowle
     if (typeof session === 'number') return newShareAcknowledgeResponse({ errorCode: session });
     const { recordLockDurationMs } = broker.shares.getConfig(groupId);
     const requested = await listRequestedPartitions(broker, context, request.topics);
+    returnPermits(broker, session, request.unusedPermits);
     const acknowledged = await acknowledge(broker, context, session, requested, request.isRenewAck);
     if (shareSessionEpoch === FINAL_EPOCH) broker.shares.sessions.end(session);
     await session.released;

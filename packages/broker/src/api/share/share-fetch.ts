@@ -22,6 +22,7 @@ import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
 import { addCurrentLeader } from '../leader-partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import { type AcquiredPartitionRecords, acquireRecords } from './acquire-records.ts';
+import { returnPermits } from './acquire-share-permits.ts';
 import { claimRecords } from './claim-records.ts';
 import {
   acknowledge,
@@ -76,6 +77,7 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
     }
     await broker.scheduler.yieldIfNeeded(context.connection);
     const config = broker.shares.getConfig(groupId);
+    returnPermits(broker, session, request.unusedPermits);
     const acknowledged = await acknowledge(broker, context, session, requested, request.isRenewAck);
     if (epoch === FINAL_EPOCH) broker.shares.sessions.end(session);
     await session.released;
@@ -90,6 +92,7 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
     });
     // Only Moldau's client sets `trimsBatches`. Other clients get exactly Kafka's response.
     response.supportsIdleWait = request.trimsBatches;
+    response.isRateLimited = session.lastGrant !== undefined;
     return Object.assign(response, session.recalls.take());
   },
 });

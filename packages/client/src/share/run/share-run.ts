@@ -244,6 +244,12 @@ export class ShareRun {
   /** Aborts the remaining handler calls, and returns their jobs. */
   abandon(): void {
     this.stop();
+    const { logger, group } = this.#context;
+    if (this.#jobs.size > 0)
+      logger.warn(
+        { event: 'consumer.jobs_abandoned', group, jobs: this.#jobs.size },
+        'worker has stopped before it stored the results of its jobs, so they can run again',
+      );
     for (const job of this.#jobs) {
       this.#leavePhase(job)?.abort(
         clientError('TIMED_OUT', 'the handler did not finish before the shutdown'),

@@ -33,8 +33,20 @@ function* readShareAcknowledgeRequest(r: Reader, v: number): Generator<undefined
     shareSessionEpoch: r.int32('shareSessionEpoch'),
     isRenewAck: v >= 2 ? r.bool('isRenewAck') : false,
     topics: yield* readArray(r, v, readAcknowledgeTopic, r.compactArrayLength('topics', 18), 'topics'),
+    unusedPermits: 0,
   };
-  readUnknownTags(r, m);
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 14:
+        m.unusedPermits = r.int32('unusedPermits');
+        r.expectTagEnd(end, 'unusedPermits');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 

@@ -54,6 +54,7 @@ function* readShareFetchRequest(r: Reader, v: number): Generator<undefined, Shar
     maxIdleWaitMs: 0,
     isWorker: false,
     freeSlots: -1,
+    unusedPermits: 0,
   };
   for (let count = r.tagCount(); count > 0; count--) {
     const tag = r.uvarint('tag');
@@ -76,6 +77,10 @@ function* readShareFetchRequest(r: Reader, v: number): Generator<undefined, Shar
       case 13:
         m.freeSlots = r.int32('freeSlots');
         r.expectTagEnd(end, 'freeSlots');
+        break;
+      case 14:
+        m.unusedPermits = r.int32('unusedPermits');
+        r.expectTagEnd(end, 'unusedPermits');
         break;
       default:
         m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
@@ -148,13 +153,15 @@ function* writeShareFetchResponse(w: Writer, m: ShareFetchResponse, v: number): 
   w.compactArrayLength(m.nodeEndpoints, 'nodeEndpoints');
   yield* writeArray(w, v, writeNodeEndpoint, m.nodeEndpoints, 'nodeEndpoints');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10, 12, 13]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10, 12, 13, 14]);
   const has10 = v >= 2 && m.supportsIdleWait;
   if (has10) count++;
   const has12 = m.isPaused;
   if (has12) count++;
   const has13 = m.purgedPartitions.length > 0;
   if (has13) count++;
+  const has14 = m.isRateLimited;
+  if (has14) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 10);
   if (has10) {
@@ -175,7 +182,13 @@ function* writeShareFetchResponse(w: Writer, m: ShareFetchResponse, v: number): 
     yield* writeArray(w, v, writePurgedPartition, m.purgedPartitions, 'purgedPartitions');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 13, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 13, 14);
+  if (has14) {
+    const tag = w.beginTag(14);
+    w.bool(m.isRateLimited, 'isRateLimited');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 14, Infinity);
 }
 
 function* writePartitionData(w: Writer, m: PartitionData, v: number): Generator<undefined, void> {
