@@ -239,7 +239,7 @@ void describe('share consumer status', () => {
     fetcher.assign([{ topic: 't', partition, isExtra: true }]);
     assert.equal(await stallAfter(ErrorCode.INVALID_REQUEST), undefined);
     assert.equal(await stallAfter(ErrorCode.KAFKA_STORAGE_ERROR), 'KAFKA_STORAGE_ERROR');
-    await fetcher.close();
+    await fetcher.close(8_000);
   });
 
   scenario('reports failing heartbeats', async (context) => {
