@@ -181,7 +181,7 @@ export class IncrementalSnapshot implements Disposable {
     const read = {
       marker: 'incremental',
       isFirstCopy: pending?.isFirstCopy === true,
-      isRepair: pending?.repair !== undefined,
+      isRepair: pending?.repair !== undefined && pending.isPrecaution !== true,
     } as const;
     for (const row of rows) {
       if (format.hasEvents && pending !== undefined) this.#reportOutbox(pending, format.table);

@@ -27,6 +27,8 @@ export interface PendingTable {
   repair?: 'deleting' | 'copying' | 'rekeying' | undefined;
   /** True if the source copies the table because it is new. It would do so again if the log lost the copy. */
   isFirstCopy?: boolean | undefined;
+  /** True if a user has requested the repair, and the source knows of no change that the topic lacks. */
+  isPrecaution?: boolean | undefined;
   /** Keys that only a replica has, as JSON. The repair treats them as keys of the topic. */
   extraKeys?: readonly string[] | undefined;
   /** True if the copy follows a migration, so that its rate is limited. */
@@ -247,10 +249,16 @@ export class SnapshotPlan {
     if (requestId === this.#requestId) return;
     this.#requestId = requestId;
     this.isChanged = true;
-    this.request(
-      (table) => (requested === undefined ? !hasEvents(table) : matches(requested, qualify(table))),
-      'repair',
+    const selects = (table: CapturedTable): boolean =>
+      requested === undefined ? !hasEvents(table) : matches(requested, qualify(table));
+    const damaged = new Set([...this.#divergences.keys(), ...this.namesInRepair]);
+    const intact = new Set(
+      this.tables
+        .filter((table) => selects(table) && !damaged.has(qualify(table)) && !this.#suspended.has(table.oid))
+        .map(({ oid }) => oid),
     );
+    this.request(selects, 'repair');
+    for (const pending of this.pending) if (intact.has(pending.oid)) pending.isPrecaution = true;
   }
 
   /**
