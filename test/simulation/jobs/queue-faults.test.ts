@@ -15,6 +15,21 @@ for (const priority of ['normal', 'high'] as const)
     while (await simulate({}, (world) => changeAndCrash(world, priority, requests))) requests++;
   });
 
+test('racing declarations with different priorities leave one repeating job', () =>
+  simulate({}, async (world) => {
+    for (const name of ['a', 'b', 'b', 'a'])
+      await Promise.all(
+        (['high', 'normal', 'low'] as const).map((priority) =>
+          queue(world.connect(), 'mails').repeat(name, { every: MINUTE }, 1, { priority }),
+        ),
+      );
+    const repeats = await queue(world.connect(), 'mails').repeats();
+    assert.deepEqual(
+      repeats.map(({ name }) => name),
+      ['a', 'b'],
+    );
+  }));
+
 /** Kills the caller this many requests after its first write. Returns false if the call has ended before. */
 async function changeAndCrash(world: World, priority: 'normal' | 'high', requests: number): Promise<boolean> {
   const kafka = world.connect();

@@ -112,9 +112,12 @@ export class RepeatingJobs {
       const declarations = await this.#read(priority);
       const current = declarations.get(name);
       if (current === undefined) checkRoom(declarations, MAX_REPEATS);
-      const movedFrom = previous.filter((each) => each !== priority);
-      if (movedFrom.length > 0 || current?.digest !== digestOf(schedule) || current.job.state === 'failed')
-        await this.#replace(name, schedule, priority, movedFrom);
+      const isMoved = previous.some((each) => each !== priority);
+      if (isMoved || current?.digest !== digestOf(schedule) || current.job.state === 'failed')
+        await this.#replace(name, schedule, priority, previous);
+      // Racing declarations can have chosen different priorities. The one that commits last sees them all.
+      for (let found; (found = await this.#findPriorities(name)).length > 1;)
+        await this.#replace(name, schedule, priority, found);
       await this.#awaitStart(priority, name);
     });
   }
@@ -172,14 +175,14 @@ export class RepeatingJobs {
     name: string,
     schedule: ScheduleRecord,
     priority: Priority,
-    movedFrom: readonly Priority[],
+    previous: readonly Priority[],
   ): Promise<void> {
     const { cluster, transactions } = this.#queue;
     await ensureTopic(cluster, this.#scheduleTopic(priority), SCHEDULE_TOPIC_CONFIGS, START_TIMEOUT_MS);
     await transactions.run(async (tx) => {
       // The old schedules must stop before the new one begins, or both could add an occurrence.
       const removals: Change[] = [];
-      for (const each of movedFrom) removals.push(await this.#write(tx, each, name));
+      for (const each of previous) if (each !== priority) removals.push(await this.#write(tx, each, name));
       const change = await this.#write(tx, priority, name, schedule);
       const times = [...removals, change].map(({ before }) => findDueBy(before, change.appendedAt));
       for (const dueMs of new Set(await Promise.all(times))) {
