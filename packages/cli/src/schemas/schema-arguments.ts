@@ -18,17 +18,13 @@ import type {
   StoredSchema,
 } from '@moldau/schemas/client/registry-client';
 import type { SchemaId } from '@moldau/schemas/client/wire-format';
+import { detectSchemaType, TYPES_BY_EXTENSION } from '@moldau/schemas/detect-schema-type';
 import type { SchemaSource, SchemaType } from '@moldau/schemas/language';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { CommandContext } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
 import { collectPairs } from '../command/option-values.ts';
 
-const TYPES_BY_EXTENSION: ReadonlyMap<string, SchemaType> = new Map([
-  ['.avsc', 'AVRO'],
-  ['.proto', 'PROTOBUF'],
-  ['.json', 'JSON'],
-]);
 const SCHEMA_TYPES = [...TYPES_BY_EXTENSION.values()];
 
 export interface SubjectArgument {
@@ -118,7 +114,7 @@ export async function readSchemaFile(
 ): Promise<LoadedSchema> {
   const label = file === '-' ? 'standard input' : file;
   const schema = await readText(file);
-  const schemaType = options.type ?? detectType(file, schema);
+  const schemaType = options.type ?? detectSchemaType(file, schema);
   if (schemaType === undefined)
     throw usageFailure(
       `The schema type of ${label} is unknown.`,
@@ -136,16 +132,6 @@ export async function readSchemaFile(
       });
   }
   return { label, schema, schemaType, references };
-}
-
-/** Avro schemas are often stored as .json too. In a JSON Schema, `record` is not a valid type. */
-function detectType(file: string, text: string): SchemaType | undefined {
-  const type = TYPES_BY_EXTENSION.get(extname(file));
-  try {
-    return type === 'JSON' && (JSON.parse(text) as { type?: unknown }).type === 'record' ? 'AVRO' : type;
-  } catch {
-    return type;
-  }
 }
 
 /** @throws CommandFailure */

@@ -1,0 +1,79 @@
+// Defines the fields of a project file. The parser validates with this definition, and `npm run gen` derives
+// the JSON Schema for editors from it.
+
+import { z } from 'zod';
+import { serviceDefinition } from '../services/service-definition.ts';
+import { orEmpty, resourceName, text } from './fields.ts';
+
+const count = z.int32('must be a positive integer').positive('must be a positive integer');
+const absent = (what: string) => z.boolean().optional().describe(`Deletes ${what}, after a confirmation.`);
+const anyName = z.string().regex(/^(?!\.\.?$)\S(?:.*\S)?$/, 'is not a valid name');
+
+export const configValue = z.union(
+  [text, z.array(text).transform((items) => items.join(',')), z.null()],
+  'must be a single value or a list. Write a dotted name as one key, as in "retention.ms: 1"',
+);
+
+const topic = z.strictObject({
+  partitions: count
+    .optional()
+    .describe("Can only grow. Default: the current number, or the broker's default."),
+  replicationFactor: count.optional().describe("Default: the current number, or the broker's default."),
+  configs: orEmpty(z.record(z.string(), configValue)).describe('Topic configs. null resets a config.'),
+  removeOtherConfigs: z.boolean().optional().describe('Resets the configs that are not listed.'),
+  absent: absent('the topic with its records'),
+});
+
+const schema = z.strictObject({
+  file: z.string().optional().describe('The path of the schema, relative to this file.'),
+  schema: z.string().optional().describe('The text of the schema, instead of a file.'),
+  type: z.enum(['AVRO', 'PROTOBUF', 'JSON']).optional().describe("Default: from the file's extension."),
+  compatibility: z
+    .enum([
+      'NONE',
+      'BACKWARD',
+      'BACKWARD_TRANSITIVE',
+      'FORWARD',
+      'FORWARD_TRANSITIVE',
+      'FULL',
+      'FULL_TRANSITIVE',
+    ])
+    .optional()
+    .describe("The subject's compatibility level. Default: the current one."),
+  references: orEmpty(z.record(z.string(), z.string())).describe(
+    'The SUBJECT or SUBJECT@VERSION of each name that the schema refers to.',
+  ),
+});
+
+const queue = z.strictObject({
+  partitions: count.optional().describe('The partitions for each priority. Can only grow.'),
+  rateLimit: z
+    .strictObject({ max: count, duration: count.describe('In milliseconds.') })
+    .nullish()
+    .describe('All workers together receive at most `max` jobs in any `duration`. null removes the limit.'),
+  absent: absent('the queue with its jobs'),
+});
+
+const connector = z
+  .object({
+    'connector.class': z.string().optional().describe('The kind of connector, such as files or opensearch.'),
+    absent: absent('the connector'),
+  })
+  .catchall(configValue);
+
+export const fileDefinition = z.strictObject({
+  name: resourceName.optional().describe('Identifies the project in the cluster. Required with services.'),
+  topics: orEmpty(z.record(resourceName, orEmpty(topic))).describe('Topics, by name.'),
+  schemas: orEmpty(z.record(anyName, z.union([z.string(), schema], 'must be a path or a map'))).describe(
+    'Schemas, by subject. Each is a path or a map.',
+  ),
+  queues: orEmpty(z.record(resourceName, orEmpty(queue))).describe('Job queues, by name.'),
+  connectors: orEmpty(
+    z.record(anyName, z.union([z.string(), connector], 'must be a path or a map of configs')),
+  ).describe('Connectors, by name. Each is a map of configs, or the path of a .json or .properties file.'),
+  services: orEmpty(z.record(resourceName, orEmpty(serviceDefinition))).describe(
+    'Applications, by name. Each gets a user with the permissions for what it lists.',
+  ),
+});
+
+export type FileContent = z.output<typeof fileDefinition>;

@@ -1,0 +1,168 @@
+// Reads a project file and everything that it refers to. It needs no cluster.
+//
+// Invariant: placeholders are resolved only in connector configs and passwords, which no plan shows.
+
+import { basename, dirname, resolve } from 'node:path';
+import { type Environment, hasPlaceholder, parseProperties } from '@moldau/primitives/config';
+import { detectSchemaType } from '@moldau/schemas/detect-schema-type';
+import { z } from 'zod';
+import { configValue, type FileContent, fileDefinition } from './file-definition.ts';
+import { ProjectDirectory } from './project-directory.ts';
+import {
+  type Path,
+  type Problem,
+  type Project,
+  type ProjectConnector,
+  ProjectError,
+  type ProjectSchema,
+} from './project.ts';
+import { YamlFile } from './yaml-file.ts';
+
+interface ReadOptions {
+  /** Takes precedence over the `.env` beside the file. Default: `process.env`. */
+  readonly environment?: Environment;
+  /** The content of the file, if the caller has read it. */
+  readonly text?: string;
+  /** Leaves out the connectors, so that their secrets need not be available. */
+  readonly skipConnectors?: boolean;
+}
+
+const configs = z.record(z.string(), configValue);
+/** The bodies of POST /connectors and of PUT /connectors/NAME/config. */
+const connectorJson = z.union([z.object({ config: configs }).transform(({ config }) => config), configs]);
+
+/** @throws ProjectError */
+export function readProject(file: string, options: ReadOptions = {}): Project {
+  const directory = new ProjectDirectory(dirname(resolve(file)), options.environment ?? process.env);
+  const yaml = new YamlFile(file, options.text ?? directory.read(basename(file)));
+  const content = yaml.validate(fileDefinition);
+  const reader = new SectionReader(directory);
+  const project: Project = {
+    name: content.name,
+    directory: directory.path,
+    topics: withNames(content.topics),
+    schemas: reader.readSchemas(content.schemas),
+    queues: withNames(content.queues),
+    connectors: options.skipConnectors === true ? [] : reader.readConnectors(content.connectors),
+    services: reader.readServices(content.services),
+    files: [...directory.files],
+    toError: (problems) => yaml.toError(problems),
+  };
+  const problems = [...reader.problems, ...checkProject(project)];
+  if (problems.length > 0) throw yaml.toError(problems);
+  return project;
+}
+
+function* checkProject({ name, topics, services }: Project): Iterable<Problem> {
+  if (name === undefined && services.length > 0)
+    yield { path: ['services'], message: 'a project with services needs a name. Add "name:" at the top' };
+  for (const topic of topics)
+    for (const [config, value] of Object.entries(topic.configs))
+      if (value !== null && hasPlaceholder(value))
+        yield {
+          path: ['topics', topic.name, 'configs', config],
+          message: 'only connector configs and passwords can have placeholders',
+        };
+}
+
+function withNames<Entry>(section: Readonly<Record<string, Entry>>): (Entry & { name: string })[] {
+  return Object.entries(section).map(([name, entry]) => ({ ...entry, name }));
+}
+
+/** Reads the sections that refer to files or secrets. It continues after a problem, to report them all. */
+class SectionReader {
+  readonly problems: Problem[] = [];
+  readonly #directory: ProjectDirectory;
+
+  constructor(directory: ProjectDirectory) {
+    this.#directory = directory;
+  }
+
+  readSchemas(section: FileContent['schemas']): ProjectSchema[] {
+    const schemas: ProjectSchema[] = [];
+    const visited = new Set<string>();
+    const visit = (subject: string, referrers: readonly string[]): void => {
+      const path = ['schemas', subject];
+      const chain = [...referrers, subject];
+      if (referrers.includes(subject))
+        this.problems.push({ path, message: `the references form a cycle: ${chain.join(' → ')}` });
+      if (visited.has(subject) || !Object.hasOwn(section, subject)) return;
+      visited.add(subject);
+      const schema = this.#attempt(path, () => this.#readSchema(subject, section[subject]!));
+      if (schema === undefined) return;
+      for (const each of schema.references) if (each.version === undefined) visit(each.subject, chain);
+      schemas.push(schema);
+    };
+    for (const subject of Object.keys(section)) visit(subject, []);
+    return schemas;
+  }
+
+  readConnectors(section: FileContent['connectors']): ProjectConnector[] {
+    return Object.entries(section).flatMap(
+      ([name, entry]) => this.#attempt(['connectors', name], () => this.#readConnector(name, entry)) ?? [],
+    );
+  }
+
+  readServices(section: FileContent['services']): Project['services'] {
+    return withNames(section).map((service) => {
+      const { name, password } = service;
+      if (password === undefined) return service;
+      const path = ['services', name, 'password'];
+      return { ...service, password: this.#attempt(path, () => this.#directory.resolve(password)) };
+    });
+  }
+
+  #readSchema(subject: string, entry: FileContent['schemas'][string]): ProjectSchema {
+    const fields = typeof entry === 'string' ? { file: entry, references: {} } : entry;
+    const { file, schema, compatibility } = fields;
+    if ((file === undefined) === (schema === undefined))
+      throw new ProjectError(['needs either "file" or "schema"']);
+    const text = schema ?? this.#directory.read(file!);
+    const type = fields.type ?? detectSchemaType(file ?? '', text);
+    if (type === undefined)
+      throw new ProjectError(['needs "type", or a file that ends in .avsc, .proto or .json']);
+    const references = Object.entries(fields.references).map(([name, target]) => {
+      const [, referenced = target, version] = /^(.+)@(\d{1,10})$/.exec(target) ?? [];
+      return { name, subject: referenced, version: version === undefined ? undefined : Number(version) };
+    });
+    return { subject, type, text, compatibility, references };
+  }
+
+  #readConnector(name: string, entry: FileContent['connectors'][string]): ProjectConnector {
+    const { absent, ...written } = typeof entry === 'string' ? this.#readConnectorFile(entry) : entry;
+    const config: Record<string, string> = {};
+    const secrets = new Map<string, string[]>();
+    if (absent === true) return { name, absent, config, secrets };
+    if (!written['connector.class']) throw new ProjectError(['needs "connector.class"']);
+    if ((written.name ?? name) !== name)
+      throw new ProjectError([`its config has another name, "${written.name}". Use one name`]);
+    for (const [key, value] of Object.entries(written)) {
+      if (typeof value !== 'string' || key === 'name') continue;
+      const keep = (secret: string): void => void secrets.set(key, [...(secrets.get(key) ?? []), secret]);
+      config[key] =
+        this.#attempt(['connectors', name, key], () => this.#directory.resolve(value, keep)) ?? '';
+    }
+    return { name, absent: false, config, secrets };
+  }
+
+  #readConnectorFile(file: string): Record<string, string | boolean | null> {
+    const text = this.#directory.read(file);
+    // Kafka Connect's JSON files often repeat "_comment".
+    if (!file.endsWith('.properties'))
+      return new YamlFile(file, text, { uniqueKeys: false }).validate(connectorJson);
+    const { entries, errors } = parseProperties(text);
+    if (errors.length > 0) throw new ProjectError([`${file} contains a malformed \\u escape`]);
+    // Kafka's config parser trims every value too.
+    return Object.fromEntries(entries.map(({ key, value }) => [key, value.trim()]));
+  }
+
+  #attempt<Result>(path: Path, read: () => Result): Result | undefined {
+    try {
+      return read();
+    } catch (error) {
+      if (!(error instanceof ProjectError)) throw error;
+      this.problems.push(...error.problems.map((message) => ({ path, message })));
+      return undefined;
+    }
+  }
+}

@@ -1,0 +1,39 @@
+// Computes the changes that make a cluster match a project, and applies them.
+//
+// Invariants:
+// - Planning changes nothing, and there is no plan if any section has a problem.
+// - A plan depends only on the file and the cluster, so a new plan continues an interrupted one.
+// - Deletions come last, and a connector is deleted before its topics.
+
+import type { Project } from '../file/project.ts';
+import { planServices } from '../services/plan-services.ts';
+import type { Change, Plan, Planner, Target } from './change.ts';
+
+/** Each section can depend on the previous ones. */
+const PLANNERS: readonly Planner[] = [planServices];
+
+/** @throws ProjectError if the cluster would reject a change, or the error of a request that failed */
+export async function planProject(project: Project, target: Target): Promise<Plan> {
+  const sections = await Promise.all(PLANNERS.map((plan) => plan(project, target)));
+  const problems = sections.flatMap((section) => section.problems ?? []);
+  if (problems.length > 0) throw project.toError(problems);
+  const changes = sections.map((section) => section.changes ?? []);
+  return {
+    changes: [
+      ...changes.flat().filter(({ action }) => action !== 'delete'),
+      ...changes
+        .toReversed()
+        .flat()
+        .filter(({ action }) => action === 'delete'),
+    ],
+    notes: sections.flatMap((section) => section.notes ?? []),
+  };
+}
+
+/** Applies all changes, including those with risks. It stops at the first one that fails. */
+export async function applyPlan(plan: Plan, onApplied?: (change: Change) => void): Promise<void> {
+  for (const change of plan.changes) {
+    await change.apply();
+    onApplied?.(change);
+  }
+}
