@@ -11,7 +11,6 @@ export type { AbortedTransaction } from '../storage/aborted-transaction.ts';
 export { describeBatchFailure, findNextValidBatch, scanBatches } from '../storage/batch-scan.ts';
 export {
   emptyBatches,
-  hasValidCrc,
   isEmptyBatch,
   plausibleBatchSize,
   readMarker,

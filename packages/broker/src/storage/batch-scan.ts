@@ -12,8 +12,9 @@ import {
   batchBaseOffset,
   type BatchFailure,
   batchSizeInBytes,
-  checkBatch,
+  BatchVerifier,
   checkBatchHeader,
+  checkStoredBatch,
   RECORD_BATCH_OVERHEAD,
 } from '@moldau/protocol/records';
 import type { DiskFile } from '@moldau/runtime';
@@ -57,6 +58,7 @@ export async function scanBatches(
   let blockStart = from;
   let blockEnd = from;
   let position = from;
+  let verifier = new BatchVerifier(block.subarray(0, 0));
   while (position < end) {
     const isBuffered = (bytes: number): boolean => position + bytes <= blockEnd;
     const fill = async (bytes: number): Promise<void> => {
@@ -69,6 +71,7 @@ export async function scanBatches(
         if (bytesRead === 0) break;
         blockEnd += bytesRead;
       }
+      verifier = new BatchVerifier(block.subarray(0, blockEnd - blockStart));
     };
     if (!isBuffered(RECORD_BATCH_OVERHEAD)) await fill(RECORD_BATCH_OVERHEAD);
     if (isBuffered(RECORD_BATCH_OVERHEAD)) {
@@ -77,7 +80,7 @@ export async function scanBatches(
       if (size > 0 && position + size <= end && !isBuffered(size)) await fill(size);
     }
     const at = position - blockStart;
-    const problem = checkBatch(block, at, blockEnd - blockStart, 'log');
+    const problem = checkStoredBatch(verifier, at);
     if (problem === 'old-magic' && !isLegacyMessage(block.subarray(at, blockEnd - blockStart))) {
       return { position, problem: 'length-out-of-bounds' };
     }

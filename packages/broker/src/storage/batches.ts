@@ -6,9 +6,7 @@ import { CompressionError } from '@moldau/protocol/compression';
 import {
   BATCH_MAGIC,
   batchBaseOffset,
-  batchComputedCrc,
-  batchCrc,
-  batchLastOffset,
+  batchLastOffsetDelta,
   batchMagic,
   batchMaxTimestamp,
   batchProducerEpoch,
@@ -41,22 +39,16 @@ export function plausibleBatchSize(
     return undefined;
   }
   const size = batchSizeInBytes(bytes, position);
-  const base = batchBaseOffset(bytes, position);
   if (
     size < RECORD_BATCH_OVERHEAD ||
     size > LOG_OVERHEAD + 0x7fffffff ||
     batchMagic(bytes, position) !== BATCH_MAGIC ||
-    base < minOffset ||
-    batchLastOffset(bytes, position) < base
+    batchBaseOffset(bytes, position) < minOffset ||
+    batchLastOffsetDelta(bytes, position) < 0
   ) {
     return undefined;
   }
   return size;
-}
-
-/** Verifies the CRC of the batch at `position`. `bytes` must contain the entire batch. */
-export function hasValidCrc(bytes: Uint8Array, position: number): boolean {
-  return batchCrc(bytes, position) === batchComputedCrc(bytes, position);
 }
 
 /**

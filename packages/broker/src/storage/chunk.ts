@@ -6,7 +6,7 @@
 // - An engine verifies a chunk before it inserts the chunk into the cache.
 // - Prefetched chunks use at most half the size of the read cache.
 // - The buffer of a dropped chunk is released.
-import { batchLastOffset } from '@moldau/protocol/records';
+import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records';
 import type { PoolAllocation } from './buffer-pool.ts';
 import type { LogSlice, ReadLimits } from './partition-log.ts';
 
@@ -14,7 +14,6 @@ export interface BatchChunk {
   readonly bytes: Uint8Array;
   /** The position of each batch in `bytes`. */
   readonly starts: readonly number[];
-  readonly baseOffsets: readonly number[];
   readonly lastOffset: number;
   /** The position in `bytes` after the last batch. */
   readonly byteLength: number;
@@ -34,32 +33,33 @@ export function sliceChunk(
   offset: number,
   limits: ReadLimits,
 ): { slice: LogSlice; complete: boolean } {
-  const { starts, baseOffsets } = chunk;
-  let first = 0;
-  let high = starts.length;
-  while (first < high) {
-    const middle = (first + high) >>> 1;
-    if (batchLastOffset(chunk.bytes, starts[middle]!) < offset) first = middle + 1;
-    else high = middle;
-  }
-  if (first === starts.length || baseOffsets[first]! >= limits.upToOffset)
-    return { slice: EMPTY_SLICE, complete: false };
-  const from = starts[first]!;
-  let next = first;
-  let end = from;
-  while (next < starts.length && baseOffsets[next]! < limits.upToOffset) {
-    const batchEnd = next + 1 < starts.length ? starts[next + 1]! : chunk.byteLength;
-    if (batchEnd - from > limits.maxBytes && !(next === first && limits.atLeastOneBatch)) break;
-    end = batchEnd;
-    next += 1;
-  }
-  if (end === from) return { slice: EMPTY_SLICE, complete: false };
+  const { bytes, starts } = chunk;
+  const first = firstMatch(0, starts.length, (i) => batchLastOffset(bytes, starts[i]!) >= offset);
+  const from = starts[first] ?? chunk.byteLength;
+  const next = firstMatch(first, starts.length, (i) => {
+    if (batchBaseOffset(bytes, starts[i]!) >= limits.upToOffset) return true;
+    if (i === first && limits.atLeastOneBatch) return false;
+    return (starts[i + 1] ?? chunk.byteLength) - from > limits.maxBytes;
+  });
+  if (next === first) return { slice: EMPTY_SLICE, complete: false };
+  const end = starts[next] ?? chunk.byteLength;
   chunk.memory?.retain();
   const memory = chunk.memory === undefined ? undefined : [chunk.memory];
   return {
     slice: { buffers: [chunk.bytes.subarray(from, end)], byteLength: end - from, memory },
     complete: next === starts.length,
   };
+}
+
+/** Returns the first index in [from, to) that matches, or `to`. All indexes after a match must match too. */
+function firstMatch(from: number, to: number, matches: (index: number) => boolean): number {
+  let low = from;
+  for (let high = to; low < high;) {
+    const middle = (low + high) >>> 1;
+    if (matches(middle)) high = middle;
+    else low = middle + 1;
+  }
+  return low;
 }
 
 const NO_CHUNKS: readonly never[] = [];
@@ -148,7 +148,8 @@ export class ChunkCache<Source, Chunk extends BatchChunk> {
 const EVICT_OLDEST_EVERY = 32;
 
 /**
- * Prefetches at most one chunk per log or segment.
+ * Prefetches chunks of logs or segments. Readers at the same offset of a source get one prefetch, and readers
+ * at different offsets keep their own.
  *
  * With many partitions, there might not be enough memory to prefetch a chunk for each partition. Consumers
  * read partitions round-robin, so the oldest prefetched chunk is the next one needed. Always evicting the
@@ -157,11 +158,12 @@ const EVICT_OLDEST_EVERY = 32;
  */
 export class ReadAhead<Source, Chunk extends BatchChunk> {
   readonly #maxChunks: number;
-  /** The prefetched chunk of each source, oldest first. */
-  readonly #chunks = new Map<
-    Source,
-    { readonly position: number; readonly chunk: Promise<Chunk | undefined> }
-  >();
+  /** Oldest first. */
+  readonly #chunks: {
+    readonly source: Source;
+    readonly offset: number;
+    readonly chunk: Promise<Chunk | undefined>;
+  }[] = [];
   #skipped = 0;
 
   constructor(config: { readonly readCacheBytes: number; readonly readAheadBytes: number }) {
@@ -169,38 +171,40 @@ export class ReadAhead<Source, Chunk extends BatchChunk> {
   }
 
   /**
-   * Prefetches the chunk that starts at `position`. The prefetch is usually skipped if the maximum number of
+   * Prefetches the chunk that starts at `offset`. The prefetch is usually skipped if the maximum number of
    * chunks has been prefetched. Errors are ignored, because the actual read will report them.
    */
-  prefetch(source: Source, position: number, read: () => Promise<Chunk | undefined>): void {
-    if (this.#chunks.get(source)?.position === position) return;
-    this.drop(source);
-    if (this.#makeSlotAvailable())
-      this.#chunks.set(source, { position, chunk: read().catch(() => undefined) });
+  prefetch(source: Source, offset: number, read: () => Promise<Chunk | undefined>): void {
+    if (this.#indexOf(source, offset) < 0 && this.#makeSlotAvailable())
+      this.#chunks.push({ source, offset, chunk: read().catch(() => undefined) });
   }
 
   /**
-   * Removes and returns the prefetched chunk that starts at `position`, if any. The caller takes over its
+   * Removes and returns the prefetched chunk that starts at `offset`, if any. The caller takes over its
    * buffer reference.
    */
-  take(source: Source, position: number): Promise<Chunk | undefined> | undefined {
-    const prefetched = this.#chunks.get(source);
-    if (prefetched?.position !== position) return undefined;
-    this.#chunks.delete(source);
-    return prefetched.chunk;
+  take(source: Source, offset: number): Promise<Chunk | undefined> | undefined {
+    const index = this.#indexOf(source, offset);
+    return index < 0 ? undefined : this.#chunks.splice(index, 1)[0]!.chunk;
   }
 
   drop(source: Source): void {
-    void this.#chunks.get(source)?.chunk.then((chunk) => chunk?.memory?.release());
-    this.#chunks.delete(source);
+    for (let i = this.#chunks.length - 1; i >= 0; i--) if (this.#chunks[i]!.source === source) this.#evict(i);
+  }
+
+  #indexOf(source: Source, offset: number): number {
+    return this.#chunks.findIndex((each) => each.source === source && each.offset === offset);
+  }
+
+  #evict(index: number): void {
+    void this.#chunks.splice(index, 1)[0]!.chunk.then((chunk) => chunk?.memory?.release());
   }
 
   #makeSlotAvailable(): boolean {
-    if (this.#chunks.size < this.#maxChunks) return true;
+    if (this.#chunks.length < this.#maxChunks) return true;
     this.#skipped = (this.#skipped + 1) % EVICT_OLDEST_EVERY;
     if (this.#skipped > 0) return false;
-    const [oldest] = this.#chunks.keys();
-    this.drop(oldest!);
+    this.#evict(0);
     return true;
   }
 }

@@ -19,7 +19,8 @@ import {
   batchProducerId,
   batchRecordCount,
   batchSizeInBytes,
-  checkBatch,
+  BatchVerifier,
+  checkStoredBatch,
   concatRecords,
   openBatch,
   type RecordCursor,
@@ -196,9 +197,10 @@ export class PartitionCursor implements TopicPartition {
     const bytes = concatRecords(data.records);
     const aborted = new AbortedTransactions(data.abortedTransactions ?? []);
     const batches: StateBatch[] = [];
+    const verifier = new BatchVerifier(bytes);
     let fromOffset = this.position;
     for (const at of batchPositions(bytes)) {
-      const failure = checkBatch(bytes, at, bytes.length, 'log');
+      const failure = checkStoredBatch(verifier, at);
       if (failure !== undefined && batches.length > 0) break;
       if (failure !== undefined) throw this.#corrupt(failure);
       const baseOffset = batchBaseOffset(bytes, at);

@@ -21,7 +21,8 @@ import {
   batchIsControl,
   batchLeaderEpoch,
   batchSizeInBytes,
-  checkBatch,
+  BatchVerifier,
+  checkStoredBatch,
   openBatch,
   RECORD_BATCH_OVERHEAD,
   type RecordCursor,
@@ -254,9 +255,10 @@ export function readAcquiredRecords(
       expected = Math.max(expected, ranges[rangeIndex]?.firstOffset ?? Infinity);
     }
   };
+  const verifier = new BatchVerifier(bytes);
   const { end } = scanCompleteBatches(bytes);
   for (let at = 0; at + RECORD_BATCH_OVERHEAD <= end; at += batchSizeInBytes(bytes, at)) {
-    const failure = checkBatch(bytes, at, end, 'log');
+    const failure = checkStoredBatch(verifier, at);
     if (failure !== undefined) throw clientError('PROTOCOL_ERROR', `a fetched batch is corrupt: ${failure}`);
     if (batchIsControl(bytes, at)) continue;
     const cursor = openBatch(bytes, at);

@@ -25,12 +25,13 @@ import type { PartitionData } from '@moldau/protocol/messages/fetch';
 import { type MirroredLog, MirrorError, type PartitionStop } from '@moldau/protocol/mirror';
 import {
   batchBaseOffset,
+  batchCodecId,
   batchEnd,
   batchIsControl,
-  batchCodecId,
   batchLastOffset,
   batchRecordCount,
-  checkBatch,
+  BatchVerifier,
+  checkStoredBatch,
   concatRecords,
 } from '@moldau/protocol/records';
 import { batchIdentity, type BatchIdentity, compareBatches } from '../compare/batch-identity.ts';
@@ -260,6 +261,7 @@ export class PartitionCopy {
     this.#emptyResponses = undefined;
     if (this.log.endOffset === this.log.startOffset || this.#skipTo !== undefined)
       this.#firstFetchMs = sentMs;
+    const verifier = new BatchVerifier(bytes);
     let lastCopied: Uint8Array | undefined;
     let position = 0;
     try {
@@ -268,8 +270,8 @@ export class PartitionCopy {
         // A response can end with a part of a batch.
         if (end < 0) break;
         const batch = bytes.subarray(position, end);
+        validateBatch(verifier, position, this.#end, sourceEnd);
         position = end;
-        validateBatch(batch, this.#end, sourceEnd);
         if (this.#skipTo !== undefined) this.#skip(Math.min(batchBaseOffset(batch, 0), this.#skipTo));
         if (this.#step === 'verifying') this.#verifyLastBatch(batch);
         else if (this.#copyBatch(batch, nowMs)) lastCopied = batch;
@@ -384,17 +386,18 @@ export class PartitionCopy {
 }
 
 /** @throws MirrorError if the batch that the source has sent for `offset` cannot be stored */
-function validateBatch(batch: Uint8Array, offset: number, sourceEnd: number): void {
+function validateBatch(verifier: BatchVerifier, at: number, offset: number, sourceEnd: number): void {
+  const { bytes } = verifier;
   const invalid = (problem: string): MirrorError =>
     new MirrorError(ErrorCode.CORRUPT_MESSAGE, `The source's batch at offset ${offset} ${problem}.`);
-  const failure = checkBatch(batch, 0, batch.length, 'log');
+  const failure = checkStoredBatch(verifier, at);
   if (failure === 'old-magic')
     throw invalid('has the message format of Kafka 0.10, which Moldau does not store');
   if (failure !== undefined) throw invalid(`is invalid (${failure})`);
   // The CRC does not cover the base offset.
-  if (batchBaseOffset(batch, 0) < 0 || batchLastOffset(batch, 0) >= sourceEnd)
+  if (batchBaseOffset(bytes, at) < 0 || batchLastOffset(bytes, at) >= sourceEnd)
     throw invalid('is invalid (offset-range)');
-  if (batchIsControl(batch, 0) && batchCodecId(batch, 0) !== 0)
+  if (batchIsControl(bytes, at) && batchCodecId(bytes, at) !== 0)
     throw invalid('is invalid (compressed-marker)');
 }
 

@@ -36,7 +36,13 @@ import {
   offsetForLeaderEpochResponse,
 } from '@moldau/protocol/messages/offset-for-leader-epoch';
 import { MirrorError, type OpenTransaction } from '@moldau/protocol/mirror';
-import { batchEnd, batchNextOffset, batchPositions, checkBatch } from '@moldau/protocol/records';
+import {
+  batchEnd,
+  batchNextOffset,
+  batchPositions,
+  BatchVerifier,
+  checkStoredBatch,
+} from '@moldau/protocol/records';
 import { DESCRIBE_MIRRORS } from '../admin.ts';
 import { describeError, invalidRequest } from '../finding.ts';
 
@@ -252,8 +258,9 @@ export class Site {
       const positions = [...batchPositions(bytes)];
       // A response can end with a part of a batch, but its first batch must be complete.
       if (positions.length === 0 && bytes.length > 0) positions.push(0);
+      const verifier = new BatchVerifier(bytes);
       const batches = positions.map((at) => {
-        const failure = checkBatch(bytes, at, bytes.length, 'log');
+        const failure = checkStoredBatch(verifier, at);
         if (failure === undefined) return bytes.subarray(at, batchEnd(bytes, at));
         const message = `A batch from offset ${offset} on in ${topic}-${partition} is invalid (${failure}).`;
         throw new MirrorError(ErrorCode.CORRUPT_MESSAGE, message);

@@ -32,7 +32,7 @@ export const LOG_OVERHEAD = 12;
 export const RECORD_BATCH_OVERHEAD = 61;
 
 export const BATCH_BASE_OFFSET_AT = 0;
-const BATCH_LENGTH_AT = 8;
+export const BATCH_LENGTH_AT = 8;
 export const BATCH_LEADER_EPOCH_AT = 12;
 export const BATCH_MAGIC_AT = 16;
 export const BATCH_CRC_AT = 17;

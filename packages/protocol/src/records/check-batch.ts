@@ -34,6 +34,7 @@ import {
   batchTimestampType,
   isSafeInt64,
 } from './batch-header.ts';
+import type { BatchVerifier } from './batch-verifier.ts';
 import { CODEC_NAMES } from '../compression/codec.ts';
 
 /**
@@ -124,6 +125,16 @@ export function checkBatch(
     checkFrame(bytes, at, end) ??
     (batchCrc(bytes, at) === batchComputedCrc(bytes, at) ? undefined : 'crc-mismatch') ??
     checkFields(bytes, at, origin)
+  );
+}
+
+/** Like `checkBatch` with the origin `log`, but faster for the consecutive batches of one buffer. */
+export function checkStoredBatch(verifier: BatchVerifier, at: number): BatchFailure | undefined {
+  const { bytes } = verifier;
+  return (
+    checkFrame(bytes, at, bytes.length) ??
+    (verifier.hasValidCrc(at) ? undefined : 'crc-mismatch') ??
+    checkFields(bytes, at, 'log')
   );
 }
 

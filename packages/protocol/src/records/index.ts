@@ -2,6 +2,7 @@
 
 export * from './batch-header.ts';
 export * from './batch-positions.ts';
+export * from './batch-verifier.ts';
 export * from './check-batch.ts';
 export * from './control-record.ts';
 export * from './record-error.ts';

@@ -47,7 +47,6 @@ import { silentLogger } from '@moldau/broker/logger';
 import {
   type AbortedTransaction,
   emptyBatches,
-  hasValidCrc,
   LogError,
   plausibleBatchSize,
   recordsMaxTimestamp,
@@ -58,6 +57,7 @@ import {
   batchBaseOffset,
   batchLastOffset,
   batchLeaderEpoch,
+  BatchVerifier,
   buildEndTransactionBatch,
 } from '@moldau/protocol/records';
 import { type Clock, type ObjectStore, ObjectStoreError, type Random } from '@moldau/runtime';
@@ -207,7 +207,7 @@ function* intactBatches({
     // base offset. A valid masked CRC therefore also confirms the base offset. A plain CRC does not cover the
     // base offset, so without a seed we trust only the contiguous batches at the start of the row.
     const isOffsetTrusted = batch !== undefined && (seed !== undefined || batchBaseOffset(batch, 0) === next);
-    if (isOffsetTrusted && hasValidCrc(batch, 0)) {
+    if (isOffsetTrusted && new BatchVerifier(batch).hasValidCrc(0)) {
       yield { at, batch };
       next = batchLastOffset(batch, 0) + 1;
       at += size;

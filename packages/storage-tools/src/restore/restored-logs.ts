@@ -21,7 +21,6 @@ import type { MetadataImage } from '@moldau/broker/metadata';
 import {
   type AppendedBatch,
   emptyBatches,
-  hasValidCrc,
   LogError,
   type PartitionId,
   plausibleBatchSize,
@@ -34,6 +33,7 @@ import {
   batchLastOffset,
   batchLeaderEpoch,
   batchMaxTimestamp,
+  BatchVerifier,
   buildBatch,
   openBatch,
   RecordError,
@@ -101,9 +101,10 @@ export class RestoredLogs {
   async addChunk(key: string, chunk: Uint8Array): Promise<boolean> {
     const log = this.#logs.get(key)!;
     const { startOffset, endOffset } = log.copy!;
+    const verifier = new BatchVerifier(chunk);
     for (let position = 0; position < chunk.length;) {
       const size = plausibleBatchSize(chunk, position, log.partition.log.endOffset);
-      if (size === undefined || position + size > chunk.length || !hasValidCrc(chunk, position)) return false;
+      if (size === undefined || !verifier.hasValidCrc(position)) return false;
       const batch = describeBatch(chunk.subarray(position, position + size));
       position += size;
       if (batch.lastOffset >= endOffset) return false;

@@ -137,11 +137,12 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
     while (this.endOffset < nextOffset) {
       const chunk = await this.#deps.cache.load(this, this.endOffset);
       if (chunk === undefined) break;
-      for (const [i, at] of chunk.starts.entries()) {
+      for (const at of chunk.starts) {
+        const baseOffset = batchBaseOffset(chunk.bytes, at);
         // Skip batches that were already replayed. Also skip those at or after `nextOffset`, which might not
         // be confirmed as durable yet.
-        if (chunk.baseOffsets[i]! < this.endOffset || chunk.baseOffsets[i]! >= nextOffset) continue;
-        this.epochs.assign(batchLeaderEpoch(chunk.bytes, at), batchBaseOffset(chunk.bytes, at));
+        if (baseOffset < this.endOffset || baseOffset >= nextOffset) continue;
+        this.epochs.assign(batchLeaderEpoch(chunk.bytes, at), baseOffset);
         this.#observer.replay(chunk.bytes, at);
       }
       chunk.memory?.release();

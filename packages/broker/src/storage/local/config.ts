@@ -94,8 +94,6 @@ export interface LocalLogConfig {
   readonly readCacheBytes: number;
   /** The minimum size of a segment read. */
   readonly readAheadBytes: number;
-  /** Whether to verify the CRC of every batch read from a segment. */
-  readonly verifyReads: boolean;
   /** The maximum number of open segment files. */
   readonly maxOpenFiles: number;
   /** `log.retention.check.interval.ms`. */
@@ -140,7 +138,6 @@ export const DEFAULT_LOCAL_LOG_CONFIG: LocalLogConfig = {
   closeTimeoutMs: 2_000,
   readCacheBytes: 16 * MB,
   readAheadBytes: 1 * MB,
-  verifyReads: true,
   maxOpenFiles: 1000,
   retentionCheckIntervalMs: 300_000,
   diskFullProbeMs: 1_000,

@@ -15,7 +15,7 @@
 //   bytes.
 // - An error in the files of one partition affects no other partition.
 import { forEachConcurrent } from '@moldau/primitives';
-import { batchMaxTimestamp } from '@moldau/protocol/records';
+import { batchMaxTimestamp, BatchVerifier } from '@moldau/protocol/records';
 import { type Clock, type Disk, DiskError } from '@moldau/runtime';
 import { DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
 import { type LogConfig, LogError, type PartitionId, partitionIdKey } from '../partition-log.ts';
@@ -310,17 +310,18 @@ export class WalReplay {
     const timestamps: number[] = [];
     this.#timestamps.set(section, timestamps);
     try {
-      let position = section.position;
+      const bytes = new Uint8Array(section.batches.reduce((sum, { length }) => sum + length, 0));
+      const verifier = new BatchVerifier(bytes.subarray(0, await file.read(bytes, section.position)));
+      let at = 0;
       for (const batch of section.batches) {
-        const bytes = new Uint8Array(batch.length);
-        if ((await file.read(bytes, position)) < bytes.length || !matchesFrameEntry(bytes, 0, batch)) {
+        if (!matchesFrameEntry(verifier, at, batch)) {
           return (
             `the batch with offsets ${batch.baseOffset} to ${batch.lastOffset} in ${path} at byte ` +
-            `${position} is corrupt`
+            `${section.position + at} is corrupt`
           );
         }
-        timestamps.push(batchMaxTimestamp(bytes, 0));
-        position += batch.length;
+        timestamps.push(batchMaxTimestamp(bytes, at));
+        at += batch.length;
       }
     } finally {
       await file.close();

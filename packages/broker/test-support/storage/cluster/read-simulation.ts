@@ -9,9 +9,15 @@
 // - reads stay within their memory limit.
 import assert from 'node:assert/strict';
 import { sleep } from '@moldau/primitives';
-import { batchLastOffset, batchPositions, buildBatch, readRecords } from '@moldau/protocol/records';
+import {
+  batchComputedCrc,
+  batchCrc,
+  batchLastOffset,
+  batchPositions,
+  buildBatch,
+  readRecords,
+} from '@moldau/protocol/records';
 import type { SeededRandom } from '@moldau/runtime/simulated';
-import { hasValidCrc } from '../../../src/storage/batches.ts';
 import type { ClusterLogConfig } from '../../../src/storage/cluster/config.ts';
 import { LogError, type PartitionLog } from '../../../src/storage/partition-log.ts';
 import type { Swarm } from '../../simulation/swarm.ts';
@@ -176,7 +182,10 @@ class ReadSimulation {
       await sleep(this.#fixture.scheduler.clock, this.#random.integer(10));
       for (const bytes of buffers) {
         for (const at of batchPositions(bytes)) {
-          assert(hasValidCrc(bytes, at), `${partition}@${next} has a wrong checksum`);
+          assert(
+            batchCrc(bytes, at) === batchComputedCrc(bytes, at),
+            `${partition}@${next} has a wrong checksum`,
+          );
           const offset = batchLastOffset(bytes, at);
           const records = Array.from(readRecords(bytes, at));
           for (const { offset: found, value } of records)

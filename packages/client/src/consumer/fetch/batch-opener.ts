@@ -14,8 +14,9 @@ import {
   batchIsControl,
   batchLastOffset,
   batchSizeInBytes,
-  checkBatch,
+  BatchVerifier,
   checkBatchHeader,
+  checkStoredBatch,
   RECORD_BATCH_OVERHEAD,
   RecordCursor,
 } from '@moldau/protocol/records';
@@ -49,6 +50,7 @@ interface PrefetchedBatch {
 export class BatchOpener {
   readonly #options: BatchOpenerOptions;
   #prefetched: PrefetchedBatch | undefined;
+  #verifier: BatchVerifier | undefined;
   /** Decompressed batches that are not yet processed, in offset order. */
   #decompressed: { readonly nextOffset: number; readonly size: number }[] = [];
 
@@ -59,6 +61,7 @@ export class BatchOpener {
   reset(): void {
     for (const { size } of this.#decompressed) this.#options.budget.release(size);
     this.#decompressed = [];
+    this.#verifier = undefined;
     this.#prefetched = undefined;
   }
 
@@ -87,10 +90,13 @@ export class BatchOpener {
 
   /** @throws CorruptBatchError */
   check(bytes: Uint8Array, at: number): void {
+    const verifier = this.#verifier?.bytes === bytes ? this.#verifier : new BatchVerifier(bytes);
     const failure = this.#options.checkCrcs
-      ? checkBatch(bytes, at, bytes.length, 'log')
+      ? checkStoredBatch(verifier, at)
       : checkBatchHeader(bytes, at, bytes.length, 'log');
     if (failure !== undefined) throw new CorruptBatchError(failure);
+    // An idle partition must not keep its last response in memory.
+    this.#verifier = at + batchSizeInBytes(bytes, at) < bytes.length ? verifier : undefined;
   }
 
   /**

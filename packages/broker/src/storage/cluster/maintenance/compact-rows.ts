@@ -17,7 +17,7 @@
 //   replaced rows are therefore dropped.
 import assert from 'node:assert';
 import { InternalLimit } from '@moldau/primitives';
-import { batchSizeInBytes } from '@moldau/protocol/records';
+import { batchBaseOffset, batchSizeInBytes } from '@moldau/protocol/records';
 import type { Clock, ObjectStore } from '@moldau/runtime';
 import { BatchCleaner, TransactionOutcomes } from '../../compaction/batch-cleaner.ts';
 import { type FilterRules, ScratchBuffer } from '../../compaction/batch-filter.ts';
@@ -403,8 +403,8 @@ class RowCompaction {
   ): Promise<void> {
     for await (const chunk of readChunks(this.#deps.stored, this.#log.logId, from, to)) {
       this.#throwIfAborted();
-      for (const [i, at] of chunk.starts.entries()) {
-        if (chunk.baseOffsets[i]! >= to) return;
+      for (const at of chunk.starts) {
+        if (batchBaseOffset(chunk.bytes, at) >= to) return;
         if (!(await visit(chunk.bytes, at, batchSizeInBytes(chunk.bytes, at)))) return;
       }
     }

@@ -21,10 +21,9 @@ import {
 import type { BufferPool, PoolAllocation } from '../../buffer-pool.ts';
 import type { BatchChunk } from '../../chunk.ts';
 import { LogError } from '../../partition-log.ts';
-import { maskSeed } from '../bound-checksum.ts';
 import { decodeParts, findPart } from '../row-parts.ts';
 import type { StoredRow } from '../sequencer/sequencer.ts';
-import { corruptRowError, verifyBatch } from './row-verification.ts';
+import { corruptRowError, verifyBatches } from './row-verification.ts';
 
 export interface StoredChunk extends BatchChunk {
   /** The chunk holds all batches of the log in [fromOffset, toOffset). Compaction can leave it empty. */
@@ -358,36 +357,26 @@ export class ReadStream {
     const { bytes, memory } = isInPlace ? head.buffer! : allocatePieceBuffer(this.#pool, size);
     if (isInPlace) memory?.retain();
     else this.#copyTo(bytes);
-    const seed = maskSeed(row.object, this.source.logId);
-    const starts: number[] = [];
-    const baseOffsets: number[] = [];
     const start = isInPlace ? head.verified : 0;
-    let at = start;
-    let next = this.#expectedOffset;
-    while (at < bytes.length) {
-      const batchBytes = verifyBatch(bytes, at, bytes.length, next, row, position + at - start, seed);
-      if (batchBytes === undefined) break;
-      next = batchLastOffset(bytes, at) + 1;
-      if (next > this.offset) {
-        starts.push(at);
-        baseOffsets.push(batchBaseOffset(bytes, at));
-      }
-      at += batchBytes;
-    }
+    const starts = verifyBatches(this.source.logId, row, bytes, start, position, this.#expectedOffset);
+    const last = starts.at(-1);
+    const at = last === undefined ? start : last + batchSizeInBytes(bytes, last);
+    const next = last === undefined ? this.#expectedOffset : batchLastOffset(bytes, last) + 1;
+    const firstUnread = starts.findIndex((each) => batchLastOffset(bytes, each) >= this.offset);
+    starts.splice(0, firstUnread < 0 ? starts.length : firstUnread);
     if (at === start && size > 0) throw corruptRowError(row, position, 'invalid batch header');
     this.#consume(at - start);
     this.#expectedOffset = next;
     // Compaction can remove the last offsets of a row.
     const toOffset = position + at - start === row.length ? row.nextOffset : next;
-    const fromOffset = Math.min(baseOffsets[0] ?? Infinity, this.offset);
     const isEmpty = starts.length === 0;
+    const fromOffset = Math.min(isEmpty ? Infinity : batchBaseOffset(bytes, starts[0]!), this.offset);
     if (isEmpty) memory?.release();
     return {
       bytes: isEmpty ? NO_BYTES : bytes,
       memory: isEmpty ? undefined : memory,
       byteLength: isEmpty ? 0 : at,
       starts,
-      baseOffsets,
       lastOffset: toOffset - 1,
       fromOffset,
       toOffset,

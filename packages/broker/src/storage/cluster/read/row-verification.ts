@@ -2,9 +2,14 @@
 //
 // Invariant: a batch passes only if its checksum matches its object ID and partition (bound-checksum.ts), and
 // if its offsets are consistent with the row and the previous batch.
-import { batchBaseOffset, batchLastOffset, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
+import {
+  batchBaseOffset,
+  batchLastOffset,
+  BatchVerifier,
+  RECORD_BATCH_OVERHEAD,
+} from '@moldau/protocol/records';
 import type { ObjectStore } from '@moldau/runtime';
-import { hasValidCrc, plausibleBatchSize } from '../../batches.ts';
+import { plausibleBatchSize } from '../../batches.ts';
 import { LogError, type StorageLogger } from '../../partition-log.ts';
 import { maskSeed, toggleMask } from '../bound-checksum.ts';
 import { DEFAULT_CLUSTER_LOG_CONFIG } from '../config.ts';
@@ -51,35 +56,54 @@ export async function fetchVerifiedRow(
  */
 export function verifyRow(logId: number, row: Span & RowLocation, bytes: Uint8Array): readonly number[] {
   if (bytes.length < row.length) throw corruptRowError(row, bytes.length, 'the data is truncated');
-  const starts: number[] = [];
+  return verifyBatches(logId, row, bytes.subarray(0, row.length), 0, 0, row.baseOffset);
+}
+
+/**
+ * Verifies and unmasks the complete batches from `bytes[start]` on, and returns their positions in `bytes`.
+ * The last batch may be incomplete only if the row continues after `bytes`.
+ * @param position the position of `bytes[start]` within the row
+ * @throws LogError `CORRUPT`
+ */
+export function verifyBatches(
+  logId: number,
+  row: Span & RowLocation,
+  bytes: Uint8Array,
+  start: number,
+  position: number,
+  expectedOffset: number,
+): number[] {
   const seed = maskSeed(row.object, logId);
-  let next = row.baseOffset;
-  for (let at = 0; at < row.length;) {
-    const size = verifyBatch(bytes, at, row.length, next, row, at, seed);
-    // `bytes` holds the whole row, so an incomplete batch means corruption.
-    if (size === undefined) throw corruptRowError(row, at, 'invalid batch header');
+  const starts: number[] = [];
+  for (let at = start, next = expectedOffset; at < bytes.length;) {
+    const size = checkHeader(bytes, at, next, row, position + at - start);
+    if (size === undefined) break;
+    if (seed !== undefined) toggleMask(bytes, at, seed);
     starts.push(at);
     next = batchLastOffset(bytes, at) + 1;
     at += size;
   }
+  const verifier = new BatchVerifier(bytes);
+  const corrupt = starts.find((at) => !verifier.hasValidCrc(at));
+  if (corrupt !== undefined)
+    throw corruptRowError(row, position + corrupt - start, 'batch checksum mismatch');
   return starts;
 }
 
 /**
- * Verifies one batch and returns its size, or undefined if the batch extends past `end`.
+ * Checks the header of one batch and returns its size, or undefined if the batch extends past `bytes`.
  * @throws LogError `CORRUPT`
  */
-export function verifyBatch(
+function checkHeader(
   bytes: Uint8Array,
   at: number,
-  end: number,
   expectedOffset: number,
   row: Span & RowLocation,
   position: number,
-  seed: number | undefined,
 ): number | undefined {
+  const end = bytes.length;
   const reachesRowEnd = position + end - at >= row.length;
-  const size = plausibleBatchSize(bytes.subarray(0, end), at, expectedOffset);
+  const size = plausibleBatchSize(bytes, at, expectedOffset);
   if (size === undefined) {
     if (!reachesRowEnd && end - at < RECORD_BATCH_OVERHEAD) return undefined;
     throw corruptRowError(row, position, 'invalid batch header');
@@ -93,8 +117,6 @@ export function verifyBatch(
     if (position + size <= row.length) return undefined;
     throw corruptRowError(row, position, 'the batch extends past the end of the row');
   }
-  if (seed !== undefined) toggleMask(bytes, at, seed);
-  if (!hasValidCrc(bytes, at)) throw corruptRowError(row, position, 'batch checksum mismatch');
   return size;
 }
 

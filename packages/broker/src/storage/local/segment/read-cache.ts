@@ -3,10 +3,21 @@
 //
 // Invariants:
 // - A chunk holds complete, verified batches of one segment.
+// - Concurrent readers of one offset cause one read and one verification.
 // - Cached chunks total at most `readCacheBytes`, apart from the chunk just read. Prefetched chunks use at
 //   most half of `readCacheBytes`.
-import { batchBaseOffset, batchLastOffset, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
-import { hasValidCrc, plausibleBatchSize } from '../../batches.ts';
+import {
+  BATCH_LAST_OFFSET_DELTA_AT,
+  BATCH_LENGTH_AT,
+  BATCH_MAGIC,
+  BATCH_MAGIC_AT,
+  batchBaseOffset,
+  batchLastOffset,
+  BatchVerifier,
+  LOG_OVERHEAD,
+  RECORD_BATCH_OVERHEAD,
+} from '@moldau/protocol/records';
+import { plausibleBatchSize } from '../../batches.ts';
 import { BufferPool, type PoolAllocation } from '../../buffer-pool.ts';
 import { type BatchChunk, ChunkCache, ReadAhead } from '../../chunk.ts';
 import { LogError } from '../../partition-log.ts';
@@ -16,6 +27,8 @@ import type { Segment } from './segment.ts';
 
 export interface SegmentChunk extends BatchChunk {
   readonly segment: Segment;
+  /** The chunk holds all batches of the segment from this offset to `lastOffset`. */
+  readonly fromOffset: number;
   /** The file position after the last batch. */
   readonly filePosition: number;
 }
@@ -31,6 +44,8 @@ export class ReadCache {
   readonly #memory: BufferPool;
   readonly #cache: ChunkCache<Segment, SegmentChunk>;
   readonly #ahead: ReadAhead<Segment, SegmentChunk>;
+  /** The loads in progress, by offset. */
+  readonly #loading = new Map<Segment, Map<number, Promise<SegmentChunk | undefined>>>();
   /** Segments whose indexes were loaded for reads, least recently used first. */
   readonly #indexed = new Set<Segment>();
 
@@ -48,8 +63,7 @@ export class ReadCache {
   /** Returns the cached chunk that contains `offset`, if any. */
   find(segment: Segment, offset: number): SegmentChunk | undefined {
     for (const chunk of this.#cache.chunks(segment))
-      if (offset >= chunk.baseOffsets[0]! && offset <= chunk.lastOffset)
-        return this.#cache.touch(segment, chunk);
+      if (offset >= chunk.fromOffset && offset <= chunk.lastOffset) return this.#cache.touch(segment, chunk);
     return undefined;
   }
 
@@ -58,33 +72,50 @@ export class ReadCache {
    * the segment ends first. The caller must release the chunk's buffer after use.
    */
   async load(segment: Segment, offset: number): Promise<SegmentChunk | undefined> {
-    const previous = this.#cache.chunks(segment).find((chunk) => chunk.lastOffset + 1 === offset);
-    const ahead = previous && this.#ahead.take(segment, previous.filePosition);
-    if (ahead !== undefined) {
-      const chunk = await ahead;
-      if (chunk !== undefined && chunk.lastOffset >= offset) return this.#cache.insert(segment, chunk);
-      chunk?.memory?.release();
+    const pending = this.#loading.get(segment)?.get(offset);
+    if (pending !== undefined) {
+      // A failure or an empty result can be outdated, so this reader then tries for itself.
+      const chunk = await pending.catch(() => undefined);
+      if (chunk === undefined || !this.#cache.chunks(segment).includes(chunk))
+        return this.#load(segment, offset);
+      chunk.memory?.retain();
+      return chunk;
     }
-    const chunk =
-      previous === undefined
-        ? await this.#search(segment, offset)
-        : await this.#read(segment, positionAfter(previous), offset);
-    return chunk === undefined ? undefined : this.#cache.insert(segment, chunk);
+    const loads = this.#loading.get(segment) ?? new Map<number, Promise<SegmentChunk | undefined>>();
+    const load = this.#load(segment, offset);
+    this.#loading.set(segment, loads.set(offset, load));
+    try {
+      return await load;
+    } finally {
+      loads.delete(offset);
+      if (loads.size === 0) this.#loading.delete(segment);
+    }
   }
 
   /** Prefetches the chunk after `chunk`. */
   readAhead(chunk: SegmentChunk): void {
-    const { segment, filePosition, lastOffset } = chunk;
-    if (filePosition >= segment.written.size || this.find(segment, lastOffset + 1) !== undefined) return;
-    this.#ahead.prefetch(segment, filePosition, () =>
-      this.#read(segment, positionAfter(chunk), lastOffset + 1),
-    );
+    const { segment, filePosition } = chunk;
+    const offset = chunk.lastOffset + 1;
+    if (filePosition >= segment.written.size || this.find(segment, offset) !== undefined) return;
+    if (this.#loading.get(segment)?.has(offset) === true) return;
+    this.#ahead.prefetch(segment, offset, () => this.#read(segment, positionAfter(chunk), offset));
   }
 
   invalidate(segment: Segment): void {
     this.#cache.invalidate(segment);
     this.#ahead.drop(segment);
     this.#indexed.delete(segment);
+  }
+
+  async #load(segment: Segment, offset: number): Promise<SegmentChunk | undefined> {
+    const previous = this.#cache.chunks(segment).find((chunk) => chunk.lastOffset + 1 === offset);
+    const ahead = this.#ahead.take(segment, offset);
+    let chunk = ahead && (await ahead);
+    chunk ??=
+      previous === undefined
+        ? await this.#search(segment, offset)
+        : await this.#read(segment, positionAfter(previous), offset);
+    return chunk && this.#cache.insert(segment, chunk);
   }
 
   async #search(segment: Segment, offset: number): Promise<SegmentChunk | undefined> {
@@ -120,7 +151,7 @@ export class ReadCache {
   }
 }
 
-type ReadConfig = Pick<LocalLogConfig, 'readAheadBytes' | 'verifyReads'>;
+type ReadConfig = Pick<LocalLogConfig, 'readAheadBytes'>;
 
 /**
  * Reads one chunk, scanning the segment from position `from`. The chunk starts with the batch that contains
@@ -138,7 +169,7 @@ async function readChunk(
   config: ReadConfig,
   memory: BufferPool,
 ): Promise<SegmentChunk | undefined> {
-  const parser = new ChunkParser(segment, from, offset, config.verifyReads);
+  const parser = new ChunkParser(segment, from, offset);
   let length = config.readAheadBytes;
   for (;;) {
     const end = Math.min(parser.position + length, segment.written.size);
@@ -161,17 +192,15 @@ class ChunkParser {
   neededBytes = 0;
   readonly #segment: Segment;
   readonly #offset: number;
-  readonly #verify: boolean;
   #lastOffset: number | undefined;
   #baseOffset: number | undefined;
 
-  constructor(segment: Segment, from: ScanPosition, offset: number, verify: boolean) {
+  constructor(segment: Segment, from: ScanPosition, offset: number) {
     this.#segment = segment;
     this.position = from.position;
     this.#lastOffset = from.lastOffset;
     this.#baseOffset = from.baseOffset;
     this.#offset = offset;
-    this.#verify = verify;
   }
 
   /**
@@ -181,8 +210,8 @@ class ChunkParser {
     const segment = this.#segment;
     const readPosition = this.position;
     const starts: number[] = [];
-    const baseOffsets: number[] = [];
-    let lastOffset = -1;
+    const verifier = new BatchVerifier(bytes);
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     let at = 0;
     this.neededBytes = 0;
     while (at < bytes.length) {
@@ -190,18 +219,19 @@ class ChunkParser {
       // reports the corruption.
       const size = this.#sizeAt(bytes, at, readPosition, starts.length > 0);
       if (size === undefined) break;
-      if (batchLastOffset(bytes, at) >= this.#offset) {
-        if (this.#verify && !hasValidCrc(bytes, at)) {
+      const lastOffset = batchLastOffset(bytes, at);
+      let intactEnd = at;
+      if (lastOffset >= this.#offset) {
+        intactEnd = verifier.intactEnd(at);
+        if (intactEnd === at) {
           if (starts.length > 0) break;
           throw corruptFileError(segment.log, readPosition + at, 'batch checksum mismatch');
         }
         starts.push(at);
-        baseOffsets.push(batchBaseOffset(bytes, at));
       }
-      lastOffset = batchLastOffset(bytes, at);
-      at += size;
       this.#baseOffset = lastOffset + 1;
       this.#lastOffset = undefined;
+      at = this.#addConsecutive(view, at + size, intactEnd, starts);
     }
     this.position = readPosition + at;
     if (starts.length === 0) return undefined;
@@ -209,12 +239,32 @@ class ChunkParser {
       segment,
       bytes,
       starts,
-      baseOffsets,
-      lastOffset,
+      fromOffset: Math.min(this.#offset, batchBaseOffset(bytes, starts[0]!)),
+      lastOffset: this.#baseOffset! - 1,
       byteLength: at,
       filePosition: this.position,
       memory,
     };
+  }
+
+  /**
+   * Adds the batches in [start, end), whose lengths and CRCs are verified, as long as each continues the
+   * offsets of the previous one. Returns the position of the next batch, which `#sizeAt` must validate.
+   * Nearly all small batches take this path. A DataView is several times as fast as the header accessors.
+   */
+  #addConsecutive(view: DataView, start: number, end: number, starts: number[]): number {
+    let expected = this.#baseOffset!;
+    let at = start;
+    while (at < end) {
+      const baseOffset = view.getInt32(at) * 2 ** 32 + view.getUint32(at + 4);
+      const delta = view.getInt32(at + BATCH_LAST_OFFSET_DELTA_AT);
+      if (baseOffset !== expected || delta < 0 || view.getInt8(at + BATCH_MAGIC_AT) !== BATCH_MAGIC) break;
+      starts.push(at);
+      expected += delta + 1;
+      at += LOG_OVERHEAD + view.getInt32(at + BATCH_LENGTH_AT);
+    }
+    this.#baseOffset = expected;
+    return at;
   }
 
   /**

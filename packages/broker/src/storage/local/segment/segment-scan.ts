@@ -1,8 +1,13 @@
 // Scans the batches of a segment file.
-import { RECORD_BATCH_OVERHEAD, batchBaseOffset, batchLastOffset } from '@moldau/protocol/records';
+import {
+  batchBaseOffset,
+  batchLastOffset,
+  BatchVerifier,
+  RECORD_BATCH_OVERHEAD,
+} from '@moldau/protocol/records';
 
 import { LogError } from '../../partition-log.ts';
-import { hasValidCrc, plausibleBatchSize } from '../../batches.ts';
+import { plausibleBatchSize } from '../../batches.ts';
 import type { PooledFile } from './file-pool.ts';
 
 /** The view of a segment that a scan needs. */
@@ -58,11 +63,13 @@ export async function scanSegment(segment: ScannedSegment, options: ScanOptions)
   let block = new Uint8Array(Math.min(BLOCK_BYTES, Math.max(RECORD_BATCH_OVERHEAD, end - position)));
   let blockStart = 0;
   let blockEnd = 0;
+  let verifier = new BatchVerifier(block.subarray(0, 0));
   const fill = async (bytes: number): Promise<void> => {
     if (bytes > block.length) block = new Uint8Array(bytes);
     blockStart = position;
     const bytesRead = await file.read(block.subarray(0, Math.min(block.length, end - position)), position);
     blockEnd = position + bytesRead;
+    verifier = new BatchVerifier(block.subarray(0, bytesRead));
     if (bytesRead < bytes) throw corruptFileError(file, position, 'the file ends in the middle of a batch');
   };
   while (position < end) {
@@ -77,7 +84,7 @@ export async function scanSegment(segment: ScannedSegment, options: ScanOptions)
     }
     if (options.verify) {
       if (position + size > blockEnd) await fill(size);
-      if (!hasValidCrc(block, position - blockStart))
+      if (!verifier.hasValidCrc(position - blockStart))
         throw corruptFileError(file, position, 'batch checksum mismatch');
     }
     const last = batchLastOffset(block, position - blockStart);

@@ -11,12 +11,12 @@
 import {
   BATCH_MAGIC,
   batchBaseOffset,
-  batchComputedCrc,
   batchCrc,
   batchLastOffset,
   batchLeaderEpoch,
   batchMagic,
   batchSizeInBytes,
+  BatchVerifier,
 } from '@moldau/protocol/records';
 import type { Disk, DiskFile } from '@moldau/runtime';
 import { LogError, type PartitionId } from '../../partition-log.ts';
@@ -33,7 +33,8 @@ import {
 } from './wal-frame.ts';
 
 /** Returns true if the batch at `at` is intact and matches the WAL frame's entry. */
-export function matchesFrameEntry(bytes: Uint8Array, at: number, entry: FrameBatchEntry): boolean {
+export function matchesFrameEntry(verifier: BatchVerifier, at: number, entry: FrameBatchEntry): boolean {
+  const { bytes } = verifier;
   return (
     at + entry.length <= bytes.length &&
     batchSizeInBytes(bytes, at) === entry.length &&
@@ -42,7 +43,7 @@ export function matchesFrameEntry(bytes: Uint8Array, at: number, entry: FrameBat
     batchLastOffset(bytes, at) === entry.lastOffset &&
     batchLeaderEpoch(bytes, at) === entry.leaderEpoch &&
     batchCrc(bytes, at) === entry.crc &&
-    batchComputedCrc(bytes, at) === entry.crc
+    verifier.hasValidCrc(at)
   );
 }
 
@@ -334,6 +335,7 @@ class WalScan {
     body: Uint8Array,
     partitions: ReadonlyMap<number, PartitionId>,
   ): Promise<boolean> {
+    const verifier = new BatchVerifier(body);
     let at = 0;
     let reason = body.length < header.bodyBytes ? 'the file ends in the middle of the frame' : undefined;
     for (const section of header.sections) {
@@ -345,7 +347,7 @@ class WalScan {
           reason = undefined;
         }
       } else if (section.kind === 'batches') {
-        reason = findCorruptBatch(body, at, section.batches, position + header.headerBytes);
+        reason = findCorruptBatch(verifier, at, section.batches, position + header.headerBytes);
         for (const batch of section.batches) at += batch.length;
       }
     }
@@ -419,7 +421,7 @@ class WalScan {
 }
 
 function findCorruptBatch(
-  body: Uint8Array,
+  body: BatchVerifier,
   from: number,
   batches: readonly FrameBatchEntry[],
   base: number,
