@@ -1,4 +1,5 @@
 // The program of a worker process. It runs the seeds that seed-process.ts sends, one at a time.
+import { subscribe } from 'node:diagnostics_channel';
 import { inspect } from 'node:util';
 import { Swarm } from '@moldau/broker/test-support/swarm';
 import { type Simulation, SIMULATIONS } from '../simulations.ts';
@@ -8,7 +9,10 @@ import type { Outcome, SeedRun } from './seed-process.ts';
 const MAX_RESIDENT_BYTES = 2 ** 30;
 
 let isUsed = false;
+/** The first one of this seed. A broker only closes the connection, which simulated clients tolerate. */
+let failedInvariant: string | undefined;
 
+subscribe('moldau:invariant-violation', (error) => (failedInvariant ??= describe(error)));
 process.on('message', (run: SeedRun) => {
   // If the seed waits for something that cannot happen, the event loop is empty and the process exits.
   process.channel!.unref();
@@ -29,6 +33,7 @@ async function runSeed({ kind, seed, without }: SeedRun): Promise<Outcome | 'rep
   )
     return 'replace';
   isUsed = true;
+  failedInvariant = undefined;
   const swarm = new Swarm(seed, without);
   using _limits = swarm.shrinkLimits();
   const violations = await simulation.run(swarm).catch((error: unknown) => [describe(error)]);
@@ -36,7 +41,7 @@ async function runSeed({ kind, seed, without }: SeedRun): Promise<Outcome | 'rep
     value === true ? name : `${name}=${String(value)}`,
   );
   return {
-    violations,
+    violations: violations.length > 0 || failedInvariant === undefined ? violations : [failedInvariant],
     choices,
     removable: [...swarm.choices.keys(), ...swarm.steps],
     history: swarm.history,

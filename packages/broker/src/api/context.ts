@@ -115,6 +115,8 @@ export interface ProcessContext extends StorageContext {
   readonly activity: { readonly producers: ProducerRates; source?: ActivitySource };
   /** Whether this process delivers scheduled records. */
   readonly deliversSchedules: boolean;
+  /** See `StartOptions.verifiesFetches`. */
+  readonly verifiesFetches: boolean;
   /** `host` is set once the brokers serve, and only if the process can run mirrors. */
   readonly mirrors: {
     host?: MirrorAccess;

@@ -17,8 +17,8 @@ import { Partition } from './partition.ts';
  */
 const CATCH_UP_INTERVAL_MS = 20;
 /**
- * A follower partition is closed after this long without a fetch. Active consumers fetch at least every
- * `fetch.max.wait.ms`, which is 500 ms by default.
+ * A follower partition is closed after this long without a fetch or a session. Active consumers fetch at
+ * least every `fetch.max.wait.ms`, which is 500 ms by default.
  */
 const IDLE_TIMEOUT_MS = 10_000;
 
@@ -102,8 +102,12 @@ export class FollowerPartitions {
   }
 
   async #catchUp(): Promise<void> {
-    const idleCutoffMs = this.#options.clock.monotonic() - IDLE_TIMEOUT_MS;
-    for (const [key, { lastUsedMs }] of this.#followed) if (lastUsedMs < idleCutoffMs) this.#evict(key);
+    const nowMs = this.#options.clock.monotonic();
+    for (const [key, followed] of this.#followed) {
+      // A session watches an idle partition without looking it up.
+      if (followed.partition.hasWaiters) followed.lastUsedMs = nowMs;
+      else if (followed.lastUsedMs < nowMs - IDLE_TIMEOUT_MS) this.#evict(key);
+    }
     const logs = [...this.#followed.values()].flatMap(({ log }) => (log === undefined ? [] : [log]));
     if (logs.length > 0) {
       // If the database is unavailable, keep serving the records that are already known.

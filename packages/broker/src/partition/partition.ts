@@ -20,7 +20,8 @@
 // Invariants:
 // - Nothing that a client can observe changes before the batch is durable.
 // - The high watermark is the durable end offset, so every record that a consumer has seen survives a power
-//   failure. All waiters are woken when it moves.
+//   failure.
+// - All waiters are woken by every change that a fetch at the high watermark would report.
 // - Every append completes exactly once, in offset order.
 // - A duplicate batch of an idempotent producer gets the original's offset, once the original is durable.
 import assert from 'node:assert';
@@ -314,6 +315,7 @@ export class Partition implements LogObserver, AppendTarget {
   discarded(endOffset: number, error: LogError): void {
     this.producers.discard(endOffset);
     this.#pending.onDiscarded(endOffset, error);
+    this.wake();
   }
 
   /** Responds with the offset of the original batch, once the original is durable. */
@@ -447,6 +449,10 @@ export class Partition implements LogObserver, AppendTarget {
     this.#waiters?.delete(waiter);
   }
 
+  get hasWaiters(): boolean {
+    return (this.#waiters?.size ?? 0) > 0;
+  }
+
   /** Closes the partition after a leader change or deletion, and wakes all waiters. */
   close(): void {
     this.#closed = true;
@@ -476,6 +482,10 @@ export class Partition implements LogObserver, AppendTarget {
   }
 
   startMoved(): void {
+    this.wake();
+  }
+
+  wentOffline(): void {
     this.wake();
   }
 

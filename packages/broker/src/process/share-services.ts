@@ -137,7 +137,7 @@ export function applyPauses(shares: ShareGroupServices): void {
 async function releaseRecords({ scheduler, shares }: BrokerContext, session: ShareSession): Promise<void> {
   const { groupId, memberId, isWorker, isClosing } = session;
   const released: Promise<void>[] = [];
-  await scheduler.forEach(session, session.partitions.values(), (id) => {
+  await scheduler.forEach(session, session.partitions.values(), ({ id }) => {
     const share = shares.partitions.find({ groupId, ...id });
     if (share === undefined || (isWorker && !isClosing)) return;
     released.push(isWorker ? share.returnRecords(memberId) : share.release(memberId));

@@ -115,6 +115,8 @@ export interface StartOptions {
   readonly logger: Logger;
   /** Called on a fatal storage error. The process must exit. Storage is recovered at the next startup. */
   readonly onFatal: (reason: Error) => void;
+  /** For tests: checks at each fetch that the partitions which it omits as idle have not changed. */
+  readonly verifiesFetches?: boolean;
   /** The program's version, which the console shows. */
   readonly version?: string;
   /**
@@ -387,7 +389,7 @@ function createBatchWorkers(
 }
 
 function createProcessContext(
-  { runtime, config, logger, loadSchemaValidator, loadScheduler }: StartOptions,
+  { runtime, config, logger, loadSchemaValidator, loadScheduler, verifiesFetches = false }: StartOptions,
   storage: Storage,
   memoryBudget: MemoryBudget,
   metrics: BrokerMetrics,
@@ -417,6 +419,7 @@ function createProcessContext(
     requestMetrics: new RequestMetrics(),
     activity: { producers: new ProducerRates() },
     deliversSchedules: loadScheduler !== undefined && config.schedulerEnabled && logs.readOnly !== true,
+    verifiesFetches,
     mirrors: { standbys: new Standbys(clock) },
     staticConfig: config,
     scheduler,

@@ -18,6 +18,7 @@ import type { Clock, Random, Timer } from '@moldau/runtime';
 import { EarliestTimer } from '../coordinator/runtime/earliest-timer.ts';
 import type { SharePartitionId } from '../coordinator/share/share-records.ts';
 import { type StateBatch, StoredDeliveryState } from '../coordinator/share/state-batches.ts';
+import type { TrackedPartition } from '../partition/change-tracker.ts';
 import type { Partition, PartitionWaiter } from '../partition/partition.ts';
 import type { ShareGroupConfig } from '../config/definitions/group-configs.ts';
 import type { DeadLetterWriter } from './dead-letter-writer.ts';
@@ -89,7 +90,7 @@ export class SharePartition implements PartitionWaiter {
   readonly #options: SharePartitionOptions;
   readonly #stateEpoch: number;
   readonly #state: InFlightRecords;
-  readonly #waiters = new Set<PartitionWaiter>();
+  readonly #waiters = new Set<TrackedPartition<SharePartition>>();
   readonly #lockExpiryTimer: EarliestTimer;
   readonly #storeLocksTimer: EarliestTimer;
   /** The workers that have acquired records since the locks were last stored. */
@@ -134,6 +135,15 @@ export class SharePartition implements PartitionWaiter {
    */
   get closed(): boolean {
     return this.#closed || this.partition.closed;
+  }
+
+  /**
+   * True if the group has finished every record. Only an event of the partition, or `close`, can end that.
+   * Locks, backoffs, rate limits and pauses concern unfinished records.
+   */
+  get isIdle(): boolean {
+    const { highWatermark, log } = this.partition;
+    return !this.closed && log.offlineError === undefined && this.#state.startOffset >= highWatermark;
   }
 
   get groupId(): string {
@@ -324,26 +334,30 @@ export class SharePartition implements PartitionWaiter {
     });
   }
 
-  addWaiter(waiter: PartitionWaiter): void {
+  addWaiter(waiter: TrackedPartition<SharePartition>): void {
     this.#waiters.add(waiter);
   }
 
-  removeWaiter(waiter: PartitionWaiter): void {
+  removeWaiter(waiter: TrackedPartition<SharePartition>): void {
     this.#waiters.delete(waiter);
   }
 
-  /** Wakes one waiting fetch if records are available, or all of them if the partition is closed. */
+  /**
+   * Makes every session visit this partition, unless it is idle. Wakes the fetch that has waited longest if
+   * records are available, or all fetches if the partition is closed.
+   */
   wake(): void {
     if (this.closed) {
       for (const waiter of this.#waiters) waiter.wake();
       return;
     }
-    const [first] = this.#waiters;
-    if (first === undefined || this.nextOffset === undefined) return;
-    // Rotate the waiters for round-robin fairness.
-    this.#waiters.delete(first);
-    this.#waiters.add(first);
-    first.wake();
+    if (this.isIdle) return;
+    let first: TrackedPartition<SharePartition> | undefined;
+    for (const waiter of this.#waiters) {
+      waiter.activate();
+      if (waiter.turn < (first?.turn ?? Infinity)) first = waiter;
+    }
+    if (first !== undefined && this.nextOffset !== undefined) first.wake();
   }
 
   close(): void {

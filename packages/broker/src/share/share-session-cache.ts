@@ -9,9 +9,11 @@
 // - There are at most `maxSessions` sessions with `maxPartitions` partitions in total. At either limit, a
 //   session is evicted from the client with the highest usage (resources/fair-pool.ts).
 import { ErrorCode } from '@moldau/protocol';
+import { ChangeTracker, TrackedPartition } from '../partition/change-tracker.ts';
 import { nextInt32 } from '../resources/int32-counter.ts';
 import { FairPool, toHolderPath, type HolderPath, type PoolClient } from '../resources/fair-pool.ts';
 import { partitionIdKey } from '../storage/partition-log.ts';
+import type { SharePartition } from './share-partition.ts';
 import { WorkerRecalls } from './worker-recalls.ts';
 
 export const FINAL_EPOCH = -1;
@@ -108,14 +110,22 @@ export class ShareSessionCache {
     // An ended session no longer counts towards the limit.
     if (session.ended || session.partitions.has(key)) return true;
     if (this.#partitionPool.weight >= this.#limits.maxPartitions && !this.#evictFor(session)) return false;
-    session.partitions.set(key, partition);
+    const entry = new SessionEntry(session.changes, partition);
+    session.partitions.set(key, entry);
+    session.changes.add(entry);
     this.#updatePartitionCount(session);
     return true;
   }
 
   removePartition(session: ShareSession, partition: SessionPartition): void {
-    if (session.partitions.delete(partitionIdKey(partition)) && !session.ended)
-      this.#updatePartitionCount(session);
+    const key = partitionIdKey(partition);
+    const entry = session.partitions.get(key);
+    if (entry === undefined) return;
+    session.partitions.delete(key);
+    session.changes.remove(entry);
+    // The partition can have woken this session instead of another one.
+    entry.source?.wake();
+    if (!session.ended) this.#updatePartitionCount(session);
   }
 
   /** Ends the session, which releases the member's records. */
@@ -147,6 +157,7 @@ export class ShareSessionCache {
   #remove(session: ShareSession): void {
     const { groupId, memberId } = session;
     session.ended = true;
+    session.changes.close();
     session.unsubscribeFromClose();
     const members = this.#sessions.get(groupId);
     members?.delete(memberId);
@@ -159,11 +170,9 @@ export class ShareSessionCache {
 export class ShareSession {
   readonly groupId: string;
   readonly memberId: string;
-  /**
-   * The session's partitions, keyed by topic ID and partition index, in the order in which the next fetch
-   * reads them.
-   */
-  readonly partitions = new Map<string, SessionPartition>();
+  /** The session's partitions, keyed by topic ID and partition index. */
+  readonly partitions = new Map<string, SessionEntry>();
+  readonly changes = new ChangeTracker<SessionEntry>(() => this.partitions.values());
   /** The epoch expected in the next request. */
   epoch = 1;
   /** Whether the member has opted into the extensions for workers (docs/decisions/worker-sessions.md). */
@@ -195,7 +204,17 @@ export class ShareSession {
 
   /** Moves the partition to the end of the fetch order. */
   rotate(partition: SessionPartition): void {
-    const key = partitionIdKey(partition);
-    if (this.partitions.delete(key)) this.partitions.set(key, partition);
+    const entry = this.partitions.get(partitionIdKey(partition));
+    if (entry !== undefined) this.changes.rotate(entry);
+  }
+}
+
+/** One partition of a session. */
+export class SessionEntry extends TrackedPartition<SharePartition> {
+  readonly id: SessionPartition;
+
+  constructor(changes: ChangeTracker<SessionEntry>, id: SessionPartition) {
+    super(changes);
+    this.id = id;
   }
 }

@@ -134,6 +134,8 @@ export interface LogObserver {
   discarded(endOffset: number, error: LogError): void;
   /** Called when retention or DeleteRecords has advanced the log start offset. */
   startMoved(startOffset: number): void;
+  /** Called when `offlineError` has been set. */
+  wentOffline?(): void;
   /** Returns the last stable offset. Records at or above it are not compacted. */
   stableEndOffset(): number;
   /**

@@ -172,6 +172,7 @@ export class SimulatedMachines implements SimulatedBrokers {
         durability: 'fsync',
         config,
         logger: recordingLogger(this.logged),
+        verifiesFetches: true,
         loadScheduler: this.#options.loadScheduler,
         loadMirrors: this.#options.loadMirrors,
         onFatal: (reason) => {

@@ -13,8 +13,16 @@
 // - created topics exist and deleted topics do not;
 // - after the faults, all producers succeed and the group stabilizes and consumes everything.
 import { ErrorCode } from '@moldau/protocol';
+import { newFetchRequest, newForgottenTopic } from '@moldau/protocol/messages/fetch';
 import type { Disk } from '@moldau/runtime';
-import { createTopic, fetch, findLeaderIndex, readAll } from '../requests/topics.ts';
+import {
+  buildFetchRequest,
+  createTopic,
+  fetch,
+  findLeaderIndex,
+  readAll,
+  sendFetch,
+} from '../requests/topics.ts';
 import { BrokerConnections, NoResponseError } from './broker-connections.ts';
 import { localEngine, type EngineFaults, type SimulatedEngine } from './engine.ts';
 import { GroupHistory } from './group-history.ts';
@@ -23,6 +31,7 @@ import { IdempotentProducer } from './idempotent-producer.ts';
 import { PartitionHistory } from './partition-history.ts';
 import { ConfigChurn } from './config-churn.ts';
 import { CoordinatorChurn } from './coordinator-churn.ts';
+import { nextFetchOffset } from './committed-reader.ts';
 import { TopicChurn } from './topic-churn.ts';
 import {
   checkRetriable,
@@ -166,6 +175,9 @@ class ClusterSimulation {
       ...(this.#state.swarm.enables('config-churn') ? [this.#configChurn.run()] : []),
       ...(this.#state.swarm.limit('coordinator-churn', false, true) ? [this.#churnCoordinators()] : []),
       ...(this.#state.swarm.limit('stale-metadata', false, true) ? [this.#fetchFromAnyBroker()] : []),
+      ...(this.#state.swarm.limit('fetch-session', false, true)
+        ? [readWithSession(this.#state, this.#connections(), cluster.random.integer(this.#brokers))]
+        : []),
     ]);
 
     await this.#injector.run(randomBetween(cluster.random, 500, 2500));
@@ -258,5 +270,56 @@ class ClusterSimulation {
       for (const error of partition.finish(records)) recordViolation(this.#state, error);
     }
     await this.#engine.stop();
+  }
+}
+
+/**
+ * Reads all partitions from one broker through a fetch session, with random limits. This needs no model,
+ * because a simulated broker compares each fetch with a scan of its session (`verifiesFetches`).
+ */
+async function readWithSession(
+  state: ClusterRun,
+  connections: BrokerConnections,
+  broker: number,
+): Promise<void> {
+  const random = state.cluster.random.fork();
+  const rackId = state.cluster.getRack(broker);
+  const positions = new Map(
+    state.partitions.values().map(({ name, topic, index }) => [name, { topic, index, offset: 0, sent: -1 }]),
+  );
+  let session = { sessionId: 0, sessionEpoch: 0 };
+  while (!state.draining) {
+    const request = newFetchRequest({
+      ...session,
+      rackId,
+      maxWaitMs: random.integer(50),
+      minBytes: random.integer(300),
+      maxBytes: 1 + random.integer(5000),
+    });
+    for (const position of positions.values()) {
+      const { topic, index: partition, offset } = position;
+      const isForgotten = random.integer(20) === 0;
+      if (isForgotten)
+        request.forgottenTopicsData.push(newForgottenTopic({ topic, partitions: [partition] }));
+      else if (session.sessionId === 0 || position.sent !== offset)
+        request.topics.push(...buildFetchRequest(topic, offset, { partition }).topics);
+      position.sent = isForgotten ? -1 : offset;
+    }
+    session = { sessionId: 0, sessionEpoch: 0 };
+    try {
+      const { errorCode, sessionId, responses } = await connections.use(broker, (client) =>
+        sendFetch(client, request),
+      );
+      if (errorCode === ErrorCode.NONE && sessionId !== 0)
+        session = { sessionId, sessionEpoch: request.sessionEpoch + 1 };
+      for (const { topic, partitions } of responses)
+        for (const data of partitions) {
+          const position = positions.get(`${topic}/${data.partitionIndex}`)!;
+          position.offset = nextFetchOffset(data) ?? position.offset;
+        }
+    } catch (error) {
+      if (!(error instanceof NoResponseError)) throw error;
+    }
+    await state.cluster.sleep(random.integer(30));
   }
 }

@@ -148,6 +148,7 @@ export class SimulatedCluster implements SimulatedBrokers {
         durability: this.#options.durability ?? 'fsync',
         config,
         logger: this.#logger,
+        verifiesFetches: true,
         loadSchemaValidator: this.#options.loadSchemaValidator,
         loadScheduler: this.#options.loadScheduler,
         loadMirrors: this.#options.loadMirrors,

@@ -4,7 +4,7 @@
 // Invariants:
 // - A delayed fetch ends exactly once, and then holds no resources.
 // - At most `maxFetches` fetches wait. Any further fetch completes immediately with the available records.
-// - A fetch that would raise the total number of watched partitions above `maxPartitions` may wait only if
+// - A fetch that would raise the total number of held partitions above `maxPartitions` may wait only if
 //   its own partition count is at most `maxPartitions` divided by the number of waiting fetches, including
 //   itself.
 import type { Clock, Timer } from '@moldau/runtime';
@@ -16,15 +16,15 @@ export type WakeReason = 'records' | 'time' | 'closed';
 /** The estimated memory that a delayed fetch uses for each of its partitions. */
 export const DELAYED_FETCH_PARTITION_BYTES = 1000;
 
-/** A partition or a share partition. */
-export interface WatchedPartition {
+/** The ChangeTracker of a fetch or a session. */
+interface WatchedPartitions {
   addWaiter(waiter: PartitionWaiter): void;
   removeWaiter(waiter: PartitionWaiter): void;
 }
 
 export interface DelayedFetchLimits {
   readonly maxFetches: number;
-  /** The maximum number of watched partitions, summed over all delayed fetches. */
+  /** The maximum number of held partitions, summed over all delayed fetches. */
   readonly maxPartitions: number;
 }
 
@@ -43,19 +43,21 @@ export class DelayedFetches {
     return this.#fetches.size;
   }
 
-  /** The total number of partitions that the delayed fetches wait for. */
+  /** The total number of partitions that the delayed fetches hold in memory. */
   get partitions(): number {
     return this.#partitions;
   }
 
-  /** Registers a delayed fetch. Returns undefined if a limit is reached. */
-  open(partitions: ReadonlySet<WatchedPartition>, maxWaitMs: number): DelayedFetch | undefined {
+  /**
+   * Registers a delayed fetch. Returns undefined if a limit is reached.
+   * @param size the partitions that the fetch holds in memory. Those of a session count towards its cache.
+   */
+  open(partitions: WatchedPartitions, maxWaitMs: number, size = 0): DelayedFetch | undefined {
     const { maxFetches, maxPartitions } = this.#limits;
-    const { size } = partitions;
     if (this.#fetches.size >= maxFetches) return undefined;
     if (this.#partitions + size > maxPartitions && size > maxPartitions / (this.#fetches.size + 1))
       return undefined;
-    const delayedFetch = new DelayedFetch(this.#clock, [...partitions], maxWaitMs, () => {
+    const delayedFetch = new DelayedFetch(this.#clock, partitions, maxWaitMs, () => {
       this.#fetches.delete(delayedFetch);
       this.#partitions -= size;
     });
@@ -72,7 +74,7 @@ export class DelayedFetches {
 
 export class DelayedFetch implements PartitionWaiter {
   readonly #clock: Clock;
-  readonly #partitions: readonly WatchedPartition[];
+  readonly #partitions: WatchedPartitions;
   readonly #timer: Timer;
   readonly #onEnd: () => void;
   #wakeupScheduled = false;
@@ -84,11 +86,11 @@ export class DelayedFetch implements PartitionWaiter {
   #endReason: WakeReason | undefined;
   #listener: ((reason: WakeReason) => void) | undefined;
 
-  constructor(clock: Clock, partitions: readonly WatchedPartition[], maxWaitMs: number, onEnd: () => void) {
+  constructor(clock: Clock, partitions: WatchedPartitions, maxWaitMs: number, onEnd: () => void) {
     this.#clock = clock;
     this.#partitions = partitions;
     this.#onEnd = onEnd;
-    for (const partition of partitions) partition.addWaiter(this);
+    partitions.addWaiter(this);
     this.#timer = clock.setTimer(maxWaitMs, () => this.end('time'));
   }
 
@@ -115,7 +117,7 @@ export class DelayedFetch implements PartitionWaiter {
     if (this.#endReason !== undefined) return;
     this.#endReason = reason;
     this.#timer.cancel();
-    for (const partition of this.#partitions) partition.removeWaiter(this);
+    this.#partitions.removeWaiter(this);
     this.#onEnd();
     this.#notify(reason);
   }

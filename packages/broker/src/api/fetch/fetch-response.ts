@@ -1,4 +1,4 @@
-// Builds the Fetch response from a `FetchPass`, which holds one read of each requested partition. An
+// Builds the Fetch response from a `FetchPass`, which holds one read of each visited partition. An
 // incremental response includes only partitions that have changed.
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -14,7 +14,7 @@ import { addCurrentLeader } from '../leader-partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import type { FetchSession } from './fetch-session.ts';
 import { TARGETS_PER_STEP, type FetchTopic } from './fetch-targets.ts';
-import type { FetchLimits, FetchPass, TargetRead } from './read-targets.ts';
+import { type FetchLimits, type FetchPass, isUrgent, type TargetRead } from './read-targets.ts';
 
 /** From this version, the response can name the current leader (KIP-951). */
 const CURRENT_LEADER_VERSION = 16;
@@ -46,13 +46,12 @@ export async function buildFetchResponse(
   return response;
 }
 
-function hasChanged(read: TargetRead): boolean {
+/** Whether an incremental response must include the read. */
+export function hasChanged(read: TargetRead): boolean {
   const { target } = read;
   return (
     read.slice.byteLength > 0 ||
-    read.error !== ErrorCode.NONE ||
-    read.diverging !== undefined ||
-    read.preferredReadReplica >= 0 ||
+    isUrgent(read) ||
     target.reportedError ||
     target.reportedHighWatermark !== read.highWatermark ||
     target.reportedLogStartOffset !== read.logStartOffset
@@ -71,7 +70,7 @@ function recordReported(session: FetchSession, read: TargetRead): void {
   target.reportedHighWatermark = read.highWatermark;
   target.reportedLogStartOffset = read.logStartOffset;
   target.reportedError = read.error !== ErrorCode.NONE;
-  if (read.slice.byteLength > 0) session.targets.rotate(target);
+  if (read.slice.byteLength > 0) session.targets.changes.rotate(target);
 }
 
 /**

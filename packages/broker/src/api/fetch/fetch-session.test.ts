@@ -109,9 +109,9 @@ test('rotate moves a partition to the back', async () => {
   const session = await newSession(newCache(), { 0: 0, 1: 0, 2: 0 });
   const [first] = session.targets;
   assert.ok(first);
-  session.targets.rotate(first);
+  session.targets.changes.rotate(first);
   assert.deepEqual(
-    [...session.targets].map((t) => t.index),
+    session.targets.changes.active().map((t) => t.index),
     [1, 2, 0],
   );
 });

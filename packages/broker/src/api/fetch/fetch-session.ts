@@ -9,7 +9,8 @@
 //
 // Invariants:
 // - A partition that returned data moves to the back of its session's read order, so no partition starves.
-// - A session accepts each epoch once.
+// - A session accepts each epoch once, and serves one fetch at a time.
+// - A removed session watches no partition.
 // - There are never more sessions than slots.
 // - When all slots are taken, a new session evicts a larger session that was used within the last two minutes
 //   only if the larger session's client holds more than a fair share of the slots (resources/fair-pool.ts).
@@ -31,6 +32,8 @@ export class FetchSession {
   #epoch = 1;
   createdMs: number;
   lastUsedMs: number;
+  /** True while a fetch uses the session. */
+  isInUse = false;
 
   constructor(id: number, usesTopicIds: boolean, targets: FetchTargets, nowMs: number) {
     this.id = id;
@@ -45,7 +48,7 @@ export class FetchSession {
    * `targets`. On an error, the client must start a new session.
    */
   accept(request: FetchRequest, version: number, nowMs: number): ErrorCode {
-    if (request.sessionEpoch !== this.#epoch) return ErrorCode.INVALID_FETCH_SESSION_EPOCH;
+    if (this.isInUse || request.sessionEpoch !== this.#epoch) return ErrorCode.INVALID_FETCH_SESSION_EPOCH;
     if (this.usesTopicIds !== version >= TOPIC_IDS_VERSION) return ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR;
     this.#epoch = nextInt32(this.#epoch);
     this.lastUsedMs = nowMs;
@@ -149,6 +152,7 @@ export class FetchSessionCache {
     this.#partitions -= this.#sizes.get(session) ?? 0;
     this.#sizes.delete(session);
     this.#slots.delete(session);
+    session.targets.changes.close();
     this.#detach(session);
   }
 

@@ -30,7 +30,7 @@ test('a topic ID does not retain the request buffer', async () => {
   assert.equal([...targets][0]?.topic.id.buffer.byteLength, 16);
 });
 
-test('a long read order follows rotations and removals, also during an iteration', async () => {
+test('a long read order follows rotations and removals', async () => {
   const targets = new FetchTargets();
   const indexes = Array.from({ length: 20_000 }, (_, index) => index);
   const requested = indexes.map((partition) => newFetchPartition({ partition }));
@@ -40,17 +40,14 @@ test('a long read order follows rotations and removals, also during an iteration
     noYield,
   );
   const all = [...targets];
-  const iteration = targets[Symbol.iterator]();
-  iteration.next();
-  for (const target of all.slice(0, 9000)) targets.rotate(target);
+  for (const target of all.slice(0, 9000)) targets.changes.rotate(target);
   const forgottenTopicsData = [newForgottenTopic({ topic, partitions: indexes.slice(9000, 17_000) })];
   await targets.removeForgotten(newFetchRequest({ forgottenTopicsData }), 12, noYield);
-  targets.rotate(all[9000]!);
+  targets.changes.rotate(all[9000]!);
   const expected = [...indexes.slice(17_000), ...indexes.slice(0, 9000)];
   assert.equal(targets.size, expected.length);
-  for (const order of [targets, iteration])
-    assert.deepEqual(
-      Array.from(order, ({ index }) => index),
-      expected,
-    );
+  assert.deepEqual(
+    targets.changes.active().map(({ index }) => index),
+    expected,
+  );
 });

@@ -1,10 +1,12 @@
-// The targets of a fetch, which are its requested partitions. They are stored without duplicates, in the
-// order in which they are read, and are also indexed by topic and partition.
+// The targets of a fetch, which are its requested partitions. They are stored without duplicates, and are
+// indexed by topic and partition. A ChangeTracker holds their read order.
 //
 // Per-topic data is stored once, because a session with 100,000 partitions stays in memory as long as its
 // client is connected.
 import { uuidToString } from '@moldau/protocol';
 import type { FetchPartition, FetchRequest } from '@moldau/protocol/messages/fetch';
+import { ChangeTracker, TrackedPartition } from '../../partition/change-tracker.ts';
+import type { Partition } from '../../partition/partition.ts';
 
 /** The memory used per partition, measured and rounded up. */
 export const TARGET_BYTES = 320;
@@ -29,29 +31,6 @@ export interface FetchTopic {
   readonly idText: string;
 }
 
-/** One partition of a fetch, with its most recently requested parameters. */
-export interface FetchTarget {
-  readonly topic: FetchTopic;
-  readonly index: number;
-  fetchOffset: number;
-  maxBytes: number;
-  currentLeaderEpoch: number;
-  lastFetchedEpoch: number;
-  /**
-   * The high watermark that the broker last reported to the client for this partition, or -1 before the first
-   * response.
-   */
-  reportedHighWatermark: number;
-  reportedLogStartOffset: number;
-  /**
-   * True if the broker last reported an error for this partition. The next response then always includes the
-   * partition.
-   */
-  reportedError: boolean;
-  /** The block of the read order that holds the partition. Only `FetchTargets` uses it. */
-  block: Set<FetchTarget>;
-}
-
 interface TopicTargets {
   readonly topic: FetchTopic;
   readonly byIndex: Map<number, FetchTarget>;
@@ -63,14 +42,9 @@ export type YieldIfNeeded = () => Promise<void> | undefined;
 /** The number of partitions processed between yields. */
 export const TARGETS_PER_STEP = 128;
 
-/** A Set grows in one step. At 300,000 partitions, that step would block the event loop for 50 ms. */
-const TARGETS_PER_BLOCK = 8192;
-
 export class FetchTargets implements Iterable<FetchTarget> {
   readonly #topics = new Map<string, TopicTargets>();
-  #lastBlock = new Set<FetchTarget>();
-  /** The read order. Only the last block can be empty. */
-  readonly #blocks = new Set([this.#lastBlock]);
+  readonly changes = new ChangeTracker<FetchTarget>(() => this);
   #size = 0;
   #topicBytes = 0;
 
@@ -87,7 +61,7 @@ export class FetchTargets implements Iterable<FetchTarget> {
   }
 
   *[Symbol.iterator](): IterableIterator<FetchTarget> {
-    for (const block of this.#blocks) yield* block;
+    for (const { byIndex } of this.#topics.values()) yield* byIndex.values();
   }
 
   /**
@@ -120,29 +94,6 @@ export class FetchTargets implements Iterable<FetchTarget> {
     }
   }
 
-  /** Moves a partition to the back of the read order. Called when the partition has returned data. */
-  rotate(target: FetchTarget): void {
-    if (this.#removeFromOrder(target)) this.#appendToOrder(target);
-  }
-
-  #appendToOrder(target: FetchTarget): void {
-    if (this.#lastBlock.size === TARGETS_PER_BLOCK) {
-      this.#lastBlock = new Set();
-      this.#blocks.add(this.#lastBlock);
-    }
-    target.block = this.#lastBlock.add(target);
-    this.#size += 1;
-  }
-
-  /** Returns false if the partition has already been removed. */
-  #removeFromOrder(target: FetchTarget): boolean {
-    const { block } = target;
-    if (!block.delete(target)) return false;
-    if (block.size === 0 && block !== this.#lastBlock) this.#blocks.delete(block);
-    this.#size -= 1;
-    return true;
-  }
-
   #getOrAddTopic(name: string, id: Uint8Array, version: number): TopicTargets {
     const idText = toIdText(id, version);
     const key = topicKey(name, idText);
@@ -159,28 +110,14 @@ export class FetchTargets implements Iterable<FetchTarget> {
   }
 
   #put({ topic, byIndex }: TopicTargets, requested: FetchPartition): void {
-    const existing = byIndex.get(requested.partition);
-    if (existing !== undefined) {
-      existing.fetchOffset = requested.fetchOffset;
-      existing.maxBytes = requested.partitionMaxBytes;
-      existing.currentLeaderEpoch = requested.currentLeaderEpoch;
-      existing.lastFetchedEpoch = requested.lastFetchedEpoch;
-      return;
+    let target = byIndex.get(requested.partition);
+    if (target === undefined) {
+      target = new FetchTarget(this.changes, topic, requested.partition);
+      byIndex.set(requested.partition, target);
+      this.changes.add(target);
+      this.#size += 1;
     }
-    const target = {
-      topic,
-      index: requested.partition,
-      fetchOffset: requested.fetchOffset,
-      maxBytes: requested.partitionMaxBytes,
-      currentLeaderEpoch: requested.currentLeaderEpoch,
-      lastFetchedEpoch: requested.lastFetchedEpoch,
-      reportedHighWatermark: -1,
-      reportedLogStartOffset: -1,
-      reportedError: false,
-      block: this.#lastBlock,
-    };
-    byIndex.set(requested.partition, target);
-    this.#appendToOrder(target);
+    target.update(requested);
   }
 
   #remove(key: string, index: number): void {
@@ -188,10 +125,46 @@ export class FetchTargets implements Iterable<FetchTarget> {
     const target = topic?.byIndex.get(index);
     if (topic === undefined || target === undefined) return;
     topic.byIndex.delete(index);
-    this.#removeFromOrder(target);
+    this.changes.remove(target);
+    this.#size -= 1;
     if (topic.byIndex.size > 0) return;
     this.#topics.delete(key);
     this.#topicBytes -= topicBytes(topic.topic.name);
+  }
+}
+
+/** One partition of a fetch, with its most recently requested parameters. */
+export class FetchTarget extends TrackedPartition<Partition> {
+  readonly topic: FetchTopic;
+  readonly index: number;
+  fetchOffset = -1;
+  maxBytes = 0;
+  currentLeaderEpoch = -1;
+  lastFetchedEpoch = -1;
+  /**
+   * The high watermark that the broker last reported to the client for this partition, or -1 before the first
+   * response.
+   */
+  reportedHighWatermark = -1;
+  reportedLogStartOffset = -1;
+  /**
+   * True if the broker last reported an error for this partition. The next response then always includes the
+   * partition.
+   */
+  reportedError = false;
+
+  constructor(changes: ChangeTracker<FetchTarget>, topic: FetchTopic, index: number) {
+    super(changes);
+    this.topic = topic;
+    this.index = index;
+  }
+
+  update(requested: FetchPartition): void {
+    this.fetchOffset = requested.fetchOffset;
+    this.maxBytes = requested.partitionMaxBytes;
+    this.currentLeaderEpoch = requested.currentLeaderEpoch;
+    this.lastFetchedEpoch = requested.lastFetchedEpoch;
+    this.activate();
   }
 }
 

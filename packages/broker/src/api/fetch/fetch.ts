@@ -1,6 +1,7 @@
 // Fetch: reads records from many partitions, with or without a fetch session (KIP-227). The request waits
 // until `minBytes` are available or `maxWaitMs` expires. It returns early if a partition has an error, a
-// diverging epoch or a preferred read replica to report.
+// diverging epoch or a preferred read replica to report. It does not visit the partitions that an earlier
+// pass has found idle (idle-targets.ts).
 //
 // A response that would exceed the client's quota is replaced by an empty response with a throttle time
 // (KIP-219), so a client cannot exceed its rate with large fetches. The withheld bytes are not counted, and
@@ -14,12 +15,12 @@ import {
   newFetchResponse,
 } from '@moldau/protocol/messages/fetch';
 import { AclOperation, ResourceType } from '@moldau/protocol/acls';
-import type { Partition } from '../../partition/partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import { defineApi } from '../define-api.ts';
 import { buildFetchResponse, recordResponseInSession } from './fetch-response.ts';
 import { type FetchSession, FINAL_EPOCH, INITIAL_EPOCH } from './fetch-session.ts';
 import { FetchTargets, TOPIC_IDS_VERSION, type YieldIfNeeded } from './fetch-targets.ts';
+import { verifyIdleTargets, watchTargets } from './idle-targets.ts';
 import {
   EMPTY_PASS,
   type FetchLimits,
@@ -27,6 +28,7 @@ import {
   readTargets,
   releasePass,
   type TargetRead,
+  withoutRecords,
 } from './read-targets.ts';
 
 /** The size of the response's length prefix, which Kafka also counts towards the quota. */
@@ -50,28 +52,38 @@ export const fetch = defineApi<FetchRequest, FetchResponse>({
     const yieldIfNeeded = (): Promise<void> | undefined => broker.scheduler.yieldIfNeeded(context.connection);
     const fetchContext = await createFetchContext(broker, context, request, yieldIfNeeded);
     if (typeof fetchContext === 'number') return newFetchResponse({ errorCode: fetchContext });
-    const limits: FetchLimits = {
-      maxBytes: Math.min(
-        request.maxBytes,
-        broker.config.fetchMaxBytes,
-        maxFetchBytesForQuota(broker, context),
-      ),
-      readCommitted: request.isolationLevel === READ_COMMITTED,
-      rack: request.rackId,
-      reader: context.connection,
-      isReadAuthorized: (topic) => authorizeRead(broker, context, topic),
-      yieldIfNeeded,
-    };
-    const pass = await readUntilEnough(broker, context, request, fetchContext.targets, limits);
-    context.onSent(() => releasePass(pass));
-    const { session, incremental } = fetchContext;
-    const response = await buildFetchResponse(broker, context, pass, limits, session, incremental);
-    if (chargeQuotaOrThrottle(broker, context, response)) return throttledResponse(broker, fetchContext);
-    if (session !== undefined) recordResponseInSession(pass, session, incremental);
-    recordTraffic(broker, pass);
-    return response;
+    try {
+      return await respond(broker, context, request, fetchContext, yieldIfNeeded);
+    } finally {
+      if (fetchContext.session !== undefined) fetchContext.session.isInUse = false;
+    }
   },
 });
+
+async function respond(
+  broker: BrokerContext,
+  context: RequestContext,
+  request: FetchRequest,
+  fetchContext: FetchContext,
+  yieldIfNeeded: YieldIfNeeded,
+): Promise<FetchResponse> {
+  const limits: FetchLimits = {
+    maxBytes: Math.min(request.maxBytes, broker.config.fetchMaxBytes, maxFetchBytesForQuota(broker, context)),
+    readCommitted: request.isolationLevel === READ_COMMITTED,
+    rack: request.rackId,
+    reader: context.connection,
+    isReadAuthorized: (topic) => authorizeRead(broker, context, topic),
+    yieldIfNeeded,
+  };
+  const pass = await readUntilEnough(broker, context, request, fetchContext, limits);
+  context.onSent(() => releasePass(pass));
+  const { session, incremental } = fetchContext;
+  const response = await buildFetchResponse(broker, context, pass, limits, session, incremental);
+  if (chargeQuotaOrThrottle(broker, context, response)) return throttledResponse(broker, fetchContext);
+  if (session !== undefined) recordResponseInSession(pass, session, incremental);
+  recordTraffic(broker, pass);
+  return response;
+}
 
 function recordTraffic({ partitions }: BrokerContext, { reads }: FetchPass): void {
   for (const { resolved, error, slice } of reads) {
@@ -118,12 +130,14 @@ async function createFetchContext(
     const session = wantsSession
       ? sessions.create(version >= TOPIC_IDS_VERSION, targets, nowMs, context)
       : undefined;
+    if (session !== undefined) session.isInUse = true;
     return { targets, session, incremental: false };
   }
   const session = sessions.get(request.sessionId);
   if (session === undefined) return ErrorCode.FETCH_SESSION_ID_NOT_FOUND;
   const error = session.accept(request, version, nowMs);
   if (error !== ErrorCode.NONE) return error;
+  session.isInUse = true;
   await session.targets.update(request, version, yieldIfNeeded);
   await session.targets.removeForgotten(request, version, yieldIfNeeded);
   sessions.touch(session, context);
@@ -134,58 +148,67 @@ async function readUntilEnough(
   broker: BrokerContext,
   context: RequestContext,
   { minBytes, maxWaitMs }: FetchRequest,
-  targets: FetchTargets,
+  { targets, session, incremental }: FetchContext,
   limits: FetchLimits,
 ): Promise<FetchPass> {
+  const { changes } = targets;
+  // A full response also lists the targets that the last pass has omitted. These are their latest reads.
+  const earlier: TargetRead[] | undefined = incremental ? undefined : [];
+  const readUpTo = (maxBytes: number): Promise<FetchPass> => {
+    const active = changes.startPass([
+      broker.metadata.image,
+      context.principal,
+      context.clientHost,
+      limits.rack,
+    ]);
+    if (broker.verifiesFetches) verifyIdleTargets(broker, targets, limits, earlier);
+    return readTargets(broker, active, { ...limits, maxBytes });
+  };
   const read = (): Promise<FetchPass> => {
     const reserved = context.reserveResponseBytes(Math.max(1, limits.maxBytes));
-    const readUpTo = (maxBytes: number) => readTargets(broker, targets, { ...limits, maxBytes });
     return typeof reserved === 'number' ? readUpTo(reserved) : reserved.then(readUpTo);
   };
   const isEnough = (pass: FetchPass): boolean =>
     pass.urgent ||
     pass.full ||
-    pass.reads.length === 0 ||
+    targets.size === 0 ||
+    changes.closed ||
     pass.byteLength >= Math.min(minBytes, limits.maxBytes);
   const { image } = broker.metadata;
   let pass = await read();
-  if (maxWaitMs <= 0 || isEnough(pass)) return pass;
-  const delayedFetch = broker.delayedFetches.open(getReadPartitions(pass), maxWaitMs);
+  const delayedFetch =
+    maxWaitMs <= 0 || isEnough(pass)
+      ? undefined
+      : broker.delayedFetches.open(changes, maxWaitMs, incremental ? 0 : targets.size);
+  if (session !== undefined || delayedFetch !== undefined) watchTargets(pass, incremental);
   if (delayedFetch === undefined) return pass;
   const unsubscribe = context.onClosed(() => delayedFetch.end('closed'));
   // Records may have been appended, or the leader may have changed, between the read and the start of the
   // wait.
-  if (broker.metadata.image !== image || pass.reads.some(isOutdated)) delayedFetch.wake();
+  if (broker.metadata.image !== image || changes.wasWoken) delayedFetch.wake();
   try {
-    for (;;) {
+    for (let isDone = false; !isDone;) {
       // Hold no records while waiting, because ten thousand fetches may wait at the same time.
+      if (earlier !== undefined) storeByPosition(earlier, pass.reads.map(withoutRecords));
       releasePass(pass);
       pass = EMPTY_PASS;
       void context.reserveResponseBytes(0);
       const hasWaitEnded = (await delayedFetch.next()) !== 'records';
       pass = await read();
-      if (hasWaitEnded || isEnough(pass)) return pass;
+      watchTargets(pass, incremental);
+      isDone = hasWaitEnded || isEnough(pass);
     }
+    return earlier === undefined ? pass : { ...pass, reads: storeByPosition(earlier, pass.reads) };
   } finally {
     unsubscribe();
     delayedFetch.end('closed');
+    if (session === undefined) changes.close();
   }
 }
 
-function isOutdated({ resolved: { partition }, highWatermark, lastStableOffset }: TargetRead): boolean {
-  if (partition === undefined) return false;
-  return (
-    partition.closed ||
-    partition.highWatermark !== highWatermark ||
-    partition.lastStableOffset !== lastStableOffset
-  );
-}
-
-function getReadPartitions(pass: FetchPass): Set<Partition> {
-  const partitions = new Set<Partition>();
-  for (const read of pass.reads)
-    if (read.resolved.partition !== undefined) partitions.add(read.resolved.partition);
-  return partitions;
+function storeByPosition(stored: TargetRead[], reads: readonly TargetRead[]): TargetRead[] {
+  for (const read of reads) stored[read.target.position] = read;
+  return stored;
 }
 
 /** Returns the size in bytes of the largest response that the client's quota could ever allow. */

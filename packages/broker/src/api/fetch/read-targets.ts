@@ -27,7 +27,7 @@ export interface FetchLimits {
   /** The client's rack (KIP-392), or an empty string. */
   readonly rack: string;
   /**
-   * Returns true if the client may read the topic, and audits the denial otherwise. Called on every fetch,
+   * Returns true if the client may read the topic, and audits the denial otherwise. Called on every read,
    * because ACLs can change during a session.
    */
   isReadAuthorized(topic: string): boolean;
@@ -108,8 +108,7 @@ export async function readTargets(
           ? await confirmOutOfRange(checked.read)
           : checked.read,
       );
-      const { error, diverging, preferredReadReplica } = checked.read;
-      urgent ||= error !== ErrorCode.NONE || diverging !== undefined || preferredReadReplica >= 0;
+      urgent ||= isUrgent(checked.read);
       continue;
     }
     const { partition, read } = checked;
@@ -143,6 +142,14 @@ export async function readTargets(
   if (byteLength === 0 && awaited === undefined) return readTargets(broker, targets, limits, firstLoading);
   return { reads, byteLength, urgent, full: true };
 }
+
+/** Whether the read has an error, a diverging epoch or a preferred read replica to report. */
+export const isUrgent = ({ error, diverging, preferredReadReplica }: TargetRead): boolean =>
+  error !== ErrorCode.NONE || diverging !== undefined || preferredReadReplica >= 0;
+
+/** Returns the read without its records, so that it can be kept during a wait. */
+export const withoutRecords = (read: TargetRead): TargetRead =>
+  read.slice === EMPTY_SLICE ? read : { ...read, slice: EMPTY_SLICE, aborted: NONE_ABORTED };
 
 const readableEnd = (partition: Partition, { readCommitted }: FetchLimits): number =>
   readCommitted ? partition.lastStableOffset : partition.highWatermark;
@@ -245,7 +252,8 @@ type CheckedTarget =
   | { readonly partition: Partition; readonly read: TargetRead }
   | { readonly partition: undefined; readonly read: TargetRead };
 
-function checkTarget(broker: BrokerContext, target: FetchTarget, limits: FetchLimits): CheckedTarget {
+/** Resolves and validates the target. `partition` is set if the fetch may read records from it. */
+export function checkTarget(broker: BrokerContext, target: FetchTarget, limits: FetchLimits): CheckedTarget {
   const resolved = resolveTarget(broker, target, limits);
   if (resolved.partition === undefined)
     return { partition: undefined, read: failedRead(target, resolved, resolved.error) };

@@ -1,7 +1,7 @@
 // Acquires records for one share group member from the partitions of its session. Waits until records are
 // available or the request times out.
 //
-// 1. Read each partition from its next available record, up to the request's limits.
+// 1. Read each partition that is not idle from its next available record, up to the request's limits.
 // 2. Acquire the records that were read, in one synchronous step. If other members acquired those records
 //    first, read again. A group with a rate limit takes permits before this step.
 // 3. If no records are available, join each partition's wait queue. A member that leaves the queue wakes the
@@ -9,6 +9,7 @@
 //
 // Invariants: no records are acquired for a session that has ended, because the records would stay locked
 // until their acquisition lock expires.
+import { invariant } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import {
   batchBaseOffset,
@@ -22,7 +23,7 @@ import {
 import type { PartitionImage } from '../../metadata-image/image.ts';
 import type { AcquiredRange, OffsetRange, ReadBatch } from '../../share/delivery.ts';
 import type { SharePartition } from '../../share/share-partition.ts';
-import type { SessionPartition, ShareSession } from '../../share/share-session-cache.ts';
+import type { SessionEntry, SessionPartition, ShareSession } from '../../share/share-session-cache.ts';
 import { rangeLength } from '../../share/span-list.ts';
 import { trimBatches } from '../../share/trim-batches.ts';
 import type { AbortedTransaction } from '../../storage/aborted-transaction.ts';
@@ -68,7 +69,6 @@ interface SharePartitionRead {
 }
 
 interface ReadPass {
-  readonly sharePartitions: ReadonlySet<SharePartition>;
   readonly failed: readonly AcquiredPartitionRecords[];
   readonly reads: readonly SharePartitionRead[];
   readonly byteLength: number;
@@ -85,7 +85,6 @@ export async function acquireRecords(
   limits: AcquireLimits,
 ): Promise<readonly AcquiredPartitionRecords[]> {
   let delayedFetch: ReturnType<BrokerContext['delayedFetches']['open']>;
-  let sharePartitions: ReadonlySet<SharePartition> = new Set();
   let isWaitOver = limits.maxWaitMs <= 0;
   const unsubscribe = context.onClosed(() => delayedFetch?.end('closed'));
   session.recalls.onRecall = () => delayedFetch?.end('closed');
@@ -95,7 +94,6 @@ export async function acquireRecords(
     for (;;) {
       const maxBytes = await context.reserveResponseBytes(Math.max(1, limits.maxBytes));
       const pass = await readSessionPartitions(broker, context, session, { ...limits, maxBytes });
-      sharePartitions = pass.sharePartitions;
       const isPaused = broker.fence.pausesAcquisition && pass.byteLength > 0;
       // A busy worker must not wait here, because it could not report its next free slot.
       const isBusy = limits.freeSlots === 0 && hasRateLimit(broker, session);
@@ -121,7 +119,7 @@ export async function acquireRecords(
       if (delayedFetch === undefined) {
         // Register the delayed fetch and then read once more, in case records arrived since the last read.
         delayedFetch = broker.delayedFetches.open(
-          sharePartitions,
+          session.changes,
           Math.max(limits.maxWaitMs, limits.maxIdleWaitMs),
         );
         if (delayedFetch === undefined) return [];
@@ -131,20 +129,20 @@ export async function acquireRecords(
       await context.reserveResponseBytes(0);
       const reason = await delayedFetch.next();
       if (reason === 'closed') return [];
-      isWaitOver = reason === 'time' || (isIdle && missesWakeups(broker, sharePartitions));
+      isWaitOver = reason === 'time' || (isIdle && missesWakeups(broker, session));
     }
   } finally {
     unsubscribe();
     session.recalls.onRecall = undefined;
     unsubscribeFromRequests?.();
     delayedFetch?.end('closed');
-    for (const share of sharePartitions) share.wake();
+    for (const { source } of session.changes.active()) source?.wake();
   }
 }
 
 /** Neither the successor of a closed share partition nor the end of a fence wakes a waiting fetch. */
-function missesWakeups({ fence }: BrokerContext, watched: ReadonlySet<SharePartition>): boolean {
-  return fence.pausesAcquisition || watched.values().some(({ closed }) => closed);
+function missesWakeups({ fence }: BrokerContext, { changes }: ShareSession): boolean {
+  return fence.pausesAcquisition || changes.active().some(({ source }) => source?.closed);
 }
 
 function hasRateLimit({ shares }: BrokerContext, { groupId }: ShareSession): boolean {
@@ -220,14 +218,12 @@ async function readSessionPartitions(
   session: ShareSession,
   { maxBytes }: AcquireLimits,
 ): Promise<ReadPass> {
-  const sharePartitions = new Set<SharePartition>();
   const failed: AcquiredPartitionRecords[] = [];
   const reads: SharePartitionRead[] = [];
   let byteLength = 0;
   let oversizedReads = 0;
-  // Copy the partitions, because the session may change while this function yields.
-  const partitions = byPriority(broker, session);
-  for (const partition of partitions) {
+  for (const entry of listActivePartitions(broker, context, session)) {
+    const partition = entry.id;
     const yielded = broker.scheduler.yieldIfNeeded(context.connection);
     if (yielded !== undefined) await yielded;
     const resolved = findAuthorizedPartition(broker, context, partition);
@@ -243,7 +239,9 @@ async function readSessionPartitions(
       fail(share);
       continue;
     }
-    sharePartitions.add(share);
+    entry.watch(share);
+    // A load that another request has started can belong to an earlier leader epoch.
+    if (share.isIdle && share.leaderEpoch === resolved.image.leaderEpoch) entry.setIdle();
     if (session.isWorker) share.serveWorkers();
     if (broker.fence.pausesAcquisition) continue;
     const fromOffset = share.nextOffset;
@@ -263,14 +261,49 @@ async function readSessionPartitions(
     byteLength += found.slice.byteLength;
     if (byteLength > 0 && fromOffset < share.fetchLimitOffset && didNotFit(found)) oversizedReads += 1;
   }
-  return { sharePartitions, failed, reads, byteLength };
+  return { failed, reads, byteLength };
 }
 
-/** Partitions of equal priority keep the session's order, which rotates. */
-function byPriority({ partitions }: BrokerContext, session: ShareSession): SessionPartition[] {
-  const priorityOf = ({ topicId, partition }: SessionPartition): number =>
-    partitions.get(topicId, partition)?.config.sharePriority ?? 0;
-  return [...session.partitions.values()].sort((a, b) => priorityOf(b) - priorityOf(a));
+/** Lists the partitions that are not idle, by priority. Equal ones keep the session's rotating order. */
+function listActivePartitions(
+  broker: BrokerContext,
+  context: RequestContext,
+  session: ShareSession,
+): SessionEntry[] {
+  if (session.ended) return [];
+  const { metadata, partitions } = broker;
+  const active = session.changes.startPass([
+    metadata.image,
+    context.principal,
+    context.clientHost,
+    session.isWorker,
+  ]);
+  if (broker.verifiesFetches) verifyIdlePartitions(broker, context, session, new Set(active));
+  const priorityOf = ({ id }: SessionEntry): number =>
+    partitions.get(id.topicId, id.partition)?.config.sharePriority ?? 0;
+  return active.sort((a, b) => priorityOf(b) - priorityOf(a));
+}
+
+/** For tests: checks that a scan of the whole session would find no other records or errors. */
+function verifyIdlePartitions(
+  broker: BrokerContext,
+  context: RequestContext,
+  { groupId, partitions }: ShareSession,
+  visited: ReadonlySet<SessionEntry>,
+): void {
+  for (const entry of partitions.values()) {
+    if (visited.has(entry)) continue;
+    const { partition, image } = findAuthorizedPartition(broker, context, entry.id);
+    const share = broker.shares.partitions.find({ groupId, ...entry.id });
+    invariant(
+      share !== undefined &&
+        share === entry.source &&
+        share.partition === partition &&
+        share.leaderEpoch === image?.leaderEpoch &&
+        share.nextOffset === undefined,
+      'a share fetch has omitted a partition that has changed',
+    );
+  }
 }
 
 function acquireFromPass(

@@ -244,3 +244,18 @@ for (const codec of ['none', 'gzip'] as const)
       assert.equal((await download(false)).length, 100);
       assert.deepEqual(await download(true), [`2 ${values[2]}`, `3 ${values[3]}`]);
     }));
+
+test('a session does not visit a partition whose records are finished, until the next append', (t) =>
+  withMembers(async ({ cluster, producer, first, second }) => {
+    await produce(producer, 'jobs', testBatch(['a']));
+    await first.fetch();
+    await first.fetch(parseAcks('0 0 1'));
+    await second.fetch();
+    const visits = t.mock.method(cluster.running.brokers[0]!.context.shares.partitions, 'get');
+    for (const member of [first, second]) await member.fetch([], { maxWaitMs: 100 });
+    assert.equal(visits.mock.callCount(), 0);
+    await produce(producer, 'jobs', testBatch(['b']));
+    assert.equal(await first.fetchSummary(), 'b x1');
+    await first.acknowledge(parseAcks('1 1 2'));
+    assert.equal(await second.fetchSummary(), 'b x2');
+  }));

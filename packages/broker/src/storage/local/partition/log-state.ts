@@ -270,6 +270,7 @@ export class LogState {
       `Partition ${partitionDirectoryName(this.id)} is offline: ${cause.message}`,
       { cause },
     );
+    this.observer?.wentOffline?.();
     return this.offlineError;
   }
 }
