@@ -8,6 +8,7 @@
 // - No connection, timer or group member remains after `close()`.
 
 import type { OptionRules } from '@moldau/primitives';
+import { loadConnection } from '@moldau/runtime/node/connection-variables';
 import { type Admin, createAdmin } from './admin/admin.ts';
 import { CLOSE_RULES, type CloseOptions, waitAtMost } from './cluster/close-options.ts';
 import type { ClusterOptions } from './cluster/cluster-options.ts';
@@ -337,17 +338,29 @@ export class Kafka {
  * timeout expires, so the broker may start after the application.
  *     await using kafka = connect({ brokers: ['localhost:9092'], clientId: 'shop' });
  *
- * @throws KafkaError INVALID_ARGUMENT if an option is invalid
+ * Without `brokers`, the address and the credentials come from the environment variables of the CLI, such as
+ * MOLDAU_BROKERS (default: `localhost:9092`) and MOLDAU_SASL_USER. With `brokers`, no variable is read.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if an option or a variable is invalid
  */
-export function connect(options: ConnectOptions, ...extra: []): Kafka {
+export function connect(options: Partial<ConnectOptions> = {}, ...extra: []): Kafka {
   requireOptions('connect()', options, "{ brokers: ['localhost:9092'] }");
   rejectExtraArguments('connect()', extra);
   // Aborting the signal closes the client gracefully, like `close()`.
   const { signal, ...rest } = options;
   checkOptions('connect()', { signal }, { signal: true });
-  const kafka = new Kafka(openCluster(rest));
+  const kafka = new Kafka(openCluster('brokers' in rest ? (rest as ConnectOptions) : withEnvironment(rest)));
   if (signal !== undefined) kafka.closeWith(signal);
   return kafka;
+}
+
+function withEnvironment(options: Partial<ConnectOptions>): ConnectOptions {
+  try {
+    const { brokers, tls, sasl } = loadConnection(process.env);
+    return { ...options, brokers, tls: options.tls ?? tls, sasl: options.sasl ?? sasl };
+  } catch (cause) {
+    throw clientError('INVALID_ARGUMENT', (cause as Error).message, { cause });
+  }
 }
 
 function requireOptions(owner: string, options: unknown, example: string): void {

@@ -42,7 +42,7 @@ void it('shows that a rejected number is a string', async () => {
 
 void it('explains missing options, and `sasl: false`', async () => {
   for (const options of [undefined, 'localhost:9092']) {
-    await assertInvalid(() => connect(untyped(options)), /such as `\{ brokers/);
+    await assertInvalid(() => connect(untyped(options ?? null)), /such as `\{ brokers/);
     await assertInvalid(() => kafka.consumer(untyped(options)), /such as `\{ group/);
     await assertInvalid(() => kafka.shareConsumer(untyped(options)), /such as `\{ group/);
   }

@@ -68,3 +68,12 @@ test('rejects invalid combinations with an actionable message', () => {
   for (const brokers of ['a:99999', 'http://a:9092', 'a b', '::1', ','])
     assert.throws(() => resolveConfig({}, { MOLDAU_BROKERS: brokers }), /MOLDAU_BROKERS is invalid/, brokers);
 });
+
+test('sends the credentials of the environment only to the brokers of the environment', () => {
+  const login = { MOLDAU_SASL_USER: 'api', MOLDAU_SASL_PASSWORD: 's', MOLDAU_TLS_CA: '/env.pem' };
+  const environment = { ...login, MOLDAU_BROKERS: 'env' };
+  const { sasl, tls } = resolveConfig({}, environment);
+  assert.deepEqual([sasl?.username, sasl?.secret(), tls], ['api', 's', { ca: 'content of /env.pem' }]);
+  assert.equal(resolveConfig({ brokers: ['other:1'] }, environment).sasl, undefined);
+  assert.equal(resolveConfig({}, login).sasl, undefined);
+});

@@ -3,7 +3,8 @@
 //
 //   --brokers > --profile > MOLDAU_BROKERS > MOLDAU_PROFILE > the default profile > localhost:9092
 //
-// Individual options (--tls-ca, --sasl-user, …) override the profile.
+// Individual options (--tls-ca, --sasl-user, …) override the profile. For MOLDAU_BROKERS and localhost, the
+// other variables of `connect()` take the place of a profile.
 //
 // Invariants:
 // - A profile's credentials are sent only to that profile's brokers, unless both --brokers and --profile are
@@ -11,18 +12,17 @@
 // - Passwords are never printed.
 
 import { readFileSync } from 'node:fs';
-import { type Command, InvalidArgumentError, Option } from 'commander';
 import {
-  type Profile,
-  type ProfileFile,
+  connectionVariables,
+  inlinePem,
   SASL_MECHANISMS,
   type SaslMechanism,
-} from '../profile/profile-store.ts';
+} from '@moldau/runtime/node/connection-variables';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { Profile, ProfileFile } from '../profile/profile-store.ts';
 import { usageFailure } from './command-failure.ts';
 import { hiddenAlias } from './option-alias.ts';
 import { collectList, parseDuration, tryParseAddress } from './option-values.ts';
-
-const DEFAULT_BROKERS = ['localhost:9092'] as const;
 
 export const DEFAULT_TIMEOUT = 30_000;
 const HELP_GROUP = 'Connection options:';
@@ -200,18 +200,32 @@ export function chooseBrokers(options: ConnectionOptions, sources: ConfigSource)
     return { brokers: options.brokers, source: '--brokers', profile: { brokers: options.brokers } };
   }
   if (envBrokers !== undefined && envBrokers !== '') {
-    const brokers = collectList(envBrokers).map(withDefaultPort);
+    const profile = readVariables(connectionVariables, sources);
+    const brokers = profile.brokers.map(withDefaultPort);
     const validationError = validateBrokers(brokers);
     if (validationError !== undefined)
       throw usageFailure(`The environment variable MOLDAU_BROKERS is invalid. ${validationError}`);
-    return { brokers, source: 'MOLDAU_BROKERS', profile: { brokers } };
+    return { brokers, source: 'MOLDAU_BROKERS', profile };
   }
   const name = envProfile !== undefined && envProfile !== '' ? envProfile : sources.profiles().use;
   if (name !== undefined) {
     const profile = getProfile(name, sources);
     return { brokers: profile.brokers, source: `profile ${name}`, profile };
   }
-  return { brokers: DEFAULT_BROKERS, source: 'the default', profile: { brokers: DEFAULT_BROKERS } };
+  const profile = readVariables(connectionVariables, sources);
+  return { brokers: profile.brokers, source: 'the default', profile };
+}
+
+/** @throws CommandFailure if `parse` rejects the environment */
+export function readVariables<T>(
+  parse: (environment: ConfigSource['environment']) => T,
+  sources: ConfigSource,
+): T {
+  try {
+    return parse(sources.environment);
+  } catch (error) {
+    throw usageFailure((error as Error).message);
+  }
 }
 
 function getProfile(name: string, sources: ConfigSource): Profile {
@@ -250,7 +264,8 @@ function resolveTls(
   if ((cert === undefined) !== (key === undefined)) {
     throw usageFailure('A client certificate requires its private key. Pass both --tls-cert and --tls-key.');
   }
-  const read = (file: string, kind: string): string => readCredentialFile(sources, file, kind);
+  const read = (file: string, kind: string): string =>
+    inlinePem(file) ?? readCredentialFile(sources, file, kind);
   return {
     ...(ca === undefined ? {} : { ca: read(ca, 'CA') }),
     ...(cert === undefined ? {} : { cert: read(cert, 'certificate') }),

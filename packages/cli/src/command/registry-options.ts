@@ -11,10 +11,17 @@
 //   --profile are given.
 
 import { MoldauError } from '@moldau/primitives';
+import {
+  areLocalBrokers,
+  LOCAL_REGISTRY_URL,
+  REGISTRY_AUTH_METHODS,
+  type RegistryAuth,
+  registryVariables,
+} from '@moldau/runtime/node/connection-variables';
 import { withKafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { RegistryClientOptions } from '@moldau/schemas/client/registry-client';
-import { type ProfileRegistry, REGISTRY_AUTH_METHODS, type RegistryAuth } from '../profile/profile-store.ts';
+import type { ProfileRegistry } from '../profile/profile-store.ts';
 import { toConnectOptions } from './client-options.ts';
 import { usageFailure } from './command-failure.ts';
 import {
@@ -23,12 +30,11 @@ import {
   type ConnectionOptions,
   DEFAULT_TIMEOUT,
   readCredentialFile,
+  readVariables,
   resolveConnectionConfig,
 } from './connection-options.ts';
 import { hiddenAlias } from './option-alias.ts';
 
-const LOCAL_URL = 'http://127.0.0.1:9080/schema-registry';
-const LOCAL_BROKER = /^(?:localhost|127\.0\.0\.1|\[::1\]):9092$/;
 const URL_VARIABLE = 'MOLDAU_SCHEMA_REGISTRY_URL';
 const PASSWORD_VARIABLE = 'MOLDAU_SCHEMA_REGISTRY_PASSWORD';
 const HOW_TO_NAME = `Pass --registry URL, set ${URL_VARIABLE}, or add --registry to the profile.`;
@@ -102,8 +108,11 @@ export function resolveRegistryConfig(
   sources: ConfigSource,
 ): RegistryClientOptions {
   const { brokers, source, profile } = chooseBrokers(options, sources);
-  const named = chooseRegistry(options, profile.registry, sources.environment[URL_VARIABLE] || undefined);
-  if (named === undefined && !brokers.every((broker) => LOCAL_BROKER.test(broker)))
+  const variables = readVariables(registryVariables, sources);
+  // The variable asks for the Kafka credentials of the environment, and not for those of another cluster.
+  const isForeign = variables?.auth === 'kafka' && !['MOLDAU_BROKERS', 'the default'].includes(source);
+  const named = chooseRegistry(options, profile.registry, isForeign ? { url: variables.url } : variables);
+  if (named === undefined && !areLocalBrokers(brokers))
     throw usageFailure(
       `No schema registry is configured for the brokers ${brokers.join(',')} (from ${source}).`,
       HOW_TO_NAME,
@@ -115,7 +124,7 @@ export function resolveRegistryConfig(
     ...(hasOwnPassword && { passwordEnv: undefined, passwordFile: undefined }),
     ...(given.user !== undefined && { auth: undefined }),
     ...given,
-    url: checkRegistryUrl(named?.url ?? LOCAL_URL),
+    url: checkRegistryUrl(named?.url ?? LOCAL_REGISTRY_URL),
   };
   const common = {
     url: registry.url,
@@ -140,11 +149,11 @@ export function resolveRegistryConfig(
 function chooseRegistry(
   options: RegistryOptions,
   ofProfile: ProfileRegistry | undefined,
-  ofEnvironment: string | undefined,
+  ofEnvironment: ProfileRegistry | undefined,
 ): ProfileRegistry | undefined {
   const ofNamedProfile = options.profile === undefined ? undefined : ofProfile;
   if (options.registry !== undefined) return { ...ofNamedProfile, url: options.registry };
-  return ofNamedProfile ?? (ofEnvironment === undefined ? ofProfile : { url: ofEnvironment });
+  return ofNamedProfile ?? ofEnvironment ?? ofProfile;
 }
 
 /** @throws CommandFailure, whose message omits the URL because it can contain a password */
@@ -153,7 +162,7 @@ export function checkRegistryUrl(url: string): string {
     return url;
   throw usageFailure(
     'The schema registry URL is invalid.',
-    `It must start with http:// or https://, as in ${LOCAL_URL}.`,
+    `It must start with http:// or https://, as in ${LOCAL_REGISTRY_URL}.`,
   );
 }
 

@@ -15,14 +15,9 @@
 import { mkdirSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
+import type { RegistryAuth, SaslMechanism } from '@moldau/runtime/node/connection-variables';
 import { usageFailure } from '../command/command-failure.ts';
 import { writePrivateFile } from '../command/private-file.ts';
-
-export const SASL_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
-export type SaslMechanism = (typeof SASL_MECHANISMS)[number];
-
-export const REGISTRY_AUTH_METHODS = ['basic', 'bearer', 'kafka'] as const;
-export type RegistryAuth = (typeof REGISTRY_AUTH_METHODS)[number];
 
 export interface Profile {
   readonly brokers: readonly string[];

@@ -8,6 +8,7 @@ import { NodeClock } from '@moldau/runtime/node/clock';
 import { TLS_OPTION_RULES } from '@moldau/runtime/node/tls-options';
 import { type KafkaCredentials, withKafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
 import { RegistryClient, type RegistryClientOptions } from '@moldau/schemas/client/registry-client';
+import { withRegistryEnvironment } from './registry-environment.ts';
 import { CachingSerde, type RegistrySerde, type SerdeContext } from './registry-serde.ts';
 import {
   type AvroOptions,
@@ -17,7 +18,7 @@ import {
   SERDE_RULES,
 } from './serde-options.ts';
 
-export interface SchemaRegistryOptions extends RegistryClientOptions {
+export interface SchemaRegistryOptions extends Partial<RegistryClientOptions> {
   /**
    * The result of `connect()`, instead of `auth`. The registry receives that client's password or token, and
    * is reached with its CAs and client certificate. If the client uses TLS, `url` must use HTTPS.
@@ -58,18 +59,25 @@ const RULES: OptionRules<SchemaRegistryOptions> = {
 export class SchemaRegistry extends RegistryClient {
   readonly #shared: Pick<SerdeContext, 'client' | 'url' | 'clock' | 'maxCachedSchemas'>;
 
-  /** @throws MoldauError INVALID_ARGUMENT if an option is invalid */
-  constructor(options: SchemaRegistryOptions) {
+  /**
+   * Without `url`, the registry and its credentials come from the environment variables of the CLI, such as
+   * MOLDAU_SCHEMA_REGISTRY_URL. The default is the registry of a local `moldau serve`.
+   *
+   * @throws MoldauError INVALID_ARGUMENT if an option or a variable is invalid
+   */
+  constructor(options: SchemaRegistryOptions = {}) {
     checkRegistryOptions(options);
     const { kafka } = options;
-    super(kafka === undefined ? options : withKafkaCredentials(options, kafka.cluster.credentials()));
+    const located =
+      'url' in options ? (options as RegistryClientOptions) : withRegistryEnvironment(options, process.env);
+    super(kafka === undefined ? located : withKafkaCredentials(located, kafka.cluster.credentials()));
     const { maxCachedSchemas = 1000, clock = new NodeClock() } = options;
     if (!(maxCachedSchemas >= 1))
       throw new MoldauError(
         'INVALID_ARGUMENT',
         `"maxCachedSchemas" must be at least 1, but is ${maxCachedSchemas}.`,
       );
-    const { origin, pathname } = new URL(String(options.url).match(/[^\s,]+/)![0]);
+    const { origin, pathname } = new URL(String(located.url).match(/[^\s,]+/)![0]);
     this.#shared = { client: this, url: origin + pathname, maxCachedSchemas, clock };
   }
 
