@@ -9,6 +9,14 @@ export const COMMANDS: CommandTable = {
     summary: 'run the broker in the foreground',
     add: async (parent) => (await import('./serve.ts')).addServe(parent),
   },
+  apply: {
+    summary: 'make a cluster match a project file',
+    add: async (parent) => (await import('./project/apply.ts')).addApply(parent),
+  },
+  export: {
+    summary: 'print the project file for a cluster',
+    add: async (parent) => (await import('./project/export.ts')).addExport(parent),
+  },
   topics: {
     summary: 'list, create, change, empty and delete topics',
     aliases: ['topic'],

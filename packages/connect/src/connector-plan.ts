@@ -8,12 +8,13 @@
 // - For a fixed-behaviour config, an invalid value is an error, and a valid value other than the implemented
 //   one causes a warning. None of these configs can change which records are delivered, or their content.
 
-import { hasPlaceholder } from '@moldau/primitives/config';
+import { hasPlaceholder, MASKED_CONFIGS, maskedConfigNames, SECRET_MASK } from '@moldau/primitives/config';
 import {
   boolean,
   type ConfigDef,
   type ConfigKey,
   integer,
+  list,
   nonEmptyString,
   oneOf,
   optional,
@@ -23,7 +24,6 @@ import {
   ConfigError,
   parseConfig,
   type RawConfig,
-  SECRET_MASK,
   toConfigString,
   type ValidationOptions,
 } from './config/parse-config.ts';
@@ -54,6 +54,12 @@ const CLIENT_OVERRIDES = Object.fromEntries(
     ['consumer', 'producer'].map((client) => [`${client}.override.${name}`, CLIENT_OVERRIDE_REASON]),
   ),
 );
+
+const MASKING_CONFIG_DEF = {
+  [MASKED_CONFIGS]: list('further configs whose values the REST API and error messages hide', {
+    default: [],
+  }),
+};
 
 interface PlannedConnector {
   readonly name: string;
@@ -141,7 +147,7 @@ function withoutResolvedValues(
     const name = Object.keys(config).find((item) => error.startsWith(`${connector}: "${item}"`));
     return (
       `${connector}: "${name ?? names[0]}" is not valid. The reason is hidden because it could reveal the value of ` +
-      'a placeholder. To see it, run "moldau connect run --check" on the worker\'s machine.'
+      'a placeholder. To see it, validate the config with the value in place of the placeholder.'
     );
   });
   return [...new Set(safeErrors)];
@@ -149,7 +155,7 @@ function withoutResolvedValues(
 
 /** Returns the definitions of all configs that a connector accepts, including the common ones. */
 export function getConfigDef({ kind, configDef }: ConnectorDefinition): ConfigDef {
-  return { ...(kind === 'sink' ? SINK_CONFIG_DEF : SOURCE_CONFIG_DEF), ...configDef };
+  return { ...(kind === 'sink' ? SINK_CONFIG_DEF : SOURCE_CONFIG_DEF), ...configDef, ...MASKING_CONFIG_DEF };
 }
 
 function planConnector(
@@ -186,7 +192,7 @@ function planConnector(
     allowedPaths: access.allowedPaths,
   };
   warnings.push(...checkRuntimeConfigs(definition.kind, raw, options, errors));
-  const configDef = {
+  const configDef: ConfigDef = {
     ...(!isSink && defineTopicGroups(raw)),
     ...definition.defineConfigs?.(raw),
     ...getConfigDef(definition),
@@ -204,6 +210,15 @@ function planConnector(
     errors.push(...crossFieldErrors.map((error) => `${name}: ${error}`));
     if (crossFieldErrors.length === 0) warnings.push(...(definition.warnings?.(parsed) ?? []));
   }
+  // A connector never quotes the configs that it defines as secrets, but it may quote any other.
+  const listedValues = maskedConfigNames(original).flatMap((key) =>
+    configDef[key]?.secret === true ? [] : (toConfigString(original[key]) ?? []),
+  );
+  const maskListed = createValueMask(listedValues);
+  const prefix = `${name}: `;
+  errors.push(
+    ...errors.splice(initialErrorCount).map((error) => prefix + maskListed(error.slice(prefix.length))),
+  );
   const { allowedPaths } = access;
   return {
     kind: definition.kind,
@@ -212,9 +227,11 @@ function planConnector(
     common,
     config: parsed,
     conversion,
-    warnings,
+    warnings: warnings.map(maskListed),
     allowedPaths,
-    maskValues: access.hidesResolvedValues ? createValueMask(resolvedValues) : (message) => message,
+    maskValues: access.hidesResolvedValues
+      ? createValueMask([...resolvedValues, ...listedValues])
+      : maskListed,
   } as PlannedSink | PlannedSource;
 }
 

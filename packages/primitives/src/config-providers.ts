@@ -1,5 +1,5 @@
 // Resolves placeholders in config values, as Kafka's config providers do (KIP-297, KIP-421, KIP-887,
-// KIP-993).
+// KIP-993), and defines which values are masked as secrets.
 //     ${env:SHOP_PASSWORD}                    an environment variable
 //     ${file:/etc/shop.properties:password}   one property of a .properties file
 //     ${directory:/run/secrets:password}      the content of one file in a directory
@@ -25,6 +25,19 @@ const MAX_PLACEHOLDERS = 100;
 
 const PLACEHOLDER = /\$\{([\w.-]+):([^{}]*)\}/g;
 
+/** The mask that replaces a secret. */
+export const SECRET_MASK = '********';
+
+/** The connector config that lists further configs to mask. */
+export const MASKED_CONFIGS = 'masked.configs';
+
+/** Matches the name of a config that has no definition, and is probably a secret. */
+export const SECRET_NAME =
+  /password|secret|token|credential|jaas|user\.info|key$|request\.(?:sensitive\.)?headers$/i;
+
+/** Matches a URL with user info, or with a password parameter. */
+export const CONTAINS_CREDENTIALS = /:\/\/[^/]*@|password=/i;
+
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
@@ -39,6 +52,12 @@ export type ConfigProviders = ReadonlyMap<string, ConfigProvider>;
 
 export class ConfigProviderError extends Error {
   override readonly name = 'ConfigProviderError';
+}
+
+export function maskedConfigNames(config: Readonly<Record<string, unknown>>): string[] {
+  return [config[MASKED_CONFIGS]]
+    .flat(Infinity)
+    .flatMap((names) => (typeof names === 'string' ? names.split(',').map((name) => name.trim()) : []));
 }
 
 export function hasPlaceholder(text: string): boolean {

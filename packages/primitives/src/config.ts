@@ -6,13 +6,18 @@ export {
   type ConfigProvider,
   ConfigProviderError,
   type ConfigProviders,
+  CONTAINS_CREDENTIALS,
   directoryProvider,
   type Environment,
   envProvider,
   fileProvider,
   hasPlaceholder,
+  MASKED_CONFIGS,
+  maskedConfigNames,
   namePattern,
   providersFromConfig,
   resolvePlaceholders,
+  SECRET_MASK,
+  SECRET_NAME,
 } from './config-providers.ts';
 export { parseProperties } from './properties.ts';

@@ -115,6 +115,8 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
       '--rest-credentials-file rest.txt',
   ],
   'connect apply': ['moldau connect apply shop.yaml'],
+  apply: ['moldau apply', 'moldau apply -f shop.yaml --profile production --dry-run'],
+  export: ['moldau export > moldau.yaml'],
   'connect status': ['moldau connect status', 'moldau connect status archive -o json'],
   'connect pause': ['moldau connect pause archive'],
   'connect resume': ['moldau connect resume archive'],

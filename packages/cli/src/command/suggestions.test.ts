@@ -74,7 +74,6 @@ const SUGGESTIONS: Readonly<Record<string, string>> = {
   'logs -f x --tail 10': 'consume x --last 10',
   'logs x --since 10m': 'consume x --from -10m',
   'consume x -f': 'consume x',
-  'apply -f topics.yaml': 'topics apply -f topics.yaml',
   run: 'serve',
 };
 

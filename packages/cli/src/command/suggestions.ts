@@ -14,7 +14,7 @@ const COMMAND_RULES: readonly RewriteRule[] = [
   [/^(?:get|describe|inspect) (topic|group|broker|transaction)s? /, '$1s describe '],
   [/^(create|delete|rm|list|ls) (topic|group|broker|user|acl|quota|transaction|profile)s?(?= |$)/, '$2s $1'],
   [/^(topics|groups) (?:inspect|show|info|get) /, '$1 describe '],
-  [/^apply /, 'topics apply '],
+  [/^(?:topics apply|connect (?:apply|run))(?: -f| --file)? /, 'apply -f '],
   [/^(?:logs|tail|read)(?: -f| --follow)?(?= )/, 'consume'],
   [/^(?:redpanda |broker )?(?:run|start|up|server)(?= |$)/, 'serve'],
   [/^version$/, '--version'],

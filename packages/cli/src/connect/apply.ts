@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { commandAction } from '../command/client-command.ts';
 import { readConnectFile } from './connect-file.ts';
-import { WorkerClient, workerCommand, type WorkerOptions } from './worker-client.ts';
+import { openWorker, workerCommand, type WorkerOptions } from './worker-options.ts';
 
 export function addConnectApply(parent: Command): void {
   workerCommand(parent, 'apply <file>')
@@ -13,7 +13,7 @@ export function addConnectApply(parent: Command): void {
     )
     .action(
       commandAction<WorkerOptions>(async (context, options, file: string) => {
-        const client = new WorkerClient(options, context.signal);
+        const client = openWorker(options, context.signal);
         const applied: string[] = [];
         for (const [name, config] of Object.entries(readConnectFile(file))) {
           await client.callConnector('PUT', name, '/config', joinLists(config));

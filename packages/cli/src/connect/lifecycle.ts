@@ -6,7 +6,8 @@ import { addYesOption, commandAction, type CommandContext } from '../command/cli
 import { usageFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { formatNames } from '../output/format.ts';
-import { WorkerClient, workerCommand, type WorkerOptions } from './worker-client.ts';
+import type { WorkerClient } from './worker-client.ts';
+import { openWorker, workerCommand, type WorkerOptions } from './worker-options.ts';
 
 interface LifecycleAction {
   readonly description: string;
@@ -76,7 +77,7 @@ export function addConnectLifecycle(parent: Command, name: keyof typeof ACTIONS)
     commandAction<WorkerOptions & SlotOptions>(async (context, options, names: readonly string[]) => {
       if (consequence !== undefined)
         await context.confirm(`${formatNames('connector', names)} ${consequence}.`);
-      const client = new WorkerClient(options, context.signal);
+      const client = openWorker(options, context.signal);
       const changed: string[] = [];
       for (const connector of names) {
         try {

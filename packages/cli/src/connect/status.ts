@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { commandAction } from '../command/client-command.ts';
-import { WorkerClient, workerCommand, type WorkerOptions } from './worker-client.ts';
+import { openWorker, workerCommand, type WorkerOptions } from './worker-options.ts';
 
 interface State {
   readonly state: string;
@@ -26,7 +26,7 @@ export function addConnectStatus(parent: Command): void {
     .description('Show the state of the named connectors (default: all) and their tasks.')
     .action(
       commandAction<WorkerOptions>(async (context, options, names: readonly string[]) => {
-        const client = new WorkerClient(options, context.signal);
+        const client = openWorker(options, context.signal);
         const all =
           names.length > 0
             ? ((await Promise.all(

@@ -3,8 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
-import { Command } from 'commander';
-import { WorkerClient, workerCommand } from './worker-client.ts';
+import { WorkerClient } from './worker-client.ts';
 
 void test('accepts a worker URL with or without a scheme, and sends the credentials in the URL', async (t) => {
   const server = createServer(({ url, headers }, response) =>
@@ -14,23 +13,11 @@ void test('accepts a worker URL with or without a scheme, and sends the credenti
   t.after(() => server.close());
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const getConnector = (worker: string): Promise<unknown> =>
-    new WorkerClient({ worker }, new AbortController().signal).callConnector('GET', 'shop');
+    new WorkerClient({ url: worker }, new AbortController().signal).callConnector('GET', 'shop');
   for (const worker of [address, `http://${address}/`])
     assert.deepEqual(await getConnector(worker), ['/connectors/shop', null]);
   assert.deepEqual(await getConnector(`http://ann:a%40b@${address}`), [
     '/connectors/shop',
     Buffer.from('ann:a@b').toString('base64'),
   ]);
-});
-
-void test('uses MOLDAU_CONNECT_WORKER unless --worker is passed, and omits its value from the help', (t) => {
-  const original = process.env;
-  const url = 'https://ann:s3cret@host:8083';
-  process.env = { ...original, MOLDAU_CONNECT_WORKER: url };
-  t.after(() => (process.env = original));
-  const parse = (...args: string[]): Command =>
-    workerCommand(new Command(), 'status').parse(args, { from: 'user' });
-  assert.doesNotMatch(parse().helpInformation(), /s3cret/);
-  assert.equal(parse().getOptionValue('worker'), url);
-  assert.equal(parse('--worker', 'other:8083').getOptionValue('worker'), 'other:8083');
 });

@@ -1,27 +1,42 @@
 // A small client for the Kafka Connect REST API. It works with Moldau workers and Kafka Connect workers.
 
-import { type Command, Option } from 'commander';
-import { localCommand } from '../command/client-command.ts';
-import { CommandFailure, notFound } from '../command/command-failure.ts';
-import { EXIT } from '../command/exit-code.ts';
+import { agentFetch } from '@moldau/runtime/node/agent-fetch';
+import type { RegistryClientOptions } from '@moldau/schemas/client/registry-client';
+import { CommandFailure } from '../command/command-failure.ts';
+import { EXIT, type ExitCode } from '../command/exit-code.ts';
 
-export interface WorkerOptions {
-  readonly worker: string;
+export interface WorkerAddress extends Pick<RegistryClientOptions, 'auth' | 'tls'> {
+  /** It may contain a user and a password. */
+  readonly url: string;
 }
 
+export const HOW_TO_NAME_WORKER =
+  'Pass --worker URL or set MOLDAU_CONNECT_URL: http://HOST:9080/connect for "moldau serve", or ' +
+  'http://HOST:8083 for "moldau connect serve".';
+
 const TIMEOUT_MS = 90_000;
+const EXIT_BY_STATUS: Readonly<Record<number, ExitCode>> = {
+  401: EXIT.unreachable,
+  404: EXIT.notFound,
+  502: EXIT.unreachable,
+  503: EXIT.unreachable,
+};
 
 export class WorkerClient {
   readonly #url: string;
   readonly #credentials: string | undefined;
+  readonly #auth: WorkerAddress['auth'];
+  readonly #fetch: ReturnType<typeof agentFetch>;
   readonly #signal: AbortSignal;
 
-  constructor({ worker }: WorkerOptions, signal: AbortSignal) {
+  constructor({ url, auth, tls }: WorkerAddress, signal: AbortSignal) {
     const [, scheme = 'http://', credentials, address = ''] = /^(\w+:\/\/)?(?:([^/@]*)@)?(.*?)\/*$/.exec(
-      worker,
+      url,
     )!;
     this.#url = scheme + address;
     this.#credentials = credentials === undefined ? undefined : decodeURIComponent(credentials);
+    this.#auth = auth;
+    this.#fetch = tls === undefined ? fetch : agentFetch(tls);
     this.#signal = signal;
   }
 
@@ -38,44 +53,49 @@ export class WorkerClient {
    * @throws CommandFailure if the worker is unreachable or responds with an error
    */
   async call(method: string, path: string, body?: unknown): Promise<unknown> {
+    const authorization = await this.#authorize();
     let response: Response;
     try {
-      response = await fetch(`${this.#url}${path}`, {
+      response = await this.#fetch(`${this.#url}${path}`, {
         method,
         headers: {
           ...(body === undefined ? {} : { 'content-type': 'application/json' }),
-          ...(this.#credentials === undefined
-            ? {}
-            : { authorization: `Basic ${Buffer.from(this.#credentials).toString('base64')}` }),
+          ...(authorization === undefined ? {} : { authorization }),
         },
         ...(body === undefined ? {} : { body: JSON.stringify(body) }),
         signal: AbortSignal.any([this.#signal, AbortSignal.timeout(TIMEOUT_MS)]),
       });
-    } catch {
+    } catch (error) {
       this.#signal.throwIfAborted();
+      const { code = 'no response' } = ((error as Error).cause ?? error) as NodeJS.ErrnoException;
       throw new CommandFailure(
         EXIT.unreachable,
-        `Cannot reach a worker at ${this.#url}.`,
-        'Start one with "moldau connect serve", or pass its URL with --worker.',
+        `Cannot reach a worker at ${this.#url} (${code}).`,
+        HOW_TO_NAME_WORKER,
       );
     }
     const text = await response.text();
     if (response.ok) return text === '' ? undefined : JSON.parse(text);
     const message = parseErrorMessage(text) ?? `${this.#url} responded with HTTP status ${response.status}`;
-    throw response.status === 404 ? notFound(message) : new CommandFailure(EXIT.failed, message);
+    throw new ResponseFailure(response.status, message);
+  }
+
+  async #authorize(): Promise<string | undefined> {
+    const auth = this.#auth;
+    if (auth !== undefined && 'token' in auth)
+      return `Bearer ${typeof auth.token === 'string' ? auth.token : await auth.token()}`;
+    const credentials = auth === undefined ? this.#credentials : `${auth.username}:${auth.password}`;
+    return credentials && `Basic ${Buffer.from(credentials).toString('base64')}`;
   }
 }
 
-/** Adds a subcommand with the --worker option. */
-export function workerCommand(parent: Command, nameAndArguments: string): Command {
-  return localCommand(parent, nameAndArguments).addOption(
-    new Option(
-      '-w, --worker <url>',
-      'worker URL, with credentials if needed: https://user:password@host:port',
-    )
-      .env('MOLDAU_CONNECT_WORKER')
-      .default('http://127.0.0.1:8083'),
-  );
+class ResponseFailure extends CommandFailure {
+  readonly status: number;
+
+  constructor(status: number, message: string) {
+    super(EXIT_BY_STATUS[status] ?? EXIT.failed, message);
+    this.status = status;
+  }
 }
 
 function parseErrorMessage(text: string): string | undefined {

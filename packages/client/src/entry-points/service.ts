@@ -45,9 +45,10 @@ export { MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
 
 // Operating a job queue.
 export { JOB_ID_HEADER, JOB_TOKEN_HEADER } from '@moldau/protocol/records/job';
-export { jobTopic, PRIORITIES } from '../queue/job-record.ts';
+export { idsTopic, jobTopic, PRIORITIES } from '../queue/job-record.ts';
 export { countObsoleteJobs, findRetriedJobs } from '../queue/obsolete-jobs.ts';
-export { PAUSED } from '../queue/queue-controls.ts';
+export { PAUSED, readRateLimit } from '../queue/queue-controls.ts';
+export { jobTopicConfigs, QueueTopics, RETENTION_GROUP } from '../queue/queue-topics.ts';
 export { type OperatedQueue, Queue as JobQueue } from '../queue/queue.ts';
 export { hasQueueExtensions } from '../share/queue-retention.ts';
 

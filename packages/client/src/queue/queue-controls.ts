@@ -139,6 +139,13 @@ export async function findSchedules(
   return ids;
 }
 
+/** Returns null if the queue has no rate limit. */
+export async function readRateLimit({ admin }: Kafka, name: string): Promise<RateLimit | null> {
+  const configs = await admin.configs.describe({ type: 'group', name }, { names: [RATE_RECORDS, RATE_MS] });
+  const max = Number(configs.get(RATE_RECORDS)?.value);
+  return max > 0 ? { max, duration: Number(configs.get(RATE_MS)?.value) } : null;
+}
+
 function toConfigs(limit: RateLimit): Record<string, number> {
   checkOptions('setRateLimit()', limit, { max: true, duration: 'duration' });
   const { max, duration } = { ...limit };

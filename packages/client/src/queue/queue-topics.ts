@@ -18,7 +18,7 @@ import { idsTopic, type JobOptions, jobTopic, type Priority } from './job-record
 export const UPDATE_JOBS = { request: updateJobsRequest, response: updateJobsResponse };
 /** Deduplication compares the times of records with the broker's clock. */
 const BROKER_TIME = { 'message.timestamp.type': 'LogAppendTime' };
-const RETENTION_GROUP = 'moldau.retention.share.group';
+export const RETENTION_GROUP = 'moldau.retention.share.group';
 const FINISHED_RETENTION = 'moldau.retention.finished.ms';
 const IDS_CONFIGS = {
   ...BROKER_TIME,
@@ -44,7 +44,7 @@ export class QueueTopics {
   prepare(): Promise<void> {
     return this.#once('jobs', async () => {
       const isMoldau = await this.#isMoldau();
-      const configs = { ...BROKER_TIME, 'retention.ms': '-1', ...(isMoldau && queueRetention(this.#queue)) };
+      const configs = jobTopicConfigs(this.#queue, isMoldau);
       const replicas = await this.#prepareTopic(this.#queue, configs);
       // A broker can order only the topics that it leads.
       const prepare = (priority: Priority, level: string) =>
@@ -135,4 +135,9 @@ export class QueueTopics {
     started.catch(() => this.#steps.delete(step));
     return started;
   }
+}
+
+/** Returns the configs that the topics of all priorities have. */
+export function jobTopicConfigs(queue: string, isMoldau: boolean): Record<string, string> {
+  return { ...BROKER_TIME, 'retention.ms': '-1', ...(isMoldau && queueRetention(queue)) };
 }

@@ -9,7 +9,14 @@
 // - Messages use the full config names.
 
 import { closestName, MoldauError } from '@moldau/primitives';
-import { type ConfigProviders, resolvePlaceholders } from '@moldau/primitives/config';
+import {
+  type ConfigProviders,
+  CONTAINS_CREDENTIALS,
+  maskedConfigNames,
+  resolvePlaceholders,
+  SECRET_MASK,
+  SECRET_NAME,
+} from '@moldau/primitives/config';
 import type { ConfigDef, ConfigKey, ParsedConfig } from './config-def.ts';
 
 /**
@@ -130,9 +137,6 @@ function parseValue(
 
 const isEmptyList = (value: unknown): boolean => Array.isArray(value) && value.length === 0;
 
-/** Matches a URL with user info, or with a password parameter. */
-const CONTAINS_CREDENTIALS = /:\/\/[^/]*@|password=/i;
-
 /**
  * Converts a raw value to a string, with commas between list items, as Kafka Connect stores it. Returns
  * undefined unless the value is a string, a number, a boolean or a list of those.
@@ -145,19 +149,15 @@ export function toConfigString(value: unknown): string | undefined {
   return parts.includes(undefined) ? undefined : parts.join(',');
 }
 
-/** The mask that replaces a secret. */
-export const SECRET_MASK = '********';
-
 /** Returns a config for display, with its secrets masked. */
 export function maskSecrets(configDef: ConfigDef, raw: RawConfig): Record<string, string> {
+  const listed = new Set(maskedConfigNames(raw));
   return Object.fromEntries(
     Object.entries(raw).map(([name, value]) => {
       // A config without a definition might still be a secret, so decide from its name.
-      const isSecret =
-        configDef[name]?.secret ??
-        /password|secret|token|credential|jaas|user\.info|key$|request\.(?:sensitive\.)?headers$/i.test(name);
+      const isSecret = configDef[name]?.secret ?? SECRET_NAME.test(name);
       const text = toConfigString(value) ?? '';
-      return [name, isSecret || CONTAINS_CREDENTIALS.test(text) ? SECRET_MASK : text];
+      return [name, isSecret || listed.has(name) || CONTAINS_CREDENTIALS.test(text) ? SECRET_MASK : text];
     }),
   );
 }

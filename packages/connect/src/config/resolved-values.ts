@@ -8,7 +8,7 @@
 // exception is a common word that is only a part of a value, and not of the password in a URL.
 
 import { unescape } from 'node:querystring';
-import { SECRET_MASK } from './parse-config.ts';
+import { SECRET_MASK } from '@moldau/primitives/config';
 
 /** Hiding shorter words would make a message unreadable. */
 const MIN_WORD_LENGTH = 3;

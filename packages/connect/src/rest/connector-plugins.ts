@@ -79,6 +79,13 @@ interface ConfigInfo {
   };
 }
 
+interface ValidateOptions {
+  /** Also checks a valid connector against its topics and its external system. */
+  readonly verifies: boolean;
+  /** Also names the configs that differ from the stored ones. A client cannot compare masked values. */
+  readonly compares: boolean;
+}
+
 export class ConnectorPlugins {
   readonly #worker: ConnectWorker;
 
@@ -109,10 +116,13 @@ export class ConnectorPlugins {
   /**
    * Returns each config with its validation errors.
    *
-   * @param verifies whether to also check a valid connector against its topics and its external system
    * @throws RestError 400 if `connector.class` is missing, unknown or different from `plugin`
    */
-  async validate(plugin: string, submitted: RawConfig, verifies: boolean): Promise<object> {
+  async validate(
+    plugin: string,
+    submitted: RawConfig,
+    { verifies, compares }: ValidateOptions,
+  ): Promise<object> {
     const connectorClass = submitted['connector.class'];
     if (connectorClass === undefined) throw new RestError(400, `Connector config contains no connector type`);
     const found = findRegisteredConnector(connectorClass, this.#worker.options.plugins);
@@ -123,13 +133,23 @@ export class ConnectorPlugins {
         `Included connector type ${toDisplayText(connectorClass)} does not match request type ${plugin}`,
       );
     const name = typeof submitted.name === 'string' ? submitted.name : '';
-    const config = withStoredSecrets(submitted, this.#worker.connectors.get(name)?.config);
+    const stored = this.#worker.connectors.get(name)?.config ?? {};
+    const config = withStoredSecrets(submitted, stored);
     let errors = groupByConfig(await this.findErrors(name, config));
     if (verifies && errors.size === 0) errors = await this.#verify(name, config);
     const masked = maskConnectorConfig(submitted, this.#worker.options.plugins);
     const configs = toConfigInfos(found, masked, errors);
     const count = configs.reduce((sum, { value }) => sum + value.errors.length, 0);
-    return { name: connectorClass, error_count: count, groups: [GROUP], configs };
+    const changed = Object.keys({ ...stored, ...config }).filter(
+      (key) => stored[key] !== toConfigString(config[key]),
+    );
+    return {
+      name: connectorClass,
+      error_count: count,
+      groups: [GROUP],
+      configs,
+      ...(compares && { changed_configs: changed }),
+    };
   }
 
   /** Returns the problems of a valid config, by the first config that each message names. */

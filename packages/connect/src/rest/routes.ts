@@ -246,7 +246,12 @@ function pluginRoutes(plugins: ConnectorPlugins): readonly Route[] {
       method: 'PUT',
       path: '/connector-plugins/:plugin/config/validate',
       handle: async ({ params: { plugin = '' }, query, body }) =>
-        ok(await plugins.validate(plugin, parseConfigBody(body), query.get('verify') === 'true')),
+        ok(
+          await plugins.validate(plugin, parseConfigBody(body), {
+            verifies: query.get('verify') === 'true',
+            compares: query.get('compare') === 'true',
+          }),
+        ),
     },
   ];
 }

@@ -6,7 +6,12 @@ import { serviceDefinition } from '../services/service-definition.ts';
 import { orEmpty, resourceName, text } from './fields.ts';
 
 const count = z.int32('must be a positive integer').positive('must be a positive integer');
-const absent = (what: string) => z.boolean().optional().describe(`Deletes ${what}, after a confirmation.`);
+const absent = (what: string) =>
+  z.boolean().exactOptional().describe(`Deletes ${what}, after a confirmation.`);
+const queueName = resourceName.regex(
+  /^(?!.*\.(?:high|low|ids)$).{1,200}$/,
+  'must have at most 200 characters, and must not end in .high, .low or .ids',
+);
 const anyName = z.string().regex(/^(?!\.\.?$)\S(?:.*\S)?$/, 'is not a valid name');
 
 export const configValue = z.union(
@@ -16,11 +21,11 @@ export const configValue = z.union(
 
 const topic = z.strictObject({
   partitions: count
-    .optional()
+    .exactOptional()
     .describe("Can only grow. Default: the current number, or the broker's default."),
-  replicationFactor: count.optional().describe("Default: the current number, or the broker's default."),
+  replicationFactor: count.exactOptional().describe("Default: the current number, or the broker's default."),
   configs: orEmpty(z.record(z.string(), configValue)).describe('Topic configs. null resets a config.'),
-  removeOtherConfigs: z.boolean().optional().describe('Resets the configs that are not listed.'),
+  removeOtherConfigs: z.boolean().exactOptional().describe('Resets the configs that are not listed.'),
   absent: absent('the topic with its records'),
 });
 
@@ -46,7 +51,8 @@ const schema = z.strictObject({
 });
 
 const queue = z.strictObject({
-  partitions: count.optional().describe('The partitions for each priority. Can only grow.'),
+  partitions: count.exactOptional().describe('The partitions for each priority. Can only grow.'),
+  configs: orEmpty(z.record(z.string(), configValue)).describe('Configs for the topics that hold its jobs.'),
   rateLimit: z
     .strictObject({ max: count, duration: count.describe('In milliseconds.') })
     .nullish()
@@ -56,7 +62,7 @@ const queue = z.strictObject({
 
 const connector = z
   .object({
-    'connector.class': z.string().optional().describe('The kind of connector, such as files or opensearch.'),
+    'connector.class': text.optional().describe('The kind of connector, such as files or opensearch.'),
     absent: absent('the connector'),
   })
   .catchall(configValue);
@@ -67,7 +73,7 @@ export const fileDefinition = z.strictObject({
   schemas: orEmpty(z.record(anyName, z.union([z.string(), schema], 'must be a path or a map'))).describe(
     'Schemas, by subject. Each is a path or a map.',
   ),
-  queues: orEmpty(z.record(resourceName, orEmpty(queue))).describe('Job queues, by name.'),
+  queues: orEmpty(z.record(queueName, orEmpty(queue))).describe('Job queues, by name.'),
   connectors: orEmpty(
     z.record(anyName, z.union([z.string(), connector], 'must be a path or a map of configs')),
   ).describe('Connectors, by name. Each is a map of configs, or the path of a .json or .properties file.'),

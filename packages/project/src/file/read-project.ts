@@ -29,7 +29,12 @@ interface ReadOptions {
 
 const configs = z.record(z.string(), configValue);
 /** The bodies of POST /connectors and of PUT /connectors/NAME/config. */
-const connectorJson = z.union([z.object({ config: configs }).transform(({ config }) => config), configs]);
+const connectorJson = z.union([
+  z
+    .object({ name: z.string().exactOptional(), config: configs })
+    .transform(({ config, ...name }) => ({ ...config, ...name })),
+  configs,
+]);
 
 /** @throws ProjectError */
 export function readProject(file: string, options: ReadOptions = {}): Project {
@@ -142,6 +147,12 @@ class SectionReader {
       config[key] =
         this.#attempt(['connectors', name, key], () => this.#directory.resolve(value, keep)) ?? '';
     }
+    for (const [key, values] of secrets)
+      if (values.some(hasPlaceholder))
+        this.problems.push({
+          path: ['connectors', name, key],
+          message: 'the resolved value contains ${NAME:...}, which the worker would try to resolve again',
+        });
     return { name, absent: false, config, secrets };
   }
 

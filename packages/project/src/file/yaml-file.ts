@@ -25,7 +25,13 @@ export class YamlFile {
   /** @throws ProjectError if the text is not valid YAML */
   constructor(name: string, text: string, { uniqueKeys = true } = {}) {
     this.#name = name;
-    const options = { lineCounter: this.#lines, prettyErrors: false, merge: true, uniqueKeys };
+    const options = {
+      lineCounter: this.#lines,
+      prettyErrors: false,
+      merge: true,
+      stringKeys: true,
+      uniqueKeys,
+    };
     this.#document = parseDocument(text, options);
     // An unknown tag is only a warning, but it would drop the password `!secret`.
     const [error] = [...this.#document.errors, ...this.#document.warnings];
@@ -33,7 +39,9 @@ export class YamlFile {
       const [offset] = error.pos;
       const reason = text.startsWith('${', offset - 1)
         ? 'Put a placeholder in quotes inside { } or [ ]'
-        : error.message.replace(/(?<=\w): .*|; please use.*/s, '');
+        : error.code === 'TAG_RESOLVE_FAILED'
+          ? 'Put a value that starts with "!" in quotes'
+          : error.message.replace(/(?<=\w): .*|; please use.*/s, '');
       throw new ProjectError([`${this.#locate(offset)}: invalid YAML: ${reason}`]);
     }
     visit(this.#document, {
@@ -41,6 +49,11 @@ export class YamlFile {
         const { value, source } = node;
         if ((typeof value === 'number' || typeof value === 'boolean') && String(value) !== source)
           node.value = source;
+      },
+      Pair: (_, { key }) => {
+        // zod would drop the entry.
+        if (isScalar(key) && key.value === '__proto__')
+          throw new ProjectError([`${this.#locate(key.range![0])}: __proto__ is not a valid name`]);
       },
       Alias: (_, node) => {
         if (node.resolve(this.#document) !== undefined) return;

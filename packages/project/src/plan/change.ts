@@ -25,7 +25,7 @@ export interface Change {
   readonly name: string;
   /** One line for each difference, such as `partitions: 3 → 6`. Never contains a secret. */
   readonly details: readonly string[];
-  /** What the change destroys, such as `deletes all its records`. A change with a risk needs a confirmation. */
+  /** What the change destroys, such as `deletes all its records`. A risk needs a confirmation. */
   readonly risks?: readonly string[];
   /** The running applications that the change can break, such as `group billing`. They need one too. */
   readonly breaks?: readonly string[];
@@ -47,3 +47,11 @@ export interface SectionPlan extends Partial<Plan> {
 
 /** Compares one section with the cluster, and validates the differences. It changes nothing. */
 export type Planner = (project: Project, target: Target) => Promise<SectionPlan>;
+
+export function mergePlans(plans: readonly SectionPlan[]): Required<SectionPlan> {
+  return {
+    changes: plans.flatMap(({ changes }) => changes ?? []),
+    notes: plans.flatMap(({ notes }) => notes ?? []),
+    problems: plans.flatMap(({ problems }) => problems ?? []),
+  };
+}

@@ -7,15 +7,19 @@
 
 import type { Project } from '../file/project.ts';
 import { planServices } from '../services/plan-services.ts';
-import type { Change, Plan, Planner, Target } from './change.ts';
+import { type Change, mergePlans, type Plan, type Planner, type Target } from './change.ts';
+import { planConnectors } from './plan-connectors.ts';
+import { planQueues } from './plan-queues.ts';
+import { planSchemas } from './plan-schemas.ts';
+import { planTopics } from './plan-topics.ts';
 
 /** Each section can depend on the previous ones. */
-const PLANNERS: readonly Planner[] = [planServices];
+const PLANNERS: readonly Planner[] = [planTopics, planQueues, planSchemas, planServices, planConnectors];
 
 /** @throws ProjectError if the cluster would reject a change, or the error of a request that failed */
 export async function planProject(project: Project, target: Target): Promise<Plan> {
   const sections = await Promise.all(PLANNERS.map((plan) => plan(project, target)));
-  const problems = sections.flatMap((section) => section.problems ?? []);
+  const { problems, notes } = mergePlans(sections);
   if (problems.length > 0) throw project.toError(problems);
   const changes = sections.map((section) => section.changes ?? []);
   return {
@@ -26,7 +30,7 @@ export async function planProject(project: Project, target: Target): Promise<Pla
         .flat()
         .filter(({ action }) => action === 'delete'),
     ],
-    notes: sections.flatMap((section) => section.notes ?? []),
+    notes,
   };
 }
 

@@ -161,7 +161,7 @@ function configSteps(declared: DeclaredTopic, existing: ExistingTopic): TopicSte
     const from = existing.configs.get(config) ?? null;
     if (value === null) {
       if (existing.configs.has(config)) steps.push({ step: 'remove-config', topic, config, from });
-    } else if (from !== String(value)) {
+    } else if (from === null || normalize(from) !== normalize(String(value))) {
       steps.push({ step: 'set-config', topic, config, from, to: String(value) });
     }
   }
@@ -171,4 +171,16 @@ function configSteps(declared: DeclaredTopic, existing: ExistingTopic): TopicSte
     }
   }
   return steps;
+}
+
+/** A broker reports the value that it has parsed, such as `0.5` for `0.50`, and `a,b` for `a, b`. */
+function normalize(value: string): string {
+  const text = value.trim();
+  if (/^[+-]?\d+$/.test(text)) return String(BigInt(text));
+  if (/^[+-]?\d*\.?\d+(?:e[+-]?\d+)?$/i.test(text)) return String(Number(text));
+  if (/^(?:true|false)$/i.test(text)) return text.toLowerCase();
+  return text
+    .split(',')
+    .map((item) => item.trim())
+    .join(',');
 }

@@ -1,0 +1,111 @@
+// `moldau apply`: shows how a cluster differs from a project file, and makes it match.
+//
+// Invariant: nothing is changed before the whole plan is valid, shown and, if it has a risk, confirmed.
+
+import { existsSync } from 'node:fs';
+import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Plan } from '@moldau/project';
+import type { Command } from 'commander';
+import { addYesOption, commandAction, type CommandContext } from '../command/client-command.ts';
+import { explainError, isRetriable, usageFailure } from '../command/command-failure.ts';
+import { EXIT, type ExitCode } from '../command/exit-code.ts';
+import { parseDuration } from '../command/option-values.ts';
+import type { WorkerOptions } from '../connect/worker-options.ts';
+import { pluralize } from '../output/format.ts';
+import { formatPlan, needsConfirmation } from './plan-view.ts';
+import { createTarget, targetCommand } from './target.ts';
+
+interface ApplyOptions extends WorkerOptions {
+  readonly file: string;
+  readonly dryRun?: boolean;
+  readonly wait?: number;
+}
+
+const RETRY_INTERVAL_MS = 1000;
+
+export function addApply(parent: Command): void {
+  addYesOption(targetCommand(parent, 'apply'))
+    .description(
+      'Make the topics, schemas, queues, connectors and services of a cluster match a project file. Shows ' +
+        'the plan, and asks before a change that can delete data or break a running application.',
+    )
+    .option('-f, --file <file>', 'the project file; - for standard input', 'moldau.yaml')
+    .option('--dry-run', `only show the plan, and exit with ${EXIT.different} if it has changes`)
+    .option('--wait <duration>', 'keep trying for this long while the cluster is unavailable', parseDuration)
+    .action(
+      commandAction<ApplyOptions>(async (context, options) => {
+        const { file, dryRun = false, wait = 0 } = options;
+        if (file !== '-' && !existsSync(file))
+          throw usageFailure(
+            `There is no file ${file}.`,
+            'Name one with -f. "moldau export" writes the file for an existing cluster.',
+          );
+        const { planProject, ProjectError, readProject } = await import('@moldau/project');
+        try {
+          const project =
+            file === '-' ? readProject('stdin', { text: await text(process.stdin) }) : readProject(file);
+          const target = await createTarget(context, options);
+          return await retryWhileUnavailable(context, wait, async () =>
+            showAndApply(context, await planProject(project, target), dryRun),
+          );
+        } catch (error) {
+          if (!(error instanceof ProjectError)) throw error;
+          for (const problem of error.problems) context.reportError(usageFailure(problem));
+          context.note('Nothing was changed.');
+          return EXIT.usage;
+        }
+      }),
+    );
+}
+
+async function showAndApply(context: CommandContext, plan: Plan, dryRun: boolean): Promise<ExitCode> {
+  const changes = plan.changes.map((change) => ({ risks: [], breaks: [], ...change, apply: undefined }));
+  await context.output.show({
+    data: { changes, notes: plan.notes },
+    tables: [formatPlan(plan, context.terminal)],
+  });
+  if (changes.length === 0) return EXIT.ok;
+  if (dryRun) return EXIT.different;
+  const risky = plan.changes.filter(needsConfirmation).map(({ kind, name }) => `${kind} ${name}`);
+  if (risky.length > 0) await context.confirm(`The plan has risks for ${risky.join(', ')}.`);
+  const { applyPlan } = await import('@moldau/project');
+  const total = pluralize(changes.length, 'change');
+  let applied = 0;
+  try {
+    await applyPlan(plan, () => {
+      if (++applied < changes.length) context.signal.throwIfAborted();
+    });
+  } catch (error) {
+    const { kind, name } = changes[applied]!;
+    context.note(`Stopped at ${kind} ${name}, after ${applied} of ${total}. The next apply continues there.`);
+    throw error;
+  }
+  context.note(`Applied ${total}.`);
+  return EXIT.ok;
+}
+
+async function retryWhileUnavailable(
+  context: CommandContext,
+  waitMs: number,
+  run: () => Promise<ExitCode>,
+): Promise<ExitCode> {
+  const deadline = performance.now() + waitMs;
+  let reported: string | undefined;
+  for (;;)
+    try {
+      return await run();
+    } catch (error) {
+      const { exitCode, message, code } = explainError(error);
+      // A running producer can auto-create a topic after the plan.
+      const isTransient =
+        exitCode === EXIT.unreachable ||
+        isRetriable(error) ||
+        code === 'TIMED_OUT' ||
+        code === 'TOPIC_ALREADY_EXISTS';
+      if (!isTransient || performance.now() >= deadline) throw error;
+      if (message !== reported) context.note(`Waiting for the cluster: ${message}`);
+      reported = message;
+      await sleep(RETRY_INTERVAL_MS, undefined, { signal: context.signal });
+    }
+}

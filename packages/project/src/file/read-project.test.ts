@@ -1,0 +1,116 @@
+import assert from 'node:assert/strict';
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { SHOP } from '../../test-support/sample-project.ts';
+import { ProjectError } from './project.ts';
+import { readProject } from './read-project.ts';
+
+const environment = { HOOK: 'hunter2', NESTED: '${env:hunter2}' };
+const parse = (text: string) => readProject('f', { text, environment });
+
+function readWith(files: Readonly<Record<string, string>>, text: string) {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'project '));
+  for (const [name, content] of Object.entries(files)) writeFileSync(join(directory.path, name), content);
+  return readProject(join(directory.path, 'moldau.yaml'), { text, environment });
+}
+
+void test('keeps scalars exactly as written', () => {
+  for (const value of [
+    '007',
+    '1.0',
+    '1e3',
+    '0x1F',
+    '-0',
+    '.inf',
+    'True',
+    'no',
+    '12',
+    '9223372036854775807',
+  ]) {
+    const { topics, connectors } = parse(
+      `topics: { "a": { configs: { x: [${value}, b] } }, 007: }\nconnectors: { a: { connector.class: ${value} } }`,
+    );
+    assert.deepEqual(topics, [
+      { name: 'a', configs: { x: `${value},b` } },
+      { name: '007', configs: {} },
+    ]);
+    assert.equal(connectors[0]!.config['connector.class'], value);
+  }
+});
+
+void test('merges the configs of an anchor', () => {
+  const { connectors } = parse('connectors: { a: &a { connector.class: x, v: 1 }, b: { <<: *a, v: 2 } }');
+  assert.deepEqual(connectors[1]!.config, { 'connector.class': 'x', v: '2' });
+});
+
+void test('resolves placeholders from the environment, .env and files, except for escaped ones', () => {
+  const files = { '.env': 'HOOK=other\nA=a', b: 'b\n', 'c.properties': 'k=c' };
+  const value = '${env:HOOK} ${env:A} ${file:b} ${file:c.properties:k} $${env:A} ${topic} ${directory:.:b}';
+  const [connector] = readWith(files, `connectors: { a: { connector.class: x, v: "${value}" } }`).connectors;
+  assert.equal(connector!.config.v, 'hunter2 a b c ${env:A} ${topic} b\n');
+  assert.deepEqual([...connector!.secrets.keys()], ['v']);
+});
+
+void test("reads a connector in each of Kafka Connect's formats", () => {
+  const files = {
+    'post.json': '{ "name": "a", "config": { "connector.class": "files", "topics": "x,y" } }',
+    'put.json': '{ "topics": "z", "connector.class": "files", "topics": "x,y" }',
+    'a.properties': '# comment\nname=a\nconnector.class = files\ntopics: x,\\\n  y ',
+  };
+  for (const file of Object.keys(files)) {
+    const [connector] = readWith(files, `connectors: { a: ${file} }`).connectors;
+    assert.deepEqual(connector!.config, { 'connector.class': 'files', topics: 'x,y' });
+  }
+  // Under another name, the connector would lose its offsets.
+  for (const file of ['post.json', 'a.properties'])
+    assert.throws(() => readWith(files, `connectors: { b: ${file} }`), /another name, "a"/);
+});
+
+void test('reports the line and the reason of each problem, and no secret', () => {
+  const cases = {
+    '': /^f:1:1: the file: must be a map/,
+    'topics:\n  a:\n    partition: 3': /^f:3:5: topics.a.partition: .*Did you mean "partitions"/,
+    'topics:\n  a: { partitions: 0 }\n  b: { absent: yes }': /^f:2:8: .*positive.*\nf:3:8: .*true or false/,
+    'topics:\n  a:\n  a:': /^f:\d.*unique/,
+    'topics:\n  1:\n  "1":': /^f:\d.*unique/,
+    'topics:\n  a b:': /^f:2:3: .*letters/,
+    'topics:\n  __proto__:': /^f:2:3: .*__proto__/,
+    'topics:\n---\ntopics:': /^f:2:1: .*multiple documents$/,
+    'topics: { a: { configs: { retention: { ms: 1 } } } }': /retention: must be a single value/,
+    'topics: { a: { configs: { x: "${env:HOOK}" } } }': /only connector configs and passwords/,
+    'queues: { a.high: }': /must not end in/,
+    'schemas: { a: { fil: x } }': /Did you mean "file"/,
+    'schemas: { a: missing.avsc }': /schemas.a: Cannot read missing.avsc/,
+    'schemas: { a: { type: AVRO, schema: x, references: { A: a } } }': /cycle: a → a/,
+    'connectors: { a: { topics: x } }': /needs "connector.class"/,
+    'connectors: { a: { x: ${env:HOOK} } }': /Put a placeholder in quotes/,
+    'connectors:\n  a:\n    connector.class: ${env:NONE}': /^f:3:5: .*NONE is not set/,
+    'connectors:\n  a:\n    connector.class: ${env:NESTED}': /resolve again/,
+    'a: !hunter2': /invalid YAML/,
+    'a: !hunter2!': /invalid YAML/,
+    'a: *hunter2': /invalid YAML/,
+    'a: |hunter2': /invalid YAML/,
+  };
+  for (const [text, message] of Object.entries(cases)) {
+    assert.throws(() => parse(text), { message });
+    assert.throws(
+      () => parse(text),
+      (error: Error) => !error.message.includes('hunter2'),
+    );
+  }
+});
+
+void test('throws only ProjectError for a damaged file', () => {
+  const insertions = fc.string({ unit: fc.constantFrom(...'{}[]:,&*!?-<"\n a1'.split('')), maxLength: 4 });
+  const property = fc.property(fc.nat(SHOP.length), fc.nat(20), insertions, (start, length, inserted) => {
+    try {
+      parse(SHOP.slice(0, start) + inserted + SHOP.slice(start + length));
+    } catch (error) {
+      if (!(error instanceof ProjectError)) throw error;
+    }
+  });
+  fc.assert(property, { numRuns: 50 });
+});

@@ -1,0 +1,145 @@
+// Plans the `connectors:` section through Kafka Connect's REST API.
+//
+// A Moldau worker masks secrets, so only the worker can tell whether one has changed. It reports that with
+// the validation. Kafka Connect returns secrets in clear text.
+//
+// Invariants:
+// - A plan names the configs that change, and shows no value except the connector's class.
+// - A connector keeps its state, such as PAUSED, and its offsets.
+
+import { MASKED_CONFIGS, maskedConfigNames, SECRET_MASK } from '@moldau/primitives/config';
+import type { Project, ProjectConnector } from '../file/project.ts';
+import { type ConnectApi, mergePlans, type SectionPlan, type Target } from './change.ts';
+
+type Config = ProjectConnector['config'];
+
+interface Validation {
+  readonly configs: readonly { readonly value: { name: string; errors: readonly string[] } | null }[];
+  readonly changed_configs?: readonly string[];
+}
+
+export async function planConnectors({ connectors }: Project, target: Target): Promise<SectionPlan> {
+  if (connectors.length === 0) return {};
+  const api = await target.connect();
+  const existing = new Set((await api.call('GET', '/connectors')) as string[]);
+  const plans: SectionPlan[] = [];
+  for (const connector of connectors) {
+    const { name, absent } = connector;
+    const stored = existing.has(name) ? await readConnectorConfig(api, name) : undefined;
+    if (!absent) plans.push(await planConnector(connector, stored, api));
+    else if (stored !== undefined) plans.push(await planDeletion(name, api));
+  }
+  return mergePlans(plans);
+}
+
+export async function readConnectorConfig(api: ConnectApi, name: string): Promise<Config> {
+  return (await api.call('GET', `${pathOf(name)}/config`)) as Config;
+}
+
+async function planConnector(
+  connector: ProjectConnector,
+  stored: Config | undefined,
+  api: ConnectApi,
+): Promise<SectionPlan> {
+  const { name } = connector;
+  const config = toSubmitted(connector, stored);
+  const validation = await validate(config, api);
+  const unknownSecrets = Object.keys(config).filter(
+    (key) => config[key] === SECRET_MASK && stored?.[key] === undefined,
+  );
+  const errors =
+    unknownSecrets.length > 0
+      ? unknownSecrets.map((key) => ({
+          name: key,
+          errors: ['has no stored value to keep. Write ${env:NAME} instead'],
+        }))
+      : validation.configs.flatMap(({ value }) => value ?? []);
+  const problems = errors.flatMap((each) =>
+    each.errors.map((message) => ({
+      path: ['connectors', name, ...(each.name in connector.config ? [each.name] : [])],
+      message: hideSecrets(message, connector),
+    })),
+  );
+  if (problems.length > 0) return { problems };
+
+  const apply = () =>
+    api.call('PUT', `${pathOf(name)}/config`, config).catch((error: unknown) => {
+      if (error instanceof Error && statusOf(error) !== undefined)
+        error.message = hideSecrets(error.message, connector);
+      throw error;
+    });
+  if (stored === undefined) {
+    const details = [`connector.class: ${hideSecrets(config['connector.class']!, connector)}`];
+    return { changes: [{ action: 'create', kind: 'connector', name, details, apply }] };
+  }
+  const changed =
+    validation.changed_configs ??
+    Object.keys({ ...stored, ...config }).filter((key) => stored[key] !== config[key]);
+  if (changed.length === 0) return { notes: await findFailure(name, api) };
+  const details = changed.map(
+    (key) => `${key in config ? (key in stored ? 'change' : 'add') : 'remove'} ${key}`,
+  );
+  return { changes: [{ action: 'update', kind: 'connector', name, details, apply }] };
+}
+
+/** Asks the worker to mask the configs that have resolved values. `********` keeps a stored value. */
+function toSubmitted({ name, config, secrets }: ProjectConnector, stored: Config = {}): Config {
+  const masked = new Set([...maskedConfigNames(config), ...secrets.keys()]);
+  return {
+    ...config,
+    ...Object.fromEntries(Object.entries(stored).filter(([key]) => config[key] === SECRET_MASK)),
+    ...(secrets.size > 0 && { [MASKED_CONFIGS]: [...masked].sort().join(',') }),
+    name,
+  };
+}
+
+async function validate(config: Config, api: ConnectApi): Promise<Validation> {
+  const plugin = encodeURIComponent(config['connector.class']!);
+  try {
+    return (await api.call(
+      'PUT',
+      `/connector-plugins/${plugin}/config/validate?compare=true`,
+      config,
+    )) as Validation;
+  } catch (error) {
+    if (statusOf(error) !== 400) throw error;
+    return { configs: [{ value: { name: '', errors: [(error as Error).message] } }] };
+  }
+}
+
+async function findFailure(name: string, api: ConnectApi): Promise<string[]> {
+  const status = await getIfFound<{ connector: { state: string }; tasks: { state: string }[] }>(
+    api,
+    `${pathOf(name)}/status`,
+  );
+  const hasFailed =
+    status !== undefined && [status.connector, ...status.tasks].some(({ state }) => state === 'FAILED');
+  return hasFailed ? [`The connector ${name} has failed. "moldau connect status ${name}" shows why.`] : [];
+}
+
+/** It also drops a source's replication slot, which would otherwise fill the disk of its database. */
+async function planDeletion(name: string, api: ConnectApi): Promise<SectionPlan> {
+  const { resources = null } =
+    (await getIfFound<{ resources: string | null }>(api, `${pathOf(name)}/resources`)) ?? {};
+  const risks = [resources === null ? 'stops copying data' : `deletes its offsets and ${resources}`];
+  const apply = () => api.call('DELETE', pathOf(name) + (resources === null ? '' : '?release=true'));
+  return { changes: [{ action: 'delete', kind: 'connector', name, details: [], risks, apply }] };
+}
+
+async function getIfFound<Body>(api: ConnectApi, path: string): Promise<Body | undefined> {
+  try {
+    return (await api.call('GET', path)) as Body;
+  } catch (error) {
+    if (statusOf(error) === 404) return undefined;
+    throw error;
+  }
+}
+
+function hideSecrets(message: string, { secrets }: ProjectConnector): string {
+  const values = [...secrets.values()].flat().filter((value) => value !== '');
+  return values.reduce((text, value) => text.replaceAll(value, SECRET_MASK), message);
+}
+
+const pathOf = (name: string): string => `/connectors/${encodeURIComponent(name)}`;
+
+const statusOf = (error: unknown): number | undefined => (error as { status?: number }).status;
