@@ -23,6 +23,7 @@
 // - A fetch response is discarded if `positionVersion` changed after the request was sent.
 // - Records that were delivered before a seek or reset are never committed afterwards (see OwnedPosition).
 // - The processed offset never passes the delivered offset.
+// - Every change that affects the next fetch calls `markChanged()`.
 // - A closed partition stays closed. A reassigned partition gets a new object.
 
 import { partitionKey } from '@moldau/primitives';
@@ -72,6 +73,15 @@ export interface KnownCommit {
   readonly at: number;
 }
 
+export type Isolation = 'read_committed' | 'read_uncommitted';
+
+/** Observes partitions that the FetchPlanner skips. */
+export interface IdleWatch {
+  /** The `endConfirmedAt` of all these partitions. */
+  endConfirmedAt: number;
+  onChanged(partition: AssignedPartition): void;
+}
+
 export interface AssignedPartitionOptions {
   readonly topic: string;
   readonly partition: number;
@@ -93,13 +103,10 @@ export class AssignedPartition {
   readonly partition: number;
   readonly key: string;
   readonly buffer: PartitionBuffer;
-  state: PositionPhase = { phase: 'finding' };
-  /** Whether the application paused the partition. */
-  paused = false;
+  /** Set while the FetchPlanner skips the partition. */
+  idleWatch: IdleWatch | undefined;
   /** Whether a record processor, such as `run()`, has paused the partition for backpressure. */
   backpressured = false;
-  /** Whether the partition is being revoked. No more records are delivered. */
-  revoking = false;
   /** Whether the partition is in the queue of readable partitions. */
   queued = false;
   fetchOffset = -1;
@@ -119,11 +126,6 @@ export class AssignedPartition {
   leaderEpoch = -1;
   highWatermark = -1;
   lastStableOffset = -1;
-  /**
-   * The monotonic time of the last Fetch response that had these two offsets, or left them unchanged. For a
-   * delayed response, it is the time at which the response was due.
-   */
-  endConfirmedAt = 0;
   logStartOffset = -1;
   /**
    * The monotonic time, in ms, since which an open transaction has held the last stable offset at its current
@@ -165,6 +167,10 @@ export class AssignedPartition {
   renewal: Renewal | undefined;
   readonly #controller = new AbortController();
   readonly #beforeSeek: (partition: AssignedPartition) => void;
+  #state: PositionPhase = { phase: 'finding' };
+  #paused = false;
+  #revoking = false;
+  #endConfirmedAt = 0;
   #owned: OwnedPosition;
   /** The first unprocessed offset, or -1 if unknown. */
   #processed = -1;
@@ -183,6 +189,59 @@ export class AssignedPartition {
     this.buffer = new PartitionBuffer({ ...options, onReadable: () => options.onReadable(this) });
     this.#beforeSeek = options.beforeSeek ?? (() => {});
     this.#owned = new OwnedPosition(this);
+  }
+
+  get state(): PositionPhase {
+    return this.#state;
+  }
+
+  set state(state: PositionPhase) {
+    this.#state = state;
+    this.markChanged();
+  }
+
+  /** Whether the application paused the partition. */
+  get paused(): boolean {
+    return this.#paused;
+  }
+
+  set paused(paused: boolean) {
+    this.#paused = paused;
+    this.markChanged();
+  }
+
+  /** Whether the partition is being revoked. No more records are delivered. */
+  get revoking(): boolean {
+    return this.#revoking;
+  }
+
+  set revoking(revoking: boolean) {
+    this.#revoking = revoking;
+    this.markChanged();
+  }
+
+  /**
+   * The monotonic time of the last Fetch response that had the end offsets, or left them unchanged. For a
+   * delayed response, it is the time at which the response was due.
+   */
+  get endConfirmedAt(): number {
+    return Math.max(this.#endConfirmedAt, this.idleWatch?.endConfirmedAt ?? 0);
+  }
+
+  set endConfirmedAt(time: number) {
+    this.#endConfirmedAt = time;
+  }
+
+  /** Returns the offset up to which the consumer can read, or -1 if unknown. */
+  endOffset(isolation: Isolation): number {
+    return isolation === 'read_committed' ? this.lastStableOffset : this.highWatermark;
+  }
+
+  /** Makes the next fetch plan visit the partition. */
+  markChanged(): void {
+    this.#endConfirmedAt = this.endConfirmedAt;
+    this.idleWatch?.onChanged(this);
+    this.idleWatch = undefined;
   }
 
   /**
@@ -294,6 +353,7 @@ export class AssignedPartition {
       return;
     }
     this.positionVersion++;
+    this.markChanged();
     this.fetchOffset = position;
     this.#epochs = this.#epochs.filter(({ from }) => from < position);
     this.offsetEpoch = this.#epochs.at(-1)?.epoch ?? this.offsetEpochAtStart;
@@ -338,6 +398,7 @@ export class AssignedPartition {
 
   /** Records a retriable error and suspends requests until `until`. */
   backOff(until: number, lastError: KafkaError): void {
+    this.markChanged();
     this.failures++;
     this.retryAt = until;
     this.lastError = lastError;
@@ -438,6 +499,7 @@ export class AssignedPartition {
   close(reason: KafkaError): void {
     if (this.closed) return;
     this.positionVersion++;
+    this.markChanged();
     this.#controller.abort(reason);
     this.#owned.invalidate(reason);
     this.buffer.reset(this.buffer.position);
@@ -451,6 +513,7 @@ export class AssignedPartition {
     const previous = this.#owned;
     if (previous.hasDelivered) this.#beforeSeek(this);
     this.positionVersion++;
+    this.markChanged();
     if (!previous.hasDelivered) return;
     this.backpressured = false;
     this.#owned = new OwnedPosition(this);

@@ -375,6 +375,7 @@ export class ConsumerCore {
       getSerdes: (topic) => subscription.getSerdes(topic),
       onReadable: (partition) => this.source.offer(partition),
       onChanged: () => {
+        this.#fetcher.onAssignmentChanged();
         this.source.onAssignmentChanged();
         for (const watcher of this.watchers) watcher();
         this.#wake();

@@ -350,10 +350,8 @@ class ClusterConsumer implements Consumer {
       }
     }
     const { assignments: subscriptionState } = this.#core;
-    const removed = this.#partitions.filter(
-      ({ topic, partition }) =>
-        !requested.some((entry) => entry.topic === topic && entry.partition === partition),
-    );
+    const kept = new Set(requested.map((entry) => subscriptionState.get(entry)));
+    const removed = this.#partitions.filter((partition) => !kept.has(partition));
     subscriptionState.remove(removed, 'the partition was removed from the assignment');
     subscriptionState.add(requested);
     for (const entry of requested) if (entry.offset !== undefined) this.seek(entry, entry.offset);
@@ -361,12 +359,11 @@ class ClusterConsumer implements Consumer {
   }
 
   get lag(): readonly PartitionLag[] {
-    const committedOnly = this.#core.config.isolation === 'read_committed';
     const nowMs = this.#core.cluster.clock.monotonic();
     const lags: PartitionLag[] = [];
     for (const partition of this.#partitions) {
       const position = this.position(partition);
-      const end = committedOnly ? partition.lastStableOffset : partition.highWatermark;
+      const end = partition.endOffset(this.#core.config.isolation);
       if (position === undefined || end < 0) continue;
       lags.push({
         ...toTopicPartition(partition),

@@ -60,7 +60,7 @@ export class BrokerFetcher {
   readonly tasks = new Set<PartitionTask>();
   readonly #broker: number;
   readonly #context: FetcherContext;
-  readonly #session = new FetchSessionHandler();
+  readonly #session = new FetchSessionHandler<Requested>();
   readonly #closed = new AbortController();
   /** The names of the requested topics by id. It is rebuilt when a response has an unknown id. */
   #names = new Map<string, string>();
@@ -86,6 +86,7 @@ export class BrokerFetcher {
         await sleep(clock, POLL_MS, signal);
         continue;
       }
+      this.#session.prepare(requested);
       try {
         const written = await this.#fetch(requested);
         await previousFlush;
@@ -163,7 +164,7 @@ export class BrokerFetcher {
     const { source, limiter } = this.#context;
     const hasIds = requested.values().every(({ topicId }) => !isZeroUuid(topicId));
     const buildRequest = (version: number) => {
-      const { forgotten, ...session } = this.#session.next(requested, version > FETCH_BY_NAME_VERSION);
+      const { forgotten, ...session } = this.#session.build(version > FETCH_BY_NAME_VERSION);
       const allowedBytes = Math.max(MIN_RESPONSE_BYTES, limiter.bytesPerSecond / RESPONSES_PER_SECOND);
       return newFetchRequest({
         ...session,

@@ -45,11 +45,6 @@ export interface SourceHooks {
 
 export type RevokeListener = (partitions: readonly OwnedPartition[], deadline: AbortSignal) => Promise<void>;
 
-interface Waiter {
-  readonly only: AssignedPartition | undefined;
-  readonly wake: () => void;
-}
-
 /** `FetchedRecords` with the internal state needed to return records to the buffer. */
 export interface PolledSlice extends FetchedRecords {
   readonly partition: OwnedPosition;
@@ -61,7 +56,8 @@ export class BufferedSource implements RecordSource {
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
   readonly #hooks: SourceHooks;
   readonly #queue = new Fifo<AssignedPartition>();
-  readonly #waiters = new Set<Waiter>();
+  /** The functions that wake the waiting readers, by partition. Undefined stands for any partition. */
+  readonly #waiters = new Map<AssignedPartition | undefined, Set<() => void>>();
   readonly #revokeListeners = new Set<RevokeListener>();
   #failure: unknown;
   #closed = false;
@@ -88,7 +84,8 @@ export class BufferedSource implements RecordSource {
     }
     // Wake waiters even if the partition was already queued, because a reader of a single partition reads its
     // buffer directly and does not use the queue.
-    this.#wake();
+    this.#wake(undefined);
+    this.#wake(partition);
   }
 
   async poll(maxRecords: number, signal?: AbortSignal): Promise<PolledSlice | undefined> {
@@ -223,10 +220,7 @@ export class BufferedSource implements RecordSource {
   }
 
   hasWaitingReader(partition: AssignedPartition): boolean {
-    for (const { only } of this.#waiters) {
-      if (only === undefined ? !partition.backpressured : only === partition) return true;
-    }
-    return false;
+    return this.#waiters.has(partition) || (!partition.backpressured && this.#waiters.has(undefined));
   }
 
   /** Wakes all waiters after an assignment change. */
@@ -284,33 +278,29 @@ export class BufferedSource implements RecordSource {
 
   #wait(only: AssignedPartition | undefined, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
-      const waiter: Waiter = {
-        only,
-        wake: () => {
-          this.#waiters.delete(waiter);
-          signal?.removeEventListener('abort', waiter.wake);
-          resolve();
-        },
+      const waiters = this.#waiters.get(only) ?? new Set();
+      const wake = (): void => {
+        waiters.delete(wake);
+        if (waiters.size === 0) this.#waiters.delete(only);
+        signal?.removeEventListener('abort', wake);
+        resolve();
       };
-      this.#waiters.add(waiter);
-      signal?.addEventListener('abort', waiter.wake, { once: true });
+      this.#waiters.set(only, waiters.add(wake));
+      signal?.addEventListener('abort', wake, { once: true });
       this.#hooks.onWaiting();
     });
   }
 
   /**
-   * Wakes every waiter that can read now. Waking only one is not enough, because that waiter might have been
+   * Wakes every waiter for `only`. Waking only one is not enough, because that waiter might have been
    * aborted and would read nothing.
    */
-  #wake(): void {
-    if (this.#waiters.size === 0) return;
-    for (const waiter of this.#waiters) {
-      if (waiter.only === undefined || waiter.only.pollable) waiter.wake();
-    }
+  #wake(only: AssignedPartition | undefined): void {
+    this.#waiters.get(only)?.forEach((wake) => wake());
   }
 
   #wakeAll(): void {
-    for (const waiter of this.#waiters) waiter.wake();
+    for (const only of this.#waiters.keys()) this.#wake(only);
   }
 }
 

@@ -12,22 +12,27 @@ import type { ClusterImage } from '../../cluster/cluster.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';
 import type { PartitionToFetch } from './fetch-session.ts';
 
+export interface RequestedPartition extends PartitionToFetch {
+  readonly assigned: AssignedPartition;
+  /** The partition's `positionVersion` when it was planned. */
+  readonly positionVersion: number;
+}
+
 export interface BrokerPlan {
-  readonly requested: Map<string, PartitionToFetch>;
-  readonly partitions: Map<string, AssignedPartition>;
+  readonly requested: Map<string, RequestedPartition>;
   /**
    * Partitions that are left out because their buffers are full, but that the application is reading. Their
    * buffers should have space soon.
    */
   draining: AssignedPartition[];
-  /** Whether every topic in `requested` has a topic id. */
-  hasTopicIds: boolean;
 }
 
 export interface FetchPlan {
   readonly brokers: Map<number, BrokerPlan>;
   /** Partitions without a known leader. */
   readonly leaderless: AssignedPartition[];
+  /** Partitions that are left out only because they are paused. */
+  readonly paused: AssignedPartition[];
   /** Monotonic time at which the earliest backoff ends, or Infinity if there is none. */
   readonly nextRetry: number;
 }
@@ -65,6 +70,7 @@ export function planFetches(
 ): FetchPlan {
   const brokers = new Map<number, BrokerPlan>();
   const leaderless: AssignedPartition[] = [];
+  const paused: AssignedPartition[] = [];
   let nextRetry = Infinity;
   for (const partition of partitions) {
     if (partition.state.phase !== 'ready' || partition.revoking || partition.closed) continue;
@@ -78,13 +84,16 @@ export function planFetches(
       leaderless.push(partition);
       continue;
     }
+    if (partition.paused) {
+      paused.push(partition);
+      continue;
+    }
     const broker = chooseBroker(partition, image, now);
     let plan = brokers.get(broker);
     if (plan === undefined) {
-      plan = { requested: new Map(), partitions: new Map(), draining: [], hasTopicIds: true };
+      plan = { requested: new Map(), draining: [] };
       brokers.set(broker, plan);
     }
-    if (partition.paused) continue;
     if (partition.buffer.unreadBytes >= allowance || partition.buffer.retainedBytes >= 2 * allowance) {
       if (!partition.backpressured && !partition.slow) plan.draining.push(partition);
       continue;
@@ -92,9 +101,9 @@ export function planFetches(
     partition.slow = false;
     // Remember the leader epoch, so that the position is validated after the next leader change (KIP-320).
     if (partition.leaderEpoch < 0) partition.leaderEpoch = info.leaderEpoch;
-    if (topic.id.every((byte) => byte === 0)) plan.hasTopicIds = false;
-    plan.partitions.set(partition.key, partition);
     plan.requested.set(partition.key, {
+      assigned: partition,
+      positionVersion: partition.positionVersion,
       topic: partition.topic,
       topicId: topic.id.length === 0 ? ZERO_UUID : topic.id,
       partition: partition.partition,
@@ -104,7 +113,7 @@ export function planFetches(
       isEndUnknown: partition.highWatermark < 0,
     });
   }
-  return { brokers, leaderless, nextRetry };
+  return { brokers, leaderless, paused, nextRetry };
 }
 
 /** Returns the ID of the broker to fetch the partition from, or -1 if it has no known leader. */

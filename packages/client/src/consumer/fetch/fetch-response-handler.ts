@@ -6,8 +6,8 @@
 //   one slowly read partition would keep the whole response in memory.
 // - Records from a new connection are accepted only after the position has been validated.
 
-import { backoff, fixedJitter, type JitterSource, partitionKey } from '@moldau/primitives';
-import { ErrorCode, uuidToString } from '@moldau/protocol';
+import { backoff, fixedJitter, type JitterSource } from '@moldau/primitives';
+import { ErrorCode } from '@moldau/protocol';
 import type { FetchResponse, PartitionData } from '@moldau/protocol/messages/fetch';
 import { batchSizeInBytes, concatRecords, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
 import type { BrokerResponse, Cluster } from '../../cluster/cluster.ts';
@@ -17,7 +17,8 @@ import type { AssignedPartition } from '../assigned-partition.ts';
 import { addMarks } from '../position/log-position.ts';
 import { countRecords, scanCompleteBatches } from './batch-scan.ts';
 import { type ByteBudget, ResponseBuffer } from './byte-budget.ts';
-import { type BrokerPlan, MAX_RETENTION_RATIO } from './fetch-plan.ts';
+import { MAX_RETENTION_RATIO } from './fetch-plan.ts';
+import type { BrokerSession } from './fetch-planner.ts';
 import { MIN_RESPONSE_BYTES } from './fetch-sizer.ts';
 import { AbortedTransactions } from './partition-buffer.ts';
 
@@ -53,41 +54,29 @@ export class FetchResponseHandler {
    */
   readonly #jitter: JitterSource;
   readonly #options: FetchResponseOptions;
-  readonly #partitions: ReadonlyMap<string, AssignedPartition>;
   readonly #budget: ByteBudget;
   readonly #events: FetchEvents;
 
-  // oxlint-disable-next-line eslint/max-params -- constructed in one place
-  constructor(
-    cluster: Cluster,
-    options: FetchResponseOptions,
-    partitions: ReadonlyMap<string, AssignedPartition>,
-    budget: ByteBudget,
-    events: FetchEvents,
-  ) {
+  constructor(cluster: Cluster, options: FetchResponseOptions, budget: ByteBudget, events: FetchEvents) {
     this.#cluster = cluster;
     this.#jitter = fixedJitter(cluster.random);
     this.#options = options;
-    this.#partitions = partitions;
     this.#budget = budget;
     this.#events = events;
   }
 
   /**
    * Buffers the records of a response and handles its partition errors.
-   * @param positionVersions each partition's `positionVersion` when the request was sent
    * @param dueAt the monotonic time at which the long poll was due to end. A response that arrives later
    *   may have been delayed in the network, so it confirms the end offsets only for that time.
    */
   handle(
     broker: number,
-    plan: BrokerPlan,
+    brokerSession: BrokerSession,
     { message, connection }: BrokerResponse<FetchResponse>,
-    positionVersions: ReadonlyMap<string, number>,
     dueAt: number,
   ): void {
-    const names = new Map<string, string>();
-    for (const { topic, topicId } of plan.requested.values()) names.set(uuidToString(topicId), topic);
+    const { session } = brokerSession;
     let responseBytes = 0;
     for (const { partitions } of message.responses) {
       for (const { records } of partitions)
@@ -96,36 +85,30 @@ export class FetchResponseHandler {
     const responseBuffer = new ResponseBuffer(this.#budget, responseBytes);
     responseBuffer.retain();
     let oversizedBytes = 0;
-    for (const { topic, topicId, partitions } of message.responses) {
-      const name = topic === '' ? names.get(uuidToString(topicId)) : topic;
-      if (name === undefined) continue;
-      for (const data of partitions) {
-        const key = partitionKey({ topic: name, partition: data.partitionIndex });
-        const partition = this.#partitions.get(key);
-        // Skip a partition that was revoked after the request was sent, even if it has since been assigned
-        // again.
-        if (partition === undefined || partition !== plan.partitions.get(key)) continue;
-        if (partition.closed || positionVersions.get(key) !== partition.positionVersion) continue;
-        // Skip a partition whose position is being validated after a leader change. Its records are fetched
-        // again from the new leader.
-        if (partition.state.phase !== 'ready') continue;
-        if (this.#requireValidation(partition, data, connection)) continue;
-        const bytes = data.records instanceof Uint8Array ? data.records.length : 0;
-        if (bytes > plan.requested.get(key)!.maxBytes) oversizedBytes = bytes;
-        this.#handlePartition(broker, partition, data, message, responseBuffer, responseBytes);
-      }
+    for (const [{ assigned: partition, positionVersion, maxBytes }, data] of session.match(message)) {
+      partition.markChanged();
+      // This also skips a partition that was revoked after the request was sent.
+      if (positionVersion !== partition.positionVersion) continue;
+      // Skip a partition whose position is being validated after a leader change. Its records are fetched
+      // again from the new leader.
+      if (partition.state.phase !== 'ready') continue;
+      if (this.#requireValidation(partition, data, connection)) continue;
+      const bytes = data.records instanceof Uint8Array ? data.records.length : 0;
+      if (bytes > maxBytes) oversizedBytes = bytes;
+      this.#handlePartition(broker, partition, data, message, responseBuffer, responseBytes);
     }
     responseBuffer.release();
     const now = this.#cluster.clock.monotonic();
-    for (const [key, partition] of plan.partitions) {
-      if (positionVersions.get(key) !== partition.positionVersion) continue;
-      this.#checkProgress(broker, partition, plan.requested.get(key)!.offset);
+    brokerSession.endConfirmedAt = Math.min(now, dueAt);
+    for (const { assigned: partition, positionVersion, offset } of session.active.values()) {
+      if (positionVersion !== partition.positionVersion) continue;
+      this.#checkProgress(broker, partition, offset);
       // Only a response's first batch may exceed its partition's limit. Kafka truncates the others, which
       // reveals their size, but Moldau omits them. Without an estimate, each would need a fetch of its own.
       if (partition.emptyFetchesSince !== undefined && responseBytes < MIN_RESPONSE_BYTES / 2)
         partition.oversizedBatchBytes = Math.max(partition.oversizedBatchBytes, oversizedBytes);
       if (partition.state.phase === 'ready' && partition.retryAt <= now)
-        partition.endConfirmedAt = Math.min(now, dueAt);
+        partition.endConfirmedAt = brokerSession.endConfirmedAt;
     }
   }
 
@@ -146,8 +129,7 @@ export class FetchResponseHandler {
    * example because it cannot read them from its storage.
    */
   #checkProgress(broker: number, assigned: AssignedPartition, requestedOffset: number): void {
-    const end =
-      this.#options.isolation === 'read_committed' ? assigned.lastStableOffset : assigned.highWatermark;
+    const end = assigned.endOffset(this.#options.isolation);
     if (assigned.fetchOffset !== requestedOffset || requestedOffset >= end) {
       assigned.emptyFetchesSince = undefined;
       return;
@@ -164,6 +146,7 @@ export class FetchResponseHandler {
   /** Records `error` as the last error of these partitions, and refreshes metadata. */
   recordFailure(partitions: Iterable<AssignedPartition>, error: KafkaError): void {
     for (const partition of partitions) {
+      partition.markChanged();
       partition.failures++;
       partition.lastError = error;
     }

@@ -5,15 +5,23 @@
 //    ^                                                   │
 //    └── session error, lost connection ─────────────────┘
 //
-// Invariant: either the broker's session contains exactly the partitions in `#sent`, or the next request is a
-// full fetch.
+// The caller passes only the active partitions for each request. A partition that it has marked as idle stays
+// in the session, and costs nothing in an incremental fetch.
+//
+// Invariants:
+// - Either the broker's session contains exactly the partitions in `#sent` and `#idle`, or the next request
+//   is a full fetch.
+// - A request covers the same partitions from `prepare` until its response, whichever of them are idle.
 
-import { ErrorCode, MAX_INT32, uuidEquals, uuidToString } from '@moldau/protocol';
+import { partitionKey } from '@moldau/primitives';
+import { ErrorCode, isZeroUuid, MAX_INT32, uuidEquals, uuidToString } from '@moldau/protocol';
 import {
   newFetchPartition,
   newFetchTopic,
+  type FetchResponse,
   type FetchTopic,
   type ForgottenTopic,
+  type PartitionData,
 } from '@moldau/protocol/messages/fetch';
 
 export interface PartitionToFetch {
@@ -41,25 +49,82 @@ const INITIAL_EPOCH = 0;
 const FINAL_EPOCH = -1;
 const NO_SESSION = 0;
 
-export class FetchSessionHandler {
+export class FetchSessionHandler<T extends PartitionToFetch> {
   #id = NO_SESSION;
   #epoch = INITIAL_EPOCH;
   #withIds = false;
-  /** The partitions in the broker's session. */
-  #sent = new Map<string, PartitionToFetch>();
+  /** The active partitions in the broker's session. */
+  #sent = new Map<string, T>();
+  #active = new Map<string, T>();
+  readonly #idle = new Map<string, T>();
+  #idleWithoutId = 0;
+  /** The names of the topics by id. It is rebuilt when a response has an unknown id. */
+  #names = new Map<string, string>();
+
+  /** The active partitions of the current request, by `partitionKey`. */
+  get active(): ReadonlyMap<string, T> {
+    return this.#active;
+  }
+
+  /** The idle partitions, by `partitionKey`. */
+  get idle(): ReadonlyMap<string, T> {
+    return this.#idle;
+  }
+
+  /** Whether every topic of the current request has an id. */
+  get hasTopicIds(): boolean {
+    return this.#idleWithoutId === 0 && this.#active.values().every(({ topicId }) => !isZeroUuid(topicId));
+  }
+
+  /** Returns all partitions of the current request. */
+  all(): T[] {
+    return [...this.#idle.values(), ...this.#active.values()];
+  }
+
+  /** Starts a request for the idle partitions and for `active`. The session modifies that map afterwards. */
+  prepare(active: Map<string, T>): void {
+    this.#active = active;
+  }
 
   /**
-   * Builds the session fields of the next request.
+   * Keeps an active partition in all requests, until `markActive` is called. Returns false, and does nothing,
+   * if the partition has changed since the previous request, or if the broker keeps no session.
+   */
+  markIdle(key: string): boolean {
+    if (this.#id === NO_SESSION) return false;
+    const partition = this.#active.get(key)!;
+    const sent = this.#sent.get(key);
+    if (sent === undefined || partition.isEndUnknown || !isSameFetch(sent, partition)) return false;
+    this.#active.delete(key);
+    this.#sent.delete(key);
+    this.#idle.set(key, partition);
+    if (isZeroUuid(partition.topicId)) this.#idleWithoutId++;
+    return true;
+  }
+
+  /** Undoes `markIdle`. The partition leaves the session unless the next `prepare` includes it. */
+  markActive(key: string): void {
+    const partition = this.#idle.get(key)!;
+    this.#idle.delete(key);
+    this.#active.set(key, partition);
+    this.#sent.set(key, partition);
+    if (isZeroUuid(partition.topicId)) this.#idleWithoutId--;
+  }
+
+  /**
+   * Builds the session fields of the current request.
    * @param withIds whether the request identifies topics by id (Fetch version 13 or later)
    */
-  next(requested: ReadonlyMap<string, PartitionToFetch>, withIds: boolean): SessionRequest {
+  build(withIds: boolean): SessionRequest {
+    const requested = this.#active;
     if (this.#epoch !== INITIAL_EPOCH && withIds !== this.#withIds) this.#epoch = INITIAL_EPOCH;
     this.#withIds = withIds;
     // An incremental response omits the end offset that the broker has already sent in this session.
     for (const [key, { isEndUnknown }] of requested)
       if (isEndUnknown && this.#sent.has(key)) this.#epoch = INITIAL_EPOCH;
     const full = this.#epoch === INITIAL_EPOCH;
-    const changed: PartitionToFetch[] = [];
+    // The idle partitions come first, so that partitions with a backlog cannot starve them.
+    const changed: PartitionToFetch[] = full ? [...this.#idle.values()] : [];
     const forgotten: PartitionToFetch[] = [];
     for (const [key, partition] of requested) {
       const known = full ? undefined : this.#sent.get(key);
@@ -67,7 +132,7 @@ export class FetchSessionHandler {
       else if (!uuidEquals(known.topicId, partition.topicId)) {
         forgotten.push(known);
         changed.push(partition);
-      } else if (differs(known, partition)) changed.push(partition);
+      } else if (!isSameFetch(known, partition)) changed.push(partition);
     }
     if (!full) for (const [key, known] of this.#sent) if (!requested.has(key)) forgotten.push(known);
     this.#sent = new Map(requested);
@@ -86,6 +151,25 @@ export class FetchSessionHandler {
   handleResponse(sessionId: number): void {
     this.#id = sessionId;
     this.#epoch = sessionId === NO_SESSION ? INITIAL_EPOCH : nextSessionEpoch(this.#epoch);
+  }
+
+  /** Returns the data that a response has for the partitions of the current request. */
+  match({ responses }: FetchResponse): Map<T, PartitionData> {
+    if (responses.some(({ topic, topicId }) => topic === '' && !this.#names.has(uuidToString(topicId)))) {
+      const ids = new Map(this.all().map(({ topicId, topic }) => [topicId, topic]));
+      this.#names = new Map(ids.entries().map(([topicId, topic]) => [uuidToString(topicId), topic]));
+    }
+    const results = new Map<T, PartitionData>();
+    for (const { topic, topicId, partitions } of responses) {
+      const name = topic === '' ? (this.#names.get(uuidToString(topicId)) ?? '') : topic;
+      for (const data of partitions) {
+        const key = partitionKey({ topic: name, partition: data.partitionIndex });
+        const requested = this.#active.get(key) ?? this.#idle.get(key);
+        if (requested !== undefined && (topic !== '' || uuidEquals(topicId, requested.topicId)))
+          results.set(requested, data);
+      }
+    }
+    return results;
   }
 
   /** Handles a session error or a missing response. The next request is a full fetch. */
@@ -115,12 +199,14 @@ export function isSessionError(errorCode: number): boolean {
   );
 }
 
-function differs(a: PartitionToFetch, b: PartitionToFetch): boolean {
+/** Returns whether two fetches of a partition are the same to the broker. */
+export function isSameFetch(a: PartitionToFetch, b: PartitionToFetch): boolean {
   return (
-    a.offset !== b.offset ||
-    a.maxBytes !== b.maxBytes ||
-    a.leaderEpoch !== b.leaderEpoch ||
-    a.lastFetchedEpoch !== b.lastFetchedEpoch
+    a.offset === b.offset &&
+    a.maxBytes === b.maxBytes &&
+    a.leaderEpoch === b.leaderEpoch &&
+    a.lastFetchedEpoch === b.lastFetchedEpoch &&
+    uuidEquals(a.topicId, b.topicId)
   );
 }
 

@@ -34,13 +34,14 @@ import { acquireConnectionKey, type ConnectionKeyLease } from '../../cluster/con
 import { brokerError, KafkaError } from '../../errors/kafka-error.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';
 import type { ByteBudget } from './byte-budget.ts';
-import { type BrokerPlan, chooseBroker, partitionAllowance, planFetches } from './fetch-plan.ts';
+import { type BrokerPlan, chooseBroker, partitionAllowance, type RequestedPartition } from './fetch-plan.ts';
+import { FetchPlanner } from './fetch-planner.ts';
 import {
   type FetchEvents,
   FetchResponseHandler,
   type FetchResponseMessage,
 } from './fetch-response-handler.ts';
-import { FetchSessionHandler, isSessionError, type SessionRequest } from './fetch-session.ts';
+import { type FetchSessionHandler, isSessionError, type SessionRequest } from './fetch-session.ts';
 import { FetchSizer, measureFetchResponse, responseLimitFor } from './fetch-sizer.ts';
 import { MinorGcTrigger } from './minor-gc-trigger.ts';
 
@@ -62,7 +63,7 @@ export interface FetcherEvents extends FetchEvents {
 
 /** The fetch state of one broker. */
 interface BrokerFetchState {
-  readonly session: FetchSessionHandler;
+  readonly session: FetchSessionHandler<RequestedPartition>;
   readonly sizer: FetchSizer;
   inFlight: boolean;
   retryAt: number;
@@ -94,6 +95,7 @@ export class Fetcher {
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
   readonly #budget: ByteBudget;
   readonly #events: FetcherEvents;
+  readonly #planner: FetchPlanner;
   readonly #responseHandler: FetchResponseHandler;
   readonly #gcTrigger = new MinorGcTrigger();
   readonly #brokerStates = new Map<number, BrokerFetchState>();
@@ -123,7 +125,8 @@ export class Fetcher {
     this.#budget = budget;
     this.#events = events;
     this.#connectionLease = acquireConnectionKey(cluster, 'fetch');
-    this.#responseHandler = new FetchResponseHandler(cluster, options, partitions, budget, events);
+    this.#responseHandler = new FetchResponseHandler(cluster, options, budget, events);
+    this.#planner = new FetchPlanner(cluster, partitions, options.isolation);
   }
 
   /** Schedules a check for new fetches. Calls in the same tick are coalesced. */
@@ -136,12 +139,16 @@ export class Fetcher {
     });
   }
 
+  onAssignmentChanged(): void {
+    this.#planner.requireFullScan();
+  }
+
   /** Called when records of the partition were read or processed. */
   onDrained(partition: AssignedPartition): void {
     const { buffer, paused } = partition;
     if (this.#budgetExhausted && (paused || this.#hasCapacity)) return this.wake();
     if (this.#wakeScheduled || buffer.unreadBytes >= this.#allowance) return;
-    // A plan visits every partition, and the response of the fetch in flight causes one anyway.
+    // A plan visits every active partition, and the response of the fetch in flight causes one anyway.
     const broker = chooseBroker(partition, this.#cluster.image, this.#cluster.clock.monotonic());
     if (this.#brokerStates.get(broker)?.inFlight !== true) this.wake();
   }
@@ -181,7 +188,7 @@ export class Fetcher {
     if (this.#closing.signal.aborted) return;
     this.#budgetExhausted = false;
     const now = this.#cluster.clock.monotonic();
-    const plan = planFetches(this.#partitions.values(), this.#cluster.image, now, this.#allowance);
+    const plan = this.#planner.plan(now, this.#allowance);
     let next = plan.nextRetry;
     if (plan.leaderless.length > 0) next = Math.min(next, this.#refreshLeaders(plan.leaderless, now));
     for (const [broker, brokerPlan] of plan.brokers) {
@@ -198,7 +205,7 @@ export class Fetcher {
     let state = this.#brokerStates.get(broker);
     if (state === undefined) {
       state = {
-        session: new FetchSessionHandler(),
+        session: this.#planner.sessionOf(broker).session,
         sizer: new FetchSizer(this.#options.maxBytes),
         inFlight: false,
         retryAt: 0,
@@ -207,16 +214,12 @@ export class Fetcher {
       };
       this.#brokerStates.set(broker, state);
     }
-    if (state.inFlight || plan.requested.size === 0) return Infinity;
+    if (state.inFlight || plan.requested.size + state.session.idle.size === 0) return Infinity;
     if (state.retryAt > now) return state.retryAt;
     if (!this.#hasCapacity && !this.#evictPaused()) {
       this.#budgetExhausted = true;
-      for (const [key, partition] of plan.partitions) {
-        if (partition.buffer.retainedBytes === 0 && this.#events.hasWaitingReader(partition)) continue;
-        plan.partitions.delete(key);
-        plan.requested.delete(key);
-      }
-      if (plan.requested.size === 0) return Infinity;
+      this.#keepAwaited(state, plan);
+      if (plan.requested.size + state.session.idle.size === 0) return Infinity;
     }
     if (plan.draining.length > 0) {
       state.waitingSince ??= now;
@@ -224,8 +227,18 @@ export class Fetcher {
       for (const partition of plan.draining) partition.slow = true;
     }
     state.waitingSince = undefined;
+    this.#planner.prepare(broker, plan.requested, now);
     void this.#fetch(broker, state, plan);
     return Infinity;
+  }
+
+  /** Restricts the next fetch to the partitions that have an empty buffer and a waiting reader. */
+  #keepAwaited({ session }: BrokerFetchState, { requested }: BrokerPlan): void {
+    for (const { assigned } of [...requested.values(), ...session.idle.values()]) {
+      if (assigned.buffer.retainedBytes === 0 && this.#events.hasWaitingReader(assigned)) continue;
+      assigned.markChanged();
+      requested.delete(assigned.key);
+    }
   }
 
   get #hasCapacity(): boolean {
@@ -252,13 +265,10 @@ export class Fetcher {
     const requestMaxBytes = this.#budget.idle
       ? responseLimit
       : Math.min(responseLimit, Math.max(MIN_FREE_BYTES, this.#budget.free));
-    let requestedBytes = 0;
-    for (const { maxBytes: bytes } of plan.requested.values()) requestedBytes += bytes;
+    let requestedBytes = state.session.idle.size * this.#allowance;
+    for (const { maxBytes: bytes } of state.session.active.values()) requestedBytes += bytes;
     const reserved = Math.min(requestMaxBytes, requestedBytes);
     this.#budget.reserve(reserved);
-    const positionVersions = new Map(
-      [...plan.partitions].map(([key, { positionVersion }]) => [key, positionVersion]),
-    );
     const wait =
       plan.draining.length > 0 || this.#hasSlowPartition(plan)
         ? Math.min(SHORT_MAX_WAIT_MS, maxWait)
@@ -272,7 +282,7 @@ export class Fetcher {
         broker,
         fetchApi,
         (version) => {
-          sessionRequest ??= state.session.next(plan.requested, version > LAST_VERSION_WITH_NAMES);
+          sessionRequest ??= state.session.build(version > LAST_VERSION_WITH_NAMES);
           return this.#buildRequest(sessionRequest, wait, requestMaxBytes, version);
         },
         {
@@ -280,7 +290,7 @@ export class Fetcher {
           brokerWaitMs: wait,
           disconnectOnTimeout: true,
           signal: this.#closing.signal,
-          ...(plan.hasTopicIds ? {} : { maxVersion: LAST_VERSION_WITH_NAMES }),
+          ...(state.session.hasTopicIds ? {} : { maxVersion: LAST_VERSION_WITH_NAMES }),
         },
       );
     } catch (error) {
@@ -289,8 +299,8 @@ export class Fetcher {
     state.inFlight = false;
     this.#budget.unreserve(reserved);
     if (this.#closing.signal.aborted) return;
-    if (response === undefined) this.#handleFailure(broker, state, plan, failure);
-    else this.#handleResponse(broker, state, plan, response, positionVersions, dueAt);
+    if (response === undefined) this.#handleFailure(broker, state, failure);
+    else this.#handleResponse(broker, state, response, dueAt);
     this.wake();
   }
 
@@ -299,12 +309,12 @@ export class Fetcher {
    * must then be short, so that the partition can join the next fetch soon.
    */
   #hasSlowPartition(plan: BrokerPlan): boolean {
-    for (const partition of this.#partitions.values()) {
+    for (const partition of this.#planner.active) {
       if (
         partition.slow &&
         !partition.backpressured &&
         !partition.paused &&
-        !plan.partitions.has(partition.key)
+        !plan.requested.has(partition.key)
       )
         return true;
     }
@@ -314,9 +324,7 @@ export class Fetcher {
   #handleResponse(
     broker: number,
     state: BrokerFetchState,
-    plan: BrokerPlan,
     response: BrokerResponse<FetchResponseMessage>,
-    positionVersions: ReadonlyMap<string, number>,
     dueAt: number,
   ): void {
     const { message } = response;
@@ -328,7 +336,8 @@ export class Fetcher {
       // One session error is routine, but a broker that also rejects the new session blocks the consumer.
       if (!retrySoon || message.errorCode === ErrorCode.INCONSISTENT_TOPIC_ID) {
         const error = brokerError(message.errorCode, { broker: String(broker) });
-        this.#responseHandler.recordFailure(plan.partitions.values(), error);
+        const partitions = state.session.all().map(({ assigned }) => assigned);
+        this.#responseHandler.recordFailure(partitions, error);
       }
       return;
     }
@@ -337,10 +346,10 @@ export class Fetcher {
     const size = measureFetchResponse(message);
     state.sizer.update(size);
     this.#gcTrigger.onResponse(size);
-    this.#responseHandler.handle(broker, plan, response, positionVersions, dueAt);
+    this.#responseHandler.handle(broker, this.#planner.sessionOf(broker), response, dueAt);
   }
 
-  #handleFailure(broker: number, state: BrokerFetchState, plan: BrokerPlan, failure: unknown): void {
+  #handleFailure(broker: number, state: BrokerFetchState, failure: unknown): void {
     state.session.handleError();
     state.failures++;
     state.retryAt = this.#cluster.clock.monotonic() + this.#backoff(state.failures);
@@ -353,8 +362,9 @@ export class Fetcher {
             cause: failure,
           });
     if (error.code === 'CLOSED') return;
-    for (const partition of plan.partitions.values()) partition.preferredUntil = 0;
-    this.#responseHandler.recordFailure(plan.partitions.values(), error);
+    const partitions = state.session.all().map(({ assigned }) => assigned);
+    for (const partition of partitions) partition.preferredUntil = 0;
+    this.#responseHandler.recordFailure(partitions, error);
   }
 
   #backoff(failures: number): number {
