@@ -14,7 +14,7 @@ import { asKafkaError } from '../consumer/group/group-requests.ts';
 import { missingTopicError } from '../consumer/subscription.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';
 import { alignedDelay } from './aligned-delay.ts';
-import type { NamedPartition } from './share-fetcher.ts';
+import type { NamedPartition } from './partition-leaders.ts';
 import { type SharePartition, sharePartitionKey } from './share-session.ts';
 
 /** Retry interval while a topic is unknown. */

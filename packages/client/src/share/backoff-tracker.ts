@@ -40,6 +40,10 @@ export class BackoffTracker<Key> {
     for (const key of this.#states.keys()) if (!isUsed(key)) this.#states.delete(key);
   }
 
+  listBackingOff(now: number): Key[] {
+    return [...this.#states.keys()].filter((key) => this.isBackingOff(key, now));
+  }
+
   isBackingOff(key: Key, now: number): boolean {
     const state = this.#states.get(key);
     return state !== undefined && now < state.until;

@@ -34,7 +34,7 @@ import type { Headers } from '../record.ts';
 import { Acknowledgements, type AcknowledgeType } from './acknowledgements.ts';
 import { alignedDelay } from './aligned-delay.ts';
 import type { ShareConsumerConfig } from './share-options.ts';
-import { sharePartitionKey, ShareSession, type SharePartition } from './share-session.ts';
+import { indexByKey, sharePartitionKey, ShareSession, type SharePartition } from './share-session.ts';
 
 /** An acquired record before deserialization. */
 export interface RawAcquiredRecord {
@@ -194,8 +194,9 @@ export class ShareBrokerSession {
   /** Ends the wait of an idle fetch, unless it waits for exactly the `wanted` partitions. */
   interruptUnless(wanted: readonly SharePartition[]): void {
     const idle = this.#idlePartitions;
-    if (idle === undefined || idle.map(sharePartitionKey).join() === wanted.map(sharePartitionKey).join())
-      return;
+    if (idle === undefined || idle === wanted) return;
+    const keys = indexByKey(idle);
+    if (idle.length === wanted.length && wanted.every((each) => keys.has(sharePartitionKey(each)))) return;
     this.#idlePartitions = undefined;
     const { connectionKey } = this.#config;
     // If the connection fails, the fetch reports it.
@@ -283,8 +284,9 @@ export class ShareBrokerSession {
     );
     if (freeSlots === 0 && results.every(({ data }) => data.acquiredRecords.length === 0))
       this.#nextPrefetchAt = now + maxWait;
+    const resultsByKey = new Map(results.map((result) => [sharePartitionKey(result), result]));
     this.#reportResults(sent, lockMs, (partition) => {
-      const result = results.find((item) => sharePartitionKey(item) === sharePartitionKey(partition));
+      const result = resultsByKey.get(sharePartitionKey(partition));
       return {
         // Acknowledgements that the response omits count as failed.
         errorCode: result === undefined ? ErrorCode.INVALID_RECORD_STATE : result.data.acknowledgeErrorCode,

@@ -20,6 +20,7 @@ import { BackoffTracker } from './backoff-tracker.ts';
 import { FetchTurns } from './fetch-turns.ts';
 import { type HeldRecord, type HeldRecords, type LockLimits, readAcquiredRecords } from './held-records.ts';
 import { CLAIM_INTERVAL_MS, LockRecovery } from './lock-recovery.ts';
+import { leaderOf, type NamedPartition, PartitionLeaders } from './partition-leaders.ts';
 import {
   type ShareAcknowledgeOutcome,
   ShareBrokerSession,
@@ -28,23 +29,13 @@ import {
 } from './share-broker-session.ts';
 import { ShareFetchWindow } from './share-fetch-window.ts';
 import type { AcknowledgeResult, ShareConsumerConfig } from './share-options.ts';
-import { type SharePartition, sharePartitionKey } from './share-session.ts';
+import { indexByKey, type SharePartition, sharePartitionKey } from './share-session.ts';
 
 export interface ShareFetcherEvents {
   /** Called when new records may be available. */
   received(): void;
   failed(error: KafkaError): void;
   acknowledged(results: readonly AcknowledgeResult[]): void;
-}
-
-export interface NamedPartition {
-  readonly topic: string;
-  readonly partition: SharePartition;
-  /**
-   * True if the partition is not assigned to this member. The coordinator may not have initialized it yet, so
-   * its errors are transient.
-   */
-  readonly isExtra?: boolean;
 }
 
 /** How often to check the locks while the consumer holds records. */
@@ -81,6 +72,7 @@ export class ShareFetcher {
   readonly #events: ShareFetcherEvents;
   readonly #brokers = new Map<number, ShareBrokerSession>();
   readonly #turns = new FetchTurns((delayMs) => this.#wakeAfter(delayMs));
+  readonly #leaders = new PartitionLeaders();
   readonly #topics = new Map<string, string>();
   #assigned: readonly NamedPartition[] = [];
   readonly #brokerBackoff: BackoffTracker<number>;
@@ -270,20 +262,10 @@ export class ShareFetcher {
     return this.#held.size === 0 && !broker.hasPending && this.#fetchLimit(now, 1) !== undefined;
   }
 
-  #byLeader(now: number): Map<number, SharePartition[]> {
-    const byLeader = new Map<number, SharePartition[]>();
-    for (const assigned of this.#assigned) {
-      const { partition } = assigned;
-      if (this.#partitionBackoff.isBackingOff(sharePartitionKey(partition), now)) continue;
-      const leader = this.#leader(assigned);
-      if (leader < 0) {
-        this.#findLeader(assigned);
-        continue;
-      }
-      const existing = byLeader.get(leader);
-      if (existing === undefined) byLeader.set(leader, [partition]);
-      else existing.push(partition);
-    }
+  #byLeader(now: number): ReadonlyMap<number, readonly SharePartition[]> {
+    const backingOff = this.#partitionBackoff.listBackingOff(now);
+    const { byLeader, leaderless } = this.#leaders.group(this.#assigned, this.#cluster.image, backingOff);
+    for (const assigned of leaderless) this.#findLeader(assigned);
     return byLeader;
   }
 
@@ -313,8 +295,8 @@ export class ShareFetcher {
     );
   }
 
-  #leader({ topic, partition }: NamedPartition): number {
-    return this.#cluster.image.topics.get(topic)?.partitions[partition.partition]?.leader ?? -1;
+  #leader(named: NamedPartition): number {
+    return leaderOf(named, this.#cluster.image);
   }
 
   /** Counts a missing leader as a failure, and refreshes the metadata. */
@@ -399,7 +381,7 @@ export class ShareFetcher {
     let isMetadataStale = false;
     // The response omits partitions that have no new records, so every requested partition counts as healthy
     // unless the response has an error for it.
-    const healthy = new Set(requested.map(sharePartitionKey));
+    const failed = new Set<string>();
     for (const { topicId, partition: partitionIndex, data, lockMs } of results) {
       const partition = { topicId, partition: partitionIndex };
       const topic = this.#topics.get(sharePartitionKey(partition));
@@ -414,7 +396,7 @@ export class ShareFetcher {
         const reported = this.#isTransient(partition, error) ? undefined : error;
         if (reported !== undefined && FATAL_ERRORS.has(error.code)) return this.#events.failed(error);
         isMetadataStale ||= STALE_METADATA_ERRORS.has(data.errorCode);
-        healthy.delete(sharePartitionKey(partition));
+        failed.add(sharePartitionKey(partition));
         this.#wakeAfter(this.#partitionBackoff.recordFailure(sharePartitionKey(partition), reported));
         continue;
       }
@@ -451,7 +433,7 @@ export class ShareFetcher {
           highWatermark: undefined,
         });
     }
-    for (const key of healthy) this.#partitionBackoff.recordSuccess(key);
+    this.#partitionBackoff.retain((key) => failed.has(key) || !indexByKey(requested).has(key));
     if (isMetadataStale) void this.#refresh();
     this.#scheduleLockCheck();
     this.#applyRecall(broker);

@@ -29,11 +29,12 @@ const INITIAL_EPOCH = 0;
 const FINAL_EPOCH = -1;
 /** Each record needs the key of its partition several times. */
 const topicIdNames = new WeakMap<Uint8Array, string>();
+const indexes = new WeakMap<readonly SharePartition[], ReadonlyMap<string, SharePartition>>();
 
 export class ShareSession {
   #epoch = INITIAL_EPOCH;
-  #partitions = new Map<string, SharePartition>();
-  #requested: Map<string, SharePartition> | undefined;
+  #partitions: ReadonlyMap<string, SharePartition> = new Map();
+  #requested: ReadonlyMap<string, SharePartition> | undefined;
 
   /** Whether the next request opens a new session. */
   get isNew(): boolean {
@@ -52,10 +53,11 @@ export class ShareSession {
    *   the session, so the request must also forget those that are not requested.
    */
   fetch(requested: readonly SharePartition[], acknowledged: readonly SharePartition[] = []): SessionRequest {
-    const next = byKey(requested);
+    const next = indexByKey(requested);
     this.#requested = next;
-    const added = [...next].flatMap(([key, partition]) => (this.#partitions.has(key) ? [] : [partition]));
-    const known = new Map([...this.#partitions, ...byKey(acknowledged)]);
+    const [before, after] = next === this.#partitions ? [[], []] : [this.#partitions, next];
+    const added = [...after].flatMap(([key, partition]) => (this.#partitions.has(key) ? [] : [partition]));
+    const known = new Map([...before, ...byKey(acknowledged)]);
     const forgotten = [...known].flatMap(([key, partition]) => (next.has(key) ? [] : [partition]));
     return { epoch: this.#epoch, added, forgotten };
   }
@@ -89,6 +91,13 @@ export function sharePartitionKey({ topicId, partition }: SharePartition): strin
   let name = topicIdNames.get(topicId);
   if (name === undefined) topicIdNames.set(topicId, (name = uuidToString(topicId)));
   return `${name}-${partition}`;
+}
+
+/** Returns the partitions by `sharePartitionKey`. It visits each array only once. */
+export function indexByKey(partitions: readonly SharePartition[]): ReadonlyMap<string, SharePartition> {
+  let index = indexes.get(partitions);
+  if (index === undefined) indexes.set(partitions, (index = byKey(partitions)));
+  return index;
 }
 
 function byKey(partitions: readonly SharePartition[]): Map<string, SharePartition> {
