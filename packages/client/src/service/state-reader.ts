@@ -35,6 +35,7 @@ export class StateReader {
   readonly #options: StateReaderOptions;
   readonly #timeoutMs: number;
   readonly #cursors: readonly PartitionCursor[];
+  readonly #byPartition: ReadonlyMap<number, PartitionCursor>;
   /** The fetch in flight, by broker id. It covers all partitions that the broker leads, so calls share it. */
   readonly #fetches = new Map<number, Promise<void>>();
   /** The monotonic time of each partition's latest progress. */
@@ -49,6 +50,7 @@ export class StateReader {
     this.#cursors = partitions.map(
       (partition) => new PartitionCursor({ topic, partition }, cluster.clock, options),
     );
+    this.#byPartition = new Map(this.#cursors.map((cursor) => [cursor.partition, cursor]));
   }
 
   /** Returns the offset after the last applied batch. */
@@ -137,7 +139,7 @@ export class StateReader {
   }
 
   #cursor(partition: number): PartitionCursor {
-    const cursor = this.#cursors.find((each) => each.partition === partition);
+    const cursor = this.#byPartition.get(partition);
     if (cursor !== undefined) return cursor;
     const message = 'the partition was added after the reader had started';
     throw clientError('INVALID_STATE', message, { topic: this.topic.name, partition });

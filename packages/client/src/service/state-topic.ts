@@ -139,10 +139,9 @@ export class StateTopic {
     if (topic !== undefined && !this.#isIdFixed) this.#id = topic.id;
     if (topic === undefined || isTopicRecreated(this.#id, topic.id))
       throw new StaleStateError('TOPIC_DELETED', 'the topic was deleted', { topic: name });
-    const led = topic.partitions.filter(
-      ({ partition, leader }) => leader >= 0 && partitions.includes(partition),
-    );
-    const offline = required.find((wanted) => !led.some(({ partition }) => partition === wanted));
+    const isLed = (partition: number): boolean => (topic.partitions[partition]?.leader ?? -1) >= 0;
+    const led = partitions.filter(isLed).map((partition) => topic.partitions[partition]!);
+    const offline = required.find((partition) => !isLed(partition));
     if (offline !== undefined || led.length === 0) throw this.#error(ErrorCode.LEADER_NOT_AVAILABLE, offline);
     const byLeader = Map.groupBy(led, ({ leader }) => leader);
     return Array.from(byLeader, ([id, infos]) => ({ id, partitions: infos, options }));
@@ -175,9 +174,10 @@ export class StateTopic {
       request,
       leader.options,
     );
+    const results = new Map(message.topics[0]?.partitions.map((each) => [each.partitionIndex, each]));
     const offsets = new Map<number, number>();
     for (const { partition } of leader.partitions) {
-      const result = message.topics[0]?.partitions.find(({ partitionIndex }) => partitionIndex === partition);
+      const result = results.get(partition);
       if (result?.errorCode !== ErrorCode.NONE)
         throw this.#error(result?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR, partition);
       offsets.set(partition, result.offset);
@@ -198,24 +198,23 @@ export class StateTopic {
     waitMs: number,
     onBatches: OnBatches,
   ): Promise<void> {
+    const infos = new Map(leader.partitions.map((info) => [info.partition, info]));
     const fetches = new Map<PartitionCursor, CursorFetch>();
     for (const cursor of cursors) {
-      const info = leader.partitions.find(({ partition }) => partition === cursor.partition);
+      const info = infos.get(cursor.partition);
       if (info !== undefined) fetches.set(cursor, cursor.nextFetch(info.leaderEpoch));
     }
     const { results, connection } = await this.#sendFetch(leader, fetches, waitMs);
-    const served = new Set(
-      results.flatMap((data) => (data.errorCode === ErrorCode.NONE ? data.partitionIndex : [])),
-    );
+    const byPartition = new Map(results.map((data) => [data.partitionIndex, data]));
     await this.#check(
       leader,
-      cursors.filter(({ partition }) => served.has(partition)),
+      cursors.filter(({ partition }) => byPartition.get(partition)?.errorCode === ErrorCode.NONE),
       connection,
     );
     const beforeStart: PartitionCursor[] = [];
     let failure: KafkaError | undefined;
     for (const [cursor, fetch] of fetches) {
-      const data = results.find(({ partitionIndex }) => partitionIndex === cursor.partition);
+      const data = byPartition.get(cursor.partition);
       // A broker that enforces a quota omits the partitions.
       if (data === undefined) failure ??= this.#error(ErrorCode.THROTTLING_QUOTA_EXCEEDED, cursor.partition);
       else if (data.errorCode === ErrorCode.NONE) onBatches(cursor, cursor.onFetched(fetch, data));
