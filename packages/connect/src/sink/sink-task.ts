@@ -527,10 +527,11 @@ export class SinkTask {
       this.#forgetStaleErrors();
       this.#updateStallReason();
       for (const pipeline of this.#pipelines.values())
-        pipeline.tick().then(
-          () => this.#clearRewindIfAdvanced(pipeline),
-          (error: unknown) => this.#onError(pipeline, error),
-        );
+        if (pipeline.bufferedPosition !== undefined)
+          pipeline.tick().then(
+            () => this.#clearRewindIfAdvanced(pipeline),
+            (error: unknown) => this.#onError(pipeline, error),
+          );
       void this.#committer.commitIfDue(this.#pipelines.values());
       if (!this.#abortController.signal.aborted) this.#scheduleTick();
     });

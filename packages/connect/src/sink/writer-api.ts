@@ -150,8 +150,8 @@ export interface PartitionWriter {
   ): Promise<void>;
   /**
    * Flushes the records that are due, or all records if `force` is true. Called after each put() and every
-   * second. After a RetriableError, flush() is called again, so throw that error only if the buffered records
-   * are still intact. Otherwise throw RewindError.
+   * second until all records are durable. After a RetriableError, flush() is called again, so throw that
+   * error only if the buffered records are still intact. Otherwise throw RewindError.
    *
    * @returns the offset before which the destination has every record
    */
