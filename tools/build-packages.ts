@@ -236,7 +236,13 @@ async function buildCli(directory: string): Promise<object> {
   );
   const external = Object.keys({ ...dependencies, ...optional });
   writeLicenses(directory, [
-    ...(await bundlePackage(root, 'cli', ['main', 'broker-process', 'console-process'], dist, external)),
+    ...(await bundlePackage(
+      root,
+      'cli',
+      ['main', 'broker-process', 'connect-process', 'console-process'],
+      dist,
+      external,
+    )),
     ...webInputs,
   ]);
   const file = join(dist, 'main.js');

@@ -64,6 +64,8 @@ const CLI_PROGRAMS = [
   ['packages/cli/src/serve/local-brokers.ts'],
   ['packages/cli/src/console/console-supervisor.ts'],
   ['packages/cli/src/console-process.ts'],
+  ['packages/cli/src/serve/connect/worker-process.ts'],
+  ['packages/cli/src/connect-process.ts'],
   ['packages/console/gen/main.ts'],
 ];
 

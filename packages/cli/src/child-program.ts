@@ -1,10 +1,12 @@
-// Shared code for the child processes of `moldau serve`: the console and, with --processes, the brokers.
-// The parent forks a program and talks to it over the IPC channel.
+// Shared code for the child processes of `moldau serve`: the console, the Connect worker and, with
+// --processes, the brokers. The parent forks a program and talks to it over the IPC channel.
 //
 // Invariants:
 // - Secrets reach a child through IPC, never through its command line.
 // - Sending to a process that has exited is not an error. The `close` or `disconnect` event reports the exit.
 import { type ChildProcess, type Serializable, spawn } from 'node:child_process';
+import { writeFile } from 'node:fs/promises';
+import { getPriority, setPriority } from 'node:os';
 import { fileURLToPath } from 'node:url';
 
 /** How long a child may outlive a parent that was killed. It is longer than a graceful exit takes. */
@@ -17,7 +19,7 @@ const WATCHDOG = `trap '' HUP INT TERM; read -r _; i=0
 while kill -0 "$1"; do [ $((i += 1)) -gt "$2" ] && { kill -KILL "$1"; exit; }; sleep 1; done`;
 
 /** Returns the file to fork. It is in the directory of this module, both in a checkout and in the bundle. */
-export function programPath(name: 'broker-process' | 'console-process'): string {
+export function programPath(name: 'broker-process' | 'connect-process' | 'console-process'): string {
   return fileURLToPath(new URL(`${name}.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url));
 }
 
@@ -53,4 +55,18 @@ export function sendToParent(message: unknown, onSent = (): void => {}): void {
 /** A terminal and systemd signal the whole process group, but the parent decides when a child stops. */
 export function ignoreStopSignals(): void {
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => {});
+}
+
+/** On Linux, a priority applies to one thread and those that it creates later, so call this immediately. */
+export function lowerPriority({ pid }: ChildProcess, niceness: number): void {
+  try {
+    if (pid !== undefined && niceness > 0) setPriority(pid, Math.min(getPriority() + niceness, 19));
+  } catch {
+    // A sandbox may deny the system call. The child still works.
+  }
+}
+
+/** When memory runs out, Linux should kill this child instead of the broker. Other systems lack the file. */
+export function preferForOomKill(): void {
+  writeFile('/proc/self/oom_score_adj', '1000', { flag: 'r+' }).catch(() => {});
 }

@@ -5,7 +5,6 @@
 // - It exits when the IPC channel closes, which also happens when the broker is killed.
 import { timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
-import { writeFile } from 'node:fs/promises';
 import { flushCompileCache } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
@@ -13,7 +12,7 @@ import { getRequestListener } from '@hono/node-server';
 import { createLogger } from '@moldau/client/logger';
 import { createConsole, type SessionStore } from '@moldau/console';
 import { type Dialer, formatAddress } from '@moldau/runtime';
-import { ignoreStopSignals, sendToParent } from './child-program.ts';
+import { ignoreStopSignals, preferForOomKill, sendToParent } from './child-program.ts';
 import { VERSION } from './version.ts';
 import { createDialer } from './console/console-dialer.ts';
 import {
@@ -117,5 +116,4 @@ process.on('message', (message: SupervisorMessage) => {
   else if (message.error === undefined) calls.get(message.id)?.resolve(message.value);
   else calls.get(message.id)?.reject(new Error(message.error));
 });
-// When memory runs out, Linux should kill the console instead of the broker. Other systems lack this file.
-writeFile('/proc/self/oom_score_adj', '1000', { flag: 'r+' }).catch(() => {});
+preferForOomKill();

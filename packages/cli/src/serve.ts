@@ -21,6 +21,7 @@ import {
   describeStartupError,
   type HostDeps,
 } from './serve/broker-host.ts';
+import { type ConnectPlan, planConnect } from './serve/connect/connect-options.ts';
 import {
   addHttpOptions,
   httpAddress,
@@ -182,7 +183,9 @@ async function serve(commandLine: ServeOptions): Promise<void> {
     return;
   }
   let start: (defaults: readonly string[]) => Promise<BrokerHost>;
+  let connectPlan: ConnectPlan;
   try {
+    connectPlan = planConnect(options, loaded.config, location.data);
     const securityDirectory = secureMode ? secureMode.directory : undefined;
     start = await prepareBrokers(options, { ...location, securityDirectory }, loaded, { clock, logger });
   } catch (error) {
@@ -200,7 +203,7 @@ async function serve(commandLine: ServeOptions): Promise<void> {
     if (options.adminPasswordFile !== undefined)
       await running.ensureUser('admin', options.adminPasswordFile, options.resetAdmin);
     await containerMode?.onStarted(running);
-    await http?.onStarted(running);
+    await http?.onStarted(running, connectPlan);
     if (secureMode && http?.registryUrl !== undefined) secureMode.onRegistryStarted(http.registryUrl);
   } catch (error) {
     logger.debug({ event: 'broker.startup_failed', err: error }, 'broker startup failed');
@@ -388,7 +391,9 @@ function stopOnSignal(running: BrokerHost, http: HttpService | undefined, logger
       );
       process.exit(1);
     }, SHUTDOWN_TIMEOUT_MS).unref();
-    const stopped = Promise.all([http?.drain(), running.stop()]).then(() => http?.close());
+    const stopped = Promise.resolve(http?.stopConnectors())
+      .then(() => Promise.all([http?.drain(), running.stop()]))
+      .then(() => http?.close());
     stopped.then(
       () => {
         logger.info({ event: 'broker.stopped', signal }, 'stopped');

@@ -11,7 +11,7 @@
 //   have no way to pin a directory from Node.js, so a short race remains there.
 
 import fs, { constants } from 'node:fs';
-import { type FileHandle, mkdir, open, readlink, rmdir } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, readlink, rmdir, statfs } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve, sep } from 'node:path';
 import { canonicalPath } from '@moldau/primitives/config';
@@ -35,6 +35,10 @@ export const DEFAULT_STAGING_DIRECTORY = join(tmpdir(), 'moldau-connect');
 const CAN_PIN = process.platform === 'linux';
 /** Linux's flag for opening a directory without permission to list it. Node.js does not export it. */
 const O_PATH = 0o10_000_000;
+/** The space that reserveDiskSpace() keeps free: this fraction of a disk, but at most this many bytes. */
+const RESERVE = { fraction: 0.05, maxBytes: 2 ** 31 };
+
+let reservesSpace = false;
 
 /**
  * Opens a file with the flags of open(2).
@@ -62,6 +66,27 @@ export async function readAllowedFile(path: string, allowed: AllowedPaths): Prom
   return await file.readFile();
 }
 
+/** Makes the sinks of this process wait before a disk is full, because a broker can use the same disk. */
+export function reserveDiskSpace(): void {
+  reservesSpace = true;
+}
+
+/** @throws DiskError `NO_SPACE` if writing to the file would use reserved space */
+export async function checkDiskSpace(path: string, bytes: number): Promise<void> {
+  if (!reservesSpace) return;
+  // If the directory is gone, the write or the rename reports that.
+  const space = await statfs(dirname(path)).catch(() => undefined);
+  if (space === undefined || space.blocks === 0) return;
+  const reserved = Math.min(space.blocks * space.bsize * RESERVE.fraction, RESERVE.maxBytes);
+  if (space.bavail * space.bsize - bytes >= reserved) return;
+  throw new DiskError(
+    'NO_SPACE',
+    path,
+    `Cannot write ${path}: the last ${Math.ceil(reserved / 2 ** 20)} MiB of the disk are reserved for the ` +
+      'broker. Free some space.',
+  );
+}
+
 /** The disk of an archive sink. Its methods throw ConnectorFailure for a path that is not allowed. */
 export interface ArchiveDisk extends Disk {
   /** Passes the content of a file to `use`, without reading it into memory. */
@@ -82,6 +107,14 @@ class UnconfinedDisk extends NodeDisk implements ArchiveDisk {
   }
 }
 
+class SpaceCheckedFile extends NodeFile {
+  override async write(buffers: readonly Uint8Array[], position: number): Promise<void> {
+    const bytes = buffers.reduce((sum, { length }) => sum + length, 0);
+    if (reservesSpace) await checkDiskSpace(this.path, bytes);
+    await super.write(buffers, position);
+  }
+}
+
 class ConfinedDisk implements ArchiveDisk {
   readonly #disk = new NodeDisk();
   readonly #roots: readonly string[];
@@ -96,7 +129,7 @@ class ConfinedDisk implements ArchiveDisk {
     const fd = await this.#change(this.#target(path), 'open', (pinned) =>
       diskCall<number>(path, 'open', (done) => fs.open(pinned, flags, done)),
     );
-    return new NodeFile(path, fd, mode === 'read' ? 'read' : 'write');
+    return new SpaceCheckedFile(path, fd, mode === 'read' ? 'read' : 'write');
   }
 
   async withBlob<T>(path: string, use: (content: Blob) => Promise<T>): Promise<T> {

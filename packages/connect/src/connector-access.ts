@@ -21,7 +21,7 @@ import {
   isAllowedPath,
   namePattern,
 } from '@moldau/primitives/config';
-import { type RawConfig, ConfigError } from './config/parse-config.ts';
+import { type DefaultRegistry, type RawConfig, ConfigError } from './config/parse-config.ts';
 import type { ConfigDef, ParsedConfig } from './config/config-def.ts';
 import type { SinkDefinition } from './connector.ts';
 
@@ -46,6 +46,9 @@ export interface Allowlists {
 }
 
 export interface ConnectorAccess {
+  /** True for the worker of `moldau serve`, which has no allowlist flags and no cloud credentials. */
+  readonly isBuiltIn?: boolean;
+  readonly registry?: DefaultRegistry | undefined;
   readonly providers: ConfigProviders;
   /** The local paths that connectors are allowed to use. Undefined allows every path. */
   readonly allowedPaths: readonly string[] | undefined;
@@ -131,6 +134,22 @@ export function workerAccess(
   };
 }
 
+/** Returns the access of the worker of `moldau serve`: one directory, and nothing else of the machine. */
+export function builtInAccess(
+  directory: string | undefined,
+  registry: DefaultRegistry | undefined,
+): ConnectorAccess {
+  const access = workerAccess({}, { paths: directory === undefined ? [] : [directory] }, []);
+  const reject: ConfigProvider = () => {
+    throw new ConfigProviderError(
+      "the built-in worker cannot read the broker's variables or secrets. Enter the value, or use the " +
+        'placeholder in moldau.yaml',
+    );
+  };
+  const providers = new Map(access.providers.keys().map((name) => [name, reject]));
+  return { ...access, providers, registry, isBuiltIn: true };
+}
+
 function withFlagHint(flag: string, provider: ConfigProvider): ConfigProvider {
   return (reference) => {
     try {
@@ -146,9 +165,14 @@ function withFlagHint(flag: string, provider: ConfigProvider): ConfigProvider {
 export function validateCredentialsEndpoint(
   sink: SinkDefinition,
   config: ParsedConfig<ConfigDef>,
-  { credentialOrigins }: ConnectorAccess,
+  { credentialOrigins, isBuiltIn }: ConnectorAccess,
 ): readonly string[] {
   const name = sink.workerCredentialsEndpoint?.(config);
+  if (name !== undefined && isBuiltIn === true)
+    return [
+      '"aws.access.key.id" is required, because the built-in worker cannot use the credentials of the ' +
+        'broker\'s machine. To use a role, run a separate worker with "moldau connect serve".',
+    ];
   const endpoint = name === undefined ? undefined : config[name];
   if (typeof endpoint !== 'string' || credentialOrigins === undefined) return [];
   if (credentialOrigins.includes(URL.parse(endpoint)?.origin ?? '')) return [];
@@ -166,8 +190,13 @@ export function validatePaths(
   definition: { readonly configDef: ConfigDef },
   config: ParsedConfig<ConfigDef>,
   raw: RawConfig,
-  { allowedPaths, protectedPaths }: ConnectorAccess,
+  { allowedPaths, protectedPaths, isBuiltIn }: ConnectorAccess,
 ): readonly string[] {
+  const builtInRemedy =
+    allowedPaths?.length === 0
+      ? 'Start the brokers with --connect-dir, and a directory that all of them share.'
+      : "Use a relative path, which is resolved in the broker's --connect-dir.";
+  const remedy = isBuiltIn === true ? builtInRemedy : 'Start the worker with --allow-path.';
   return Object.entries(definition.configDef).flatMap(([name, { localPaths }]) => {
     if (localPaths === undefined || raw[name] === undefined || config[name] === undefined) return [];
     return localPaths.extract(config[name]).flatMap((path) => {
@@ -176,7 +205,7 @@ export function validatePaths(
       // might use the path as given or the resolved path, so check both.
       const forms = [path, resolve(path)];
       if (allowedPaths !== undefined && !forms.every((form) => isAllowedPath(form, allowedPaths)))
-        return `"${name}" uses ${path}, which this worker does not allow. Start the worker with --allow-path.`;
+        return `"${name}" uses ${path}, which this worker does not allow. ${remedy}`;
       const plugin = localPaths.writes
         ? protectedPaths.find((item) => isAllowedPath(item, forms))
         : undefined;

@@ -68,6 +68,7 @@ interface PlannedConnector {
   readonly conversion: PlannedConversion;
   /** The local paths that the connector is allowed to use. Undefined allows every path. */
   readonly allowedPaths: readonly string[] | undefined;
+  readonly registry?: ConnectorAccess['registry'];
   /** Hides the values of placeholders in an error message, if the author of the config must not see them. */
   readonly maskValues: (message: string) => string;
 }
@@ -190,6 +191,7 @@ function planConnector(
     checkPaths,
     sharesKafkaCredentials: access.sharesKafkaCredentials,
     allowedPaths: access.allowedPaths,
+    registry: access.registry,
   };
   warnings.push(...checkRuntimeConfigs(definition.kind, raw, options, errors));
   const configDef: ConfigDef = {
@@ -232,6 +234,7 @@ function planConnector(
     maskValues: access.hidesResolvedValues
       ? createValueMask([...resolvedValues, ...listedValues])
       : maskListed,
+    registry: access.registry,
   } as PlannedSink | PlannedSource;
 }
 

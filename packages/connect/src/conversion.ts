@@ -119,14 +119,22 @@ function planConverter(
     );
     return () => undefined;
   }
-  const config = parseConfigSection(prefix, found, raw, options, errors);
+  const urlName = `${prefix}schema.registry.url`;
+  const lacksUrl = 'schema.registry.url' in found.configDef && (raw[urlName] ?? '') === '';
+  const registry = lacksUrl ? options.registry : undefined;
+  const completed = registry === undefined ? raw : { ...raw, [urlName]: registry.url };
+  const config = parseConfigSection(prefix, found, completed, options, errors);
+  if (registry !== undefined)
+    for (const key of Object.keys(raw))
+      if (key.startsWith(prefix) && raw[key] !== '' && /\.(?:auth|ssl|proxy)\./.test(key))
+        errors.push(`${options.connector}: "${key}" requires "${urlName}".`);
   const context = { part, selectedByClassName: name !== found.name, allowedPaths: options.allowedPaths };
   if (config['basic.auth.credentials.source'] === 'SASL_INHERIT' && options.sharesKafkaCredentials !== true)
     errors.push(
       `${options.connector}: "${prefix}basic.auth.credentials.source" cannot be SASL_INHERIT on a worker, because ` +
         "any user of the REST API could obtain the worker's password. Use USER_INFO.",
     );
-  return (clock, kafkaCredentials) => found.open(config, { ...context, clock, kafkaCredentials });
+  return (clock, kafkaCredentials) => found.open(config, { ...context, clock, kafkaCredentials, registry });
 }
 
 /** Returns the converter that has this name, or that replaces this Java class. */

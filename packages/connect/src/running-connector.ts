@@ -282,7 +282,7 @@ function describeFailure(error: unknown): string {
 }
 
 async function openSource(
-  { name, definition, common, config, conversion, allowedPaths, maskValues }: PlannedSource,
+  { name, definition, common, config, conversion, allowedPaths, maskValues, registry }: PlannedSource,
   { kafka, producer, offsets, transactionalIdPrefix, internalTopics, scope }: ConnectorDeps,
 ): Promise<RunningConnector> {
   const { clock, random } = kafka.cluster;
@@ -298,6 +298,7 @@ async function openSource(
     kafka,
     connector: name,
     transactionalId: toTransactionalId(transactionalIdPrefix, name),
+    registry,
     internalTopics,
     config: common,
     conversion: pipeline,

@@ -33,7 +33,7 @@ import { createRestApp, createRestAuthenticator } from './rest/rest-app.ts';
 import { createRoutes } from './rest/routes.ts';
 import { resolveClient } from './start-connectors.ts';
 import { errorMessage } from './sink/retry.ts';
-import { collectWorkerMetrics, CONNECT_METRICS } from './worker/worker-metrics.ts';
+import { collectWorkerMetrics, CONNECT_METRICS, MAX_METRIC_SERIES } from './worker/worker-metrics.ts';
 import { ConnectWorker, type WorkerOptions } from './worker/worker.ts';
 
 export interface ConnectWorkerOptions {
@@ -110,8 +110,6 @@ export interface RunningConnectWorker extends Service {
   close(): Promise<void>;
 }
 
-/** Enough for 10,000 tasks. */
-const MAX_METRIC_SERIES = 150_000;
 const DEFAULT_LISTEN = { host: '127.0.0.1', port: 8083 };
 
 const RULES: OptionRules<ConnectWorkerOptions> = {
@@ -278,7 +276,8 @@ function mountMetrics(
   return () => eventLoop.close();
 }
 
-function workerOptions(
+/** Applies the defaults. */
+export function workerOptions(
   options: ConnectWorkerOptions & { readonly logger: Logger },
   kafka: Kafka,
   worker: string,

@@ -23,6 +23,8 @@ export interface ConsoleOptions {
   readonly authorize?: (user: string | undefined, clientAddress: string) => string | undefined;
   /** The REST API of a Kafka Connect worker. The URL may contain `user:password@`. Default: none. */
   readonly connectUrl?: string | undefined;
+  /** True if `connectUrl` is the brokers' own worker, which gets each user's credentials. Default: false. */
+  readonly isConnectBuiltIn?: boolean;
   /** Default: the system clock. */
   readonly clock?: Clock;
   /** Rejects every request that would change something. Default: false. */

@@ -4,6 +4,21 @@
 /** The assignor of Connect workers. They subscribe to topics only to divide their tasks, and never commit. */
 export const CONNECT_ASSIGNOR = 'moldau-connect';
 
+/**
+ * The Kafka Connect version whose REST API a worker implements. Tools use it to detect features. It is
+ * also reported as the version of every plugin.
+ */
+export const CONNECT_API_VERSION = '4.3.1';
+
+/** The names of the Connect worker that `moldau serve` runs. They differ from those of separate workers. */
+export const BUILT_IN_CONNECT = {
+  group: 'moldau-connect',
+  configTopic: '__moldau_connect_configs',
+  statusTopic: '__moldau_connect_status',
+  /** This user bypasses ACLs. No other client can authenticate with its name. */
+  user: '__moldau_connect',
+} as const;
+
 interface Tagged {
   readonly unknownTaggedFields?: readonly { readonly tag: number }[] | undefined;
 }

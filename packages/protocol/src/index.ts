@@ -12,6 +12,8 @@
 
 export type { Codec } from './codec.ts';
 export {
+  BUILT_IN_CONNECT,
+  CONNECT_API_VERSION,
   CONNECT_ASSIGNOR,
   GROUP_STALLED_AFTER_MS,
   OVERRIDE_STATIC_PASSWORD,

@@ -55,6 +55,8 @@ export interface StorageContext {
    * Authenticates the processes of a cluster to each other. Undefined if the broker is not in cluster mode.
    */
   readonly membership: Membership | undefined;
+  /** The secret from which a single node derives the credentials of its Connect worker. */
+  readonly processSecret?: string | undefined;
   /**
    * A lasting secret that all processes of a cluster share. Undefined if the broker is not in cluster mode.
    */

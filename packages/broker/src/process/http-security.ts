@@ -1,5 +1,6 @@
 // Applies a broker's users, ACLs and certificates to the HTTP listener of `moldau serve`. The module is
 // loaded only if that listener needs authentication or TLS.
+import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import { AclOperation, CLUSTER_NAME, ResourceType } from '@moldau/protocol/acls';
 import { HttpAuthenticator } from '../security/sasl/http-authenticator.ts';
 import type { ReadUrl } from '../security/sasl/jwt-validator.ts';
@@ -25,8 +26,9 @@ export function createHttpSecurity({ context }: Broker, readUrl: ReadUrl): HttpS
   return {
     async authenticate(credentials, address) {
       const user = await authenticator.authenticate(credentials, address);
-      if (user === undefined) failures += 1;
-      return user;
+      if (user !== undefined && user !== BUILT_IN_CONNECT.user) return user;
+      failures += 1;
+      return undefined;
     },
   };
 }

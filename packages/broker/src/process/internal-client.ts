@@ -8,6 +8,7 @@
 import { type Address, type Clock, type Dialer, formatAddress, type Random } from '@moldau/runtime';
 import { createMemberDialer } from '../peers/authenticated-dial.ts';
 import { findPeerAddress } from './broker-addresses.ts';
+import type { ConnectAccess } from './children/connect-access.ts';
 import type { RunningBrokers } from './start-brokers.ts';
 
 /** The bootstrap address. The dialer replaces it with the address of a running broker. */
@@ -97,5 +98,28 @@ export function supervisorClientOptions(
     const target = address.host === BOOTSTRAP.host ? member.address : address;
     const credentials = { ...member, findLegacySecret: async () => (await describe()).legacySecret };
     return await createMemberDialer(dialer, credentials, random, clock).connect(target, open, signal);
+  });
+}
+
+/**
+ * Returns the options for the built-in Connect worker, which gets its own principal instead of the brokers'.
+ *
+ * @param describe is called for each connection, because secrets and certificates change
+ */
+export function workerClientOptions(
+  describe: () => Promise<ConnectAccess>,
+  createDialer: (tls: ConnectAccess['tls']) => Dialer,
+  random: Random,
+  clock: Clock,
+): InternalClientOptions {
+  return toOptions(async (address, open, signal) => {
+    const { localBrokers, tls, id, secret } = await describe();
+    const own = localBrokers.find(
+      ({ advertised }) =>
+        address.host === BOOTSTRAP.host || formatAddress(advertised) === formatAddress(address),
+    );
+    const credentials = { id, secret, findLegacySecret: async () => undefined };
+    const dialer = createMemberDialer(createDialer(tls), credentials, random, clock);
+    return await dialer.connect(own?.bound ?? address, open, signal);
   });
 }

@@ -140,6 +140,7 @@ export class ProcessHealth {
       backup: this.#backup(),
       isFenced: isFrozen(metadata.image),
       registryError: this.#services().registryError,
+      connectError: this.#services().connectError,
     });
   }
 

@@ -119,6 +119,8 @@ export interface StartOptions {
   readonly verifiesFetches?: boolean;
   /** The program's version, which the console shows. */
   readonly version?: string;
+  /** The secret from which a single node derives the credentials of its Connect worker. */
+  readonly processSecret?: string | undefined;
   /**
    * Called for the first batch that needs schema validation. `stop` closes the validator. Without this
    * function, such batches are handled as if the schema registry were unavailable.
@@ -389,7 +391,15 @@ function createBatchWorkers(
 }
 
 function createProcessContext(
-  { runtime, config, logger, loadSchemaValidator, loadScheduler, verifiesFetches = false }: StartOptions,
+  {
+    runtime,
+    config,
+    logger,
+    loadSchemaValidator,
+    loadScheduler,
+    processSecret,
+    verifiesFetches = false,
+  }: StartOptions,
   storage: Storage,
   memoryBudget: MemoryBudget,
   metrics: BrokerMetrics,
@@ -414,6 +424,7 @@ function createProcessContext(
   const shared: ProcessContext = {
     ...storage,
     random: runtime.random,
+    processSecret,
     logger,
     metrics,
     requestMetrics: new RequestMetrics(),

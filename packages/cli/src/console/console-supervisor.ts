@@ -6,19 +6,17 @@
 // Invariants:
 // - The child runs only between a request and IDLE_TIMEOUT_MS without requests. A request restarts a dead
 //   one.
-// - Bodies are streamed with backpressure, and a client's disconnect reaches the child.
 // - Secrets reach the child through IPC, never through its command line or environment.
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import type { Agent, IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
-import { getPriority, setPriority } from 'node:os';
-import { pipeline } from 'node:stream';
+import type { Agent, IncomingMessage, ServerResponse } from 'node:http';
 import type { BrokerAccess } from '@moldau/broker/console-access';
 import type { Logger } from '@moldau/broker/logger';
 import type { ConsoleOptions, SessionStore } from '@moldau/console';
 import { HttpError } from '@moldau/http';
 import type { Clock, Timer } from '@moldau/runtime';
-import { killIfOrphaned, programPath, sendToChild } from '../child-program.ts';
+import { killIfOrphaned, lowerPriority, programPath, sendToChild } from '../child-program.ts';
+import { relayRequest } from '../serve/relay-request.ts';
 
 export const TOKEN_HEADER = 'x-moldau-token';
 export const ADDRESS_HEADER = 'x-moldau-client-address';
@@ -37,7 +35,6 @@ const MAX_IDLE_SOCKETS = 16;
 const PRIVATE_VARIABLE = /^(?:AWS_|PG|KAFKA_|MOLDAU_|NODE_OPTIONS$)/;
 /** Half the interval at which brokers reload their certificates. */
 const RELOAD_ACCESS_MS = 5000;
-const HOP_BY_HOP_HEADER = /^(?:connection|keep-alive|transfer-encoding|te|trailer|upgrade|expect)$/;
 
 export interface ConsoleSetup {
   readonly access: BrokerAccess;
@@ -96,9 +93,6 @@ interface Child {
 const http = process.getBuiltinModule('node:http');
 const unavailable = (): HttpError => new HttpError(503, 'The console is restarting. Retry in a moment.');
 
-const withoutHopByHop = (headers: IncomingHttpHeaders): IncomingHttpHeaders =>
-  Object.fromEntries(Object.entries(headers).filter(([name]) => !HOP_BY_HOP_HEADER.test(name)));
-
 export class ConsoleSupervisor {
   readonly #options: SupervisorOptions;
   #child: Child | undefined;
@@ -121,12 +115,13 @@ export class ConsoleSupervisor {
       if (users !== child.hostRestrictedUsers) send(child.process, { type: 'host-restricted', users });
       child.hostRestrictedUsers = users;
       const headers = {
-        ...withoutHopByHop(request.headers),
+        ...request.headers,
         ...(this.#options.tls ? { 'x-forwarded-proto': 'https' } : {}),
         [TOKEN_HEADER]: child.token,
         [ADDRESS_HEADER]: clientAddress,
       };
-      if (!request.socket.destroyed) await relay(request, response, { port, headers, agent: child.agent });
+      if (!request.socket.destroyed)
+        await relayRequest(request, response, { port, headers, agent: child.agent, unavailable });
     } finally {
       if (--this.#requests === 0)
         this.#idleTimer = this.#options.clock.setTimer(IDLE_TIMEOUT_MS, () => this.#stop());
@@ -239,46 +234,4 @@ export class ConsoleSupervisor {
       else child.process.kill('SIGKILL');
     });
   }
-}
-
-/** On Linux, a priority applies to one thread and those that it creates later, so call this immediately. */
-function lowerPriority({ pid }: ChildProcess, niceness: number): void {
-  try {
-    if (pid !== undefined && niceness > 0) setPriority(pid, Math.min(getPriority() + niceness, 19));
-  } catch {
-    // A sandbox may deny the system call. The console still works.
-  }
-}
-
-/** Resolves when the response has ended or the client has disconnected. */
-function relay(
-  request: IncomingMessage,
-  response: ServerResponse,
-  {
-    port,
-    headers,
-    agent,
-  }: { readonly port: number; readonly headers: IncomingHttpHeaders; readonly agent: Agent },
-): Promise<void> {
-  const { method, url: path } = request;
-  // Without this header, Node.js sends the body of a GET unframed, and the child reads it as a request.
-  if (request.headers['transfer-encoding'] !== undefined) headers['transfer-encoding'] = 'chunked';
-  return new Promise((resolve, reject) => {
-    const upstream = http.request({ host: '127.0.0.1', port, method, path, headers, agent }, (reply) => {
-      response.writeHead(reply.statusCode!, withoutHopByHop(reply.headers));
-      // A stream may send its first event much later.
-      if (reply.headers['content-length'] === undefined) response.flushHeaders();
-      pipeline(reply, response, () => resolve());
-    });
-    upstream.on('error', () => {
-      // Discard the rest of the body, so that the client can finish sending and read the response.
-      request.unpipe(upstream).resume();
-      if (!response.headersSent) reject(unavailable());
-    });
-    response.once('close', () => {
-      if (!response.writableFinished || !upstream.writableEnded) upstream.destroy();
-      resolve();
-    });
-    request.pipe(upstream);
-  });
 }

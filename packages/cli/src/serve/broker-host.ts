@@ -3,9 +3,11 @@
 //
 // Invariant: a BrokerSpec, and the arguments and results of BrokerOperations, are plain data, because they
 // can cross an IPC channel.
+import { totalmem } from 'node:os';
 import type { StartupUserOutcome } from '@moldau/broker';
 import type { ClusterStorageOptions } from '@moldau/broker/cluster-engine';
 import type { BrokerConfig } from '@moldau/broker/config';
+import type { ConnectAccess, ConnectState } from '@moldau/broker/connect-access';
 import type { BrokerAccess, UserAccess } from '@moldau/broker/console-access';
 import type { HealthReport, ServiceFacts } from '@moldau/broker/health';
 import type { InternalClientOptions, MemberAccess } from '@moldau/broker/internal-client';
@@ -98,6 +100,12 @@ export interface BrokerOperations {
   logOutOfConsole(user: string, session: Revocable): Promise<void>;
   /** Lists the users that have an ACL for a specific host. */
   hostRestrictedUsers(): Promise<readonly string[]>;
+  describeConnectState(): Promise<ConnectState>;
+  describeConnectAccess(): Promise<ConnectAccess>;
+  canUseConnectors(
+    client: { readonly principal: string; readonly clientHost: string },
+    operation: 'describe' | 'alter',
+  ): Promise<boolean>;
   /** Requires the cluster engine. */
   describeMemberAccess(): Promise<MemberAccess>;
   /** Resolves to undefined if the ACLs still have this version. */
@@ -126,4 +134,9 @@ export function describeStartupError(error: NodeJS.ErrnoException): string {
   if (error.code === 'EADDRINUSE')
     return `${error.message}. Another process is using this port. Stop it, or choose another port with --listen.`;
   return error.message;
+}
+
+/** Returns the memory of the machine, or the limit of the container if that is lower. */
+export function availableMemoryBytes(): number {
+  return Math.min(totalmem(), process.constrainedMemory() || Infinity);
 }

@@ -3,14 +3,13 @@
 // Invariants:
 // - The broker's process never loads the console or the client. It loads the supervisor at the first request.
 // - Unless users log in, the console is served only on loopback or with `--console-allow anonymous`.
-import { totalmem } from 'node:os';
 import { type BrokerConfig, chooseConsoleListener } from '@moldau/broker/config';
 import type { HttpListener, NodeHandler } from '@moldau/http';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collectList } from '../command/option-values.ts';
 import { connectUrlOption } from '../console/connect-url-option.ts';
 import type { ConsoleSetup, ConsoleSupervisor } from '../console/console-supervisor.ts';
-import type { BrokerHost, HostDeps } from './broker-host.ts';
+import { availableMemoryBytes, type BrokerHost, type HostDeps } from './broker-host.ts';
 
 const MAX_HEAP_MEGABYTES = 1024;
 const MIN_HEAP_MEGABYTES = 96;
@@ -59,6 +58,8 @@ const NO_CONSOLE: ConsoleService = { url: undefined, close: () => {} };
 interface ConsoleDeps extends HostDeps {
   /** Resolves to a URL at which the console's process reaches the built-in schema registry. */
   readonly openRegistry: () => Promise<string>;
+  /** The same for the built-in Connect worker. Resolves to undefined if it is off. */
+  readonly openConnect: () => Promise<string | undefined>;
 }
 
 /** @throws Error if single sign-on is configured but cannot work */
@@ -66,7 +67,7 @@ export function mountConsole(
   listener: HttpListener,
   running: BrokerHost,
   flags: ConsoleFlags,
-  { clock, logger, openRegistry }: ConsoleDeps,
+  { clock, logger, openRegistry, openConnect }: ConsoleDeps,
 ): ConsoleService {
   if (flags.console === 'off') return NO_CONSOLE;
   const config = running.config.console;
@@ -93,7 +94,8 @@ export function mountConsole(
         options: {
           readOnly: flags.console === 'read-only',
           schemaRegistry: await chooseRegistry(running.config, openRegistry),
-          connectUrl: flags.connectUrl,
+          connectUrl: flags.connectUrl ?? (await openConnect()),
+          isConnectBuiltIn: flags.connectUrl === undefined,
         },
       }),
       reloadAccess: consoleListener?.tls && (() => running.describeConsoleAccess()),
@@ -125,7 +127,7 @@ async function chooseRegistry(
 }
 
 function heapMegabytes(): number {
-  const megabytes = Math.min(totalmem(), process.constrainedMemory() || Infinity) / 2 ** 20;
+  const megabytes = availableMemoryBytes() / 2 ** 20;
   return Math.round(Math.min(Math.max(megabytes * HEAP_FRACTION, MIN_HEAP_MEGABYTES), MAX_HEAP_MEGABYTES));
 }
 

@@ -1,6 +1,5 @@
 // The HTTP listener of `moldau serve`: its flags, and the apps that are mounted on it. The schema registry's
-// own listener has the same TLS and authentication. The console reaches the registry through a third listener
-// on loopback, which is opened when the console first starts.
+// own listener has the same TLS and authentication. Child processes use further listeners on loopback.
 //
 // Invariants:
 // - The listener is bound before recovery starts, so that the probes get a response during a long recovery.
@@ -15,6 +14,9 @@ import type { Address, Clock } from '@moldau/runtime';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collectHostNames, tryParseAddress } from '../command/option-values.ts';
 import type { BrokerHost } from './broker-host.ts';
+import { addConnectOptions, type ConnectFlags, type ConnectPlan } from './connect/connect-options.ts';
+import { CONNECT_PREFIX, type ConnectService, startConnectService } from './connect/connect-service.ts';
+import { LoopbackListeners } from './loopback-listeners.ts';
 import { loadMetricsApp } from './metrics-service.ts';
 import {
   addHttpTlsOptions,
@@ -40,7 +42,7 @@ import {
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
 
-export interface HttpOptions extends HttpTlsOptions, ConsoleFlags, RegistryFlags {
+export interface HttpOptions extends HttpTlsOptions, ConsoleFlags, RegistryFlags, ConnectFlags {
   readonly http?: Address | 'off';
   readonly httpAllowHost?: readonly string[];
 }
@@ -53,7 +55,9 @@ export interface HttpService {
   /** Undefined until `onStarted()`, and if the schema registry is not served. */
   readonly registryUrl: string | undefined;
   /** Mounts the apps. Call it once the brokers are running. */
-  onStarted(running: BrokerHost): Promise<void>;
+  onStarted(running: BrokerHost, connectPlan: ConnectPlan): Promise<void>;
+  /** Call it before the brokers stop and before `drain()`, so that the connectors can flush and commit. */
+  stopConnectors(): Promise<void>;
   /** Makes /readyz fail, ends streaming responses and closes the schema registry. */
   drain(): Promise<void>;
   close(): Promise<void>;
@@ -72,6 +76,7 @@ export async function startHttpService(
   const [address, ownAddress] = [httpAddress(options), registryAddress(options)];
   if (address === undefined && ownAddress === undefined) return undefined;
   let registry: RegistryService | undefined;
+  let connect: ConnectService | undefined;
   let brokers: BrokerHost | undefined;
   let webConsole: ConsoleService | undefined;
   const sasl = config.listeners.find((listener) => listener.sasl !== undefined)?.sasl;
@@ -105,28 +110,16 @@ export async function startHttpService(
       address: ownAddress,
       maxConnections: maxRegistryConnections(),
     }).catch(explainListenError("the schema registry's listener", '--schema-registry')));
-  let loopback: Promise<HttpListener> | undefined;
+  const loopbacks = new LoopbackListeners(common);
   // The console has only its users' passwords and tokens. The other listeners may require a client
   // certificate, or have a certificate that the console cannot verify.
-  const openRegistry = async (): Promise<string> => {
-    loopback ??= HttpListener.listen({
-      ...common,
-      address: { host: '127.0.0.1', port: 0 },
-      secureContext: undefined,
-      authenticator: saslAuthenticator,
-      requiresClientCertificate: false,
-    }).then(
-      (opened) => {
-        registry!.mountAt(opened);
-        return opened;
-      },
-      (error: unknown) => {
-        loopback = undefined;
-        throw error;
-      },
-    );
-    return (await loopback).url;
-  };
+  const openRegistry = loopbacks.forUsers(saslAuthenticator, (opened) => {
+    if (config.schemaRegistry.enabled) registry!.mountAt(opened);
+    connect!.mountAt(opened);
+  });
+  const openConnect = async () =>
+    connect!.isEnabled ? `${await openRegistry()}${CONNECT_PREFIX}` : undefined;
+  const openWorkerRegistry = loopbacks.forWorker((opened) => registry!.mountAt(opened));
   return {
     brokerDefaults: config.schemaRegistry.enabled ? [toAdvertisedConfig({ shared: listener, own })] : [],
     get consoleUrl() {
@@ -135,19 +128,26 @@ export async function startHttpService(
     get registryUrl() {
       return registry?.url;
     },
-    async onStarted(running) {
+    async onStarted(running, connectPlan) {
       running.watchServices(() => ({
         httpValidUntilMs: certificates?.validUntilMs,
         registryError: registry?.findProblem(),
+        connectError: connect?.findProblem(),
       }));
       registry = mountRegistry({ shared: listener, own }, running, { clock, logger });
       if (listener !== undefined) {
         mountMonitoring(listener, running, clock);
-        webConsole = mountConsole(listener, running, options, { clock, logger, openRegistry });
+        connect = await startConnectService(listener, running, connectPlan, {
+          clock,
+          logger,
+          openRegistry: async () => (config.schemaRegistry.enabled ? openWorkerRegistry() : undefined),
+        });
+        webConsole = mountConsole(listener, running, options, { clock, logger, openRegistry, openConnect });
       }
       brokers = running;
       if (webConsole?.url !== undefined) await running.recordHistory();
     },
+    stopConnectors: async () => connect?.close(),
     async drain() {
       listener?.drain();
       own?.drain();
@@ -156,7 +156,7 @@ export async function startHttpService(
     },
     async close() {
       certificates?.close();
-      await Promise.all([listener?.close(), own?.close(), (await loopback?.catch(() => {}))?.close()]);
+      await Promise.all([listener?.close(), own?.close(), loopbacks.close()]);
     },
   };
 }
@@ -166,8 +166,8 @@ export function addHttpOptions(command: Command): void {
     .addOption(
       new Option(
         '--http <host:port>',
-        'address for the console, the schema registry, health checks and metrics, or "off" (default: ' +
-          '127.0.0.1:9080, or a free port if that port is in use)',
+        'address for the console, the schema registry, connectors, health checks and metrics, or "off" ' +
+          '(default: 127.0.0.1:9080, or a free port if that port is in use)',
       )
         .env('MOLDAU_HTTP')
         .argParser(parseHttpAddress),
@@ -180,6 +180,7 @@ export function addHttpOptions(command: Command): void {
   addHttpTlsOptions(command);
   addConsoleOptions(command);
   addRegistryOptions(command);
+  addConnectOptions(command);
 }
 
 /** Returns the address that the listener binds first, or undefined for `--http off`. */

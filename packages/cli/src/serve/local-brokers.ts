@@ -4,6 +4,7 @@
 // mirrors, the backup and the console, are loaded only if they are used.
 import { ensureUser, type RunningBrokers, startBrokers } from '@moldau/broker';
 import type { BrokerConfig } from '@moldau/broker/config';
+import { canUseConnectors, describeConnectAccess, describeConnectState } from '@moldau/broker/connect-access';
 import type { ConsoleAccess } from '@moldau/broker/console-access';
 import { NodeNetwork, NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk, openFileLimit, readUrl } from '@moldau/runtime/node/files';
@@ -34,11 +35,12 @@ export async function prepareLocalBrokers(
     const engine = cluster === undefined ? 'local' : 'cluster';
     tuneGarbageCollection(engine);
     let started: RunningBrokers | undefined = undefined;
+    const random = new NodeRandom();
     const running = await startBrokers({
       ...options,
       runtime: {
         clock,
-        random: new NodeRandom(),
+        random,
         disk: new NodeDisk(),
         network: new NodeNetwork(),
         readUrl,
@@ -48,6 +50,7 @@ export async function prepareLocalBrokers(
       storage,
       startBackup,
       version: VERSION,
+      processSecret: Buffer.from(random.bytes(32)).toString('hex'),
       config,
       logger,
       async loadSchemaValidator(workerThreads) {
@@ -140,6 +143,9 @@ async function createHost(running: RunningBrokers): Promise<LocalBrokers> {
     describeConsoleUser: async (user) => (await loadConsoleAccess()).describeUser(user),
     logOutOfConsole: async (user, session) => (await loadConsoleAccess()).logOut(user, session),
     hostRestrictedUsers: async () => (await loadConsoleAccess()).hostRestrictedUsers(),
+    describeConnectState: async () => describeConnectState(first.context),
+    describeConnectAccess: () => describeConnectAccess(running),
+    canUseConnectors: async (client, operation) => canUseConnectors(first.context, client, operation),
     describeMemberAccess: async () => (await loadInternalClient()).describeMemberAccess(running),
     async describeAcls(knownVersion) {
       const { acls } = metadata.image;

@@ -7,6 +7,7 @@
 //   serves them too. An operator can expose that listener for metrics alone.
 import type { BrokerConfig } from '@moldau/broker/config';
 import { HttpError, type HttpListener, isLoopback, type MountOptions } from '@moldau/http';
+import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import type { RegistryServer } from '@moldau/registry/server';
 import type { Address } from '@moldau/runtime';
 import { openFileLimit } from '@moldau/runtime/node/files';
@@ -92,12 +93,13 @@ export function mountRegistry(
     const { RegistryServer } = await import('@moldau/registry/server');
     const { config } = running;
     const { connection, acls, audit, isFormerPrimary } = await running.openRegistryAccess();
+    const superUsers = new Set([...config.superUsers, `User:${BUILT_IN_CONNECT.user}`]);
     opened = new RegistryServer({
       connection,
       isFormerPrimary,
       topic: config.schemaRegistry.topic,
       // As in the broker, changes are audited only if there is an authorizer.
-      ...(config.authorizerEnabled && { authorization: { ...config, acls }, audit }),
+      ...(config.authorizerEnabled && { authorization: { ...config, superUsers, acls }, audit }),
       receiptSecret: config.tokens.secretKey ?? undefined,
       clock,
       logger,
@@ -142,7 +144,7 @@ function findRejection(listener: HttpListener, { config, addresses }: BrokerHost
 }
 
 /** @param addresses the bound addresses of the first listener */
-function isBrokerExposed({ listeners }: BrokerConfig, addresses: readonly Address[]): boolean {
+export function isBrokerExposed({ listeners }: BrokerConfig, addresses: readonly Address[]): boolean {
   const others = listeners.slice(1).flatMap(({ address }) => address ?? []);
   return [...addresses, ...others].some(({ host }) => host !== 'localhost' && !isLoopback(host));
 }

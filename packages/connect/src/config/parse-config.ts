@@ -46,6 +46,13 @@ export interface ValidationOptions {
   readonly allowedPaths?: readonly string[] | undefined;
   /** Whether a converter may send the Kafka client's credentials to its schema registry. Default: false. */
   readonly sharesKafkaCredentials?: boolean;
+  readonly registry?: DefaultRegistry | undefined;
+}
+
+/** The cluster's own schema registry. A converter without `schema.registry.url` uses it. */
+export interface DefaultRegistry {
+  readonly url: string;
+  readonly auth: { readonly token: string };
 }
 
 /**

@@ -8,7 +8,7 @@ import { Mutex } from '@moldau/primitives';
 import { canonicalPath } from '@moldau/primitives/config';
 import { syncDirectoryIfPossible } from '@moldau/runtime';
 import { DataError } from '@moldau/schemas/data/data-error';
-import { type AllowedPaths, createArchiveDisk, openAllowedFile } from '../allowed-files.ts';
+import { type AllowedPaths, checkDiskSpace, createArchiveDisk, openAllowedFile } from '../allowed-files.ts';
 import { rethrowClassified } from '../archive/file-store.ts';
 import { textLine } from '../archive/line-format.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
@@ -66,6 +66,7 @@ async function appendLines(
   allowedPaths: AllowedPaths,
   syncName: (isEmpty: boolean) => Promise<void>,
 ): Promise<void> {
+  await checkDiskSpace(path, bytes.length).catch(rethrowClassified);
   try {
     await using file = await openAllowedFile(path, APPEND, allowedPaths);
     const before = await file.stat();

@@ -11,6 +11,7 @@
 import type { Clock } from '@moldau/runtime';
 import type { KafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
 import type { Data } from '@moldau/schemas/data/schema';
+import type { DefaultRegistry } from '../config/parse-config.ts';
 import type { ConfigDef, ParsedConfig } from '../config/config-def.ts';
 import type { ConfigSection } from '../config/parse-config.ts';
 import { RetriableError } from '../connector.ts';
@@ -41,6 +42,8 @@ export interface ConverterContext {
   readonly clock: Clock;
   /** The paths from which the converter may read keystores. Default: all. */
   readonly allowedPaths?: readonly string[] | undefined;
+  /** Set if the config names no registry. */
+  readonly registry?: DefaultRegistry | undefined;
   /** The credentials of the Kafka client. Only `SASL_INHERIT` uses them. */
   readonly kafkaCredentials?: KafkaCredentials | undefined;
 }

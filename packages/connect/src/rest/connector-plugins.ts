@@ -3,6 +3,7 @@
 
 import { hasPlaceholder } from '@moldau/primitives/config';
 import { toDisplayText } from '@moldau/schemas/data/json';
+import { CONNECT_API_VERSION } from '@moldau/protocol';
 import { type ConfigDef, type ConfigKey, nonEmptyString } from '../config/config-def.ts';
 import { ConfigError, type RawConfig, toConfigString } from '../config/parse-config.ts';
 import { getConfigDef } from '../connector-plan.ts';
@@ -14,7 +15,6 @@ import { verifySink } from '../sink/verify-sink.ts';
 import { verifySource } from '../source/source-calls.ts';
 import { PREDICATES, TRANSFORMS } from '../transforms/transform-chain.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
-import { KAFKA_VERSION } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
 import { withStoredSecrets } from './stored-secrets.ts';
 
@@ -97,7 +97,7 @@ export class ConnectorPlugins {
     const connectors = [...this.#worker.options.plugins, ...CONNECTORS];
     const all = connectors.map(({ name, kind }) => ({ class: name, type: kind as string }));
     if (!connectorsOnly) all.push(...OTHER_PLUGINS);
-    return all.map(({ class: name, type }) => ({ class: name, type, version: KAFKA_VERSION }));
+    return all.map(({ class: name, type }) => ({ class: name, type, version: CONNECT_API_VERSION }));
   }
 
   /**

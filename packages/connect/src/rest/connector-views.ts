@@ -1,18 +1,13 @@
 // Builds the REST responses that describe connectors and tasks, in Kafka Connect's format. Secrets are
 // masked.
 
+import { CONNECT_API_VERSION } from '@moldau/protocol';
 import { findRegisteredConnector } from '../connector-registry.ts';
 import { maskConnectorConfig } from '../secrets.ts';
 import type { ConnectorConfig, RestartRequest, StoredConnector } from '../worker/config-store.ts';
 import type { StoredState } from '../worker/status-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import { RestError } from './rest-error.ts';
-
-/**
- * The Kafka Connect version whose REST API this worker implements. Tools use it to detect features. It is
- * also reported as the version of every plugin.
- */
-export const KAFKA_VERSION = '4.3.1';
 
 export class ConnectorViews {
   readonly #worker: ConnectWorker;
@@ -100,7 +95,7 @@ function stateView({ state, worker_id, trace, condition, warning, capture }: Sto
   return {
     state,
     worker_id,
-    version: KAFKA_VERSION,
+    version: CONNECT_API_VERSION,
     ...(trace === null ? {} : { trace }),
     condition: condition === undefined ? undefined : 'stalled',
     warning,

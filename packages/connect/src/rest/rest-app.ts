@@ -33,10 +33,11 @@ export interface RestAppOptions {
   readonly credentials: RestCredentials | undefined;
 }
 
+/** @param options how to reach the leader. If undefined, this worker applies every change itself. */
 export function createRestApp(
   worker: ConnectWorker,
   routes: readonly Route[],
-  options: RestAppOptions,
+  options: RestAppOptions | undefined,
 ): HttpApp {
   const dispatcher = new RestDispatcher(worker, options);
   const app = new Hono<HttpEnv>({ getPath: ({ url }) => toRoutePath(url) });
@@ -78,10 +79,10 @@ function toRoutePath(url: string): string {
 
 class RestDispatcher {
   readonly #worker: ConnectWorker;
-  readonly #options: RestAppOptions;
+  readonly #options: RestAppOptions | undefined;
   readonly #changeMutex = new Mutex();
 
-  constructor(worker: ConnectWorker, options: RestAppOptions) {
+  constructor(worker: ConnectWorker, options: RestAppOptions | undefined) {
     this.#worker = worker;
     this.#options = options;
   }
@@ -91,7 +92,9 @@ class RestDispatcher {
     const text = await request.text();
     if (text !== '' && !/^application\/json\b/.test(request.header('content-type') ?? ''))
       throw new RestError(415, 'HTTP 415 Unsupported Media Type');
-    if (route.leaderOnly === true && !(await this.#worker.isLeader()))
+    // Another worker can have applied the previous change.
+    if (route.leaderOnly === true && this.#options === undefined) await this.#worker.refreshConfigs();
+    else if (route.leaderOnly === true && !(await this.#worker.isLeader()))
       return this.#forward(route.method, url, text);
     const respond = (): RestResponse | Promise<RestResponse> =>
       route.handle({
@@ -127,7 +130,7 @@ class RestDispatcher {
     let response: Response;
     let text: string;
     try {
-      const { scheme, credentials } = this.#options;
+      const { scheme, credentials } = this.#options!;
       response = await fetch(`${scheme}://${leader}${url.pathname}${url.search}`, {
         method,
         headers: {

@@ -4,13 +4,14 @@
 // such requests to the leader.
 
 import { isObject, toDisplayText } from '@moldau/schemas/data/json';
+import { CONNECT_API_VERSION } from '@moldau/protocol';
 import type { RawConfig } from '../config/parse-config.ts';
 import { loggerRecord, type TargetState } from '../worker/config-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import { ConnectorChanges } from './connector-changes.ts';
 import { ConnectorOffsets } from './connector-offsets.ts';
 import { ConnectorPlugins } from './connector-plugins.ts';
-import { ConnectorViews, KAFKA_VERSION } from './connector-views.ts';
+import { ConnectorViews } from './connector-views.ts';
 import { type Level, LEVELS, type Loggers } from './loggers.ts';
 import { RestError } from './rest-error.ts';
 
@@ -52,7 +53,7 @@ export function createRoutes(
     {
       method: 'GET',
       path: '/',
-      handle: () => ok({ version: KAFKA_VERSION, commit: 'moldau', kafka_cluster_id: clusterId }),
+      handle: () => ok({ version: CONNECT_API_VERSION, commit: 'moldau', kafka_cluster_id: clusterId }),
     },
     {
       method: 'GET',

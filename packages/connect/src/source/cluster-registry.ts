@@ -15,6 +15,7 @@ import {
 } from '@moldau/schemas/client/registry-client';
 import { RegistryConnection } from '@moldau/schemas/client/registry-connection';
 import { isPlainObject } from '@moldau/schemas/data/schema';
+import type { DefaultRegistry } from '../config/parse-config.ts';
 import { isRejection } from '../sink/retry.ts';
 
 const CONFIG = 'moldau.schema.registry.advertised.urls';
@@ -29,6 +30,8 @@ export interface ClusterFacts {
   /** The value of the broker's config. Undefined if it is unknown. */
   readonly advertised: string | undefined;
   readonly credentials: KafkaCredentials;
+  /** The built-in worker gets this from its broker, and needs no search. */
+  readonly registry?: DefaultRegistry | undefined;
 }
 
 interface Identity {
@@ -55,7 +58,11 @@ export class ClusterRegistry {
   }
 
   /** @throws KafkaError */
-  static async find({ admin, cluster }: Kafka, signal: AbortSignal): Promise<ClusterRegistry> {
+  static async find(
+    { admin, cluster }: Kafka,
+    signal: AbortSignal,
+    registry: DefaultRegistry | undefined,
+  ): Promise<ClusterRegistry> {
     const { brokers, clusterId } = await admin.cluster.describe({ signal });
     const configs = await admin.configs
       .describe({ type: 'broker', name: String(brokers[0]!.id) }, { signal, names: [CONFIG] })
@@ -68,6 +75,7 @@ export class ClusterRegistry {
       brokerHosts: brokers.map(({ host }) => host),
       advertised: configs?.get(CONFIG)?.value ?? undefined,
       credentials: cluster.credentials(),
+      registry,
     });
   }
 
@@ -81,6 +89,7 @@ export class ClusterRegistry {
   }
 
   async #probe(): Promise<RegistryClient> {
+    if (this.#facts.registry !== undefined) return new RegistryClient(this.#facts.registry);
     let failure = new RegistryError('ACCESS_DENIED', `No address in ${CONFIG} serves the source's cluster`);
     for (const url of this.urls)
       try {

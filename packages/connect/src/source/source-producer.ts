@@ -22,6 +22,7 @@ import { createTopicIfMissing, partitionForKey } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import { SCHEDULE_TOPIC_CONFIGS, scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import { DataError } from '@moldau/schemas/data/data-error';
+import type { DefaultRegistry } from '../config/parse-config.ts';
 import { toTopicRecord } from '../compacted-topic.ts';
 import { RetriableError } from '../connector.ts';
 import type {
@@ -70,6 +71,7 @@ export interface SourceProducerOptions {
   readonly connector: string;
   readonly transactionalId: string;
   readonly internalTopics: readonly string[];
+  readonly registry?: DefaultRegistry | undefined;
   readonly config: SourceConfig;
   readonly conversion: Conversion;
   readonly scope: TaskScope;
@@ -145,7 +147,8 @@ export class SourceProducer {
         hidesFields: conversion.transform?.hidesFields === true,
         hidesEventFields: conversion.transform?.hidesEventFields === true,
         lastFailoverMs,
-        findClusterRegistry: () => this.#read(() => ClusterRegistry.find(kafka, scope.signal)),
+        findClusterRegistry: () =>
+          this.#read(() => ClusterRegistry.find(kafka, scope.signal, this.#options.registry)),
         registries: [conversion.value, conversion.key].flatMap((converter) => converter?.registry ?? []),
         get: (partition) => committed.get(partition),
         getLatest: (partition) => offsets.store.get(offsets.store.entry(connector, partition, null)[0]),

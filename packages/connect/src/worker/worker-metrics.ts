@@ -6,6 +6,9 @@
 import { type Collection, counter, defineMetrics, gauge, PROCESS_METRICS } from '@moldau/metrics';
 import type { AssignedTask } from './worker.ts';
 
+/** Enough for 10,000 tasks. */
+export const MAX_METRIC_SERIES = 150_000;
+
 const TASK = ['connector', 'task'] as const;
 
 export const CONNECT_METRICS = {
@@ -47,6 +50,8 @@ export const CONNECT_METRICS = {
       TASK,
       '1 while a task retries after an error, or waits for Kafka or for a call that does not return.',
     ),
+    moldau_connect_worker_restarts_total: counter([], 'Unexpected exits of the built-in worker.'),
+    moldau_connect_worker_resident_memory_bytes: gauge([], 'The memory of the built-in worker, in bytes.'),
   }),
 };
 

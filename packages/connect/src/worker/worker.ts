@@ -103,14 +103,18 @@ export class ConnectWorker {
     readonly offsets: CompactedTopic;
     readonly states: CompactedTopic;
   };
-  #group!: WorkerGroup;
+  readonly #group: WorkerGroup;
   #offsetBackup!: OffsetBackup;
   #timer: Timer | undefined;
   #closing = false;
+  #loading: Promise<void> | undefined;
+  /** Why the worker does not join its group yet. */
+  #holdReason: string | undefined;
   /** True if a call of `#reconcile` is scheduled. */
   #reconcileScheduled = false;
 
-  private constructor(options: WorkerOptions) {
+  /** Creates a worker that only validates configs, until `load()` and `join()` are called. */
+  constructor(options: WorkerOptions) {
     this.options = options;
     this.#producer = options.kafka.producer();
     const { promise, reject } = Promise.withResolvers<never>();
@@ -126,6 +130,7 @@ export class ConnectWorker {
       restart: (request) => this.#tasks.restart(request),
       setLogLevel: options.setLogLevel,
     });
+    this.#group = this.#createGroup();
   }
 
   /**
@@ -135,10 +140,33 @@ export class ConnectWorker {
    */
   static async open(options: WorkerOptions): Promise<ConnectWorker> {
     const worker = new ConnectWorker(options);
-    await worker.#openTopics();
-    worker.#join();
+    await worker.load();
+    worker.join();
     await Promise.race([worker.#group.waitUntilStable(), worker.ended]);
     return worker;
+  }
+
+  /**
+   * Creates the internal topics if they are missing, and reads them.
+   *
+   * @throws KafkaError, or an Error if an internal topic is misconfigured
+   */
+  load(): Promise<void> {
+    this.#loading ??= this.#openTopics().then(() => this.#createOffsetBackup());
+    this.#loading.catch(this.#fail);
+    return this.#loading;
+  }
+
+  /** Makes the status of this worker's former tasks say why it has not joined its group. */
+  hold(reason: string): void {
+    this.#holdReason = reason;
+  }
+
+  /** Joins the group, which assigns tasks to this worker. Call it once, after `load()` has resolved. */
+  join(): void {
+    this.#holdReason = undefined;
+    this.#group.join();
+    this.#schedulePeriodicReconcile();
   }
 
   get clock(): Kafka['cluster']['clock'] {
@@ -212,7 +240,7 @@ export class ConnectWorker {
 
   /** Returns the status of a task that this worker had to stop because it lost contact with its group. */
   #lostState(connector: string, task: number): StoredState | undefined {
-    const reason = this.#group.stallReason;
+    const reason = this.#holdReason ?? this.#group.stallReason;
     if (reason === undefined || this.#tasks.get({ connector, task }) !== undefined) return undefined;
     const stored = this.states.task(connector, task);
     if (stored?.state !== 'RUNNING' || stored.worker_id !== this.options.worker) return undefined;
@@ -231,8 +259,14 @@ export class ConnectWorker {
     }
   }
 
+  /** Resolves when `connectors` has the changes that other workers have stored. */
+  async refreshConfigs(): Promise<void> {
+    await this.#loading?.then(() => this.#topics.configs.readToEnd());
+  }
+
   /** Writes records to the config topic, and resolves when this worker has read them back. */
   async writeConfigs(...records: readonly TopicEntry[]): Promise<void> {
+    if (this.#offsetBackup === undefined) await this.load();
     for (const record of records) await this.#topics.configs.write(record);
   }
 
@@ -261,6 +295,7 @@ export class ConnectWorker {
     const { cluster } = this.options.kafka;
     this.#closing = true;
     this.#timer?.cancel();
+    if (this.#offsetBackup === undefined) return await this.#producer.close();
     const unassignedRecords = this.#tasks.all.map(({ spec }) => this.#stateRecord(spec, 'UNASSIGNED'));
     const stopped = this.#tasks.close();
     await waitAtMost(this.clock, cluster.closeTimeout, stopped, () => this.#tasks.abandon());
@@ -301,9 +336,9 @@ export class ConnectWorker {
     this.#topics = { configs, offsets, states };
   }
 
-  #join(): void {
+  #createGroup(): WorkerGroup {
     const { kafka, group, worker, topics, sessionTimeout } = this.options;
-    this.#group = new WorkerGroup({
+    return new WorkerGroup({
       kafka,
       group,
       worker,
@@ -320,9 +355,11 @@ export class ConnectWorker {
         ),
       onFailure: this.#fail,
     });
-    this.#group.join();
+  }
+
+  #createOffsetBackup(): void {
     this.#offsetBackup = new OffsetBackup({
-      kafka,
+      kafka: this.options.kafka,
       sinks: () => this.#sinkGroups(),
       isResponsible: () => this.#group.isLeader,
       openStore: async () => ({
@@ -336,7 +373,6 @@ export class ConnectWorker {
       }),
       logger: this.options.logger,
     });
-    this.#schedulePeriodicReconcile();
   }
 
   #sinkGroups(): readonly SinkGroup[] {
@@ -372,7 +408,7 @@ export class ConnectWorker {
 
   /** Brings the running tasks and their stored status in line with the config topic. */
   #reconcile(): void {
-    if (this.#closing || !this.#group?.running) return;
+    if (this.#closing || !this.#group.running) return;
     const assigned = this.connectors.all.flatMap((connector) =>
       [...connector.slots.entries()].flatMap(([task, slot]) =>
         this.#group.slots.has(slot)

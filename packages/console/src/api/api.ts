@@ -45,6 +45,7 @@ export interface ApiOptions {
   readonly authorize?: AccessOptions['authorize'];
   readonly clock: Clock;
   readonly connectUrl?: string | undefined;
+  readonly isConnectBuiltIn?: boolean;
   readonly readOnly?: boolean;
   readonly schemaRegistry?: RegistryOptions | undefined;
   readonly version: string;
@@ -56,12 +57,14 @@ export function createApi({
   authorize,
   clock,
   connectUrl,
+  isConnectBuiltIn,
   readOnly = false,
   version,
   onError,
   schemaRegistry,
 }: ApiOptions): Endpoints {
-  const worker = connectUrl === undefined ? undefined : new ConnectWorker(connectUrl, clock);
+  const worker =
+    connectUrl === undefined ? undefined : new ConnectWorker(connectUrl, clock, isConnectBuiltIn);
   const bodies = createBodyBudget();
   const limiter = new ReadLimiter();
   const api = createEndpoints();

@@ -188,7 +188,23 @@ const explainCopy = (topic: string): string =>
   'the cut-over.';
 
 /** Returns why the original of this cluster can still be in use, with the remedy. */
-async function explainDrill({ config, logs, metadata, mirrors }: BrokerContext): Promise<string | null> {
+async function explainDrill(broker: BrokerContext): Promise<string | null> {
+  const { metadata, mirrors } = broker;
+  const configured = explainConfiguredDrill(broker);
+  if (configured !== undefined) return configured;
+  for (const name of metadata.image.mirrors.keys()) {
+    const hosted = await mirrors.host?.load();
+    if (await hosted?.isPrimaryRunning(name))
+      return (
+        'The broker has failed over, but its former primary is still running. In a drill, connect to the ' +
+        'primary. Otherwise stop or restart the former primary.'
+      );
+  }
+  return null;
+}
+
+/** Like `explainDrill`, but only for the reasons that need no request to another node. */
+export function explainConfiguredDrill({ config, logs }: BrokerContext): string | undefined {
   if (logs.readOnly === true)
     return (
       'The broker runs with --read-only. Connect to the original. If this copy replaces it, run ' +
@@ -199,15 +215,7 @@ async function explainDrill({ config, logs, metadata, mirrors }: BrokerContext):
       'The broker is a drill (moldau.drill=true). Connect to the original. If this broker replaces it, run ' +
       '"moldau configs unset brokers moldau.drill", or remove that config from its startup.'
     );
-  for (const name of metadata.image.mirrors.keys()) {
-    const hosted = await mirrors.host?.load();
-    if (await hosted?.isPrimaryRunning(name))
-      return (
-        'The broker has failed over, but its former primary is still running. In a drill, connect to the ' +
-        'primary. Otherwise stop or restart the former primary.'
-      );
-  }
-  return null;
+  return undefined;
 }
 
 /** What was acknowledged more than `ageMs` ago survives a failover or a restore. An unknown age is -1. */

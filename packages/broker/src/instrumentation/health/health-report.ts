@@ -15,6 +15,7 @@ export const HEALTH_CHECKS = [
   'identity',
   'certificate',
   'schema_registry',
+  'connect',
   'backup',
   'fence',
 ] as const;
@@ -57,6 +58,8 @@ export interface ServiceFacts {
   readonly httpValidUntilMs?: number | undefined;
   /** Why the schema registry cannot serve requests. Undefined if it can, or has not been used. */
   readonly registryError?: string | undefined;
+  /** Why the built-in worker does not run its connectors. Undefined if it does, or has none. */
+  readonly connectError?: string | undefined;
 }
 
 export interface BackupFacts {
@@ -72,7 +75,7 @@ export interface BackupFacts {
   readonly fullCopyError?: string | undefined;
 }
 
-export interface HealthFacts extends Pick<ServiceFacts, 'registryError'> {
+export interface HealthFacts extends Pick<ServiceFacts, 'registryError' | 'connectError'> {
   readonly nowMs: number;
   /** Why the last probe of PostgreSQL failed. Undefined if it succeeded, and for the local engine. */
   readonly postgresError: string | undefined;
@@ -127,6 +130,7 @@ export function assessHealth(facts: HealthFacts): HealthReport {
     ...facts.certificates.map((certificate) => checkCertificate(certificate, facts.nowMs)),
     ...(facts.identity ?? []).map(toIdentityProblem),
     checkRegistry(facts),
+    checkConnect(facts),
     checkBackup(facts),
     checkFence(facts),
   ];
@@ -261,6 +265,16 @@ function checkRegistry({ registryError }: HealthFacts): HealthProblem | undefine
     severity: 'critical',
     message: `The schema registry is unavailable. ${registryError}`,
     action: 'Restore or correct its topic, but do not delete it. The registry recovers by itself.',
+  };
+}
+
+function checkConnect({ connectError }: HealthFacts): HealthProblem | undefined {
+  if (connectError === undefined) return undefined;
+  return {
+    id: 'connect',
+    severity: 'warning',
+    message: `The connectors are interrupted. ${connectError}`,
+    action: 'Find the cause in the log. If a connector crashes the worker, pause or correct that connector.',
   };
 }
 

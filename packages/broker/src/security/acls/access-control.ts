@@ -1,5 +1,6 @@
 // Request handlers check ACLs through this module. Every check uses the latest metadata. As in Kafka,
 // everything is allowed if no authorizer is configured (`authorizer.class.name` is empty by default).
+import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import {
   AclOperation,
   CLUSTER_NAME,
@@ -8,6 +9,7 @@ import {
   Authorizer,
   type Subject,
 } from '@moldau/protocol/acls';
+import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
 
 export interface AccessConfig {
   readonly authorizerEnabled: boolean;
@@ -21,6 +23,8 @@ export interface AccessConfig {
  * because user names cannot be empty.
  */
 export const BROKER_PRINCIPAL = '';
+
+const READS: readonly number[] = [AclOperation.READ, AclOperation.DESCRIBE, AclOperation.DESCRIBE_CONFIGS];
 
 /** The client that is being authorized. RequestContext satisfies this interface. */
 export interface Client {
@@ -49,11 +53,15 @@ export class AccessControl {
   /** Returns true if the client may perform `operation` (an AclOperation) on the resource. */
   isAllowed(client: Client, operation: number, resourceType: number, name: string): boolean {
     if (!this.enabled || client.principal === BROKER_PRINCIPAL) return true;
+    if (resourceType === ResourceType.TOPIC && this.#protectsConnectors(client, operation, name))
+      return false;
+    if (client.principal === BUILT_IN_CONNECT.user) return true;
     return this.#current.isAllowed(toSubject(client), operation, resourceType, name);
   }
 
   /** Returns true if the client has the CREATE permission on the cluster or on the topic. */
   canCreateTopic(client: Client, name: string): boolean {
+    if (this.enabled && this.#protectsConnectors(client, AclOperation.CREATE, name)) return false;
     return (
       this.isAllowed(client, AclOperation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME) ||
       this.isAllowed(client, AclOperation.CREATE, ResourceType.TOPIC, name)
@@ -63,12 +71,26 @@ export class AccessControl {
   /** Returns true if the client may perform `operation` on at least one resource of the type. */
   isAllowedOnAnyResource(client: Client, operation: number, resourceType: number): boolean {
     if (!this.enabled || client.principal === BROKER_PRINCIPAL) return true;
+    if (client.principal === BUILT_IN_CONNECT.user) return true;
     return this.#current.isAllowedOnAnyResource(toSubject(client), operation, resourceType);
   }
 
   /** Returns an index of `acls`, or undefined if they are not the current ACLs. */
   indexOf(acls: ReadonlyMap<string, AclBinding>): Pick<Authorizer, 'named'> | undefined {
     return acls === this.#acls() ? this.#current : undefined;
+  }
+
+  /**
+   * The config topic of the built-in worker holds secrets, and a record in it creates a connector. An ACL for
+   * all topics is therefore not enough. CLUSTER_ACTION lets a standby read the topic.
+   */
+  #protectsConnectors(client: Client, operation: number, topic: string): boolean {
+    const { configTopic } = BUILT_IN_CONNECT;
+    if (!topic.endsWith(configTopic)) return false;
+    if (topic !== configTopic) return scheduleTargetOf(topic) === configTopic;
+    const has = (required: number): boolean =>
+      this.isAllowed(client, required, ResourceType.CLUSTER, CLUSTER_NAME);
+    return !has(AclOperation.ALTER) && !(READS.includes(operation) && has(AclOperation.CLUSTER_ACTION));
   }
 
   get #current(): Authorizer {

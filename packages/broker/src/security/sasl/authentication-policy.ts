@@ -8,7 +8,12 @@ import { type TokenCredentialDeps, TokenCredentials } from '../tokens/token-cred
 import type { AuthenticationPolicy, EnabledMechanism } from './authenticator.ts';
 import type { ReadUrl } from './jwt-validator.ts';
 import { oauthBearerExchange } from './oauth-bearer.ts';
-import { type Membership, PEER_MECHANISM, peerExchange } from './peer-authentication.ts';
+import {
+  type Membership,
+  PEER_MECHANISM,
+  peerExchange,
+  singleNodeMembership,
+} from './peer-authentication.ts';
 import {
   createStaticPasswordCheck,
   isOverridden,
@@ -36,6 +41,8 @@ export interface AuthenticationDeps extends TokenCredentialDeps {
    * cluster mode.
    */
   readonly membership: Membership | undefined;
+  /** The secret from which a single node derives the credentials of its Connect worker. */
+  readonly processSecret?: string | undefined;
 }
 
 /** @param sasl the listener's SASL config, or undefined if the listener does not require SASL */
@@ -43,7 +50,9 @@ export function createAuthenticationPolicy(
   sasl: SaslConfig | undefined,
   deps: AuthenticationDeps,
 ): AuthenticationPolicy {
-  const { clock, failureDelayMs, image, membership, random } = deps;
+  const { clock, failureDelayMs, image, processSecret, random } = deps;
+  const membership =
+    deps.membership ?? (processSecret === undefined ? undefined : singleNodeMembership(processSecret));
   const mechanisms = new Map(
     sasl?.mechanisms.map((mechanism): [string, EnabledMechanism] => [
       mechanism.name,

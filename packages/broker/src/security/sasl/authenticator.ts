@@ -3,6 +3,7 @@
 // Invariants: the response to a failed attempt is delayed, which slows password guessing and masks timing
 // differences.
 import { sleep } from '@moldau/primitives';
+import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import { emptyImage } from '../../metadata-image/apply-change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
@@ -144,6 +145,9 @@ export class SaslAuthenticator {
     if (step.kind === 'rejected' && step.isUnverified === true) this.#isUnverified = true;
     if (step.kind === 'accepted') {
       const { image, clock } = this.#policy;
+      const isPeer = this.#state.phase === 'exchange' && this.#state.mechanism === PEER_MECHANISM;
+      if (step.user === BUILT_IN_CONNECT.user && !isPeer)
+        return this.#advance({ kind: 'step', step: rejected() });
       // Check the credential again. It was read at the start of the exchange, and might have been revoked or
       // changed since then.
       if (step.credential !== undefined && !canAuthenticate(image(), step.credential, clock.now()))

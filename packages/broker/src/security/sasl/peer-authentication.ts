@@ -10,12 +10,16 @@
 //
 // The role "asks" is the initiator, and "asked" is the responder.
 //
+// A process's Connect worker has the ID `connect_ID` and a secret that is derived from that of the process.
+// It gets a principal of its own, so quotas, schema validation and the fence apply to it.
+//
 // Invariants:
 // - The secret is never sent, and both sides prove that they know it.
 // - Over TLS, a proof is valid only on its own connection, so brokers need not verify each other's
 //   certificates.
 // - A connection that was authenticated with a value from the database alone does not outlast the upgrade.
 import { createHmac, timingSafeEqual } from 'node:crypto';
+import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import type { Random } from '@moldau/runtime';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import { BROKER_PRINCIPAL } from '../acls/access-control.ts';
@@ -25,6 +29,7 @@ import { rejected, type SaslExchange, type SaslStep } from './exchange.ts';
 /** The SASL mechanism name. It is not advertised to clients. */
 export const PEER_MECHANISM = 'MOLDAU-PEER';
 const NONCE_BYTES = 24;
+const WORKER_PREFIX = 'connect_';
 
 export interface PeerSecret {
   readonly secret: string;
@@ -81,6 +86,29 @@ export function verifyPeerProof(
   return actual.length === expected.length && timingSafeEqual(actual, expected);
 }
 
+/** Derives the credentials of a process's Connect worker. A single node has the empty ID. */
+export function toWorkerCredentials({ id, secret }: Pick<Membership, 'id' | 'secret'>) {
+  return {
+    id: `${WORKER_PREFIX}${id}`,
+    secret: createHmac('sha256', secret).update('connect worker').digest('base64url'),
+  };
+}
+
+/** Returns the lookup of a single node, whose only peer is its Connect worker. No initiator has its ID. */
+export function singleNodeMembership(secret: string): Pick<Membership, 'findSecret'> {
+  return { findSecret: async (id) => (id === '' ? { secret, isLegacy: false } : undefined) };
+}
+
+async function findWorkerSecret(
+  membership: Pick<Membership, 'findSecret'>,
+  workerId: string,
+): ReturnType<Membership['findSecret']> {
+  const id = workerId.slice(WORKER_PREFIX.length);
+  const found = await membership.findSecret(id);
+  if (found?.isLegacy === true) return undefined;
+  return found && { ...found, secret: toWorkerCredentials({ id, secret: found.secret }).secret };
+}
+
 const FIRST_MESSAGE = /^([\w-]{1,100}) ([\w-]{16,100})$/;
 
 /**
@@ -96,17 +124,20 @@ export function peerExchange(
 ): SaslExchange {
   let pendingChallenge: { readonly secret: string; readonly handshake: PeerHandshake } | undefined;
   let credential: StoredCredential | undefined;
+  let user = BROKER_PRINCIPAL;
   return {
     async next(message): Promise<SaslStep> {
       const text = Buffer.from(message).toString('latin1');
       if (pendingChallenge !== undefined)
         return verifyPeerProof(text, 'asks', pendingChallenge.secret, pendingChallenge.handshake)
-          ? { kind: 'accepted', response: Buffer.alloc(0), user: BROKER_PRINCIPAL, credential }
+          ? { kind: 'accepted', response: Buffer.alloc(0), user, credential }
           : rejected();
       const [, id, nonce] = FIRST_MESSAGE.exec(text) ?? [];
       // Read before the lookup, so that it differs from the image once the session has ended.
       const { runs } = image();
-      const found = id === undefined ? undefined : await membership.findSecret(id);
+      if (id === undefined) return rejected();
+      const isWorker = id.startsWith(WORKER_PREFIX);
+      const found = await (isWorker ? findWorkerSecret(membership, id) : membership.findSecret(id));
       if (found === null)
         return { kind: 'rejected', reason: 'The broker cannot reach PostgreSQL.', isUnverified: true };
       if (found === undefined || nonce === undefined) return rejected();
@@ -114,6 +145,7 @@ export function peerExchange(
       if (isLegacy) credential = { runs };
       const handshake: PeerHandshake = { nonces: [nonce, newNonce(random)], binding: binding() };
       pendingChallenge = { secret, handshake };
+      user = isWorker ? BUILT_IN_CONNECT.user : BROKER_PRINCIPAL;
       return {
         kind: 'challenge',
         response: Buffer.from(`${handshake.nonces[1]} ${computePeerProof('asked', secret, handshake)}`),

@@ -5,6 +5,7 @@
 //
 // Invariant: a rule gives the same name as in Kafka, or it is rejected at startup. The tests in
 // test/compatibility/oracle/security-configs compare this implementation with Kafka's.
+import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import { readSubject } from './distinguished-name.ts';
 import { type JavaPattern, translateJavaPattern } from './java-pattern.ts';
 
@@ -91,6 +92,7 @@ export function createCertificateMapper(rules: string): (certificate: Uint8Array
     if (user === undefined) throw new RangeError(`No rule of ssl.principal.mapping.rules applies to ${name}`);
     // The empty name is reserved for brokers (BROKER_PRINCIPAL).
     if (user === '') throw new RangeError('The mapped principal name is empty');
+    if (user === BUILT_IN_CONNECT.user) throw new RangeError(`The principal name ${user} is reserved`);
     return user;
   };
 }

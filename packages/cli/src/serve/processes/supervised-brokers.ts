@@ -96,6 +96,9 @@ export class SupervisedBrokers implements BrokerHost {
   readonly describeConsoleUser = this.#forward('describeConsoleUser');
   readonly logOutOfConsole = this.#forward('logOutOfConsole');
   readonly hostRestrictedUsers = this.#forward('hostRestrictedUsers');
+  readonly describeConnectState = this.#forward('describeConnectState');
+  readonly describeConnectAccess = this.#forward('describeConnectAccess');
+  readonly canUseConnectors = this.#forward('canUseConnectors');
   readonly describeMemberAccess = this.#forward('describeMemberAccess');
   readonly describeAcls = this.#forward('describeAcls');
   readonly writeAudit = this.#forward('writeAudit');

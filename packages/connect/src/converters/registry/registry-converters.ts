@@ -130,7 +130,7 @@ const IGNORE_DEFAULT = {
 function open(
   type: SchemaType,
   config: ParsedConfig<typeof REGISTRY_CONFIG_DEF>,
-  { part, clock, allowedPaths, kafkaCredentials = {} }: ConverterContext,
+  { part, clock, allowedPaths, kafkaCredentials = {}, registry: defaultRegistry }: ConverterContext,
   loadFormat: () => Promise<SchemaFormat>,
 ): Converter {
   const {
@@ -149,6 +149,7 @@ function open(
           : { username, password: password.join(':') },
     requestTimeout: Math.min(config['request.timeout.ms'], 2 ** 31 - 1),
     transport: createTransport(TRANSPORT, config, allowedPaths),
+    ...(defaultRegistry && { auth: defaultRegistry.auth }),
   };
   const inherits = config['basic.auth.credentials.source'] === 'SASL_INHERIT';
   const registry = new RegistryClient(inherits ? withKafkaCredentials(options, kafkaCredentials) : options);

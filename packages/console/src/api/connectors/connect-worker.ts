@@ -7,6 +7,7 @@
 // - No error contains the URL's credentials.
 import { unescape } from 'node:querystring';
 import { z } from '@hono/zod-openapi';
+import type { Credentials } from '@moldau/http';
 import type { Clock } from '@moldau/runtime';
 import { ApiError } from '../api-error.ts';
 
@@ -27,15 +28,19 @@ interface WorkerRequest {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'DELETE';
   readonly body?: unknown;
   readonly signal: AbortSignal;
+  /** The user's credentials. Only the built-in worker gets them. */
+  readonly credentials?: Credentials | undefined;
 }
 
 export class ConnectWorker {
   readonly #url: string;
   readonly #headers: Record<string, string> = { accept: 'application/json' };
   readonly #clock: Clock;
+  readonly #isBuiltIn: boolean;
 
   /** @param url an HTTP or HTTPS URL, which may contain `user:password@` */
-  constructor(url: string, clock: Clock) {
+  constructor(url: string, clock: Clock, isBuiltIn = false) {
+    this.#isBuiltIn = isBuiltIn;
     const { origin, pathname, username, password } = new URL(url);
     this.#url = origin + pathname.replace(/\/$/, '');
     this.#clock = clock;
@@ -54,17 +59,23 @@ export class ConnectWorker {
     const message = WorkerError.safeParse(json).data?.message;
     if (message !== undefined && (status === 400 || status === 404 || status === 409))
       throw new ApiError(status, REQUEST_ERRORS[status], message);
+    if (this.#isBuiltIn && message !== undefined) throw new ApiError(424, 'CONNECT_WORKER_FAILED', message);
     if (status === 401) throw this.#failure("rejected the console's credentials. Set them in --connect-url.");
     throw this.#failure(`responded with HTTP status ${status}. ${message ?? 'Check --connect-url.'}`);
   }
 
-  async #exchange(path: string, { method = 'GET', body, signal }: WorkerRequest) {
+  async #exchange(path: string, { method = 'GET', body, signal, credentials }: WorkerRequest) {
     const timeout = new AbortController();
     const timer = this.#clock.setTimer(WORKER_TIMEOUT_MS, () => timeout.abort());
     try {
       const response = await fetch(this.#url + path, {
         method,
-        headers: { ...this.#headers, ...(method === 'GET' ? {} : { 'content-type': 'application/json' }) },
+        headers: {
+          ...this.#headers,
+          ...(this.#isBuiltIn &&
+            credentials !== undefined && { authorization: toAuthorization(credentials) }),
+          ...(method === 'GET' ? {} : { 'content-type': 'application/json' }),
+        },
         body: body === undefined ? null : JSON.stringify(body),
         redirect: 'manual',
         signal: AbortSignal.any([signal, timeout.signal]),
@@ -102,6 +113,12 @@ export function workerPath(strings: TemplateStringsArray, ...names: readonly str
   const invalid = names.find((name) => /^\.{0,2}$/.test(name) || !name.isWellFormed());
   if (invalid !== undefined) throw new ApiError(400, 'INVALID_REQUEST', `"${invalid}" is not a valid name.`);
   return String.raw({ raw: strings }, ...names.map(encodeURIComponent));
+}
+
+function toAuthorization(credentials: Credentials): string {
+  return credentials.scheme === 'basic'
+    ? `Basic ${Buffer.from(`${credentials.user}:${credentials.password}`).toString('base64')}`
+    : `Bearer ${credentials.token}`;
 }
 
 /** Returns undefined if the text is empty or not JSON. */

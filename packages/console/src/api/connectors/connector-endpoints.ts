@@ -113,8 +113,12 @@ async function authorizeWorker(
   signal = c.var.call.signal,
 ): Promise<AuthorizedWorker> {
   if (worker === undefined)
-    throw new ApiError(501, 'CONNECT_NOT_CONFIGURED', 'No Connect worker is configured. Pass --connect-url.');
-  const { kafka, call } = c.var;
+    throw new ApiError(
+      501,
+      'CONNECT_NOT_CONFIGURED',
+      'No Connect worker is configured. Start the broker with --connect on, or pass --connect-url.',
+    );
+  const { kafka, call, credentials } = c.var;
   const { authorizedOperations = [] } = await kafka.admin.cluster.describe({
     ...call,
     authorizedOperations: true,
@@ -129,14 +133,15 @@ async function authorizeWorker(
       `${isChange ? 'Changing connectors needs ALTER' : 'Viewing connectors needs DESCRIBE'} and DESCRIBE_CONFIGS on the cluster.`,
     );
   return {
-    get: (path, schema) => worker.call(path, schema, { signal }),
-    send: (method, path, body) => worker.call(path, z.unknown(), { method, body, signal }),
+    get: (path, schema) => worker.call(path, schema, { signal, credentials }),
+    send: (method, path, body) => worker.call(path, z.unknown(), { method, body, signal, credentials }),
     validate: (plugin, body) =>
       // Apache Kafka Connect ignores the parameter.
       worker.call(workerPath`/connector-plugins/${plugin}/config/validate?verify=true`, WorkerValidation, {
         method: 'PUT',
         body,
         signal,
+        credentials,
       }),
   };
 }

@@ -60,7 +60,7 @@ const t = defineMessages({
     noneDetail: 'Create a connector to move data without writing code.',
     noWorker: 'No Connect worker is configured',
     noWorkerDetail:
-      'Connectors run in a worker process. Start one, then restart moldau serve or moldau console with its URL. Apache Kafka Connect works too.',
+      'Turn on the built-in worker, or restart moldau serve or moldau console with the URL of a separate worker. Apache Kafka Connect works too.',
     create: 'Create connector',
     edit: 'Edit',
     pause: {
@@ -123,7 +123,7 @@ const t = defineMessages({
     noneDetail: '커넥터를 만들면 코드를 작성하지 않고 데이터를 옮길 수 있습니다.',
     noWorker: '설정된 Connect 워커가 없습니다',
     noWorkerDetail:
-      '커넥터는 워커 프로세스에서 실행됩니다. 워커를 시작한 뒤 그 URL을 지정해 moldau serve 또는 moldau console을 다시 시작하세요. Apache Kafka Connect도 사용할 수 있습니다.',
+      '내장 워커를 켜거나, 별도 워커의 URL을 지정해 moldau serve 또는 moldau console을 다시 시작하세요. Apache Kafka Connect도 사용할 수 있습니다.',
     create: '커넥터 만들기',
     edit: '편집',
     pause: {
@@ -158,7 +158,7 @@ const t = defineMessages({
 
 const TYPE_LABELS: Readonly<Record<string, string>> = t.types;
 const ACTION_ICONS = { pause: Pause, resume: Play, stop: Square, restart: RotateCw };
-const SETUP_COMMANDS = 'moldau connect serve\nmoldau serve --connect-url http://127.0.0.1:8083';
+const SETUP_COMMANDS = 'moldau serve --connect on\nmoldau serve --connect-url http://127.0.0.1:8083';
 /** A worker applies a change after it has responded, so the page of a connector polls more often. */
 const DETAIL_INTERVAL_MS = 2000;
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { simulate } from '../../test-support/simulation/simulated-cluster.ts';
-import { toScramCredential } from '../security/scram-credentials.ts';
+import { simulate } from '../../../test-support/simulation/simulated-cluster.ts';
+import { toScramCredential } from '../../security/scram-credentials.ts';
 import { ConsoleAccess } from './console-access.ts';
-import type { RunningBrokers } from './start-brokers.ts';
+import type { RunningBrokers } from '../start-brokers.ts';
 
 const config = [
   'listeners=SASL_PLAINTEXT://:9092',

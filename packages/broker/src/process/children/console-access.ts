@@ -6,14 +6,14 @@ import { createHash, createHmac } from 'node:crypto';
 import { isObsolete, isRevoked, type Revocable, type RevocationList, revoke } from '@moldau/primitives';
 import type { Address } from '@moldau/runtime';
 import { NodeDisk } from '@moldau/runtime/node/files';
-import type { BrokerContext } from '../api/context.ts';
-import type { SaslConfig } from '../config/sasl-config.ts';
-import type { TlsConfig } from '../config/tls-config.ts';
-import { findEndpoint, type MetadataImage } from '../metadata-image/image.ts';
-import { findCredentials } from '../security/scram-credentials.ts';
-import { listCertificates, loadCertificates } from '../security/tls/certificate-store.ts';
-import { readStoreFiles } from '../security/tls/listener-certificates.ts';
-import type { RunningBrokers } from './start-brokers.ts';
+import type { BrokerContext } from '../../api/context.ts';
+import type { SaslConfig } from '../../config/sasl-config.ts';
+import type { TlsConfig } from '../../config/tls-config.ts';
+import { findEndpoint, type MetadataImage } from '../../metadata-image/image.ts';
+import { findCredentials } from '../../security/scram-credentials.ts';
+import { listCertificates, loadCertificates } from '../../security/tls/certificate-store.ts';
+import { readStoreFiles } from '../../security/tls/listener-certificates.ts';
+import type { RunningBrokers } from '../start-brokers.ts';
 
 /** It can be serialized as JSON. */
 export interface BrokerAccess {

@@ -1,0 +1,98 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as settle } from 'node:timers/promises';
+import { silentLogger } from '@moldau/broker/logger';
+import { SimulatedClock } from '@moldau/runtime/simulated';
+import type { SupervisorMessage, WorkerEvents } from './worker-process.ts';
+import { WorkerSupervisor } from './worker-supervisor.ts';
+
+const MEMORY_BYTES = 2 ** 28;
+
+function setUp({ hasConfigTopic = true, isCluster = false } = {}) {
+  const clock = new SimulatedClock();
+  const state = { clusterId: 'c', hasConfigTopic, suspension: undefined as string | undefined };
+  const worker = { connectors: 1, residentBytes: 0, hangs: false, crashes: false };
+  const events: string[] = [];
+  const launch = ({ onReport, onExit }: WorkerEvents) => {
+    const kill = (reason: string): void => {
+      events.push(reason);
+      queueMicrotask(() => onExit(reason, ''));
+    };
+    const send = ({ type }: SupervisorMessage): void => {
+      if (type !== 'probe') events.push(type);
+      else if (!worker.hangs) onReport({ ...worker, stallReason: undefined, metrics: [] });
+      if (type === 'join' && worker.crashes) kill('crash');
+    };
+    events.push('start');
+    return { send, kill, load: async () => {}, stop: async () => kill('stop') };
+  };
+  const supervisor = new WorkerSupervisor({
+    describeState: async () => ({ ...state }),
+    loadLauncher: async () => launch,
+    isCluster,
+    memoryBytes: MEMORY_BYTES,
+    random: { integer: (bound) => bound / 2 },
+    clock,
+    logger: silentLogger(),
+  });
+  /** Returns the distinct events since the previous call. */
+  const run = async (seconds: number): Promise<string> => {
+    await settle();
+    for (let i = 0; i < seconds; i++) {
+      clock.advance(1000);
+      await settle();
+    }
+    return [...new Set(events.splice(0))].join();
+  };
+  return { supervisor, state, worker, run, request: () => supervisor.use(true, async () => {}) };
+}
+
+test('runs a worker without connectors only for a request', async () => {
+  const { supervisor, run, request } = setUp({ hasConfigTopic: false });
+  assert.equal(await supervisor.hasConnectors(), false);
+  assert.equal(await run(5), '');
+  await request();
+  assert.equal(await run(70), 'start,stop');
+});
+
+for (const isCluster of [false, true])
+  test(`${isCluster ? 'a cluster keeps' : 'a single node stops'} its worker after the last deletion`, async () => {
+    const { supervisor, worker, run } = setUp({ isCluster });
+    assert.equal(await run(70), 'start,join');
+    worker.connectors = 0;
+    assert.equal(await run(5), isCluster ? '' : 'stop');
+    assert.equal(await supervisor.hasConnectors(), isCluster);
+  });
+
+test('backs off after crashes, and meanwhile serves requests without running tasks', async () => {
+  const { supervisor, worker, run, request } = setUp();
+  worker.crashes = true;
+  await run(40);
+  assert.match(supervisor.problem!, /exited 6 times.*crash/);
+  await request();
+  assert.equal(await run(5), 'start,hold');
+  worker.crashes = false;
+  assert.equal(await run(150), 'hold,join');
+  assert.equal(supervisor.problem, undefined);
+});
+
+test('kills a worker that uses too much memory or hangs', async () => {
+  const { worker, run } = setUp();
+  worker.residentBytes = MEMORY_BYTES + 1;
+  assert.match(await run(2), /more than 256 MiB/);
+  worker.hangs = true;
+  assert.match(await run(130), /stopped responding/);
+});
+
+test('runs no worker while connectors are suspended, or after it has closed', async () => {
+  const { supervisor, state, run, request } = setUp();
+  await run(1);
+  state.suspension = 'A standby.';
+  await assert.rejects(request(), /A standby/);
+  assert.equal(await run(5), 'stop');
+  state.suspension = undefined;
+  assert.equal(await run(2), 'start,join');
+  await supervisor.close();
+  await assert.rejects(request(), { status: 503 });
+  assert.equal(await run(5), 'stop');
+});
