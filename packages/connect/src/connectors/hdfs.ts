@@ -74,7 +74,7 @@ export const hdfs = defineSink({
         default: DEFAULT_STAGING_DIRECTORY,
       }),
     ),
-    'read.timeout.ms': integer('the timeout of a request, including the upload of one file', {
+    'read.timeout.ms': integer('the timeout of a request; an upload times out when it makes no progress for this long', {
       default: 120_000,
       min: 1,
     }),
@@ -159,7 +159,7 @@ export const hdfs = defineSink({
  * @throws RetriableError if the DataNode does not respond in time
  */
 async function sendFile(endpoint: HttpEndpoint, url: string, content: Blob): Promise<Response> {
-  const timeoutSignal = AbortSignal.timeout(endpoint.timeoutMs);
+  const idle = new AbortController();
   const headers = {
     ...endpoint.headers,
     'content-type': 'application/octet-stream',
@@ -167,14 +167,16 @@ async function sendFile(endpoint: HttpEndpoint, url: string, content: Blob): Pro
   };
   const startRequest = url.startsWith('https:') ? secureRequest : plainRequest;
   try {
-    const request = startRequest(url, { method: 'PUT', headers, signal: timeoutSignal });
+    // With a deadline for the whole file, every attempt would fail on a slow connection.
+    const request = startRequest(url, { method: 'PUT', headers, signal: idle.signal, timeout: endpoint.timeoutMs });
+    request.once('timeout', () => idle.abort());
     const responsePromise = new Promise<Readable & { readonly statusCode?: number }>((resolve, reject) => {
       request.once('response', resolve).once('error', reject);
     });
     const [response] = await Promise.all([responsePromise, pipeline(content.stream(), request)]);
     return new Response(await text(response), { status: response.statusCode ?? 500 });
   } catch (error) {
-    throw unreachableError(endpoint, url, timeoutSignal.aborted, error);
+    throw unreachableError(endpoint, url, idle.signal.aborted, error);
   }
 }
 

@@ -139,6 +139,9 @@ export const TLS_UNSUPPORTED =
 /** The reason given when a Java connector's proxy configs are rejected. */
 export const PROXY_UNSUPPORTED = 'set NODE_USE_ENV_PROXY=1 and HTTPS_PROXY for the worker instead';
 
+/** The endpoint has not responded within its timeout. */
+export class HttpTimeoutError extends RetriableError {}
+
 /** Creates the error for an endpoint that does not respond. */
 export function unreachableError(
   endpoint: HttpEndpoint,
@@ -148,7 +151,8 @@ export function unreachableError(
 ): Error {
   const { origin } = new URL(url);
   const reason = timedOut ? `no response within ${endpoint.timeoutMs} ms` : systemReason(cause);
-  return new RetriableError(
+  const Failure = timedOut ? HttpTimeoutError : RetriableError;
+  return new Failure(
     `${endpoint.displayName} at ${origin} ("${endpoint.configKey}") cannot be reached: ${reason}`,
     {
       cause,

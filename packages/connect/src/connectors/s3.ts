@@ -139,6 +139,8 @@ export const s3 = defineSink({
         bucket: `s3://${config['s3.bucket.name']}/${prefix}`,
         endpoint: config['store.url'],
         region: config['s3.region'],
+        // A file cannot be split, so a slow connection needs more time for it.
+        timeoutGrowth: 4,
         mustExist: mustExist || dryRun !== undefined,
         clock,
         random,
@@ -214,7 +216,9 @@ export class BucketStore implements FileStore {
   async move(from: string, to: string): Promise<void> {
     let content: Uint8Array;
     try {
-      content = await this.#bucket.get(from);
+      // Only a read of a known length gets a timeout that grows with the file.
+      const length = (await this.#bucket.list(from)).find(({ key }) => key === from)?.bytes ?? 0;
+      content = await this.#bucket.get(from, length === 0 ? undefined : { start: 0, length });
     } catch (error) {
       // An earlier attempt, or the partition's next owner, might already have moved the object.
       const isMissing = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';

@@ -15,13 +15,15 @@ import {
   type WriterStart,
 } from './writer-api.ts';
 import { bisectBatch } from './bisect-batch.ts';
+import { OverloadError, RequestLimit } from './request-limit.ts';
 
 export function toBufferingWriter(writer: SinkWriter | BufferingSinkWriter): BufferingSinkWriter {
   if ('openPartition' in writer) return writer;
+  const limit = new RequestLimit();
   return {
     async openPartition(partition, signal) {
       await writer.acquire?.(partition, signal);
-      return new DirectWriter(writer, partition, await writer.histories?.read(partition, signal), signal);
+      return new DirectWriter({ writer, limit }, partition, await writer.histories?.read(partition, signal), signal);
     },
     undoesInserts: writer.trackInserts !== undefined,
     findWarning: () => writer.findWarning?.(),
@@ -33,21 +35,25 @@ class DirectWriter implements PartitionWriter {
   readonly position = 0;
   history: string | undefined;
   readonly #writer: SinkWriter;
+  readonly #limit: RequestLimit;
   readonly #partition: TopicPartition;
   readonly #signal: AbortSignal;
   readonly #inserts: InsertTracker | undefined;
   #start: WriterStart | undefined;
   #records: readonly SinkRecord[] = [];
+  /** How many of the records are stored or rejected. A retry continues after them. */
+  #written = 0;
   #next = 0;
   #reject: RejectRecord = () => {};
 
   constructor(
-    writer: SinkWriter,
+    { writer, limit }: { readonly writer: SinkWriter; readonly limit: RequestLimit },
     partition: TopicPartition,
     history: string | undefined,
     signal: AbortSignal,
   ) {
     this.#writer = writer;
+    this.#limit = limit;
     this.#partition = partition;
     this.history = history;
     this.#signal = signal;
@@ -65,6 +71,7 @@ class DirectWriter implements PartitionWriter {
 
   put(records: readonly SinkRecord[], next: number, reject: RejectRecord): Promise<void> {
     this.#records = records;
+    this.#written = 0;
     this.#next = next;
     this.#reject = reject;
     return Promise.resolve();
@@ -74,19 +81,42 @@ class DirectWriter implements PartitionWriter {
     if (this.#records.length > 0) {
       await this.#inserts?.add(this.#records, this.#start?.generation ?? 0);
       await this.#storeHistory(this.#next);
-      // Rejections are reported only after a successful attempt. Otherwise a retry would report them twice.
-      const rejected = new Map<SinkRecord, unknown>();
-      const attempt = async (records: readonly SinkRecord[]): Promise<void> => {
-        const attemptRejections = new Map<SinkRecord, unknown>();
-        const reject: RejectRecord = (record, reason) => void attemptRejections.set(record, reason);
-        await this.#writer.write(records, { reject, signal: this.#signal });
-        for (const [record, reason] of attemptRejections) rejected.set(record, reason);
-      };
-      await bisectBatch(this.#records, attempt, (record, reason) => rejected.set(record, reason));
-      for (const [record, reason] of rejected) this.#reject(record, reason);
+      await this.#writeRemaining();
       this.#records = [];
     }
     return this.#next;
+  }
+
+  async #writeRemaining(): Promise<void> {
+    let hasProgressed = false;
+    while (this.#written < this.#records.length) {
+      const part = this.#records.slice(this.#written, this.#written + this.#limit.records);
+      try {
+        await this.#write(part);
+        this.#limit.onSuccess(part.length);
+        this.#written += part.length;
+        hasProgressed = true;
+      } catch (error) {
+        if (!(error instanceof OverloadError)) throw error;
+        this.#limit.onOverload(part.length);
+        // Trying a larger request must not use up `max.retries`.
+        if (!hasProgressed) throw error;
+        hasProgressed = false;
+      }
+    }
+  }
+
+  async #write(part: readonly SinkRecord[]): Promise<void> {
+    // Rejections are reported only after a successful attempt. Otherwise a retry would report them twice.
+    const rejected = new Map<SinkRecord, unknown>();
+    const attempt = async (records: readonly SinkRecord[]): Promise<void> => {
+      const attemptRejections = new Map<SinkRecord, unknown>();
+      const reject: RejectRecord = (record, reason) => void attemptRejections.set(record, reason);
+      await this.#writer.write(records, { reject, signal: this.#signal });
+      for (const [record, reason] of attemptRejections) rejected.set(record, reason);
+    };
+    await bisectBatch(part, attempt, (record, reason) => rejected.set(record, reason));
+    for (const [record, reason] of rejected) this.#reject(record, reason);
   }
 
   /** The history is stored first, so that it covers every record that the destination can have. */

@@ -81,6 +81,8 @@ export interface S3Options {
   readonly credentials?: S3Credentials | undefined;
   /** The base timeout of each attempt. One second is added per MB transferred. Defaults to 5,000 ms. */
   readonly timeoutMs?: number | undefined;
+  /** The factor by which the timeout grows from one attempt to the next. Defaults to 1. */
+  readonly timeoutGrowth?: number | undefined;
 }
 
 export interface S3Request {
@@ -152,7 +154,7 @@ export class S3Client {
   }
 
   #retry<T>(request: S3Request, work: (action: string, signal: AbortSignal) => Promise<T>): Promise<T> {
-    const { clock, random, timeoutMs = DEFAULT_TIMEOUT_MS } = this.#options;
+    const { clock, random, timeoutMs = DEFAULT_TIMEOUT_MS, timeoutGrowth } = this.#options;
     const action = `Cannot ${request.action}`;
     const retryOptions = {
       clock,
@@ -160,6 +162,7 @@ export class S3Client {
       action,
       maxAttempts: request.noRetry === true ? 1 : MAX_ATTEMPTS,
       timeoutMs: timeoutMs + Math.ceil((request.bytes ?? 0) / MIN_BYTES_PER_MS),
+      timeoutGrowth,
       signal: request.signal,
     };
     return withRetries(retryOptions, async (signal) => {
@@ -253,14 +256,14 @@ export class S3Client {
   }
 }
 
-export interface RetryOptions {
+export interface RetryOptions extends Pick<S3Options, 'timeoutGrowth'> {
   readonly clock: Clock;
   readonly random: Random;
   /** The prefix of the error message, for example `Cannot read some/key from s3://bucket`. */
   readonly action: string;
   /** The maximum number of attempts. Use 1 for a request that must not be repeated. */
   readonly maxAttempts: number;
-  /** The timeout of each attempt. */
+  /** The timeout of the first attempt. */
   readonly timeoutMs: number;
   /** Cancels the current attempt and all further attempts. */
   readonly signal?: AbortSignal | undefined;
@@ -277,10 +280,11 @@ export async function withRetries<T>(
   options: RetryOptions,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const { clock, random, maxAttempts, signal } = options;
+  const { clock, random, maxAttempts, signal, timeoutGrowth = 1 } = options;
   for (let attemptNumber = 1; ; attemptNumber++) {
     try {
-      return await withTimeout(options, work);
+      const timeoutMs = options.timeoutMs * timeoutGrowth ** (attemptNumber - 1);
+      return await withTimeout({ ...options, timeoutMs }, work);
     } catch (error) {
       const shouldRetry =
         error instanceof ObjectStoreError && error.code === 'UNAVAILABLE' && attemptNumber < maxAttempts;

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { decimalSchema, parseJson, RetriableError, type SinkRecord, TIMESTAMP } from '@moldau/connect';
 import { openSink, sinkRecord, startDisconnectingProxy, writeAndFlush } from '@moldau/connect/test-support';
+import { TcpProxy } from '@moldau/runtime/test-support';
 
 /** One index of a running search engine. */
 export class TestIndex {
@@ -176,6 +177,36 @@ export const SEARCH_CASES: Readonly<Record<string, (index: TestIndex) => Promise
     await index.call('PUT', '/_settings', { 'index.blocks.write': false });
     await index.call('POST', '/_close');
     await assert.rejects(index.write({}, json('{"n":1}')), RetriableError);
+  },
+
+  async 'a bulk request that times out is retried in smaller requests'(index) {
+    await index.write({}, json('{"n":0}'));
+    const proxy = await TcpProxy.start({ host: '127.0.0.1', port: index.port });
+    // The search engine executes a large request, but its response never arrives.
+    proxy.onConnection = (link) => {
+      link.onRequest = (bytes) => {
+        const length = /^POST \/_bulk.*?content-length: (\d+)/is.exec(Buffer.from(bytes).toString())?.[1];
+        if (Number(length) > 30_000) link.onResponse = () => undefined;
+        return bytes;
+      };
+    };
+    try {
+      const sink = await openSink({
+        'connector.class': 'search',
+        'connection.url': `http://127.0.0.1:${proxy.port}`,
+        'read.timeout.ms': 3000,
+        index: index.name,
+      });
+      const records = [0, 1, 2, 3].map((n) => sinkRecord(n, `k${n % 2}`, { n, text: ' '.repeat(10_000) }));
+      const writer = await sink.openPartition(records[0]!, new AbortController().signal);
+      await assert.rejects(writeAndFlush(writer, records), /no response within/);
+      // On a busy machine, a small request can time out too.
+      for (let retries = 0; (await writer.flush(false).catch(() => 0)) !== 4; retries++)
+        assert.ok(retries < 5, 'the sink makes no progress');
+      assert.equal(await index.sum('n'), 2 + 3);
+    } finally {
+      await proxy.close();
+    }
   },
 
   async 'a batch is complete after a retry when the connection breaks at any step'({ port, name }) {

@@ -22,6 +22,7 @@ import {
 import type { Pool, PoolClient, QueryResult, QueryResultRow } from 'pg';
 import { type AllowedPaths, readAllowedFile } from '../../allowed-files.ts';
 import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
+import type { RequestLimit } from '../../sink/request-limit.ts';
 import { errorMessage } from '../../sink/retry.ts';
 import { ResponseTooLargeError, withBounds } from './bounded-client.ts';
 
@@ -37,6 +38,7 @@ const RECORD_STATES = /^(?:21|22|23|44|54|P0001|P0004)/;
  * and I/O error.
  */
 const RETRIABLE_STATES = /^(?:08|25|26|40|53|55P03|55006|57|58)/;
+const QUERY_CANCELED = '57014';
 const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^3D000/, 'Check the name of the database in "connection.url".'],
   [/^42501/, 'Grant the privilege to the configured user.'],
@@ -254,6 +256,27 @@ export function classifyError(error: unknown, address: string, phase: 'connect' 
 function requirePassword(password: string | undefined): string {
   if (password === undefined || password === '') throw new Error('the password must be a non-empty string');
   return password;
+}
+
+/**
+ * Passes the rows of one transaction to `write`, in parts that get smaller after a timeout. The limit grows
+ * only between transactions, because a timeout rolls back all parts.
+ */
+export async function writeInParts<Row>(
+  rows: readonly Row[],
+  limit: RequestLimit,
+  write: (part: readonly Row[]) => Promise<void>,
+): Promise<void> {
+  const size = Math.min(limit.records, rows.length);
+  try {
+    for (let start = 0; start < rows.length; start += size) await write(rows.slice(start, start + size));
+  } catch (error) {
+    // The driver's own timeout has no code, so a broken connection counts too.
+    const cause = error instanceof RetriableError ? error.cause : undefined;
+    if (cause !== undefined && [undefined, QUERY_CANCELED].includes(sqlState(cause))) limit.onOverload(size);
+    throw error;
+  }
+  limit.onSuccess(size);
 }
 
 /** Runs a statement within a transaction, which stays usable after a RecordError. */

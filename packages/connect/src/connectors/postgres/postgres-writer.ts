@@ -36,6 +36,7 @@ import type {
 } from '../../sink/writer-api.ts';
 import { bisectBatch } from '../../sink/bisect-batch.ts';
 import { COPY_HEADER, INSERT_HEADER, InsertJournal } from '../../sink/insert-journal.ts';
+import { RequestLimit } from '../../sink/request-limit.ts';
 import { probeDestination } from '../../sink/retry.ts';
 import type { Change } from './changes.ts';
 import { DEFAULT_OFFSETS_TABLE } from './common-configs.ts';
@@ -47,7 +48,7 @@ import {
   toInsertedRow,
 } from './inserts-table.ts';
 import { checkHistoryColumn, OffsetRow, type StoredOffset } from './offset-row.ts';
-import { rethrowAsConnectorFailure, type PostgresDatabase, type Query } from './postgres-database.ts';
+import { rethrowAsConnectorFailure, type PostgresDatabase, type Query, writeInParts } from './postgres-database.ts';
 import { enterReplicaMode, findOrderedTables, type TableWrite, waitForOtherRow } from './replica-mode.ts';
 import { FollowedTables } from './replica/followed-tables.ts';
 import type { UnsentColumns } from './replica/unsent-columns.ts';
@@ -148,6 +149,7 @@ class PostgresWriter implements PartitionWriter {
   readonly #logger: Logger;
   readonly #journal: InsertJournal;
   readonly #countPartitions: () => Promise<number>;
+  readonly #limit = new RequestLimit();
   #start: WriterStart | undefined;
   #position = 0;
   #next = 0;
@@ -435,8 +437,8 @@ class PostgresWriter implements PartitionWriter {
     );
     const findBlocker = await enterReplicaMode(query, writes);
     const orderedTables = await findOrderedTables(query, batch.plans);
-    await bisectBatch(
-      batch.rows,
+    const writeRows = (rows: Batch['rows']): Promise<void> => bisectBatch(
+      rows,
       (part) =>
         this.#write(
           query,
@@ -452,6 +454,7 @@ class PostgresWriter implements PartitionWriter {
         batch.rejected.set(pending, error);
       },
     );
+    await writeInParts(batch.rows, this.#limit, writeRows);
     await this.#checkConstraints(query, batch);
     // An operator has deleted the offset, so the journal can be from another log.
     if (undoesInserts(this.#options) && this.history === undefined) await this.#inserts.clear(query);

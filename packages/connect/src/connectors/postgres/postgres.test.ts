@@ -86,6 +86,20 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
     await sinkWriter.close?.();
   });
 
+  void test('writes fewer rows in each statement after a statement timeout', async () => {
+    await rows(`create table slow (n int);
+      create function time_out() returns trigger language plpgsql as $$ begin
+        if (select count(*) from added) > 3 then raise query_canceled; end if; return null; end $$;
+      create trigger time_out after insert on slow referencing new table as added execute function time_out()`);
+    const sinkWriter = await sink('slow');
+    const writer = await open(sinkWriter);
+    const records = [0, 1, 2, 3, 4].map((n) => sinkRecord(n, null, { n }));
+    await assert.rejects(writeAndFlush(writer, records), RetriableError);
+    assert.equal(await writer.flush(false), 5);
+    assert.deepEqual((await rows('select n from slow')).flat(), [0, 1, 2, 3, 4]);
+    await sinkWriter.close?.();
+  });
+
   void test('rejects a JSON key that was read as text, instead of storing it as the id', async () => {
     const config = { ...CREATES, ...UPSERT, 'pk.mode': 'record_key' };
     const records = ['{"id":1}', '{id}'].map((key, offset) => sinkRecord(offset, key, { n: 1 }));

@@ -10,13 +10,14 @@
 // Invariants:
 // - An id that is derived from the offset is unique, even if several topics are routed to one index, or if
 //   the log was rewound.
-// - If any item fails with a temporary error, the whole request is retried.
+// - If any item fails with a temporary error, all items of the request are retried.
 
 import { crc32 } from 'node:zlib';
 import { isNumeric } from '@moldau/schemas/data/exact-number';
 import { READABLE, toPayload } from '@moldau/schemas/data/payload';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
+import { OverloadError } from '../../sink/request-limit.ts';
 import { type SinkRecord, uniqueOffset } from '../../sink/writer-api.ts';
 import { readFormerKeyKind } from '../former-key-header.ts';
 import { findUnavailableFields } from '../unavailable-values.ts';
@@ -309,6 +310,9 @@ export function readResponse(
       );
     if (!kind.includes('parsing') && MISCONFIGURED.test(reason))
       throw new ConnectorFailure(`The index does not accept writes from this connector: ${detail}`);
+    // A full disk also has status 429, with the type of a block.
+    if (status === 429 && !RETRIABLE_TYPES.test(kind))
+      throw new OverloadError(`The search engine is temporarily unavailable: ${detail}`);
     if (
       [408, 409, 429].includes(status) ||
       RETRIABLE_TYPES.test(kind) ||

@@ -8,7 +8,8 @@
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
-import { exchange, type HttpEndpoint, type HttpResponse } from '../http-client.ts';
+import { OverloadError } from '../../sink/request-limit.ts';
+import { exchange, type HttpEndpoint, type HttpResponse, HttpTimeoutError } from '../http-client.ts';
 import type { MappingNode } from './index-mapping.ts';
 
 export interface SearchRequest {
@@ -88,6 +89,8 @@ export class SearchEngine {
       return response;
     } catch (error) {
       if (error instanceof RetriableError) this.#current = (current + 1) % this.#urls.length;
+      // The requests that grow with a batch, _bulk and _mget, use POST.
+      if (method === 'POST' && isOverload(error)) throw new OverloadError(error.message, { cause: error });
       throw error;
     }
   }
@@ -207,6 +210,11 @@ export class IndexCatalog {
         `The search engine rejected the index template ${name} ("template.file") with ${status}: ${text.slice(0, 300)}`,
       );
   }
+}
+
+function isOverload(error: unknown): error is RetriableError {
+  if (error instanceof RetriableStatusError) return [408, 429, 504].includes(error.status);
+  return error instanceof HttpTimeoutError;
 }
 
 /** The search engine has responded with a status that can be temporary. */

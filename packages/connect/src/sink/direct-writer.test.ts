@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { sinkRecord } from '../../test-support/open-sink.ts';
+import { RetriableError } from '../connector.ts';
+import { toBufferingWriter } from './direct-writer.ts';
+import { OverloadError } from './request-limit.ts';
+
+/** Writes one batch, and rejects its first record. `findError` gets the size and the number of a request. */
+async function deliver(length: number, findError: (size: number, request: number) => Error | undefined) {
+  const sizes: number[] = [];
+  const stored: number[] = [];
+  const rejected: number[] = [];
+  const records = Array.from({ length }, (_, offset) => sinkRecord(offset, null, {}));
+  const writer = await toBufferingWriter({
+    async write(part, { reject }) {
+      if (part[0]!.offset === 0) reject(part[0]!, 'invalid');
+      const error = findError(part.length, sizes.push(part.length));
+      if (error !== undefined) throw error;
+      stored.push(...part.map(({ offset }) => offset));
+    },
+  }).openPartition(records[0]!, new AbortController().signal);
+  await writer.put(records, length, ({ offset }) => rejected.push(offset), async () => {});
+  let retries = 0;
+  while ((await writer.flush(false).catch(() => 0)) !== length) assert.ok(++retries < 20, 'no progress');
+  assert.deepEqual([stored, rejected], [[...records.keys()], [0]]);
+  return { sizes, retries };
+}
+
+void test('halves the requests to a slow destination, and uses up no retries while it makes progress', async () => {
+  const { sizes, retries } = await deliver(256, (size) => (size > 5 ? new OverloadError() : undefined));
+  assert.deepEqual(sizes.slice(0, 7), [256, 128, 64, 32, 16, 8, 4]);
+  assert.deepEqual([retries, sizes.slice(7).filter((size) => size > 4)], [6, [8, 8, 8]]);
+});
+
+void test('doubles the requests when the destination has recovered', async () => {
+  const { sizes } = await deliver(127, (_, request) => (request <= 10 ? new OverloadError() : undefined));
+  assert.deepEqual(sizes.slice(10), [1, 2, 4, 8, 16, 32, 64]);
+});
+
+void test('repeats only the failed request, with its size, when the destination is unreachable', async () => {
+  const errors = [new OverloadError(), undefined, new RetriableError()];
+  assert.deepEqual((await deliver(8, (_, request) => errors[request - 1])).sizes, [8, 4, 4, 4]);
+});
