@@ -175,6 +175,11 @@ export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> 
    *   is permanent.
    */
   readonly send: (record: SourceRecord) => Promise<StoredRecord | undefined>;
+  /**
+   * Produces records in order, at a lower cost than one `send` for each. If a transform or converter rejects
+   * one, none is sent. After any other error, some might have been stored.
+   */
+  readonly sendMany: (records: readonly SourceRecord[]) => Promise<void>;
 }
 
 export interface SourceDefinition<S extends ConfigDef = ConfigDef> extends BaseDefinition<S> {

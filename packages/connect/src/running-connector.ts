@@ -5,7 +5,6 @@
 // - close() flushes buffered records to the destination, within a time limit.
 
 import { type Kafka, KafkaError, type Logger, type Producer, type Status } from '@moldau/client';
-import { MoldauError } from '@moldau/primitives';
 import { rejectDrill } from './cluster-recovery.ts';
 import { ConnectorFailure, RetriableError, type SourceProgress, type SourceTable } from './connector.ts';
 import type { BufferingSinkWriter, PartitionWriter } from './sink/writer-api.ts';
@@ -16,9 +15,10 @@ import { isRetriableKafkaError, errorMessage, asSentence } from './sink/retry.ts
 import { sinkGroupId } from './sink/sink-config.ts';
 import { rewindWarning } from './sink/rewind-warning.ts';
 import { SinkTask } from './sink/sink-task.ts';
+import type { SourceRecord } from './source/source-api.ts';
 import type { OffsetsTopic } from './source/source-offsets.ts';
 import { SourceProducer, toTransactionalId } from './source/source-producer.ts';
-import { serializeRecord } from './source/source-record.ts';
+import { serializeRecords } from './source/source-record.ts';
 import { SourceWrites } from './source/source-writes.ts';
 import type { TaskScope } from './task-scope.ts';
 import type { OffsetBackup } from './worker/offset-backup.ts';
@@ -314,6 +314,19 @@ async function openSource(
       drillCheck = undefined;
       throw error;
     }));
+  const produce = async (batch: readonly SourceRecord[]) => {
+    await checkDrill();
+    const outputs = await serializeRecords(batch, common.topic, pipeline);
+    const results = await Promise.allSettled(
+      outputs.map(({ topic, record }) => producer().send(topic, record)),
+    );
+    for (const [index, { status }] of results.entries())
+      if (status === 'fulfilled') count(outputs[index]!.topic, 1);
+    return results.map((result) => {
+      if (result.status === 'rejected') throw result.reason;
+      return result.value;
+    });
+  };
   const source = await openInScope(scope, () =>
     definition.open({
       name,
@@ -331,20 +344,8 @@ async function openSource(
           return store.forConnector(name, (entry) => writes.run(() => topic.write(entry)));
         }),
       transactions: () => transactional.open(),
-      send: (record) =>
-        writes.run(async () => {
-          await checkDrill();
-          if (record.fallback !== undefined)
-            throw new MoldauError(
-              'INVALID_ARGUMENT',
-              'A record with a fallback needs a transaction. Use transactions().',
-            );
-          const serialized = await serializeRecord(record, common.topic, pipeline);
-          if (serialized === undefined) return undefined;
-          const stored = await producer().send(serialized.topic, serialized.record);
-          count(serialized.topic, 1);
-          return stored;
-        }),
+      send: async (record) => (await writes.run(() => produce([record])))[0],
+      sendMany: async (batch) => void (await writes.run(() => produce(batch))),
     }),
   );
   source.ended?.then(

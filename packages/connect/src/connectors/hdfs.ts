@@ -74,10 +74,13 @@ export const hdfs = defineSink({
         default: DEFAULT_STAGING_DIRECTORY,
       }),
     ),
-    'read.timeout.ms': integer('the timeout of a request; an upload times out when it makes no progress for this long', {
-      default: 120_000,
-      min: 1,
-    }),
+    'read.timeout.ms': integer(
+      'the timeout of a request; an upload times out when it makes no progress for this long',
+      {
+        default: 120_000,
+        min: 1,
+      },
+    ),
     'store.url': optional(nonEmptyString('used if hdfs.url is not set')),
     ...ARCHIVE_CONFIG_DEF,
   },
@@ -168,7 +171,12 @@ async function sendFile(endpoint: HttpEndpoint, url: string, content: Blob): Pro
   const startRequest = url.startsWith('https:') ? secureRequest : plainRequest;
   try {
     // With a deadline for the whole file, every attempt would fail on a slow connection.
-    const request = startRequest(url, { method: 'PUT', headers, signal: idle.signal, timeout: endpoint.timeoutMs });
+    const request = startRequest(url, {
+      method: 'PUT',
+      headers,
+      signal: idle.signal,
+      timeout: endpoint.timeoutMs,
+    });
     request.once('timeout', () => idle.abort());
     const responsePromise = new Promise<Readable & { readonly statusCode?: number }>((resolve, reject) => {
       request.once('response', resolve).once('error', reject);

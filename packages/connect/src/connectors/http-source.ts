@@ -78,7 +78,7 @@ export const httpSource = defineSource({
     ),
   },
   check: ({ path }) => (path.startsWith('/') ? [] : ['"path" must start with /.']),
-  async open({ config, clock, send }) {
+  async open({ config, clock, sendMany }) {
     const field = config['key.field'];
     const server = createCollector({
       path: config.path,
@@ -89,11 +89,10 @@ export const httpSource = defineSource({
       maxRate: config['max.rate'],
       addressHeader: config['address.header'],
       clock,
-      store: async (values) => {
-        await Promise.all(
-          values.map((value) => send({ key: field === undefined ? null : getField(value, field), value })),
-        );
-      },
+      store: (values) =>
+        sendMany(
+          values.map((value) => ({ key: field === undefined ? null : getField(value, field), value })),
+        ),
     });
     server.listen(config.port, config.host);
     await once(server, 'listening').catch((error: unknown) => {

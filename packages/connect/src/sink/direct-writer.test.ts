@@ -19,7 +19,12 @@ async function deliver(length: number, findError: (size: number, request: number
       stored.push(...part.map(({ offset }) => offset));
     },
   }).openPartition(records[0]!, new AbortController().signal);
-  await writer.put(records, length, ({ offset }) => rejected.push(offset), async () => {});
+  await writer.put(
+    records,
+    length,
+    ({ offset }) => rejected.push(offset),
+    async () => {},
+  );
   let retries = 0;
   while ((await writer.flush(false).catch(() => 0)) !== length) assert.ok(++retries < 20, 'no progress');
   assert.deepEqual([stored, rejected], [[...records.keys()], [0]]);

@@ -23,7 +23,12 @@ export function toBufferingWriter(writer: SinkWriter | BufferingSinkWriter): Buf
   return {
     async openPartition(partition, signal) {
       await writer.acquire?.(partition, signal);
-      return new DirectWriter({ writer, limit }, partition, await writer.histories?.read(partition, signal), signal);
+      return new DirectWriter(
+        { writer, limit },
+        partition,
+        await writer.histories?.read(partition, signal),
+        signal,
+      );
     },
     undoesInserts: writer.trackInserts !== undefined,
     findWarning: () => writer.findWarning?.(),

@@ -98,6 +98,7 @@ export class SimulatedSource {
         logger: createLogger((_level, fields) => this.note(JSON.stringify(fields))),
         transactions: () => process.step('fence', () => this.kafka.connect(process)),
         offsets: () => assert.fail('the source must use transactions'),
+        sendMany: () => assert.fail('the source must use transactions'),
         send: () => assert.fail('the source must use transactions'),
       },
       () => new ModelDatabase(this.model, process),

@@ -46,8 +46,17 @@ describe('withRetries', () => {
 
   it('completes a slow transfer if the timeout grows', async () => {
     const { clock, random, run } = createFixture(1);
-    const options = { clock, random, action: 'Cannot read', maxAttempts: 3, timeoutMs: 1000, timeoutGrowth: 4 };
-    await run(withRetries(options, () => new Promise<void>((resolve) => void clock.setTimer(15_000, resolve))));
+    const options = {
+      clock,
+      random,
+      action: 'Cannot read',
+      maxAttempts: 3,
+      timeoutMs: 1000,
+      timeoutGrowth: 4,
+    };
+    await run(
+      withRetries(options, () => new Promise<void>((resolve) => void clock.setTimer(15_000, resolve))),
+    );
   });
 
   it('times out and aborts an attempt that ignores the signal', async () => {

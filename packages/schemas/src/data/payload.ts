@@ -62,11 +62,12 @@ const STYLE_RULES: OptionRules<PayloadStyle> = {
  * @throws DataError if the value does not match its schema or cannot be written as JSON
  */
 export function stringifyJson(value: unknown, schema?: DataSchema, style: PayloadStyle = READABLE): string {
-  if (style !== READABLE && !writersByStyle.has(style)) checkOptions('stringifyJson()', style, STYLE_RULES);
-  if (schema?.type !== 'struct') return JSON.stringify(toPayload(schema, value, style));
   let getWriter = writersByStyle.get(style);
-  if (getWriter === undefined)
+  if (getWriter === undefined) {
+    checkOptions('stringifyJson()', style, STYLE_RULES);
     writersByStyle.set(style, (getWriter = memoizeBySchema((each) => createWriter(each, style))));
+  }
+  if (schema?.type !== 'struct') return JSON.stringify(toPayload(schema, value, style));
   try {
     return getWriter(schema)(value);
   } catch (error) {
@@ -84,6 +85,11 @@ const MAX_KEPT_CHARS = 4096;
 /** Matches what JSON.stringify escapes. */
 const NEEDS_ESCAPE = /[^ !#-[\]-\ud7ff\ue000-\uffff]/;
 
+/** Equals JSON.stringify, but is faster for a short string. */
+export function quoteJson(text: string): string {
+  return NEEDS_ESCAPE.test(text) ? JSON.stringify(text) : `"${text}"`;
+}
+
 /**
  * Returns a function that writes the text of toPayload(), without building the payload. It handles the common
  * values itself, which makes a change event several times cheaper.
@@ -98,13 +104,7 @@ function createWriter(schema: DataSchema, style: PayloadStyle): Writer {
 
 function createValueWriter(schema: DataSchema, style: PayloadStyle, general: Writer): Writer {
   const { type } = schema;
-  if (type === 'string')
-    return (value) =>
-      typeof value !== 'string'
-        ? general(value)
-        : NEEDS_ESCAPE.test(value)
-          ? JSON.stringify(value)
-          : `"${value}"`;
+  if (type === 'string') return (value) => (typeof value === 'string' ? quoteJson(value) : general(value));
   if (type === 'boolean') return (value) => (typeof value === 'boolean' ? String(value) : general(value));
   const isFormatted = style.isoTimes === true || isConnectTemporal(schema);
   if (isFormatted && getLogicalType(schema) !== undefined) return general;

@@ -87,6 +87,9 @@ export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat 
       // If Kafka Connect did not generate the registered schema, the schema has no logical types. Dates and
       // times are then written as ISO 8601 text.
       const isGeneratedByConnect = registered.text.includes('"connect.type"');
+      // stringifyJson() caches its writers by the identity of the style.
+      const declaredStyle = { plainDecimals };
+      const readableStyle = { ...READABLE, replaceNull };
       return {
         read(bytes) {
           const value = parseJsonBytes(bytes);
@@ -99,8 +102,8 @@ export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat 
         write({ schema, value }) {
           const text =
             isGeneratedByConnect && schema !== undefined
-              ? stringifyJson(adaptValue(value, schema, declared, replaceNull), declared, { plainDecimals })
-              : stringifyJson(value, schema, { ...READABLE, replaceNull });
+              ? stringifyJson(adaptValue(value, schema, declared, replaceNull), declared, declaredStyle)
+              : stringifyJson(value, schema, readableStyle);
           validate(text);
           return Buffer.from(text);
         },

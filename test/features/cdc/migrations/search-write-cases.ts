@@ -92,7 +92,7 @@ async function captureBulk(write: () => Promise<void>): Promise<Parameters<typeo
   const spy = mock.method(globalThis, 'fetch');
   await write().finally(() => spy.mock.restore());
   const [url, request] = spy.mock.calls.find((call) =>
-    (call.arguments[0] as string).endsWith('/_bulk'),
+    (call.arguments[0] as string).includes('/_bulk'),
   )!.arguments;
   return [url, { ...request, signal: null }];
 }

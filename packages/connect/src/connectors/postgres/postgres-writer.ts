@@ -48,7 +48,12 @@ import {
   toInsertedRow,
 } from './inserts-table.ts';
 import { checkHistoryColumn, OffsetRow, type StoredOffset } from './offset-row.ts';
-import { rethrowAsConnectorFailure, type PostgresDatabase, type Query, writeInParts } from './postgres-database.ts';
+import {
+  rethrowAsConnectorFailure,
+  type PostgresDatabase,
+  type Query,
+  writeInParts,
+} from './postgres-database.ts';
 import { enterReplicaMode, findOrderedTables, type TableWrite, waitForOtherRow } from './replica-mode.ts';
 import { FollowedTables } from './replica/followed-tables.ts';
 import type { UnsentColumns } from './replica/unsent-columns.ts';
@@ -437,23 +442,24 @@ class PostgresWriter implements PartitionWriter {
     );
     const findBlocker = await enterReplicaMode(query, writes);
     const orderedTables = await findOrderedTables(query, batch.plans);
-    const writeRows = (rows: Batch['rows']): Promise<void> => bisectBatch(
-      rows,
-      (part) =>
-        this.#write(
-          query,
-          groupRows(
-            part.map(({ row }) => row),
-            orderedTables,
+    const writeRows = (rows: Batch['rows']): Promise<void> =>
+      bisectBatch(
+        rows,
+        (part) =>
+          this.#write(
+            query,
+            groupRows(
+              part.map(({ row }) => row),
+              orderedTables,
+            ),
+            batch.plans,
           ),
-          batch.plans,
-        ),
-      ({ pending }, error) => {
-        const blocker = findBlocker(error);
-        if (blocker !== undefined) throw blocker;
-        batch.rejected.set(pending, error);
-      },
-    );
+        ({ pending }, error) => {
+          const blocker = findBlocker(error);
+          if (blocker !== undefined) throw blocker;
+          batch.rejected.set(pending, error);
+        },
+      );
     await writeInParts(batch.rows, this.#limit, writeRows);
     await this.#checkConstraints(query, batch);
     // An operator has deleted the offset, so the journal can be from another log.

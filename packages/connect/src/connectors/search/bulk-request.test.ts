@@ -6,7 +6,9 @@ import { sinkRecord } from '../../../test-support/open-sink.ts';
 import {
   type BulkOptions,
   formatItem,
+  indexName,
   readResponse,
+  splitBySize,
   toAction,
   withoutUnavailableFields,
   withTimestamp,
@@ -41,6 +43,25 @@ void test('uses the original topic in the id, and the routed topic in the index 
     { index: { _index: 'all-2026-12-20', _id: 'eu+0+7', version: 7, version_type: 'external_gte' } },
     { n: 1 },
   ]);
+});
+
+void test('changes the index when the day or the topic changes', () => {
+  const options = { ...OPTIONS, index: '{topic}-{day}' };
+  const name = (topic: string, timestamp: number) =>
+    indexName({ ...sinkRecord(0, 'k', {}), topic, timestamp }, options);
+  assert.deepEqual(
+    [name('a', 86_399_999), name('a', 86_400_000), name('b', 86_400_000)],
+    ['a-1970-01-01', 'a-1970-01-02', 'b-1970-01-02'],
+  );
+});
+
+void test('splits a request at its exact size, also with escapes and wide characters', () => {
+  const item = { ...toAction(sinkRecord(0, '\0'.repeat(500), {}), OPTIONS)!, source: '한'.repeat(500) };
+  const bytes = 2 * Buffer.byteLength(formatItem(item));
+  assert.deepEqual(
+    [bytes - 1, bytes].map((limit) => splitBySize([item, item], limit).length),
+    [2, 1],
+  );
 });
 
 void test('uses keys as ids for deletes and upserts, but not in data streams', () => {

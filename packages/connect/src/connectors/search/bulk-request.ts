@@ -14,7 +14,7 @@
 
 import { crc32 } from 'node:zlib';
 import { isNumeric } from '@moldau/schemas/data/exact-number';
-import { READABLE, toPayload } from '@moldau/schemas/data/payload';
+import { quoteJson, READABLE, toPayload } from '@moldau/schemas/data/payload';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
 import { OverloadError } from '../../sink/request-limit.ts';
@@ -69,10 +69,18 @@ export interface BulkItem extends BulkAction {
   readonly source: string | undefined;
 }
 
+/** Asks only for what readResponse() needs. The full response is larger than most documents. */
+export const BULK_PATH = '/_bulk?filter_path=items.*.status,items.*.error';
+
 /** The last digits of a replica's version identify the connector and the partition. */
 const ORIGINS = 1000n;
 const MAX_ID_BYTES = 512;
 const MAX_INDEX_BYTES = 255;
+/** More than the version and the constant text of an item. */
+const MAX_SYNTAX_BYTES = 200;
+const DAY_MS = 86_400_000;
+/** Successive records almost always have the same index. */
+const lastIndexes = new WeakMap<BulkOptions, { topic: string; day: number; name: string }>();
 const INVALID_INDEX = /^$|^[-_+]|^\.\.?$|[\\/*?"<>|,#: \p{Cc}\p{Cs}]/u;
 
 /**
@@ -191,8 +199,11 @@ function getVersion(record: SinkRecord, options: BulkOptions): bigint {
 }
 
 /** @throws RecordError if the name is invalid */
-export function indexName({ topic, timestamp }: SinkRecord, { index, indexes }: BulkOptions): string {
-  const name = (indexes.get(topic) ?? index)
+export function indexName({ topic, timestamp }: SinkRecord, options: BulkOptions): string {
+  const day = Math.floor(timestamp / DAY_MS);
+  const last = lastIndexes.get(options);
+  if (last?.topic === topic && last.day === day) return last.name;
+  const name = (options.indexes.get(topic) ?? options.index)
     .replaceAll(/\$?\{(topic|day|month)\}/g, (_, part) =>
       part === 'topic' ? topic : isoTimestamp(timestamp).slice(0, part === 'day' ? 10 : 7),
     )
@@ -200,6 +211,7 @@ export function indexName({ topic, timestamp }: SinkRecord, { index, indexes }: 
     .replace(/^[-_]/, '');
   if (INVALID_INDEX.test(name) || Buffer.byteLength(name) > MAX_INDEX_BYTES)
     throw new RecordError(`${JSON.stringify(name.slice(0, 100))} is not a valid index name.`);
+  lastIndexes.set(options, { topic, day, name });
   return name;
 }
 
@@ -234,13 +246,34 @@ export function formatItem(
 ): string {
   let metadata =
     alias !== undefined && type !== 'delete'
-      ? `"_index":${JSON.stringify(alias)},"require_alias":true`
-      : `"_index":${JSON.stringify(index)}`;
-  if (id !== undefined) metadata += `,"_id":${JSON.stringify(id)}`;
+      ? `"_index":${quoteJson(alias)},"require_alias":true`
+      : `"_index":${quoteJson(index)}`;
+  if (id !== undefined) metadata += `,"_id":${quoteJson(id)}`;
   if (version !== undefined) metadata += `,"version":${version},"version_type":"external_gte"`;
   if (type === 'update')
     return `{"update":{${metadata},"retry_on_conflict":3}}\n{"doc":${source},"doc_as_upsert":true}\n`;
   return `{"${type}":{${metadata}}}\n${source === undefined ? '' : `${source}\n`}`;
+}
+
+/** Splits the items into requests of at most `maxBytes`. A larger item gets its own request. */
+export function splitBySize(items: readonly BulkItem[], maxBytes: number): readonly (readonly BulkItem[])[] {
+  // An upper bound saves formatting each item twice. A character has three bytes, or six if it is escaped.
+  let bound = 0;
+  for (const { index, id = '', source = '' } of items)
+    bound += MAX_SYNTAX_BYTES + 6 * (index.length + id.length) + 3 * source.length;
+  if (bound <= maxBytes) return [items];
+  const parts: BulkItem[][] = [];
+  let bytes = Infinity;
+  for (const item of items) {
+    const size = Buffer.byteLength(formatItem(item));
+    if (bytes + size > maxBytes) {
+      parts.push([]);
+      bytes = 0;
+    }
+    parts.at(-1)!.push(item);
+    bytes += size;
+  }
+  return parts;
 }
 
 export type ItemResult =

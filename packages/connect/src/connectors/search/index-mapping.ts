@@ -84,8 +84,11 @@ interface Position {
   /** Whether an unknown field here would be mapped dynamically. */
   readonly dynamic: boolean;
   readonly depth: number;
+  /** The mapped fields below this position that a document has used. */
+  children: Map<string, Position> | undefined;
 }
 
+const NO_FIELDS: EncodedDocument['newFields'] = new Map();
 const INTEGER_TYPES = new Set(['byte', 'short', 'integer', 'long', 'unsigned_long']);
 const FIELD_TYPES: Readonly<Partial<Record<SchemaType, string>>> = {
   int8: 'byte',
@@ -98,6 +101,9 @@ const FIELD_TYPES: Readonly<Partial<Record<SchemaType, string>>> = {
   string: 'text',
   bytes: 'binary',
 };
+
+/** The documents of a batch have the same mapping, so each of its fields is resolved once. */
+const roots = new WeakMap<MappingNode, Position>();
 
 const fieldSchemas = memoizeBySchema(
   ({ fields = [] }) => new Map(fields.map((field) => [field.field, field])),
@@ -115,10 +121,13 @@ export function encodeDocument(
   options: DocumentOptions,
 ): EncodedDocument {
   const encoder = new Encoder(options, (mapping.dynamic_templates?.length ?? 0) > 0);
-  const source = encoder.encode(value, schema, { path: '', node: mapping, dynamic: true, depth: 0 });
+  let root = roots.get(mapping);
+  if (root === undefined)
+    roots.set(mapping, (root = { path: '', node: mapping, dynamic: true, depth: 0, children: undefined }));
+  const source = encoder.encode(value, schema, root);
   if (!isPlainObject(source))
     throw new DataError('The value must be a struct or a JSON object, because it is stored as a document.');
-  return { source, newFields: encoder.newFields };
+  return { source, newFields: encoder.newFields ?? NO_FIELDS };
 }
 
 /**
@@ -150,7 +159,7 @@ function addField(fields: Map<string, NewField>, path: string, field: NewField):
 }
 
 class Encoder {
-  readonly newFields = new Map<string, NewField>();
+  newFields: Map<string, NewField> | undefined;
   readonly #options: DocumentOptions;
   readonly #hasTemplates: boolean;
 
@@ -163,7 +172,7 @@ class Encoder {
     if (value === null || value === undefined) return null;
     if (getLogicalType(schema) !== undefined) return this.#scalar(value, schema, position);
     if (Array.isArray(value)) {
-      const inner = { ...position, depth: position.depth + 1 };
+      const inner = { ...position, depth: position.depth + 1, children: undefined };
       checkDepth(inner.depth);
       return value.map((item) => this.encode(item, schema?.items, inner));
     }
@@ -177,19 +186,18 @@ class Encoder {
       );
     if (!isPlainObject(value)) return this.#scalar(value, schema, position);
     const fields = schema?.type === 'struct' ? fieldSchemas(schema) : undefined;
-    const object: Record<string, unknown> = {};
+    // Most objects need no change, and so no copy.
+    let copy: Record<string, unknown> | undefined;
     for (const name of Object.keys(value)) {
       try {
-        setField(
-          object,
-          name,
-          this.encode(value[name], fields?.get(name) ?? schema?.values, child(position, name)),
-        );
+        const item = value[name];
+        const encoded = this.encode(item, fields?.get(name) ?? schema?.values, child(position, name));
+        if (encoded !== item) setField((copy ??= { ...value }), name, encoded);
       } catch (error) {
         throw atField(name, error);
       }
     }
-    return object;
+    return copy ?? value;
   }
 
   #scalar(value: unknown, schema: DataSchema | undefined, { path, node, dynamic }: Position): unknown {
@@ -212,7 +220,7 @@ class Encoder {
       const numberKind = isNumeric(payload) ? (isLong(payload) ? 'integer' : 'fraction') : undefined;
       const inferred = numberKind === undefined ? undefined : numberKind === 'integer' ? 'long' : 'double';
       const declared = this.#options.usesSchema && schema !== undefined ? fieldType(schema) : undefined;
-      addField(this.newFields, path, {
+      addField((this.newFields ??= new Map()), path, {
         type: this.#hasTemplates ? undefined : (declared ?? inferred),
         numberKind,
       });
@@ -222,6 +230,8 @@ class Encoder {
 }
 
 function child(parent: Position, name: string): Position {
+  const known = parent.children?.get(name);
+  if (known !== undefined) return known;
   checkDepth(parent.depth + 1);
   let { node, dynamic } = parent;
   // The search engine reads a dot in a name as a nested object.
@@ -234,12 +244,15 @@ function child(parent: Position, name: string): Position {
         ? node.properties[step]
         : undefined;
   }
-  return {
+  const position = {
     path: parent.depth === 0 ? name : `${parent.path}.${name}`,
     node,
     dynamic,
     depth: parent.depth + 1,
+    children: undefined,
   };
+  if (node !== undefined) (parent.children ??= new Map()).set(name, position);
+  return position;
 }
 
 function fieldType(schema: DataSchema): string | undefined {

@@ -54,7 +54,7 @@ export class SearchEngine {
    */
   async send({ method, path, body, signal }: SearchRequest): Promise<HttpResponse> {
     const headers: Record<string, string> = {
-      'content-type': path === '/_bulk' ? 'application/x-ndjson' : 'application/json',
+      'content-type': path.startsWith('/_bulk') ? 'application/x-ndjson' : 'application/json',
     };
     let payload: string | Uint8Array<ArrayBuffer> | null = body ?? null;
     if (body !== undefined && this.#compressed) {

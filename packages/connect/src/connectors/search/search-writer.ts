@@ -18,6 +18,7 @@ import type {
 } from '../../sink/writer-api.ts';
 import { bisectBatch } from '../../sink/bisect-batch.ts';
 import {
+  BULK_PATH,
   type BulkAction,
   type BulkItem,
   type BulkOptions,
@@ -25,6 +26,7 @@ import {
   haveSameOrigin,
   type ItemResult,
   readResponse,
+  splitBySize,
   toAction,
   withTimestamp,
   withoutUnavailableFields,
@@ -62,7 +64,7 @@ export interface SearchWriterOptions {
   readonly acquireFence?:
     | ((partition: TopicPartition, signal: AbortSignal) => Promise<WriteFence>)
     | undefined;
-  readonly documentOptions: (topic: string) => Omit<DocumentOptions, 'merged'>;
+  readonly documentOptions: (topic: string) => DocumentOptions;
   readonly maxRequestBytes: number;
   /** Whether a record overwrites a stored document that has a higher version. */
   readonly overwritesOnConflict: boolean;
@@ -149,7 +151,7 @@ export class SearchWriter implements SinkWriter {
     for (const [index, indexActions] of Map.groupBy(actions, (action) => action.index)) {
       for (let remaining: readonly BulkAction[] = indexActions; remaining.length > 0;) {
         const encoded = await this.#prepare(index, remaining, reject, signal);
-        const count = safePrefixLength(encoded);
+        const count = encoded.some(hasNewFields) ? safePrefixLength(encoded) : encoded.length;
         const items = encoded.map(({ item }) => item);
         const ready = items.slice(0, count);
         for (const part of splitBySize(
@@ -183,7 +185,7 @@ export class SearchWriter implements SinkWriter {
       return [];
     }
     const encoded = this.#encode(actions, mapping, reject);
-    const withNewFields = documentsIntroducingFields(encoded);
+    const withNewFields = documentsIntroducingFields(encoded.filter(hasNewFields));
     if (withNewFields.length === 0) return encoded;
     // One document can make the mapping update fail, for example by exceeding the field limit. That failure
     // is ignored here, because the document's bulk item fails later.
@@ -204,18 +206,20 @@ export class SearchWriter implements SinkWriter {
 
   #encode(actions: readonly BulkAction[], mapping: MappingNode, reject: RejectHandler): readonly Encoded[] {
     const { bulk, documentOptions } = this.#options;
-    return actions.flatMap((action): Encoded[] => {
+    return actions.flatMap((action): Encoded | [] => {
       const { record } = action;
-      if (action.type === 'delete') return [{ item: { ...action, source: undefined }, document: undefined }];
+      if (action.type === 'delete') return { item: toItem(action, undefined), document: undefined };
       try {
-        const document = encodeDocument(withoutUnavailableFields(action), record.valueSchema, mapping, {
-          ...documentOptions(record.topic),
-          merged: bulk.method === 'upsert',
-        });
+        const document = encodeDocument(
+          withoutUnavailableFields(action),
+          record.valueSchema,
+          mapping,
+          documentOptions(record.topic),
+        );
         const source = bulk.usesDataStreams
           ? withTimestamp(document.source, record, bulk.timeFields)
           : document.source;
-        return [{ item: { ...action, source: JSON.stringify(source) }, document }];
+        return { item: toItem(action, JSON.stringify(source)), document };
       } catch (error) {
         reject('malformed', record, error);
         return [];
@@ -225,6 +229,7 @@ export class SearchWriter implements SinkWriter {
 
   async #store(items: readonly BulkItem[], reject: RejectHandler, signal: AbortSignal): Promise<void> {
     const results = await this.#send(items, signal);
+    if (results.every(({ outcome }) => outcome === 'stored')) return;
     const failures: (readonly [RejectionReason, SinkRecord, Error])[] = [];
     // The conflicting items, by document id. They are resent with the stored version, so that they overwrite
     // the stored document. By default, the version is the record's offset, and offsets of different
@@ -271,13 +276,22 @@ export class SearchWriter implements SinkWriter {
     signal: AbortSignal,
   ): Promise<readonly ItemResult[]> {
     const body = items.map((item) => formatItem(item, alias)).join('');
-    const response = await this.#options.engine.send({ method: 'POST', path: '/_bulk', body, signal });
+    const response = await this.#options.engine.send({ method: 'POST', path: BULK_PATH, body, signal });
     if (response.status === 400 || response.status === 413)
       throw new RecordError(
         `The search engine rejected the request with ${response.status}: ${response.text.slice(0, 300)}`,
       );
     return readResponse(requireJson(response, 'write documents'), items);
   }
+}
+
+function hasNewFields({ document }: Encoded): boolean {
+  return document !== undefined && document.newFields.size > 0;
+}
+
+/** Names each field, because spreading the action is slow. */
+function toItem({ record, type, index, id, version }: BulkAction, source: string | undefined): BulkItem {
+  return { record, type, index, id, version, source };
 }
 
 /** Returns each document that introduces a new field, or that widens a new field from long to double. */
@@ -322,19 +336,4 @@ function safePrefixLength(encoded: readonly Encoded[]): number {
     }
   }
   return encoded.length;
-}
-
-function splitBySize(items: readonly BulkItem[], maxBytes: number): readonly (readonly BulkItem[])[] {
-  const parts: BulkItem[][] = [];
-  let bytes = Infinity;
-  for (const item of items) {
-    const size = Buffer.byteLength(formatItem(item));
-    if (bytes + size > maxBytes) {
-      parts.push([]);
-      bytes = 0;
-    }
-    parts.at(-1)!.push(item);
-    bytes += size;
-  }
-  return parts;
 }

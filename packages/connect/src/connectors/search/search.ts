@@ -299,6 +299,7 @@ export const search = defineSink({
       documentOptions: (topic) => ({
         usesSchema: !config['schema.ignore'] && !schemaless.has(topic),
         compactMaps: config['compact.map.entries'],
+        merged: bulk.method === 'upsert',
       }),
       maxRequestBytes: config['bulk.size.bytes'] < 0 ? Number.MAX_SAFE_INTEGER : config['bulk.size.bytes'],
       overwritesOnConflict: conflictBehavior(config) === 'overwrite',
