@@ -1,16 +1,16 @@
-// `npm run bench -- connect`: measures Moldau's worker writing a topic to files and to a search engine, and
-// Kafka Connect's worker writing it to a file, on the same broker in the same run.
+// `npm run bench -- connect`: measures each connector of pipeline.ts alone, and a peer of each sink, on the
+// same broker in the same run.
 //
 // The broker is pinned to one core and the topic is filled once. Each worker then runs on the other core
 // until it has committed the whole topic.
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { connect, type Kafka } from '@moldau/client';
-import { freePort, waitUntil } from '@moldau/runtime/test-support';
+import { freePort } from '@moldau/runtime/test-support';
 import { ConnectRestClient, writeWorkerProperties } from '../../test/compatibility/kafka-connect/worker.ts';
 import { JavaPrograms } from '../../test/robustness/crash/java-programs.ts';
 import { flag } from '../../test/harness/flags.ts';
-import { root } from '../../test/harness/install-cache.ts';
+import { installNpmPackages, root } from '../../test/harness/install-cache.ts';
 import { KillableService } from '../../test/harness/killable-service.ts';
 import { type Child, startChild } from '../child.ts';
 import { JVM_OPTIONS } from '../load/java.ts';
@@ -20,37 +20,43 @@ import { OUT_FLAG, readOptions } from '../options.ts';
 import { cpuSeconds, memory, processTree } from '../../test/harness/process-tree.ts';
 import { log, noiseWarning, number, page, table, today, writeReport } from '../report.ts';
 import { withNewServer } from '../scenarios/scenario.ts';
-import { installedCommand, moldau } from '../systems/moldau.ts';
+import { moldau } from '../systems/moldau.ts';
 import { onLoadCore } from '../systems/system.ts';
+import {
+  click,
+  connectorConfigs,
+  PARTITIONS,
+  postClicks,
+  START_TIMEOUT_MS,
+  TOPIC,
+  waitForCommit,
+  waitForWorker,
+  workerCommand,
+} from './pipeline.ts';
 
 /** A worker under comparison: how to start it, detect that it is ready, and start its connector. */
 interface Worker {
   /** The worker's name in the report. */
   readonly name: string;
   readonly command: readonly string[];
-  /** The consumer group that reads the topic. */
-  readonly group: string;
   /** Resolves when the worker is ready. */
   readonly started: (child: Child) => Promise<void>;
-  /** Starts the connector, unless it starts automatically. */
-  readonly begin: () => Promise<void>;
+  /** Resolves when the worker has processed all records. */
+  readonly work: (child: Child) => Promise<void>;
 }
 
-const START_TIMEOUT_MS = 120_000;
-/** The commit interval of both workers. */
-const COMMIT_MS = 1000;
 const KAFKA_JVM = ['-Xms256M', ...JVM_OPTIONS, '-Djava.awt.headless=true'];
 
+const KINDS = ['files', 'search', 'http'] as const;
 const FLAGS = {
   records: flag.integer('the records in the topic, each 150 bytes of JSON', 2_000_000, 1000),
   rounds: flag.integer('the number of rounds, whose median is reported', 3),
-  only: flag.choices('the workers', ['files', 'file-of-kafka-connect', 'search']),
+  only: flag.choices('the workers', [...KINDS, 'file-of-kafka-connect', 'search-of-kafkajs']),
+  before: flag.text('also measure the connectors of this checkout', 'DIR'),
   out: OUT_FLAG,
 };
 
-const PARTITIONS = 3;
 const BATCH_SIZE = 10_000;
-const RUN_TIMEOUT_MS = 600_000;
 
 interface WorkerMetrics {
   readonly startMs: number;
@@ -61,33 +67,35 @@ interface WorkerMetrics {
 
 /** Runs the benchmark and returns the path of its report. */
 export async function connectorBench(args: readonly string[], dataDir: string): Promise<string> {
-  const { records, rounds, only, out } = readOptions('npm run bench -- connect [FLAG...]', FLAGS, args);
+  const { records, rounds, only, before, out } = readOptions(
+    'npm run bench -- connect [FLAG...]',
+    FLAGS,
+    args,
+  );
   mkdirSync(dataDir, { recursive: true });
   checkDataDir(dataDir);
   const host = machine(dataDir);
-  const command = await installedCommand();
-  const search = only.includes('search') ? await KillableService.start('opensearch') : undefined;
+  const usesSearch = only.some((name) => name.startsWith('search'));
+  const search = usesSearch ? await KillableService.start('opensearch') : undefined;
+  const checkouts = Object.entries({ now: root, ...(before !== undefined && { before: resolve(before) }) });
   const found = new Map<string, WorkerMetrics[]>();
   try {
     for (let round = 1; round <= rounds; round++)
       await withNewServer(moldau(root), dataDir, async ({ address }) => {
         await using kafka = connect({ brokers: [address] });
         await fill(kafka, records);
-        const setup = { address, command, directory: join(dataDir, 'workers'), round };
+        const directory = join(dataDir, 'workers');
+        const setup = { address, kafka, records, directory, round, searchPort: search?.port };
         const workers: Worker[] = [];
-        if (only.includes('files')) {
-          const archive = { directory: join(dataDir, 'archive'), 'rotate.interval.ms': COMMIT_MS };
-          workers.push(moldauWorker('files', setup, archive));
-        }
         if (only.includes('file-of-kafka-connect')) workers.push(await kafkaConnect(setup));
-        if (search !== undefined) {
-          const url = `http://127.0.0.1:${search.port}`;
-          const index = { 'connection.url': url, 'key.ignore': true, index: `clicks-${round}` };
-          workers.push(moldauWorker('search', setup, index));
-        }
+        if (only.includes('search-of-kafkajs')) workers.push(await kafkaJsIndexer(setup));
+        // The source comes last, because it adds records to the topic.
+        for (const kind of KINDS.filter((name) => only.includes(name)))
+          for (const checkout of round % 2 === 0 ? checkouts : checkouts.toReversed())
+            workers.push(await moldauWorker(kind, checkout, setup));
         for (const worker of workers) {
           const cores = await coresInUse();
-          const metrics = await measure(worker, kafka, records);
+          const metrics = await measure(worker, records);
           found.set(worker.name, [...(found.get(worker.name) ?? []), metrics]);
           log(`round ${round}/${rounds}, ${worker.name}: ${line(metrics).join(', ')}${noiseWarning(cores)}`);
         }
@@ -98,7 +106,7 @@ export async function connectorBench(args: readonly string[], dataDir: string): 
   return write(found, records, rounds, host, out);
 }
 
-const COLUMNS = ['records/s', 'CPU s per million', 'peak memory, MB', 'startup, ms'];
+const COLUMNS = ['records/s', 'CPU µs per record', 'peak memory, MB', 'startup, ms'];
 
 function line(metrics: WorkerMetrics): readonly string[] {
   const { recordsPerSecond, cpuPerMillion, peakMegabytes, startMs } = metrics;
@@ -138,30 +146,44 @@ function write(
 
 interface WorkerSetup {
   readonly address: string;
-  /** Path of the installed `moldau` command. */
-  readonly command: string;
+  readonly kafka: Kafka;
+  readonly records: number;
+  readonly searchPort: number | undefined;
   readonly directory: string;
   readonly round: number;
 }
 
-/** `moldau connect run` with one connector. */
-function moldauWorker(kind: string, setup: WorkerSetup, config: object): Worker {
-  const name = `${kind}-${setup.round}`;
-  const file = join(setup.directory, `${name}.json`);
-  mkdirSync(setup.directory, { recursive: true });
-  const common = { 'connector.class': kind, topics: 'clicks', 'offset.flush.interval.ms': COMMIT_MS };
-  writeFileSync(file, JSON.stringify({ connectors: { [name]: { ...common, ...config } } }));
+async function moldauWorker(
+  kind: (typeof KINDS)[number],
+  [side, checkout]: readonly [string, string],
+  { address, kafka, records, directory, round, searchPort }: WorkerSetup,
+): Promise<Worker> {
+  const name = `${kind}-${side}-${round}`;
+  const port = await freePort();
+  const configs = connectorConfigs({ port, searchPort, index: name, directory: join(directory, name) });
   return {
-    name: `Moldau, ${kind}`,
-    command: [process.execPath, setup.command, 'connect', 'run', file, '--brokers', setup.address],
-    group: `connect-${name}`,
-    started: (child) => until(() => child.tail().includes('Running'), child),
-    begin: () => Promise.resolve(),
+    name: `Moldau${side === 'before' ? ' before the change' : ''}, ${kind}`,
+    command: workerCommand(checkout, address, { [name]: configs[kind] }),
+    started: waitForWorker,
+    work: (child) =>
+      kind === 'http' ? postClicks(port, records) : waitForCommit(kafka, `connect-${name}`, records, child),
+  };
+}
+
+async function kafkaJsIndexer({ address, kafka, records, round, searchPort }: WorkerSetup): Promise<Worker> {
+  const clients = join(root, 'bench/clients');
+  await installNpmPackages('bench-clients', clients);
+  const [name, url] = [`kafkajs-${round}`, `http://127.0.0.1:${searchPort}`];
+  return {
+    name: "KafkaJS with OpenSearch's bulk helper",
+    command: [process.execPath, join(clients, 'kafkajs-indexer.ts'), address, TOPIC, url, name],
+    started: waitForWorker,
+    work: (child) => waitForCommit(kafka, name, records, child),
   };
 }
 
 /** Kafka Connect's worker with FileStreamSink. */
-async function kafkaConnect({ address, directory, round }: WorkerSetup): Promise<Worker> {
+async function kafkaConnect({ address, kafka, records, directory, round }: WorkerSetup): Promise<Worker> {
   const programs = await JavaPrograms.install('java-connect', join(root, 'test/compatibility/kafka-connect'));
   const port = await freePort();
   const rest = new ConnectRestClient(port);
@@ -175,7 +197,7 @@ async function kafkaConnect({ address, directory, round }: WorkerSetup): Promise
   });
   const config = {
     'connector.class': 'org.apache.kafka.connect.file.FileStreamSinkConnector',
-    topics: 'clicks',
+    topics: TOPIC,
     file: join(workerDirectory, 'sink.txt'),
     'tasks.max': '1',
   };
@@ -188,71 +210,36 @@ async function kafkaConnect({ address, directory, round }: WorkerSetup): Promise
       '2g',
       KAFKA_JVM,
     ),
-    group: 'connect-file',
     started: () =>
       rest
         .retry('the worker', START_TIMEOUT_MS, async () => ({ value: await rest.call('GET', '/connectors') }))
         .then(() => {}),
-    begin: async () =>
-      void (await rest.callWithRetry('PUT', '/connectors/file/config', config, START_TIMEOUT_MS)),
+    async work(child) {
+      await rest.callWithRetry('PUT', '/connectors/file/config', config, START_TIMEOUT_MS);
+      await waitForCommit(kafka, 'connect-file', records, child);
+    },
   };
 }
 
-async function until(done: () => boolean, child: Child): Promise<void> {
-  await waitUntil(done, {
-    timeoutMs: START_TIMEOUT_MS,
-    intervalMs: 5,
-    message: () => `the worker did not start: ${child.tail()}`,
-  });
-}
-
 async function fill(kafka: Kafka, records: number): Promise<void> {
-  await kafka.admin.topics.create({ topic: 'clicks', partitions: PARTITIONS });
+  await kafka.admin.topics.create({ topic: TOPIC, partitions: PARTITIONS });
   const producer = kafka.producer();
   for (let at = 0; at < records; at += BATCH_SIZE) {
     const batch = Array.from({ length: Math.min(BATCH_SIZE, records - at) }, (_, index) => ({
       value: Buffer.from(JSON.stringify(click(at + index))),
     }));
-    await producer.sendMany('clicks', batch);
+    await producer.sendMany(TOPIC, batch);
   }
 }
 
-function click(n: number): object {
-  const at = new Date(1_797_768_000_000 + n).toISOString();
-  return {
-    n,
-    at,
-    page: `/books/${n % 500}`,
-    visitor: `v-${(n * 7919) % 100_003}`,
-    source: 'newsletter',
-    amount: n % 90,
-  };
-}
-
-/** Waits until the worker's group has committed the whole topic. */
-async function committed(kafka: Kafka, group: string, records: number, worker: Child): Promise<void> {
-  const assign = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: 'clicks', partition }));
-  await using consumer = kafka.consumer({ group, assign });
-  await waitUntil(
-    async () =>
-      (await consumer.committed()).reduce((sum, { offset }) => sum + Math.max(0, offset), 0) >= records,
-    {
-      timeoutMs: RUN_TIMEOUT_MS,
-      intervalMs: 100,
-      message: () => `${group} did not reach the end of the topic: ${worker.tail()}`,
-    },
-  );
-}
-
-async function measure(worker: Worker, kafka: Kafka, records: number): Promise<WorkerMetrics> {
+async function measure(worker: Worker, records: number): Promise<WorkerMetrics> {
   const child = startChild(onLoadCore(...worker.command), { cwd: root });
   try {
     await worker.started(child);
     const startMs = performance.now() - child.spawnedAt;
     const before = cpuSeconds(processTree(child.pid));
     const begin = performance.now();
-    await worker.begin();
-    await committed(kafka, worker.group, records, child);
+    await worker.work(child);
     const seconds = (performance.now() - begin) / 1000;
     const pids = processTree(child.pid);
     return {

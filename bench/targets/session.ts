@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '@moldau/client';
 import type { Mutex } from '@moldau/primitives';
+import { eventually } from '@moldau/runtime/test-support';
 import { run } from '../child.ts';
 import type { JavaLoad } from '../load/java.ts';
 import type { LibrdkafkaLoad, Pace, PacedLatency } from '../load/librdkafka.ts';
@@ -55,10 +56,16 @@ export interface Setup {
   readonly turn: Mutex;
   /** Returns a system that starts the same server with `npm start`, or undefined if there is none. */
   throughNpm(system: System): System | undefined;
+  /** Returns the checkout whose consumer and connectors run against a system. */
+  checkoutOf(system: System): string;
+  /** Starts OpenSearch unless it is running, and returns its port. */
+  startSearch(): Promise<number>;
 }
 
 /** The default delay of 3 s would count as idle time in the rows with a Java consumer. */
 const CONFIGS = ['group.initial.rebalance.delay.ms=0'];
+/** Kafka can need minutes to create thousands of partitions. */
+const LEADERS_TIMEOUT_MS = 300_000;
 const SYNC_TIMEOUT_MS = 60_000;
 const SETTLE_TIMEOUT_MS = 3_000;
 const SETTLE_SAMPLE_MS = 200;
@@ -177,7 +184,9 @@ export class Session {
         { length: partitions },
         (_, partition) => ({ topic, partition, at: 'latest' }) as const,
       );
-      (await kafka.admin.offsets.list(ends)).orThrow();
+      await eventually(async () => (await kafka.admin.offsets.list(ends)).orThrow(), {
+        timeoutMs: LEADERS_TIMEOUT_MS,
+      });
       return topic;
     });
   }
@@ -244,8 +253,13 @@ export class Session {
   /**
    * Repeats a load until the JIT compilers are idle, and then measures it in each round.
    * @param warmUp the same load without its preparations
+   * @param limitSeconds the longest warm-up at full scale
    */
-  async whenWarm(measure: () => Promise<Values>, warmUp = measure): Promise<void> {
+  async whenWarm(
+    measure: () => Promise<Values>,
+    warmUp = measure,
+    limitSeconds = WARM_UP_LIMIT_SECONDS,
+  ): Promise<void> {
     const { server, setup } = this;
     const compilers = (): number[] => compilerThreads([...server.pids(), ...setup.jvm.pids()]);
     const withCompilers = async (load: () => Promise<Values>) => {
@@ -257,7 +271,7 @@ export class Session {
     // The JIT compilers finish sooner if they may use both cores.
     pinThreads(compilers(), `${SERVER_CORE},${LOAD_CORE}`);
     try {
-      await untilSteady(WARM_UP_LIMIT_SECONDS * Math.min(1, setup.scale) ** 2, async () => {
+      await untilSteady(limitSeconds * Math.min(1, setup.scale) ** 2, async () => {
         const { values, ...trial } = await withCompilers(warmUp);
         const rate = values.recordsPerSecond ?? values.transactionsPerSecond ?? 0;
         log(`    ${this.system.name}: warm-up: ${number(rate, 0)}/s, JIT ${number(trial.compilerCore, 0)}%`);

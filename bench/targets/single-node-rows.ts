@@ -8,6 +8,7 @@ import { memory } from '../../test/harness/process-tree.ts';
 import { withNewServer } from '../scenarios/scenario.ts';
 import { isKafka, type Server } from '../systems/system.ts';
 import { deviceLimit, pacedSyncs, RECORD_BYTES } from './limits.ts';
+import { READ_ROWS, WIDE_ROWS } from './read-rows.ts';
 import { SERVICE_ROWS } from './service-rows.ts';
 import { JAVA_BATCH_RECORDS, JAVA_REQUESTS, produceWithJava, type Row, type Session } from './session.ts';
 
@@ -194,7 +195,9 @@ export const SINGLE_NODE_ROWS: readonly Row[] = [
   latencyRow('latency-librdkafka', 'librdkafka', 'librdkafka'),
   durable,
   consume,
+  ...READ_ROWS,
   // These rows restart Moldau, and many partitions slow Kafka down, so they come last.
   deviceRow('device', PARTITIONS),
   deviceRow('device-1000', 1_000),
+  ...WIDE_ROWS,
 ];

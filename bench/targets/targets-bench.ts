@@ -6,10 +6,11 @@
 // - The report is rewritten after every row, so an interrupted run keeps its results.
 // - A failed row is reported, and the run continues. A server that has exited is replaced by a new one.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { Mutex } from '@moldau/primitives';
 import { flag } from '../../test/harness/flags.ts';
 import { root } from '../../test/harness/install-cache.ts';
+import { KillableService } from '../../test/harness/killable-service.ts';
 import { JavaLoad } from '../load/java.ts';
 import { jsonEvents } from '../load/json-events.ts';
 import { librdkafkaLoad } from '../load/librdkafka.ts';
@@ -70,6 +71,7 @@ export async function targetsBench(args: readonly string[], dataDir: string): Pr
     moldau: root,
     'moldau-before': options.before,
   };
+  let search: KillableService | undefined;
   const setup: Setup = {
     jvm,
     java: new JavaLoad(home, jvm),
@@ -79,6 +81,8 @@ export async function targetsBench(args: readonly string[], dataDir: string): Pr
     rounds: options.rounds,
     scale: options.scale,
     turn: new Mutex(),
+    checkoutOf: ({ name }) => resolve(checkouts[name] ?? root),
+    startSearch: async () => (search ??= await KillableService.start('opensearch')).port,
     throughNpm: ({ name }) => (checkouts[name] === undefined ? undefined : moldauThroughNpm(checkouts[name])),
   };
   writeFileSync(setup.eventsFile, jsonEvents(EVENTS, RECORD_BYTES).join('\n'));
@@ -97,6 +101,7 @@ export async function targetsBench(args: readonly string[], dataDir: string): Pr
     );
   } finally {
     await jvm.stop();
+    await search?.stop();
   }
   if (run.result.failures.length > 0) process.exitCode = 1;
   return save(run.result);

@@ -57,12 +57,15 @@ export function singleThreadSeconds(id: number | string): number {
   return Number.parseInt(readProc(id, 'schedstat') ?? '0', 10) / 1e9;
 }
 
+export function listThreads(pids: readonly number[]): number[] {
+  return pids.flatMap((pid) => listProc(pid, 'task').map(Number));
+}
+
 /** Returns the IDs of the JIT compiler threads of those processes that are JVMs. */
 export function compilerThreads(pids: readonly number[]): number[] {
-  return pids
-    .filter((pid) => readProc(pid, 'comm') === 'java\n')
-    .flatMap((pid) => listProc(pid, 'task').map(Number))
-    .filter((id) => /^C[12] Compiler/.test(readProc(id, 'comm') ?? ''));
+  return listThreads(pids.filter((pid) => readProc(pid, 'comm') === 'java\n')).filter((id) =>
+    /^C[12] Compiler/.test(readProc(id, 'comm') ?? ''),
+  );
 }
 
 /** Returns a function that reports the CPU time of the threads since this call, in seconds. */

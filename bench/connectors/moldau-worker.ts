@@ -1,0 +1,12 @@
+// Runs the connectors of a checkout. Arguments: CHECKOUT BROKER CONFIGS_AS_JSON.
+import { join } from 'node:path';
+import type * as Connect from '@moldau/connect';
+
+const [checkout = '', broker = '', configs = ''] = process.argv.slice(2);
+const { startConnectors } = (await import(join(checkout, 'packages/connect/src/index.ts'))) as typeof Connect;
+const connectors = JSON.parse(configs) as Connect.ConnectorsOptions['connectors'];
+const running = await startConnectors({ kafka: { brokers: [broker] }, connectors });
+// Node.js writes the profile of --cpu-prof only at a regular exit.
+process.once('SIGTERM', () => process.exit());
+process.stdout.write('READY\n');
+await running.stopped;
