@@ -254,7 +254,10 @@ export class RunningMirror {
     const context = { ...this.context(signal), source: await this.openSource() };
     const atMs = clock.now();
     const view = await this.follower.followTopics(context);
-    const { findings } = await this.follower.followState(context, view, { requireStable: false });
+    const { findings } = await this.follower.followState(context, view, {
+      requireStable: false,
+      isPeriodic: true,
+    });
     // A busy group is often slightly ahead of the copy. That matters only for a failover.
     const clamped = findings.filter(({ kind }) => kind === 'offsets-clamped');
     if (!view.isReplaced) this.lastCopy = { atMs, clamped };

@@ -57,9 +57,12 @@ export class MemorySite {
   readonly quotas = new Map<string, Record<string, number>>();
   readonly groupConfigs = new Map<string, Record<string, string>>();
   commitError: number = ErrorCode.NONE;
+  /** If true, the cluster keeps one fetch session, for one topic. */
+  keepsSession = false;
   /** Replaces the response of an API, by its name. It gets a function for the usual response. */
   readonly intercept: Record<string, (usual: () => Promise<object>, broker: unknown) => object> = {};
   readonly #requests: { readonly api: string; readonly request: unknown }[] = [];
+  readonly #session = new Map<number, { topic: FetchRequest['topics'][number]; reported?: string }>();
   readonly #simulation: SimulatedScheduler;
 
   constructor(clusterId: string, simulation: SimulatedScheduler) {
@@ -106,7 +109,8 @@ export class MemorySite {
   async #respond(api: string, request: never, broker: unknown): Promise<object> {
     if (api === 'Metadata') return this.#metadata(request);
     if (api === 'ListOffsets') return this.#listOffsets(request);
-    if (api === 'Fetch') return await this.#fetch(request);
+    if (api === 'Fetch')
+      return await (this.keepsSession ? this.#fetchInSession(request) : this.#fetch(request));
     if (api === 'OffsetForLeaderEpoch') return this.#epochEnd(request);
     if (api === 'OffsetCommit') return this.#commit(request);
     assert.equal(api, 'DescribeMirrors');
@@ -141,6 +145,24 @@ export class MemorySite {
         return { partitionIndex, errorCode: ErrorCode.NONE, offset: timestamp === -2 ? startOffset : end };
       });
     return { topics: topics.map((topic) => ({ name: topic.name, partitions: toResults(topic) })) };
+  }
+
+  async #fetchInSession(request: FetchRequest) {
+    const session = this.#session;
+    if (request.sessionEpoch === 0) session.clear();
+    for (const partition of request.forgottenTopicsData[0]?.partitions ?? []) session.delete(partition);
+    for (const topic of request.topics)
+      for (const each of topic.partitions)
+        session.set(each.partition, { topic: { ...topic, partitions: [each] } });
+    const all = await this.#fetch({ ...request, topics: Array.from(session.values(), ({ topic }) => topic) });
+    const responses = all.responses.filter(({ partitions }) => {
+      const { partitionIndex, errorCode, highWatermark, logStartOffset } = partitions[0]!;
+      const entry = session.get(partitionIndex)!;
+      const { reported } = entry;
+      entry.reported = [errorCode, highWatermark, logStartOffset].join();
+      return entry.reported !== reported;
+    });
+    return newFetchResponse({ sessionId: 1, responses });
   }
 
   async #fetch({ topics, maxWaitMs }: FetchRequest) {

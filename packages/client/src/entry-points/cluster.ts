@@ -9,6 +9,7 @@ export { freeResponse } from '../connection/framing.ts';
 export type { ScramOptions } from '../connection/sasl/scram.ts';
 export {
   FetchSessionHandler,
+  isSameFetch,
   isSessionError,
   type PartitionToFetch,
 } from '../consumer/fetch/fetch-session.ts';

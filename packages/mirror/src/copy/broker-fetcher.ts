@@ -6,17 +6,19 @@
 // Invariants:
 // - At most two responses are in memory and not yet durable.
 // - No fetch starts while the storage engine pauses producers. The mirror would otherwise starve them.
+// - An idle partition stays in the fetch session, and no fetch visits it until a response names it.
 // - An error in one partition delays only that partition.
 import {
   FETCH,
   FETCH_BY_NAME_VERSION,
   FetchSessionHandler,
   freeResponse,
+  isSameFetch,
   isSessionError,
   type PartitionToFetch,
 } from '@moldau/client/cluster';
-import { type CooperativeScheduler, InternalLimit, invariant, partitionKey, sleep } from '@moldau/primitives';
-import { ErrorCode, errorName, isZeroUuid, uuidToString } from '@moldau/protocol';
+import { type CooperativeScheduler, InternalLimit, invariant, sleep } from '@moldau/primitives';
+import { ErrorCode, errorName } from '@moldau/protocol';
 import { type FetchResponse, newFetchRequest, type PartitionData } from '@moldau/protocol/messages/fetch';
 import { MirrorError } from '@moldau/protocol/mirror';
 import { concatRecords } from '@moldau/protocol/records';
@@ -24,7 +26,7 @@ import type { Clock } from '@moldau/runtime';
 import { describeError } from '../finding.ts';
 import type { Site } from '../site/site.ts';
 import type { FetchTiming } from './partition-copy.ts';
-import type { PartitionTask } from './partition-task.ts';
+import type { IdleWatch, PartitionTask } from './partition-task.ts';
 import type { RateLimiter } from './rate-limiter.ts';
 
 const MAX_WAIT_MS = 500;
@@ -37,6 +39,8 @@ const RESPONSES_PER_SECOND = 4;
 /** How often the fetcher looks for work while no partition can be fetched. */
 const POLL_MS = 100;
 const BACKPRESSURE_POLL_MS = 5;
+/** The average number of idle partitions that the audits visit per fetch. */
+const AUDITED_PER_FETCH = 32;
 
 export interface FetcherContext {
   readonly source: Site;
@@ -56,18 +60,29 @@ interface Requested extends PartitionToFetch {
 }
 
 export class BrokerFetcher {
-  /** The partitions in fetch order. One that has received records moves to the end, so that none starves. */
+  /** The active partitions in fetch order. One that has received records moves last, so that none starves. */
   readonly tasks = new Set<PartitionTask>();
   readonly #broker: number;
   readonly #context: FetcherContext;
   readonly #session = new FetchSessionHandler<Requested>();
   readonly #closed = new AbortController();
-  /** The names of the requested topics by id. It is rebuilt when a response has an unknown id. */
-  #names = new Map<string, string>();
+  readonly #idleWatch: IdleWatch = {
+    sentMs: 0,
+    sentMonotonicMs: Infinity,
+    onActive: (task) => {
+      this.#session.markActive(task.key);
+      this.tasks.add(task);
+    },
+  };
+  #fetchesSinceAudit = 0;
 
   constructor(broker: number, context: FetcherContext) {
     this.#broker = broker;
     this.#context = context;
+  }
+
+  get isEmpty(): boolean {
+    return this.tasks.size + this.#session.idle.size === 0;
   }
 
   /** Runs until `close` is called. Never rejects. */
@@ -81,20 +96,20 @@ export class BrokerFetcher {
         await sleep(clock, Math.min(delayMs, MAX_WAIT_MS), signal);
         continue;
       }
-      const requested = this.#collectDue();
-      if (requested.size === 0) {
+      this.#prepare();
+      if (this.#session.active.size + this.#session.idle.size === 0) {
         await sleep(clock, POLL_MS, signal);
         continue;
       }
-      this.#session.prepare(requested);
       try {
-        const written = await this.#fetch(requested);
+        this.#audit();
+        const written = await this.#fetch();
         await previousFlush;
         previousFlush = Promise.all(written.map(({ copy }) => copy.log.flush()));
       } catch (error) {
         if (signal.aborted) return;
         this.#session.handleError();
-        for (const { task, generation } of requested.values())
+        for (const { task, generation } of this.#session.all())
           if (task.generation === generation) task.fail(describeError(error));
         onAttention();
       }
@@ -103,17 +118,42 @@ export class BrokerFetcher {
 
   close(): void {
     this.#closed.abort();
+    for (const { task } of this.#session.idle.values()) task.markActive();
   }
 
-  #collectDue(): Map<string, Requested> {
+  /** Checks that a full scan would request the idle partitions as the session has them. */
+  #audit(): void {
+    const { idle } = this.#session;
+    if (++this.#fetchesSinceAudit * AUDITED_PER_FETCH < idle.size) return;
+    this.#fetchesSinceAudit = 0;
+    const due = this.#collectDue(idle.values().map(({ task }) => task));
+    for (const [key, kept] of idle) {
+      const current = due.get(key);
+      const isSame = current?.generation === kept.generation && isSameFetch(current, kept);
+      if (isSame) continue;
+      kept.task.markActive();
+      invariant(!kept.task.copy.log.isOpen, 'an idle partition has changed');
+    }
+  }
+
+  #prepare(): void {
+    this.#session.prepare(this.#collectDue(this.tasks));
+    for (const [key, { task }] of this.#session.active) {
+      if (!task.canIdle(this.#idleWatch) || !this.#session.markIdle(key)) continue;
+      task.markIdle(this.#idleWatch);
+      this.tasks.delete(task);
+    }
+  }
+
+  #collectDue(tasks: Iterable<PartitionTask>): Map<string, Requested> {
     const nowMs = this.#context.clock.monotonic();
     const requested = new Map<string, Requested>();
-    for (const task of this.tasks) {
+    for (const task of tasks) {
       const { source, copy, generation } = task;
       if (source?.leader !== this.#broker || !task.isDue(nowMs) || !copy.log.isOpen) continue;
       const next = copy.nextFetch();
       if (next === undefined) continue;
-      // Each fetch runs this for every partition, and object spread is much slower.
+      // Each fetch runs this for every active partition, and object spread is much slower.
       requested.set(task.key, {
         task,
         generation,
@@ -131,21 +171,25 @@ export class BrokerFetcher {
   }
 
   /** Returns the partitions that have received records. */
-  async #fetch(requested: ReadonlyMap<string, Requested>): Promise<PartitionTask[]> {
+  async #fetch(): Promise<PartitionTask[]> {
     const { clock, limiter, scheduler, hasBackpressure, onBytes } = this.#context;
     invariant(!hasBackpressure(), 'a fetch starts while the storage engine pauses producers');
     const sentMs = clock.now();
     const sentMonotonicMs = clock.monotonic();
-    const response = await this.#send(requested);
+    const response = await this.#send();
     const isThrottled = response.throttleTimeMs > 0;
-    const { results, bytes } = this.#indexResults(response, requested);
+    const results = this.#session.match(response);
+    const bytes = results.values().reduce((sum, data) => sum + countBytes(data), 0);
+    for (const { task } of results.keys()) task.markActive();
+    if (!isThrottled) Object.assign(this.#idleWatch, { sentMs, sentMonotonicMs });
     limiter.record(bytes, sentMonotonicMs);
     onBytes(bytes);
     const timing = { sentMs, nowMs: clock.now(), isIdle: bytes === 0 && !isThrottled };
     const written: PartitionTask[] = [];
-    await scheduler.forEach(this, requested.values(), ({ task, generation }) => {
+    await scheduler.forEach(this, this.#session.active.values(), (requested) => {
+      const { task, generation } = requested;
       if (task.generation !== generation || !task.copy.log.isOpen) return;
-      const data = results.get(task.key);
+      const data = results.get(requested);
       // A throttled response omits a partition even if it has changed.
       if (data === undefined && isThrottled) return;
       this.#apply(task, data, timing, sentMonotonicMs);
@@ -160,9 +204,8 @@ export class BrokerFetcher {
   }
 
   /** Sends one request, and updates the fetch session. */
-  async #send(requested: ReadonlyMap<string, Requested>): Promise<FetchResponse> {
+  async #send(): Promise<FetchResponse> {
     const { source, limiter } = this.#context;
-    const hasIds = requested.values().every(({ topicId }) => !isZeroUuid(topicId));
     const buildRequest = (version: number) => {
       const { forgotten, ...session } = this.#session.build(version > FETCH_BY_NAME_VERSION);
       const allowedBytes = Math.max(MIN_RESPONSE_BYTES, limiter.bytesPerSecond / RESPONSES_PER_SECOND);
@@ -180,7 +223,7 @@ export class BrokerFetcher {
       brokerWaitMs: MAX_WAIT_MS,
       disconnectOnTimeout: true,
       minVersion: FETCH_BY_NAME_VERSION,
-      ...(!hasIds && { maxVersion: FETCH_BY_NAME_VERSION }),
+      ...(!this.#session.hasTopicIds && { maxVersion: FETCH_BY_NAME_VERSION }),
     });
     if (message.errorCode !== ErrorCode.NONE) {
       this.#session.handleError(errorName(message.errorCode));
@@ -209,24 +252,6 @@ export class BrokerFetcher {
       task.fail(describeError(error));
       onAttention();
     }
-  }
-
-  #indexResults(
-    { responses }: FetchResponse,
-    requested: ReadonlyMap<string, Requested>,
-  ): { readonly results: ReadonlyMap<string, PartitionData>; readonly bytes: number } {
-    if (responses.some(({ topic, topicId }) => topic === '' && !this.#names.has(uuidToString(topicId))))
-      this.#names = new Map(requested.values().map(({ topicId, topic }) => [uuidToString(topicId), topic]));
-    const results = new Map<string, PartitionData>();
-    let bytes = 0;
-    for (const { topic, topicId, partitions } of responses) {
-      const name = topic === '' ? (this.#names.get(uuidToString(topicId)) ?? '') : topic;
-      for (const data of partitions) {
-        results.set(partitionKey({ topic: name, partition: data.partitionIndex }), data);
-        bytes += countBytes(data);
-      }
-    }
-    return { results, bytes };
   }
 }
 

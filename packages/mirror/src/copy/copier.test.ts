@@ -102,6 +102,29 @@ for (const [change, state, reason, apply] of CHANGES)
     assert.deepEqual([mirror.takeCommands('stop').length, mirror.logged.length], isStored ? [1, 1] : [0, 0]);
   });
 
+const withSession = ({ source }: MemoryMirror): unknown => (source.keepsSession = true);
+
+for (const [change, state, , apply] of CHANGES.filter(([name]) => !/lacks|last batch/.test(name)))
+  test(`an idle partition becomes ${state} if the source ${change}`, async () => {
+    const { source, stateAfter } = setUp({ partitions: 2, prepare: withSession });
+    assert.equal(await stateAfter(4000, 1), 'running');
+    await apply(source);
+    assert.equal(await stateAfter(6000, 1), state);
+  });
+
+test('visits no idle partition, but reports its contact and follows its changes', async () => {
+  const { mirror, source, copy, copier } = setUp({ partitions: 1000, prepare: withSession });
+  await mirror.runFor(4000);
+  let visits = 0;
+  Object.defineProperty(mirror.target.log('a', 7), 'isOpen', { get: () => ++visits > 0 });
+  source.log('a').write('c');
+  await source.log('a', 1).deleteBefore(1);
+  await mirror.runFor(4000);
+  assert.deepEqual([visits, copy.endOffset, mirror.target.log('a', 1).startOffset], [0, 3, 1]);
+  assert.equal(copier.describe('a', 7)!.lagMs, 0);
+  assert(visits > 0);
+});
+
 test('does not resume a stored stop, and ignores the topics of other mirrors', async () => {
   const { stateAfter, fetches, copier } = setUp({
     prepare(mirror) {

@@ -3,6 +3,7 @@
 //
 // Two activities keep the tasks going. `reconcile` needs only the target, so a failover works without the
 // source. The routing loop reads the source's metadata, and the offsets of partitions that are out of range.
+// Both skip the idle tasks, unless the metadata of one of the clusters has changed.
 //
 // Invariant: a stop is stored in the metadata, so that a restart or another leader does not resume the
 // partition.
@@ -25,9 +26,9 @@ import { describeError } from '../finding.ts';
 import type { PartitionLeader, ReadLog, Site, SiteMetadata } from '../site/site.ts';
 import { BrokerFetcher } from './broker-fetcher.ts';
 import { PartitionCopy } from './partition-copy.ts';
-import { type CopyProgress, type KeptOffsets, PartitionTask } from './partition-task.ts';
+import { type CopyProgress, type Kept, PartitionTask } from './partition-task.ts';
 import { RateLimiter } from './rate-limiter.ts';
-import { findRoute } from './route.ts';
+import { findRoute, hasSameRoutes } from './route.ts';
 
 const RECONCILE_MS = 1000;
 const ROUTING_MS = { min: 100, max: 5000 };
@@ -47,7 +48,7 @@ export interface CopierContext {
   readonly openSource: () => Promise<Site>;
   /** The consistent points of a standby. */
   readonly points?: {
-    findKept(topic: string, partition: number): KeptOffsets;
+    readonly kept: Kept;
     onCopied(): void;
     onGap(key: string, offset: number): void;
   };
@@ -67,6 +68,10 @@ export class Copier {
   readonly #emptying = new Set<PartitionTask>();
   /** Aborted to start the next round of the routing loop early. */
   #attention = new AbortController();
+  /** The inputs of the last `reconcile`. Undefined if it has left work that does not belong to a task. */
+  #reconciled: { readonly image: object; readonly kept: Kept | undefined } | undefined;
+  /** The inputs of the routes that the idle tasks have. */
+  #routed: { readonly image: object; readonly metadata: SiteMetadata } | undefined;
   #comparisonCount = 0;
   #source: Site | undefined;
   #timer: Timer | undefined;
@@ -81,37 +86,31 @@ export class Copier {
 
   /** Matches the tasks to the metadata of the target, and starts the work that needs no source. */
   reconcile(): void {
-    const { name, target, clock, points } = this.#context;
+    const { name, target, points } = this.#context;
     const mirror = target.image.mirrors.get(name);
     if (this.#closed.signal.aborted || mirror === undefined) return;
-    this.#timer?.cancel();
-    this.#timer = clock.setTimer(RECONCILE_MS, () => this.reconcile());
-    for (const [key, task] of this.#tasks) if (!task.copy.log.isOpen) this.#tasks.delete(key);
-    const unloaded: PartitionTask[] = [];
+    for (const [key, task] of this.#tasks) {
+      if (task.copy.log.isOpen) continue;
+      task.markActive();
+      this.#tasks.delete(key);
+    }
+    const kept = points?.kept;
+    let isSettled = true;
     let partitionCount = 0;
-    for (const [topic, { mirror: owner, stopped, isClosing, failover }] of target.image.mirroredTopics) {
+    const tasks: PartitionTask[] = [];
+    for (const [topic, { mirror: owner, isClosing }] of target.image.mirroredTopics) {
       if (owner !== name) continue;
-      for (const partition of target.image.topics.get(topic)!.partitions.keys()) {
+      if (isClosing) isSettled = false;
+      for (const [partition, { leader }] of target.image.topics.get(topic)!.partitions.entries()) {
         partitionCount += 1;
         const task = this.#tasks.get(partitionKey({ topic, partition })) ?? this.#addTask(topic, partition);
-        if (task === undefined) continue;
-        const { copy } = task;
-        copy.stop ??= stopped[partition];
-        if (points !== undefined) task.keep(points.findKept(topic, partition));
-        if (isClosing) {
-          if (failover?.step !== 'rewinding') void task.seal();
-        } else if (copy.stop !== undefined) {
-          if (stopped[partition] === undefined) void this.#storeStop(task, copy.stop);
-        } else if (copy.step === 'outdated') {
-          void this.#empty(task);
-        } else if (task.needsLoad) {
-          invariant(stopped[partition] === undefined, 'a partition with a stored stop is resumed');
-          task.queueLoad();
-          unloaded.push(task);
-        }
+        if (kept !== undefined) task?.keep(kept);
+        if (task !== undefined) tasks.push(task);
+        else if (target.brokerIds.includes(leader)) isSettled = false;
       }
     }
-    void forEachConcurrent(unloaded, CONCURRENT_LOADS.value, (task) => task.load());
+    this.#reconciled = isSettled ? { image: target.image, kept } : undefined;
+    this.#advance(tasks);
     // Each process gets the part of the rate limit that matches its part of the partitions.
     const { maxBytesPerSecond } = mirror.definition;
     const isLimited = maxBytesPerSecond > 0 && this.#tasks.size > 0;
@@ -122,20 +121,67 @@ export class Copier {
 
   /** Returns undefined if this process has not opened the partition. */
   describe(topic: string, partition: number): PartitionStatus | undefined {
-    const task = this.#tasks.get(partitionKey({ topic, partition }));
-    return task?.copy.log.isOpen === true ? task.describe() : undefined;
+    return this.#findOpenTask(topic, partition)?.describe();
   }
 
   /** Returns undefined if this process has not opened the partition. */
   findProgress(topic: string, partition: number): CopyProgress | undefined {
-    const task = this.#tasks.get(partitionKey({ topic, partition }));
-    return task?.copy.log.isOpen === true ? task.progress : undefined;
+    return this.#findOpenTask(topic, partition)?.progress;
   }
 
   close(): void {
     this.#closed.abort();
     this.#timer?.cancel();
     for (const fetcher of this.#fetchers.values()) fetcher.close();
+  }
+
+  get #activeTasks(): PartitionTask[] {
+    return [...this.#tasks.values()].filter(({ isIdle }) => !isIdle);
+  }
+
+  #findOpenTask(topic: string, partition: number): PartitionTask | undefined {
+    const task = this.#tasks.get(partitionKey({ topic, partition }));
+    if (task === undefined || task.copy.log.isOpen) return task;
+    // Nothing announces that a log was closed.
+    task.markActive();
+    return undefined;
+  }
+
+  #reconcileChanges(): void {
+    const { target, points } = this.#context;
+    if (this.#closed.signal.aborted) return;
+    const tasks = this.#activeTasks;
+    const isSame = this.#reconciled?.image === target.image && this.#reconciled.kept === points?.kept;
+    if (isSame && tasks.every(({ copy }) => copy.log.isOpen)) this.#advance(tasks);
+    else this.reconcile();
+  }
+
+  /** Starts the work of these tasks that needs no source, and schedules the next check. */
+  #advance(tasks: readonly PartitionTask[]): void {
+    const { target, clock } = this.#context;
+    this.#timer?.cancel();
+    this.#timer = clock.setTimer(RECONCILE_MS, () => this.#reconcileChanges());
+    const { mirroredTopics } = target.image;
+    const unloaded: PartitionTask[] = [];
+    for (const task of tasks) {
+      const { copy } = task;
+      const { stopped, isClosing, failover } = mirroredTopics.get(copy.topic)!;
+      const storedStop = stopped[copy.partition];
+      if (storedStop !== undefined) task.markActive();
+      copy.stop ??= storedStop;
+      if (isClosing) {
+        if (failover?.step !== 'rewinding') void task.seal();
+      } else if (copy.stop !== undefined) {
+        if (storedStop === undefined) void this.#storeStop(task, copy.stop);
+      } else if (copy.step === 'outdated') {
+        void this.#empty(task);
+      } else if (task.needsLoad) {
+        invariant(storedStop === undefined, 'a partition with a stored stop is resumed');
+        task.queueLoad();
+        unloaded.push(task);
+      }
+    }
+    void forEachConcurrent(unloaded, CONCURRENT_LOADS.value, (task) => task.load());
   }
 
   #addTask(topic: string, partition: number): PartitionTask | undefined {
@@ -219,7 +265,7 @@ export class Copier {
       }
       await sleep(clock, ROUTING_MS.min, signal);
       await sleep(clock, ROUTING_MS.max, signal, this.#attention.signal);
-      if (this.#attention.signal.aborted) this.reconcile();
+      if (this.#attention.signal.aborted) this.#reconcileChanges();
     });
   }
 
@@ -232,12 +278,16 @@ export class Copier {
     }
     const topics = new Set(tasks.map(({ copy }) => copy.topic));
     const metadata = await source.metadata([...topics], { signal: this.#closed.signal });
-    for (const task of tasks) this.#setRoute(task, metadata);
+    const { image } = this.#context.target;
+    const isSame = this.#routed?.image === image && hasSameRoutes(this.#routed.metadata, metadata);
+    if (!isSame) this.#routed = { image, metadata };
+    const due = isSame ? tasks.filter(({ isIdle }) => !isIdle) : tasks;
+    for (const task of due) this.#setRoute(task, metadata);
     this.#assignFetchers();
-    for (const task of tasks)
+    for (const task of due)
       if (task.needsComparison && this.#comparisonCount < CONCURRENT_COMPARISONS.value)
         void this.#runComparison(task, source);
-    await this.#locate(source, tasks);
+    await this.#locate(source, due);
   }
 
   #setRoute(task: PartitionTask, metadata: SiteMetadata): void {
@@ -319,11 +369,11 @@ export class Copier {
     const source = this.#source;
     const { clock } = this.#context;
     if (source === undefined || this.#closed.signal.aborted) return;
-    const byLeader = Map.groupBy(this.#tasks.values(), (task) => task.source?.leader);
+    const byLeader = Map.groupBy(this.#activeTasks, (task) => task.source?.leader);
     for (const [broker, fetcher] of this.#fetchers) {
       const assigned = new Set(byLeader.get(broker));
       for (const task of fetcher.tasks) if (!assigned.has(task)) fetcher.tasks.delete(task);
-      if (assigned.size > 0) continue;
+      if (assigned.size > 0 || !fetcher.isEmpty) continue;
       fetcher.close();
       this.#fetchers.delete(broker);
     }

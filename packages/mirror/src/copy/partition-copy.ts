@@ -132,6 +132,12 @@ export class PartitionCopy {
     return hasFailedWrite ? 'unloaded' : this.#step;
   }
 
+  /** Whether the copy is verified, and durably has all records that the source is known to have. */
+  get isComplete(): boolean {
+    const isVerified = this.step === 'copying' && this.hasResponse && this.#skipTo === undefined;
+    return isVerified && this.#end === this.sourceEnd && this.#end === this.log.durableEndOffset;
+  }
+
   /** Continues at the end of the log, whose appends must all be durable. */
   load(lastBatch: Uint8Array | undefined): void {
     this.#end = this.log.endOffset;
@@ -178,8 +184,13 @@ export class PartitionCopy {
     const isVerified = this.stop === undefined && this.#step === 'copying' && this.#skipTo === undefined;
     if (!isVerified) return;
     if (data !== undefined) this.sourceStart = data.logStartOffset;
-    this.contactMs = timing.sentMs;
-    this.lag.record(this.#end, sourceEnd, timing.sentMs);
+    this.confirm(timing.sentMs);
+  }
+
+  /** Notes that a fetch that was sent at this time has verified the copy and `sourceEnd`. */
+  confirm(sentMs: number): void {
+    this.contactMs = sentMs;
+    this.lag.record(this.#end, this.sourceEnd!, sentMs);
   }
 
   /**

@@ -1,7 +1,9 @@
 // Runs the asynchronous steps around one PartitionCopy: loading its log, following the log start offset,
 // backing off after errors, and sealing the log at the end.
 //
-// Invariant: a response is applied only if `generation` is the same as when its request was built.
+// Invariants:
+// - A response is applied only if `generation` is the same as when its request was built.
+// - An idle task has nothing to do until a response names it. Any other change calls `markActive` first.
 import { backoff, invariant, partitionKey } from '@moldau/primitives';
 import { newDescribedPartition } from '@moldau/protocol/messages/describe-mirrors';
 import type { OpenTransaction } from '@moldau/protocol/mirror';
@@ -28,9 +30,25 @@ type Reading =
   | { readonly state: 'comparing'; readonly outdated: AbortController };
 
 /** The copy deletes no record from `startOffset` on, and compacts none from `stableOffset` on. */
-export interface KeptOffsets {
+interface KeptOffsets {
   readonly startOffset: number;
   readonly stableOffset: number;
+}
+
+/** What the copies of a mirror keep. A partition that the map of topics lacks keeps all records. */
+export type Kept = 'all' | 'nothing' | ReadonlyMap<string, { readonly partitions: readonly KeptOffsets[] }>;
+
+const KEPT_OFFSETS = {
+  all: { startOffset: 0, stableOffset: 0 },
+  nothing: { startOffset: Infinity, stableOffset: Infinity },
+};
+
+/** What the idle tasks of a fetcher share. */
+export interface IdleWatch {
+  /** When the latest fetch that has found no change was sent, by the wall clock and by the monotonic one. */
+  sentMs: number;
+  sentMonotonicMs: number;
+  onActive(task: PartitionTask): void;
 }
 
 export interface CopyProgress {
@@ -54,6 +72,7 @@ export class PartitionTask {
   readonly #clock: Clock;
   readonly #random: Random;
   #route: Route | undefined;
+  #idleWatch: IdleWatch | undefined;
   #failures = 0;
   #retryAtMs = -Infinity;
   #verifiedAtMs = -Infinity;
@@ -88,12 +107,40 @@ export class PartitionTask {
   }
 
   get progress(): CopyProgress {
+    this.#confirmIdle();
     const { durableEndOffset, compactedBelow } = this.copy.log;
     const { state } = this.#describeState();
     return { state, durableEndOffset, compactedBelow, verifiedAtMs: this.#verifiedAtMs };
   }
 
-  keep({ startOffset, stableOffset }: KeptOffsets): void {
+  get isIdle(): boolean {
+    return this.#idleWatch !== undefined;
+  }
+
+  /** Whether the watch's latest fetch has verified the copy, and more such responses would cause no work. */
+  canIdle({ sentMonotonicMs }: IdleWatch): boolean {
+    const { isComplete, sourceStart, log } = this.copy;
+    const hasFollowedStart = Math.min(sourceStart, this.#keptStart) <= log.startOffset;
+    return isComplete && hasFollowedStart && this.#verifiedAtMs === sentMonotonicMs;
+  }
+
+  markIdle(watch: IdleWatch): void {
+    this.#idleWatch = watch;
+  }
+
+  markActive(): void {
+    this.#confirmIdle();
+    this.#idleWatch?.onActive(this);
+    this.#idleWatch = undefined;
+  }
+
+  keep(kept: Kept): void {
+    const { topic, partition } = this.copy;
+    const { startOffset, stableOffset } =
+      typeof kept === 'string'
+        ? KEPT_OFFSETS[kept]
+        : (kept.get(topic)?.partitions[partition] ?? KEPT_OFFSETS.all);
+    if (startOffset !== this.#keptStart) this.markActive();
     this.#keptStart = startOffset;
     this.copy.log.allowCompactionBefore(stableOffset);
   }
@@ -114,6 +161,7 @@ export class PartitionTask {
 
   /** Discards the outstanding response or comparison, and verifies the copy before the next append. */
   verifyAgain(): void {
+    this.markActive();
     this.generation += 1;
     if (this.#reading.state === 'comparing') this.#reading.outdated.abort();
     this.copy.verifyAgain();
@@ -141,6 +189,7 @@ export class PartitionTask {
   /** Reserves the task for `load`, which can have to wait for the loads of other partitions. */
   queueLoad(): void {
     invariant(this.#reading.state === 'idle', 'a log is loaded while another step reads it');
+    this.markActive();
     this.#reading = { state: 'loading' };
   }
 
@@ -180,6 +229,7 @@ export class PartitionTask {
   /** Seals the log, unless that is running or done. */
   async seal(): Promise<void> {
     if (this.#seal.state === 'sealing' || this.#seal.state === 'sealed') return;
+    this.markActive();
     this.#seal = { state: 'sealing' };
     try {
       this.#seal = { state: 'sealed', openTransactions: await this.copy.log.seal() };
@@ -191,6 +241,7 @@ export class PartitionTask {
   }
 
   describe(): PartitionStatus {
+    this.#confirmIdle();
     const { partition, log, sourceEnd = UNKNOWN, contactMs, lag } = this.copy;
     const nowMs = this.#clock.now();
     const ageOf = (timeMs: number): number => Math.max(0, Math.ceil(nowMs - timeMs));
@@ -206,6 +257,13 @@ export class PartitionTask {
       abortedTransactions: this.#seal.state === 'sealed' ? [...this.#seal.openTransactions] : [],
     });
     return { ...status, ...this.#describeState() };
+  }
+
+  /** Applies the fetches that have skipped the task. */
+  #confirmIdle(): void {
+    if (this.#idleWatch === undefined) return;
+    this.copy.confirm(this.#idleWatch.sentMs);
+    this.#verifiedAtMs = this.#idleWatch.sentMonotonicMs;
   }
 
   #describeState(): { readonly state: PartitionState; readonly reason: string | null } {

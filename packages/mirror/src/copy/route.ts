@@ -43,5 +43,19 @@ export function findRoute(origin: Origin, { clusterId, topics }: SiteMetadata): 
   return { state: 'routed', source: { ...partition, topicId: uuidFromString(topic.id) } };
 }
 
+/** Returns true if `findRoute` has the same results for both. */
+export function hasSameRoutes(a: SiteMetadata, b: SiteMetadata): boolean {
+  if (a.clusterId !== b.clusterId || a.topics.size !== b.topics.size) return false;
+  return a.topics.values().every(({ name, id, errorCode, partitions }) => {
+    const other = b.topics.get(name);
+    if (other?.id !== id || other.errorCode !== errorCode || other.partitions.length !== partitions.length)
+      return false;
+    return other.partitions.every(
+      ({ leader, leaderEpoch }, index) =>
+        leader === partitions[index]!.leader && leaderEpoch === partitions[index]!.leaderEpoch,
+    );
+  });
+}
+
 export const describeOtherCluster = (found: string, expected: string | undefined): string =>
   `The source's address leads to the cluster ${found}, but the mirror copies the cluster ${expected}.`;

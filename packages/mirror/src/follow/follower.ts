@@ -18,7 +18,8 @@ import {
   listMirroredTopics,
   listSourceCopies,
 } from './follow-context.ts';
-import { copyGroupOffsets, type GroupOffsets } from './group-offsets.ts';
+import type { GroupOffsets } from './group-offsets.ts';
+import { OffsetFollower } from './offset-follower.ts';
 import { ShareFollower } from './share-follower.ts';
 import { type FollowOptions, TopicFollower } from './topic-follower.ts';
 
@@ -34,6 +35,7 @@ export interface SourceView {
 
 export class Follower {
   readonly #topics = new TopicFollower();
+  readonly #offsets = new OffsetFollower();
   readonly #shares = new ShareFollower();
 
   /** @throws KafkaError or MirrorError if the source cannot be used */
@@ -63,12 +65,13 @@ export class Follower {
   /**
    * Copies group offsets, share groups and entries.
    * @param requireStable true to report the offsets that an open transaction holds
+   * @param isPeriodic true to skip the groups whose offsets have not changed, also in the result
    * @throws KafkaError or MirrorError if the source cannot be used
    */
   async followState(
     context: FollowContext,
     { metadata, topics, isReplaced }: SourceView,
-    { requireStable }: { readonly requireStable: boolean },
+    { requireStable, isPeriodic = false }: { readonly requireStable: boolean; readonly isPeriodic?: boolean },
   ): Promise<{ readonly findings: Finding[]; readonly offsets: GroupOffsets }> {
     invariant(metadata.clusterId === context.mirror.sourceClusterId, 'state is copied from another cluster');
     if (isReplaced) {
@@ -78,7 +81,9 @@ export class Follower {
     }
     const entries = await copyEntries(context);
     const copying = [
-      copyGroupOffsets(context, topics, { requireStable }),
+      isPeriodic
+        ? this.#offsets.copyChanged(context, topics)
+        : this.#offsets.copyAll(context, topics, { requireStable }),
       this.#shares.follow(context, topics),
     ] as const;
     // No work of a failed round may overlap the next one.

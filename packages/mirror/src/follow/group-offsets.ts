@@ -34,7 +34,7 @@ const KEPT_REASONS: ReadonlyMap<number, string> = new Map([
   [ErrorCode.FENCED_STATE_EPOCH, 'The group has committed offsets on this cluster'],
 ]);
 
-interface GroupOffset {
+export interface GroupOffset {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
@@ -60,6 +60,10 @@ interface ReadOptions {
   readonly extraGroups?: readonly string[];
   /** If true, the result includes the offsets of stopped partitions. */
   readonly includeStopped?: boolean;
+  /** Restricts the groups that are read. */
+  readonly reads?: (group: string) => boolean;
+  /** Returns true to leave a group out of the result. */
+  readonly omits?: (group: string, offsets: readonly GroupOffset[]) => boolean;
 }
 
 export const NO_OFFSETS: GroupResult = { ok: true, offsets: new Map() };
@@ -74,6 +78,18 @@ export async function copyGroupOffsets(
   // A group that the source does not list is asked for too, because only OffsetFetch proves its deletion.
   const extraGroups = [...inTarget.keys()].filter((group) => hasOffsets(inTarget.get(group)));
   const inSource = await readGroupOffsets(context, context.source, topics, { requireStable, extraGroups });
+  return { findings: await applyGroupOffsets(context, inSource, inTarget), offsets: inSource };
+}
+
+/** Commits the offsets in which the groups of `inSource` differ on the target. */
+export async function applyGroupOffsets(
+  context: TargetContext,
+  inSource: GroupOffsets,
+  inTarget: GroupOffsets,
+): Promise<Finding[]> {
+  const topics = new Set<string>();
+  for (const result of inSource.values())
+    if (result.ok) for (const { topic } of result.offsets.values()) topics.add(topic);
   const ends = await readTargetEnds(context, topics);
   const findings: Finding[] = [];
   await forEachConcurrent(inSource, CONCURRENT_COMMITS.value, async ([group, source]) => {
@@ -85,7 +101,7 @@ export async function copyGroupOffsets(
     findings.push(...plan.findings);
     findings.push(...(await commit(context, group, plan.offsets, ends)));
   });
-  return { findings, offsets: inSource };
+  return findings;
 }
 
 /**
@@ -149,11 +165,17 @@ export async function readGroupOffsets(
   { selection, target, call }: TargetContext,
   site: Site,
   topics: ReadonlySet<string>,
-  { requireStable = false, extraGroups = [], includeStopped = false }: ReadOptions = {},
+  {
+    requireStable = false,
+    extraGroups = [],
+    includeStopped = false,
+    reads = () => true,
+    omits,
+  }: ReadOptions = {},
 ): Promise<GroupOffsets> {
   const listed = (await site.admin.groups.list(call)).filter(({ type }) => type !== 'share');
   const names = new Set([...listed.map(({ group }) => group), ...extraGroups]);
-  const groups = [...names].filter(selection.hasGroup);
+  const groups = [...names].filter(selection.hasGroup).filter(reads);
   const options = requireStable ? { ...call, requireStable, timeout: STABLE_TIMEOUT_MS } : call;
   const isWanted = ({ topic, partition, offset }: GroupOffset): boolean => {
     const isStopped = target.image.mirroredTopics.get(topic)?.stopped[partition] !== undefined;
@@ -162,7 +184,9 @@ export async function readGroupOffsets(
   const results = new Map<string, GroupResult>();
   for (const { item: group, value, error } of await site.admin.groups.committed(groups, options)) {
     if (error === undefined) {
-      const offsets = new Map(value.filter(isWanted).map((each) => [partitionKey(each), each]));
+      const wanted = value.filter(isWanted);
+      if (omits?.(group, wanted) === true) continue;
+      const offsets = new Map(wanted.map((each) => [partitionKey(each), each]));
       results.set(group, { ok: true, offsets });
     } else {
       results.set(group, { ok: false, finding: describeReadError(group, error) });

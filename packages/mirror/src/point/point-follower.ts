@@ -11,7 +11,7 @@ import { ErrorCode, errorName } from '@moldau/protocol';
 import { type FetchPointResponse, newFetchPointRequest } from '@moldau/protocol/messages/fetch-point';
 import { MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
 import type { Clock, Random } from '@moldau/runtime';
-import type { KeptOffsets } from '../copy/partition-task.ts';
+import type { Kept } from '../copy/partition-task.ts';
 import { describeError, finding, type Finding } from '../finding.ts';
 import type { Site } from '../site/site.ts';
 import { formatPoint, type HeldPoint, identifyCopy, parsePoint } from './held-point.ts';
@@ -24,8 +24,6 @@ const INTERVAL_MS_PER_ENTRY = 0.1;
 const IDLE_STORE_MS = 5 * 60_000;
 /** About two minutes, which is longer than a stalled partition holds back the point. */
 const STALLED_ROUNDS = 24;
-const KEEP_ALL: KeptOffsets = { startOffset: 0, stableOffset: 0 };
-const KEEP_NOTHING: KeptOffsets = { startOffset: Infinity, stableOffset: Infinity };
 
 export interface PointContext extends Pick<CopyView, 'isSelected' | 'findProgress'> {
   readonly name: string;
@@ -119,12 +117,11 @@ export class PointFollower {
     });
   }
 
-  /** Returns what a copy must keep for the held point, and for every later one. */
-  findKept(topic: string, partition: number): KeptOffsets {
+  /** What the copies must keep for the held point, and for every later one. A change replaces the value. */
+  get kept(): Kept {
     const holding = this.#holding;
-    if (holding.state === 'unsupported' || this.#findObstacle() !== undefined) return KEEP_NOTHING;
-    const point = holding.state === 'held' ? holding.point : this.#pending.oldest;
-    return point?.topics.get(topic)?.partitions[partition] ?? KEEP_ALL;
+    if (holding.state === 'unsupported' || this.#findObstacle() !== undefined) return 'nothing';
+    return (holding.state === 'held' ? holding.point : this.#pending.oldest)?.topics ?? 'all';
   }
 
   /** The first records after an idle time get a point at once. */
