@@ -36,3 +36,23 @@ for (const count of [1, 30_000])
       await world.until(20 * SECOND, () => joined === count);
       assert.equal(joined, count);
     }));
+
+it('does not visit the idle tasks for the records of another task', (t) =>
+  simulate({}, async (world) => {
+    const kafka = world.connect();
+    await kafka.admin.topics.create({ topic: clicks.name, partitions: 2 });
+    const consumers = t.mock.method(kafka, 'consumer');
+    const app = new Application(kafka, { id: 'shop' }, () => new StateDatabase());
+    let seen = 0;
+    app.stream(clicks).peek(() => seen++);
+    await world.within(MINUTE, app.start());
+    await world.sleep(2 * SECOND);
+    // Each visit reads the lag of the task's input.
+    const { mock } = t.mock.method(consumers.mock.calls.at(-1)!.result!, 'lagOf');
+    const producer = kafka.producer();
+    for (let value = 0; value < 20; value++) await producer.send(clicks, { key: 'a', value, partition: 0 });
+    await world.sleep(SECOND);
+    const visits = mock.calls.filter((call) => call.arguments[0].partition === 1).length;
+    assert.equal(seen, 20);
+    assert(visits > 0 && visits < 5, `${visits} visits`);
+  }));

@@ -151,6 +151,8 @@ export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
   assign(partitions: readonly Assignment[]): void;
   /** The lag of each assigned partition whose end offset is known from a fetch response. */
   readonly lag: readonly PartitionLag[];
+  /** Returns the entry of `lag` for one partition, if it has one, without visiting the other partitions. */
+  lagOf(partition: TopicPartition): PartitionLag | undefined;
   beginningOffsets(
     partitions?: readonly TopicPartition[],
     options?: CallOptions,

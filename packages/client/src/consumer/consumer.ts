@@ -359,21 +359,19 @@ class ClusterConsumer implements Consumer {
   }
 
   get lag(): readonly PartitionLag[] {
-    const nowMs = this.#core.cluster.clock.monotonic();
-    const lags: PartitionLag[] = [];
-    for (const partition of this.#partitions) {
-      const position = this.position(partition);
-      const end = partition.endOffset(this.#core.config.isolation);
-      if (position === undefined || end < 0) continue;
-      lags.push({
-        ...toTopicPartition(partition),
-        position,
-        endOffset: end,
-        lag: Math.max(0, end - position),
-        age: nowMs - partition.endConfirmedAt,
-      });
-    }
-    return lags;
+    return this.#partitions.flatMap((partition) => this.lagOf(partition) ?? []);
+  }
+
+  lagOf(topicPartition: TopicPartition): PartitionLag | undefined {
+    const { assignments, config, cluster } = this.#core;
+    const assigned = assignments.get(topicPartition);
+    if (assigned === undefined) return undefined;
+    const position = this.position(assigned);
+    const endOffset = assigned.endOffset(config.isolation);
+    if (position === undefined || endOffset < 0) return undefined;
+    const { topic, partition, endConfirmedAt } = assigned;
+    const age = cluster.clock.monotonic() - endConfirmedAt;
+    return { topic, partition, position, endOffset, lag: Math.max(0, endOffset - position), age };
   }
 
   async beginningOffsets(

@@ -5,7 +5,7 @@
 // Invariant: every transaction that has a change or an output of the task also has all its offsets. The group
 // coordinator rejects those offsets from a former owner, which aborts the transaction.
 
-import type { Consumer, ConsumerRecord, FetchedRecords, OwnedPartition, PartitionLag } from '@moldau/client';
+import type { Consumer, ConsumerRecord, FetchedRecords, OwnedPartition } from '@moldau/client';
 import { InternalLimit, invariant } from '@moldau/primitives';
 import { formatShortPosition, type LogHistory, type RawRecord } from '@moldau/client/service';
 import type { SealedChanges } from '../state/store.ts';
@@ -88,6 +88,12 @@ export class AssignedTask implements TaskToRecover {
     return this.#channels.reduce((sum, { lag, input }) => sum + lag + input.size, 0);
   }
 
+  /** Whether the task has no record to process, and waits for none. */
+  get isCaughtUp(): boolean {
+    const hasInput = this.#channels.some(({ input }) => input.isBehind || input.size > 0);
+    return !hasInput && this.task!.notReady === undefined && this.task!.timeline.surveyNeed !== 'now';
+  }
+
   run(task: Task, { offsets, coverage }: RecoveredTask): void {
     invariant(this.task === undefined, 'task is started twice');
     for (const { store } of this.replicas.values())
@@ -120,18 +126,21 @@ export class AssignedTask implements TaskToRecover {
   }
 
   /**
-   * Every record before `position` must have been added.
+   * Every record before the consumer's positions must have been added.
    *
-   * @param nowMs the monotonic time to which `age` refers
+   * @param nowMs the monotonic time
    */
-  setPosition({ topic, position, lag, age }: PartitionLag, nowMs: number): void {
-    const channel = this.#channelOf(topic);
-    if (channel === undefined) return;
-    channel.input.add([], position);
-    channel.input.isBehind = lag > 0;
-    channel.input.endConfirmedAt = nowMs - age;
-    channel.input.observeLogEnd(position + lag, nowMs);
-    channel.lag = lag;
+  updatePositions(nowMs: number): void {
+    for (const channel of this.#channels) {
+      const known = this.#consumer.lagOf(channel.place);
+      if (known === undefined) continue;
+      const { position, lag, age } = known;
+      channel.input.add([], position);
+      channel.input.isBehind = lag > 0;
+      channel.input.endConfirmedAt = nowMs - age;
+      channel.input.observeLogEnd(position + lag, nowMs);
+      channel.lag = lag;
+    }
   }
 
   /** Stops the delivery to the inputs that have enough records. */

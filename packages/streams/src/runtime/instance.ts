@@ -36,10 +36,8 @@ import { createCountedBy } from '../task/counters.ts';
 import { HealthMonitor } from './health-monitor.ts';
 import { dataLost, prepareTopics } from './internal-topics.ts';
 import { MetadataTopic } from './metadata-topic.ts';
-import { type Generation, MAX_UNCOMMITTED_BYTES, TaskManager } from './task-manager.ts';
+import { type Generation, MAX_UNCOMMITTED_BYTES, POLL_MS, TaskManager } from './task-manager.ts';
 
-/** Also the precision of wall-clock timers. */
-const IDLE_WAIT_MS = 100;
 const HEARTBEAT_MS = 1000;
 const CHECK_INTERVAL_MS = 10_000;
 /** Consecutive failed commits after which the instance is `stalled`. */
@@ -431,12 +429,9 @@ export class Instance {
     if (this.#isWoken) return await new Promise<void>((resolve) => clock.defer(resolve));
     const woken = new AbortController();
     this.#woken = woken;
-    const untilCommit = this.#commitAtMs - clock.monotonic();
-    const timeout = sleep(
-      clock,
-      untilCommit > 0 ? Math.min(untilCommit + 1, IDLE_WAIT_MS) : IDLE_WAIT_MS,
-      woken.signal,
-    );
+    const nowMs = clock.monotonic();
+    const dueAtMs = Math.min(...[this.#commitAtMs, this.tasks?.pollAtMs ?? 0].filter((atMs) => atMs > nowMs));
+    const timeout = sleep(clock, Math.min(dueAtMs - nowMs + 1, POLL_MS), woken.signal);
     const takesInput =
       this.globals!.isReady && (this.tasks?.uncommittedBytes ?? 0) < MAX_UNCOMMITTED_BYTES.value;
     const feeds = [takesInput ? this.#feed : undefined, this.tasks?.restorer.feed, this.globals!.feed];

@@ -74,7 +74,7 @@ export class Restorer {
     if (followed === undefined) return 0;
     const { goal } = followed;
     if (goal.kind === 'restoration') return Math.max(0, goal.end - positionOf(replica));
-    return this.#feed!.consumer.lag.find((each) => partitionKey(each) === partitionKey(replica))?.lag ?? 0;
+    return this.#feed!.consumer.lagOf(replica)?.lag ?? 0;
   }
 
   /** Applies some records. Returns whether there were any. */

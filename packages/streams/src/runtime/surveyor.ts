@@ -50,18 +50,22 @@ export class Surveyor {
     );
   }
 
-  /** Starts a survey if one of the running tasks needs it. */
-  turn(timelines: readonly Timeline[], nowMs: number): void {
-    if (this.#state.state === 'surveying') return;
+  /** Returns whether one of these tasks needs a survey to start. */
+  isDue(timelines: readonly Timeline[], nowMs: number): boolean {
+    if (this.#state.state === 'surveying') return false;
     const elapsedMs = nowMs - this.#state.lastStartedAtMs;
-    if (!timelines.some(({ surveyNeed }) => elapsedMs > INTERVALS_MS[surveyNeed])) return;
+    return timelines.some(({ surveyNeed }) => elapsedMs > INTERVALS_MS[surveyNeed]);
+  }
+
+  /** Starts a survey for all running tasks. */
+  start(timelines: readonly Timeline[], nowMs: number, onApplied: () => void): void {
     this.#state = { state: 'surveying' };
     const marks = timelines.map(({ mark }) => mark);
     retry(this.#env, this.#signal, () => this.#survey())
       .then((survey) => {
         for (const [index, timeline] of timelines.entries()) timeline.applySurvey(survey, marks[index]!);
         this.#state = { state: 'idle', lastStartedAtMs: nowMs };
-        this.#env.wake();
+        onApplied();
       })
       .catch((error: unknown) => {
         if (!this.#signal.aborted) this.#env.fail(error);

@@ -1,6 +1,9 @@
 // Runs the tasks and standbys of one assignment, until a rebalance or a failed commit ends it. Its successor
 // recovers each task again, which takes a few requests if the local state is up to date.
 //
+// A turn visits only the active tasks. Records, a survey or an operator's request make a task active. The
+// other tasks are polled on a timer, so their cost does not depend on the traffic of the active ones.
+//
 // Invariants:
 // - After `stop()`, nothing touches the consumer or a store, apart from a last commit and `close()`.
 // - A task that is being restored never delays the others.
@@ -49,6 +52,10 @@ export const MAX_UNCOMMITTED_BYTES = new InternalLimit(
 /** Between two turns, the event loop handles I/O and the application's other work. */
 const TURN_MS = 10;
 const MAX_CHECKS_PER_TURN = new InternalLimit('streams.checks-per-turn', 1000);
+/** How often an idle task is visited if it `isTimed`. This is the precision of wall-clock timers. */
+export const POLL_MS = 100;
+/** The other idle tasks only have to commit their progress over transaction markers. */
+const UNTIMED_POLL_MS = 1000;
 const PROGRESS_INTERVAL_MS = 10_000;
 
 export class TaskManager {
@@ -58,16 +65,22 @@ export class TaskManager {
   readonly ready = new Set<string>();
   /** Undefined until the topics are known. */
   partitioning: Partitioning | undefined;
+  /** The monotonic time from which a turn polls the idle tasks. */
+  pollAtMs = 0;
   readonly #env: Environment;
   readonly #options: TaskManagerOptions;
   readonly #stopped = new AbortController();
   readonly #tasks: AssignedTask[] = [];
+  /** The running tasks that the next turn visits, in that order. */
+  readonly #active = new Set<AssignedTask>();
+  /** The tasks that a turn has visited since they were last sealed. */
+  readonly #unsealed = new Set<AssignedTask>();
   readonly #byInput = new Map<string, AssignedTask>();
   readonly #standbys = new Map<string, Standby>();
   readonly #loading = new Set<Task>();
   readonly #links: Links;
   #surveyor: Surveyor | undefined;
-  #nextTask = 0;
+  #pollUntimedAtMs = 0;
   #progressAtMs: number;
 
   constructor(env: Environment, options: TaskManagerOptions) {
@@ -102,7 +115,7 @@ export class TaskManager {
   }
 
   get uncommittedBytes(): number {
-    return this.#tasks.reduce((sum, { task }) => sum + (task?.uncommittedBytes ?? 0), 0);
+    return this.#unsealed.values().reduce((sum, { task }) => sum + task!.uncommittedBytes, 0);
   }
 
   get stores(): Store[] {
@@ -160,7 +173,9 @@ export class TaskManager {
 
   add(batch: FetchedRecords<RawRecord>): void {
     const assigned = this.isStopped ? undefined : this.findTask(batch.partition);
-    assigned?.add(batch);
+    if (assigned?.task === undefined) return;
+    assigned.add(batch);
+    this.#active.add(assigned);
   }
 
   /**
@@ -170,31 +185,37 @@ export class TaskManager {
    */
   turn(pull: () => void): boolean {
     const { clock } = this.#env;
-    const running = this.#tasks.filter(({ task }) => task !== undefined);
-    for (const assigned of running) assigned.holdFullInputs();
+    for (const assigned of this.#active) assigned.holdFullInputs();
     pull();
     const now = Math.floor(clock.now());
     const startedAt = clock.monotonic();
-    for (const lag of this.#options.consumer.lag) this.findTask(lag)?.setPosition(lag, startedAt);
-    for (const { task } of running) task!.setTime(now, startedAt);
+    this.#pollIdleTasks(startedAt);
+    const visited = [...this.#active];
+    for (const assigned of visited) {
+      assigned.updatePositions(startedAt);
+      assigned.task!.setTime(now, startedAt);
+      this.#unsealed.add(assigned);
+    }
     let checks = 0;
     let space = MAX_UNCOMMITTED_BYTES.value - this.uncommittedBytes;
     let hasWorked = false;
-    for (let count = 0; count < running.length && space > 0; count++) {
-      const assigned = running[this.#nextTask++ % running.length]!;
+    for (const assigned of visited) {
+      if (space <= 0) break;
+      this.#active.delete(assigned);
       const task = assigned.task!;
       const limit = task.uncommittedBytes + space;
       const hasTime = (): boolean =>
         ++checks < MAX_CHECKS_PER_TURN.value && clock.monotonic() - startedAt < TURN_MS;
       const worked = assigned.work(limit, hasTime);
+      if (worked || !assigned.isCaughtUp) this.#active.add(assigned);
       space = limit - task.uncommittedBytes;
       if (task.notReady !== undefined) this.#loadSerde(task);
       hasWorked ||= worked;
       if (worked && !hasTime()) break;
     }
-    for (const assigned of running) assigned.releaseInputs();
-    const timelines = running.map(({ task }) => task!.timeline);
-    this.#surveyor?.turn(timelines, startedAt);
+    for (const assigned of visited) assigned.releaseInputs();
+    if (this.#surveyor?.isDue(timelinesOf(visited), startedAt) === true)
+      this.#surveyor.start(timelinesOf(this.#tasks), startedAt, () => this.#activate(this.#tasks));
     return hasWorked;
   }
 
@@ -208,7 +229,9 @@ export class TaskManager {
   }
 
   seal(): TaskCommit[] {
-    return this.#tasks.flatMap((assigned) => assigned.seal() ?? []);
+    const tasks = [...new Set([...this.#unsealed, ...this.#active])];
+    this.#unsealed.clear();
+    return tasks.flatMap((assigned) => assigned.seal() ?? []);
   }
 
   stop(): void {
@@ -221,6 +244,20 @@ export class TaskManager {
   close(): void {
     this.stop();
     for (const { task } of this.#tasks) task?.close();
+  }
+
+  #activate(tasks: readonly AssignedTask[]): void {
+    for (const assigned of tasks) if (assigned.task !== undefined) this.#active.add(assigned);
+    this.#env.wake();
+  }
+
+  #pollIdleTasks(nowMs: number): void {
+    if (nowMs < this.pollAtMs) return;
+    this.pollAtMs = nowMs + POLL_MS;
+    const pollsAll = nowMs >= this.#pollUntimedAtMs;
+    if (pollsAll) this.#pollUntimedAtMs = nowMs + UNTIMED_POLL_MS;
+    for (const assigned of this.#tasks)
+      if (assigned.task !== undefined && (pollsAll || assigned.task.isTimed)) this.#active.add(assigned);
   }
 
   async #open(): Promise<void> {
@@ -318,7 +355,7 @@ export class TaskManager {
       openStore: (name, partition) => state.open(name, partition),
       setTimer: (delayMs, callback) => clock.setTimer(delayMs, callback),
       retryDelay: (error, attempt) => retries.nextDelay(error, attempt),
-      wake: () => env.wake(),
+      wake: () => this.#activate([assigned]),
       onFailed: (error) =>
         env.logger.warn({ event: 'streams.record_failed', outcome, err: error }, 'record failed'),
     };
@@ -327,7 +364,7 @@ export class TaskManager {
       recovered,
     );
     env.logger.info({ event: 'streams.task_running', task: assigned.id }, 'task is running');
-    env.wake();
+    this.#activate([assigned]);
   }
 
   #loadSerde(task: Task): void {
@@ -345,3 +382,5 @@ export class TaskManager {
     work.catch((error: unknown) => this.isStopped || this.#env.fail(error));
   }
 }
+
+const timelinesOf = (tasks: readonly AssignedTask[]) => tasks.flatMap(({ task }) => task?.timeline ?? []);

@@ -187,6 +187,11 @@ export class Task implements TaskContext {
     return this.#host.backfills;
   }
 
+  /** Whether the passing of time alone can give the task work, or another task can wait for its progress. */
+  get isTimed(): boolean {
+    return this.#resumable.length > 0 || this.#host.links.size > 0;
+  }
+
   /** The number of records that wait for asynchronous calls. */
   get waitingRecords(): number {
     let count = 0;
