@@ -47,7 +47,8 @@ import {
   type ShareRunOptions,
 } from './run/share-run-options.ts';
 import { type AcquiredJob, type JobSource, ShareRun, type ShareRunContext } from './run/share-run.ts';
-import { type NamedPartition, ShareFetcher } from './share-fetcher.ts';
+import type { NamedPartition } from './partition-leaders.ts';
+import { ShareFetcher } from './share-fetcher.ts';
 import { ShareMembership } from './share-membership.ts';
 import {
   type AcknowledgeResult,
