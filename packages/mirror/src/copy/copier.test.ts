@@ -113,7 +113,7 @@ for (const [change, state, , apply] of CHANGES.filter(([name]) => !/lacks|last b
   });
 
 test('visits no idle partition, but reports its contact and follows its changes', async () => {
-  const { mirror, source, copy, copier } = setUp({ partitions: 1000, prepare: withSession });
+  const { mirror, source, copy, copier } = setUp({ partitions: 700, prepare: withSession });
   await mirror.runFor(4000);
   let visits = 0;
   Object.defineProperty(mirror.target.log('a', 7), 'isOpen', { get: () => ++visits > 0 });

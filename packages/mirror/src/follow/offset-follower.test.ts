@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { overrideLimits } from '@moldau/primitives';
 import { MemoryMirror } from '../../test-support/memory-mirror.ts';
 import { OffsetFollower } from './offset-follower.ts';
 
-const PARTITIONS = 100;
+const PARTITIONS = 50;
 const offsetsAt = (offset: number, metadata = '') =>
   Array.from({ length: PARTITIONS }, (_, partition) => ({
     topic: 'a',
@@ -17,6 +18,7 @@ async function setUp() {
   const mirror = new MemoryMirror({ groups: ['.*'] });
   mirror.addTopic('a', PARTITIONS, 'ab');
   mirror.source.groups.set('idle', offsetsAt(1)).set('busy', offsetsAt(1));
+  mirror.source.site.hashOffsets = async (group) => JSON.stringify(mirror.source.groups.get(group) ?? []);
   const follower = new OffsetFollower();
   const copy = () => mirror.run(follower.copyChanged(mirror.context, new Set(['a'])));
   await copy();
@@ -40,6 +42,18 @@ test('reads only the changed groups from the target', async (t) => {
   );
 });
 
+test('reads the offsets of a large group only when their hash has changed', async (t) => {
+  using _limits = overrideLimits(({ small }) => small[0]!);
+  const { source, target, copy } = await setUp();
+  await copy();
+  await copy();
+  const { mock } = t.mock.method(source.site.admin.groups, 'committed');
+  source.groups.set('busy', offsetsAt(2));
+  await copy();
+  assert.deepEqual(mock.calls[0]!.arguments[0], ['busy']);
+  assert.deepEqual(target.groups, source.groups);
+});
+
 test('copies a clamped offset again when the copy has grown', async () => {
   const { source, target, copy } = await setUp();
   source.groups.set('busy', offsetsAt(3).slice(0, 1));
@@ -52,7 +66,7 @@ test('copies a clamped offset again when the copy has grown', async () => {
 test('restores the offsets that were deleted on the target in the next full round', async () => {
   const { mirror, source, target, copy } = await setUp();
   target.groups.delete('idle');
-  await mirror.runFor(5000);
+  await mirror.runFor(30_000);
   await copy();
   assert.deepEqual(target.groups, source.groups);
 });

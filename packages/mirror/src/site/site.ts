@@ -31,6 +31,11 @@ import {
 } from '@moldau/protocol/messages/list-offsets';
 import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
 import {
+  newOffsetFetchRequest,
+  offsetFetchRequest,
+  offsetFetchResponse,
+} from '@moldau/protocol/messages/offset-fetch';
+import {
   newOffsetForLeaderEpochRequest,
   offsetForLeaderEpochRequest,
   offsetForLeaderEpochResponse,
@@ -45,12 +50,16 @@ import {
 } from '@moldau/protocol/records';
 import { DESCRIBE_MIRRORS } from '../admin.ts';
 import { describeError, invalidRequest } from '../finding.ts';
+import { hashedApi } from './hashed-api.ts';
 
 const FETCH_POINT = { request: fetchPointRequest, response: fetchPointResponse };
 const METADATA = { request: metadataRequest, response: metadataResponse };
 /** The first version of Metadata that reports leader epochs (Kafka 2.1). */
 const LEADER_EPOCH_VERSION = 7;
 const LIST_OFFSETS = { request: listOffsetsRequest, response: listOffsetsResponse };
+const OFFSET_FETCH = { request: offsetFetchRequest, response: offsetFetchResponse };
+/** The versions of OffsetFetch that read all offsets of a single group. */
+const SINGLE_GROUP_VERSIONS = { minVersion: 2, maxVersion: 7 };
 const EPOCH_END = { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpochResponse };
 /** After this time without a response, the caller looks for another broker. */
 const ATTEMPT_TIMEOUT_MS = 10_000;
@@ -142,6 +151,18 @@ export class Site {
       },
       call,
     );
+  }
+
+  /** Returns a text that changes with a group's offsets. That is cheap if the text is still `known`. */
+  async hashOffsets(groupId: string, known: string | undefined, call: CallOptions): Promise<string> {
+    const { hash } = await this.request(
+      { coordinator: 'group', key: groupId },
+      hashedApi(OFFSET_FETCH, known),
+      newOffsetFetchRequest({ groupId, topics: null }),
+      ({ message }) => message?.errorCode,
+      { ...call, ...SINGLE_GROUP_VERSIONS, timeout: OFFSETS_RETRY.totalMs },
+    );
+    return hash;
   }
 
   /** Describes the given topics, or all that the user may describe. It never creates a topic. */
