@@ -19,8 +19,11 @@ import type { ConnectApi, Target } from './plan/change.ts';
 import { readConnectorConfig } from './plan/plan-connectors.ts';
 import { allTopicsOf, jobTopicsOf } from './plan/plan-queues.ts';
 import { ifFound } from './plan/plan-schemas.ts';
+import { exportServices } from './services/export-services.ts';
 
 interface ExportOptions {
+  /** The project whose services are exported. Default: the only one. */
+  readonly name?: string | undefined;
   /** False if the cluster has no schema registry. */
   readonly schemas: boolean;
   /** False if the cluster has no Connect worker. */
@@ -45,11 +48,14 @@ export async function exportProject(target: Target, options: ExportOptions): Pro
     INTERNAL_TOPIC.test(name) ||
     ofQueues.has(name) ||
     topics.has(`${STREAMS_TOPIC.exec(name)?.[1]}.streams.internal`);
+  const project = await exportServices(target, options.name);
   return toYaml({
+    name: project.name,
     topics: new Map(topics.entries().filter(([name]) => !isInternal(name))),
     schemas: options.schemas ? await exportSchemas(await target.registry()) : undefined,
     queues,
     connectors: options.connectors ? await exportConnectors(await target.connect()) : undefined,
+    services: project.services,
   });
 }
 

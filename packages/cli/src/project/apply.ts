@@ -3,6 +3,7 @@
 // Invariant: nothing is changed before the whole plan is valid, shown and, if it has a risk, confirmed.
 
 import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Plan } from '@moldau/project';
@@ -14,10 +15,12 @@ import { parseDuration } from '../command/option-values.ts';
 import type { WorkerOptions } from '../connect/worker-options.ts';
 import { pluralize } from '../output/format.ts';
 import { formatPlan, needsConfirmation } from './plan-view.ts';
+import { createServiceTarget } from './service-target.ts';
 import { createTarget, targetCommand } from './target.ts';
 
 interface ApplyOptions extends WorkerOptions {
   readonly file: string;
+  readonly envDir?: string | false;
   readonly dryRun?: boolean;
   readonly wait?: number;
 }
@@ -32,6 +35,11 @@ export function addApply(parent: Command): void {
     )
     .option('-f, --file <file>', 'the project file; - for standard input', 'moldau.yaml')
     .option('--dry-run', `only show the plan, and exit with ${EXIT.different} if it has changes`)
+    .option(
+      '--env-dir <dir>',
+      "for the services' env files and passwords (default: .moldau/services beside the file)",
+    )
+    .option('--no-env-dir', 'write no files, so that each service needs a password')
     .option('--wait <duration>', 'keep trying for this long while the cluster is unavailable', parseDuration)
     .action(
       commandAction<ApplyOptions>(async (context, options) => {
@@ -45,7 +53,9 @@ export function addApply(parent: Command): void {
         try {
           const project =
             file === '-' ? readProject('stdin', { text: await text(process.stdin) }) : readProject(file);
-          const target = await createTarget(context, options);
+          const { envDir = join(project.directory, '.moldau', 'services') } = options;
+          const services = createServiceTarget(context, options, envDir);
+          const target = { ...(await createTarget(context, options)), services };
           return await retryWhileUnavailable(context, wait, async () =>
             showAndApply(context, await planProject(project, target), dryRun),
           );
@@ -65,6 +75,7 @@ async function showAndApply(context: CommandContext, plan: Plan, dryRun: boolean
     data: { changes, notes: plan.notes },
     tables: [formatPlan(plan, context.terminal)],
   });
+  if (changes.length === 0 && !dryRun) plan.writeFiles();
   if (changes.length === 0) return EXIT.ok;
   if (dryRun) return EXIT.different;
   const risky = plan.changes.filter(needsConfirmation).map(({ kind, name }) => `${kind} ${name}`);
@@ -77,6 +88,7 @@ async function showAndApply(context: CommandContext, plan: Plan, dryRun: boolean
       if (++applied < changes.length) context.signal.throwIfAborted();
     });
   } catch (error) {
+    if (applied === changes.length) throw error;
     const { kind, name } = changes[applied]!;
     context.note(`Stopped at ${kind} ${name}, after ${applied} of ${total}. The next apply continues there.`);
     throw error;

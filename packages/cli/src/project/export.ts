@@ -9,8 +9,9 @@ import { createTarget, targetCommand } from './target.ts';
 export function addExport(parent: Command): void {
   targetCommand(parent, 'export')
     .description('Print a project file that describes the cluster. It contains no secrets.')
+    .option('--name <project>', 'export the services of this project (default: the only one)')
     .action(
-      commandAction<WorkerOptions>(async (context, options) => {
+      commandAction<WorkerOptions & { readonly name?: string }>(async (context, options) => {
         const [{ exportProject }, { parse }] = await Promise.all([import('@moldau/project'), import('yaml')]);
         const target = await createTarget(context, options);
         const omissions: string[] = [];
@@ -30,6 +31,7 @@ export function addExport(parent: Command): void {
           }
         };
         const text = await exportProject(target, {
+          name: options.name,
           schemas: await has('schemas', options.registry, async () =>
             (await target.registry()).listSubjects({ limit: 1 }),
           ),

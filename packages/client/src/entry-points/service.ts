@@ -15,6 +15,7 @@ export { withAbort } from '../producer/send-many.ts';
 export { SupervisedLoop } from '../service/supervised-loop.ts';
 
 // State topics.
+export { ensureTopic } from '../cluster/ensure-topic.ts';
 export { createTopicIfMissing, ensureStateTopic } from '../service/ensure-state-topic.ts';
 export { PartitionCursor, recordsOf, StaleStateError, type StateBatch } from '../service/partition-cursor.ts';
 export { canMissTombstones, describeCleanup } from '../service/topic-cleanup.ts';
@@ -41,7 +42,7 @@ export {
 } from '@moldau/protocol/records/change-headers';
 export { defaultDeadLetterTopic, restoreRetry, retryHeaders, retryTopic } from '../consumer/retry-topic.ts';
 export { draftDeadLetter, sendDeadLetter } from '../consumer/run/dead-letter.ts';
-export { MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
+export { FAILURE_TOPIC_CONFIGS, MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
 
 // Operating a job queue.
 export { JOB_ID_HEADER, JOB_TOKEN_HEADER } from '@moldau/protocol/records/job';
@@ -51,6 +52,7 @@ export { PAUSED, readRateLimit } from '../queue/queue-controls.ts';
 export { jobTopicConfigs, QueueTopics, RETENTION_GROUP } from '../queue/queue-topics.ts';
 export { type OperatedQueue, Queue as JobQueue } from '../queue/queue.ts';
 export { hasQueueExtensions } from '../share/queue-retention.ts';
+export { isWorkerGroupSetUp, setUpWorkerGroup } from '../share/run/prepare-worker.ts';
 
 // Positions that are stored outside the log.
 export { EXTERNAL_OFFSETS_METADATA } from '../admin/groups/external-offsets.ts';

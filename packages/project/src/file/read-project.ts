@@ -6,6 +6,7 @@ import { basename, dirname, resolve } from 'node:path';
 import { type Environment, hasPlaceholder, parseProperties } from '@moldau/primitives/config';
 import { detectSchemaType } from '@moldau/schemas/detect-schema-type';
 import { z } from 'zod';
+import { checkServices } from '../services/check-services.ts';
 import { configValue, type FileContent, fileDefinition } from './file-definition.ts';
 import { ProjectDirectory } from './project-directory.ts';
 import {
@@ -53,7 +54,7 @@ export function readProject(file: string, options: ReadOptions = {}): Project {
     files: [...directory.files],
     toError: (problems) => yaml.toError(problems),
   };
-  const problems = [...reader.problems, ...checkProject(project)];
+  const problems = [...reader.problems, ...checkProject(project), ...checkServices(project)];
   if (problems.length > 0) throw yaml.toError(problems);
   return project;
 }

@@ -3,6 +3,7 @@
 import type { Kafka } from '@moldau/client';
 import type { RegistryClient } from '@moldau/schemas/client/registry-client';
 import type { Problem, Project } from '../file/project.ts';
+import type { ServiceTarget } from '../services/service-files.ts';
 
 /** Kafka Connect's REST API. */
 export interface ConnectApi {
@@ -15,6 +16,8 @@ export interface Target {
   readonly kafka: Kafka;
   readonly registry: () => Promise<RegistryClient>;
   readonly connect: () => Promise<ConnectApi>;
+  /** Without it, services get neither users nor env files. */
+  readonly services?: ServiceTarget;
   /** The options of each admin call. */
   readonly call?: { readonly signal?: AbortSignal; readonly timeout?: number };
 }
@@ -38,6 +41,8 @@ export interface Plan {
   readonly changes: readonly Change[];
   /** Sentences for the user that do not count as drift. */
   readonly notes: readonly string[];
+  /** Writes the env files of the services. They do not count as drift. */
+  readonly writeFiles: () => void;
 }
 
 export interface SectionPlan extends Partial<Plan> {
@@ -53,5 +58,8 @@ export function mergePlans(plans: readonly SectionPlan[]): Required<SectionPlan>
     changes: plans.flatMap(({ changes }) => changes ?? []),
     notes: plans.flatMap(({ notes }) => notes ?? []),
     problems: plans.flatMap(({ problems }) => problems ?? []),
+    writeFiles() {
+      for (const plan of plans) plan.writeFiles?.();
+    },
   };
 }

@@ -19,7 +19,7 @@ const PLANNERS: readonly Planner[] = [planTopics, planQueues, planSchemas, planS
 /** @throws ProjectError if the cluster would reject a change, or the error of a request that failed */
 export async function planProject(project: Project, target: Target): Promise<Plan> {
   const sections = await Promise.all(PLANNERS.map((plan) => plan(project, target)));
-  const { problems, notes } = mergePlans(sections);
+  const { problems, notes, writeFiles } = mergePlans(sections);
   if (problems.length > 0) throw project.toError(problems);
   const changes = sections.map((section) => section.changes ?? []);
   return {
@@ -31,6 +31,7 @@ export async function planProject(project: Project, target: Target): Promise<Pla
         .filter(({ action }) => action === 'delete'),
     ],
     notes,
+    writeFiles,
   };
 }
 
@@ -40,4 +41,5 @@ export async function applyPlan(plan: Plan, onApplied?: (change: Change) => void
     await change.apply();
     onApplied?.(change);
   }
+  plan.writeFiles();
 }

@@ -48,7 +48,7 @@ export class LastDelivery {
   async prepare(): Promise<number> {
     const atMs = this.#cluster.clock.monotonic();
     if (this.#loading === undefined || atMs - this.#loading.atMs > MAX_AGE_MS)
-      this.#loading = { atMs, done: this.#load().catch((error: unknown) => this.#handleFailure(error)) };
+      this.#loading = { atMs, done: this.load().catch((error: unknown) => this.#handleFailure(error)) };
     await this.#loading.done;
     return this.#limit;
   }
@@ -64,7 +64,18 @@ export class LastDelivery {
     return ensureTopic(this.#cluster, this.topic, configs, timeout);
   }
 
-  async #load(): Promise<void> {
+  /** Whether the broker can write dead letters, but the group names no topic for them. */
+  async isUnconfigured(): Promise<boolean> {
+    const current = await this.#admin.configs.describe({ type: 'group', name: this.#group });
+    return current.has(TOPIC_NAME) && (current.get(TOPIC_NAME)?.value ?? '') === '';
+  }
+
+  /**
+   * Does the work of `prepare()` once.
+   *
+   * @throws KafkaError
+   */
+  async load(): Promise<void> {
     const { configs } = this.#admin;
     const group = { type: 'group', name: this.#group } as const;
     const current = await configs.describe(group, CALL);

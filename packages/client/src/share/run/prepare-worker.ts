@@ -11,10 +11,13 @@ import { createAdmin } from '../../admin/admin.ts';
 import { isDefaultOnAnyBroker } from '../../admin/configs/describe-configs.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { cancellableSleep } from '../../cluster/wait.ts';
+import { retryTopic } from '../../consumer/retry-topic.ts';
 import { isScheduledRetry } from '../../consumer/run/retry-policy.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
+import { hasQueueExtensions } from '../queue-retention.ts';
 import { requireScheduler } from '../require-scheduler.ts';
-import { ShareRetryTarget, type WorkerContext } from './share-retry-target.ts';
+import { LastDelivery } from './last-delivery.ts';
+import { createRetryTopic, ShareRetryTarget, type WorkerContext } from './share-retry-target.ts';
 import type { ShareRunOptions } from './share-run-options.ts';
 
 const GROUP_DEFAULTS = { 'share.auto.offset.reset': 'earliest', 'share.isolation.level': 'read_committed' };
@@ -32,7 +35,7 @@ export async function prepareWorker(
   const { cluster, group, support } = context;
   const { logger } = cluster;
   if (!support.supportsWorkers) {
-    const err = await attempt(cluster, () => configureNewGroup(context), stopping);
+    const err = await attempt(cluster, () => configureNewGroup(cluster, group), stopping);
     if (err !== undefined)
       logger.warn(
         { event: 'consumer.group_defaults_not_set', group, ...GROUP_DEFAULTS, err },
@@ -60,13 +63,52 @@ export async function prepareWorker(
   return undefined;
 }
 
-async function configureNewGroup({ cluster, group }: WorkerContext): Promise<void> {
+/** Whether a worker of the group needs no permission to create topics or to change configs. */
+export async function isWorkerGroupSetUp(cluster: Cluster, group: string): Promise<boolean> {
+  const lastDelivery = new LastDelivery(cluster, group, true);
+  const topics = [lastDelivery.topic, retryTopic(group)];
+  const existing = await cluster.topics(topics, { allowMissing: true });
+  if (!topics.every((topic) => existing.has(topic)) || (await lastDelivery.isUnconfigured())) return false;
+  return (
+    (await hasQueueExtensions(cluster)) || ((await findUnsetDefaults(cluster, group)) ?? []).length === 0
+  );
+}
+
+/**
+ * Creates the topics and sets the configs that the group's first worker would. `moldau apply` calls it.
+ *
+ * @throws KafkaError
+ */
+export async function setUpWorkerGroup(cluster: Cluster, group: string): Promise<void> {
+  const lastDelivery = new LastDelivery(cluster, group, true);
+  const setUp = async (): Promise<void> => {
+    await lastDelivery.load();
+    await lastDelivery.createTopic();
+    await createRetryTopic(cluster, group);
+    if (!(await hasQueueExtensions(cluster))) await configureNewGroup(cluster, group);
+  };
+  const timeout = new AbortController();
+  const timer = cluster.clock.setTimer(cluster.requestTimeout, () => timeout.abort());
+  const error = await attempt(cluster, setUp, timeout.signal).finally(() => timer.cancel());
+  if (error !== undefined) throw error;
+}
+
+/** Returns undefined if the group has already started to read. */
+async function findUnsetDefaults(cluster: Cluster, group: string): Promise<[string, string][] | undefined> {
   const { configs, shareGroups } = createAdmin(cluster);
-  if ((await shareGroups.offsets(group)).length > 0) return;
+  const { value: offsets = [], error } = [...(await shareGroups.offsets([group]))][0]!;
+  if (error !== undefined && error.code !== 'GROUP_ID_NOT_FOUND') throw error;
+  if (offsets.length > 0) return undefined;
+  const current = await configs.describe({ type: 'group', name: group });
+  return Object.entries(GROUP_DEFAULTS).filter(([name]) => current.get(name)?.isDefault === true);
+}
+
+async function configureNewGroup(cluster: Cluster, group: string): Promise<void> {
+  const unset = await findUnsetDefaults(cluster, group);
+  if (unset === undefined) return;
   const resource = { type: 'group', name: group } as const;
-  const current = await configs.describe(resource);
-  const unset = Object.entries(GROUP_DEFAULTS).filter(([name]) => current.get(name)?.isDefault === true);
-  if (unset.length > 0) await configs.alter({ ...resource, set: Object.fromEntries(unset) });
+  if (unset.length > 0)
+    await createAdmin(cluster).configs.alter({ ...resource, set: Object.fromEntries(unset) });
   // A leader that has not applied them would start the group after its waiting jobs.
   if (await isDefaultOnAnyBroker(cluster, resource, Object.keys(GROUP_DEFAULTS)))
     throw clientError('INVALID_STATE', 'a broker has not applied the group configs yet', {

@@ -56,12 +56,8 @@ export class ShareRetryTarget implements RetryTarget {
     this.#isStopped = true;
   }
 
-  async create(): Promise<void> {
-    const configs = {
-      ...FAILURE_TOPIC_CONFIGS,
-      ...((await hasQueueExtensions(this.#cluster)) && queueRetention(this.#group)),
-    };
-    await ensureTopic(this.#cluster, this.topic, configs, CREATE_TOPIC_TIMEOUT_MS);
+  create(): Promise<void> {
+    return createRetryTopic(this.#cluster, this.#group);
   }
 
   async prepare(): Promise<void> {
@@ -91,4 +87,12 @@ export class ShareRetryTarget implements RetryTarget {
       retriable: true,
     });
   }
+}
+
+export async function createRetryTopic(cluster: Cluster, group: string): Promise<void> {
+  const configs = {
+    ...FAILURE_TOPIC_CONFIGS,
+    ...((await hasQueueExtensions(cluster)) && queueRetention(group)),
+  };
+  await ensureTopic(cluster, retryTopic(group), configs, CREATE_TOPIC_TIMEOUT_MS);
 }

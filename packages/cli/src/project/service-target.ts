@@ -1,0 +1,66 @@
+// Tells `moldau apply` how services reach the cluster, and stores their env files and passwords.
+//
+// Invariant: only the owner can read these files, and Git ignores a directory that was created for them.
+
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import type { Target } from '@moldau/project';
+import type { CommandContext } from '../command/client-command.ts';
+import { toConnectOptions } from '../command/client-options.ts';
+import { CommandFailure, usageFailure } from '../command/command-failure.ts';
+import { createProcessSource } from '../command/connection-options.ts';
+import { syncDirectory, writePrivateFile } from '../command/private-file.ts';
+import { type RegistryOptions, resolveRegistryConfig } from '../command/registry-options.ts';
+import { readProfiles } from '../profile/profile-store.ts';
+
+type ServiceTarget = NonNullable<Target['services']>;
+
+export function createServiceTarget(
+  context: CommandContext,
+  options: RegistryOptions,
+  directory: string | false,
+): ServiceTarget {
+  return {
+    connection: toConnectOptions(context.connection),
+    registry: findRegistry(context, options),
+    files: directory === false ? undefined : openFiles(context, directory),
+  };
+}
+
+function findRegistry(
+  { connection: { sasl } }: CommandContext,
+  options: RegistryOptions,
+): ServiceTarget['registry'] {
+  try {
+    const { url, auth } = resolveRegistryConfig(options, createProcessSource(readProfiles));
+    const usesKafkaCredentials = auth !== undefined && 'password' in auth && auth.password === sasl?.secret();
+    return { url: String(url), usesKafkaCredentials };
+  } catch (error) {
+    // Many clusters have no registry. That is an error only if the command names one.
+    if (error instanceof CommandFailure && options.registry === undefined) return undefined;
+    throw error;
+  }
+}
+
+function openFiles(context: CommandContext, directory: string): ServiceTarget['files'] {
+  const pathOf = (name: string): string => join(directory, name);
+  return {
+    get: (name) => (existsSync(pathOf(name)) ? readFileSync(pathOf(name), 'utf8') : undefined),
+    delete: (name) => rmSync(pathOf(name), { force: true }),
+    set(name, text) {
+      try {
+        if (mkdirSync(directory, { recursive: true, mode: 0o700 }) !== undefined) {
+          writeFileSync(pathOf('.gitignore'), '*\n');
+          syncDirectory(dirname(directory));
+        }
+        writePrivateFile(pathOf(name), text);
+      } catch (error) {
+        throw usageFailure(
+          `Cannot write ${pathOf(name)}: ${(error as Error).message}`,
+          'Pass another --env-dir, or --no-env-dir.',
+        );
+      }
+      if (name.endsWith('.env')) context.note(`Wrote ${pathOf(name)}.`);
+    },
+  };
+}

@@ -1,0 +1,59 @@
+// test/simulation/services/ runs real clients under the derived ACLs.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parseEnv } from 'node:util';
+import { readProject } from '../file/read-project.ts';
+import { deriveAccess } from './derive-access.ts';
+import { formatEnvFile } from './service-files.ts';
+
+const read = (services: string, rest = '') =>
+  readProject('moldau.yaml', { text: `name: p\nservices: { ${services} }\n${rest}` });
+const APP = '{ processes: { from: [clicks] } }';
+
+test('rejects a derived prefix that covers the resources of others', () => {
+  read(`stats: ${APP}, stats-eu: ${APP}`);
+  assert.throws(() => read(`stats: ${APP}, stats.eu: ${APP}`), /ids of the service stats.eu/);
+  assert.throws(() => read(`stats: ${APP}`, 'topics: { stats.daily }'), /:2:.*the topic stats.daily/);
+  assert.throws(
+    () => read(`db: ${APP}`, 'connectors: { c: { connector.class: x, topic.prefix: db } }'),
+    /topic db/,
+  );
+  assert.throws(() => read('q: { transactions: true }, b: { repeats: [q] }', 'queues: { q }'), /service b/);
+});
+
+test('rejects a service that cannot work', () => {
+  assert.throws(() => read('a: { works: [q] }'), /q is not a queue/);
+  assert.throws(() => read('q: { consumes: [t] }', 'queues: { q }'), /the queue q already has the group/);
+  assert.throws(() => read('a: { consumes: [t], processes: { from: [t] } }'), /Set another "id"/);
+  assert.throws(() => read('a: { produces: ["*"] }'), /must be a name/);
+  assert.throws(() => read('ANONYMOUS'), /has not logged in/);
+});
+
+test('follows schema references, but not into another topic', () => {
+  const schema = (references: string): string =>
+    `{ type: AVRO, schema: '"int"', references: { ${references} } }`;
+  const project = read(
+    'a: { produces: [orders] }',
+    `schemas: { orders-value: ${schema('M: money, U: users-value, S: salaries')}, money: ${schema('C: currency')} }`,
+  );
+  assert.deepEqual(deriveAccess(project.services[0]!, project, { isMoldau: true, topics: ['salaries'] }), {
+    grants: ['read topic currency', 'read topic money', 'write topic orders'],
+    deniedSubjects: ['users-value', 'salaries'],
+  });
+});
+
+test('writes no credential of the administrator to an env file', () => {
+  const pem = (kind: string): string => `-----BEGIN ${kind}-----\nAAAA\n-----END ${kind}-----`;
+  const tls = { ca: `${pem('CERTIFICATE')}\n${pem('PRIVATE KEY')}`, cert: 'admin', key: 'admin' };
+  const registry = { url: 'https://admin:secret@a/r', usesKafkaCredentials: false };
+  assert.deepEqual(
+    { ...parseEnv(formatEnvFile({ connection: { brokers: ['a:1'], tls }, registry }, undefined)) },
+    {
+      MOLDAU_BROKERS: 'a:1',
+      MOLDAU_SCHEMA_REGISTRY_URL: 'https://a/r',
+      MOLDAU_TLS: 'true',
+      MOLDAU_TLS_CA: btoa(pem('CERTIFICATE')),
+    },
+  );
+});

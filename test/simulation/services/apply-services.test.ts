@@ -1,0 +1,127 @@
+// Tier: nightly, because it starts many simulated clusters with SCRAM.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { applyPlan, exportProject } from '@moldau/project';
+import { openSecuredProject, SECURE, type SecuredProject, simulateProject } from './secured-project.ts';
+
+const file = (services: string, name = 'shop'): string =>
+  `{ name: ${name}, topics: { a, b, c }, queues: { q }, services: { ${services} } }`;
+const API = file('api: { produces: [a, b] }');
+const BY_HAND = {
+  principal: 'User:api',
+  resourceType: 'topic',
+  operation: 'write',
+  permission: 'allow',
+} as const;
+
+async function describe({ kafka: { admin } }: SecuredProject) {
+  return {
+    users: (await admin.users.list()).map(({ user }) => user),
+    resources: (await admin.acls.list()).map(({ resourceName }) => resourceName).sort(),
+  };
+}
+
+const send = (project: SecuredProject, topic = 'a') =>
+  project.logIn('api').producer().send(topic, { value: '' });
+
+test('revokes only what it has granted, and names the running service', () =>
+  simulateProject(async (project) => {
+    await project.kafka.admin.acls.create(['b', 'c'].map((resourceName) => ({ ...BY_HAND, resourceName })));
+    await project.apply(file('api: { produces: [a, b], consumes: [a] }'));
+    void project
+      .logIn('api')
+      .consumer({ group: 'api', topics: ['a'] })
+      .run({ handler: () => {} })
+      .catch(() => {});
+    await project.world.sleep(10_000);
+    const plan = await project.plan(file('api'));
+    assert.deepEqual(plan.changes[0]!.details, ['revoke read group api', 'revoke read,write topic a']);
+    assert.match(plan.changes[0]!.breaks!.join(), /^service api on [^,]+$/);
+    await applyPlan(plan);
+    await project.apply(file(''));
+    assert.deepEqual(await describe(project), { users: [], resources: ['b', 'c'] });
+    assert.equal(project.files.size, 0);
+  }));
+
+test('shows no drift on another machine or for an export, but for a deleted ACL', () =>
+  simulateProject(async (project) => {
+    const text = file('api: { produces: [a], works: [q], consumes: { topics: [b], retries: true } }, idle');
+    await project.apply(text);
+    const other = openSecuredProject(project.world);
+    const exported = await exportProject(other.target, { schemas: false, connectors: false });
+    assert.match(exported, /works:/);
+    for (const each of [text, exported]) assert.deepEqual((await other.plan(each)).changes, []);
+    await project.kafka.admin.acls.delete({ resourceName: 'a' });
+    await other.apply(text);
+    assert.equal(other.files.size, 0);
+    await send(project);
+  }));
+
+test('keeps a separate generated password for each cluster', () =>
+  simulateProject(async (project) => {
+    const { world, files } = project;
+    await project.apply(API);
+    const password = /PASSWORD=(.+)/.exec(files.get('api.env')!)![1]!;
+    const staging = await world.addCluster('staging', { config: SECURE });
+    await openSecuredProject(world, files, world.spawn('operator', staging)).apply(API);
+    assert(!files.get('api.env')!.includes(password));
+    await project.apply(API);
+    assert(files.get('api.env')!.includes(password));
+  }));
+
+test('changes a given password without showing it', () =>
+  simulateProject(async (project) => {
+    await project.apply(API);
+    const text = file(`api: { produces: [a, b], password: "hunter's #2" }`);
+    const plan = await project.plan(text);
+    assert.deepEqual(plan.changes[0]!.details, ['change the password']);
+    await applyPlan(plan);
+    await send(project);
+    assert.deepEqual((await project.plan(text)).changes, []);
+    assert.doesNotMatch(await exportProject(project.target, { schemas: false, connectors: false }), /hunter/);
+  }));
+
+test("takes over neither an existing user, nor another project's service, nor existing topics", () =>
+  simulateProject(async (project) => {
+    await project.kafka.admin.users.set({ user: 'api', password: 'own' });
+    await assert.rejects(project.plan(file('api: { password: new }')), /exists with another password/);
+    await assert.rejects(project.plan(file('operator')), /the user who applies/);
+    await project.apply(API);
+    await assert.rejects(project.plan(file('api', 'other')), /the project shop has a service/);
+    assert.deepEqual((await project.plan(file('', 'other'))).changes, []);
+    await project.kafka.admin.topics.create({ topic: 'hr.salaries' });
+    await assert.rejects(project.plan(file('hr: { processes: { from: [a] } }')), /topic hr.salaries/);
+    await project.apply(file(''));
+    assert.deepEqual(await describe(project), { users: ['api'], resources: [] });
+  }));
+
+test('leaves nothing behind, and loses no password, if it is killed before any request', () =>
+  simulateProject(async (project) => {
+    const { world, files } = project;
+    for (let limit = 0, isComplete = false; !isComplete; limit++) {
+      const host = world.spawn();
+      const first = openSecuredProject(world, files, host);
+      const killed = Promise.withResolvers<boolean>();
+      const { cluster } = first.kafka;
+      const request = cluster.request.bind(cluster);
+      let writes = 0;
+      cluster.request = (...args) => {
+        if (!/^(?:Produce|Alter|CreateAcls|DeleteAcls)/.test(args[1].request.name) || writes++ < limit)
+          return request(...args);
+        host.kill();
+        killed.resolve(false);
+        return new Promise(() => {});
+      };
+      const applyAll = async (): Promise<boolean> => {
+        for (const text of [API, file('api: { produces: [a] }'), file('')]) await first.apply(text);
+        return true;
+      };
+      isComplete = await Promise.race([killed.promise, applyAll()]);
+      assert(!isComplete || limit >= 9, `only ${limit} requests were interrupted`);
+      await project.apply(file('api: { produces: [c] }'));
+      await send(project, 'c');
+      await project.apply(file(''));
+      assert.deepEqual(await describe(project), { users: [], resources: [] });
+    }
+  }));
