@@ -65,6 +65,11 @@ export interface ReadLimits {
    * last stable offset, and must not exceed the durable end offset.
    */
   readonly upToOffset: number;
+  /**
+   * If true, the local engine reads ahead only when the slice is released. A fetch sets this, because
+   * verifying the next batches would delay its response.
+   */
+  readonly defersReadAhead?: boolean;
 }
 
 /** The result of a timestamp lookup. The caller decodes the batch to find the exact record. */

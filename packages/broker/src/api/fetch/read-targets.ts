@@ -127,7 +127,12 @@ export async function readTargets(
       reads.push(read);
       continue;
     }
-    const readLimits = { maxBytes: maxReadBytes, atLeastOneBatch: byteLength === 0, upToOffset };
+    const readLimits = {
+      maxBytes: maxReadBytes,
+      atLeastOneBatch: byteLength === 0,
+      upToOffset,
+      defersReadAhead: true,
+    };
     const outcome = await readSlice(broker, partition, target.fetchOffset, readLimits, limits.readCommitted);
     reads.push({ ...read, error: outcome.error, slice: outcome.slice, aborted: outcome.aborted });
     urgent ||= outcome.error !== ErrorCode.NONE;

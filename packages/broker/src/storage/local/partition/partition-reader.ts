@@ -15,6 +15,7 @@ import {
   type ReadLimits,
 } from '../../partition-log.ts';
 import { readTail } from '../../tail.ts';
+import type { SegmentChunk } from '../segment/read-cache.ts';
 import { scanSegment } from '../segment/segment-scan.ts';
 import type { Segment } from '../segment/segment.ts';
 import { isCorruption } from './corruption.ts';
@@ -34,8 +35,18 @@ export function readLog(log: LogState, offset: number, limits: ReadLimits): LogS
   const segment = log.segments.find(offset);
   const chunk = segment === undefined ? undefined : log.context.cache.find(segment, offset);
   if (chunk === undefined) return readOrTakeOffline(log, offset, bounded);
-  const { slice, complete } = sliceChunk(chunk, offset, bounded);
-  if (complete) log.context.cache.readAhead(chunk);
+  return sliceAndReadAhead(log, chunk, offset, bounded);
+}
+
+function sliceAndReadAhead(log: LogState, chunk: SegmentChunk, offset: number, limits: ReadLimits): LogSlice {
+  const { slice, complete } = sliceChunk(chunk, offset, limits);
+  if (!complete) return slice;
+  const readAhead = (): void => {
+    if (!log.closed && !chunk.segment.deleted && !chunk.segment.replaced) log.context.cache.readAhead(chunk);
+  };
+  if (limits.defersReadAhead === true)
+    return { ...slice, memory: [...(slice.memory ?? []), { retain: () => {}, release: readAhead }] };
+  readAhead();
   return slice;
 }
 
@@ -100,8 +111,7 @@ async function readKnownSegments(
       const cached = log.context.cache.find(segment, offset);
       const chunk = cached ?? (await log.context.cache.load(segment, offset));
       if (chunk !== undefined) {
-        const { slice, complete } = sliceChunk(chunk, offset, limits);
-        if (complete) log.context.cache.readAhead(chunk);
+        const slice = sliceAndReadAhead(log, chunk, offset, limits);
         if (cached === undefined) chunk.memory?.release();
         return slice;
       }

@@ -53,6 +53,16 @@ test('chunks prefetched for stopped consumers do not block read-ahead', async ()
   assert.equal(fixture.count('read '), reads);
 });
 
+test('a deferred read-ahead starts when the slice is released', async () => {
+  const { fixture, logs } = await stored();
+  const slice = await fixture.run(Promise.resolve(logs[0]!.read(0, { ...ONE_BATCH, defersReadAhead: true })));
+  await fixture.runFor();
+  const reads = fixture.count('read ');
+  for (const memory of slice.memory ?? []) memory.release();
+  await fixture.runFor();
+  assert.equal(fixture.count('read '), reads + 1);
+});
+
 test('concurrent readers of the same range read each chunk once', async () => {
   const { fixture, logs } = await stored();
   const replay = async (): Promise<void> => {

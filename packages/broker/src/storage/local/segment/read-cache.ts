@@ -51,7 +51,8 @@ export class ReadCache {
 
   constructor(config: LocalLogConfig) {
     this.#config = config;
-    this.#memory = new BufferPool(config.readCacheBytes / 4);
+    // A response releases many chunks at once. A buffer that the pool drops stays until a full collection.
+    this.#memory = new BufferPool(config.readCacheBytes);
     this.#cache = new ChunkCache(config.readCacheBytes);
     this.#ahead = new ReadAhead(config);
   }
