@@ -98,7 +98,10 @@ export async function buildPackages(
       engines,
       gitHead: commit,
     };
-    writeFileSync(join(directory, 'package.json'), json({ ...common, ...fields, files: ['dist', '*.txt'] }));
+    writeFileSync(
+      join(directory, 'package.json'),
+      json({ ...common, ...fields, files: ['dist', '*.txt', '*.schema.json'] }),
+    );
     copyFileSync(join(root, 'LICENSE'), join(directory, 'LICENSE'));
     if (existsSync(join(source, 'README.md')))
       copyFileSync(join(source, 'README.md'), join(directory, 'README.md'));
@@ -249,6 +252,7 @@ async function buildCli(directory: string): Promise<object> {
   const code = readFileSync(file, 'utf8');
   writeFileSync(file, code.startsWith('#!') ? code : SHEBANG + code);
   chmodSync(file, 0o755);
+  copyFileSync(join(root, 'packages/cli/moldau.schema.json'), join(directory, 'moldau.schema.json'));
   return {
     type: 'module',
     exports: { './package.json': './package.json' },

@@ -1,8 +1,9 @@
-// Regenerates the documentation sections that are derived from the code, and the Grafana dashboard (part of
+// Regenerates the derived documentation sections, the Grafana dashboard and moldau.schema.json (part of
 // `npm run gen`). With --check, it writes nothing and exits with 1 if a file is out of date.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { renderJsonSchema } from '@moldau/project';
 import { COVERAGE_SECTIONS } from '../test/operations/procedures/coverage.ts';
 import {
   API_SECTIONS,
@@ -36,6 +37,7 @@ for (const [path, sections] of Object.entries(PAGES)) {
   update(path, page);
 }
 update('deploy/grafana/moldau.json', await renderDashboard());
+update('packages/cli/moldau.schema.json', renderJsonSchema());
 
 function update(path: string, content: string): void {
   if (content === readFileSync(join(root, path), 'utf8')) return;

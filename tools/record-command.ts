@@ -39,7 +39,7 @@ const server = new BrokerProcess(join(directory, 'data'), 0, [
 await server.start();
 const brokers = server.bootstrap;
 writeFileSync(
-  join(directory, 'topics.yaml'),
+  join(directory, 'moldau.yaml'),
   'topics:\n  orders: { partitions: 3, configs: { retention.ms: 604800000 } }\n  customers: { partitions: 3, configs: { cleanup.policy: compact } }\n',
 );
 const paymentSchema = (...fields: readonly object[]): string =>

@@ -2,7 +2,7 @@
 
 export const RECORDINGS: Readonly<Record<string, readonly string[]>> = {
   topics: [
-    'moldau topics apply -f topics.yaml',
+    'moldau apply',
     'moldau topics list',
     'moldau topics describe orders',
     'moldau topics describe order',

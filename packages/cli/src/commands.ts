@@ -47,10 +47,6 @@ export const COMMANDS: CommandTable = {
         summary: 'add partitions to a topic',
         add: async (parent) => (await import('./topics/add-partitions.ts')).addTopicsAddPartitions(parent),
       },
-      apply: {
-        summary: 'create or update topics to match a YAML file',
-        add: async (parent) => (await import('./topics/apply.ts')).addTopicsApply(parent),
-      },
       empty: {
         summary: 'delete all records but keep the topics',
         add: async (parent) => (await import('./topics/empty.ts')).addTopicsEmpty(parent),
@@ -357,17 +353,9 @@ export const COMMANDS: CommandTable = {
   connect: {
     summary: 'run and manage connectors for search engines, files and more',
     commands: {
-      run: {
-        summary: 'run the connectors defined in a file, in this process',
-        add: async (parent) => (await import('./connect/run.ts')).addConnectRun(parent),
-      },
       serve: {
         summary: 'run a worker that serves the Kafka Connect REST API',
         add: async (parent) => (await import('./connect/serve.ts')).addConnectServe(parent),
-      },
-      apply: {
-        summary: 'submit the connectors defined in a file to a running worker',
-        add: async (parent) => (await import('./connect/apply.ts')).addConnectApply(parent),
       },
       status: {
         summary: 'show the connectors of a running worker',

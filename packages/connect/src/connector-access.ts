@@ -1,7 +1,7 @@
 // Limits what a connector's config is allowed to access on the machine that runs the connector: environment
 // variables, files with secrets, local paths and the machine's cloud credentials.
 //
-// `connect run` trusts its config file, so it has no allowlists. A worker receives configs over REST, so it
+// startConnectors() trusts its caller, so it has no allowlists. A worker receives configs over REST, so it
 // allows nothing that its operator has not listed.
 //
 // Invariants:

@@ -221,6 +221,9 @@ function planConnector(
   errors.push(
     ...errors.splice(initialErrorCount).map((error) => prefix + maskListed(error.slice(prefix.length))),
   );
+  const maskValues = access.hidesResolvedValues
+    ? createValueMask([...resolvedValues, ...listedValues])
+    : maskListed;
   const { allowedPaths } = access;
   return {
     kind: definition.kind,
@@ -229,11 +232,9 @@ function planConnector(
     common,
     config: parsed,
     conversion,
-    warnings: warnings.map(maskListed),
+    warnings: warnings.map(maskValues),
     allowedPaths,
-    maskValues: access.hidesResolvedValues
-      ? createValueMask([...resolvedValues, ...listedValues])
-      : maskListed,
+    maskValues,
     registry: access.registry,
   } as PlannedSink | PlannedSource;
 }

@@ -61,13 +61,20 @@ export async function exportProject(target: Target, options: ExportOptions): Pro
 
 async function readTopics({ kafka: { admin }, call }: Target): Promise<Map<string, ExportedTopic>> {
   const names = (await admin.topics.list(call)).flatMap(({ name }) => (name.startsWith('_') ? [] : name));
-  const topics = (await admin.topics.describe(names, call)).orThrow();
-  const resources = names.map((name) => ({ type: 'topic' as const, name }));
-  const configs = (await admin.configs.describe(resources, call)).orThrow();
+  const topics = await admin.topics.describe(names, call);
+  const resources = topics.values.map(({ name }) => ({ type: 'topic' as const, name }));
+  const described = await admin.configs.describe(resources, call);
+  // A topic can be deleted between these requests.
+  const failure = [...topics.errors, ...described.errors].find(
+    ({ code }) => code !== 'UNKNOWN_TOPIC_OR_PARTITION',
+  );
+  if (failure !== undefined) throw failure;
+  const configs = Array.from(described, ({ value }) => value);
   return new Map(
-    topics.map(({ name, partitions }, index) => {
+    topics.values.flatMap(({ name, partitions }, index) => {
+      if (configs[index] === undefined) return [];
       const factor = commonValue(partitions.map(({ replicas }) => replicas.length));
-      const own = [...configs[index]!.values()].filter(
+      const own = [...configs[index].values()].filter(
         ({ source, value }) => source === 'topic' && value !== null,
       );
       const topic = {
@@ -78,7 +85,7 @@ async function readTopics({ kafka: { admin }, call }: Target): Promise<Map<strin
           own.sort((a, b) => (a.name < b.name ? -1 : 1)).map((each) => [each.name, each.value]),
         ),
       };
-      return [name, topic];
+      return [[name, topic] as const];
     }),
   );
 }

@@ -4,6 +4,7 @@
 //   file --readProject()--> Project --planProject()--> Plan --applyPlan()--> cluster
 
 export { exportProject } from './export-project.ts';
+export { renderJsonSchema } from './file/file-definition.ts';
 export { type Project, ProjectError } from './file/project.ts';
 export { readProject } from './file/read-project.ts';
 export type { Change, Plan, Target } from './plan/change.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, queue } from '@moldau/client';
-import { ProgramProcess } from '@moldau/runtime/test-support';
+import { freePort, ProgramProcess } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
 import { root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
@@ -92,12 +92,24 @@ function readGuide(f: Fixture, page: string): (language: string) => string[] {
 async function startConnector(f: Fixture, yaml: string): Promise<void> {
   const file = join(f.options.scratch(), 'connectors.yaml');
   writeFileSync(file, yaml);
-  const command = [process.execPath, CLI, 'connect', 'run', file, '--brokers', f.broker.brokers.join()];
-  const connector = new ProgramProcess({
-    name: 'the connector',
-    command,
+  const address = `127.0.0.1:${await freePort()}`;
+  const brokers = ['--brokers', f.broker.brokers.join()];
+  const worker = new ProgramProcess({
+    name: 'the worker',
+    command: [process.execPath, CLI, 'connect', 'serve', '--listen', address, ...brokers],
     readyPattern: /following the changes/,
   });
-  f.cleanup.defer(() => connector.kill());
-  await connector.ready();
+  f.cleanup.defer(() => worker.kill());
+  await runCommand(process.execPath, [
+    CLI,
+    'apply',
+    '-f',
+    file,
+    '--worker',
+    address,
+    '--wait',
+    '1m',
+    ...brokers,
+  ]);
+  await worker.ready();
 }

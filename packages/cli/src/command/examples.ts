@@ -114,7 +114,6 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'moldau connect serve --listen 0.0.0.0:8083 --advertised worker-1.example:8083 ' +
       '--rest-credentials-file rest.txt',
   ],
-  'connect apply': ['moldau connect apply shop.yaml'],
   apply: ['moldau apply', 'moldau apply -f shop.yaml --profile production --dry-run'],
   export: ['moldau export > moldau.yaml'],
   'connect status': ['moldau connect status', 'moldau connect status archive -o json'],

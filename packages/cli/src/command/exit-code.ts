@@ -14,7 +14,7 @@ export const EXIT = {
   /** No broker or schema registry was reachable, or authentication failed. */
   unreachable: 5,
   /**
-   * A requested check failed: `topics apply --exit-code` found changes to make, `groups lag --max` found too
+   * A requested check failed: `apply --dry-run` found changes to make, `groups lag --max` found too
    * much lag, `schemas check` found an incompatibility, or `schemas diff --exit-code` or `cdc verify` found a
    * difference.
    */

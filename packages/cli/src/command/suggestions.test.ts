@@ -66,6 +66,8 @@ const SUGGESTIONS: Readonly<Record<string, string>> = {
   '-b h:1 -G g x': 'consume -b h:1 -g g x',
   'consume x -o -10 -c 5 -J': 'consume x --last 10 -n 5 -o json',
   // docker, kubectl
+  'topics apply -f topics.yaml': 'apply -f topics.yaml',
+  'connect run shop.yaml': 'apply -f shop.yaml',
   'get topics': 'topics list',
   'describe topic x': 'topics describe x',
   'create topic x': 'topics create x',

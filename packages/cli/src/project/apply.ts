@@ -62,7 +62,8 @@ export function addApply(parent: Command): void {
         } catch (error) {
           if (!(error instanceof ProjectError)) throw error;
           for (const problem of error.problems) context.reportError(usageFailure(problem));
-          context.note('Nothing was changed.');
+          // With --wait, an earlier attempt may have applied a part.
+          if (wait === 0) context.note('Nothing was changed.');
           return EXIT.usage;
         }
       }),

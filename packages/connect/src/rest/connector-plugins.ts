@@ -82,7 +82,7 @@ interface ConfigInfo {
 interface ValidateOptions {
   /** Also checks a valid connector against its topics and its external system. */
   readonly verifies: boolean;
-  /** Also names the configs that differ from the stored ones. A client cannot compare masked values. */
+  /** Also returns warnings, and the configs that differ from the stored ones, including masked ones. */
   readonly compares: boolean;
 }
 
@@ -140,6 +140,7 @@ export class ConnectorPlugins {
     const masked = maskConnectorConfig(submitted, this.#worker.options.plugins);
     const configs = toConfigInfos(found, masked, errors);
     const count = configs.reduce((sum, { value }) => sum + value.errors.length, 0);
+    const warnings = compares && count === 0 ? (await this.#worker.plan(name, config)).warnings : [];
     const changed = Object.keys({ ...stored, ...config }).filter(
       (key) => stored[key] !== toConfigString(config[key]),
     );
@@ -148,7 +149,7 @@ export class ConnectorPlugins {
       error_count: count,
       groups: [GROUP],
       configs,
-      ...(compares && { changed_configs: changed }),
+      ...(compares && { changed_configs: changed, warnings }),
     };
   }
 

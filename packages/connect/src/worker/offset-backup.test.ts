@@ -27,7 +27,7 @@ async function createShop(simulation: SimulatedConnect, config = {}) {
   await simulation.createTopic('payments');
   await simulation.produce('payments', 1);
   const start = {
-    'connect run': async (name = 'standalone') => {
+    'startConnectors()': async (name = 'standalone') => {
       const running = await startConnectors({
         kafka: simulation.connect(name),
         plugins,
@@ -65,18 +65,18 @@ for (const [from, expected] of [
   ['earliest', [1, 2]],
   ['latest', [2]],
 ] as const)
-  test(`connect run restores expired offsets with auto.offset.reset=${from}`, () =>
+  test(`startConnectors() restores expired offsets with auto.offset.reset=${from}`, () =>
     SimulatedConnect.run(async (simulation) => {
       const { written, run } = await createShop(simulation, { 'auto.offset.reset': from });
-      await run('connect run');
+      await run('startConnectors()');
       await simulation.produce('payments', 2);
       await simulation.skip(8 * DAY);
       assert.deepEqual(await committed(simulation), []);
-      await run('connect run');
+      await run('startConnectors()');
       assert.deepEqual([written.shop, warnings(simulation)], [expected, ['sink.offsets_restored']]);
     }));
 
-for (const host of ['connect run', 'a worker'] as const)
+for (const host of ['startConnectors()', 'a worker'] as const)
   test(`${host} distinguishes an expiry from a deletion if the retention is one hour`, () =>
     SimulatedConnect.run(
       async (simulation) => {
@@ -149,13 +149,13 @@ test('restores missing offsets if the principal may not read the retention', () 
     [...AUTHORIZER, ONE_HOUR_RETENTION],
   ));
 
-test('connect run warns once, delivers and renews the offsets if it may not keep a copy', () =>
+test('startConnectors() warns once, delivers and renews the offsets if it may not keep a copy', () =>
   SimulatedConnect.run(
     async (simulation) => {
       const { written, errors, start } = await createShop(simulation);
       await deny(simulation, 'topic', 'connect-offsets');
       await deny(simulation, 'cluster', 'kafka-cluster');
-      const running = await start['connect run']();
+      const running = await start['startConnectors()']();
       await simulation.sleep(10 * SECOND);
       errors.set('shop', new ConnectorFailure('wrong password'));
       await simulation.produce('payments', 2);
@@ -171,11 +171,11 @@ test('connect run warns once, delivers and renews the offsets if it may not keep
 test('a sink is stalled until its offsets can be restored, and can be closed meanwhile', () =>
   SimulatedConnect.run(async (simulation) => {
     const { written, start, run } = await createShop(simulation);
-    await run('connect run');
+    await run('startConnectors()');
     await simulation.skip(8 * DAY);
     await simulation.produce('payments', 2);
     await simulation.cluster.stop();
-    const [closed, running] = [await start['connect run'](), await start['connect run']()];
+    const [closed, running] = [await start['startConnectors()'](), await start['startConnectors()']()];
     await simulation.sleep(MINUTE + 10 * SECOND);
     assert.equal(running.status.connectors[0]!.state, 'stalled');
     await closed.close();
@@ -235,21 +235,21 @@ test('a restore that another worker has begun does not undo a reset', (t) =>
     assert.deepEqual([describe.mock.callCount(), await committed(simulation)], [1, []]);
   }));
 
-test('connect run copies the start position at once, so a crash in its first minute skips nothing', () =>
+test('startConnectors() copies the start position at once, so a crash in its first minute skips nothing', () =>
   SimulatedConnect.run(async (simulation) => {
     const { written, start, run } = await createShop(simulation, { 'auto.offset.reset': 'latest' });
-    await start['connect run']('crashed');
+    await start['startConnectors()']('crashed');
     await simulation.sleep(15 * SECOND);
     simulation.cluster.network.partition('crashed', simulation.cluster.address().host);
     await simulation.sleep(MINUTE);
     await simulation.produce('payments', 2);
     await simulation.skip(8 * DAY);
-    await run('connect run');
+    await run('startConnectors()');
     assert.deepEqual(written.shop, [2]);
   }));
 
 for (const [host, from, produced, expected] of [
-  ['connect run', 'earliest', [], [1]],
+  ['startConnectors()', 'earliest', [], [1]],
   ['a worker', 'latest', [2], [2]],
 ] as const)
   test(`${host} restores offsets that expired while it was disconnected`, () =>
@@ -286,7 +286,7 @@ test('a reset works although the copy has a topic that the worker may no longer 
 test('a sink waits instead of failing while a member of its group prevents the restore', () =>
   SimulatedConnect.run(async (simulation) => {
     const { written, start, run } = await createShop(simulation);
-    await run('connect run');
+    await run('startConnectors()');
     await simulation.skip(8 * DAY);
     await simulation.produce('payments', 2);
     const member = simulation.kafka.consumer({
@@ -296,7 +296,7 @@ test('a sink waits instead of failing while a member of its group prevents the r
       from: 'earliest',
     });
     await member.source.poll(1);
-    const running = await start['connect run']();
+    const running = await start['startConnectors()']();
     await simulation.sleep(SECOND);
     assert.equal(running.status.connectors[0]!.state, 'stalled');
     await member.close();
@@ -304,22 +304,22 @@ test('a sink waits instead of failing while a member of its group prevents the r
     assert.deepEqual(written.shop, [1, 2]);
   }));
 
-test('connect run keeps no copy if a sink would deliver it', () =>
+test('startConnectors() keeps no copy if a sink would deliver it', () =>
   SimulatedConnect.run(async (simulation) => {
     const { written, run } = await createShop(simulation, { topics: undefined, 'topics.regex': '.*' });
-    await run('connect run');
-    await run('connect run');
+    await run('startConnectors()');
+    await run('startConnectors()');
     assert.deepEqual([written.shop, warnings(simulation)[0]], [[1], 'sink.offset_backup_disabled']);
   }));
 
 test('deleting the group resets a sink whose last run was short and committed nothing', () =>
   SimulatedConnect.run(async (simulation) => {
     const { written, run } = await createShop(simulation);
-    await run('connect run');
+    await run('startConnectors()');
     simulation.cluster.scheduler.clock.jump(4 * DAY);
-    await run('connect run');
+    await run('startConnectors()');
     await simulation.kafka.admin.groups.delete('connect-shop');
-    await run('connect run');
+    await run('startConnectors()');
     assert.deepEqual(written.shop, [1, 1]);
   }));
 
@@ -373,19 +373,19 @@ test('a sink starts although its copy has a former topic that it may no longer r
   SimulatedConnect.run(async (simulation) => {
     const config = { topics: 'payments' };
     const { written, run } = await createShop(simulation, config);
-    await run('connect run');
+    await run('startConnectors()');
     await deny(simulation, 'topic', 'payments');
     await deny(simulation, 'cluster', 'kafka-cluster');
     config.topics = 'orders';
     await simulation.createTopic('orders');
     await simulation.produce('orders', 2);
-    await run('connect run');
+    await run('startConnectors()');
     assert.deepEqual(written.shop, [1, 2]);
   }, AUTHORIZER));
 
-test('connect run closes cleanly after its offsets topic was deleted, and does not auto-create it', () =>
+test('startConnectors() closes cleanly after its offsets topic was deleted, and does not auto-create it', () =>
   SimulatedConnect.run(async (simulation) => {
-    const running = await (await createShop(simulation)).start['connect run']();
+    const running = await (await createShop(simulation)).start['startConnectors()']();
     await simulation.sleep(SECOND);
     await simulation.kafka.admin.topics.delete('connect-offsets');
     await simulation.sleep(10 * SECOND);

@@ -83,3 +83,8 @@ export const fileDefinition = z.strictObject({
 });
 
 export type FileContent = z.output<typeof fileDefinition>;
+
+export function renderJsonSchema(): string {
+  const jsonSchema = z.toJSONSchema(fileDefinition, { io: 'input', target: 'draft-7' });
+  return `${JSON.stringify({ title: 'Moldau project file', ...jsonSchema }, undefined, 2)}\n`;
+}

@@ -15,6 +15,7 @@ type Config = ProjectConnector['config'];
 
 interface Validation {
   readonly configs: readonly { readonly value: { name: string; errors: readonly string[] } | null }[];
+  readonly warnings?: readonly string[];
   readonly changed_configs?: readonly string[];
 }
 
@@ -62,6 +63,7 @@ async function planConnector(
   );
   if (problems.length > 0) return { problems };
 
+  const notes = (validation.warnings ?? []).map((warning) => `${name}: ${warning}`);
   const apply = () =>
     api.call('PUT', `${pathOf(name)}/config`, config).catch((error: unknown) => {
       if (error instanceof Error && statusOf(error) !== undefined)
@@ -70,16 +72,16 @@ async function planConnector(
     });
   if (stored === undefined) {
     const details = [`connector.class: ${hideSecrets(config['connector.class']!, connector)}`];
-    return { changes: [{ action: 'create', kind: 'connector', name, details, apply }] };
+    return { notes, changes: [{ action: 'create', kind: 'connector', name, details, apply }] };
   }
   const changed =
     validation.changed_configs ??
     Object.keys({ ...stored, ...config }).filter((key) => stored[key] !== config[key]);
-  if (changed.length === 0) return { notes: await findFailure(name, api) };
+  if (changed.length === 0) return { notes: [...notes, ...(await findFailure(name, api))] };
   const details = changed.map(
     (key) => `${key in config ? (key in stored ? 'change' : 'add') : 'remove'} ${key}`,
   );
-  return { changes: [{ action: 'update', kind: 'connector', name, details, apply }] };
+  return { notes, changes: [{ action: 'update', kind: 'connector', name, details, apply }] };
 }
 
 /** Asks the worker to mask the configs that have resolved values. `********` keeps a stored value. */

@@ -1,3 +1,5 @@
+// Tier: ci, because it starts a broker, a registry and a worker.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { queue } from '@moldau/client';
@@ -26,6 +28,11 @@ void test('a project with all sections', async (t) => {
     assert.deepEqual(summarize(await plan(SHOP, { HOOK: 'hunter3' })), [
       'update connector hook; change http.url',
     ]);
+  });
+
+  await t.test('reports a connector config that has no effect', async () => {
+    const { notes } = await plan(`${SHOP}    errors.log.enable: false`, SECRETS);
+    assert.match(notes.join(), /hook: "errors.log.enable" has no effect/);
   });
 
   await t.test('is exported without secrets, internal topics or drift', async () => {

@@ -3,6 +3,10 @@
 
 import { describeActivity, type GroupDescription } from '@moldau/client/admin';
 import { sleep } from '@moldau/primitives';
+import {
+  describeProducersRequest,
+  describeProducersResponse,
+} from '@moldau/protocol/messages/describe-producers';
 import type { Target } from './change.ts';
 
 /** A stream processor is a consumer too. */
@@ -10,6 +14,8 @@ export type Role = 'consumer' | 'stream-processor' | 'producer';
 
 /** The assignors of @moldau/streams and of Kafka Streams. */
 const STREAM_ASSIGNORS = new Set(['moldau-streams', 'stream']);
+/** Kafka has it since 2.8. */
+const DESCRIBE_PRODUCERS = { request: describeProducersRequest, response: describeProducersResponse };
 const RECENT_MS = 60_000;
 const OBSERVATION_MS = 1000;
 
@@ -68,6 +74,7 @@ export class RunningApplications {
   async #isWritten(topic: string): Promise<boolean> {
     const { kafka, call } = this.#target;
     const { partitions } = await kafka.admin.topics.describe(topic, call);
+    if ((await kafka.cluster.version('any', DESCRIBE_PRODUCERS, call)) === undefined) return false;
     const states = await kafka.admin.transactions.describeProducers(
       partitions.map(({ partition }) => ({ topic, partition })),
       call,

@@ -1,9 +1,6 @@
 // Tests the output, error messages and exit codes of `moldau topics` and `moldau configs`.
 
 import assert from 'node:assert/strict';
-import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { eventually } from '@moldau/runtime/test-support';
 import { clusterForFile } from '../cluster-under-test.ts';
@@ -69,27 +66,6 @@ describe('moldau topics', () => {
       hint: '"moldau topics list" lists the topics.',
       exitCode: 3,
     });
-  });
-
-  it('applies a file and shows the plan with --dry-run', async () => {
-    const topic = cluster.uniqueName('cli-apply');
-    using directory = mkdtempDisposableSync(join(tmpdir(), 'moldau-apply-'));
-    const file = join(directory.path, 'topics.yaml');
-    writeFileSync(file, `topics:\n  ${topic}: { partitions: 2, configs: { retention.ms: 60000 } }\n`);
-    const plan = await moldau(['topics', 'apply', '-f', file, '--dry-run', '--exit-code']);
-    assert.equal(plan.status, 6, plan.err);
-    assert.match(
-      plan.out,
-      new RegExp(`\\+ create ${topic}: 2 partitions, retention.ms=60000\\n1 step would be done`),
-    );
-    const applied = await moldau(['topics', 'apply', '-f', file]);
-    assert.equal(applied.status, 0, applied.err);
-    await eventually(async () => {
-      const again = await moldau(['topics', 'apply', '-f', file, '--dry-run', '--exit-code']);
-      assert.equal(again.status, 0, again.out);
-      assert.match(again.out, /nothing to do/);
-    });
-    assert.equal((await moldau(['topics', 'delete', topic, '--yes'])).status, 0);
   });
 
   it('uses a distinct exit code for each kind of failure', async () => {

@@ -280,8 +280,9 @@ const connectors = defineProcedure({
     await site.startBroker();
     await host.start('moldau connect serve', { readyPattern: /8083/ });
     const archive = { 'connector.class': 'webhook', topics: 'orders', 'http.url': 'http://127.0.0.1:8000/' };
-    host.write('/root/connectors.yaml', JSON.stringify({ connectors: { archive } }));
-    await eventually(() => host.sh('moldau connect apply connectors.yaml'), POLLING);
+    host.write('/root/moldau.yaml', JSON.stringify({ connectors: { archive } }));
+    await host.sh('export MOLDAU_CONNECT_URL=http://127.0.0.1:8083');
+    await eventually(() => host.sh('moldau apply'), POLLING);
     await assertShows(site, stalled, /topic.*orders/i);
     await site.produce('orders', ['{"id":1}']);
     await assertShows(site, stalled, /ECONNREFUSED|refused/);

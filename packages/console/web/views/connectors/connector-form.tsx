@@ -157,14 +157,17 @@ export function ConnectorForm({
     (key) => !shown.includes(key) && !IDENTITY.includes(key),
   );
   const hasSecrets = Object.values(masked).includes('********');
-  const json = JSON.stringify(masked, null, 2);
+  // The worker resolves the placeholders of this form, so `moldau apply` must leave them.
+  const json = JSON.stringify({ connectors: { [name]: masked } }, null, 2)
+    .split('${')
+    .join('$${');
   return (
     <ActionDialog
       title={existing === undefined ? t.create : t.edit(name)}
       submit={verdict !== undefined && !isValidated ? t.anyway : existing === undefined ? t.create : t.save}
       warning={existing && t.editWarning}
       size="xl"
-      cli={`${hasSecrets ? `# ${t.secrets}\n` : ''}moldau connect apply - <<'EOF'\n${json}\nEOF`}
+      cli={`${hasSecrets ? `# ${t.secrets}\n` : ''}moldau apply -f - <<'EOF'\n${json}\nEOF`}
       run={save}
       isValid={name !== '' && plugin !== ''}
       done={t.saved(name)}
