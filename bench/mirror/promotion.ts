@@ -25,8 +25,8 @@ const SHAPES = [
 ];
 const GROUPS = range(5).map((index) => `group-${index}`);
 const CONCURRENT_REQUESTS = 50;
-/** The JIT compiler is busy for a while after the first copy. */
-const SETTLE_MS = 3000;
+/** After the first copy, the mirror still copies and renews the offsets, and the JIT compiler is busy. */
+const SETTLE_MS = 20_000;
 /** Covers two rounds in which the mirror follows the source's metadata. */
 const IDLE_MS = 10_000;
 const TARGET = { partitions: 1000, seconds: 5 };
