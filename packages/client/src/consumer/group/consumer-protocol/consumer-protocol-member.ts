@@ -124,6 +124,8 @@ export class ConsumerProtocolMember {
   #sendTopics = false;
   #sendOwned = false;
   #target: readonly TargetTopic[] | undefined;
+  /** The target of the last reconciliation, unless that had to revoke partitions. */
+  #reached: readonly TargetTopic[] | undefined;
   /** The topic id of each assigned topic name. */
   readonly #ids = new Map<string, Uint8Array>();
   readonly #names = new Map<string, string>();
@@ -351,7 +353,8 @@ export class ConsumerProtocolMember {
   // Reconciliation
 
   #reconcile(since: number): void {
-    if (this.#target === undefined || this.ownership.revoking) return;
+    if (this.#target === undefined || this.ownership.revoking || this.#isReconciled(this.#target)) return;
+    this.#reached = undefined;
     this.#loseRecreated();
     const target = new PartitionSet();
     let hasUnknownTopicId = false;
@@ -370,9 +373,20 @@ export class ConsumerProtocolMember {
       return;
     }
     const added = target.minus(this.ownership.owned);
+    this.#reached = this.#target;
     if (added.length === 0) return;
     this.#effects.push(...this.ownership.assign(added));
     this.#reportOwned();
+  }
+
+  /** Whether the member still owns exactly its target. Each heartbeat asks, so this visits no partition. */
+  #isReconciled(target: readonly TargetTopic[]): boolean {
+    const count = target.reduce((sum, { partitions }) => sum + partitions.length, 0);
+    if (target !== this.#reached || count !== this.ownership.owned.size) return false;
+    return target.every(({ id }) => {
+      const topic = this.#resolve(id);
+      return topic !== undefined && !this.#isRecreated(topic, id);
+    });
   }
 
   /**
