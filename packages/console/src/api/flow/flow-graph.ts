@@ -13,6 +13,7 @@ import { sumKnown } from '../../activity/activity-source.ts';
 import { groupCondition } from '../../activity/group-condition.ts';
 import type { ConnectorSummary } from '../connectors/connector-contract.ts';
 import { connectorOfGroup, isUnhealthy, stateOfSinkGroup } from '../connectors/connector-state.ts';
+import { hasInternalName, internalTopics } from '../topics/internal-topics.ts';
 import type { FlowEdge, FlowGraph, FlowGroup, FlowNode } from './flow-contract.ts';
 import { ownerOfTopic, type StreamsApplication } from './streams-applications.ts';
 
@@ -27,9 +28,6 @@ const MAX_CURRENT_LAG_SECONDS = 15;
 /** No rate reaches this, so a stalled group or a failing connector is selected before any busy one. */
 const UNHEALTHY_RATE = 1e15;
 
-/** The usual names of the topics in which registries, Connect, Streams and MirrorMaker keep their state. */
-const INTERNAL_TOPIC =
-  /^_|(?:^|[._-])connect[._-](?:.+[._-])?(?:configs?|offsets?|status(?:es)?)$|-(?:changelog|repartition)$|\.internal$/;
 /** The client IDs of Kafka Connect's tasks. */
 const CONNECTOR_CLIENT = /^connector-(?:consumer|producer|dlq-producer)-(.+)-\d+$/s;
 /** The connectors of a Moldau worker share one producer, which has this client ID. */
@@ -179,8 +177,12 @@ export function selectFlow(
     const owner = applicationGroups.get(ownerOfTopic(name) ?? '');
     return owner !== undefined && matches(owner);
   };
+  const internal = internalTopics(input.topics, input.groups);
+  // A priority that has jobs stays, because its producers would disappear with it.
+  const isHidden = ({ name, records }: FlowTopic): boolean =>
+    hasInternalName(name) || (internal.has(name) && (name.endsWith('.ids') || !records));
   const visible = input.topics.filter(
-    (topic) => !INTERNAL_TOPIC.test(topic.name) || (text !== '' && matches(topic) && !isFolded(topic)),
+    (topic) => !isHidden(topic) || (text !== '' && matches(topic) && !isFolded(topic)),
   );
   const linksByTopic = new Map(visible.map(({ name }) => [name, [] as Link[]]));
   const states = new Map(input.connectors?.map(({ name, state }) => [name, state]));

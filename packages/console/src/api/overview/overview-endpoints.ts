@@ -10,6 +10,7 @@ import { ifAvailable } from '../api-error.ts';
 import type { ConnectWorker } from '../connectors/connect-worker.ts';
 import { tryListConnectors } from '../connectors/connector-endpoints.ts';
 import { createEndpoints, type Endpoints, returnsJson } from '../endpoint.ts';
+import { internalTopics } from '../topics/internal-topics.ts';
 import { History, Overview } from './overview-contract.ts';
 import { listPipelineProblems } from './pipeline-problems.ts';
 
@@ -41,7 +42,8 @@ export function overviewEndpoints(worker: ConnectWorker | undefined): Endpoints 
         ifAvailable(activity.processes()),
         tryListConnectors(c, worker, { withTopics: false }),
       ]);
-      const topics = metadata.filter(({ internal }) => !internal);
+      const internal = internalTopics(metadata, groups);
+      const topics = metadata.filter(({ name }) => !internal.has(name));
       const overview = {
         brokers: Array.from(kafka.cluster.image.brokers.values(), formatAddress),
         topics: topics.length,

@@ -80,3 +80,16 @@ test('shows what an overridden config would inherit, and resets it', async () =>
   await api.request('PATCH', '/topics/orders/configs', { remove: ['retention.ms'] });
   assert.deepEqual(await describeRetention(), ['5000', 'static-broker', inherited]);
 });
+
+test('hides the topics of queues, streams and connectors, but not topics with similar names', async () => {
+  const visible = ['dlq.mails', 'mails', 'prices', 'prices.high', 'prices.low', 'product-changelog'];
+  const queue = ['mails.high', 'mails.low', 'mails.ids', '_retries.mails'];
+  const hidden = [...queue, 'app.streams.internal', 'app.per-page-changelog', 'connect-offsets'];
+  const topics = Object.fromEntries([...visible, ...hidden].map((name) => [name, 1]));
+  await using api = await startTestConsole({ topics });
+  const list = async (query: string) =>
+    (await api.request<ListPage<TopicSummary>>('GET', `/topics${query}`)).body.items.map(({ name }) => name);
+  assert.deepEqual(new Set(await list('')), new Set(visible));
+  assert.partialDeepStrictEqual(new Set(await list('?internal=true')), new Set(hidden));
+  assert.equal((await api.request<{ topics: number }>('GET', '/overview')).body.topics, visible.length);
+});

@@ -7,6 +7,7 @@ import { groupCondition } from '../../activity/group-condition.ts';
 import { maxKnown, sumKnown } from '../../activity/activity-source.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
 import { listPage, selectPage } from '../list.ts';
+import { internalTopics } from './internal-topics.ts';
 import {
   ConfigChange,
   NewPartitions,
@@ -56,9 +57,9 @@ function addQueries(endpoints: Endpoints): void {
         c.var.activity.metadata(),
         loadSummarizer(c.var.activity),
       ]);
-      const listed = topics.filter(({ internal }) => !internal || query.internal === 'true');
+      const listed = topics.map(summarize).filter(({ internal }) => !internal || query.internal === 'true');
       return c.json(
-        selectPage(listed.map(summarize), query, ({ name }) => name),
+        selectPage(listed, query, ({ name }) => name),
         200,
       );
     },
@@ -261,14 +262,19 @@ function addChanges(endpoints: Endpoints): void {
 async function loadSummarizer(
   activity: Activity,
 ): Promise<(topic: TopicInfo | TopicDescription) => TopicSummary> {
-  const [measured, groups] = await Promise.all([activity.topics(), activity.groups()]);
+  const [metadata, measured, groups] = await Promise.all([
+    activity.metadata(),
+    activity.topics(),
+    activity.groups(),
+  ]);
+  const internal = internalTopics(metadata, groups);
   const lags = Map.groupBy(
     groups.flatMap(({ topics, members }) => topics.map((topic) => ({ ...topic, members }))),
     ({ name }) => name,
   );
-  return ({ name, internal, partitions }) => ({
+  return ({ name, partitions }) => ({
     name,
-    internal,
+    internal: internal.has(name),
     partitions: partitions.length,
     offlinePartitions: partitions.filter(({ leader }) => leader < 0).length,
     replicationFactor: partitions[0]?.replicas.length ?? 0,
