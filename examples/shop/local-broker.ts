@@ -1,24 +1,33 @@
-// Starts a local broker for the example by running `moldau serve`.
+// Runs `moldau serve` and `moldau apply` for the example, so that it needs only one command.
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
+
+const CLI = join(import.meta.dirname, '..', '..', 'packages', 'cli', 'src', 'main.ts');
 
 export interface LocalBroker {
   readonly address: string;
+  /** The URL of the console. Kafka Connect's REST API is under /connect. */
+  readonly url: string;
+  /** Applies a project file of the example, with the values of its placeholders. */
+  apply(file: string, variables: NodeJS.ProcessEnv): Promise<void>;
   close(): Promise<void>;
 }
 
 export async function startBroker(directory: string): Promise<LocalBroker> {
-  const program = join(import.meta.dirname, '..', '..', 'packages', 'cli', 'src', 'main.ts');
   // Each group has one member, so the broker need not wait for others.
   const config = 'group.initial.rebalance.delay.ms=0';
+  const http = `127.0.0.1:${await findFreePort()}`;
+  // The user's variables can name another cluster.
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MOLDAU_')));
   const broker = spawn(
     process.execPath,
-    [program, 'serve', '--listen', '127.0.0.1:0', '--data', directory, '--set', config],
+    [CLI, 'serve', '--listen', '127.0.0.1:0', '--http', http, '--data', directory, '--set', config],
     // Use a separate process group, so that Ctrl-C reaches only this process and the broker outlives its
     // clients. The broker also exits when the IPC channel closes.
-    { stdio: ['ignore', 'pipe', 'pipe', 'ipc'], detached: true },
+    { env, stdio: ['ignore', 'pipe', 'pipe', 'ipc'], detached: true },
   );
   let output = '';
   const address = await new Promise<string>((resolve, reject) => {
@@ -31,11 +40,26 @@ export async function startBroker(directory: string): Promise<LocalBroker> {
     broker.stderr!.on('data', read);
     broker.once('exit', () => reject(new Error(`the broker exited: ${output}`)));
   });
+  const url = `http://${http}`;
   return {
     address,
+    url,
+    async apply(file, variables) {
+      const apply = spawn(process.execPath, [CLI, 'apply', '--yes', '-f', join(import.meta.dirname, file)], {
+        env: { ...env, ...variables, MOLDAU_BROKERS: address, MOLDAU_CONNECT_URL: `${url}/connect` },
+        stdio: 'inherit',
+      });
+      if ((await once(apply, 'exit'))[0] !== 0) throw new Error(`${file} was not applied`);
+    },
     async close() {
       broker.kill();
       await once(broker, 'exit');
     },
   };
+}
+
+export async function findFreePort(): Promise<number> {
+  await using server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  return (server.address() as AddressInfo).port;
 }

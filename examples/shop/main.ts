@@ -3,18 +3,18 @@
 //
 //     shop page ──┐                                         ┌──> dashboard (streams, or --search)
 //                 ├──> collector (http source) ──> clicks ──┤
-//     visitors ───┘                                         └──> archive (files, or --hdfs)
+//     visitors ───┘                                         └──> archive (files, and --hdfs)
 
 import { once } from 'node:events';
+import { cpSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { connect, formatLogEvent, json, type Kafka, type LogFields, string, topic } from '@moldau/client';
-import { startConnectors, type RunningConnectors } from '@moldau/connect';
+import { connect, json, type Kafka, string, topic } from '@moldau/client';
 import { streams } from '@moldau/streams';
 import { runCartReminders } from './cart-reminders.ts';
-import { startBroker } from './local-broker.ts';
+import { findFreePort, startBroker } from './local-broker.ts';
 import { storeOrders } from './orders.ts';
 import { PageServer } from './page-server.ts';
 import { querySearchEngine } from './search-stats.ts';
@@ -27,7 +27,6 @@ const { values } = parseArgs({
   options: {
     port: { type: 'string', default: '8080' },
     data: { type: 'string', default: join(import.meta.dirname, '.data') },
-    brokers: { type: 'string' },
     search: { type: 'string' },
     postgres: { type: 'string' },
     hdfs: { type: 'string' },
@@ -36,37 +35,31 @@ const { values } = parseArgs({
     'remind-after': { type: 'string', default: '120' },
   },
 });
-const PARTITIONS = 3;
+const OPTIONAL_CONNECTORS = [
+  ['search', 'index'],
+  ['hdfs', 'hdfs'],
+  ['postgres', 'outbox'],
+] as const;
 const MINUTE_MS = 60_000;
 /** Interval between dashboard updates. */
 const UPDATE_INTERVAL_MS = 250;
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const clicks = topic('clicks', { key: string(), value: json<ShopEvent>() });
 
-const localBroker = values.brokers === undefined ? await startBroker(join(values.data, 'broker')) : undefined;
-const kafka = connect({ brokers: values.brokers?.split(',') ?? [localBroker!.address] });
-const topicExists = (await kafka.admin.topics.list()).some(({ name }) => name === 'clicks');
-if (!topicExists) {
-  await kafka.admin.topics.create({ topic: 'clicks', partitions: PARTITIONS });
-  await produceHistory(kafka);
-}
-const hasSlot = Promise.withResolvers<void>();
-const log = (fields: LogFields, message: string): void => {
-  if (fields.event === 'postgres.streaming') hasSlot.resolve();
-  print(formatLogEvent(fields, message));
-};
-const connectors = await startConnectors({
-  kafka,
-  connectors: connectorConfigs(),
-  logger: { info: log, warn: log, error: log },
-});
-const collector = connectors.status.connectors.find(({ name }) => name === 'collect')!.address!;
+const broker = await startBroker(join(values.data, 'broker'));
+/** The only directory that the connectors may use. */
+const files = join(values.data, 'broker', 'connect');
+const collector = await applyProject();
+const kafka = connect({ brokers: [broker.address] });
+if ((await describeSink('archive')).end === 0) await produceHistory(kafka);
+const endAtStartup = (await describeSink('archive')).end;
 const pages = new PageServer({ collector, prices: PRICES });
 pages.server.listen(Number(values.port), '127.0.0.1');
 await once(pages.server, 'listening');
 const site = `http://localhost:${(pages.server.address() as AddressInfo).port}`;
 print(`\nDashboard:  ${site}\nShop:       ${site}/shop`);
-print(`Archive:    ${values.hdfs ?? join(values.data, 'archive')}\n\nPress Ctrl-C to stop.`);
+print(`Console:    ${broker.url}\nBrokers:    ${broker.address}\nCollector:  ${collector}`);
+print(`Archive:    ${values.hdfs ?? join(files, 'archive')}\n\nPress Ctrl-C to stop.`);
 
 const stats = streams(kafka, { id: 'shop-stats', stateDirectory: join(values.data, 'state') });
 const queryStats = defineShopStats(stats);
@@ -87,75 +80,58 @@ runCartReminders(kafka, {
   remind: ({ visitor, product }) =>
     print(`Reminder for ${JSON.stringify(visitor)}: ${JSON.stringify(product)} is still in your cart.`),
 }).catch((error: Error) => print(`Cart reminders have stopped: ${error.message}`));
-hasSlot.promise
-  .then(() => storeOrders(kafka, values.postgres!))
-  .catch((error: Error) => print(`Orders have stopped: ${error.message}`));
+if (values.postgres !== undefined)
+  storeOrders(kafka, values.postgres).catch((error: Error) => print(`Orders have stopped: ${error.message}`));
 
 process.once('SIGINT', () => void shutDown());
 process.once('SIGTERM', () => void shutDown());
 
-function connectorConfigs(): Record<string, Record<string, unknown>> {
-  const archive = {
-    topics: 'clicks',
-    'partitioner.class': 'hourly',
-    'rotate.interval.ms': 20_000,
-    'errors.tolerance': 'all',
+/** Returns the URL of the collector, once it accepts requests. */
+async function applyProject(): Promise<string> {
+  const variables = {
+    COLLECTOR_PORT: String(await findFreePort()),
+    SEARCH_URL: values.search,
+    HDFS_URL: values.hdfs,
+    HDFS_USER: values['hdfs-user'],
+    DATABASE_URL: values.postgres,
   };
+  cpSync(join(import.meta.dirname, 'search-template.json'), join(files, 'search-template.json'));
+  await broker.apply('moldau.yaml', variables);
+  for (const [flag, connector] of OPTIONAL_CONNECTORS) {
+    // The broker still has the connectors of the previous run.
+    if (values[flag] === undefined)
+      await fetch(`${broker.url}/connect/connectors/${connector}`, { method: 'DELETE' });
+    else await broker.apply(`options/${flag}.yaml`, variables);
+  }
+  const url = `http://127.0.0.1:${variables.COLLECTOR_PORT}/collect`;
+  print(`Waiting for the collector. Its status is at ${broker.url}/connectors.`);
+  while (!(await fetch(url, { method: 'OPTIONS' }).catch(() => false))) await delay(UPDATE_INTERVAL_MS);
+  return url;
+}
+
+/** `end` is the number of clicks that the topic has received. */
+async function describeSink(name: string): Promise<{ end: number; lag: number; retrying: boolean }> {
+  const { partitions } = await kafka.admin.groups.lag(`connect-${name}`, { topics: ['clicks'] });
+  const response = await fetch(`${broker.url}/connect/connectors/${name}/status`);
+  const { tasks } = (await response.json()) as { tasks?: { state: string; condition?: string }[] };
   return {
-    collect: {
-      'connector.class': 'http',
-      topic: 'clicks',
-      port: 0,
-      'key.field': 'visitor',
-      'max.rate': 10_000,
-    },
-    archive:
-      values.hdfs === undefined
-        ? { ...archive, 'connector.class': 'files', directory: join(values.data, 'archive') }
-        : {
-            ...archive,
-            'connector.class': 'hdfs',
-            'hdfs.url': values.hdfs,
-            'hadoop.user': values['hdfs-user'],
-          },
-    ...(values.postgres !== undefined && {
-      outbox: {
-        'connector.class': 'postgres-source',
-        'connection.url': values.postgres,
-        'topic.prefix': 'example',
-        'table.exclude.list': '.*',
-        'outbox.topics': 'orders',
-      },
-    }),
-    ...(values.search === undefined
-      ? {}
-      : {
-          index: {
-            'connector.class': 'search',
-            topics: 'clicks',
-            'connection.url': values.search,
-            'key.ignore': true,
-            'template.file': join(import.meta.dirname, 'search-template.json'),
-            'batch.size': 500,
-            // Anyone can post to the collector, so skip invalid records.
-            'errors.tolerance': 'all',
-            'errors.retry.delay.max.ms': 2000,
-            // A search engine that is starting accepts connections before it can respond.
-            'read.timeout.ms': 5000,
-          },
-        }),
+    end: partitions.reduce((sum, { end = 0 }) => sum + end, 0),
+    lag: partitions.reduce((sum, { start = 0, end = 0, lag = end - start }) => sum + lag, 0),
+    retrying: tasks?.[0]?.state !== 'RUNNING' || tasks[0].condition !== undefined,
   };
 }
 
 /** Sends updates sequentially, so that queries do not pile up on a slow search engine. */
 async function publishUpdates(): Promise<void> {
   for (;;) {
-    await publishUpdate(connectors);
+    await publishUpdate().catch((error: Error) => {
+      if (pages.server.listening) print(`The dashboard was not updated: ${error.message}`);
+    });
     await delay(UPDATE_INTERVAL_MS, undefined, { ref: false });
   }
 }
 
-async function publishUpdate({ status }: RunningConnectors): Promise<void> {
+async function publishUpdate(): Promise<void> {
   const { search } = values;
   let hasFailed = false;
   await (search === undefined ? queryStats(Date.now()) : querySearchEngine(search, Date.now())).then(
@@ -163,17 +139,17 @@ async function publishUpdate({ status }: RunningConnectors): Promise<void> {
     () => (hasFailed = true),
   );
   if (latestView === undefined) return;
-  const destinations = status.connectors.flatMap(({ name, lag, state }) =>
-    name === 'index' || name === 'archive' ? [{ name, lag, retrying: state !== 'running' } as const] : [],
-  );
+  const archive = await describeSink(values.hdfs === undefined ? 'archive' : 'hdfs');
   const inputTasks = stats.status.tasks.filter(({ id }) => id.startsWith('clicks-'));
   const lag = inputTasks.reduce((sum, task) => sum + task.lag, 0);
   const page = { name: 'page', lag, retrying: hasFailed } as const;
-  const stored = status.connectors.find(({ name }) => name === 'collect')!.records;
   const update: DashboardUpdate = {
     view: latestView,
-    stored,
-    destinations: search === undefined ? [page, ...destinations] : destinations,
+    stored: archive.end - endAtStartup,
+    destinations: [
+      search === undefined ? page : { name: 'index', ...(await describeSink('index')) },
+      { name: 'archive', ...archive },
+    ],
     stale: hasFailed && search !== undefined,
   };
   pages.broadcast(update);
@@ -213,8 +189,8 @@ async function post(event: ShopEvent): Promise<void> {
 async function shutDown(): Promise<void> {
   clearInterval(visitors);
   pages.close();
-  await Promise.all([stats.close(), connectors.close()]);
+  await stats.close();
   await kafka.close();
-  await localBroker?.close();
+  await broker.close();
   process.exit();
 }

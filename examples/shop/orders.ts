@@ -4,6 +4,7 @@
 //
 // Invariant: an order has exactly one event, even if its payment is consumed again after a crash.
 
+import { setTimeout as delay } from 'node:timers/promises';
 import { json, type Kafka, sendToOutbox, string, topic } from '@moldau/client';
 import pg from 'pg';
 import { isShopEvent, parseEvent } from './shop-event.ts';
@@ -17,10 +18,16 @@ interface Order {
 const orders = topic('orders', { key: string(), value: json<Order>() });
 const TABLE =
   'create table if not exists orders (id text primary key, product text not null, amount numeric not null)';
+const SLOT =
+  "select from pg_replication_slots where slot_name = 'moldau_example' and confirmed_flush_lsn is not null";
 
-/** Runs until the client is closed. The source's replication slot must exist. */
+/** Runs until the client is closed. */
 export async function storeOrders(kafka: Kafka, url: string): Promise<void> {
   await transact(url, (client) => client.query(TABLE));
+  // The source gets only the events that follow the creation of its slot.
+  await transact(url, async (client) => {
+    while ((await client.query(SLOT)).rowCount === 0) await delay(250);
+  });
   await kafka.consumer({ group: 'orders', topics: ['clicks'], from: 'earliest' }).run({
     async handler({ value, partition, offset }) {
       const event = parseEvent(value);

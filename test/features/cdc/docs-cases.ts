@@ -4,7 +4,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, queue } from '@moldau/client';
 import { freePort, ProgramProcess } from '@moldau/runtime/test-support';
-import { startBroker } from '@moldau/testing';
 import { root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
 import { CLI } from './command-cases.ts';
@@ -43,9 +42,9 @@ export const CASES: CaseTable = {
   },
 
   async 'the shop publishes each of its orders'(f) {
-    await using broker = await startBroker();
     const shop = new ProgramProcess({
       name: 'the shop',
+      readyPattern: /^Brokers: +(\S+)/,
       command: [
         process.execPath,
         join(root, 'examples/shop/main.ts'),
@@ -53,14 +52,12 @@ export const CASES: CaseTable = {
         '0',
         '--data',
         f.options.scratch(),
-        '--brokers',
-        broker.brokers.join(),
         '--postgres',
         f.postgres.url(f.name),
       ],
     });
     f.cleanup.defer(() => shop.kill());
-    await using kafka = connect({ brokers: broker.brokers });
+    await using kafka = connect({ brokers: [await shop.ready()] });
     void shop.exited.then(() => kafka.close());
     let count = 0;
     for await (const record of kafka.consumer({

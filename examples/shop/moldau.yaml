@@ -1,0 +1,23 @@
+# main.ts applies this file, and a file of options/ for each of its flags. It also sets the variables.
+name: shop
+
+topics:
+  clicks: { partitions: 3 }
+
+queues:
+  reminders: {}
+
+connectors:
+  collect:
+    connector.class: http
+    topic: clicks
+    port: ${env:COLLECTOR_PORT}
+    key.field: visitor
+    max.rate: 10000
+  archive:
+    connector.class: files
+    topics: clicks
+    directory: archive
+    partitioner.class: hourly
+    rotate.interval.ms: 20000
+    errors.tolerance: all # anyone can post to the collector, so skip invalid records
