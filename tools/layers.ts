@@ -35,6 +35,7 @@ const packages: Record<string, readonly string[]> = {
     'registry',
     'runtime',
     'scheduler',
+    'schemas',
   ],
   testcontainers: ['primitives'],
   kafkajs: ['client', 'primitives', 'protocol', 'runtime'],

@@ -34,6 +34,13 @@ export interface StartBrokerOptions {
   readonly brokers?: number;
   /** Topics to create at startup, by name. */
   readonly topics?: Readonly<Record<string, NewTopic>>;
+  /**
+   * The path of a `moldau.yaml`, whose topics, schemas, queues and services are created at startup. With
+   * `secure`, each service has only its own permissions. See `TestBroker.connectionFor`.
+   */
+  readonly project?: string;
+  /** The test broker runs no connectors. A project that has some is rejected unless this is true. */
+  readonly skipConnectors?: boolean;
   /** Broker configs, with the same keys as Kafka's server.properties. */
   readonly config?: Readonly<Record<string, string | number | boolean>>;
   /**
@@ -78,12 +85,14 @@ const TEST_CONFIG: Readonly<Record<string, string | number | boolean>> = {
  *     await using broker = await startBroker({ topics: { orders: 3 } });
  *     await using kafka = connect({ brokers: broker.brokers });
  *
- * @throws MoldauError INVALID_ARGUMENT if a config is invalid
+ * @throws MoldauError INVALID_ARGUMENT if a config is invalid, or INVALID_PROJECT
  */
 export async function startBroker(options: StartBrokerOptions = {}): Promise<TestBroker> {
   checkOptions('startBroker()', options, {
     brokers: true,
     topics: true,
+    project: true,
+    skipConnectors: 'boolean',
     config: true,
     clock: true,
     secure: 'boolean',
@@ -100,6 +109,8 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Tes
   try {
     await broker.start();
     for (const [name, topic] of Object.entries(options.topics ?? {})) await broker.createTopic(name, topic);
+    if (options.project !== undefined)
+      await broker.applyProject(options.project, options.skipConnectors === true);
   } catch (error) {
     await broker.close();
     throw error;
@@ -143,6 +154,7 @@ export class TestBroker implements Service {
   #registry: TestRegistry | undefined;
   #validator: Promise<SchemaValidator> | undefined;
   #addresses: readonly string[] = [];
+  #servicePasswords: ReadonlyMap<string, string> = new Map();
   #fatalError: Error | undefined;
   #closed: Promise<void> | undefined;
   #isReleased = false;
@@ -192,6 +204,26 @@ export class TestBroker implements Service {
    */
   get connection(): TestConnection {
     return { brokers: this.brokers, ...this.#security?.connection };
+  }
+
+  /**
+   * Returns the options with which a service of `project` connects. Without `secure`, they equal
+   * `connection`.
+   *
+   * @throws MoldauError INVALID_ARGUMENT if the project has no such service
+   */
+  connectionFor(service: string): TestConnection {
+    const password = this.#servicePasswords.get(service);
+    if (password === undefined)
+      throw new MoldauError('INVALID_ARGUMENT', `the broker's \`project\` has no service "${service}"`);
+    const { sasl, ...rest } = this.connection;
+    return { ...rest, ...(sasl && { sasl: { ...sasl, username: service, password } }) };
+  }
+
+  /** @internal */
+  async applyProject(file: string, skipConnectors: boolean): Promise<void> {
+    const { applyProject } = await import('./apply-project.ts');
+    this.#servicePasswords = await applyProject(this, file, skipConnectors);
   }
 
   /**

@@ -25,8 +25,10 @@ export class ProjectDirectory {
   readonly files = new Set<string>();
   readonly path: string;
   readonly #providers: ConfigProviders;
+  readonly #skipsSecrets: boolean;
 
-  constructor(path: string, environment: Environment) {
+  constructor(path: string, environment: Environment, skipsSecrets = false) {
+    this.#skipsSecrets = skipsSecrets;
     this.path = path;
     const envFile = resolve(path, '.env');
     this.files.add(envFile);
@@ -54,6 +56,7 @@ export class ProjectDirectory {
 
   /** @throws ProjectError */
   resolve(text: string, onResolved?: (value: string) => void): string {
+    if (this.#skipsSecrets) return text;
     try {
       const parts = text.split('$${');
       return parts.map((part) => resolvePlaceholders(part, this.#providers, onResolved)).join('${');

@@ -24,8 +24,8 @@ interface ReadOptions {
   readonly environment?: Environment;
   /** The content of the file, if the caller has read it. */
   readonly text?: string;
-  /** Leaves out the connectors, so that their secrets need not be available. */
-  readonly skipConnectors?: boolean;
+  /** Leaves the placeholders unresolved, so that the secrets need not be available. */
+  readonly skipSecrets?: boolean;
 }
 
 const configs = z.record(z.string(), configValue);
@@ -39,7 +39,11 @@ const connectorJson = z.union([
 
 /** @throws ProjectError */
 export function readProject(file: string, options: ReadOptions = {}): Project {
-  const directory = new ProjectDirectory(dirname(resolve(file)), options.environment ?? process.env);
+  const directory = new ProjectDirectory(
+    dirname(resolve(file)),
+    options.environment ?? process.env,
+    options.skipSecrets,
+  );
   const yaml = new YamlFile(file, options.text ?? directory.read(basename(file)));
   const content = yaml.validate(fileDefinition);
   const reader = new SectionReader(directory);
@@ -49,7 +53,7 @@ export function readProject(file: string, options: ReadOptions = {}): Project {
     topics: withNames(content.topics),
     schemas: reader.readSchemas(content.schemas),
     queues: withNames(content.queues),
-    connectors: options.skipConnectors === true ? [] : reader.readConnectors(content.connectors),
+    connectors: reader.readConnectors(content.connectors),
     services: reader.readServices(content.services),
     files: [...directory.files],
     toError: (problems) => yaml.toError(problems),
