@@ -19,7 +19,7 @@ const WATCHDOG = `trap '' HUP INT TERM; read -r _; i=0
 while kill -0 "$1"; do [ $((i += 1)) -gt "$2" ] && { kill -KILL "$1"; exit; }; sleep 1; done`;
 
 /** Returns the file to fork. It is in the directory of this module, both in a checkout and in the bundle. */
-export function programPath(name: 'broker-process' | 'connect-process' | 'console-process'): string {
+export function programPath(name: 'main' | 'broker-process' | 'connect-process' | 'console-process'): string {
   return fileURLToPath(new URL(`${name}.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url));
 }
 

@@ -5,6 +5,14 @@ import type { CommandTable } from './command/program.ts';
 import { SECURITY_COMMANDS } from './security-commands.ts';
 
 export const COMMANDS: CommandTable = {
+  init: {
+    summary: 'create a project with a moldau.yaml, a service and a test',
+    add: async (parent) => (await import('./dev/init.ts')).addInit(parent),
+  },
+  dev: {
+    summary: 'run a project locally, and apply moldau.yaml whenever it changes',
+    add: async (parent) => (await import('./dev/dev.ts')).addDev(parent),
+  },
   serve: {
     summary: 'run the broker in the foreground',
     add: async (parent) => (await import('./serve.ts')).addServe(parent),

@@ -3,6 +3,8 @@
 
 /** Keyed by command path, such as "topics list". */
 const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
+  init: ['moldau init shop'],
+  dev: ['moldau dev', 'moldau dev --secure', 'moldau dev reset'],
   serve: [
     'moldau serve --secure',
     'moldau serve --data /var/lib/moldau --listen 0.0.0.0:9092 --set advertised.listeners=PLAINTEXT://kafka.example:9092',

@@ -186,10 +186,10 @@ async function withConnection<T>(
   }
 }
 
-async function dropSlot(
+export async function dropSlot(
   connection: Connection,
   config: CaptureConfig,
-  { clock, logger }: Context,
+  { clock, logger }: Pick<Context, 'clock' | 'logger'>,
   hasOffsets: boolean,
 ): Promise<void> {
   const { database } = await readServerState(connection);

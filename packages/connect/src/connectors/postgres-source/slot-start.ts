@@ -136,8 +136,9 @@ async function createSlot(
   { replication, config, logger, server }: SlotStartOptions,
   history: Timeline,
 ): Promise<OpenSlot> {
+  // `moldau dev` records this event, to know which slots a reset may drop.
   logger.info(
-    { event: 'postgres.creating_slot', slot: config.slot },
+    { event: 'postgres.creating_slot', slot: config.slot, database: server.database, system: history.system },
     'creating the replication slot, which waits for the open transactions',
   );
   const failsOver = server.version >= FAILOVER_SLOTS_VERSION && config.failover !== false;

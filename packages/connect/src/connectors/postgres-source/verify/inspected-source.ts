@@ -33,9 +33,7 @@ export async function openInspectedSource(
   clock: Clock,
   credentials?: KafkaCredentials,
 ): Promise<InspectedSource> {
-  const [planned] = await planConnectors({ cdc: raw }, { access: trustedAccess(process.env, []) });
-  if (planned?.definition.name !== SHORT_NAME)
-    throw new ConnectorFailure(`"connector.class" must select ${SHORT_NAME}.`);
+  const planned = await planSource(raw);
   const config = new CaptureConfig(planned.config as SourceConfigs);
   using cleanup = new DisposableStack();
   const server = cleanup.use(new Server(config, undefined));
@@ -65,4 +63,12 @@ export async function openInspectedSource(
     createFormat: (table, filter) => new TableFormat(table, { ...options, filter }),
     [Symbol.dispose]: () => owned.dispose(),
   };
+}
+
+/** @throws ConfigError or ConnectorFailure */
+export async function planSource(raw: RawConfig) {
+  const [planned] = await planConnectors({ cdc: raw }, { access: trustedAccess(process.env, []) });
+  if (planned?.definition.name !== SHORT_NAME)
+    throw new ConnectorFailure(`"connector.class" must select ${SHORT_NAME}.`);
+  return planned;
 }

@@ -1,0 +1,24 @@
+// Tier: nightly, because it takes several seconds.
+import assert from 'node:assert/strict';
+import { mkdtempDisposableSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { connect } from '@moldau/client';
+import { startBroker } from '@moldau/testing';
+import { clicks, type Mail, startApp } from './app.ts';
+
+const project = join(import.meta.dirname, 'moldau.yaml');
+
+test('sends a mail after a checkout, with only the permissions in moldau.yaml', async () => {
+  using state = mkdtempDisposableSync(join(tmpdir(), 'app-'));
+  await using broker = await startBroker({ project, skipConnectors: true, secure: true });
+  await using admin = connect(broker.connection);
+  await admin.producer().send(clicks, { key: 'ada', value: { visitor: 'ada', page: '/checkout' } });
+
+  await using kafka = connect(broker.connectionFor('app'));
+  const sent = Promise.withResolvers<Mail>();
+  await using app = await startApp(kafka, sent.resolve, state.path);
+  const mail = await Promise.race([sent.promise, app.stopped]);
+  assert.deepEqual(mail, { to: 'ada', subject: 'Thank you' });
+});

@@ -1,0 +1,117 @@
+// Runs `moldau serve` and `moldau apply` for `moldau dev`. They are the commands that production runs.
+//
+// Invariants:
+// - Neither command sees the user's profiles or MOLDAU_* variables, which can name a production cluster.
+// - The broker exits with this process, because its IPC channel closes.
+
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { resolve } from 'node:path';
+import { createInterface } from 'node:readline';
+import { formatForTerminal } from '@moldau/broker/logger';
+import { RegistryClient } from '@moldau/schemas/client/registry-client';
+import { programPath } from '../child-program.ts';
+import { CommandFailure } from '../command/command-failure.ts';
+import { createProcessSource } from '../command/connection-options.ts';
+import { EXIT } from '../command/exit-code.ts';
+import { resolveRegistryConfig } from '../command/registry-options.ts';
+import { type Profile, readProfiles, writeProfiles } from '../profile/profile-store.ts';
+import { DEV_PATHS } from './dev-directory.ts';
+
+export interface DevOptions {
+  readonly secure?: boolean;
+  readonly listen?: string;
+  readonly http?: string;
+  readonly connectDir: string;
+  readonly set?: readonly string[];
+}
+
+export type LogEntry = Readonly<Record<string, string | undefined>>;
+
+export class DevBroker implements AsyncDisposable {
+  /** Resolves with the address of each service, by its label. Rejects if the broker does not start. */
+  readonly ready: Promise<LogEntry>;
+  readonly exited: Promise<unknown>;
+  readonly #child: ChildProcess;
+  readonly #environment = {
+    ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MOLDAU_'))),
+    MOLDAU_CONFIG: resolve(DEV_PATHS.profiles),
+  };
+
+  constructor(options: DevOptions, onLog: (entry: LogEntry) => void) {
+    this.#child = spawn(process.execPath, [programPath('main'), 'serve', ...toServeArguments(options)], {
+      env: this.#environment,
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    });
+    const lines = createInterface({ input: this.#child.stderr! });
+    this.exited = Promise.all([once(this.#child, 'exit'), once(lines, 'close')]);
+    const started = Promise.withResolvers<LogEntry>();
+    // After a successful start, this is only advice for creating users by hand.
+    let startupText: string[] | undefined = [];
+    lines.on('line', (line) => {
+      const entry = parseLogLine(line);
+      if (entry === undefined) {
+        if (startupText === undefined) process.stderr.write(`${line}\n`);
+        else startupText.push(line);
+        return;
+      }
+      onLog(entry);
+      if (entry.level !== 'info' || entry.connector !== undefined)
+        process.stderr.write(formatForTerminal(line));
+      if (entry.event !== 'broker.ready') return;
+      startupText = undefined;
+      started.resolve(entry);
+    });
+    this.exited.then(() => {
+      const reason = startupText?.join('\n').replaceAll(/^moldau: /gm, '');
+      started.reject(new CommandFailure(EXIT.failed, reason || 'The broker did not start.'));
+    }, started.reject);
+    this.ready = started.promise.then((entry) => {
+      writeProfiles({ use: 'dev', profiles: { dev: toProfile(entry, options) } }, DEV_PATHS.profiles);
+      return { Brokers: entry.bootstrapServers, Console: entry.console };
+    });
+  }
+
+  /** Returns whether the cluster matches the file. The command prints its plan, questions and errors. */
+  async apply(signal: AbortSignal): Promise<boolean> {
+    const args = [programPath('main'), 'apply', '--env-dir', DEV_PATHS.services];
+    const child = spawn(process.execPath, args, { env: this.#environment, stdio: 'inherit', signal });
+    return (await once(child, 'exit'))[0] === EXIT.ok;
+  }
+
+  registry(signal: AbortSignal): RegistryClient {
+    const source = { ...createProcessSource(() => readProfiles(DEV_PATHS.profiles)), environment: {} };
+    return new RegistryClient({ ...resolveRegistryConfig({}, source), signal });
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#child.kill();
+    await this.exited;
+  }
+}
+
+function toServeArguments({ secure, listen, http, connectDir, set = [] }: DevOptions): string[] {
+  const flags = Object.entries({ data: DEV_PATHS.data, 'connect-dir': connectDir, listen, http });
+  return [
+    ...flags.flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, value])),
+    // A service has one instance here, so its group need not wait for others.
+    ...['group.initial.rebalance.delay.ms=0', ...set].flatMap((config) => ['--set', config]),
+    ...(secure === true ? ['--secure'] : []),
+  ];
+}
+
+function toProfile({ bootstrapServers, schemaRegistry }: LogEntry, { secure }: DevOptions): Profile {
+  if (secure === true) return readProfiles(`${DEV_PATHS.data}/security/profiles.json`).profiles['admin']!;
+  return {
+    brokers: [bootstrapServers!],
+    ...(schemaRegistry !== undefined && { registry: { url: schemaRegistry } }),
+  };
+}
+
+function parseLogLine(line: string): LogEntry | undefined {
+  try {
+    return line.startsWith('{') ? (JSON.parse(line) as LogEntry) : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict';
+import { mkdtempDisposableSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { readProject } from '@moldau/project';
+import { RegistryClient } from '@moldau/schemas/client/registry-client';
+import { writeTypes } from './write-types.ts';
+
+test("writes only changed types inside their directory, and deletes obsolete ones but not the user's", async () => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'moldau-types-'));
+  const schemas = join(directory.path, 'schemas');
+  const notes: string[] = [];
+  const schema = JSON.stringify({
+    type: 'record',
+    name: 'Click',
+    fields: [{ name: 'page', type: 'string' }],
+  });
+  const write = (subject: string) =>
+    writeTypes(
+      readProject('moldau.yaml', {
+        text: JSON.stringify({ schemas: { [subject]: { type: 'AVRO', schema } } }),
+      }),
+      directory.path,
+      () => new RegistryClient({ url: 'http://unused.invalid' }),
+      { note: (text) => void notes.push(text) },
+    );
+  await write('clicks-value');
+  await write('clicks-value');
+  assert.match(readFileSync(join(schemas, 'clicks-value.ts'), 'utf8'), /interface Click[^]*page: string/);
+  assert.equal(notes.length, 1);
+  writeFileSync(join(schemas, 'own.ts'), '');
+  await write('a/../../b');
+  assert.deepEqual(readdirSync(schemas), ['a+47+..+47+..+47+b.ts', 'own.ts']);
+});

@@ -1,0 +1,72 @@
+// Generates a TypeScript module for each schema and each PostgreSQL source of a project.
+//
+//   schemas/SUBJECT.ts     as `moldau schemas types` prints it
+//   tables/CONNECTOR.ts    as `moldau cdc types` prints it
+//
+// Invariants:
+// - An unchanged module is not written, so that it does not restart a program that watches it.
+// - A module that cannot be generated now, as while a database is down, keeps its previous content.
+
+import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import type { Project } from '@moldau/project';
+import type { RegistryClient } from '@moldau/schemas/client/registry-client';
+import type { CommandContext } from '../command/client-command.ts';
+
+const POSTGRES_SOURCE = /^postgres-source$|\bPostgresConnector$/;
+const GENERATED = '// Generated ';
+
+export async function writeTypes(
+  project: Project,
+  directory: string,
+  registry: () => RegistryClient,
+  context: Pick<CommandContext, 'note'>,
+): Promise<void> {
+  const toPath = (kind: string, name: string): string =>
+    join(
+      directory,
+      kind,
+      `${name.replaceAll(/[^\p{L}\p{N}_.-]/gu, (char) => `+${char.codePointAt(0)}+`)}.ts`,
+    );
+  const generators = new Map<string, () => Promise<string>>();
+  for (const schema of project.schemas)
+    generators.set(toPath('schemas', schema.subject), () => generateSchemaTypes(schema, registry));
+  for (const { name, config } of project.connectors)
+    if (POSTGRES_SOURCE.test(config['connector.class'] ?? ''))
+      generators.set(toPath('tables', name), async () =>
+        (await import('@moldau/connect/cdc')).rowTypes(config, { longs: 'bigint' }),
+      );
+  for (const path of globSync('{schemas,tables}/*.ts', { cwd: directory }).map((file) =>
+    join(directory, file),
+  ))
+    if (!generators.has(path) && readFileSync(path, 'utf8').startsWith(GENERATED)) rmSync(path);
+  for (const [path, generate] of generators) {
+    try {
+      const text = await generate();
+      if (existsSync(path) && readFileSync(path, 'utf8') === text) continue;
+      mkdirSync(dirname(path), { recursive: true });
+      writeFileSync(path, text);
+      context.note(`Generated ${path}.`);
+    } catch (error) {
+      context.note(`Cannot generate ${path}: ${maskSecrets((error as Error).message, project)}`);
+    }
+  }
+}
+
+async function generateSchemaTypes(
+  { subject, type, text, references }: Project['schemas'][number],
+  registry: () => RegistryClient,
+): Promise<string> {
+  const { generateTypes } = await import('@moldau/schemas/typescript/generate-types');
+  const versioned = references.map(async (each) => ({
+    ...each,
+    version: each.version ?? (await registry().getVersion(each.subject, 'latest')).version,
+  }));
+  const schema = { schemaType: type, schema: text, references: await Promise.all(versioned) };
+  return generateTypes(await registry().resolve(schema), { origin: subject, longs: 'bigint' });
+}
+
+function maskSecrets(message: string, { connectors }: Project): string {
+  const secrets = connectors.flatMap((connector) => [...connector.secrets.values()].flat());
+  return secrets.filter(Boolean).reduce((text, secret) => text.replaceAll(secret, '********'), message);
+}
