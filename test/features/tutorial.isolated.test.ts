@@ -1,0 +1,191 @@
+// Tier: nightly, because it needs npm, curl, PostgreSQL and OpenSearch.
+// Follows docs/getting-started.md block by block. It replaces only ports and the project's location.
+import assert from 'node:assert/strict';
+import { appendFileSync, existsSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { delimiter, join } from 'node:path';
+import { test } from 'node:test';
+import { eventually, freePort, ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
+import { root } from '../harness/install-cache.ts';
+import { KillableService } from '../harness/killable-service.ts';
+import { PostgresServer } from '../harness/postgres-server.ts';
+import { runCommand } from '../harness/run-command.ts';
+
+/** This only ends a step that hangs. */
+const WAIT = { timeoutMs: 240_000, intervalMs: 250 };
+
+const readBlocks = (page: string): string[] =>
+  Array.from(
+    readFileSync(join(root, page), 'utf8').matchAll(/^```\w+\n([^]*?)\n```$/gm),
+    ([, text]) => text!,
+  );
+
+test('the Korean tutorial has the same blocks', () => {
+  assert.deepEqual(readBlocks('docs/getting-started.ko.md'), readBlocks('docs/getting-started.md'));
+});
+
+test('the tutorial leads from a clone to a secured deployment', async () => {
+  using scratch = mkdtempDisposableSync(join(tmpdir(), 'moldau tutorial '));
+  await using postgres = await PostgresServer.start(18);
+  await using cleanup = new AsyncDisposableStack();
+  const search = cleanup.adopt(await KillableService.start('opensearch'), (service) => service.stop());
+  await using user = new User(join(scratch.path, 'shop'));
+  const collector = String(await freePort());
+  const listen = `--listen 127.0.0.1:${await freePort()} --http 127.0.0.1:${await freePort()}`;
+  const localize = (text: string): string =>
+    text
+      .replaceAll(/\b8081\b/g, collector)
+      .replaceAll(/\b9200\b/g, String(search.port))
+      .replace('postgres://postgres@localhost/shop', postgres.url('postgres'));
+  const blocks = readBlocks('docs/getting-started.md').map(localize);
+  const next = (): string => blocks.shift()!;
+  const nextLines = () => next().split('\n') as [string, string, string];
+  const listSlots = async () =>
+    (await postgres.sql('select slot_name from pg_replication_slots order by 1')).map((row) => row.slot_name);
+
+  const [init, cd, runDev] = nextLines();
+  await user.run(`${init} && ${cd}`.replaceAll('../shop', '"$PROJECT"'), root);
+  user.edit('moldau.yaml', localize);
+  let broker = await user.start(`${runDev} -- ${listen}`, 'Ready.');
+  const click = next();
+  await user.run(click);
+  await user.runUntil(next(), /"ada"/);
+
+  const [runTest, runService] = nextLines();
+  assert.match(await user.run(runTest), /pass 1/);
+  let service = await user.start(runService, next());
+
+  const valid = readFileSync(user.path('moldau.yaml'), 'utf8');
+  appendFileSync(user.path('moldau.yaml'), 'topix: {}\n');
+  await broker.waitFor(`moldau.yaml:${valid.split('\n').length}:`);
+  writeFileSync(user.path('moldau.yaml'), `${valid}${next()}\n`);
+  await broker.waitFor('Ready.');
+  await user.runUntil(next(), /checkout/);
+
+  await postgres.sql(next());
+  await postgres.sql("select pg_create_logical_replication_slot('moldau_other', 'pgoutput')");
+  writeFileSync(user.path('.env'), next());
+  user.patch('moldau.yaml', next());
+  await broker.waitFor('Ready.');
+  assert.match(readFileSync(user.path('moldau-types/tables/db.ts'), 'utf8'), /CustomersRow[^]*email: string/);
+  await user.runUntil(
+    'MOLDAU_CONFIG=.moldau/dev/profiles.json moldau consume shop.public.customers --from earliest --exit',
+    /ada@/,
+  );
+  user.patch('app.ts', next());
+  await service.waitFor('Restarting');
+  const joined = next();
+  // The previous process, or one that has not read the table yet, can still get a click.
+  const expectJoin = () => service.waitFor(joined, () => user.run(click));
+  await expectJoin();
+  user.patch('app.test.ts', next());
+  assert.match(await user.run(runTest), /pass 1/);
+  await user.run(`node "$CHECKOUT/node_modules/typescript/bin/tsc"`);
+
+  await user.stopAll();
+  const [runSecure, runAgain] = nextLines();
+  broker = await user.start(`${runSecure} ${listen}`, 'Ready.');
+  service = await user.start(runAgain, '');
+  await expectJoin();
+  const asService = 'node --env-file=.moldau/dev/services/app.env node_modules/.bin/moldau';
+  await assert.rejects(user.run(`echo {} | ${asService} produce clicks`), /authoriz/i);
+  const reset = next();
+  await assert.rejects(user.run(reset), /is running/);
+  await user.stopAll();
+  assert.deepEqual(await listSlots(), ['moldau_other', 'moldau_shop']);
+  await user.run(reset);
+  assert.deepEqual(await listSlots(), ['moldau_other']);
+  assert.ok(!existsSync(user.path('.moldau/dev')));
+
+  await user.start(`${next()} ${listen}`, 'READY');
+  const [apply, runDeployed] = nextLines();
+  await user.run(apply);
+  service = await user.start(runDeployed, '');
+  await user.runUntil(click, /^/);
+  await expectJoin();
+  await user.runUntil('grep -r checkout ../shop-data/connect/archive/clicks', /"ada"/);
+  await user.run(next());
+  assert.deepEqual(await listSlots(), ['moldau_other']);
+  assert.deepEqual(blocks, []);
+});
+
+/** Edits the project's files, and runs commands in its directory. */
+class User implements AsyncDisposable {
+  readonly #directory: string;
+  readonly #env: NodeJS.ProcessEnv;
+  readonly #programs: ProgramProcess[] = [];
+
+  constructor(directory: string) {
+    this.#directory = directory;
+    const PATH = [this.path('node_modules/.bin'), process.env.PATH].join(delimiter);
+    this.#env = { ...process.env, PATH, PROJECT: directory, CHECKOUT: root, NODE_TEST_CONTEXT: undefined };
+  }
+
+  path(file: string): string {
+    return join(this.#directory, file);
+  }
+
+  edit(file: string, change: (text: string) => string): void {
+    writeFileSync(this.path(file), change(readFileSync(this.path(file), 'utf8')));
+  }
+
+  patch(file: string, diff: string): void {
+    const without = (hunk: string, sign: string): string =>
+      hunk
+        .split('\n')
+        .flatMap((line) => (line.startsWith(sign) ? [] : line.slice(1)))
+        .join('\n');
+    this.edit(file, (original) =>
+      diff.split('\n@@\n').reduce((text, hunk) => {
+        assert.ok(text.includes(without(hunk, '+')), `${file} does not match:\n${hunk}`);
+        return text.replace(without(hunk, '+'), () => without(hunk, '-'));
+      }, original),
+    );
+  }
+
+  run(line: string, cwd = this.#directory): Promise<string> {
+    return runCommand('bash', ['-c', line], { cwd, env: this.#env, deadlineMs: WAIT.timeoutMs });
+  }
+
+  runUntil(line: string, expected: RegExp): Promise<void> {
+    return eventually(async () => assert.match(await this.run(line), expected), WAIT);
+  }
+
+  /** Starts a command in a terminal of its own, and waits until it prints `readyText`. */
+  async start(line: string, readyText: string) {
+    let unread = '';
+    const program = new ProgramProcess({
+      name: line,
+      command: ['bash', '-c', line],
+      cwd: this.#directory,
+      env: this.#env,
+      group: true,
+      onOutput: (text) => (unread += text),
+    });
+    this.#programs.push(program);
+    const waitFor = async (text: string, meanwhile?: () => Promise<unknown>): Promise<void> => {
+      const message = (): string => `"${line}" did not print "${text}":\n${unread}`;
+      const isPrinted = async (): Promise<boolean> => {
+        assert.ok(program.exit === undefined && !unread.includes('Failed running'), message());
+        await meanwhile?.();
+        return unread.includes(text);
+      };
+      await waitUntil(isPrinted, { ...WAIT, message });
+      unread = unread.slice(unread.indexOf(text) + text.length);
+    };
+    await waitFor(readyText);
+    return { waitFor };
+  }
+
+  /** Presses Ctrl-C in each terminal, beginning with the newest. */
+  async stopAll(): Promise<void> {
+    for (const program of this.#programs.splice(0).reverse()) {
+      program.signal('SIGINT');
+      await program.exited;
+    }
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stopAll();
+  }
+}
