@@ -15,6 +15,8 @@ import { CommandFailure } from '../command/command-failure.ts';
 import { createProcessSource } from '../command/connection-options.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { resolveRegistryConfig } from '../command/registry-options.ts';
+import { WorkerClient } from '../connect/worker-client.ts';
+import { resolveWorker } from '../connect/worker-options.ts';
 import { type Profile, readProfiles, writeProfiles } from '../profile/profile-store.ts';
 import { DEV_PATHS } from './dev-directory.ts';
 
@@ -33,6 +35,7 @@ export class DevBroker implements AsyncDisposable {
   readonly ready: Promise<LogEntry>;
   readonly exited: Promise<unknown>;
   readonly #child: ChildProcess;
+  readonly #source = { ...createProcessSource(() => readProfiles(DEV_PATHS.profiles)), environment: {} };
   readonly #environment = {
     ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MOLDAU_'))),
     MOLDAU_CONFIG: resolve(DEV_PATHS.profiles),
@@ -56,7 +59,7 @@ export class DevBroker implements AsyncDisposable {
         return;
       }
       onLog(entry);
-      if (entry.level !== 'info' || entry.connector !== undefined)
+      if (entry.level !== 'info')
         process.stderr.write(formatForTerminal(line));
       if (entry.event !== 'broker.ready') return;
       startupText = undefined;
@@ -80,9 +83,12 @@ export class DevBroker implements AsyncDisposable {
   }
 
   registry(signal: AbortSignal): RegistryClient {
-    const source = { ...createProcessSource(() => readProfiles(DEV_PATHS.profiles)), environment: {} };
-    return new RegistryClient({ ...resolveRegistryConfig({}, source), signal });
+    return new RegistryClient({ ...resolveRegistryConfig({}, this.#source), signal });
   }
+
+  worker(signal: AbortSignal): WorkerClient {
+ return new WorkerClient(resolveWorker({}, this.#source), signal);
+}
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#child.kill();

@@ -20,6 +20,7 @@ import { CreatedSlots } from './created-slots.ts';
 import { DevBroker, type DevOptions } from './dev-broker.ts';
 import { DEV_PATHS, lockDevDirectory, PROJECT_FILE } from './dev-directory.ts';
 import { addDevReset } from './reset.ts';
+import { waitForConnectors } from './wait-for-connectors.ts';
 import { writeTypes } from './write-types.ts';
 
 /** Reading the project again also notices files that it refers to, including those that were missing. */
@@ -79,17 +80,25 @@ async function runDev(context: CommandContext, options: DevOptions): Promise<Exi
   try {
     for await (const changed of watchProject(signal)) {
       if (changed instanceof ProjectError) reportProblems(context, changed);
-      else slots.learnConfigs(changed.connectors);
-      const isApplied = !(changed instanceof ProjectError) && (await broker.apply(signal));
-      if (isApplied) await writeTypes(changed, DEV_PATHS.types, () => broker.registry(signal), context);
-      signal.throwIfAborted();
-      context.note(isApplied ? `Ready. Watching ${PROJECT_FILE}.` : `Save ${PROJECT_FILE} to try again.`);
+      else {
+        slots.learnConfigs(changed.connectors);
+        await applyProject(context, broker, changed, signal);
+      }
     }
   } catch (error) {
     if (!signal.aborted) throw error;
   }
   if (!context.signal.aborted) throw new CommandFailure(EXIT.failed, 'The broker has stopped.');
   return EXIT.ok;
+}
+
+async function applyProject(context: CommandContext, broker: DevBroker, project: Project, signal: AbortSignal): Promise<void> {
+  if (!(await broker.apply(signal))) return context.note(`Save ${PROJECT_FILE} to try again.`);
+  await writeTypes(project, DEV_PATHS.types, () => broker.registry(signal), context);
+  const names = project.connectors.filter(({ absent }) => !absent).map(({ name }) => name);
+  const problems = names.length === 0 ? [] : await waitForConnectors(broker.worker(signal), names, signal);
+  for (const problem of problems) context.note(problem);
+  context.note(`${problems.length === 0 ? 'Ready. ' : ''}Watching ${PROJECT_FILE}.`);
 }
 
 /** Yields the project now, and after each change. */
