@@ -83,7 +83,9 @@ const PLACEHOLDER = /(?:^|\/)(?:x|hello|[A-Z]+)(?:\.test)?\.\w+$/;
  * must exist, so that moves and renames are reflected in the documentation.
  */
 export function findMissingFiles(root: string, pages: readonly string[]): string[] {
-  const files = findFiles(root, '{packages,tools,bench,test}/**/*.{ts,mjs}').map((file) => `/${file}`);
+  const files = findFiles(root, '{packages,tools,bench,test,examples}/**/*.{ts,mjs}').map(
+    (file) => `/${file}`,
+  );
   return pages.flatMap((page) =>
     [...new Set(readFileSync(join(root, page), 'utf8').match(FILE_MENTION))]
       .filter((name) => !PLACEHOLDER.test(name) && !files.some((file) => file.endsWith(`/${name}`)))

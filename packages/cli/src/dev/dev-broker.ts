@@ -59,8 +59,7 @@ export class DevBroker implements AsyncDisposable {
         return;
       }
       onLog(entry);
-      if (entry.level !== 'info')
-        process.stderr.write(formatForTerminal(line));
+      if (entry.level !== 'info') process.stderr.write(formatForTerminal(line));
       if (entry.event !== 'broker.ready') return;
       startupText = undefined;
       started.resolve(entry);
@@ -87,8 +86,8 @@ export class DevBroker implements AsyncDisposable {
   }
 
   worker(signal: AbortSignal): WorkerClient {
- return new WorkerClient(resolveWorker({}, this.#source), signal);
-}
+    return new WorkerClient(resolveWorker({}, this.#source), signal);
+  }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#child.kill();

@@ -92,8 +92,13 @@ async function runDev(context: CommandContext, options: DevOptions): Promise<Exi
   return EXIT.ok;
 }
 
-async function applyProject(context: CommandContext, broker: DevBroker, project: Project, signal: AbortSignal): Promise<void> {
-  if (!(await broker.apply(signal))) return context.note(`Save ${PROJECT_FILE} to try again.`);
+async function applyProject(
+  context: CommandContext,
+  broker: DevBroker,
+  project: Project,
+  signal: AbortSignal,
+): Promise<void> {
+  if (!(await broker.apply(signal))) return context.note(`Save ${PROJECT_FILE} to retry.`);
   await writeTypes(project, DEV_PATHS.types, () => broker.registry(signal), context);
   const names = project.connectors.filter(({ absent }) => !absent).map(({ name }) => name);
   const problems = names.length === 0 ? [] : await waitForConnectors(broker.worker(signal), names, signal);

@@ -17,12 +17,15 @@ import { DEV_PATHS } from './dev-directory.ts';
 const STARTER = 'examples/starter';
 const IGNORED = ['node_modules/', '.env', '.moldau/', '.moldau-state/'];
 const SCHEMA_COMMENT = '# yaml-language-server: $schema=node_modules/@moldau/cli/moldau.schema.json';
+/** The linked packages are TypeScript sources, which compile only with the checkout's strictness. */
 const COMPILER_OPTIONS = {
-  target: 'esnext',
-  lib: ['esnext'],
+  target: 'es2025',
+  lib: ['es2025', 'esnext.disposable'],
   module: 'nodenext',
   types: ['node'],
   strict: true,
+  noUncheckedIndexedAccess: true,
+  exactOptionalPropertyTypes: true,
   noEmit: true,
   allowImportingTsExtensions: true,
   erasableSyntaxOnly: true,

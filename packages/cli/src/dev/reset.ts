@@ -47,7 +47,7 @@ async function runReset(context: CommandContext, { keepSlots = false }: ResetOpt
     throw new CommandFailure(
       EXIT.failed,
       'A replication slot was not dropped, so the local data was kept.',
-      'Try again, or drop the slot yourself and pass --keep-slots.',
+      'Retry, or drop the slot yourself and pass --keep-slots.',
     );
   rmSync(DEV_PATHS.root, { recursive: true });
   context.note(`Deleted ${DEV_PATHS.root}.`);
