@@ -208,7 +208,7 @@ The user "${ADMIN}" is a super user. Client configs for it are in ${directory.pa
   @moldau/client    import { options } from '${directory.file('client.mjs')}'; connect(options)
   Web console       Log in as ${ADMIN}, with the password in '${directory.file('admin.password')}'
 
-To create a user and ACLs for an application:
+"moldau apply" creates the users and ACLs of the services in moldau.yaml. To create them by hand:
 
   moldau users set billing --generate
   moldau acls add billing may read,write topic 'invoices*'
