@@ -5,24 +5,30 @@
 //   that.
 // - All processes have the same shifted clock.
 import assert from 'node:assert/strict';
-import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
+import { appendFileSync, cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
+import { formatLogEvent } from '@moldau/client/logger';
 import { ADMIN_CLIENT_ID } from '@moldau/protocol';
+import { agentFetch } from '@moldau/runtime/node/agent-fetch';
+import { loadConnection } from '@moldau/runtime/node/connection-variables';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import { freePorts, ProgramProcess, READY_LINE, TcpProxy, waitUntil } from '@moldau/runtime/test-support';
 import type pg from 'pg';
 import { cacheDirectory, root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
 import { KINDS, Ledger } from './ledger.ts';
+import { projectFile } from './project-file.ts';
 import type { Notice, Request } from './shop-program.ts';
-import { S3_CREDENTIALS, SINKS, type Storage } from './sinks.ts';
+import { S3_CREDENTIALS, type Storage } from './sinks.ts';
 import type { StreamVersion } from './stream-versions.ts';
 import { TopicReader } from './topic-reader.ts';
 
 export interface DeploymentOptions extends Storage {
   readonly sinks: readonly string[];
+  /** The seed selects one of these. */
+  readonly workers: readonly string[];
   readonly random: SeededRandom;
   readonly eventsPerBurst: number;
   readonly clockShiftMs: number;
@@ -39,14 +45,15 @@ export interface Host {
   disk: string;
 }
 
-export const PARTITIONS = 3;
 const LOOPBACK = '127.0.0.1';
 /** Each burst costs several transactions, so frequent ones would need much more CPU time. */
 const BURST_INTERVAL_MS = 1500;
 const INPUTS_PER_BURST = 3;
 const MAX_BURST_AGE_MS = 300;
 const MOLDAU = join(root, 'packages/cli/src/main.ts');
-const SHOP = join(import.meta.dirname, 'shop-program.ts');
+const SHOP = ['--env-file=.moldau/services/shop.env', join(import.meta.dirname, 'shop-program.ts')];
+/** The files of `--secure` that an operator copies to each new disk. */
+const SHARED_SECRETS = ['ca.pem', 'ca.key', 'token.key', 'admin.password'];
 const PRELOAD = ['--import', import.meta.resolve('./shifted-clock.ts')];
 
 export class Deployment implements AsyncDisposable {
@@ -66,9 +73,12 @@ export class Deployment implements AsyncDisposable {
   mayShopStop = false;
   /** The clients' addresses of the broker and of its HTTP listener. They stand in for a DNS name. */
   readonly #proxies: readonly [TcpProxy, TcpProxy];
-  /** Undefined if the connectors run with `moldau connect run`. */
+  /** Undefined if the connectors run in the built-in worker. */
   readonly #workerAddress: string | undefined;
   readonly #processes = new Map<string, ProgramProcess>();
+  /** The latest built-in worker of each host. */
+  readonly #workerPids = new Map<string, number>();
+  #mayWorkerExit = false;
   #reports: string[] = [];
   #failure: Error | undefined;
   #load: NodeJS.Timeout | undefined;
@@ -86,8 +96,9 @@ export class Deployment implements AsyncDisposable {
     });
     this.primary = createHost('host-1', firstPort);
     this.standby = createHost('host-2', firstPort + 2);
-    this.#workerAddress = options.random.chance(0.5) ? `${LOOPBACK}:${firstPort + 4}` : undefined;
-    this.topics = new TopicReader(this.#env.MOLDAU_BROKERS);
+    const worker = options.workers.at(options.random.chance(0.5) ? -1 : 0);
+    this.#workerAddress = worker === 'separate' ? `${LOOPBACK}:${firstPort + 4}` : undefined;
+    this.topics = new TopicReader(() => connect(loadConnection(this.#adminVariables())));
     this.shiftClock(options.clockShiftMs);
   }
 
@@ -101,19 +112,20 @@ export class Deployment implements AsyncDisposable {
 
   /** Installs and starts everything except the standby. */
   async start(): Promise<void> {
-    const { name, directory } = this.options;
+    const { directory, sinks, timeoutMs } = this.options;
+    mkdirSync(join(directory, 'archive'));
     await this.sql(`
       create table orders (id int primary key, total int not null);
       create table payments (id int primary key, lsn pg_lsn not null);
       insert into orders select -n, n from generate_series(1, 20) n`);
     await this.startBroker(this.primary);
-    await using kafka = this.connect();
-    for (const topic of [...KINDS, 'totals', 'summary', `${name}.public.orders`])
-      await kafka.admin.topics.create({ topic, partitions: PARTITIONS });
-    mkdirSync(join(directory, 'archive'));
-    writeFileSync(join(directory, 'shop.json'), JSON.stringify({ connectors: this.#connectors }));
-    await Promise.all([this.startWorker(), this.startShop()]);
-    if (this.#workerAddress !== undefined) await this.moldau('connect apply shop.json');
+    for (const file of SHARED_SECRETS)
+      cpSync(join(directory, this.primary.disk, 'data/security', file), join(directory, 'secrets', file));
+    const registryUrl = this.hasSeparateWorker ? this.#registryUrl : undefined;
+    writeFileSync(join(directory, 'moldau.yaml'), projectFile(this.options, sinks, registryUrl));
+    if (this.hasSeparateWorker) await this.startWorker();
+    await this.moldau(`apply --wait ${timeoutMs}ms`);
+    await this.startShop();
     // The outbox guide says to start the source before the application writes.
     await this.eventually('the first snapshot', () => this.sql('select from orders_copy'));
   }
@@ -121,9 +133,6 @@ export class Deployment implements AsyncDisposable {
   get #env() {
     const { postgres, name, directory } = this.options;
     return {
-      MOLDAU_BROKERS: `${LOOPBACK}:${this.#proxies[0].port}`,
-      MOLDAU_CONNECT_WORKER: this.#workerAddress && `http://${this.#workerAddress}`,
-      REGISTRY_URL: `http://${LOOPBACK}:${this.#proxies[1].port}/schema-registry`,
       DATABASE_URL: postgres.url(name),
       AWS_ACCESS_KEY_ID: S3_CREDENTIALS.accessKeyId,
       AWS_SECRET_ACCESS_KEY: S3_CREDENTIALS.secretAccessKey,
@@ -133,34 +142,25 @@ export class Deployment implements AsyncDisposable {
     };
   }
 
-  get #connectors(): object {
-    const { name, sinks } = this.options;
-    const events = {
-      topics: 'events',
-      'value.converter': 'io.confluent.connect.avro.AvroConverter',
-      'value.converter.schema.registry.url': this.#env.REGISTRY_URL,
-    };
+  get hasSeparateWorker(): boolean {
+    return this.#workerAddress !== undefined;
+  }
+
+  get #registryUrl(): string {
+    return `https://${LOOPBACK}:${this.#proxies[1].port}/schema-registry`;
+  }
+
+  /** @param host default: the clients' address */
+  #adminVariables(host?: Host) {
+    const secrets = join(this.options.directory, 'secrets');
     return {
-      ...Object.fromEntries(sinks.map((sink) => [sink, { ...events, ...SINKS[sink]!.config(this.options) }])),
-      cdc: {
-        'connector.class': 'postgres-source',
-        'connection.url': this.#env.DATABASE_URL,
-        'topic.prefix': name,
-        'table.include.list': 'public.orders',
-        'outbox.topics': 'payments',
-      },
-      copy: {
-        'connector.class': 'debezium-postgres',
-        'connection.url': this.#env.DATABASE_URL,
-        topics: `${name}.public.orders`,
-        'collection.name.format': 'orders_copy',
-        'insert.mode': 'upsert',
-        'primary.key.mode': 'record_key',
-        'schema.evolution': 'full',
-        'delete.enabled': 'true',
-        'key.converter': 'org.apache.kafka.connect.json.JsonConverter',
-        'key.converter.schemas.enable': 'false',
-      },
+      MOLDAU_BROKERS: host?.address ?? `${LOOPBACK}:${this.#proxies[0].port}`,
+      MOLDAU_TLS_CA: join(secrets, 'ca.pem'),
+      MOLDAU_SASL_USER: 'admin',
+      MOLDAU_SASL_PASSWORD_FILE: join(secrets, 'admin.password'),
+      MOLDAU_SCHEMA_REGISTRY_URL: this.#registryUrl,
+      MOLDAU_SCHEMA_REGISTRY_AUTH: 'kafka',
+      MOLDAU_CONNECT_URL: this.#workerAddress && `http://${this.#workerAddress}`,
     };
   }
 
@@ -172,22 +172,38 @@ export class Deployment implements AsyncDisposable {
   }
 
   startBroker({ name, address, port, disk }: Host, flags = `--backup ${disk}/backup`): Promise<void> {
-    const line = `serve --listen ${address} --http ${LOOPBACK}:${port + 1} --data ${disk}/data ${flags}`;
-    return this.#spawn(name, [MOLDAU, ...line.split(' ')]);
+    const secrets = join(this.options.directory, 'secrets');
+    const security = join(this.options.directory, disk, 'data/security');
+    if (existsSync(secrets) && !existsSync(security)) cpSync(secrets, security, { recursive: true });
+    const line = `serve --secure --listen ${address} --http ${LOOPBACK}:${port + 1} --data ${disk}/data ${flags}`;
+    return this.#spawn(name, [MOLDAU, ...line.split(' '), '--connect-dir', 'archive']);
   }
 
+  /** Starts the separate worker. */
   startWorker(): Promise<void> {
-    const address = this.#workerAddress;
-    const args =
-      address === undefined
-        ? ['run', 'shop.json']
-        : ['serve', '--listen', address, '--allow-path', 'archive'];
-    return this.#spawn('worker', [MOLDAU, 'connect', ...args], { readyPattern: /^(?:READY|Running) / });
+    const args = ['connect', 'serve', '--listen', this.#workerAddress!, '--allow-path', 'archive'];
+    return this.#spawn('worker', [MOLDAU, ...args], {
+      env: { ...process.env, ...this.#env, ...this.#adminVariables() },
+    });
+  }
+
+  /** Kills the worker, and waits for the next one. */
+  async restartWorker(): Promise<void> {
+    if (this.hasSeparateWorker)
+      return await this.process('worker')
+        .kill()
+        .then(() => this.startWorker());
+    const { name } = this.primary;
+    const pid = this.#workerPids.get(name)!;
+    this.#mayWorkerExit = true;
+    process.kill(pid, 'SIGKILL');
+    await this.eventually('the next worker', () => assert.notEqual(this.#workerPids.get(name), pid));
+    this.#mayWorkerExit = false;
   }
 
   async startShop(): Promise<void> {
     this.ledger.failPending();
-    await this.#spawn('shop', [SHOP, `${this.streamVersion}`], {
+    await this.#spawn('shop', [...SHOP, `${this.streamVersion}`], {
       onLine: (line) => {
         const notice = JSON.parse(line) as Notice;
         if (notice.type === 'job-done') this.doneJobs.push(notice.id);
@@ -199,13 +215,13 @@ export class Deployment implements AsyncDisposable {
 
   /** Starts a further instance of the stream application, as the process `extra`. */
   startExtraInstance(): Promise<void> {
-    return this.#spawn('extra', [SHOP, `${this.streamVersion}`, 'extra']);
+    return this.#spawn('extra', [...SHOP, `${this.streamVersion}`, 'extra']);
   }
 
   async #spawn(
     name: string,
     args: readonly string[],
-    options: { readyPattern?: RegExp; onLine?: (line: string) => void } = {},
+    options: { env?: NodeJS.ProcessEnv; onLine?: (line: string) => void } = {},
   ): Promise<void> {
     this.log(`starting ${name}: ${args.slice(1).join(' ')}`);
     const program = new ProgramProcess({
@@ -215,11 +231,7 @@ export class Deployment implements AsyncDisposable {
       env: { ...process.env, ...this.#env },
       signalAtExit: 'SIGKILL',
       readyPattern: READY_LINE,
-      onErrorLine: (line) => {
-        this.log(`${name}: ${line}`);
-        this.#reports.push(`${name}: ${line}`);
-        if (/^\w+: connector failed/.test(line)) this.#failure ??= new Error(line);
-      },
+      onErrorLine: (line) => this.#onLogLine(name, line),
       onFailure: (error) => {
         if (name !== 'shop' || !this.mayShopStop) this.#failure ??= error;
       },
@@ -229,26 +241,50 @@ export class Deployment implements AsyncDisposable {
     await program.ready();
   }
 
+  #onLogLine(name: string, line: string): void {
+    let report = `${name}: ${line}`;
+    if (name.startsWith('host') && /^\{.*\}$/.test(line)) {
+      const { msg, ...fields } = JSON.parse(line) as { msg: string; event: string; workerPid: number };
+      if (fields.event === 'connect.started') this.#workerPids.set(name, fields.workerPid);
+      if (fields.event === 'connect.exited' && !this.#mayWorkerExit) this.#failure ??= new Error(report);
+      // The built-in worker logs through its broker.
+      if ('connector' in fields) report = `worker: ${formatLogEvent(fields, msg)}`;
+    }
+    this.log(report);
+    this.#reports.push(report);
+    if (/^worker: \w+: connector failed|^(?:shop|extra): .*AUTHORIZATION_FAILED/.test(report))
+      this.#failure ??= new Error(report);
+  }
+
   /** Returns the latest process of `shop`, `extra`, `worker` or a host. */
   process(name: string): ProgramProcess {
     return this.#processes.get(name)!;
   }
 
   /** Runs a command line, whose arguments have no spaces, and returns its stdout. */
-  async moldau(line: string): Promise<string> {
+  async moldau(line: string, host?: Host): Promise<string> {
     this.log(`$ moldau ${line}`);
     const { directory: cwd, timeoutMs } = this.options;
     const args = [...PRELOAD, MOLDAU, ...line.split(' ')];
-    // On an overloaded machine, a broker can need more than the default to load its mirror service.
-    if (line.startsWith('mirror ')) args.push('--timeout', `${timeoutMs}ms`);
-    const output = await runCommand(process.execPath, args, { cwd, env: this.#env, deadlineMs: timeoutMs });
+    // On an overloaded machine, a broker can need more than the default to load its mirror service or worker.
+    if (/^(?:mirror|apply) /.test(line)) args.push('--timeout', `${timeoutMs}ms`);
+    const env = { ...this.#env, ...this.#adminVariables(host) };
+    const output = await runCommand(process.execPath, args, { cwd, env, deadlineMs: timeoutMs });
     this.log(output);
     return output;
   }
 
   connect(host = this.primary): Kafka {
     // A former primary redirects other clients.
-    return connect({ brokers: [host.address], clientId: ADMIN_CLIENT_ID });
+    return connect({ ...loadConnection(this.#adminVariables(host)), clientId: ADMIN_CLIENT_ID });
+  }
+
+  async readMetrics(): Promise<string> {
+    const read = (file: string): string =>
+      readFileSync(join(this.options.directory, 'secrets', file), 'utf8').trim();
+    const headers = { authorization: `Basic ${btoa(`admin:${read('admin.password')}`)}` };
+    const url = `https://${LOOPBACK}:${this.primary.port + 1}/metrics`;
+    return await (await agentFetch({ ca: read('ca.pem') })(url, { headers })).text();
   }
 
   sql(text: string): Promise<pg.QueryResultRow[]> {

@@ -12,12 +12,15 @@ import { checkDestinations } from './destinations.ts';
 import { awaitStandby, createStandby, generateSequence, IDLE_MS, OPERATIONS } from './operations.ts';
 import { SINKS, type Storage } from './sinks.ts';
 
+const WORKERS = ['built-in', 'separate'];
+
 const suite = new Suite('application', {
   seed: flag.seed(),
   sequences: flag.integer('the number of sequences, which have consecutive seeds', 1, 0),
   length: flag.integer('the number of operations in a generated sequence', 6),
   operations: flag.choices('a sequence to run instead of a generated one', Object.keys(OPERATIONS), []),
   sinks: flag.choices('the sinks of the events', Object.keys(SINKS), ['table', 'files']),
+  workers: flag.choices('the kinds of Connect worker that a seed selects from', WORKERS, WORKERS),
   events: flag.integer('the number of events in each burst of the load', 12),
   timeout: flag.integer('the seconds after which a wait fails', 180),
   rewinds: flag.boolean('also runs each sink alone across rewinds that keep the leader epoch'),
@@ -60,6 +63,7 @@ async function runSequence(
   await using deployment = await Deployment.create({
     ...storage,
     sinks: flags.sinks,
+    workers: flags.workers,
     random: new SeededRandom(seed).fork(),
     eventsPerBurst: flags.events,
     clockShiftMs: sequence.includes('idle') ? -IDLE_MS : 0,
@@ -80,6 +84,8 @@ async function runSequence(
   let verdict = await runStep('start', () => deployment.start().then(() => createStandby(deployment)));
   for (const name of sequence)
     verdict = await runStep(name, () => deployment.runLoad().then(() => OPERATIONS[name]!.run(deployment)));
+  // It fails if an operation has lost a part of the project.
+  await deployment.moldau('apply --dry-run');
   return `${deployment.ledger.nextId('events')} events, ${verdict}`;
 }
 

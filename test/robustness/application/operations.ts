@@ -1,15 +1,16 @@
 // The table of operations, and the generator of sequences. An operation does what the guide or the error
 // message advises, and nothing else. It begins under load.
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describeMirrors } from '@moldau/mirror/admin';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import { CLEAN_EXIT } from '@moldau/runtime/test-support';
 import type { ServiceName } from '../../harness/killable-service.ts';
-import { type Deployment, type Host, PARTITIONS } from './deployment.ts';
+import type { Deployment, Host } from './deployment.ts';
 import { checkDestinations, jobNumber } from './destinations.ts';
 import { KINDS } from './ledger.ts';
+import { PARTITIONS } from './project-file.ts';
 import { serviceUrl, SINKS } from './sinks.ts';
 
 interface Operation {
@@ -24,6 +25,15 @@ interface Operation {
 /** A day more than the default retention of records, offsets and transactional ids. */
 export const IDLE_MS = 8 * 86_400_000;
 
+const MIRROR_LOGIN =
+  '--from-tls-ca secrets/ca.pem --from-sasl scram-sha-512 --from-sasl-user mirror ' +
+  '--from-sasl-password-file mirror.password';
+const MIRROR_ACLS = [
+  ['topic', '*', ['read', 'describe-configs']],
+  ['group', '*', ['describe', 'describe-configs']],
+  ['cluster', 'kafka-cluster', ['describe', 'describe-configs', 'cluster-action']],
+] as const;
+
 const hasStandby = (earlier: readonly string[]): boolean =>
   earlier.findLast((name) => /^(?:failover|failback|restore)/.test(name)) !== 'failover';
 
@@ -34,7 +44,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     run: (deployment) => killBroker(deployment, deployment.standby),
     canFollow: hasStandby,
   },
-  'kill-worker': { weight: 1, run: killWorker },
+  'kill-worker': { weight: 1, run: (deployment) => deployment.restartWorker() },
   'kill-shop': { weight: 1, run: killShop },
   'kill-services': { weight: 1, run: killServices },
   switch: { weight: 4, run: switchHosts, canFollow: hasStandby },
@@ -70,11 +80,25 @@ export async function createStandby(deployment: Deployment): Promise<void> {
   const { primary, standby } = deployment;
   await using kafka = deployment.connect();
   const { clusterId } = await kafka.admin.cluster.describe();
+  writeFileSync(join(deployment.options.directory, 'mirror.password'), 'mirror-secret');
+  await kafka.admin.users.set({ user: 'mirror', password: 'mirror-secret' });
+  for (const [resourceType, resourceName, operations] of MIRROR_ACLS)
+    for (const operation of operations)
+      await kafka.admin.acls.create({
+        principal: 'User:mirror',
+        permission: 'allow',
+        operation,
+        resourceType,
+        resourceName,
+      });
   await deployment.startBroker(
     standby,
     `--backup ${standby.disk}/backup --set moldau.cluster.id=${clusterId}`,
   );
-  await deployment.moldau(`mirror create standby --standby --from ${primary.address} -b ${standby.address}`);
+  await deployment.moldau(
+    `mirror create standby --standby --from ${primary.address} ${MIRROR_LOGIN}`,
+    standby,
+  );
 }
 
 /** Waits until a running standby reports that it has everything up to now. */
@@ -107,11 +131,6 @@ async function killBroker(deployment: Deployment, host: Host): Promise<void> {
   await deployment.startBroker(host);
 }
 
-async function killWorker(deployment: Deployment): Promise<void> {
-  await deployment.process('worker').kill();
-  await deployment.startWorker();
-}
-
 async function killShop(deployment: Deployment): Promise<void> {
   await deployment.process('shop').kill();
   await deployment.startShop();
@@ -125,7 +144,7 @@ async function killServices({ options: { postgres, services } }: Deployment): Pr
 }
 
 async function switchHosts(deployment: Deployment): Promise<void> {
-  await deployment.moldau(`mirror switch standby -b ${deployment.standby.address}`);
+  await deployment.moldau('mirror switch standby', deployment.standby);
   deployment.exchangeHosts();
   await deployment.runLoad();
   assert.deepEqual(deployment.findReports(/^shop: .* was not sent.*/).flat(), []);
@@ -137,7 +156,7 @@ async function failOver(deployment: Deployment): Promise<void> {
   deployment.process(standby.name).signal('SIGSTOP');
   await losePrimary(deployment, async () => {
     deployment.process(standby.name).signal('SIGCONT');
-    const output = await deployment.moldau(`mirror failover standby --yes -b ${standby.address}`);
+    const output = await deployment.moldau('mirror failover standby --yes', standby);
     deployment.exchangeHosts();
     return parseTime(output, /received after (\S+Z)/);
   });
@@ -149,7 +168,8 @@ async function failBack(deployment: Deployment): Promise<void> {
   const file = `${deployment.newDisk()}/divergent.jsonl`;
   await deployment.startBroker(standby);
   await deployment.moldau(
-    `mirror failback standby --from ${primary.address} --save ${file} -b ${standby.address}`,
+    `mirror failback standby --from ${primary.address} ${MIRROR_LOGIN} --save ${file}`,
+    standby,
   );
   const lines = readFileSync(join(deployment.options.directory, file), 'utf8').trimEnd().split('\n');
   const saved = lines.map((line) => JSON.parse(line) as { topic: string; value: string });
@@ -164,7 +184,7 @@ async function restore(deployment: Deployment, duringOutage?: Operation['run']):
   const sinceMs = deployment.now();
   await deployment.eventually('the backup', async () => {
     const elapsedMs = deployment.now() - sinceMs;
-    const metrics = await (await fetch(`http://127.0.0.1:${primary.port + 1}/metrics`)).text();
+    const metrics = await deployment.readMetrics();
     const ageSeconds = Number(/^moldau_backup_age_seconds\S* (\S+)/m.exec(metrics)?.[1]);
     assert(ageSeconds * 1000 < elapsedMs, `it is ${ageSeconds} s old`);
   });
@@ -213,7 +233,7 @@ async function losePrimary(deployment: Deployment, recover: () => Promise<number
   const restartsShop = options.random.chance(0.5);
   if (restartsShop) await deployment.process('shop').kill();
   deployment.retriedEvents = restartsShop ? [] : ledger.list('events', 'pending');
-  const restartsWorker = options.random.chance(0.5);
+  const restartsWorker = options.random.chance(0.5) && deployment.hasSeparateWorker;
   if (restartsWorker) await deployment.process('worker').kill();
   const lostAfterMs = await recover();
   // The database has acknowledged the payments, so the broker's report does not cover them.
@@ -266,13 +286,12 @@ async function alterTable(deployment: Deployment): Promise<void> {
   for (const [index, migration] of migrations.entries()) {
     await deployment.sql(migration);
     await deployment.runLoad();
-    if (index === killedAfter) await killWorker(deployment);
+    if (index === killedAfter) await deployment.restartWorker();
   }
 }
 
 /** Deletes `events` while its consumers run, and creates it again. */
 async function recreateTopic(deployment: Deployment): Promise<void> {
-  // A producer would create the topic by itself, with one partition.
   await deployment.stopLoad();
   deployment.mayShopStop = true;
   deployment.topics.keep('events');
@@ -297,7 +316,7 @@ async function recreateTopic(deployment: Deployment): Promise<void> {
   await deployment.startShop();
   // See "Stopped partitions" in docs/operations/standby.md.
   if (isStandbyRunning(deployment))
-    await deployment.moldau(`mirror delete-copy standby events --yes -b ${deployment.standby.address}`);
+    await deployment.moldau('mirror delete-copy standby events --yes', deployment.standby);
 }
 
 /** Rolls out version 2 of the stream application. See docs/guides/streams/deployments.md. */

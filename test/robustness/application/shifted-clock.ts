@@ -3,8 +3,9 @@
 //
 // Invariant: the wall clock, the monotonic clock and the timers move together. A broker therefore sees time
 // that has passed, and not a clock that is wrong.
+import childProcess, { type ChildProcess, type ForkOptions } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { flushCompileCache } from 'node:module';
+import { flushCompileCache, syncBuiltinESMExports } from 'node:module';
 import { NodeClock } from '@moldau/runtime/node';
 
 const readShiftMs = (): number => Number(readFileSync(process.env['CLOCK_SHIFT_FILE']!, 'utf8'));
@@ -40,7 +41,21 @@ NodeClock.prototype.setTimer = function (delayMs, callback) {
   };
 };
 
+// The built-in worker inherits neither the flags nor the environment of its broker.
+let worker: ChildProcess | undefined;
+childProcess.fork = new Proxy(childProcess.fork, {
+  apply(fork, _, args: [string, ForkOptions]) {
+    const [program, options] = args;
+    if (!program.includes('connect-process')) return fork(...args);
+    const execArgv = [...options.execArgv!, '--import', import.meta.url];
+    const env = { ...options.env, CLOCK_SHIFT_FILE: process.env['CLOCK_SHIFT_FILE'] };
+    return (worker = fork(program, { ...options, execArgv, env }));
+  },
+});
+syncBuiltinESMExports();
+
 process.on('SIGUSR2', () => {
+  worker?.kill('SIGUSR2');
   shiftMs = readShiftMs();
   for (const reset of pending) reset();
 });

@@ -30,8 +30,8 @@ const isExtraInstance = process.argv[3] === 'extra';
 const logger = createLogger((_, fields, message) => {
   if (fields.err !== PLANNED_FAILURE) console.error(formatLogEvent(fields, message));
 });
-const kafka = connect({ brokers: [process.env['MOLDAU_BROKERS']!], logger });
-const registry = new SchemaRegistry({ url: process.env['REGISTRY_URL']! });
+const kafka = connect({ logger });
+const registry = new SchemaRegistry();
 const pool = new pg.Pool({ connectionString: process.env['DATABASE_URL'], max: 1 });
 // The query that a broken connection interrupts reports the error.
 pool.on('error', () => {}).on('connect', (client) => client.on('error', () => {}));

@@ -1,5 +1,5 @@
 // Reads whole topics with `read_committed`, and remembers the records that an operation deletes on purpose.
-import { connect } from '@moldau/client';
+import type { Kafka } from '@moldau/client';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 
@@ -14,12 +14,12 @@ interface StoredRecord {
 type Records = ReadonlyMap<string, StoredRecord>;
 
 export class TopicReader {
-  readonly #bootstrap: string;
+  readonly #connect: () => Kafka;
   readonly #lastRead = new Map<string, Records>();
   readonly #kept = new Map<string, Records>();
 
-  constructor(bootstrap: string) {
-    this.#bootstrap = bootstrap;
+  constructor(connect: () => Kafka) {
+    this.#connect = connect;
   }
 
   /** Makes later reads include the records of the last read, even if the topic no longer has them. */
@@ -30,7 +30,7 @@ export class TopicReader {
   /** Returns the records of each partition in their order. */
   async read(topic: string): Promise<StoredRecord[]> {
     // A new client has no state from before an operation.
-    await using kafka = connect({ brokers: [this.#bootstrap] });
+    await using kafka = this.#connect();
     const { partitions } = await kafka.admin.topics.describe(topic);
     const assign = partitions.map(({ partition }) => ({ topic, partition }));
     await using consumer = kafka.consumer({ assign, from: 'earliest' });

@@ -1,0 +1,59 @@
+// The shop's only config file, moldau.yaml. JSON is valid YAML.
+import { SINKS, type Storage } from './sinks.ts';
+
+export const PARTITIONS = 3;
+
+/** @param registryUrl undefined for the built-in worker, which knows its registry */
+export function projectFile(
+  storage: Storage,
+  sinks: readonly string[],
+  registryUrl: string | undefined,
+): string {
+  const orders = `${storage.name}.public.orders`;
+  const topics = ['events', 'reminders', 'payments', 'totals', 'summary'];
+  const events = {
+    topics: 'events',
+    'value.converter': 'io.confluent.connect.avro.AvroConverter',
+    ...(registryUrl !== undefined && {
+      'value.converter.schema.registry.url': registryUrl,
+      'value.converter.basic.auth.credentials.source': 'SASL_INHERIT',
+    }),
+  };
+  return JSON.stringify({
+    name: 'shop',
+    topics: {
+      ...Object.fromEntries(topics.map((topic) => [topic, { partitions: PARTITIONS }])),
+      [orders]: { partitions: PARTITIONS, configs: { 'cleanup.policy': 'delete' } },
+    },
+    queues: { jobs: { partitions: PARTITIONS } },
+    connectors: {
+      ...Object.fromEntries(sinks.map((sink) => [sink, { ...events, ...SINKS[sink]!.config(storage) }])),
+      cdc: {
+        'connector.class': 'postgres-source',
+        'connection.url': '${env:DATABASE_URL}',
+        'topic.prefix': storage.name,
+        'table.include.list': 'public.orders',
+        'outbox.topics': 'payments',
+      },
+      copy: {
+        'connector.class': 'debezium-postgres',
+        'connection.url': '${env:DATABASE_URL}',
+        topics: orders,
+        'collection.name.format': 'orders_copy',
+        'insert.mode': 'upsert',
+        'primary.key.mode': 'record_key',
+        'schema.evolution': 'full',
+        'delete.enabled': 'true',
+        'key.converter': 'org.apache.kafka.connect.json.JsonConverter',
+        'key.converter.schemas.enable': 'false',
+      },
+    },
+    services: {
+      shop: {
+        produces: ['events', 'reminders', 'jobs'],
+        works: ['jobs'],
+        processes: { id: 'stats', from: ['events'], to: ['totals', 'summary'] },
+      },
+    },
+  });
+}
