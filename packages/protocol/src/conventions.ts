@@ -19,6 +19,20 @@ export const BUILT_IN_CONNECT = {
   user: '__moldau_connect',
 } as const;
 
+/** Records the users and ACLs that `moldau apply` has created, and that a later apply can delete. */
+export const SERVICES_TOPIC = '__moldau_services';
+
+/** The topics whose records control a Connect worker, a schema registry or a project, by default names. */
+export const CONTROL_TOPICS: readonly string[] = [
+  BUILT_IN_CONNECT.configTopic,
+  BUILT_IN_CONNECT.statusTopic,
+  SERVICES_TOPIC,
+  '_schemas',
+  'connect-configs',
+  'connect-offsets',
+  'connect-status',
+];
+
 interface Tagged {
   readonly unknownTaggedFields?: readonly { readonly tag: number }[] | undefined;
 }

@@ -1,6 +1,6 @@
 // Request handlers check ACLs through this module. Every check uses the latest metadata. As in Kafka,
 // everything is allowed if no authorizer is configured (`authorizer.class.name` is empty by default).
-import { BUILT_IN_CONNECT } from '@moldau/protocol';
+import { BUILT_IN_CONNECT, SERVICES_TOPIC } from '@moldau/protocol';
 import {
   AclOperation,
   CLUSTER_NAME,
@@ -24,7 +24,13 @@ export interface AccessConfig {
  */
 export const BROKER_PRINCIPAL = '';
 
-const READS: readonly number[] = [AclOperation.READ, AclOperation.DESCRIBE, AclOperation.DESCRIBE_CONFIGS];
+const DESCRIBES: readonly number[] = [AclOperation.DESCRIBE, AclOperation.DESCRIBE_CONFIGS];
+const READS: readonly number[] = [AclOperation.READ, ...DESCRIBES];
+const ADMIN_TOPICS: readonly string[] = [
+  BUILT_IN_CONNECT.configTopic,
+  BUILT_IN_CONNECT.statusTopic,
+  SERVICES_TOPIC,
+];
 
 /** The client that is being authorized. RequestContext satisfies this interface. */
 export interface Client {
@@ -53,17 +59,16 @@ export class AccessControl {
   /** Returns true if the client may perform `operation` (an AclOperation) on the resource. */
   isAllowed(client: Client, operation: number, resourceType: number, name: string): boolean {
     if (!this.enabled || client.principal === BROKER_PRINCIPAL) return true;
-    if (resourceType === ResourceType.TOPIC && this.#protectsConnectors(client, operation, name))
-      return false;
+    if (this.#isReserved(client, operation, resourceType, name)) return false;
     if (client.principal === BUILT_IN_CONNECT.user) return true;
     return this.#current.isAllowed(toSubject(client), operation, resourceType, name);
   }
 
   /** Returns true if the client has the CREATE permission on the cluster or on the topic. */
   canCreateTopic(client: Client, name: string): boolean {
-    if (this.enabled && this.#protectsConnectors(client, AclOperation.CREATE, name)) return false;
+    if (this.enabled && this.#isReserved(client, AclOperation.CREATE, ResourceType.TOPIC, name)) return false;
     return (
-      this.isAllowed(client, AclOperation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME) ||
+      this.#isAllowedOnCluster(client, AclOperation.CREATE) ||
       this.isAllowed(client, AclOperation.CREATE, ResourceType.TOPIC, name)
     );
   }
@@ -81,16 +86,28 @@ export class AccessControl {
   }
 
   /**
-   * The config topic of the built-in worker holds secrets, and a record in it creates a connector. An ACL for
-   * all topics is therefore not enough. CLUSTER_ACTION lets a standby read the topic.
+   * The built-in worker and `moldau apply` act on the records of ADMIN_TOPICS with an administrator's
+   * permissions, and a member of the worker's group can take all its tasks. A wildcard ACL is therefore not
+   * enough. The config topic also holds secrets. CLUSTER_ACTION lets a standby read it.
    */
-  #protectsConnectors(client: Client, operation: number, topic: string): boolean {
-    const { configTopic } = BUILT_IN_CONNECT;
-    if (!topic.endsWith(configTopic)) return false;
-    if (topic !== configTopic) return scheduleTargetOf(topic) === configTopic;
-    const has = (required: number): boolean =>
-      this.isAllowed(client, required, ResourceType.CLUSTER, CLUSTER_NAME);
-    return !has(AclOperation.ALTER) && !(READS.includes(operation) && has(AclOperation.CLUSTER_ACTION));
+  #isReserved(client: Client, operation: number, resourceType: number, name: string): boolean {
+    if (resourceType === ResourceType.TOPIC) {
+      const target = scheduleTargetOf(name);
+      if (target !== undefined) return ADMIN_TOPICS.includes(target);
+      if (!ADMIN_TOPICS.includes(name)) return false;
+      const mayRead =
+        name !== BUILT_IN_CONNECT.configTopic ||
+        this.#isAllowedOnCluster(client, AclOperation.CLUSTER_ACTION);
+      if (mayRead && READS.includes(operation)) return false;
+    } else {
+      const isWorkerGroup = resourceType === ResourceType.GROUP && name === BUILT_IN_CONNECT.group;
+      if (!isWorkerGroup || DESCRIBES.includes(operation)) return false;
+    }
+    return !this.#isAllowedOnCluster(client, AclOperation.ALTER);
+  }
+
+  #isAllowedOnCluster(client: Client, operation: number): boolean {
+    return this.isAllowed(client, operation, ResourceType.CLUSTER, CLUSTER_NAME);
   }
 
   get #current(): Authorizer {

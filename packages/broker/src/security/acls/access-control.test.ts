@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { AclOperation, CLUSTER_NAME, ResourceType } from '@moldau/protocol/acls';
+import { testAcl } from '@moldau/protocol/test-support';
+import { AccessControl } from './access-control.ts';
+
+const { ALL, ALTER, ALTER_CONFIGS, CLUSTER_ACTION, CREATE, DELETE, DESCRIBE, READ, WRITE } = AclOperation;
+const { CLUSTER, GROUP, TOPIC } = ResourceType;
+const ALICE = { principal: 'alice', clientHost: '/10.0.0.1' };
+
+/** Alice may do everything with all topics and groups, and one operation on the cluster. */
+function withWildcards(operation: number): AccessControl {
+  const bindings = [
+    ...[TOPIC, GROUP].map((resourceType) => testAcl({ resourceType, resourceName: '*', operation: ALL })),
+    testAcl({ resourceType: CLUSTER, resourceName: CLUSTER_NAME, operation }),
+  ];
+  const acls = new Map(bindings.map((each, index) => [String(index), each]));
+  return new AccessControl(
+    { authorizerEnabled: true, superUsers: new Set(), allowEveryoneIfNoAclFound: false },
+    () => acls,
+  );
+}
+
+const [app, standby, admin] = [withWildcards(CREATE), withWildcards(CLUSTER_ACTION), withWildcards(ALTER)];
+const ask = (operation: number, type: number, name: string): boolean[] =>
+  [app, standby, admin].map((access) => access.isAllowed(ALICE, operation, type, name));
+
+test('only an administrator changes the topics of the built-in worker and of projects', () => {
+  for (const topic of ['__moldau_connect_configs', '__moldau_connect_status', '__moldau_services']) {
+    for (const operation of [WRITE, DELETE, ALTER, ALTER_CONFIGS])
+      assert.deepEqual(ask(operation, TOPIC, topic), [false, false, true], topic);
+    assert.deepEqual(ask(WRITE, TOPIC, `_schedules.${topic}`), [false, false, false]);
+    assert.deepEqual(ask(READ, TOPIC, topic), [!topic.endsWith('configs'), true, true]);
+    assert.equal(app.canCreateTopic(ALICE, topic), false);
+  }
+});
+
+test('only an administrator joins the group of the built-in worker', () => {
+  assert.deepEqual(ask(READ, GROUP, 'moldau-connect'), [false, false, true]);
+  assert.deepEqual(ask(DESCRIBE, GROUP, 'moldau-connect'), [true, true, true]);
+  assert(app.isAllowed({ ...ALICE, principal: '__moldau_connect' }, READ, GROUP, 'moldau-connect'));
+});
