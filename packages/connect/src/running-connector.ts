@@ -18,6 +18,7 @@ import { SinkTask } from './sink/sink-task.ts';
 import type { SourceRecord } from './source/source-api.ts';
 import type { OffsetsTopic } from './source/source-offsets.ts';
 import { SourceProducer, toTransactionalId } from './source/source-producer.ts';
+import { rejectControlTopic } from './source/control-topics.ts';
 import { serializeRecords } from './source/source-record.ts';
 import { SourceWrites } from './source/source-writes.ts';
 import type { TaskScope } from './task-scope.ts';
@@ -317,6 +318,7 @@ async function openSource(
   const produce = async (batch: readonly SourceRecord[]) => {
     await checkDrill();
     const outputs = await serializeRecords(batch, common.topic, pipeline);
+    for (const { topic } of outputs) rejectControlTopic(topic, internalTopics);
     const results = await Promise.allSettled(
       outputs.map(({ topic, record }) => producer().send(topic, record)),
     );

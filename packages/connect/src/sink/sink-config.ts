@@ -1,5 +1,6 @@
 // The configs that every sink has, with Kafka Connect's names.
 
+import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import type { RawConfig } from '../config/parse-config.ts';
 import {
   oneOf,
@@ -105,7 +106,12 @@ export function validateSinkConfig(config: SinkConfig): readonly string[] {
 /** Returns true if the topic is one of `topics` or matches `topics.regex`. */
 export function consumesTopic({ topics, 'topics.regex': pattern }: SinkConfig, topic: string): boolean {
   if (topics?.includes(topic) === true) return true;
-  return pattern !== undefined && isValidRegex(pattern) && new RegExp(`^(?:${pattern})$`, 'u').test(topic);
+  return pattern !== undefined && isValidRegex(pattern) && compileTopicsRegex(pattern).test(topic);
+}
+
+/** Excludes the built-in worker's configs, so that `.*` does not copy their passwords to a destination. */
+export function compileTopicsRegex(pattern: string): RegExp {
+  return new RegExp(`^(?!${BUILT_IN_CONNECT.configTopic}$)(?:${pattern})$`, 'u');
 }
 
 function isValidRegex(pattern: string): boolean {

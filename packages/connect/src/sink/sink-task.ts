@@ -30,7 +30,7 @@ import { RewindFollower } from './rewind-follower.ts';
 import type { RewindReport } from './rewind-warning.ts';
 import { RewoundLogs } from './rewound-logs.ts';
 import { type RawConsumerRecord, convertRecords } from './convert-records.ts';
-import { type SinkConfig, sinkGroupId } from './sink-config.ts';
+import { compileTopicsRegex, type SinkConfig, sinkGroupId } from './sink-config.ts';
 
 type RawConsumer = Consumer<RawConsumerRecord>;
 type FetchedBatch = FetchedRecords<RawConsumerRecord>;
@@ -111,7 +111,7 @@ export class SinkTask {
     this.#rewoundLogs = new RewoundLogs(options);
     const pattern = config['topics.regex'];
     const topics: readonly (string | RegExp)[] =
-      pattern === undefined ? config.topics! : [new RegExp(`^(?:${pattern})$`, 'u')];
+      pattern === undefined ? config.topics! : [compileTopicsRegex(pattern)];
     this.#consumer = kafka.consumer({
       group: sinkGroupId(name, config['group.id']),
       topics,

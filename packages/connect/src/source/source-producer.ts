@@ -25,6 +25,7 @@ import { DataError } from '@moldau/schemas/data/data-error';
 import type { DefaultRegistry } from '../config/parse-config.ts';
 import { toTopicRecord } from '../compacted-topic.ts';
 import { RetriableError } from '../connector.ts';
+import { rejectControlTopic } from './control-topics.ts';
 import type {
   SourceOffset,
   SourcePartition,
@@ -333,9 +334,7 @@ export class SourceProducer {
         serialized = converting instanceof Promise ? await converting : converting;
         if (serialized !== undefined && serialized.topic !== record.topic)
           this.#noteOrigin(record, serialized);
-        // A router can take the topic from the record's data.
-        if (serialized !== undefined && internalTopics.includes(serialized.topic))
-          throw new DataError(`A source cannot write to the internal topic ${serialized.topic}.`);
+        if (serialized !== undefined) rejectControlTopic(serialized.topic, internalTopics);
         if (serialized !== undefined && !this.#knownTopics.has(serialized.topic))
           await this.#createTopic(serialized.topic, record.topic);
       } catch (error) {
