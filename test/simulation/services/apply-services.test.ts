@@ -125,3 +125,13 @@ test('leaves nothing behind, and loses no password, if it is killed before any r
       assert.deepEqual(await describe(project), { users: [], resources: [] });
     }
   }));
+
+test('deletes no file for a forged record whose key is a path', () =>
+  simulateProject(async (project) => {
+    await project.apply(API);
+    const value = JSON.stringify({ project: 'shop', ownsUser: false, grants: [], intents: {} });
+    await project.kafka.producer().send('__moldau_services', { key: '../../', value });
+    project.files.set('../../.env', 'secrets');
+    await assert.rejects(project.apply(API), { code: 'INVALID_STATE' });
+    assert(project.files.has('../../.env'));
+  }));

@@ -1,5 +1,7 @@
 // Finds the services that could not work, or whose derived permissions would reach further than they say.
 
+import { CONTROL_TOPICS } from '@moldau/protocol';
+import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
 import type { Problem, Project } from '../file/project.ts';
 import {
   applicationsOf,
@@ -36,6 +38,7 @@ export function* checkServices(project: Project): Iterable<Problem> {
       for (const [index, queue] of (service[intent] ?? []).entries())
         if (!queues.some((each) => each.name === queue && each.absent !== true))
           yield { path: [...path, intent, index], message: `${queue} is not a queue. Add it to "queues"` };
+    yield* checkControlTopics(service);
     yield* claimGroups(service, groupUses);
     yield* checkPrefixes(service, topics, grants);
   }
@@ -76,6 +79,19 @@ export function* checkPrefixes(
       path: ['services', service.name, 'transactions'],
       message: `${service.name}.* includes ${covered}. List other transactional ids`,
     };
+}
+
+/** These topics hold passwords and create connectors, so a service gets one only by its full name. */
+function* checkControlTopics(service: Service): Iterable<Problem> {
+  const topics = [...CONTROL_TOPICS, ...CONTROL_TOPICS.map(scheduleTopicOf)];
+  for (const pattern of [...listedTopics(service), ...applicationsOf(service).map(({ id }) => `${id}.*`)]) {
+    const topic = topics.find((each) => each !== pattern && covers(pattern, each));
+    if (topic !== undefined)
+      yield {
+        path: ['services', service.name],
+        message: `${pattern} includes the internal topic ${topic}. Use a longer prefix`,
+      };
+  }
 }
 
 /** Several services can consume in one group, but a group has only one kind of member. */

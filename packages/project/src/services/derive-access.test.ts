@@ -57,3 +57,10 @@ test('writes no credential of the administrator to an env file', () => {
     },
   );
 });
+
+test('rejects a prefix that covers a topic which controls a worker or a registry', () => {
+  assert.throws(() => read('a: { consumes: [con*] }'), /con\* includes the internal topic connect-configs/);
+  assert.throws(() => read('a: { produces: [_sche*] }'), /internal topic _schemas/);
+  assert.throws(() => read(`_schedules: ${APP}`), /internal topic _schedules\./);
+  read('a: { consumes: [connect-status, contracts*] }');
+});

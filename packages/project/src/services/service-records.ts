@@ -6,12 +6,13 @@
 import { type Kafka, KafkaError } from '@moldau/client';
 import { ensureStateTopic, recordsOf, StateReader } from '@moldau/client/service';
 import { MoldauError } from '@moldau/primitives';
+import { SERVICES_TOPIC } from '@moldau/protocol';
 import { z } from 'zod';
+import { resourceName } from '../file/fields.ts';
 import type { Target } from '../plan/change.ts';
 import type { Grant } from './derive-access.ts';
 import type { Intents } from './service-definition.ts';
 
-const SERVICES_TOPIC = '__moldau_services';
 const MAX_REPLICATION_FACTOR = 3;
 
 const serviceRecord = z.object({
@@ -76,6 +77,8 @@ export async function writeServiceRecord(
 
 function parseRecord(name: string, value: string): ServiceRecord {
   try {
+    // The name becomes a part of the paths that an apply deletes.
+    resourceName.parse(name);
     return serviceRecord.parse(JSON.parse(value));
   } catch {
     throw new MoldauError(
