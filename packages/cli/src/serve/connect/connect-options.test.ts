@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseBrokerConfig } from '@moldau/broker/config';
-import { explainConnectOff, planConnect } from './connect-options.ts';
+import { Command } from 'commander';
+import { addConnectOptions, explainConnectOff, planConnect } from './connect-options.ts';
 
 const toConfig = (...entries: string[]) => parseBrokerConfig('', entries, {}).config;
 const ACLS = 'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer';
@@ -27,4 +28,19 @@ test("rejects a directory that exposes the broker's files, and has none by defau
   for (const connectDir of ['/srv/data/connect', '/srv/database'])
     assert.equal(plan({ connectDir }), connectDir);
   assert.equal(plan({ cluster: 'postgres://db' }), undefined);
+});
+
+test('rejects a directory with a password file, a backup key or a truststore', () => {
+  for (const flag of ['--admin-password-file', '--backup-key-file']) {
+    const command = new Command().option(`${flag} <file>`, '', () => 'the content');
+    addConnectOptions(command);
+    const flags = command.parse([flag, '/mnt/secret', '--connect-dir', '/mnt'], { from: 'user' }).opts();
+    assert.throws(() => planConnect(flags, toConfig(), '/srv/data'), /access to \/mnt\/secret/);
+  }
+  const config = toConfig(
+    'listeners=SSL://:1',
+    'ssl.keystore.location=/a',
+    'ssl.truststore.location=/mnt/ca',
+  );
+  assert.throws(() => planConnect({ connectDir: '/mnt' }, config, '/srv/data'), /access to \/mnt\/ca/);
 });

@@ -17,6 +17,8 @@ export interface ConnectFlags {
   readonly connect?: 'auto' | 'on' | 'off';
   readonly connectDir?: string;
   readonly connectMemory?: number;
+  /** The paths of the flags whose parsed value is the content of a file. */
+  readonly secretFiles?: readonly string[];
 }
 
 /** The other flags of `moldau serve` that matter here. */
@@ -38,6 +40,10 @@ export interface ConnectPlan {
 }
 
 export function addConnectOptions(command: Command): void {
+  for (const flag of ['admin-password-file', 'backup-key-file'])
+    command.on(`option:${flag}`, (path: string) =>
+      command.setOptionValue('secretFiles', [...(command.opts<ConnectFlags>().secretFiles ?? []), path]),
+    );
   command
     .addOption(
       new Option(
@@ -82,8 +88,13 @@ export function planConnect(
   const isCluster = flags.cluster !== undefined;
   const standard = join(data, 'connect');
   if (connectDir) {
-    const keystores = config.listeners.flatMap(({ tls }) => [tls?.keys.location, tls?.keys.keyLocation]);
-    const exposed = [data, flags.config, flags.backup, flags.httpTlsKey, ...keystores, import.meta.filename]
+    const stores = config.listeners.flatMap(({ tls }) => [
+      tls?.keys.location,
+      tls?.keys.keyLocation,
+      tls?.trusted.location,
+    ]);
+    const secrets = [flags.httpTlsKey, ...stores, ...(flags.secretFiles ?? [])];
+    const exposed = [data, flags.config, flags.backup, ...secrets, import.meta.filename]
       .filter((path) => typeof path === 'string')
       .find(
         (path) =>
