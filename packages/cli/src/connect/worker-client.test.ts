@@ -21,3 +21,8 @@ void test('accepts a worker URL with or without a scheme, and sends the credenti
     Buffer.from('ann:a@b').toString('base64'),
   ]);
 });
+
+void test('shows no part of a password that contains "@"', async () => {
+  const client = new WorkerClient({ url: 'http://ann:a@hidden@127.0.0.1:1' }, new AbortController().signal);
+  await assert.rejects(client.call('GET', '/'), /at http:\/\/127\.0\.0\.1:1 /);
+});

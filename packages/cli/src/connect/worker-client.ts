@@ -30,9 +30,7 @@ export class WorkerClient {
   readonly #signal: AbortSignal;
 
   constructor({ url, auth, tls }: WorkerAddress, signal: AbortSignal) {
-    const [, scheme = 'http://', credentials, address = ''] = /^(\w+:\/\/)?(?:([^/@]*)@)?(.*?)\/*$/.exec(
-      url,
-    )!;
+    const [, scheme = 'http://', credentials, address = ''] = /^(\w+:\/\/)?(?:([^/]*)@)?(.*?)\/*$/.exec(url)!;
     this.#url = scheme + address;
     this.#credentials = credentials === undefined ? undefined : decodeURIComponent(credentials);
     this.#auth = auth;
