@@ -265,7 +265,13 @@ function confineWriter(writer: BufferingSinkWriter, scope: TaskScope): Buffering
           scope.call(writing, () =>
             opened.put(records, nextOffset, reject, () => scope.callRuntime(flushDeadLetters)),
           ),
-        flush: (force) => scope.call(writing, () => opened.flush(force)),
+        flush: (force, onProgress) =>
+          scope.call(writing, (onCallProgress) =>
+            opened.flush(force, (written) => {
+              onCallProgress();
+              onProgress?.(written);
+            }),
+          ),
         discard: () => scope.call(writing, () => opened.discard()),
       };
     },

@@ -4,6 +4,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
+import { sleep } from '@moldau/primitives';
 import { MINUTE, SECOND, SimulatedConnect } from '../test-support/simulated-connect.ts';
 import {
   defineSink,
@@ -13,6 +14,7 @@ import {
   type SourceDefinition,
 } from './connector.ts';
 import { ConnectorViews } from './rest/connector-views.ts';
+import { OverloadError } from './sink/request-limit.ts';
 import { configRecord, restartRecord, targetRecord } from './worker/config-store.ts';
 import type { ConnectWorker } from './worker/worker.ts';
 
@@ -66,6 +68,50 @@ test('a sink is stalled while a write does not return, and runs again afterwards
     resolve();
     await simulation.sleep(2 * SECOND);
     assert.equal(status(worker), 'RUNNING');
+  }));
+
+test('a sink runs while it stores the parts of a split batch, and each part renews its retries', () =>
+  SimulatedConnect.run(async (simulation) => {
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1, 2, 3, 4);
+    let requests = 0;
+    const slow = sink(({ clock }) => ({
+      async write(records) {
+        if (records.length > 1) throw new OverloadError('The request has timed out.');
+        if (++requests === 4) throw new RetriableError('The connection was reset.');
+        await (requests === 5 ? never() : sleep(clock, 25 * SECOND));
+      },
+    }));
+    const worker = await simulation.startWorker([slow]);
+    const config = { 'connector.class': 'own', topics: 'clicks', 'errors.retry.timeout': '30000' };
+    await worker.writeConfigs(configRecord('shop', config));
+    await simulation.sleep(72 * SECOND);
+    assert.equal(status(worker), 'RUNNING');
+    assert(!simulation.logged.some(({ event }) => event === 'connector.stalled'));
+    await simulation.sleep(20 * SECOND);
+    assert.equal(status(worker), 'RUNNING stalled The connection was reset.');
+  }));
+
+test('a sink stays stalled while its retries only repeat the parts of a failed transaction', () =>
+  SimulatedConnect.run(async (simulation) => {
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1, 2);
+    const failing = sink(({ clock }) => ({
+      openPartition: async () => ({
+        position: 0,
+        put: async () => {},
+        discard: async () => {},
+        async flush(_, onProgress) {
+          onProgress?.(1);
+          await sleep(clock, 20 * SECOND);
+          throw new RetriableError('The row is locked.');
+        },
+      }),
+    }));
+    const worker = await simulation.startWorker([failing]);
+    await worker.writeConfigs(SINK);
+    await simulation.sleep(35 * SECOND);
+    assert.equal(status(worker), 'RUNNING stalled The row is locked.');
   }));
 
 test('a task whose open() hangs is stalled, and a restart replaces it', () =>

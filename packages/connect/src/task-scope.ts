@@ -27,7 +27,7 @@ const STOP_TIMEOUT_MS = 30_000;
 
 interface PendingCall {
   readonly name: string;
-  readonly startedAt: number;
+  startedAt: number;
   readonly abandon: (error: Error) => void;
 }
 
@@ -92,16 +92,21 @@ export class TaskScope {
    * Runs the connector's code in this scope.
    *
    * @param name the subject of the stall reason, such as `Writing clicks-0`
+   * @param work can call `onProgress`, after which the call counts as newly started
    * @throws the connector's error, or Abandoned if the call outlasts the stop timeout
    */
-  call<T>(name: string, work: () => T | Promise<T>): Promise<T> {
+  call<T>(name: string, work: (onProgress: () => void) => T | Promise<T>): Promise<T> {
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     const call = { name, startedAt: this.#clock.monotonic(), abandon: reject };
     if (!this.#isOver) {
       this.#calls.add(call);
       this.#stallTimer ??= this.#clock.setTimer(STALL_AFTER_MS, () => this.#logStall());
     }
-    const result = currentScope.run(this, async () => work());
+    const onProgress = (): void => {
+      call.startedAt = this.#clock.monotonic();
+      if (this.#calls.delete(call)) this.#calls.add(call);
+    };
+    const result = currentScope.run(this, async () => work(onProgress));
     void result.finally(() => this.#calls.delete(call)).then(resolve, reject);
     // A hung connector must not block the rest of the stop.
     if (this.#isOver) reject(new Abandoned(`${name} was started after the task had stopped.`));

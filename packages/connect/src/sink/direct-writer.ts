@@ -82,17 +82,17 @@ class DirectWriter implements PartitionWriter {
     return Promise.resolve();
   }
 
-  async flush(): Promise<number> {
+  async flush(_force: boolean, onProgress?: (written: number) => void): Promise<number> {
     if (this.#records.length > 0) {
       await this.#inserts?.add(this.#records, this.#start?.generation ?? 0);
       await this.#storeHistory(this.#next);
-      await this.#writeRemaining();
+      await this.#writeRemaining(onProgress);
       this.#records = [];
     }
     return this.#next;
   }
 
-  async #writeRemaining(): Promise<void> {
+  async #writeRemaining(onProgress?: (written: number) => void): Promise<void> {
     let hasProgressed = false;
     while (this.#written < this.#records.length) {
       const part = this.#records.slice(this.#written, this.#written + this.#limit.records);
@@ -101,6 +101,7 @@ class DirectWriter implements PartitionWriter {
         this.#limit.onSuccess(part.length);
         this.#written += part.length;
         hasProgressed = true;
+        onProgress?.(this.#written);
       } catch (error) {
         if (!(error instanceof OverloadError)) throw error;
         this.#limit.onOverload(part.length);

@@ -19,7 +19,7 @@ import { RewindError, RetriableError } from '../connector.ts';
 import type { PartitionWriter, RejectRecord, SinkRecord } from './writer-api.ts';
 import type { DeadLetters, RejectedRecord } from './dead-letters.ts';
 import type { DestinationHistory } from './destination-history.ts';
-import { type RetryOptions, retry } from './retry.ts';
+import { createRetryLoop, type RetryOptions, retry } from './retry.ts';
 
 export interface PartitionPipelineOptions {
   readonly partition: OwnedPartition;
@@ -140,7 +140,7 @@ export class PartitionPipeline {
         throw error instanceof RetriableError ? new RewindError(error.message, { cause: error }) : error;
       }
       await this.#flushDeadLetters();
-      await this.#advanceDurable(await this.#retry(() => writer.flush(false)));
+      await this.#flush(writer);
       return firstFatal;
     });
     if (fatal !== undefined)
@@ -154,7 +154,7 @@ export class PartitionPipeline {
   async tick(): Promise<void> {
     const writer = this.#opened?.writer;
     if (this.#pending > 0 || writer === undefined || this.isClosed) return;
-    await this.#withWriter(async () => this.#advanceDurable(await this.#retry(() => writer.flush(false))));
+    await this.#withWriter(() => this.#flush(writer));
   }
 
   /**
@@ -181,6 +181,18 @@ export class PartitionPipeline {
       this.#opened = undefined;
       await writer?.discard();
     }).catch(() => {});
+  }
+
+  async #flush(writer: PartitionWriter): Promise<void> {
+    const loop = createRetryLoop(this.#retryOptions, this.#signal);
+    let maxWritten = 0;
+    const onProgress = (written: number): void => {
+      // Repeating the statements of a transaction that was rolled back is no progress.
+      if (written <= maxWritten) return;
+      maxWritten = written;
+      loop.reportProgress();
+    };
+    await this.#advanceDurable(await loop.retry(() => writer.flush(false, onProgress)));
   }
 
   async #advanceDurable(durable: number): Promise<void> {

@@ -30,21 +30,21 @@ const INITIAL_BACKOFF_MS = 100;
  * @throws the signal's reason when the signal is aborted
  */
 export function retry<T>(options: RetryOptions, signal: AbortSignal, attempt: () => Promise<T>): Promise<T> {
-  return createRetryLoop(options, signal, (error) => error instanceof RetriableError).retry(attempt);
+  return createRetryLoop(options, signal).retry(attempt);
 }
 
 /**
  * Returns the loop of one operation. It gives up with a ConnectorFailure after `maxRetries` retries, or when
- * errors.retry.timeout has passed since this call.
+ * errors.retry.timeout has passed. Both count from this call, or from the last `reportProgress()`.
  */
 export function createRetryLoop(
   options: RetryOptions,
   signal: AbortSignal,
-  retryIf: (error: unknown) => boolean,
+  retryIf = (error: unknown): boolean => error instanceof RetriableError,
 ): SupervisedLoop {
   const { clock, random, timeoutMs, maxBackoffMs, initialBackoff, maxRetries = Infinity } = options;
-  const deadlineMs = timeoutMs < 0 ? Infinity : clock.monotonic() + timeoutMs;
-  return new SupervisedLoop({
+  let startedAtMs = clock.monotonic();
+  const loop = new SupervisedLoop({
     clock,
     random,
     signal,
@@ -56,12 +56,16 @@ export function createRetryLoop(
     beforeRetry: (error, delayMs, failures) => {
       if (failures > maxRetries)
         throw toFailure(error, `The configured limit of ${maxRetries} retries was reached.`);
-      if (clock.monotonic() + delayMs > deadlineMs)
+      if (timeoutMs >= 0 && clock.monotonic() + delayMs > startedAtMs + timeoutMs)
         throw toFailure(error, `Retrying timed out after ${timeoutMs} ms (errors.retry.timeout).`);
       options.onFailure(error, delayMs);
     },
     onRecovered: options.onRecovery,
+    onAttempt: (): void => {
+      if (loop.failures === 0) startedAtMs = clock.monotonic();
+    },
   });
+  return loop;
 }
 
 function toFailure(cause: unknown, reason: string): ConnectorFailure {

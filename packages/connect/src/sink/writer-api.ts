@@ -153,9 +153,11 @@ export interface PartitionWriter {
    * second until all records are durable. After a RetriableError, flush() is called again, so throw that
    * error only if the buffered records are still intact. Otherwise throw RewindError.
    *
+   * @param onProgress call it between the requests of a long flush, with the number of buffered records that
+   *   are written so far. The task is then not `stalled`, and a new maximum renews the limits on retries.
    * @returns the offset before which the destination has every record
    */
-  flush(force: boolean): Promise<number>;
+  flush(force: boolean, onProgress?: (written: number) => void): Promise<number>;
   /** Drops the buffered records that have not been flushed. */
   discard(): Promise<void>;
 }

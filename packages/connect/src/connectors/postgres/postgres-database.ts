@@ -266,10 +266,14 @@ export async function writeInParts<Row>(
   rows: readonly Row[],
   limit: RequestLimit,
   write: (part: readonly Row[]) => Promise<void>,
+  onProgress?: (written: number) => void,
 ): Promise<void> {
   const size = Math.min(limit.records, rows.length);
   try {
-    for (let start = 0; start < rows.length; start += size) await write(rows.slice(start, start + size));
+    for (let start = 0; start < rows.length; start += size) {
+      if (start > 0) onProgress?.(start);
+      await write(rows.slice(start, start + size));
+    }
   } catch (error) {
     // The driver's own timeout has no code, so a broken connection counts too.
     const cause = error instanceof RetriableError ? error.cause : undefined;

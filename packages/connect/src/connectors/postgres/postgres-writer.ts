@@ -276,11 +276,11 @@ class PostgresWriter implements PartitionWriter {
     if (truncate !== undefined) await this.#options.checkTruncate?.(truncate.record);
   }
 
-  async flush(): Promise<number> {
+  async flush(_force: boolean, onProgress?: (written: number) => void): Promise<number> {
     if (this.#dirty) {
       const stored = { next: this.#next, history: this.#start?.history() };
       await this.#options.database
-        .use(async (query) => this.#commit(query, await this.#prepare(query), stored))
+        .use(async (query) => this.#commit(query, await this.#prepare(query), stored, onProgress))
         .catch(rethrowAsConnectorFailure);
       this.#offset.onCommitted(stored);
       this.#position = this.#next;
@@ -428,7 +428,12 @@ class PostgresWriter implements PartitionWriter {
     return { plans, rows, rejected };
   }
 
-  async #commit(query: Query, batch: Batch, stored: StoredOffset): Promise<void> {
+  async #commit(
+    query: Query,
+    batch: Batch,
+    stored: StoredOffset,
+    onProgress?: (written: number) => void,
+  ): Promise<void> {
     const inserts = undoesInserts(this.#options) ? await findInserts(query, batch) : [];
     if (inserts.length > 0) await this.#inserts.create(query);
     const writes = await this.#describeWrites(batch);
@@ -460,7 +465,7 @@ class PostgresWriter implements PartitionWriter {
           batch.rejected.set(pending, error);
         },
       );
-    await writeInParts(batch.rows, this.#limit, writeRows);
+    await writeInParts(batch.rows, this.#limit, writeRows, onProgress);
     await this.#checkConstraints(query, batch);
     // An operator has deleted the offset, so the journal can be from another log.
     if (undoesInserts(this.#options) && this.history === undefined) await this.#inserts.clear(query);

@@ -95,7 +95,9 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
     const writer = await open(sinkWriter);
     const records = [0, 1, 2, 3, 4].map((n) => sinkRecord(n, null, { n }));
     await assert.rejects(writeAndFlush(writer, records), RetriableError);
-    assert.equal(await writer.flush(false), 5);
+    const progress: number[] = [];
+    assert.equal(await writer.flush(false, (written) => progress.push(written)), 5);
+    assert.deepEqual(progress, [3]);
     assert.deepEqual((await rows('select n from slow')).flat(), [0, 1, 2, 3, 4]);
     await sinkWriter.close?.();
   });
