@@ -78,7 +78,6 @@ test('the tutorial leads from a clone to a secured deployment', async () => {
   // The previous process, or one that has not read the table yet, can still get a click.
   const expectJoin = () => service.waitFor(joined, () => user.run(click));
   await expectJoin();
-  user.patch('app.test.ts', next());
   assert.match(await user.run(runTest), /pass 1/);
   await user.run(`node "$CHECKOUT/node_modules/typescript/bin/tsc"`);
 
