@@ -29,6 +29,9 @@ x-broker-environment: &broker-environment
   KAFKA_DEFAULT_REPLICATION_FACTOR: 3
   # Serves the console at http://localhost:9080 without a login.
   MOLDAU_CONSOLE_ALLOW: anonymous
+  # Runs connectors without a login. A task can move to any broker, so all share one volume for its files.
+  MOLDAU_CONNECT: 'on'
+  MOLDAU_CONNECT_DIR: /var/lib/kafka/connect
   MOLDAU_SCHEMA_REGISTRY: 0.0.0.0:8081
 
 x-broker: &broker
@@ -59,6 +62,7 @@ services:
       - 127.0.0.1:8081:8081
     volumes:
       - broker-1:/var/lib/kafka/data
+      - connect:/var/lib/kafka/connect
 
   broker-2:
     <<: *broker
@@ -72,6 +76,7 @@ services:
       - 127.0.0.1:8082:8081
     volumes:
       - broker-2:/var/lib/kafka/data
+      - connect:/var/lib/kafka/connect
 
   broker-3:
     <<: *broker
@@ -85,6 +90,26 @@ services:
       - 127.0.0.1:8083:8081
     volumes:
       - broker-3:/var/lib/kafka/data
+      - connect:/var/lib/kafka/connect
+
+  # Applies the moldau.yaml of the current directory: docker compose -f .../cluster.yml run --rm apply
+  apply:
+    profiles: [apply]
+    image: ${MOLDAU_IMAGE:-moldau}
+    pull_policy: never
+    entrypoint: [moldau, apply, --no-env-dir]
+    command: [--wait=2m]
+    depends_on: [broker-1, broker-2, broker-3]
+    environment:
+      MOLDAU_BROKERS: broker-1:19092
+      MOLDAU_SCHEMA_REGISTRY_URL: http://broker-1:9080/schema-registry
+    working_dir: /project
+    volumes:
+      - ${PWD:-.}:/project:ro
+    healthcheck: { disable: true }
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: [no-new-privileges:true]
 
   postgres:
     image: postgres:17
@@ -131,6 +156,7 @@ volumes:
   broker-1:
   broker-2:
   broker-3:
+  connect:
   postgres:
   object-store:
   prometheus:

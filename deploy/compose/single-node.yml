@@ -21,6 +21,8 @@ services:
       KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
       # Serves the console at http://localhost:9080 without a login.
       MOLDAU_CONSOLE_ALLOW: anonymous
+      # Runs connectors without a login. Their files are in the data volume, under connect/.
+      MOLDAU_CONNECT: 'on'
       MOLDAU_SCHEMA_REGISTRY: 0.0.0.0:8081
     # The listeners have no authentication, so they are published on the loopback address only.
     ports:
@@ -34,6 +36,25 @@ services:
     security_opt: [no-new-privileges:true]
     restart: unless-stopped
     stop_grace_period: 25s
+
+  # Applies the moldau.yaml of the current directory: docker compose -f .../single-node.yml run --rm apply
+  apply:
+    profiles: [apply]
+    image: ${MOLDAU_IMAGE:-moldau}
+    pull_policy: never
+    entrypoint: [moldau, apply, --no-env-dir]
+    command: [--wait=2m]
+    depends_on: [kafka]
+    environment:
+      MOLDAU_BROKERS: kafka:19092
+      MOLDAU_SCHEMA_REGISTRY_URL: http://kafka:9080/schema-registry
+    working_dir: /project
+    volumes:
+      - ${PWD:-.}:/project:ro
+    healthcheck: { disable: true }
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: [no-new-privileges:true]
 
 volumes:
   data:

@@ -49,7 +49,7 @@ RUN set -eu; \
         ln -s /opt/moldau/libexec/kafka-tool.sh "$path"; \
       done; \
     done; \
-    mkdir -p /var/lib/kafka/data /bitnami/kafka/data /tmp/kraft-combined-logs /tmp/kafka-logs; \
+    mkdir -p /var/lib/kafka/data /var/lib/kafka/connect /bitnami/kafka/data /tmp/kraft-combined-logs /tmp/kafka-logs; \
     chown -R 1000:0 /var/lib/kafka /bitnami /tmp/kraft-combined-logs /tmp/kafka-logs; \
     chmod -R g=u /var/lib/kafka /bitnami /tmp/kraft-combined-logs /tmp/kafka-logs; \
     echo 'appuser:x:1000:1000::/var/lib/kafka:/bin/sh' >>/etc/passwd; \
@@ -70,7 +70,7 @@ ENV PATH=/opt/moldau/bin:/opt/kafka/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin
 USER 1000:1000
 WORKDIR /var/lib/kafka
 VOLUME /var/lib/kafka/data
-# Port 9080 also serves the schema registry, under /schema-registry.
+# Port 9080 also serves the schema registry, under /schema-registry, and Connect's API, under /connect.
 EXPOSE 9092 9080
 HEALTHCHECK --interval=10s --timeout=10s --start-period=60s CMD ["moldau", "health", "--ready"]
 ENTRYPOINT ["/opt/moldau/libexec/entrypoint.sh"]

@@ -693,6 +693,18 @@ tests:
             value: 1
       - { eval_time: 16m, expr: *firing, exp_samples: [] }
 
+  - name: the built-in worker keeps crashing
+    interval: 1m
+    input_series:
+      - series: 'moldau_health_problem{job="moldau",instance="a",check="connect"}'
+        values: 0 1x14
+    promql_expr_test:
+      - eval_time: 11m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauConnectorStalled",severity="warning",job="moldau",connector="*"}'
+            value: 1
+
   - name: one source retains WAL for long, and one after a large transaction
     interval: 1m
     input_series:

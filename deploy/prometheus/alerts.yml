@@ -455,7 +455,12 @@ groups:
           runbook_url: docs/operations/runbook.md#moldauconnectorfailed
 
       - alert: MoldauConnectorStalled
-        expr: count by (namespace, job, connector) (moldau_connect_task_stalled == 1)
+        # A built-in worker that keeps crashing reports no tasks, so its broker reports the connector "*".
+        expr: |
+          count by (namespace, job, connector) (
+            moldau_connect_task_stalled == 1
+            or label_replace(moldau_health_problem{check="connect"} == 1, "connector", "*", "", "")
+          )
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -74,6 +74,31 @@ schemaRegistry:
   # Serves the schema registry on ports.schemaRegistry, with the TLS and the users of the brokers.
   enabled: true
 
+connect:
+  # Runs connectors in the brokers' pods. They may use a third of the memory limit.
+  enabled: true
+  # Also runs them without SASL, so that every client that can reach a broker can create one.
+  allowAnonymous: false
+  # A PersistentVolumeClaim for the connectors' files. In a cluster, it must be ReadWriteMany. Default: the
+  # volume of the local engine. A cluster has no default, and rejects connectors that use local files.
+  existingClaim: ''
+
+project:
+  # The text of a project file. If it is set, a Job applies it after each installation and upgrade:
+  #   --set-file project.file=moldau.yaml
+  file: ''
+  # The texts of the files that it names, by relative path:
+  #   --set-file 'project.files.schemas/click\.avsc=schemas/click.avsc'
+  files: {}
+  # A Secret whose keys are the variables for ${env:NAME}.
+  secret: ''
+  # With TLS: the key of the CA certificate in tls.secret, or '' for a public CA.
+  caKey: ca.crt
+  # How long the Job waits for the brokers.
+  wait: 4m
+  # Confirms changes that delete data or break an application, but only in this revision of the release.
+  confirmRevision: 0
+
 tls:
   # A Secret with tls.crt and tls.key. If it is set, all listeners use TLS, including HTTP.
   secret: ''

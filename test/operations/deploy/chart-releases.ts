@@ -29,6 +29,19 @@ interface StatefulSet {
 const NODES: Readonly<Record<string, string>> = { a1: 'a', a2: 'a', a3: 'a', a4: 'a', b1: 'b', c1: 'c' };
 const RETRY = { timeoutMs: TIMEOUT_MS, intervalMs: 250 };
 const PASSWORD = 'a "quoted" $(password)';
+const PROJECT = {
+  file: `name: shop
+topics: { clicks: { partitions: 1 } }
+schemas: { clicks-value: ./schemas/click.avsc }
+connectors:
+  hook: { connector.class: webhook, topics: clicks, http.url: "\${env:HOOK_URL}" }
+services:
+  api: { produces: [clicks], password: "\${env:API_PASSWORD}" }
+`,
+  files: { 'schemas/click.avsc': '"string"' },
+  secret: 'project',
+};
+const PROJECT_SECRET = { HOOK_URL: 'http://hook.invalid/', API_PASSWORD: 'correct-horse-battery' };
 const MONITORING = 'monitoring.coreos.com';
 
 /** Creates the nodes, a volume, and schemaless stand-ins for the Prometheus Operator's resource types. */
@@ -83,7 +96,11 @@ class Release {
     // The pods share the machine's network, so each binds only to its own address.
     const common = { image: { repository: 'moldau' }, bindAddress: '$(POD_IP)', shutdownDelaySeconds: 1 };
     const args = ['upgrade', '--install', 'moldau', CHART, '-n', this.#namespace, '--values=-', ...flags];
-    const notes = await this.#fixture.plane.helm(args, JSON.stringify({ ...common, ...values }));
+    const notes = await this.#fixture.plane
+      .helm(args, JSON.stringify({ ...common, ...values }))
+      .catch((error: unknown) => {
+        throw this.#fixture.kubelet.failure ?? error;
+      });
     await this.waitForRollout();
     return notes;
   }
@@ -106,7 +123,18 @@ class Release {
   }
 
   pods(): Promise<Pod[]> {
-    return this.#fixture.plane.list<Pod>(`${this.api}/pods`);
+    return this.#fixture.plane.list<Pod>(`${this.api}/pods?labelSelector=!job-name`);
+  }
+
+  /** Waits until exactly one broker reports the task of the project's connector as running. */
+  async waitForConnector(scheme: string, port: number): Promise<void> {
+    const options = { rejectUnauthorized: false, auth: `admin:${PASSWORD}` };
+    await eventually(async () => {
+      const urls = (await this.pods()).map(({ status }) => `${scheme}://${status.podIP}:${port}/metrics`);
+      const scrapes = await Promise.all(urls.map((url) => send(url, options)));
+      const running = /^kafka_connect_connector_status\{connector="hook".*"running"/m;
+      assert.equal(scrapes.filter(({ body }) => running.test(body)).length, 1);
+    }, RETRY);
   }
 
   /** Runs a client that can resolve the cluster's DNS names. */
@@ -134,18 +162,20 @@ async function choosePorts(): Promise<Record<'internal' | 'external' | 'http' | 
 const bootstrapServers = (notes: string): string => /bootstrap\.servers=(\S+)/.exec(notes)![1]!;
 
 export async function checkLocalEngine(fixture: Fixture): Promise<void> {
-  const release = await Release.create(fixture, 'local');
+  const release = await Release.create(fixture, 'local', { project: PROJECT_SECRET });
   const ports = await choosePorts();
-  const notes = await release.deploy({ ports });
+  const connect = { allowAnonymous: true };
+  const notes = await release.deploy({ ports, connect, project: PROJECT });
   const bootstrap = bootstrapServers(notes);
   const subjects = `${/schema\.registry\.url=(\S+)/.exec(notes)![1]}/subjects`;
-  assert.equal(await release.client(['curl', '-fsS', '--noproxy', '*', subjects]), '[]');
+  assert.equal(await release.client(['curl', '-fsS', '--noproxy', '*', subjects]), '["clicks-value"]');
   const kcat = ['kcat', '-b', bootstrap];
   await release.client([...kcat, '-P', '-t', 'orders'], 'one\ntwo\n');
 
   // A change of only the config file must restart the broker.
   const config = { 'log.retention.ms': 1_209_600_000 };
-  await release.deploy({ ports, config });
+  await release.deploy({ ports, config, connect, project: PROJECT });
+  await release.waitForConnector('http', ports.http);
   const describe = ['/opt/moldau/bin/moldau', 'configs', 'get', 'broker', '0', '-b', bootstrap, '-o', 'json'];
   assert.match(await release.client(describe), /1209600000/);
 
@@ -170,6 +200,7 @@ export async function checkClusterEngine(fixture: Fixture, services: Services): 
     s3: keys,
     admin: { username: 'admin', password: PASSWORD },
     tls,
+    project: PROJECT_SECRET,
   });
   const ports = await choosePorts();
   const host = 'kafka-{id}.example.test';
@@ -189,7 +220,7 @@ export async function checkClusterEngine(fixture: Fixture, services: Services): 
     external: { type: 'LoadBalancer', host, annotations: { [DNS_ANNOTATION]: host } },
     monitoring: { serviceMonitor: { enabled: true, credentialsSecret: 'admin' } },
   };
-  const bootstrap = bootstrapServers(await release.deploy(values));
+  const bootstrap = bootstrapServers(await release.deploy({ ...values, project: PROJECT }));
 
   const [ca, passwordFile] = [join(directory, 'tls.crt'), join(directory, 'password')];
   writeFileSync(passwordFile, PASSWORD);
@@ -235,6 +266,7 @@ export async function checkClusterEngine(fixture: Fixture, services: Services): 
   const upgraded = await podUids();
   assert.ok(upgraded.every((uid) => !installed.includes(uid)));
   await checkBrokers();
+  await release.waitForConnector('https', ports.http);
   await checkMonitoring(plane, release, tls['ca.crt']!);
 
   await release.deploy({ ...values, cluster: { ...cluster, replicas: 2 } });

@@ -28,6 +28,8 @@ const REJECTED: readonly (readonly [string, string])[] = [
   ['config.node\\.id=1', '/config/node.id'],
   ['config.ssl\\.key\\.password=secret', '/config/ssl.key.password'],
   ['sasl.adminSecret.name=a,monitoring.serviceMonitor.enabled=true', '/credentialsSecret'],
+  ['project.file=moldau.yaml', '--set-file'],
+  ['project.file=connectors:', 'connect.allowAnonymous'],
   ['ports.http=9092', 'must differ'],
   ['monitoring.rules=alerts.yml', '--set-file'],
 ];
@@ -44,6 +46,12 @@ export async function checkChartValues(): Promise<void> {
     // The message starts with the command line, which contains the values.
     assert.ok(output.split('Error:')[1]?.includes(text), `${values} gave: ${output.slice(0, 1000)}`);
   }
+
+  for (const revision of [1, 2]) {
+    const job = await helm('template', `project.file=topics:,project.confirmRevision=${revision}`);
+    assert.equal(job.includes('--yes'), revision === 1);
+  }
+  assert.match(await helm('template', 'connect.existingClaim=c'), /--connect-dir.*claimName: "c"/s);
 
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string };
   const rendered = await helm('template', CLUSTER, '--kube-version=1.35.0');

@@ -13,6 +13,7 @@ import { condaProgram, TIMEOUT_MS } from './programs.ts';
 
 const CONTROLLERS = [
   'statefulset',
+  'job',
   'disruption',
   'serviceaccount',
   'root-ca-cert-publisher',

@@ -10,13 +10,15 @@
 // - A pod's address depends only on its name, so the hosts file only grows.
 import assert from 'node:assert/strict';
 import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { CLEAN_EXIT, ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
 import { type ControlPlane, send } from './control-plane.ts';
 import { childPid, type Mount, sandboxed, TIMEOUT_MS } from './programs.ts';
 
 type Strings = Readonly<Record<string, string>>;
+
+type Items = readonly { key: string; path: string }[];
 
 interface Probe {
   readonly httpGet: { readonly path: string; readonly port: string; readonly scheme: string };
@@ -25,6 +27,7 @@ interface Probe {
 interface Container {
   readonly command: readonly string[];
   readonly args?: readonly string[];
+  readonly envFrom?: readonly { secretRef: { name: string } }[];
   readonly env: readonly {
     readonly name: string;
     readonly value?: string;
@@ -40,8 +43,8 @@ interface Container {
 
 interface Volume {
   readonly name: string;
-  readonly configMap?: { name: string };
-  readonly secret?: { secretName: string; items?: { key: string; path: string }[] };
+  readonly configMap?: { name: string; items?: Items };
+  readonly secret?: { secretName: string; items?: Items };
   readonly persistentVolumeClaim?: { claimName: string };
   readonly serviceAccountToken?: { path: string };
   readonly projected?: { sources: Volume[] };
@@ -57,6 +60,7 @@ export interface Pod {
   };
   readonly spec: {
     readonly nodeName?: string;
+    readonly restartPolicy: string;
     readonly hostname: string;
     readonly subdomain: string;
     readonly serviceAccountName: string;
@@ -136,6 +140,12 @@ export class Kubelet {
       assert.equal(await init.exited, CLEAN_EXIT, init.log);
     }
     const [container] = pod.spec.containers;
+    if (pod.spec.restartPolicy === 'Never') {
+      const job = await this.#startContainer(pod, container, podIP);
+      const phase = (await job.exited) === CLEAN_EXIT ? 'Succeeded' : 'Failed';
+      await this.#plane.call('PATCH', `${path}/status`, { status: { phase } });
+      return assert.equal(phase, 'Succeeded', job.log);
+    }
     const broker = await this.#startContainer(pod, container, podIP);
     const probe = async ({ httpGet }: Probe): Promise<boolean> => {
       assert.equal(broker.exit, undefined, `${name} ${broker.exit}: ${broker.log}`);
@@ -187,8 +197,10 @@ export class Kubelet {
       const claim = volume.persistentVolumeClaim?.claimName;
       const source = join(this.#directory, 'volumes', claim ?? `${pod.metadata.uid}-${name}`);
       mkdirSync(source, { recursive: true });
-      for (const [file, content] of Object.entries(await this.#volumeFiles(pod, volume)))
+      for (const [file, content] of Object.entries(await this.#volumeFiles(pod, volume))) {
+        mkdirSync(dirname(join(source, file)), { recursive: true });
         writeFileSync(join(source, file), content);
+      }
       mounts.push({ source, path: mountPath, readOnly });
     }
     const { name } = pod.metadata;
@@ -209,6 +221,8 @@ export class Kubelet {
       KUBERNETES_SERVICE_HOST: '127.0.0.1',
       KUBERNETES_SERVICE_PORT: String(this.#plane.port),
     };
+    for (const { secretRef } of container.envFrom ?? [])
+      Object.assign(env, await this.#readSecret(pod, secretRef.name));
     for (const { name, value, valueFrom: { fieldRef, secretKeyRef } = {} } of container.env) {
       const field = fieldRef?.fieldPath ?? '';
       const label = /^metadata\.labels\['(.+)'\]$/.exec(field)?.[1];
@@ -224,14 +238,9 @@ export class Kubelet {
     const { configMap, secret, serviceAccountToken, projected } = volume;
     if (configMap) {
       const path = resourcePath(pod, 'configmaps', configMap.name);
-      return (await this.#plane.call<{ data: Strings }>('GET', path)).data;
+      return selectItems((await this.#plane.call<{ data: Strings }>('GET', path)).data, configMap.items);
     }
-    if (secret) {
-      const data = await this.#readSecret(pod, secret.secretName);
-      return secret.items
-        ? Object.fromEntries(secret.items.map(({ key, path }) => [path, data[key]!]))
-        : data;
-    }
+    if (secret) return selectItems(await this.#readSecret(pod, secret.secretName), secret.items);
     if (serviceAccountToken) {
       const path = `${resourcePath(pod, 'serviceaccounts', pod.spec.serviceAccountName)}/token`;
       const { status } = await this.#plane.call<{ status: { token: string } }>('POST', path, { spec: {} });
@@ -245,6 +254,10 @@ export class Kubelet {
     const { data } = await this.#plane.call<{ data: Strings }>('GET', resourcePath(pod, 'secrets', name));
     return Object.fromEntries(Object.entries(data).map(([key, value]) => [key, atob(value)]));
   }
+}
+
+function selectItems(data: Strings, items: Items | undefined): Strings {
+  return items ? Object.fromEntries(items.map(({ key, path }) => [path, data[key]!])) : data;
 }
 
 function resourcePath({ metadata }: Pod, ...parts: string[]): string {

@@ -4,24 +4,31 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CLEAN_EXIT, freePort, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { CLEAN_EXIT, eventually, freePort, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
-import { childPid, sandboxed, TIMEOUT_MS } from './programs.ts';
+import { childPid, type Mount, sandboxed, TIMEOUT_MS } from './programs.ts';
 
 const UNIT = readFileSync(join(root, 'deploy', 'systemd', 'moldau.service'), 'utf8');
+const APPLY_UNIT = readFileSync(join(root, 'deploy', 'systemd', 'moldau-apply.service'), 'utf8');
+const PROJECT = `name: shop
+connectors: { copy: { connector.class: lines, topics: orders, file: orders.txt, value.converter: string } }
+services: { api: { produces: [orders] } }
+`;
 /** The highest acceptable result of `systemd-analyze security`, from 0 to 100. */
 const MAX_EXPOSURE = 15;
 
-const directive = (name: string): string[] =>
-  [...UNIT.matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map((match) => match[1]!);
+const directive = (name: string, unit = UNIT): string[] =>
+  [...unit.matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map((match) => match[1]!);
 
 export async function checkSystemdUnit(directory: string, release: string): Promise<void> {
   const unit = join(directory, 'moldau.service');
+  const applyUnit = join(directory, 'moldau-apply.service');
   // The verification fails if the program does not exist.
   writeFileSync(unit, UNIT.replace('ExecStart=/opt/moldau', `ExecStart=${release}`));
+  writeFileSync(applyUnit, APPLY_UNIT.replace('ExecStart=/opt/moldau', `ExecStart=${release}`));
   // An unknown directive causes only a warning, so the output must be empty too.
-  assert.equal(await runCommand('sh', ['-c', 'systemd-analyze verify "$0" 2>&1', unit]), '');
+  assert.equal(await runCommand('sh', ['-c', 'systemd-analyze verify "$0" "$1" 2>&1', unit, applyUnit]), '');
   await runCommand('systemd-analyze', ['security', '--offline=true', `--threshold=${MAX_EXPOSURE}`, unit]);
 
   const trace = await traceBroker(directory, release);
@@ -34,7 +41,7 @@ export async function checkSystemdUnit(directory: string, release: string): Prom
   assert.deepEqual([...families.difference(allowedFamilies)], [], 'socket families that the unit denies');
 }
 
-/** Runs the unit's command with --secure, uses Kafka and the console, and returns the trace. */
+/** Runs the unit's command with --secure, uses Kafka, the console and a connector, and returns the trace. */
 async function traceBroker(directory: string, release: string): Promise<string> {
   const state = join(directory, 'state');
   mkdirSync(state);
@@ -69,12 +76,38 @@ async function traceBroker(directory: string, release: string): Promise<string> 
       runCommand('curl', [...curl, `https://localhost:${httpPort}${path}`], { deadlineMs: TIMEOUT_MS });
     assert.match(await get('/'), /\/assets\/main-/);
     assert.match(await get('/api/v1/topics'), /"orders"/);
+    await runApplyUnit(directory, mounts, httpPort);
+    await eventually(
+      async () => assert.match(readFileSync(join(state, 'connect/orders.txt'), 'utf8'), /one/),
+      { timeoutMs: TIMEOUT_MS },
+    );
     process.kill(await childPid(await childPid(broker.child.pid)), 'SIGTERM');
     assert.equal(await broker.exited, CLEAN_EXIT, broker.log);
   } finally {
     await broker.kill();
   }
   return readFileSync(join(state, 'trace'), 'utf8');
+}
+
+async function runApplyUnit(
+  directory: string,
+  brokerMounts: readonly Mount[],
+  httpPort: number,
+): Promise<void> {
+  const [file, services] = [join(directory, 'moldau.yaml'), join(directory, 'services')];
+  const value = (name: string): string => directive(name, APPLY_UNIT)[0]!;
+  writeFileSync(file, PROJECT);
+  mkdirSync(services);
+  const mounts = [
+    ...brokerMounts.map((mount) => ({ ...mount, readOnly: true })),
+    { source: file, path: value('ConditionPathExists'), readOnly: true },
+    { source: services, path: `/var/lib/${value('StateDirectory')}`, readOnly: false },
+  ];
+  const variables = [value('Environment'), `MOLDAU_HTTP=localhost:${httpPort}`];
+  const script = `${value('ExecStartPre')} && ${value('ExecStart')}`;
+  const [program, ...args] = sandboxed(['env', ...variables, 'sh', '-c', script], mounts);
+  await runCommand(program!, args, { deadlineMs: TIMEOUT_MS });
+  assert.match(readFileSync(join(services, 'api.env'), 'utf8'), /MOLDAU_SASL_PASSWORD/);
 }
 
 /** Evaluates the unit's SystemCallFilter lines with the groups that the installed systemd defines. */

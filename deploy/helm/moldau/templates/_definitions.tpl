@@ -110,6 +110,13 @@ INTERNAL://$(POD_NAME).{{ include "moldau.name" . }}-brokers.{{ include "moldau.
 {{- if ne (values .Values.ports | toStrings | uniq | len) (len .Values.ports) -}}
 {{- fail "The values in ports must differ." -}}
 {{- end -}}
+{{- if and .Values.project.file (not (contains ":" .Values.project.file)) -}}
+{{- fail "project.file must be the text of the file. Pass it with --set-file." -}}
+{{- end -}}
+{{- $hasConnectors := regexMatch "(?m)^connectors:" .Values.project.file -}}
+{{- if and $hasConnectors .Values.connect.enabled (not (or .Values.sasl.adminSecret.name .Values.connect.allowAnonymous)) -}}
+{{- fail "project.file has connectors, which need sasl.adminSecret.name or connect.allowAnonymous." -}}
+{{- end -}}
 {{- $name := include "moldau.name" . -}}
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) -}}
 {{- fail (printf "%s is not a valid Service name. Set fullnameOverride." $name) -}}

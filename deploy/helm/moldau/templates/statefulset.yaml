@@ -98,9 +98,17 @@ spec:
             - --http={{ $host }}:{{ .Values.ports.http }}
             {{- if .Values.schemaRegistry.enabled }}
             - --schema-registry={{ $host }}:{{ .Values.ports.schemaRegistry }}
-            - --http-allow-host={{ $name }}.{{ include "moldau.domain" . }}
             {{- else }}
             - --schema-registry=off
+            {{- end }}
+            - --http-allow-host={{ $name }}.{{ include "moldau.domain" . }}
+            {{- if not .Values.connect.enabled }}
+            - --connect=off
+            {{- else if .Values.connect.allowAnonymous }}
+            - --connect=on
+            {{- end }}
+            {{- if .Values.connect.existingClaim }}
+            - --connect-dir=/var/lib/moldau-connect
             {{- end }}
             - --log-level={{ .Values.logLevel }}
             {{- if $isCluster }}
@@ -176,6 +184,9 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /var/lib/moldau }
             - { name: tmp, mountPath: /tmp }
+            {{- if .Values.connect.existingClaim }}
+            - { name: connect, mountPath: /var/lib/moldau-connect }
+            {{- end }}
             - name: {{ eq $zoneSource "node" | ternary "zoned-config" "config" }}
               mountPath: /etc/moldau/config
               readOnly: true
@@ -191,8 +202,12 @@ spec:
           configMap: { name: {{ $name }} }
         - name: tmp
           emptyDir: {}
+        {{- with .Values.connect.existingClaim }}
+        - name: connect
+          persistentVolumeClaim: { claimName: {{ quote . }} }
+        {{- end }}
         {{- if $isCluster }}
-        # The directory holds only the identity of the process, and node.id restores the broker id.
+        # It holds only staged files and the identity of the process, and node.id restores the broker id.
         - name: data
           emptyDir: {}
         {{- else if .Values.local.existingClaim }}

@@ -1,5 +1,8 @@
-// Connectors, on a Moldau worker with a console of its own.
+// Connectors, on the built-in worker, and on a separate worker with a console of its own.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { Kafka } from '@moldau/client';
 import {
@@ -151,13 +154,41 @@ async function walkConnector(tab: ConsoleTab, kafka: Kafka, checkKorean: () => P
   await page.getByText('No connectors').waitFor();
 }
 
+async function walkBuiltInWorker(tab: ConsoleTab, kafka: Kafka): Promise<void> {
+  const { page } = tab;
+  let deliveries = 0;
+  await using server = createServer((request, response) => {
+    if (request.method === 'POST') deliveries += 1;
+    request.resume().on('end', () => response.setHeader('connection', 'close').end());
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  await kafka.admin.topics.create('walk-hooks');
+  await kafka.producer().send('walk-hooks', { value: '{}' });
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const config = { 'connector.class': 'webhook', topics: 'walk-hooks', 'http.url': url };
+  await page.getByText('No connectors').waitFor();
+  await page.getByRole('button', { name: 'Create connector' }).click();
+  await page.getByLabel('Paste a config').fill(JSON.stringify({ name: 'hook', config }));
+  await page.getByRole('textbox', { name: 'http.url' }).waitFor();
+  await tab.submitDialog();
+  await page.locator('h1 + *').getByText('Running', { exact: true }).waitFor();
+  await eventually(async () => assert.ok(deliveries > 0), { timeoutMs: 40_000 });
+  await page.getByRole('button', { name: 'Delete' }).click();
+  await tab.submitDialog('hook');
+  await page.getByText('No connectors').waitFor();
+  await eventually(() => kafka.admin.groups.delete('connect-hook'), { timeoutMs: 40_000 });
+  await kafka.admin.topics.delete('walk-hooks');
+}
+
 export default {
   screens: {},
   async run(context) {
     const { kafka, brokers } = context;
     await context.tab.page.goto('/connectors');
-    await context.tab.page.getByText('No Connect worker is configured').waitFor();
-    await context.tab.check('no-worker');
+    if (context.target === 'kafka') {
+      await context.tab.page.getByText('No Connect worker is configured').waitFor();
+      await context.tab.check('no-worker');
+    } else await walkBuiltInWorker(context.tab, kafka);
 
     await using stack = new AsyncDisposableStack();
     const topics = { configs: 'walk-configs', offsets: 'walk-offsets', states: 'walk-status' };

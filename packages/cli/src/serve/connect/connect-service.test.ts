@@ -1,6 +1,7 @@
 // Tier: nightly, because it starts brokers and workers as processes.
 // Tests the built-in Connect worker of `moldau serve`.
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import { type IncomingMessage, request as httpRequest } from 'node:http';
@@ -8,12 +9,14 @@ import { request as httpsRequest, type RequestOptions } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
+import { promisify } from 'node:util';
 import { connect } from '@moldau/client';
 import { startConnectWorker } from '@moldau/connect';
 import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import { CLEAN_EXIT, waitUntil } from '@moldau/runtime/test-support';
 import { createTempDirectory, ServeProcess } from '../../../test-support/serve-process.ts';
 
+const MAIN = join(import.meta.dirname, '../../main.ts');
 const LINES = { 'connector.class': 'lines', topics: 'clicks', file: 'clicks.txt' };
 const LINES_PATH = '/connect/connectors/copy/config';
 
@@ -168,4 +171,26 @@ test('ignores the connectors of separate workers, and the requests of other site
 test('is off on an unsecured broker that other machines can reach', async (t) => {
   const { call } = await serve(t, ['--listen', '0.0.0.0:0']);
   assert.match(await call(LINES_PATH, LINES), /^403.*--connect on/);
+});
+
+test('moves the connectors to a standby only when it takes over', async (t) => {
+  const [primary, standby] = await Promise.all([serve(t), serve(t)]);
+  const mirror = (...args: string[]) =>
+    promisify(execFile)(process.execPath, [MAIN, 'mirror', ...args, '-b', standby.brokers[0]!]);
+  await using kafka = primary.connectAdmin();
+  await kafka.admin.topics.create('clicks');
+  await kafka.producer().send('clicks', { value: '1' });
+  assert.match(await primary.call(LINES_PATH, LINES), /^201/);
+  await primary.waitFor(() => primary.read('connect/clicks.txt'), /1/);
+  await mirror('create', 'standby', '--standby', '--from', primary.brokers[0]!);
+  await standby.waitFor(() => standby.call('/connect/connectors'), /^503.*standby/);
+  assert.deepEqual(standby.pids(), []);
+
+  await mirror('switch', 'standby');
+  await using moved = standby.connectAdmin();
+  await moved.producer().send('clicks', { value: '2' });
+  await standby.waitFor(() => standby.read('connect/clicks.txt'), /2/);
+  assert.match(await primary.call('/connect/connectors'), /^503.*standby/);
+  assert.throws(() => process.kill(primary.pids()[0]!, 0));
+  assert.equal(primary.read('connect/clicks.txt'), '1');
 });
