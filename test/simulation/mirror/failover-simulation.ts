@@ -41,6 +41,8 @@ class FailoverSystem {
   readonly #bank: Bank;
   /** When each schedule was acknowledged. Its value is its index. */
   readonly #scheduledAtMs: number[] = [];
+  /** The number of the workload's results that each standby is known to have copied. */
+  readonly #copiedResults = new Map<Side, number>();
 
   constructor(world: World, swarm: Swarm, journal: Journal) {
     this.#world = world;
@@ -52,8 +54,11 @@ class FailoverSystem {
 
   async run(): Promise<void> {
     const world = this.#world;
-    // Unlike that of the other simulations, this workload never pauses.
-    world.busyLoopDetector = new BusyLoopDetector(() => this.#bank.commitCount + this.#scheduledAtMs.length);
+    // Unlike that of the other simulations, this workload never pauses. Each standby also copies all earlier
+    // results, which takes one fetch per batch with small limits.
+    world.busyLoopDetector = new BusyLoopDetector(() =>
+      this.#copiedResults.values().reduce((sum, copied) => sum + copied, this.#resultCount),
+    );
     for (const topic of ['orders', 'invoices'])
       await this.#primary.kafka.admin.topics.create({ topic, partitions: PARTITIONS.length });
     await this.#bank.start(HOUR);
@@ -72,6 +77,10 @@ class FailoverSystem {
       await this.#checkInvoices(standby, atMs);
       standby.brokers.crash(0);
     }
+  }
+
+  get #resultCount(): number {
+    return this.#bank.commitCount + this.#scheduledAtMs.length;
   }
 
   async #sendSchedules(): Promise<void> {
@@ -104,12 +113,14 @@ class FailoverSystem {
   async #awaitNewPoint(standby: Side): Promise<void> {
     const { clock } = this.#world;
     const sinceMs = clock.now();
+    const results = this.#resultCount;
     for (;;) {
       const status = await standby.status();
-      if ((findPointTime(status.notices) ?? 0) >= sinceMs) return;
+      if ((findPointTime(status.notices) ?? 0) >= sinceMs) break;
       assert(clock.now() < sinceMs + MINUTE, `the point does not advance: ${JSON.stringify(status)}`);
       await this.#world.sleep(SECOND / 2);
     }
+    this.#copiedResults.set(standby, results);
   }
 
   async #restart(side: Side, maxDownMs: number): Promise<void> {
