@@ -89,6 +89,12 @@ export class PartitionPipeline {
     return this.#signal.aborted;
   }
 
+  /** True if the pipeline is usable, and every record that it has received is durable. */
+  get isIdle(): boolean {
+    const isUsable = this.#failure === undefined && !this.isClosed;
+    return isUsable && this.#pending === 0 && this.bufferedPosition === undefined;
+  }
+
   /** The durable offset, with the history of its log. */
   get position(): LogPosition {
     return { ...this.#read, offset: this.durable };

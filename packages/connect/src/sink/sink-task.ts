@@ -182,8 +182,10 @@ export class SinkTask {
 
   /** Number of records that are not durable in the destination yet, as of the last fetch. */
   get lag(): number {
-    return this.#consumer.lag.reduce((sum, { topic, partition, endOffset }) => {
+    return this.#consumer.lag.reduce((sum, { topic, partition, endOffset, lag }) => {
       const pipeline = this.#pipelines.get(partitionKey({ topic, partition }));
+      // A pipeline does not receive a fetch that has only transaction markers and aborted records.
+      if (pipeline?.isIdle === true) return sum + lag;
       return sum + Math.max(0, endOffset - (pipeline?.durable ?? endOffset));
     }, 0);
   }
