@@ -17,7 +17,7 @@ import {
 import { BaseService, mostSevereStatus } from '@moldau/client/service';
 import { Histogram, type MetricFamily } from '@moldau/metrics';
 import { invariant, Mutex, sleep } from '@moldau/primitives';
-import { findScheduleTargetError } from '@moldau/protocol/records/schedule';
+import { findScheduleTargetError, scheduleTopicOf } from '@moldau/protocol/records/schedule';
 import type { Clock } from '@moldau/runtime';
 import { ScheduleTask } from './delivery/schedule-task.ts';
 import { schedulerMetrics } from './scheduler-metrics.ts';
@@ -50,7 +50,11 @@ export class Scheduler extends BaseService<CloseOptions> {
   readonly #cronEvaluations = new Mutex();
   /** The memory that all tasks have reported. */
   #usedBytes = 0;
-  #refresh = { atMs: -Infinity, done: Promise.resolve() };
+  /** The metadata refreshes since `#refreshedAtMs`, by target. */
+  readonly #refreshes = new Map<string, Promise<void>>();
+  /** The targets that have needed metadata since `#refreshedAtMs`. They share the next request. */
+  readonly #activeTargets = new Set<string>();
+  #refreshedAtMs = -Infinity;
 
   constructor(options: SchedulerOptions) {
     super();
@@ -102,16 +106,25 @@ export class Scheduler extends BaseService<CloseOptions> {
   }
 
   /** A record's partition depends on the current partition count. */
-  #refreshMetadata(): Promise<void> {
+  #refreshMetadata(target: string): Promise<void> {
     const { cluster } = this.kafka;
     const now = cluster.clock.monotonic();
-    if (now - this.#refresh.atMs >= METADATA_MAX_AGE_MS) {
+    let targets = [target];
+    if (now - this.#refreshedAtMs >= METADATA_MAX_AGE_MS) {
+      targets = [...this.#activeTargets.add(target)];
+      this.#activeTargets.clear();
+      this.#refreshes.clear();
+      this.#refreshedAtMs = now;
+    }
+    this.#activeTargets.add(target);
+    if (!this.#refreshes.has(target)) {
       const ended = new AbortController();
       const end = (): void => ended.abort();
-      cluster.refreshMetadata().then(end, end);
-      this.#refresh = { atMs: now, done: sleep(cluster.clock, METADATA_WAIT_MS, ended.signal) };
+      cluster.refreshMetadata([...targets, ...targets.map(scheduleTopicOf)]).then(end, end);
+      const done = sleep(cluster.clock, METADATA_WAIT_MS, ended.signal);
+      for (const each of targets) this.#refreshes.set(each, done);
     }
-    return this.#refresh.done;
+    return this.#refreshes.get(target)!;
   }
 
   #startTask(target: string): ScheduleTask {
@@ -123,7 +136,7 @@ export class Scheduler extends BaseService<CloseOptions> {
       kafka: this.kafka,
       clock,
       logger,
-      refreshMetadata: () => this.#refreshMetadata(),
+      refreshMetadata: () => this.#refreshMetadata(target),
       largeDeliveries: this.#largeDeliveries,
       cronEvaluations: this.#cronEvaluations,
       // A task may use what the others leave, and always an equal part.

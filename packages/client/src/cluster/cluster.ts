@@ -204,8 +204,10 @@ export interface Cluster {
   /**
    * Requests a metadata refresh, for example after NOT_LEADER_OR_FOLLOWER. Concurrent calls share one
    * request. Resolves with the image from a request that was sent after this call.
+   *
+   * @param topics default: all topics that the client uses
    */
-  refreshMetadata(): Promise<ClusterImage>;
+  refreshMetadata(topics?: readonly string[]): Promise<ClusterImage>;
   /**
    * Applies a leader hint from a Produce or Fetch response (KIP-951). The image changes immediately.
    * Listeners are notified in a microtask.

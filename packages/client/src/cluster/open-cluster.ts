@@ -219,8 +219,8 @@ class ConnectedCluster implements OpenCluster {
     return this.#topics.findName(id);
   }
 
-  refreshMetadata(): Promise<ClusterImage> {
-    return this.#metadata.refresh();
+  refreshMetadata(topics?: readonly string[]): Promise<ClusterImage> {
+    return this.#metadata.refresh(topics);
   }
 
   updateLeader(

@@ -79,7 +79,7 @@ export { LazyHeaders, NO_HEADERS } from '../consumer/fetch/fetched-record.ts';
 export type { RawRecord } from '../consumer/record-source.ts';
 export { partitionForKey } from '../producer/partitioner.ts';
 export { serializeHeaders } from '../producer/record-serialization.ts';
-export { waitForRecords } from '../service/wait-for-records.ts';
+export { SharedPoll } from '../service/shared-poll.ts';
 
 // The times of repeating schedules.
 export { nextOccurrence } from '../service/next-occurrence.ts';

@@ -50,7 +50,7 @@ export interface DispatcherContext {
   readonly largeDeliveries: Mutex;
   /** Held for one turn of the event loop by each evaluation of a cron expression. */
   readonly cronEvaluations: Mutex;
-  /** Resolves when the client's metadata is recent, or has been awaited for long enough. */
+  /** Resolves when the target's metadata is recent, or has been awaited for long enough. */
   refreshMetadata(): Promise<void>;
   /** Called for each delivered record, with the time in ms since it was due. */
   onDelivered(latenessMs: number): void;

@@ -24,10 +24,19 @@ async function wait(before: number | undefined, after: number | undefined | 'abo
   return [isReached, clock.now() - startMs];
 }
 
-test('waits until the time, for at most five seconds', async () => {
+test('waits until the time, or until a distant time is five seconds away', async () => {
   assert.deepEqual(await wait(0, 0), [true, 0]);
   assert.deepEqual(await wait(300, 300), [true, 300]);
-  assert.deepEqual(await wait(60_000, 60_000), [false, 5000]);
+  assert.deepEqual(await wait(60_000, 60_000), [false, 55_000]);
+});
+
+test('notices a jump of the wall clock within five seconds', async () => {
+  const simulation = SimulatedScheduler.fromSeed(1);
+  const { clock } = simulation;
+  const timeMs = clock.now() + 60_000;
+  const waiting = new Watchers().waitForTime(clock, () => timeMs, new AbortController().signal);
+  clock.jump(60_000);
+  assert.deepEqual([await simulation.run(waiting), clock.now() - timeMs], [true, 5000]);
 });
 
 test('ends early if the time moves forward or the signal is aborted, but not if it is postponed', async () => {

@@ -3,11 +3,14 @@
 // Invariants:
 // - A wait leaves no timer, listener or condition when it ends.
 // - No timer for a time of the wall clock is longer than MAX_SLEEP_MS, so a jump is noticed in that time.
+// - All waits for a later time share one timer, so an idle task does not run.
 
 import { invariant } from '@moldau/primitives';
-import type { Clock } from '@moldau/runtime';
+import type { Clock, Timer } from '@moldau/runtime';
 
 export const MAX_SLEEP_MS = 5000;
+
+const distantWaitsByClock = new WeakMap<Clock, DistantWaits>();
 
 export class Watchers {
   readonly #checks = new Set<() => void>();
@@ -58,11 +61,50 @@ export class Watchers {
       await this.waitUntil(() => readTimeMs() !== undefined, signal);
     } else {
       const needsNewTimer = (): boolean => (readTimeMs() ?? Infinity) < timeMs || timeMs <= clock.now();
-      await this.waitUntil(needsNewTimer, signal, {
-        clock,
-        ms: Math.min(timeMs - clock.now(), MAX_SLEEP_MS),
-      });
+      const ms = timeMs - clock.now();
+      if (ms <= MAX_SLEEP_MS) {
+        await this.waitUntil(needsNewTimer, signal, { clock, ms });
+      } else {
+        const remove = DistantWaits.of(clock).add(timeMs, () => this.notify());
+        await this.waitUntil(() => needsNewTimer() || timeMs <= clock.now() + MAX_SLEEP_MS, signal);
+        remove();
+      }
     }
     return !signal.aborted && isReached();
+  }
+}
+
+class DistantWaits {
+  readonly #clock: Clock;
+  readonly #waits = new Set<{ readonly timeMs: number; readonly onNear: () => void }>();
+  #timer: Timer | undefined;
+
+  private constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  static of(clock: Clock): DistantWaits {
+    const waits = distantWaitsByClock.get(clock) ?? new DistantWaits(clock);
+    distantWaitsByClock.set(clock, waits);
+    return waits;
+  }
+
+  /** Calls `onNear` when `timeMs` is at most MAX_SLEEP_MS away. Returns a function that removes the wait. */
+  add(timeMs: number, onNear: () => void): () => void {
+    const wait = { timeMs, onNear };
+    if (this.#waits.size === 0) this.#scheduleCheck();
+    this.#waits.add(wait);
+    return () => {
+      this.#waits.delete(wait);
+      if (this.#waits.size === 0) this.#timer?.cancel();
+    };
+  }
+
+  #scheduleCheck(): void {
+    this.#timer = this.#clock.setTimer(MAX_SLEEP_MS, () => {
+      this.#scheduleCheck();
+      const nearMs = this.#clock.now() + MAX_SLEEP_MS;
+      for (const { timeMs, onNear } of this.#waits) if (timeMs <= nearMs) onNear();
+    });
   }
 }

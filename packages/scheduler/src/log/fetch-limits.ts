@@ -8,7 +8,7 @@
 // most LANES decompressed batches.
 
 import { type Kafka, murmur2 } from '@moldau/client';
-import { waitForRecords } from '@moldau/client/service';
+import { type PartitionCursor, SharedPoll } from '@moldau/client/service';
 import { InternalLimit, invariant, KeyedMutex, sleep } from '@moldau/primitives';
 
 const MAX_LONG_POLLS = new InternalLimit('scheduler.long-polls', 16, [0, 1]);
@@ -16,12 +16,17 @@ const LANES = new InternalLimit('scheduler.lanes', 4, [1]);
 const WATCH_INTERVAL_MS = 250;
 const WATCH_TIMEOUT_MS = 2000;
 const SHARED_POLL_MS = 15_000;
+/** A reader in a shared poll still fetches this often, so that the client keeps its topic's metadata. */
+const QUIET_WAIT_MS = 240_000;
 
 interface Watch {
   readonly topic: string;
   readonly position: number;
+  readonly highWatermark: number;
   /** Aborted when the topic no longer ends at `position`. */
   readonly found: AbortController;
+  /** Aborted when a shared poll has lost the topic, whose log can then have changed unnoticed. */
+  readonly lost: AbortController;
 }
 
 const limitsByClient = new WeakMap<Kafka, FetchLimits>();
@@ -29,9 +34,10 @@ const limitsByClient = new WeakMap<Kafka, FetchLimits>();
 export class FetchLimits {
   readonly #kafka: Kafka;
   readonly #lanes = new KeyedMutex<string>();
-  readonly #watches = new Set<Watch>();
-  /** By broker, the position of each topic in its shared long poll. */
-  readonly #sharedPolls = new Map<number, ReadonlyMap<string, number>>();
+  readonly #unpolled = new Set<Watch>();
+  readonly #polled = new Map<Watch, { readonly leader: number; readonly remove: () => void }>();
+  /** By broker id. */
+  readonly #sharedPolls = new Map<number, SharedPoll>();
   #longPolls = 0;
   #isWatching = false;
 
@@ -61,49 +67,86 @@ export class FetchLimits {
     });
   }
 
-  /** Resolves when the topic may have committed records at `position`, after `waitMs`, or on an abort. */
-  async watch(topic: string, position: number, waitMs: number, signal: AbortSignal): Promise<void> {
-    const watch = { topic, position, found: new AbortController() };
-    this.#watches.add(watch);
+  /**
+   * Resolves when the topic may have changed at the cursor's position, after `waitMs`, or on an abort. A wait
+   * that is longer than a shared poll lasts up to QUIET_WAIT_MS while such polls cover the topic.
+   */
+  async watch(cursor: PartitionCursor, waitMs: number, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#kafka.cluster;
+    const { topic, position, highWatermark = position } = cursor;
+    const watch = {
+      topic,
+      position,
+      highWatermark,
+      found: new AbortController(),
+      lost: new AbortController(),
+    };
+    this.#unpolled.add(watch);
     if (!this.#isWatching) void this.#runWatches();
-    await sleep(this.#kafka.cluster.clock, waitMs, AbortSignal.any([signal, watch.found.signal]));
-    this.#watches.delete(watch);
+    await sleep(clock, waitMs, signal, watch.found.signal);
+    if (waitMs > SHARED_POLL_MS && this.#polled.has(watch))
+      await sleep(clock, QUIET_WAIT_MS - waitMs, signal, watch.found.signal, watch.lost.signal);
+    this.#leavePoll(watch);
+    this.#unpolled.delete(watch);
   }
 
   async #runWatches(): Promise<void> {
-    const { clock, closed } = this.#kafka.cluster;
+    const { cluster } = this.#kafka;
+    let { image } = cluster;
     this.#isWatching = true;
-    while (this.#watches.size > 0 && !closed.aborted) {
-      const unpolled = [...this.#watches].filter((watch) => !this.#isPolled(watch));
-      if (unpolled.length > 0) await this.#check(unpolled);
-      await sleep(clock, WATCH_INTERVAL_MS, closed);
+    while (this.#unpolled.size + this.#polled.size > 0 && !cluster.closed.aborted) {
+      if (image !== cluster.image) {
+        image = cluster.image;
+        for (const [watch, { leader }] of this.#polled)
+          if (image.topics.get(watch.topic)?.partitions[0]?.leader !== leader) this.#onLost(watch);
+      }
+      if (this.#unpolled.size > 0) await this.#check([...this.#unpolled]);
+      for (const poll of this.#sharedPolls.values()) void poll.poll(SHARED_POLL_MS);
+      await sleep(cluster.clock, WATCH_INTERVAL_MS, cluster.closed);
     }
     this.#isWatching = false;
   }
 
   async #check(watches: readonly Watch[]): Promise<void> {
     const ends = await this.#readEnds(new Set(watches.map(({ topic }) => topic)));
-    // After an error, the reader's own fetch reports the cause.
-    for (const { topic, position, found } of watches) if (ends.get(topic) !== position) found.abort();
-    // With busy topics, each poll would end at once.
-    if (watches.some(({ found }) => found.signal.aborted)) return;
-    for (const [leader, led] of Map.groupBy(watches, ({ topic }) => this.#findLeader(topic))) {
-      if (leader === undefined || this.#sharedPolls.has(leader)) continue;
-      const positions = new Map(led.map(({ topic, position }) => [topic, position]));
-      this.#sharedPolls.set(leader, positions);
-      // However the poll ends, the next check covers its topics again.
-      const end = (): void => void this.#sharedPolls.delete(leader);
-      void waitForRecords(this.#kafka.cluster, leader, positions, SHARED_POLL_MS).then(end, end);
+    for (const watch of watches) {
+      // After an error, the reader's own fetch reports the cause.
+      if (ends.get(watch.topic) !== watch.position) watch.found.abort();
+      else if (this.#unpolled.has(watch)) this.#tryJoinPoll(watch);
     }
   }
 
-  #isPolled({ topic, position }: Watch): boolean {
-    const leader = this.#findLeader(topic);
-    return leader !== undefined && this.#sharedPolls.get(leader)?.get(topic) === position;
+  #tryJoinPoll(watch: Watch): void {
+    const { cluster } = this.#kafka;
+    const topic = cluster.image.topics.get(watch.topic);
+    const { leader = -1, leaderEpoch = -1 } = topic?.partitions[0] ?? {};
+    if (topic === undefined || leader < 0) return;
+    const poll = this.#sharedPolls.get(leader) ?? new SharedPoll(cluster, leader);
+    this.#sharedPolls.set(leader, poll);
+    const remove = poll.tryAdd({
+      topic: watch.topic,
+      topicId: topic.id,
+      partition: 0,
+      leaderEpoch,
+      offset: watch.position,
+      highWatermark: watch.highWatermark,
+      maxBytes: 1,
+      onEnd: (reason) => (reason === 'changed' ? watch.found.abort() : this.#onLost(watch)),
+    });
+    if (remove === undefined) return;
+    this.#unpolled.delete(watch);
+    this.#polled.set(watch, { leader, remove });
   }
 
-  #findLeader(topic: string): number | undefined {
-    return this.#kafka.cluster.image.topics.get(topic)?.partitions[0]?.leader;
+  #leavePoll(watch: Watch): void {
+    this.#polled.get(watch)?.remove();
+    this.#polled.delete(watch);
+  }
+
+  #onLost(watch: Watch): void {
+    this.#leavePoll(watch);
+    this.#unpolled.add(watch);
+    watch.lost.abort();
   }
 
   /** Returns the last stable offset of each topic for which the request succeeds. */

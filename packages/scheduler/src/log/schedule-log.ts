@@ -170,7 +170,7 @@ export class ScheduleLog extends PartitionCursor {
     const longPoll = this.#limits.tryLongPoll(() => this.#send(leader, waitMs));
     if (longPoll !== undefined) return await longPoll;
     const interrupted = AbortSignal.any([this.#signal, this.#woken.signal]);
-    await this.#limits.watch(this.topic, this.position, waitMs, interrupted);
+    await this.#limits.watch(this, waitMs, interrupted);
     this.#woken = new AbortController();
     return await sendInLane(0);
   }
