@@ -174,7 +174,8 @@ export class Deployment implements AsyncDisposable {
   startBroker({ name, address, port, disk }: Host, flags = `--backup ${disk}/backup`): Promise<void> {
     const secrets = join(this.options.directory, 'secrets');
     const security = join(this.options.directory, disk, 'data/security');
-    if (existsSync(secrets) && !existsSync(security)) cpSync(secrets, security, { recursive: true });
+    if (existsSync(secrets) && !existsSync(join(security, 'ca.key')))
+      cpSync(secrets, security, { recursive: true });
     const line = `serve --secure --listen ${address} --http ${LOOPBACK}:${port + 1} --data ${disk}/data ${flags}`;
     return this.#spawn(name, [MOLDAU, ...line.split(' '), '--connect-dir', 'archive']);
   }
@@ -183,7 +184,7 @@ export class Deployment implements AsyncDisposable {
   startWorker(): Promise<void> {
     const args = ['connect', 'serve', '--listen', this.#workerAddress!, '--allow-path', 'archive'];
     return this.#spawn('worker', [MOLDAU, ...args], {
-      env: { ...process.env, ...this.#env, ...this.#adminVariables() },
+      env: { ...process.env, ...this.#env, ...this.#adminVariables(), NODE_EXTRA_CA_CERTS: 'secrets/ca.pem' },
     });
   }
 

@@ -16,7 +16,8 @@ export function projectFile(
     'value.converter': 'io.confluent.connect.avro.AvroConverter',
     ...(registryUrl !== undefined && {
       'value.converter.schema.registry.url': registryUrl,
-      'value.converter.basic.auth.credentials.source': 'SASL_INHERIT',
+      'value.converter.basic.auth.credentials.source': 'USER_INFO',
+      'value.converter.basic.auth.user.info': 'admin:${file:secrets/admin.password}',
     }),
   };
   return JSON.stringify({
