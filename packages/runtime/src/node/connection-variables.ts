@@ -15,7 +15,7 @@ export type SaslMechanism = (typeof SASL_MECHANISMS)[number];
 export const REGISTRY_AUTH_METHODS = ['basic', 'bearer', 'kafka'] as const;
 export type RegistryAuth = (typeof REGISTRY_AUTH_METHODS)[number];
 
-export const DEFAULT_BROKERS = ['localhost:9092'] as const;
+const DEFAULT_BROKERS = ['localhost:9092'] as const;
 export const LOCAL_REGISTRY_URL = 'http://127.0.0.1:9080/schema-registry';
 const LOCAL_BROKER = /^(?:localhost|127\.0\.0\.1|\[::1\])(?::9092)?$/;
 const PEM_START = '-----BEGIN ';
