@@ -37,6 +37,7 @@ test('revokes only what it has granted, and names the running service', () =>
     await project.world.sleep(10_000);
     const plan = await project.plan(file('api'));
     assert.deepEqual(plan.changes[0]!.details, ['revoke read group api', 'revoke read,write topic a']);
+    assert.match(plan.notes.join(), /api may also write topic b, c\./);
     assert.match(plan.changes[0]!.breaks!.join(), /^service api on [^,]+$/);
     await applyPlan(plan);
     await project.apply(file(''));

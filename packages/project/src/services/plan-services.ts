@@ -103,6 +103,10 @@ class ServicePlanner {
     const wanted = acls === undefined ? recorded : this.#deriveGrants(service);
     const granted = acls === undefined ? [] : wanted.filter((each) => !existing.has(each));
     const revoked = recorded.filter((each) => existing.has(each) && !wanted.includes(each));
+    // An operator has added them, or an apply whose record a concurrent apply has replaced.
+    const unowned = [...existing].filter((each) => !recorded.includes(each) && !wanted.includes(each));
+    for (const line of describeGrants('may also', unowned))
+      this.#notes.push(`Service ${name} ${line}. Only "moldau acls remove" revokes that.`);
     const login = await this.#planPassword(service, before?.ownsUser === true);
     const after: ServiceRecord = {
       project: this.#project.name!,
