@@ -1,4 +1,4 @@
-// Tells `moldau apply` how services reach the cluster, and stores their env files and passwords.
+// Describes how the services of `moldau apply` reach the cluster, and stores their env files and passwords.
 //
 // Invariant: only the owner can read these files, and Git ignores a directory that was created for them.
 

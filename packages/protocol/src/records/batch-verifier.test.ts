@@ -75,7 +75,7 @@ describe('BatchVerifier', () => {
     );
   });
 
-  it('answers in any order, and rejects a position within a verified batch', () => {
+  it('verifies in any order, and rejects a position within a verified batch', () => {
     assertMatchesSingleChecks(createLog([100, 100, 100]).bytes, [0, 200, 100, 100, 101, 0, 50, 300]);
   });
 

@@ -1,4 +1,4 @@
-// Tells the built-in Connect worker of `moldau serve` whether it may run, and how it reaches the brokers. It
+// Describes whether the built-in Connect worker of `moldau serve` may run, and how it reaches the brokers. It
 // uses the inter-broker listener, and has a principal of its own (peer-authentication.ts).
 //
 // Invariant: the worker's secret does not give the brokers' principal.

@@ -93,7 +93,8 @@ export class WorkerSupervisor<P extends Process> {
     try {
       await this.#child?.stopped;
       await this.#reconcile();
-      const [child, { suspension, hasConfigTopic }] = [this.#child, this.#state!];
+      const child = this.#child;
+      const { suspension, hasConfigTopic } = this.#state!;
       if (suspension !== undefined) throw new HttpError(503, `Connectors do not run here. ${suspension}`);
       if (child === undefined || child.stopped !== undefined)
         throw new HttpError(503, this.#describeCrash() ?? 'The Connect worker is stopping.');
@@ -208,7 +209,8 @@ export class WorkerSupervisor<P extends Process> {
   #onCrash(reason: string, output: string): void {
     const { clock, random, logger } = this.#options;
     const count = (this.#crash?.count ?? 0) + 1;
-    const [atMs, delayMs] = [clock.monotonic(), Math.round(backoff(RESTART_BACKOFF, count, random))];
+    const atMs = clock.monotonic();
+    const delayMs = Math.round(backoff(RESTART_BACKOFF, count, random));
     this.#crash = { reason, count, atMs, resumeAtMs: atMs + delayMs };
     this.restarts += 1;
     logger.error({ event: 'connect.exited', reason, output, delayMs }, 'connect worker exited, will restart');
