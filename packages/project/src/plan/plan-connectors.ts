@@ -6,8 +6,10 @@
 // Invariants:
 // - A plan names the configs that change, and shows no value except the connector's class.
 // - A connector keeps its state, such as PAUSED, and its offsets.
+// - Deletions come first, because a new connector can need the port or the replication slot of an old one.
 
 import { MASKED_CONFIGS, maskedConfigNames, SECRET_MASK } from '@moldau/primitives/config';
+import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import type { Project, ProjectConnector } from '../file/project.ts';
 import { type ConnectApi, mergePlans, type SectionPlan, type Target } from './change.ts';
 
@@ -19,18 +21,35 @@ interface Validation {
   readonly changed_configs?: readonly string[];
 }
 
+/** A connector of the cluster that the file deletes or does not list. */
+interface FormerConnector {
+  readonly name: string;
+  readonly config: Config;
+  readonly isDeleted: boolean;
+}
+
+const CONFIG_TOPICS = new Set([BUILT_IN_CONNECT.configTopic, 'connect-configs']);
+
 export async function planConnectors({ connectors }: Project, target: Target): Promise<SectionPlan> {
-  if (connectors.length === 0) return {};
+  if (connectors.length === 0) return { notes: describeUnlisted(await listIfAvailable(target)) };
   const api = await target.connect();
   const existing = new Set((await api.call('GET', '/connectors')) as string[]);
+  const unlisted = [...existing.difference(new Set(connectors.map(({ name }) => name)))];
+  const deleted = connectors.flatMap(({ name, absent }) => (absent && existing.has(name) ? name : []));
+  const wanted = connectors.filter(({ absent }) => !absent);
+  const former: FormerConnector[] = [];
+  if (wanted.some(({ name }) => !existing.has(name)))
+    for (const name of [...deleted, ...unlisted]) {
+      const config = await getIfFound<Config>(api, `${pathOf(name)}/config`);
+      if (config !== undefined) former.push({ name, config, isDeleted: deleted.includes(name) });
+    }
   const plans: SectionPlan[] = [];
-  for (const connector of connectors) {
-    const { name, absent } = connector;
-    const stored = existing.has(name) ? await readConnectorConfig(api, name) : undefined;
-    if (!absent) plans.push(await planConnector(connector, stored, api));
-    else if (stored !== undefined) plans.push(await planDeletion(name, api));
+  for (const name of deleted) plans.push(await planDeletion(name, api));
+  for (const connector of wanted) {
+    const stored = existing.has(connector.name) ? await readConnectorConfig(api, connector.name) : undefined;
+    plans.push(await planConnector(connector, stored, former, api));
   }
-  return mergePlans(plans);
+  return mergePlans([...plans, { notes: describeUnlisted(unlisted) }]);
 }
 
 export async function readConnectorConfig(api: ConnectApi, name: string): Promise<Config> {
@@ -40,6 +59,7 @@ export async function readConnectorConfig(api: ConnectApi, name: string): Promis
 async function planConnector(
   connector: ProjectConnector,
   stored: Config | undefined,
+  former: readonly FormerConnector[],
   api: ConnectApi,
 ): Promise<SectionPlan> {
   const { name } = connector;
@@ -72,7 +92,8 @@ async function planConnector(
     });
   if (stored === undefined) {
     const details = [`connector.class: ${hideSecrets(config['connector.class']!, connector)}`];
-    return { notes, changes: [{ action: 'create', kind: 'connector', name, details, apply }] };
+    const risks = former.filter((each) => looksEqual(config, each.config)).map(describeRename);
+    return { notes, changes: [{ action: 'create', kind: 'connector', name, details, risks, apply }] };
   }
   const changed =
     validation.changed_configs ??
@@ -82,6 +103,42 @@ async function planConnector(
     (key) => `${key in config ? (key in stored ? 'change' : 'add') : 'remove'} ${key}`,
   );
   return { notes, changes: [{ action: 'update', kind: 'connector', name, details, apply }] };
+}
+
+/** A file without connectors needs no worker, but the user may have just removed the last one. */
+async function listIfAvailable({ kafka, call, connect }: Target): Promise<string[]> {
+  const topics = await kafka.admin.topics.list({ ...call, internal: true });
+  if (!topics.some(({ name }) => CONFIG_TOPICS.has(name))) return [];
+  try {
+    return (await (await connect()).call('GET', '/connectors')) as string[];
+  } catch {
+    call?.signal?.throwIfAborted();
+    return [];
+  }
+}
+
+function describeUnlisted(names: readonly string[]): string[] {
+  if (names.length === 0) return [];
+  return [
+    `Connectors that are not in the file keep running: ${names.join(', ')}. To delete one, list it with ` +
+      '"absent: true".',
+  ];
+}
+
+/** A masked value cannot be compared, so it counts as equal. */
+function looksEqual(config: Config, stored: Config): boolean {
+  return Object.keys({ ...config, ...stored }).every(
+    (key) =>
+      key === 'name' ||
+      key === MASKED_CONFIGS ||
+      stored[key] === config[key] ||
+      (key in config && stored[key]?.includes(SECRET_MASK)),
+  );
+}
+
+function describeRename({ name, isDeleted }: FormerConnector): string {
+  const risk = `looks like a rename: without the offsets of ${name}, it can copy all data again`;
+  return isDeleted ? risk : `${risk}, and both will run`;
 }
 
 /** Asks the worker to mask the configs that have resolved values. `********` keeps a stored value. */

@@ -43,6 +43,37 @@ void test('a project with all sections', async (t) => {
     await assert.rejects(plan(text.replace('hook:', 'copy:')), /copy\.http\.url: has no stored value/);
   });
 
+  await t.test('names a connector that the file no longer has, even if it was the last one', async () => {
+    assert.deepEqual((await plan(SHOP, SECRETS)).notes, []);
+    for (const text of [SHOP.replace('hook:', 'renamed:'), 'topics: { clicks: }'])
+      assert.match((await plan(text, SECRETS)).notes.join(), /not in the file.*: hook\./);
+  });
+
+  await t.test('reports a renamed connector as a risk, and deletes the old one first', async () => {
+    const renamed = SHOP.replace('hook:', 'renamed:');
+    const findRisks = async (text: string) =>
+      (await plan(text, SECRETS)).changes.map(({ name, risks = [] }) => `${name}: ${risks.join()}`).join();
+    assert.match(await findRisks(renamed), /^renamed: .*offsets of hook.*both/);
+    assert.match(
+      await findRisks(`${renamed}  hook: { absent: true }`),
+      /^hook: .*renamed: .*offsets of hook/,
+    );
+    assert.equal(await findRisks(renamed.replace('[clicks,', '[views,')), 'renamed: ');
+  });
+
+  await t.test(
+    "requires a retention for a table's topic only if its source would keep all rows",
+    async () => {
+      const withSource = (configs: string) =>
+        plan(`topics: { old.public.users: }
+connectors:
+  db: { connector.class: io.debezium.connector.postgresql.PostgresConnector, database.hostname: db,
+        database.user: a, database.dbname: a, ${configs} }`);
+      await withSource('topic.prefix: old');
+      await assert.rejects(withSource('database.server.name: old, whole.table.topics: true'), /would expire/);
+    },
+  );
+
   await t.test('masks a resolved value in a config that is not a secret', async () => {
     const text =
       'connectors: { b: { connector.class: webhook, http.url: "http://127.0.0.1:1", topics: "${env:HOOK}" } }';

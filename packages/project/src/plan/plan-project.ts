@@ -3,7 +3,7 @@
 // Invariants:
 // - Planning changes nothing, and there is no plan if any section has a problem.
 // - A plan depends only on the file and the cluster, so a new plan continues an interrupted one.
-// - Deletions come last, and a connector is deleted before its topics.
+// - Deletions come last, except that a connector is deleted before its successor starts.
 
 import type { Project } from '../file/project.ts';
 import { planServices } from '../services/plan-services.ts';
@@ -24,11 +24,8 @@ export async function planProject(project: Project, target: Target): Promise<Pla
   const changes = sections.map((section) => section.changes ?? []);
   return {
     changes: [
-      ...changes.flat().filter(({ action }) => action !== 'delete'),
-      ...changes
-        .toReversed()
-        .flat()
-        .filter(({ action }) => action === 'delete'),
+      ...changes.flat().filter((change) => !comesLast(change)),
+      ...changes.toReversed().flat().filter(comesLast),
     ],
     notes,
     writeFiles,
@@ -43,3 +40,5 @@ export async function applyPlan(plan: Plan, onApplied?: (change: Change) => void
   }
   plan.writeFiles();
 }
+
+const comesLast = ({ action, kind }: Change): boolean => action === 'delete' && kind !== 'connector';

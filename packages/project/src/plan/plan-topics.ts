@@ -1,5 +1,6 @@
 // Plans the `topics:` section. A topic that the file does not list is never changed, and is not drift.
 
+import { keepsWholeTables, topicPrefixOf } from '../file/captured-topics.ts';
 import type { Problem, Project } from '../file/project.ts';
 import type { SectionPlan, Target } from './change.ts';
 import { compareTopics } from './compare-topics.ts';
@@ -26,7 +27,7 @@ function checkTableTopic({ name, configs }: Project['topics'][number], { connect
   const prefix = /^(.+)\.[^.]+\.[^.]+$/.exec(name)?.[1];
   if (prefix === undefined || RETENTION_CONFIGS.some((config) => config in configs)) return [];
   return connectors
-    .filter(({ config }) => config['topic.prefix'] === prefix && config['whole.table.topics'] !== 'false')
+    .filter((source) => topicPrefixOf(source) === prefix && keepsWholeTables(source))
     .map((source) => ({
       path: ['topics', name],
       message:

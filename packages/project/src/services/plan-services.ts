@@ -9,6 +9,7 @@
 // - Local files are not part of the plan, so a fresh checkout shows no drift.
 
 import { hasQueueExtensions } from '@moldau/client/service';
+import { topicPrefixOf } from '../file/captured-topics.ts';
 import type { Problem, Project } from '../file/project.ts';
 import type { Change, Planner, SectionPlan, Target } from '../plan/change.ts';
 import { checkPrefixes } from './check-services.ts';
@@ -177,7 +178,7 @@ class ServicePlanner {
       ...project.schemas.map(({ subject }) => subject),
     ]);
     const isOfConnector = (topic: string): boolean =>
-      project.connectors.some(({ config }) => topic.startsWith(config['topic.prefix'] ?? '*'));
+      project.connectors.some((source) => topic.startsWith(topicPrefixOf(source) ?? '*'));
     for (const topic of new Set(listedTopics(service)))
       if (!known.has(topic) && !topic.endsWith('*') && !isOfConnector(topic))
         this.#notes.push(`Service ${name} may not create the missing topic ${topic}. Add it to "topics".`);
