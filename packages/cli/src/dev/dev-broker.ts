@@ -22,6 +22,7 @@ import { DEV_PATHS } from './dev-directory.ts';
 
 export interface DevOptions {
   readonly secure?: boolean;
+  readonly yes?: boolean;
   readonly listen?: string;
   readonly http?: string;
   readonly connectDir: string;
@@ -35,6 +36,7 @@ export class DevBroker implements AsyncDisposable {
   readonly ready: Promise<LogEntry>;
   readonly exited: Promise<unknown>;
   readonly #child: ChildProcess;
+  readonly #confirmsRisks: boolean;
   readonly #source = { ...createProcessSource(() => readProfiles(DEV_PATHS.profiles)), environment: {} };
   readonly #environment = {
     ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MOLDAU_'))),
@@ -42,6 +44,7 @@ export class DevBroker implements AsyncDisposable {
   };
 
   constructor(options: DevOptions, onLog: (entry: LogEntry) => void) {
+    this.#confirmsRisks = options.yes === true;
     this.#child = spawn(process.execPath, [programPath('main'), 'serve', ...toServeArguments(options)], {
       env: this.#environment,
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
@@ -77,6 +80,7 @@ export class DevBroker implements AsyncDisposable {
   /** Returns whether the cluster matches the file. The command prints its plan, questions and errors. */
   async apply(signal: AbortSignal): Promise<boolean> {
     const args = [programPath('main'), 'apply', '--env-dir', DEV_PATHS.services];
+    if (this.#confirmsRisks) args.push('--yes');
     const child = spawn(process.execPath, args, { env: this.#environment, stdio: 'inherit', signal });
     return (await once(child, 'exit'))[0] === EXIT.ok;
   }

@@ -12,7 +12,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Project, ProjectError, readProject } from '@moldau/project';
 import type { Command } from 'commander';
 import { waitForAbort } from '../command/abort.ts';
-import { commandAction, type CommandContext } from '../command/client-command.ts';
+import { addYesOption, commandAction, type CommandContext } from '../command/client-command.ts';
 import { CommandFailure, usageFailure } from '../command/command-failure.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
 import { collect } from '../command/option-values.ts';
@@ -33,8 +33,9 @@ interface Revision {
 }
 
 export function addDev(parent: Command): void {
-  const command = parent
-    .command('dev')
+  const command = addYesOption(parent.command('dev'))
+    // commander gives the --yes of `dev reset --yes` to this command.
+    .hook('preSubcommand', (dev, reset) => void reset.setOptionValue('yes', dev.getOptionValue('yes')))
     .description(
       `Run a local broker and the connectors of ./${PROJECT_FILE}. Whenever the file changes, apply it and ` +
         `generate types in ${DEV_PATHS.types}. The data is in ${DEV_PATHS.root}.`,
