@@ -161,6 +161,20 @@ describe('an application', { concurrency: true }, () => {
     });
   });
 
+  it('waits for the topic of a cdcTable(), and can be closed meanwhile', async () => {
+    await using fixture = await createFixture();
+    const apps = [fixture.create(), fixture.create({ id: 'closed' })];
+    for (const app of apps) app.cdcTable('db.public.users', { key: (row: { id: number }) => row.id });
+    const started = apps[0]!.start();
+    const rejected = assert.rejects(apps[1]!.start(), { code: 'INVALID_STATE' });
+    await waitUntil(() => apps.every(({ status }) => status.state === 'stalled'));
+    assert.match(JSON.stringify(apps[0]!.status), /db\.public\.users/);
+    await Promise.all([apps[1]!.close(), rejected]);
+    await fixture.broker.createTopic('db.public.users', 1);
+    await started;
+    assert.equal(apps[0]!.status.state, 'running');
+  });
+
   it('commits the records before a failed one, and then stops', async () => {
     await using fixture = await createFixture();
     await fixture.send('a');

@@ -88,7 +88,7 @@ export interface StreamsApplication extends TopologyBuilder, Service {
   readonly id: string;
   /**
    * Creates the internal topics and joins the other instances. Resolves when this instance has restored its
-   * tasks, has taken them over and is processing records.
+   * tasks, has taken them over and is processing records. It first waits for the topic of each `cdcTable()`.
    *
    * @throws StreamsError INVALID_STATE if the application is closed meanwhile
    * @throws StreamsError INVALID_ARGUMENT, INVALID_TOPICS, INCOMPATIBLE_CHANGE, DATA_LOST or STATE_FAILED, or

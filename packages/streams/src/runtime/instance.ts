@@ -177,12 +177,16 @@ export class Instance {
   async #prepareTopics(): Promise<Description> {
     const { env } = this;
     const timer = env.clock.setTimer(CHECK_INTERVAL_MS, () => {
-      const reason = 'the brokers have not described or created the topics yet. Check their address';
+      if (!env.problems.has(timer))
+        report('the brokers have not described or created the topics yet. Check their address');
+    });
+    function report(reason: string): void {
+      if (env.problems.get(timer) === reason) return;
       env.problems.set(timer, reason);
       env.logger.warn({ event: 'streams.stalled', reason }, 'application makes no progress');
-    });
+    }
     try {
-      return await prepareTopics(env, this.#metadata, this.#closing.signal);
+      return await prepareTopics(env, this.#metadata, this.#closing.signal, report);
     } finally {
       timer.cancel();
       env.problems.delete(timer);

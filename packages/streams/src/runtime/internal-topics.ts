@@ -6,6 +6,7 @@
 
 import { days, hours } from '@moldau/client';
 import { describeCleanup } from '@moldau/client/service';
+import { sleep } from '@moldau/primitives';
 import { StreamsError } from '../streams-error.ts';
 import { toRecordLimits } from '../task/record-limits.ts';
 import { describeTopology, type Description } from '../topology/description.ts';
@@ -40,22 +41,44 @@ const REPARTITION = {
 const CDC_CLEANUP = { compacts: true, compactionLagMs: days(7) };
 /** Without a lag, every live record would count. A broker hardly compacts a record this soon. */
 const MIN_COMPACTION_LAG_MS = 60_000;
+const CDC_TOPIC_POLL_MS = 500;
 /** The space that a batch needs beyond `maxRecordBytes`. */
 export const RECORD_OVERHEAD_BYTES = 48 * 1024;
 
-/** @throws StreamsError INVALID_TOPICS, INCOMPATIBLE_CHANGE or DATA_LOST, or a KafkaError */
+/**
+ * Waits for a missing CDC topic, because its source creates it, with the configs that keep every row.
+ *
+ * @throws StreamsError INVALID_TOPICS, INCOMPATIBLE_CHANGE or DATA_LOST, or a KafkaError
+ */
 export async function prepareTopics(
   env: Environment,
   metadata: MetadataTopic,
   signal: AbortSignal,
+  onWaiting: (reason: string) => void,
 ): Promise<Description> {
   const { kafka, topology } = env;
   const { internalTopics } = topology;
   const inputs = topology.nodes.flatMap(({ source }) =>
     source === undefined || source.kind === 'repartition' ? [] : source.topic,
   );
-  const existing = await describeTopics(kafka, [metadata.name, ...inputs, ...internalTopics], signal);
-  requireTopics(existing, inputs);
+  const names = [metadata.name, ...inputs, ...internalTopics];
+  const cdcTopics = listCdcTopics(topology);
+  let existing: Map<string, TopicInfo>;
+  for (;;) {
+    existing = await describeTopics(kafka, names, signal);
+    const missing = [...new Set(inputs).difference(existing)];
+    requireTopics(
+      existing,
+      missing.filter((topic) => !cdcTopics.includes(topic)),
+    );
+    if (missing.length === 0) break;
+    onWaiting(
+      `waiting for the topic ${missing.join(', ')}, which a CDC source creates for the table's first row. ` +
+        'If this lasts, check the name and the source, or declare the topic with cleanup.policy=compact',
+    );
+    await sleep(env.clock, CDC_TOPIC_POLL_MS, signal);
+    signal.throwIfAborted();
+  }
   await ensureTopics(
     env,
     [{ topic: metadata.name, partitions: METADATA_PARTITIONS, configs: COMPACTED }],
@@ -163,10 +186,12 @@ async function ensureTopics(
   }
 }
 
+function listCdcTopics({ sources }: Topology): string[] {
+  return sources.flatMap(({ topic, changeTime }) => (changeTime === undefined ? [] : topic));
+}
+
 async function readCompactionLags(env: Environment, signal: AbortSignal): Promise<void> {
-  const topics = env.topology.sources.flatMap(({ topic, changeTime }) =>
-    changeTime === undefined ? [] : topic,
-  );
+  const topics = listCdcTopics(env.topology);
   const cleanups = await describeCleanup(env.kafka, topics, signal);
   for (const topic of topics) {
     const { compacts, compactionLagMs } = cleanups.get(topic) ?? CDC_CLEANUP;
