@@ -175,6 +175,28 @@ describe('an application', { concurrency: true }, () => {
     assert.equal(apps[0]!.status.state, 'running');
   });
 
+  it('warns if retention has deleted rows from the topic of a cdcTable()', async () => {
+    await using fixture = await createFixture();
+    const { kafka, producer } = fixture;
+    const warned: unknown[] = [];
+    const logger = createLogger(
+      (_, { event, topic: name }) => event === 'streams.rows_expired' && warned.push(name),
+    );
+    const app = fixture.create({ logger });
+    for (const name of ['whole', 'expired']) {
+      await kafka.admin.topics.create({
+        topic: name,
+        partitions: 1,
+        configs: { 'retention.ms': 86_400_000 },
+      });
+      app.cdcTable(name, { key: (row: { id: number }) => row.id });
+    }
+    await producer.send('expired', { value: '{}' });
+    await kafka.admin.topics.deleteRecords({ topic: 'expired', partition: 0, before: 1 });
+    await app.start();
+    assert.deepEqual(warned, ['expired']);
+  });
+
   it('commits the records before a failed one, and then stops', async () => {
     await using fixture = await createFixture();
     await fixture.send('a');

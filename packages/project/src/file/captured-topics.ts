@@ -1,4 +1,4 @@
-// Tells from the config of a CDC source which topics it creates, without asking a worker.
+// Derives from the config of a CDC source which topics it creates, without asking a worker.
 
 import type { ProjectConnector } from './project.ts';
 

@@ -2,6 +2,7 @@
 
 import { CONTROL_TOPICS } from '@moldau/protocol';
 import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
+import { topicPrefixOf } from '../file/captured-topics.ts';
 import type { Problem, Project } from '../file/project.ts';
 import {
   applicationsOf,
@@ -22,9 +23,9 @@ export function* checkServices(project: Project): Iterable<Problem> {
   const { services, queues } = project;
   const facts = { isMoldau: true, topics: [] };
   const grants = new Map(services.map((each) => [each.name, deriveAccess(each, project, facts).grants]));
-  const connectorTopics = project.connectors.flatMap(({ config }) =>
-    config['topic.prefix'] === undefined ? [] : `${config['topic.prefix']}.*`,
-  );
+  const connectorTopics = project.connectors
+    .flatMap((source) => topicPrefixOf(source) ?? [])
+    .map((prefix) => `${prefix}.*`);
   const topics = [...declaredTopics(project), ...services.flatMap(listedTopics), ...connectorTopics];
   const groupUses = new Map(queues.map(({ name }) => [name, `the queue ${name}`]));
   for (const service of services) {

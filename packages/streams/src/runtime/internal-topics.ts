@@ -38,7 +38,7 @@ const REPARTITION = {
   'message.timestamp.type': 'CreateTime',
 };
 /** What `moldau cdc` creates. It is assumed if the application may not describe a topic's configs. */
-const CDC_CLEANUP = { compacts: true, compactionLagMs: days(7) };
+const CDC_CLEANUP = { compacts: true, expires: false, compactionLagMs: days(7) };
 /** Without a lag, every live record would count. A broker hardly compacts a record this soon. */
 const MIN_COMPACTION_LAG_MS = 60_000;
 const CDC_TOPIC_POLL_MS = 500;
@@ -73,8 +73,8 @@ export async function prepareTopics(
     );
     if (missing.length === 0) break;
     onWaiting(
-      `waiting for the topic ${missing.join(', ')}, which a CDC source creates for the table's first row. ` +
-        'If this lasts, check the name and the source, or declare the topic with cleanup.policy=compact',
+      `waiting for the topic ${missing.join(', ')}, which a CDC source creates. If this lasts, check the ` +
+        'name and the source. With a transform or with Debezium, the topic can appear only with the first row',
     );
     await sleep(env.clock, CDC_TOPIC_POLL_MS, signal);
     signal.throwIfAborted();
@@ -106,7 +106,7 @@ export async function prepareTopics(
   await rejectAbandonedRecords(env, metadata, previous?.queues ?? [], signal);
   await ensureTopics(env, internal, existing, signal);
   await readLimits(env, internalTopics, signal);
-  await readCompactionLags(env, signal);
+  await readCdcCleanup(env, counts, signal);
   if (description !== previous) await metadata.writeDescription(description, signal);
   // The group leader reads the partition counts from the client's cache.
   await kafka.cluster.topics(
@@ -190,12 +190,30 @@ function listCdcTopics({ sources }: Topology): string[] {
   return sources.flatMap(({ topic, changeTime }) => (changeTime === undefined ? [] : topic));
 }
 
-async function readCompactionLags(env: Environment, signal: AbortSignal): Promise<void> {
+async function readCdcCleanup(
+  env: Environment,
+  counts: ReadonlyMap<string, number>,
+  signal: AbortSignal,
+): Promise<void> {
   const topics = listCdcTopics(env.topology);
   const cleanups = await describeCleanup(env.kafka, topics, signal);
   for (const topic of topics) {
-    const { compacts, compactionLagMs } = cleanups.get(topic) ?? CDC_CLEANUP;
+    const { compacts, expires, compactionLagMs } = cleanups.get(topic) ?? CDC_CLEANUP;
     if (compacts) env.compactionLags.set(topic, Math.max(compactionLagMs, MIN_COMPACTION_LAG_MS));
+    if (!expires) continue;
+    const starts = await env.kafka.admin.offsets.list(
+      Array.from({ length: counts.get(topic)! }, (_, partition) => ({
+        topic,
+        partition,
+        at: 'earliest' as const,
+      })),
+      { signal },
+    );
+    if (starts.values.some(({ offset }) => offset > 0))
+      env.logger.warn(
+        { event: 'streams.rows_expired', topic },
+        'retention has deleted change events, so a table that has not read them can lack rows',
+      );
   }
 }
 
