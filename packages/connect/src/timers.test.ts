@@ -209,7 +209,7 @@ test('the http source admits an address again after a second, and stops during a
   const clock = new SimulatedClock();
   const raw = { 'connector.class': 'http', port: 0, 'max.rate': 1 };
   const [planned] = await planConnectors({ collect: raw }, { access: trustedAccess({}) });
-  const source = await httpSource.open({ config: planned!.config, clock, send: async () => {} } as never);
+  const source = await httpSource.open({ config: planned!.config, clock, sendMany: async () => {} } as never);
   const post = async (): Promise<number> =>
     (await fetch(source.address!, { method: 'POST', body: '{}' })).status;
   assert.deepEqual([await post(), await post()], [204, 429]);

@@ -199,7 +199,7 @@ void describe('@moldau/client', () => {
       offsetsForTimes: [[[], BAD]],
       onRebalance: [[BAD]],
       close: [[BAD]],
-      ...withoutOptions('processed', 'position', 'pause', 'resume', 'start'),
+      ...withoutOptions('processed', 'position', 'lagOf', 'pause', 'resume', 'start'),
     });
     for await (const stream of consumer.partitionStreams()) {
       await assertRejects(stream, { batches: [[BAD]] });
@@ -495,7 +495,7 @@ void it('@moldau/testing rejects an unknown option', async () => {
     createTopic: [['other', BAD]],
     moveCoordinator: [[BAD]],
     ...withoutOptions('start', 'stop', 'restart', 'close', 'moveLeader'),
-    ...withoutOptions('pauseNetwork', 'resumeNetwork', 'disconnectAll'),
+    ...withoutOptions('pauseNetwork', 'resumeNetwork', 'disconnectAll', 'applyProject', 'connectionFor'),
   });
   await assertRejects(broker.faults, {
     reject: [[BAD]],
