@@ -165,6 +165,8 @@ export interface StreamsCounters {
    * It also counts the joins for which a CDC topic lacks the row of the record's time.
    */
   readonly unsorted: number;
+  /** Events after which a row of a `cdcTable()` has Debezium's placeholder instead of a large value. */
+  readonly incomplete: number;
   /** Records that were skipped or sent to the dead-letter topic. */
   readonly failed: number;
   /** Records that were read from changelogs and global tables. */

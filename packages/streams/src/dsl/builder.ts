@@ -26,7 +26,7 @@ import {
 } from './change-events.ts';
 import type { Graph } from './graph.ts';
 import { KEY_VERSIONS_KIND, withKeyVersions } from './key-versions.ts';
-import { KEY_WIDTHS_KIND, KeyWidths } from './key-widths.ts';
+import { KEY_WIDTHS_KIND, KeyWidths, readWidthsPartition, withKeyWidths } from './key-widths.ts';
 import { tableQueries } from './queries.ts';
 import { DslStream, storedTable } from './streams-and-tables.ts';
 import { resolveVersion, VERSION_RULES } from './versions.ts';
@@ -128,10 +128,13 @@ export class Builder implements TopologyBuilder {
       },
       values,
     });
-    const placed: Node = graph.repartition(rows, store.name);
+    const placed: Node = graph.repartition(rows, store.name, undefined, stores[0] && readWidthsPartition);
     const node = storedTableNode(placed, store, keepUnavailableColumns);
     const versions = graph.defineStore(`${store.name}-key-versions`, KEY_VERSIONS_KIND);
-    return storedTable(graph, withKeyVersions(withKnownRows(node, changeTime), versions)) as never;
+    const versioned = withKeyVersions(withKnownRows(node, changeTime), versions);
+    const table =
+      stores.length === 0 ? versioned : withKeyWidths(versioned, versions.name, keepUnavailableColumns);
+    return storedTable(graph, table) as never;
   }
 
   store<K, V>(name: string, options: Versioned<V> = {}): KeyValueStore<K, V> {

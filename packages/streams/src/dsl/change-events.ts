@@ -16,8 +16,8 @@ import type { RowMapping } from '../state/omitted-fields.ts';
 import { backdateTimeZero, readBackdating, readHeader, withBackdating } from '../time/backdating.ts';
 import type { Backdate, Backdating, Forward, Source, TaskContext } from '../topology/node.ts';
 import { hasLargeNumber, parseExactJson } from './change-event-json.ts';
-import { type KeyWidths, toNarrowKey, withBigints } from './key-widths.ts';
-import { OTHER_WIDTH_HEADER, SENT_HEADER, takeHeader, UNVERIFIED_KEY_HEADER } from './key-versions.ts';
+import { type KeyWidths, toNarrowKey, WIDTHS_PARTITION_HEADER, withBigints } from './key-widths.ts';
+import { addHeader, SENT_HEADER, takeHeader, UNVERIFIED_KEY_HEADER } from './key-versions.ts';
 
 /** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
 const UNAVAILABLE = '__debezium_unavailable_value';
@@ -74,8 +74,9 @@ export function readChangeEvents(
     widths?.observe(key);
     if (event.op === 'r') takeHeader(context, REPAIR_HEADER);
     if (source.changeTime === 'option') addHeader(context, SENT_HEADER, String(event.ts_ms));
-    const isDeleteOrCopy = event.op === 'd' || event.source?.snapshot === 'incremental';
-    deleteOtherWidths(isDeleteOrCopy ? widths?.listPossibleKeys(key) : widths?.listKnownKeys(key), timestamp);
+    const partitions =
+      event.op === 'c' ? widths?.listKnownPartitions(key) : widths?.listPossiblePartitions(key);
+    deleteOtherWidths(key, partitions, timestamp);
     if (event.op === 'd' && identity === undefined && !isTombstone) checkDeletedKey(key, row, recordKey);
     forward(key, event.op === 'd' ? null : row, timestamp);
   };
@@ -90,11 +91,11 @@ export function readChangeEvents(
     else if (!isDeepStrictEqual(findKey(pick(row, names)), key))
       addHeader(context, UNVERIFIED_KEY_HEADER, '1');
   };
-  const deleteOtherWidths = (keys: readonly unknown[] | undefined, timestamp: number): void => {
-    if (keys === undefined) return;
-    for (const key of keys) {
+  const deleteOtherWidths = (key: unknown, partitions: number[] | undefined, timestamp: number): void => {
+    if (partitions === undefined) return;
+    for (const partition of partitions) {
       const { headers } = context;
-      addHeader(context, OTHER_WIDTH_HEADER, '1');
+      addHeader(context, WIDTHS_PARTITION_HEADER, String(partition));
       forward(key, null, timestamp);
       context.headers = headers;
     }
@@ -117,12 +118,12 @@ export function readChangeEvents(
     if (isIncomplete(key)) return context.count('dropped');
     if (!isDeepStrictEqual(toNarrowKey(key), toNarrowKey(findKey(current)))) {
       if (last === undefined && widths !== undefined) throw new TypeError(UNTYPED_KEY);
-      deleteOtherWidths(widths?.listPossibleKeys(key), timestamp);
+      deleteOtherWidths(key, widths?.listPossiblePartitions(key), timestamp);
       forward(key, null, timestamp);
     } else if (widths !== undefined && bigints !== undefined) {
-      // The row's next event replaces only this key, because its partition need not know the other widths.
+      // A late event of this partition can have restored another width after the row's next event.
       const kept = findKey(withBigints(current!, parseExactJson(bigints) as string[])) ?? key;
-      deleteOtherWidths(widths.listPossibleKeys(kept), timestamp);
+      deleteOtherWidths(kept, widths.listAllPartitions(), timestamp);
     }
   };
   const applyTombstone = (recordKey: unknown, deletion: Uint8Array | undefined, timestamp: number): void => {
@@ -130,13 +131,15 @@ export function readChangeEvents(
     const columns = parseJsonKey(recordKey);
     const key = columns && keyOf(columns);
     if (isIncomplete(key)) return context.count('dropped');
-    deleteOtherWidths(widths?.listPossibleKeys(key), timestamp);
+    deleteOtherWidths(key, widths?.listPossiblePartitions(key), timestamp);
     forward(key, null, timestamp);
   };
   return (recordKey, value, timestamp) => {
     const event = unwrap(value);
     // A tombstone follows the event of each deletion, and remains when compaction has removed that.
     if (event === null && isDeepStrictEqual(recordKey, deletedKey)) return;
+    // A producer must not choose the partition.
+    if (widths !== undefined) takeHeader(context, WIDTHS_PARTITION_HEADER);
     const isDeletion = event === null || event.op === 'd';
     const deletion = isDeletion ? takeHeader(context, DELETE_HEADER) : undefined;
     const keyValues = isDeletion ? takeHeader(context, KEY_VALUES_HEADER) : undefined;
@@ -192,7 +195,7 @@ export const backdateTimedEvent: Backdate = (value, time, record, highest) => {
     : backdateUpdate(event, time, record.timestamp);
 };
 
-/** Makes a table correct the backdating of each event by the row that it already has. */
+/** Makes a table correct the backdating of each event by its known row, and count incomplete rows. */
 export function withKnownRows(table: TableNode, changeTime: Source['changeTime']): TableNode {
   const { name, values } = table.stores![0]!;
   return {
@@ -219,6 +222,11 @@ export function withKnownRows(table: TableNode, changeTime: Source['changeTime']
         if (backdating !== undefined && backdating.kind !== 'assumed')
           context.headers = withBackdating(context.headers, correct(backdating, key, row));
         operator.inputs[0]!(key, row, timestamp);
+        if (
+          hasUnavailableColumn(row) &&
+          hasUnavailableColumn(values.decode(rows.get(rows.keyOf(key))!.value))
+        )
+          context.count('incomplete', name);
       };
       return { ...operator, inputs: [input] };
     },
@@ -238,7 +246,7 @@ export const EVENT_ROWS: RowMapping = {
 
 /** Takes the columns that an update has omitted from the previous row. */
 export const keepUnavailableColumns: Combine = (old, row) => {
-  if (old === null || row === null || !Object.values(row as object).some(isUnavailable)) return row;
+  if (old === null || !hasUnavailableColumn(row)) return row;
   return Object.fromEntries(
     Object.entries(row as object).map(([column, value]) => [
       column,
@@ -312,10 +320,6 @@ function backdateUpdate(event: ChangeEvent | null, time: number, sentAt: number)
   return event.op === 'u' || event.op === 'd' ? { kind: 'update', since: time, timestamp: time } : undefined;
 }
 
-function addHeader(context: TaskContext, name: string, text: string): void {
-  context.headers = [...(context.headers ?? []), [name, Buffer.from(text)]];
-}
-
 /** Returns the columns of a record's key, or undefined if it has another format. */
 function parseJsonKey(bytes: unknown): object | undefined {
   try {
@@ -336,6 +340,10 @@ function unwrap(value: unknown): ChangeEvent | null {
 function rowOf({ op, before, after }: ChangeEvent): object | null | undefined {
   if (op === 'd') return before;
   return op === 'c' || op === 'r' || op === 'u' ? after : undefined;
+}
+
+function hasUnavailableColumn(row: unknown): boolean {
+  return row !== null && Object.values(row as object).some(isUnavailable);
 }
 
 function isUnavailable(value: unknown): boolean {

@@ -7,7 +7,7 @@ import { repartitionNodes } from '../operators/topics.ts';
 import { ValueFormat } from '../state/value-format.ts';
 import { StreamsError } from '../streams-error.ts';
 import { findLinks } from '../topology/links.ts';
-import type { Node, StoreDefinition } from '../topology/node.ts';
+import type { Node, StoreDefinition, TaskContext } from '../topology/node.ts';
 import { repartitionTopic, Topology } from '../topology/topology.ts';
 import { Ordering } from './ordering.ts';
 import type { StateReader } from './queries.ts';
@@ -70,8 +70,16 @@ export class Graph {
   }
 
   /** Returns the node that reads the new topic. */
-  repartition(parent: Node, name: string, partitions?: number): Node {
-    const [writer, reader] = repartitionNodes(parent, repartitionTopic(this.id, name), { partitions });
+  repartition(
+    parent: Node,
+    name: string,
+    partitions?: number,
+    choosePartition?: (context: TaskContext) => number | undefined,
+  ): Node {
+    const [writer, reader] = repartitionNodes(parent, repartitionTopic(this.id, name), {
+      partitions,
+      partitionOf: (_value, context) => choosePartition?.(context),
+    });
     this.add(writer);
     return this.add(reader);
   }

@@ -2,9 +2,10 @@
 // partition, so its earlier events can arrive after its later ones.
 //
 // From such a migration on, `moldau cdc` gives each event the version of the key, which is the time at which
-// it began to replace the former keys. The store stays empty until then.
+// it began to replace the former keys. The store has no versions until then.
 //
 //   ENCODED KEY --> the version of the row's key; the entry's timestamp is that of its first event
+//   w           --> see key-widths.ts
 //
 //   progress.observed   the latest version
 //
@@ -76,6 +77,10 @@ export function takeHeader(context: TaskContext, header: string): Uint8Array | u
   const value = headers.find(([name]) => name === header)?.[1] ?? undefined;
   if (value !== undefined) context.headers = headers.filter(([name]) => name !== header);
   return value;
+}
+
+export function addHeader(context: TaskContext, name: string, text: string): void {
+  context.headers = [...(context.headers ?? []), [name, Buffer.from(text)]];
 }
 
 function takeTime(context: TaskContext, header: string): number | undefined {

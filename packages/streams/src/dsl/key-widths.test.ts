@@ -3,7 +3,10 @@ import { it } from 'node:test';
 import { deserialize, serialize } from 'node:v8';
 import { custom, string, topic } from '@moldau/client';
 import { partitionForKey } from '@moldau/client/service';
+import { StateDatabase } from '../state/state-database.ts';
+import { Store } from '../state/store.ts';
 import { testDriver } from '../test-driver.ts';
+import { withKeyWidths } from './key-widths.ts';
 
 type Row = Readonly<Record<string, unknown>>;
 
@@ -85,4 +88,59 @@ it('keeps a row until its next event if the new key has the same width', async (
 it('replaces a width that only another partition has had when the row is copied', async () => {
   const current = { id: 1, tenant: 2 };
   assert.deepEqual(await readRows([write('c', { id: 1n, tenant: 2 }), write('r', current, 1)]), [current]);
+});
+
+it('deletes a width that the partition of an event has never had, for a key of any length', async () => {
+  for (const rest of [[], [1n, 2, 3n], [1n, 2, 3n, ...Array.from({ length: 28 }, () => 4)]])
+    for (const op of ['r', 'u', 'd']) {
+      const driver = testDriver({ partitions: 2 });
+      const table = driver.cdcTable(events, { key: (row: Row) => [row.id, ...rest] });
+      const ids = [1n, 2n, 3n, 4n, 5n, 6n];
+      for (const id of ids) {
+        await driver.send(events, write('c', { id: Number(id) }));
+        const event = write(op, { id }, 1);
+        await driver.send(events, { ...event, value: { ...event.value, before: { id } }, headers: {} });
+      }
+      const stored: unknown[] = [];
+      for await (const { value } of table.range()) stored.push(value.id);
+      assert.deepEqual(stored, op === 'd' ? [] : ids);
+    }
+});
+
+it('keeps an omitted column when the key is widened, and counts the rows that change their task', async () => {
+  for (const partitions of [1, 4]) {
+    const driver = testDriver({ partitions });
+    const table = driver.cdcTable(events, { key: (row: Row) => row.id });
+    for (let id = 0; id < 16; id++) {
+      await driver.send(events, write('c', { id, photo: 'large' }));
+      await driver.send(events, write('u', { id: BigInt(id), photo: '__debezium_unavailable_value' }));
+    }
+    const photos: unknown[] = [];
+    for await (const { value } of table.range()) photos.push(value.photo);
+    const incomplete = photos.filter((photo) => photo !== 'large').length;
+    assert.equal(photos.length, 16);
+    assert.equal(incomplete > 0, partitions > 1);
+    assert.equal(driver.counters.incomplete, incomplete);
+  }
+});
+
+it('deletes a long key that an earlier version has stored without its widths', () => {
+  const database = new StateDatabase();
+  const [rows, widths] = [new Store(database, 'rows/0'), new Store(database, 'widths/0')];
+  const context = {
+    store: (name: string) => (name === 'rows' ? rows : widths),
+    put: (store: Store, key: string, value: string) =>
+      store.put(key, { value, timestamp: 0 }, { remember() {} }),
+  };
+  const former = [1, 2n, 3, 4n];
+  const current = [1n, 2n, 3, 4n];
+  context.put(rows, rows.keyOf(former), '{}');
+  const deleted: unknown[] = [];
+  const table = {
+    stores: [{ name: 'rows' }],
+    create: () => ({ inputs: [(key: unknown) => deleted.push(key)] }),
+  };
+  const node = withKeyWidths(table as never, 'widths', (_old, row) => row);
+  node.create(context as never, undefined).inputs[0]!(current, null, 0);
+  assert.deepEqual(deleted, [former, current]);
 });

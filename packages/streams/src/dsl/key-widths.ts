@@ -2,26 +2,36 @@
 // The topic's keys stay the same, but Avro then decodes another type, which makes another key of the table.
 //
 // The table cannot normalize its keys, because joins, queries and key serdes need the type that `key` has
-// returned. Instead, the task that reads the events stores the widths that its partition has had:
+// returned. Instead, a task of the table deletes the other widths of each key that it receives. The task that
+// reads the events also sends the key to the other partitions that can have the row.
 //
 //   w --> a list such as ["nn", "nb"], with a letter for each integer of a key: n number, b bigint
 //
+// The reading task stores that list for its events, and the table's task for its long keys.
+//
 // Invariants:
-// - Every event deletes its row under the other widths that its partition has had.
+// - An insert deletes its row under the widths that its partition has had, and any other event under all.
 // - When a migration moves a row, its former partition deletes every width except the current one.
 
 import { SerdeNotReadyError } from '@moldau/client';
-import { decodeValue, encodeValue } from '../state/encoding.ts';
+import type { Combine, TableNode } from '../operators/tables.ts';
+import { AFTER_ALL, decodeKey, decodeValue, encodeValue, SEPARATOR } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
-import type { TaskContext } from '../topology/node.ts';
+import { readHeader } from '../time/backdating.ts';
+import type { Forward, TaskContext } from '../topology/node.ts';
+import { addHeader, OTHER_WIDTH_HEADER, takeHeader } from './key-versions.ts';
 
 export const KEY_WIDTHS_KIND = 'the key widths of a table';
+/** Marks a record that only deletes the other widths of its key, and names its partition. */
+export const WIDTHS_PARTITION_HEADER = 'moldau.widths';
 
+/** No encoded key starts with this letter. */
 const WIDTHS_KEY = 'w';
 /** Each costs a record per event. A migration adds at most one. */
 const MAX_WIDTHS = 256;
-/** Each integer of a key doubles the guesses, and each guess costs a record per deleted or copied row. */
-const MAX_GUESSED_INTEGERS = 3;
+/** Each integer doubles the possible widths. A key with more is long, and goes to every partition. */
+const MAX_ENUMERATED_INTEGERS = 3;
+const SCAN_BYTES = 1024 * 1024;
 
 export class KeyWidths {
   readonly #context: TaskContext;
@@ -37,50 +47,93 @@ export class KeyWidths {
 
   /** @throws RangeError if the keys have had too many widths */
   observe(key: unknown): void {
-    const widths = widthsOf(key);
-    const known = this.#read();
-    if (known.includes(widths)) return;
-    if (known.length >= MAX_WIDTHS)
-      throw new RangeError(
-        `\`key\` returned over ${MAX_WIDTHS} combinations of numbers and bigints. Return a string instead`,
-      );
-    this.#context.put(this.#store, WIDTHS_KEY, encodeValue([...known, widths]), 0);
+    addWidths(this.#context, this.#store, widthsOf(key));
   }
 
-  /** Returns the other keys under which this partition can have written the row. */
-  listKnownKeys(key: unknown): unknown[] {
-    return this.#listOtherKeys(key, this.#read());
+  /** Returns the other partitions to which this task can have written the row. */
+  listKnownPartitions(key: unknown): number[] {
+    return this.#listOtherPartitions(key, readWidths(this.#store));
   }
 
-  /** Adds guesses to `listKnownKeys()`, because a row can be older than the store or than its partition. */
-  listPossibleKeys(key: unknown): unknown[] {
-    return this.#listOtherKeys(key, [...new Set([...guessWidths(widthsOf(key).length), ...this.#read()])]);
+  /** Returns the other partitions that can have the row, which can be older than this task's store. */
+  listPossiblePartitions(key: unknown): number[] {
+    const { length } = widthsOf(key);
+    if (length <= MAX_ENUMERATED_INTEGERS) return this.#listOtherPartitions(key, enumerateWidths(length));
+    const own = this.#findPartition(key);
+    return this.listAllPartitions().filter((partition) => partition !== own);
   }
 
-  #listOtherKeys(key: unknown, candidates: readonly string[]): unknown[] {
-    const own = widthsOf(key);
-    return candidates
-      .filter((widths) => widths.length === own.length && widths !== own)
-      .map((widths) => withWidths(key, widths))
-      .filter((other) => this.#hasPartition(other));
+  listAllPartitions(): number[] {
+    return Array.from({ length: this.#context.countPartitions(this.#topic) }, (_, partition) => partition);
   }
 
-  #read(): string[] {
-    const entry = this.#store.get(WIDTHS_KEY);
-    return entry === undefined ? [] : (decodeValue(entry.value) as string[]);
+  #listOtherPartitions(key: unknown, candidates: readonly string[]): number[] {
+    const partitions = listOtherKeys(key, candidates).flatMap((other) => this.#findPartition(other) ?? []);
+    if (partitions.length === 0) return partitions;
+    const own = this.#findPartition(key);
+    return [...new Set(partitions)].filter((partition) => partition !== own);
   }
 
   /** The key serde of a joined topic can reject a width. */
-  #hasPartition(key: unknown): boolean {
+  #findPartition(key: unknown): number | undefined {
     try {
-      this.#context.partitionFor(this.#topic, key);
-      return true;
+      return this.#context.partitionFor(this.#topic, key);
     } catch (error) {
       // A width that rows have had must not be skipped, because those rows would remain.
-      if (error instanceof SerdeNotReadyError || this.#read().includes(widthsOf(key))) throw error;
-      return false;
+      if (error instanceof SerdeNotReadyError || readWidths(this.#store).includes(widthsOf(key))) throw error;
+      return undefined;
     }
   }
+}
+
+/**
+ * Makes a table delete the other widths of each key that it receives.
+ *
+ * @param widthsStore a store of the table, in which it keeps the widths of its long keys
+ * @param combine completes a row with the row that it replaces
+ */
+export function withKeyWidths(table: TableNode, widthsStore: string, combine: Combine): TableNode {
+  const { name, values } = table.stores![0]!;
+  return {
+    ...table,
+    create(context, forward) {
+      const rows = context.store(name);
+      const store = context.store(widthsStore);
+      const operator = table.create(context, forward);
+      const write = operator.inputs[0]!;
+      const observe = (widths: string): string[] => {
+        if (widths.length <= MAX_ENUMERATED_INTEGERS) return enumerateWidths(widths.length);
+        if (store.get(WIDTHS_KEY) === undefined)
+          context.put(store, WIDTHS_KEY, encodeValue(scanWidths(rows)), 0);
+        addWidths(context, store, widths);
+        return readWidths(store);
+      };
+      const input: Forward = (key, row, timestamp) => {
+        // An earlier version has written a record for each width to the repartition topic.
+        if (readHeader(context.headers, OTHER_WIDTH_HEADER) !== undefined) return write(key, row, timestamp);
+        const changesKey = takeHeader(context, WIDTHS_PARTITION_HEADER) === undefined;
+        const { headers } = context;
+        for (const other of listOtherKeys(key, observe(widthsOf(key)))) {
+          const former = rows.get(rows.keyOf(other));
+          if (former === undefined) continue;
+          // A copy of the row would lose the link to its source record.
+          if (row !== null && rows.get(rows.keyOf(key)) === undefined)
+            Object.assign(row as object, combine(values.decode(former.value), row, key));
+          addHeader(context, OTHER_WIDTH_HEADER, '1');
+          write(other, null, timestamp);
+          context.headers = headers;
+        }
+        if (changesKey) write(key, row, timestamp);
+      };
+      return { ...operator, inputs: [input] };
+    },
+  };
+}
+
+/** Returns the partition that the current record names, if it does. */
+export function readWidthsPartition({ headers }: TaskContext): number | undefined {
+  const value = readHeader(headers, WIDTHS_PARTITION_HEADER);
+  return value === undefined ? undefined : Number(value);
 }
 
 /** Returns the key with numbers in place of its bigints. */
@@ -98,9 +151,39 @@ export function withBigints(row: object, columns: readonly string[]): object {
   );
 }
 
-function guessWidths(length: number): string[] {
-  if (length > MAX_GUESSED_INTEGERS) return ['n'.repeat(length), 'b'.repeat(length)];
-  return length === 0 ? [''] : guessWidths(length - 1).flatMap((widths) => [`${widths}n`, `${widths}b`]);
+function readWidths(store: Store): string[] {
+  const entry = store.get(WIDTHS_KEY);
+  return entry === undefined ? [] : (decodeValue(entry.value) as string[]);
+}
+
+function addWidths(context: TaskContext, store: Store, widths: string): void {
+  const known = readWidths(store);
+  if (known.includes(widths)) return;
+  if (known.length >= MAX_WIDTHS)
+    throw new RangeError(
+      `\`key\` returned over ${MAX_WIDTHS} combinations of numbers and bigints. Return a string instead`,
+    );
+  context.put(store, WIDTHS_KEY, encodeValue([...known, widths]), 0);
+}
+
+/** An earlier version has written rows without storing their widths. */
+function scanWidths(rows: Store): string[] {
+  const found = new Set<string>();
+  const scan = (from: string) => rows.scan(from, AFTER_ALL, Infinity, 'current', SCAN_BYTES);
+  for (let page = scan(''); page.length > 0; page = scan(page.at(-1)![0] + SEPARATOR))
+    for (const [id] of page) found.add(widthsOf(decodeKey(id)));
+  return [...found];
+}
+
+function enumerateWidths(length: number): string[] {
+  return length === 0 ? [''] : enumerateWidths(length - 1).flatMap((widths) => [`${widths}n`, `${widths}b`]);
+}
+
+function listOtherKeys(key: unknown, candidates: readonly string[]): unknown[] {
+  const own = widthsOf(key);
+  return candidates
+    .filter((widths) => widths.length === own.length && widths !== own)
+    .map((widths) => withWidths(key, widths));
 }
 
 function widthsOf(key: unknown): string {

@@ -59,7 +59,7 @@ export function repartitionNodes(
   parent: Node,
   topic: string,
   options: Pick<Source, 'partitions' | 'responseTopic'> & {
-    readonly partitionOf?: (value: never) => number;
+    readonly partitionOf?: (value: never, context: TaskContext) => number | undefined;
   } = {},
 ): [writer: Node, reader: Node] {
   const { partitionOf, ...traits } = options;
@@ -71,7 +71,7 @@ export function repartitionNodes(
         key: key === null ? null : encodeKey(key),
         value: String(values.encode(value)),
         timestamp,
-        partition: partitionOf?.(value as never) ?? context.partitionFor(topic, key),
+        partition: partitionOf?.(value as never, context) ?? context.partitionFor(topic, key),
       };
       context.emit(topic, withHeaders(context, output));
     };

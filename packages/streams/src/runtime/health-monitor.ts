@@ -40,6 +40,7 @@ export class HealthMonitor {
   #wasStalled = false;
   #hasReportedDrops = false;
   readonly #reportedMisses = new Set<string>();
+  readonly #reportedIncomplete = new Set<string>();
   #reported = { late: 0, unsorted: 0, atMs: -Infinity };
   #held = new Map<string, HeldTask>();
 
@@ -68,6 +69,13 @@ export class HealthMonitor {
       env.logger.warn(
         { event: 'streams.join_missed', store },
         'join has omitted a record whose key had no row at its time',
+      );
+    }
+    for (const store of env.countedBy.incomplete.difference(this.#reportedIncomplete)) {
+      this.#reportedIncomplete.add(store);
+      env.logger.warn(
+        { event: 'streams.rows_incomplete', store },
+        'table has a placeholder instead of a large value that an event has omitted',
       );
     }
     if (env.clock.monotonic() >= this.#reported.atMs + REPORT_INTERVAL_MS) this.reportDisorder();

@@ -15,6 +15,7 @@ export function createCounters(): Counters {
     dropped: 0,
     joinMisses: 0,
     unsorted: 0,
+    incomplete: 0,
     failed: 0,
     restored: 0,
     commits: 0,
@@ -24,5 +25,5 @@ export function createCounters(): Counters {
 }
 
 export function createCountedBy(): CountedBy {
-  return { late: new Set(), unsorted: new Set(), joinMisses: new Set() };
+  return { late: new Set(), unsorted: new Set(), joinMisses: new Set(), incomplete: new Set() };
 }

@@ -285,6 +285,10 @@ export class Task implements TaskContext {
     return key === null ? this.partition % partitioning.count(topic) : partitioning.partitionOf(topic, key);
   }
 
+  countPartitions(topic: string): number {
+    return this.#host.partitioning.count(topic);
+  }
+
   compactionLagOf(tables: readonly Node[], changeTime: NonNullable<Source['changeTime']>): number {
     const { links, compactionLags } = this.#host;
     const lags = upstreamOf(tables, links).flatMap(({ source }) =>

@@ -74,7 +74,7 @@ export type BackfillState =
   | { readonly state: 'done' };
 
 /** The counters whose warnings name the operators. */
-export type OperatorCounter = 'late' | 'unsorted' | 'joinMisses';
+export type OperatorCounter = 'late' | 'unsorted' | 'joinMisses' | 'incomplete';
 
 export interface TaskContext extends UndoLog {
   readonly partition: number;
@@ -111,6 +111,7 @@ export interface TaskContext extends UndoLog {
   emit(topic: string, output: Output): void;
   /** Returns the partition of a repartition topic that has `key`. */
   partitionFor(topic: string, key: unknown): number;
+  countPartitions(topic: string): number;
   /** Returns for how many ms the CDC topics behind some tables keep every version of a row, or Infinity. */
   compactionLagOf(tables: readonly Node[], changeTime: NonNullable<Source['changeTime']>): number;
   clockRuleOf(node: Receiver): ClockRule;
