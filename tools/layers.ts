@@ -48,7 +48,8 @@ const packages: Record<string, readonly string[]> = {
   mirror: ['client', 'metrics', 'primitives', 'protocol', 'runtime'],
   streams: ['client', 'primitives', 'runtime'],
   connect: ['client', 'http', 'metrics', 'postgres', 'primitives', 'protocol', 'runtime', 'schemas'],
-  console: ['client', 'http', 'mirror', 'primitives', 'protocol', 'runtime', 'scheduler', 'schemas'],
+  sql: ['client', 'connect', 'primitives', 'protocol', 'runtime', 'schemas', 'streams'],
+  console: ['client', 'http', 'mirror', 'primitives', 'protocol', 'runtime', 'scheduler', 'schemas', 'sql'],
   cli: [
     'console',
     'broker',
@@ -65,6 +66,7 @@ const packages: Record<string, readonly string[]> = {
     'runtime',
     'scheduler',
     'schemas',
+    'sql',
     'storage-tools',
     'streams',
     'testing',
@@ -78,6 +80,7 @@ const packagesInTests: Record<string, readonly string[]> = {
   console: ['testing', 'broker', 'connect', 'streams'],
   project: ['testing', 'broker', 'connect'],
   registry: ['testing', 'broker'],
+  sql: ['testing', 'broker'],
   streams: ['testing'],
 };
 

@@ -1,0 +1,5 @@
+// SQL over topics, for the CLI and the console. Not a public API.
+
+export type { Notice, QueryEvent, QueryLimits, QueryRequest, ResultColumn, ResultValue } from './query.ts';
+export { QueryError } from './query-error.ts';
+export type { TopicSource } from './source/topic-source.ts';

@@ -1,0 +1,37 @@
+// Everything that a query can ask of a cluster. The caller implements it with its own client, so the query's
+// process has no credentials and no connection.
+//
+// Invariants:
+// - Arguments and results survive a structured clone. A failure is a QueryError.
+// - One source serves one query. The first description of a topic fixes its ends.
+
+export interface TopicSource {
+  /** Returns the names of the topics that the caller may describe. */
+  listTopics(): Promise<readonly string[]>;
+  describeTopic(topic: string): Promise<TopicExtent>;
+  /** Returns, by partition, the first offset whose timestamp is at least `timeMs`, or the end. */
+  findOffsets(topic: string, timeMs: number): Promise<readonly number[]>;
+  /** Returns the next committed batches of some of the ranges. The size of the result is bounded. */
+  fetch(topic: string, ranges: readonly OffsetRange[]): Promise<readonly FetchedBatches[]>;
+  /** Returns the body of a GET request to the schema registry, or undefined if there is no such resource. */
+  readRegistry(path: string): Promise<string | undefined>;
+}
+
+export interface TopicExtent {
+  /** By partition. The end is the last stable offset. */
+  readonly ranges: readonly OffsetRange[];
+}
+
+export interface OffsetRange {
+  readonly partition: number;
+  readonly start: number;
+  /** Exclusive. */
+  readonly end: number;
+}
+
+export interface FetchedBatches {
+  readonly partition: number;
+  /** Record batches as on the wire, without aborted batches and markers. They can exceed the range. */
+  readonly batches: readonly Uint8Array[];
+  readonly nextOffset: number;
+}

@@ -1,0 +1,105 @@
+// A table as the engine sees it. Tables know nothing of DuckDB.
+//
+// Invariants:
+// - Every scan of a table has the same rows.
+// - A value fits its column exactly. Otherwise it is null, and the table has a notice.
+
+import type { Notice } from '../query.ts';
+import type { TopicSource } from '../source/topic-source.ts';
+
+export interface Table {
+  /** The names are distinct, also if case is ignored. */
+  readonly columns: readonly Column[];
+  readonly estimatedRows: number;
+  /** The engine may end a scan early, and may run several at once. */
+  scan(request: ScanRequest): AsyncIterable<RowChunk>;
+  /** Returns the notices of all scans so far. */
+  notices(): readonly Notice[];
+}
+
+/** How a query names a table: `clicks`, `latest(users)`, `cdc(shop.public.orders)` and so on. */
+export interface TableReference {
+  readonly kind: 'topic' | 'latest' | 'cdc' | 'store' | 'archive';
+  readonly arguments: readonly string[];
+  /** The named arguments, as in `topic(clicks, format := 'text')`. */
+  readonly options: Readonly<Record<string, string>>;
+}
+
+export interface TableContext {
+  readonly source: TopicSource;
+  readonly hasFileAccess: boolean;
+  /** Adds to the offsets that the query has scanned, and to those that it will have scanned at its end. */
+  addProgress(scannedOffsets: number, totalOffsets: number): void;
+}
+
+export interface Column {
+  readonly name: string;
+  readonly type: ColumnType;
+  /** Whether `select *` omits the column. Default: false. */
+  readonly isHidden?: boolean;
+}
+
+/**
+ * Every value can be null. Otherwise it is:
+ *
+ *     boolean                        a boolean
+ *     integer, float, double         a number
+ *     bigint, hugeint                a safe integer or a bigint
+ *     decimal                        the unscaled value, as a safe integer or a bigint
+ *     text, json                     a string
+ *     bytes                          a Uint8Array
+ *     date                           days since the epoch
+ *     time, timestamp, timestamptz   microseconds, as a safe integer or a bigint
+ *     time_ns, timestamp_ns          nanoseconds, likewise
+ *     list                           an array
+ *     struct                         an array, in the order of the fields
+ *     map                            an array of `[key, value]`, with distinct keys
+ */
+export type ColumnType =
+  | { readonly kind: ScalarKind }
+  | { readonly kind: 'decimal'; readonly precision: number; readonly scale: number }
+  | { readonly kind: 'list'; readonly items: ColumnType }
+  | { readonly kind: 'struct'; readonly fields: readonly Column[] }
+  | { readonly kind: 'map'; readonly keys: ColumnType; readonly values: ColumnType };
+
+export type ScalarKind =
+  | 'boolean'
+  | 'integer'
+  | 'bigint'
+  | 'hugeint'
+  | 'float'
+  | 'double'
+  | 'text'
+  | 'json'
+  | 'bytes'
+  | 'date'
+  | 'time'
+  | 'time_ns'
+  | 'timestamp'
+  | 'timestamp_ns'
+  | 'timestamptz';
+
+export interface ScanRequest {
+  /** Indexes into `Table.columns`. */
+  readonly columns: readonly number[];
+  readonly bounds: ScanBounds;
+}
+
+/** The query discards the rows outside these inclusive bounds, so a table need not read them. */
+export interface ScanBounds {
+  readonly partitions?: readonly number[];
+  readonly minOffset?: number;
+  readonly maxOffset?: number;
+  readonly minTimeMs?: number;
+  readonly maxTimeMs?: number;
+}
+
+/** The size of DuckDB's vectors. */
+export const MAX_CHUNK_ROWS = 2048;
+
+export interface RowChunk {
+  /** From 1 to MAX_CHUNK_ROWS. */
+  readonly rowCount: number;
+  /** The values of each requested column. */
+  readonly columns: readonly (readonly unknown[])[];
+}
