@@ -27,6 +27,7 @@ const send = (project: SecuredProject, topic = 'a') =>
 
 test('revokes only what it has granted, and names the running service', () =>
   simulateProject(async (project) => {
+    await project.apply(file('api'));
     await project.kafka.admin.acls.create(['b', 'c'].map((resourceName) => ({ ...BY_HAND, resourceName })));
     await project.apply(file('api: { produces: [a, b], consumes: [a] }'));
     void project
@@ -88,7 +89,8 @@ test("takes over neither an existing user, nor another project's service, nor ex
     await project.kafka.admin.users.set({ user: 'api', password: 'own' });
     await assert.rejects(project.plan(file('api: { password: new }')), /exists with another password/);
     await assert.rejects(project.plan(file('operator')), /the user who applies/);
-    await project.apply(API);
+    await assert.rejects(project.plan(API), /the user exists/);
+    await project.apply(file('api: { produces: [a], password: own }'));
     await assert.rejects(project.plan(file('api', 'other')), /the project shop has a service/);
     assert.deepEqual((await project.plan(file('', 'other'))).changes, []);
     await project.kafka.admin.topics.create({ topic: 'hr.salaries' });
@@ -136,3 +138,71 @@ test('deletes no file for a forged record whose key is a path', () =>
     await assert.rejects(project.apply(API), { code: 'INVALID_STATE' });
     assert(project.files.has('../../.env'));
   }));
+
+test('creates no password for a super user, or for a principal that has other ACLs', () =>
+  simulateProject(async (project) => {
+    await assert.rejects(project.plan(file('root')), /services.root: .*super.users/);
+    await project.kafka.admin.acls.create({ ...BY_HAND, resourceName: 'c' });
+    await assert.rejects(project.plan(API), /already may write topic c/);
+  }));
+
+test('detects a super user by logging in, if it may not read the broker configs', () =>
+  simulateProject(async (project) => {
+    const { world, files, kafka } = project;
+    const sasl = { mechanism: 'SCRAM-SHA-512', username: 'ci', password: 'ci' } as const;
+    await kafka.admin.users.set({ user: 'ci', password: 'ci' });
+    const all = { principal: 'User:ci', permission: 'allow', operation: 'all', resourceName: '*' } as const;
+    await kafka.admin.acls.create([
+      ...(['topic', 'group', 'transactional-id'] as const).map((resourceType) => ({ ...all, resourceType })),
+      { ...all, resourceType: 'cluster', resourceName: 'kafka-cluster', operation: 'alter' },
+    ]);
+    const before = await describe(project);
+    const ci = openSecuredProject(world, files, world.spawn(), sasl);
+    const apply = (services: string) => ci.apply(`{ name: shop, topics: { a }, services: { ${services} } }`);
+    await assert.rejects(apply('root: { produces: [a] }'), /super.users/);
+    assert.deepEqual(await describe(project), before);
+    assert.equal(files.size, 0);
+    await kafka.admin.users.set({ user: 'root', password: 'own' });
+    await assert.rejects(apply('root: { password: own }'), /super.users/);
+    await apply('api: { produces: [a] }');
+    await send(project);
+    assert.deepEqual((await describe(project)).users.sort(), ['api', 'ci', 'root']);
+  }));
+
+for (const [initial, slow, fast] of [
+  ['', 'api: { produces: [b] }', 'api: { produces: [c] }'],
+  ['', 'api: { produces: [b] }', ''],
+  ['api: { produces: [a] }', 'api: { produces: [b] }', 'api: { produces: [a, c] }'],
+  ['api: { produces: [a] }', '', 'api: { produces: [c] }'],
+] as const)
+  test(`forgets no grant if "${fast}" is applied before any request of "${slow}"`, () =>
+    simulateProject(async (project) => {
+      for (let limit = 0, writes = 1; writes > limit - 1; limit++) {
+        await project.apply(file(initial));
+        const first = openSecuredProject(project.world, project.files);
+        const { cluster } = first.kafka;
+        const request = cluster.request.bind(cluster);
+        const codes: unknown[] = [];
+        const onError = (error: unknown) => codes.push((error as { code?: string }).code);
+        const plan = await first.plan(file(slow));
+        writes = 0;
+        cluster.request = async (...args) => {
+          if (
+            /^(?:InitProducer|Produce|Alter|CreateAcls|DeleteAcls)/.test(args[1].request.name) &&
+            writes++ === limit
+          )
+            await project.apply(file(fast)).catch(onError);
+          return request(...args);
+        };
+        await applyPlan(plan).catch(onError);
+        assert.deepEqual(
+          codes.filter((code) => code !== 'CONCURRENT_APPLY'),
+          [],
+        );
+        await project.apply(file('api: { produces: [a] }'));
+        assert.deepEqual(await describe(project), { users: ['api'], resources: ['a'] });
+        await send(project);
+        await project.apply(file(''));
+        assert.deepEqual(await describe(project), { users: [], resources: [] });
+      }
+    }));

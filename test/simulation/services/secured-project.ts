@@ -14,14 +14,19 @@ export const SECURE = [
   'listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.' +
     'PlainLoginModule required user_operator="secret";',
   'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
-  'super.users=User:operator',
+  'super.users=User:operator;User:root',
 ];
 const OPERATOR = { mechanism: 'PLAIN', username: 'operator', password: 'secret' } as const;
 
 export type SecuredProject = ReturnType<typeof openSecuredProject>;
 
-export function openSecuredProject(world: World, files = new Map<string, string>(), host = world.spawn()) {
-  const connection = { ...host.connectOptions, sasl: OPERATOR, logger: createLogger(() => {}) };
+export function openSecuredProject(
+  world: World,
+  files = new Map<string, string>(),
+  host = world.spawn(),
+  sasl: NonNullable<ConnectOptions['sasl']> = OPERATOR,
+) {
+  const connection = { ...host.connectOptions, sasl, logger: createLogger(() => {}) };
   const kafka = host.connect(connection);
   const unused = () => Promise.reject(new Error('the simulation has no HTTP'));
   const target: Target = { kafka, registry: unused, connect: unused, services: { connection, files } };

@@ -115,6 +115,7 @@ async function retryWhileUnavailable(
         exitCode === EXIT.unreachable ||
         isRetriable(error) ||
         code === 'TIMED_OUT' ||
+        code === 'CONCURRENT_APPLY' ||
         code === 'TOPIC_ALREADY_EXISTS';
       if (!isTransient || performance.now() >= deadline) throw error;
       if (message !== reported) context.note(`Waiting for the cluster: ${message}`);

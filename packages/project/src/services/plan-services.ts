@@ -6,6 +6,7 @@
 // - A user or an ACL is recorded before it is created, and forgotten only after it is deleted.
 // - A user or an ACL that the project has not created is never changed or deleted.
 // - A password is generated only for a user that does not exist.
+// - A service gets the rights of an existing user only if the file has the password of that user.
 // - Local files are not part of the plan, so a fresh checkout shows no drift.
 
 import { hasQueueExtensions } from '@moldau/client/service';
@@ -23,11 +24,26 @@ import {
   toGrant,
 } from './derive-access.ts';
 import { planClientResources } from './plan-client-resources.ts';
-import { findRunning, logIn, readSecurityState, type SecurityState } from './security-state.ts';
+import {
+  bypassesAcls,
+  findRunning,
+  logIn,
+  readSecurityState,
+  retryLogin,
+  type SecurityState,
+} from './security-state.ts';
 import { formatEnvFile, type Login, passwordFileName } from './service-files.ts';
-import { readServiceRecords, type ServiceRecord, writeServiceRecord } from './service-records.ts';
+import {
+  changeService,
+  readServiceRecords,
+  RevertedChangeError,
+  type ServiceRecord,
+} from './service-records.ts';
 
 const PASSWORD_BYTES = 24;
+const BYPASSES_ACLS =
+  'could administer the cluster without an ACL. Rename it if super.users has its name. With ' +
+  'allow.everyone.if.no.acl.found, add an ACL on the cluster for your administrators and brokers';
 
 interface ClusterState extends SecurityState {
   readonly isMoldau: boolean;
@@ -94,7 +110,7 @@ class ServicePlanner {
   async #planService(service: Service): Promise<void> {
     const { name, password, ...intents } = service;
     const { kafka, call, services } = this.#target;
-    const { acls, records, users } = this.#state;
+    const { acls, records } = this.#state;
     const before = records.get(name);
     const conflict = this.#findConflict(name);
     if (conflict !== undefined)
@@ -104,7 +120,6 @@ class ServicePlanner {
     const wanted = acls === undefined ? recorded : this.#deriveGrants(service);
     const granted = acls === undefined ? [] : wanted.filter((each) => !existing.has(each));
     const revoked = recorded.filter((each) => existing.has(each) && !wanted.includes(each));
-    // An operator has added them, or an apply whose record a concurrent apply has replaced.
     const unowned = [...existing].filter((each) => !recorded.includes(each) && !wanted.includes(each));
     for (const line of describeGrants('may also', unowned))
       this.#notes.push(`Service ${name} ${line}. Only "moldau acls remove" revokes that.`);
@@ -115,13 +130,17 @@ class ServicePlanner {
       grants: wanted.filter((each) => recorded.includes(each) || granted.includes(each)),
       intents,
     };
-    const changesPassword = login !== undefined && users.has(name);
+    const changesPassword = login !== undefined && this.#hasUser(name);
+    const createsUser = login !== undefined && !changesPassword;
+    // The principal can belong to a certificate, a token or a PLAIN password, which no request lists.
+    if (createsUser && before?.ownsUser !== true) this.#checkUnusedPrincipal(name, [...wanted, ...recorded]);
     const details = [
       ...(login === undefined ? [] : [changesPassword ? 'change the password' : 'create the user']),
       ...describeGrants('grant', granted),
       ...describeGrants('revoke', revoked),
     ];
-    if (details.length === 0 && JSON.stringify(before) === JSON.stringify(after)) return;
+    if (details.length === 0 && JSON.stringify({ ...before, revision: undefined }) === JSON.stringify(after))
+      return;
     this.#changes.push({
       action: before === undefined ? 'create' : 'update',
       kind: 'service',
@@ -129,30 +148,68 @@ class ServicePlanner {
       details: details.length > 0 ? details : ['record its definition'],
       breaks: revoked.length > 0 || changesPassword ? await findRunning(this.#target, name, recorded) : [],
       apply: async () => {
-        await writeServiceRecord(kafka, name, { ...after, grants: [...after.grants, ...revoked] });
-        if (login !== undefined) {
-          if (password === undefined) services!.files!.set(this.#passwordFile(name), login.password);
-          const user = { user: name, password: login.password, mechanism: login.mechanism };
-          await kafka.admin.users.set({ ...user, keepStaticPassword: true }, call);
-        }
-        (
-          await kafka.admin.acls.create(
-            granted.map((each) => toAcl(name, each)),
-            call,
-          )
-        ).orThrow();
-        if (revoked.length === 0) return;
-        await this.#revoke(name, revoked);
-        await writeServiceRecord(kafka, name, after);
+        const during = {
+          ...after,
+          grants: [...after.grants, ...revoked],
+          ...(createsUser && { isUserPending: true }),
+        };
+        await changeService(this.#target, name, { before, during }, async () => {
+          if (createsUser) await this.#rejectHiddenSuperUser(login);
+          if (login !== undefined) {
+            if (password === undefined) services!.files!.set(this.#passwordFile(name), login.password);
+            await this.#setPassword(login);
+          }
+          const created = granted.map((each) => toAcl(name, each));
+          (await kafka.admin.acls.create(created, call)).orThrow();
+          await this.#revoke(name, revoked);
+          return after;
+        });
       },
     });
+  }
+
+  /** The temporary password is never stored, so an interruption leaves no usable credential. */
+  async #rejectHiddenSuperUser(login: Login): Promise<void> {
+    if (this.#state.superUsers !== undefined) return;
+    const { kafka, call } = this.#target;
+    const temporary = { ...login, password: this.#generatePassword() };
+    await this.#setPassword(temporary);
+    if (!(await retryLogin(this.#target, () => bypassesAcls(this.#target, this.#state, temporary)))) return;
+    await kafka.admin.users.delete({ user: login.username, keepStaticPassword: true }, call);
+    throw new RevertedChangeError(`The service ${login.username} ${BYPASSES_ACLS}.`);
+  }
+
+  async #setPassword({ username: user, password, mechanism }: Login): Promise<void> {
+    const { kafka, call } = this.#target;
+    await kafka.admin.users.set({ user, password, mechanism, keepStaticPassword: true }, call);
+  }
+
+  #hasUser(name: string): boolean {
+    return this.#state.users.has(name) && this.#state.records.get(name)?.isUserPending !== true;
   }
 
   #findConflict(name: string): string | undefined {
     const owner = this.#state.records.get(name)?.project ?? this.#project.name;
     if (owner !== this.#project.name)
       return `the project ${owner} has a service with this name. Rename it, or remove it from that project first`;
-    return this.#isOwnUser(name) ? 'is the name of the user who applies the file. Rename it' : undefined;
+    if (this.#isOwnUser(name)) return 'is the name of the user who applies the file. Rename it';
+    return this.#state.superUsers?.has(`User:${name}`) === true
+      ? 'is in super.users, so no ACL would limit it. Rename it'
+      : undefined;
+  }
+
+  #checkUnusedPrincipal(name: string, expected: readonly Grant[]): void {
+    const others = (this.#state.acls ?? [])
+      .filter(({ principal, permission }) => principal === `User:${name}` && permission === 'allow')
+      .map(toGrant)
+      .filter((grant) => !expected.includes(grant));
+    if (others.length > 0)
+      this.#problems.push({
+        path: ['services', name],
+        message:
+          `User:${name} already ${describeGrants('may', others).join(', and ')}. Rename the service. To give it ` +
+          `those rights, run "moldau users set ${name}", and set "password"`,
+      });
   }
 
   #deriveGrants(service: Service): readonly Grant[] {
@@ -187,17 +244,21 @@ class ServicePlanner {
 
   /** Returns the credentials if they must be set. */
   async #planPassword({ name, password: given }: Service, ownsUser: boolean): Promise<Login | undefined> {
-    const { mechanism, users } = this.#state;
+    const { mechanism, records, superUsers } = this.#state;
     if (mechanism === undefined) return undefined;
     const { files } = this.#target.services!;
-    const exists = users.has(name);
+    const exists = this.#hasUser(name);
     const reject = (message: string): undefined =>
       void this.#problems.push({ path: ['services', name], message });
     if (!exists && (given ?? files) === undefined)
       return reject('needs a "password", because there is no directory for a generated one');
+    if (exists && given === undefined && !records.has(name))
+      return reject('the user exists. Rename the service, or set "password" to the password of that user');
     const password = given ?? (exists ? files?.get(this.#passwordFile(name)) : this.#generatePassword());
     const login = password === undefined ? undefined : { mechanism, username: name, password };
     const isSet = exists && login !== undefined && (await logIn(this.#target, login)) === 'valid';
+    if (isSet && superUsers === undefined && (await bypassesAcls(this.#target, this.#state, login)))
+      return reject(BYPASSES_ACLS);
     if (exists && !isSet && given === undefined) {
       if (files !== undefined)
         this.#notes.push(
@@ -213,7 +274,8 @@ class ServicePlanner {
     return isSet ? undefined : login;
   }
 
-  async #planRemoval(name: string, { grants, ownsUser }: ServiceRecord): Promise<void> {
+  async #planRemoval(name: string, before: ServiceRecord): Promise<void> {
+    const { grants, ownsUser } = before;
     const { kafka, call, services } = this.#target;
     const { acls, mechanism } = this.#state;
     // The ACLs are still stored, and apply again when the cluster is secured.
@@ -230,12 +292,13 @@ class ServicePlanner {
       name,
       details: [...describeGrants('revoke', revoked), ...(deletesUser ? ['delete the user'] : [])],
       breaks: await findRunning(this.#target, name, grants),
-      apply: async () => {
-        await this.#revoke(name, revoked);
-        if (deletesUser) await kafka.admin.users.delete({ user: name, keepStaticPassword: true }, call);
-        for (const file of [`${name}.env`, this.#passwordFile(name)]) services?.files?.delete(file);
-        await writeServiceRecord(kafka, name, null);
-      },
+      apply: () =>
+        changeService(this.#target, name, { before, during: before }, async () => {
+          await this.#revoke(name, revoked);
+          if (deletesUser) await kafka.admin.users.delete({ user: name, keepStaticPassword: true }, call);
+          for (const file of [`${name}.env`, this.#passwordFile(name)]) services?.files?.delete(file);
+          return undefined;
+        }),
     });
   }
 
