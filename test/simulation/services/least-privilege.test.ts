@@ -105,7 +105,8 @@ const USAGES: Readonly<Record<string, Usage>> = {
   async 'processes: { from: [in], to: [out] }'(kafka, operator) {
     const app = new Application(kafka, { id: 's' }, () => new StateDatabase());
     app
-      .stream(input)
+      .table(input, { name: 'rows' })
+      .toStream()
       .groupBy((value) => `${value}`)
       .count({ name: 'n' })
       .mapValues(String)
@@ -118,9 +119,6 @@ const USAGES: Readonly<Record<string, Usage>> = {
         // The application then deletes the records of its repartition topic.
         await operator.world.sleep(35 * SECOND);
       }
-      // Without these configs, it silently assumes defaults for record sizes and compaction.
-      for (const name of ['in', 'out', 's.n-changelog'])
-        await kafka.admin.configs.describe({ type: 'topic', name });
     };
     await Promise.race([app.stopped, check()]);
   },

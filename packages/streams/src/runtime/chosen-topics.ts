@@ -5,7 +5,7 @@
 
 import { minutes, seconds, SerdeNotReadyError } from '@moldau/client';
 import { toRecordLimits } from '../task/record-limits.ts';
-import { codeOf, type Environment } from './environment.ts';
+import { codeOf, type Environment, reportDeniedConfigs } from './environment.ts';
 
 const MAX_CHOSEN_TOPICS = 10_000;
 /** How long a broker may take to create a topic automatically. */
@@ -33,7 +33,8 @@ export class ChosenTopics {
     throw new SerdeNotReadyError(`the topic ${topic}`, () => this.#lookUp(env, topic));
   }
 
-  async #lookUp({ kafka, clock, config, topicLimits }: Environment, topic: string): Promise<void> {
+  async #lookUp(env: Environment, topic: string): Promise<void> {
+    const { kafka, clock, config, topicLimits } = env;
     try {
       await kafka.cluster.topics([topic], { autoCreate: true, timeout: CREATION_TIMEOUT_MS });
     } catch (error) {
@@ -42,9 +43,10 @@ export class ChosenTopics {
       this.#rejected.set(topic, { error, untilMs: clock.monotonic() + RECHECK_INTERVAL_MS });
       return;
     }
-    // The permission to describe configs is optional.
-    for (const { value } of await kafka.admin.configs.describe([{ type: 'topic', name: topic }]))
+    for (const { value, error } of await kafka.admin.configs.describe([{ type: 'topic', name: topic }])) {
+      reportDeniedConfigs(env, topic, error);
       topicLimits.set(topic, toRecordLimits(config.maxRecordBytes, value));
+    }
     this.#found.add(topic);
   }
 }

@@ -86,3 +86,12 @@ export async function describeTopics(
   }
   return found;
 }
+
+/** The application runs without this permission, but it then detects some problems late or never. */
+export function reportDeniedConfigs({ logger }: Environment, topic: string, error: unknown): void {
+  if (codeOf(error) === 'TOPIC_AUTHORIZATION_FAILED')
+    logger.warn(
+      { event: 'streams.configs_denied', topic },
+      'cannot check the limits and the retention of a topic without the describe-configs permission',
+    );
+}

@@ -17,7 +17,7 @@ import {
   type Topology,
 } from '../topology/topology.ts';
 import { rejectAbandonedRecords } from './abandoned-records.ts';
-import { describeTopics, type Environment, type TopicInfo } from './environment.ts';
+import { describeTopics, type Environment, reportDeniedConfigs, type TopicInfo } from './environment.ts';
 import { METADATA_PARTITIONS, type MetadataTopic } from './metadata-topic.ts';
 
 interface NewTopic {
@@ -223,10 +223,17 @@ async function readLimits(env: Environment, internal: readonly string[], signal:
   const deadLetters = typeof config.onFailure === 'object' ? config.onFailure.topic : undefined;
   const outputs = [...topology.outputs, ...(typeof deadLetters === 'string' ? [deadLetters] : [])];
   await kafka.cluster.topics(outputs, { autoCreate: true, signal });
-  const resources = [...new Set([...outputs, ...internal])].map((name) => ({ type: 'topic' as const, name }));
+  const written = new Set([...outputs, ...internal]);
+  // The checks of a table's retention skip a topic that is denied, so this request reports it for them.
+  const tables = topology.sources.flatMap(({ topic, kind }) => (kind === 'table' ? topic : []));
+  const resources = [...new Set([...written, ...tables, ...listCdcTopics(topology)])].map((name) => ({
+    type: 'topic' as const,
+    name,
+  }));
   for (const { item, value, error } of await kafka.admin.configs.describe(resources, { signal })) {
-    // The permission is optional, and a broker may not know of a new topic yet.
-    if (error !== undefined) continue;
+    reportDeniedConfigs(env, item.name, error);
+    // A broker may not know of a new topic yet.
+    if (error !== undefined || !written.has(item.name)) continue;
     const limits = toRecordLimits(config.maxRecordBytes, value);
     env.topicLimits.set(item.name, limits);
     if (internal.includes(item.name) && limits.maxBytes < config.maxRecordBytes)
