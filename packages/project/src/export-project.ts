@@ -5,7 +5,13 @@
 // - A secret is written as `********`, which keeps the stored value.
 // - The topics that a broker, a worker, a queue or a stream application creates for itself are left out.
 
-import { hasQueueExtensions, readRateLimit, RETENTION_GROUP, jobTopicConfigs } from '@moldau/client/service';
+import {
+  hasQueueExtensions,
+  readRateLimit,
+  RETENTION_GROUP,
+  jobTopicConfigs,
+  jobTopicsOf,
+} from '@moldau/client/service';
 import {
   CONTAINS_CREDENTIALS,
   hasPlaceholder,
@@ -17,7 +23,7 @@ import type { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { Document, visit } from 'yaml';
 import type { ConnectApi, Target } from './plan/change.ts';
 import { readConnectorConfig } from './plan/plan-connectors.ts';
-import { allTopicsOf, jobTopicsOf } from './plan/plan-queues.ts';
+import { allTopicsOf } from './plan/plan-queues.ts';
 import { ifFound } from './plan/plan-schemas.ts';
 import { exportServices } from './services/export-services.ts';
 

@@ -5,7 +5,7 @@
 
 export { exportProject } from './export-project.ts';
 export { renderJsonSchema } from './file/file-definition.ts';
-export { type Project, ProjectError } from './file/project.ts';
+export { hideSecrets, type Project, ProjectError } from './file/project.ts';
 export { readProject } from './file/read-project.ts';
 export type { Change, Plan, Target } from './plan/change.ts';
 export { applyPlan, planProject } from './plan/plan-project.ts';

@@ -19,6 +19,12 @@ export const BUILT_IN_CONNECT = {
   user: '__moldau_connect',
 } as const;
 
+/** The PostgreSQL source's own `connector.class`, and those of its defaults that a project's plan needs. */
+export const POSTGRES_SOURCE = {
+  shortName: 'postgres-source',
+  shortNameDefaults: { 'whole.table.topics': 'true' },
+} as const;
+
 /** Records the users and ACLs that `moldau apply` has created, and that a later apply can delete. */
 export const SERVICES_TOPIC = '__moldau_services';
 

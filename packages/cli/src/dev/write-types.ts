@@ -9,7 +9,7 @@
 
 import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Project } from '@moldau/project';
+import { hideSecrets, type Project } from '@moldau/project';
 import type { RegistryClient } from '@moldau/schemas/client/registry-client';
 import type { CommandContext } from '../command/client-command.ts';
 
@@ -48,7 +48,9 @@ export async function writeTypes(
       writeFileSync(path, text);
       context.note(`Generated ${path}.`);
     } catch (error) {
-      context.note(`Cannot generate ${path}: ${maskSecrets((error as Error).message, project)}`);
+      context.note(
+        `Cannot generate ${path}: ${hideSecrets((error as Error).message, ...project.connectors)}`,
+      );
     }
   }
 }
@@ -64,9 +66,4 @@ async function generateSchemaTypes(
   }));
   const schema = { schemaType: type, schema: text, references: await Promise.all(versioned) };
   return generateTypes(await registry().resolve(schema), { origin: subject, longs: 'bigint' });
-}
-
-function maskSecrets(message: string, { connectors }: Project): string {
-  const secrets = connectors.flatMap((connector) => [...connector.secrets.values()].flat());
-  return secrets.filter(Boolean).reduce((text, secret) => text.replaceAll(secret, '********'), message);
 }

@@ -46,7 +46,7 @@ export { FAILURE_TOPIC_CONFIGS, MAX_FAILED_RECORD_BYTES } from '../consumer/run/
 
 // Operating a job queue.
 export { JOB_ID_HEADER, JOB_TOKEN_HEADER } from '@moldau/protocol/records/job';
-export { idsTopic, jobTopic, PRIORITIES } from '../queue/job-record.ts';
+export { idsTopic, jobTopic, jobTopicsOf, PRIORITIES } from '../queue/job-record.ts';
 export { countObsoleteJobs, findRetriedJobs } from '../queue/obsolete-jobs.ts';
 export { PAUSED, readRateLimit } from '../queue/queue-controls.ts';
 export { jobTopicConfigs, QueueTopics, RETENTION_GROUP } from '../queue/queue-topics.ts';

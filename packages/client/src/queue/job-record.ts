@@ -106,6 +106,11 @@ export function jobTopic(queue: string, priority: Priority = 'normal'): string {
   throw clientError('INVALID_ARGUMENT', `priority must be high, normal or low, got ${inspect(priority)}`);
 }
 
+/** Returns the topics of all priorities. */
+export function jobTopicsOf(queue: string): string[] {
+  return PRIORITIES.map((priority) => jobTopic(queue, priority));
+}
+
 /** @throws KafkaError INVALID_ARGUMENT */
 export function checkJobId(id: string): string {
   if (typeof id === 'string' && id !== '' && id.isWellFormed() && Buffer.byteLength(id) <= MAX_JOB_ID_BYTES)

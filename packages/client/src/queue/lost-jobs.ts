@@ -13,7 +13,7 @@ import type { Kafka } from '../kafka.ts';
 import type { TopicPartition } from '../record.ts';
 import { hasQueueExtensions } from '../share/queue-retention.ts';
 import type { JobIds } from './job-ids.ts';
-import { jobTopic, PRIORITIES } from './job-record.ts';
+import { jobTopicsOf } from './job-record.ts';
 import { findSchedules } from './queue-controls.ts';
 import type { QueueTopics } from './queue-topics.ts';
 
@@ -74,7 +74,7 @@ async function endLostJobs({ kafka, name, ids }: QueueParts, signal: AbortSignal
 }
 
 async function listPartitions({ admin }: Kafka, queue: string): Promise<TopicPartition[]> {
-  const names = [...PRIORITIES.map((priority) => jobTopic(queue, priority)), retryTopic(queue)];
+  const names = [...jobTopicsOf(queue), retryTopic(queue)];
   return [...(await admin.topics.describe(names))].flatMap(({ item: topic, value, error }) => {
     if (error === undefined) return value.partitions.map(({ partition }) => ({ topic, partition }));
     // Without a permission for their topic, the retries wait in the workers.

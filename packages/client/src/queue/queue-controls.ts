@@ -15,7 +15,7 @@ import { clientError } from '../errors/kafka-error.ts';
 import type { Kafka } from '../kafka.ts';
 import { recordsOf } from '../service/partition-cursor.ts';
 import { StateReader } from '../service/state-reader.ts';
-import { jobTopic, PRIORITIES } from './job-record.ts';
+import { jobTopicsOf } from './job-record.ts';
 import { countObsoleteJobs } from './obsolete-jobs.ts';
 import type { QueueTopics } from './queue-topics.ts';
 
@@ -54,7 +54,7 @@ export class QueueControls {
     this.#kafka = kafka;
     this.#setup = setup;
     this.#group = { type: 'group', name };
-    this.#topics = [...PRIORITIES.map((priority) => jobTopic(name, priority)), retryTopic(name)];
+    this.#topics = [...jobTopicsOf(name), retryTopic(name)];
   }
 
   async setPaused(isPaused: boolean): Promise<void> {

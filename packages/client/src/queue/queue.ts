@@ -23,8 +23,8 @@ import {
   type JobRecord,
   jobRecord,
   jobTopic,
+  jobTopicsOf,
   newJob,
-  PRIORITIES,
   type Priority,
   priorityOf,
   withToken,
@@ -114,7 +114,7 @@ export class Queue<V = unknown, R = unknown> {
   constructor(kafka: Kafka, name: string, { value = json<V>() }: QueueOptions<V>, parts: SharedParts) {
     this.name = name;
     this.#kafka = kafka;
-    const names = PRIORITIES.map((priority) => jobTopic(name, priority));
+    const names = jobTopicsOf(name);
     this.#topics = new Map(names.map((each) => [each, topic(each, { value })]));
     const { producer, setup, ids, workerIds } = parts;
     this.#producer = producer;

@@ -1,6 +1,7 @@
 // A project file after it has been validated, and the error for a file that is invalid.
 
 import { MoldauError } from '@moldau/primitives';
+import { SECRET_MASK } from '@moldau/primitives/config';
 import type { CompatibilityLevel } from '@moldau/schemas/client/registry-client';
 import type { SchemaType } from '@moldau/schemas/language';
 import type { FileContent } from './file-definition.ts';
@@ -63,4 +64,10 @@ export class ProjectError extends MoldauError {
     super('INVALID_PROJECT', problems.join('\n'));
     this.problems = problems;
   }
+}
+
+/** Masks the values of the connectors' placeholders in a message. */
+export function hideSecrets(message: string, ...connectors: readonly ProjectConnector[]): string {
+  const values = connectors.flatMap(({ secrets }) => [...secrets.values()].flat()).filter(Boolean);
+  return values.reduce((text, value) => text.replaceAll(value, SECRET_MASK), message);
 }

@@ -10,7 +10,7 @@
 
 import { MASKED_CONFIGS, maskedConfigNames, SECRET_MASK } from '@moldau/primitives/config';
 import { BUILT_IN_CONNECT } from '@moldau/protocol';
-import type { Project, ProjectConnector } from '../file/project.ts';
+import { hideSecrets, type Project, type ProjectConnector } from '../file/project.ts';
 import { type ConnectApi, mergePlans, type SectionPlan, type Target } from './change.ts';
 
 type Config = ProjectConnector['config'];
@@ -192,11 +192,6 @@ async function getIfFound<Body>(api: ConnectApi, path: string): Promise<Body | u
     if (statusOf(error) === 404) return undefined;
     throw error;
   }
-}
-
-function hideSecrets(message: string, { secrets }: ProjectConnector): string {
-  const values = [...secrets.values()].flat().filter((value) => value !== '');
-  return values.reduce((text, value) => text.replaceAll(value, SECRET_MASK), message);
 }
 
 const pathOf = (name: string): string => `/connectors/${encodeURIComponent(name)}`;

@@ -106,8 +106,9 @@ schemas:
       broken: { type: AVRO, schema: '{' }
       dangling: { type: AVRO, schema: '"int"', references: { A: missing } }
 connectors:
-      unknown: { connector.class: nothing, topic.prefix: db }
-      hook: { connector.class: webhook, topics: clicks }`;
+      unknown: { connector.class: nothing }
+      hook: { connector.class: webhook, topics: clicks }
+      db: { connector.class: postgres-source, connection.url: 'postgres://a@db/a', topic.prefix: db }`;
     await assert.rejects(apply(text), ({ problems }: ProjectError) => {
       assert.deepEqual(
         problems.map((problem) => Number(problem.split(':')[1])),

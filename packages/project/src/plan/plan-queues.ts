@@ -6,8 +6,7 @@ import {
   defaultDeadLetterTopic,
   hasQueueExtensions,
   idsTopic,
-  jobTopic,
-  PRIORITIES,
+  jobTopicsOf,
   QueueTopics,
   readRateLimit,
   RETENTION_GROUP,
@@ -40,10 +39,6 @@ export function allTopicsOf(name: string): string[] {
   return [...delivered.map(scheduleTopicOf), ...delivered, idsTopic(name), defaultDeadLetterTopic(name)];
 }
 
-export function jobTopicsOf(name: string): string[] {
-  return PRIORITIES.map((priority) => jobTopic(name, priority));
-}
-
 async function planQueue(
   { name, rateLimit, ...fields }: DeclaredQueue,
   target: Target,
@@ -68,7 +63,8 @@ async function planQueue(
   if (isIncomplete && !isNew) details.add('add the missing topics and configs of a queue');
   const setsLimit = isMoldau && rateLimit !== undefined;
   if (setsLimit) {
-    const [from, to] = [await readRateLimit(kafka, name), rateLimit].map(formatLimit);
+    const from = formatLimit(await readRateLimit(kafka, name));
+    const to = formatLimit(rateLimit);
     if (from !== to) details.add(`rateLimit: ${from} → ${to}`);
   }
   if (!isNew && details.size === 0) return {};

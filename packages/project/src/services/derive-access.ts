@@ -7,7 +7,7 @@
 // - A schema reference never gives access to the records of a topic.
 
 import type { Acl, AclOperation } from '@moldau/client/admin';
-import { defaultDeadLetterTopic, idsTopic, jobTopic, PRIORITIES, retryTopic } from '@moldau/client/service';
+import { defaultDeadLetterTopic, idsTopic, jobTopicsOf, retryTopic } from '@moldau/client/service';
 import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
 import type { Project } from '../file/project.ts';
 
@@ -78,7 +78,7 @@ export function listedTopics(service: Service): string[] {
 export function declaredTopics({ topics, queues }: Project): string[] {
   return [
     ...topics.map(({ name }) => name),
-    ...queues.flatMap(({ name }) => [...jobTopics(name), defaultDeadLetterTopic(name), retryTopic(name)]),
+    ...queues.flatMap(({ name }) => [...jobTopicsOf(name), defaultDeadLetterTopic(name), retryTopic(name)]),
   ];
 }
 
@@ -128,7 +128,7 @@ function* deriveForQueues(service: Service, { queues }: Project, isMoldau: boole
     const [produces, works, repeats, manages] = (['produces', 'works', 'repeats', 'manages'] as const).map(
       (intent) => service[intent]?.includes(name) === true,
     );
-    const jobs = jobTopics(name);
+    const jobs = jobTopicsOf(name);
     const ids = isMoldau ? [idsTopic(name)] : [];
     const schedules = isMoldau ? jobs : jobs.map(scheduleTopicOf);
     if (produces || works || repeats || manages)
@@ -177,10 +177,6 @@ function allow(
   names: readonly string[],
 ): Grant[] {
   return names.flatMap((name) => operations.map((operation): Grant => `${operation} ${type} ${name}`));
-}
-
-function jobTopics(queue: string): string[] {
-  return PRIORITIES.map((priority) => jobTopic(queue, priority));
 }
 
 /** The registry gives a subject the permissions of this topic. */

@@ -15,6 +15,7 @@ import {
   countObsoleteJobs,
   defaultDeadLetterTopic,
   jobTopic,
+  jobTopicsOf,
   PAUSED,
   PRIORITIES,
   retryTopic,
@@ -149,7 +150,7 @@ function toLayout(
   const read = [...offsets, ...members.flatMap(({ assignment }) => assignment)].map(({ topic }) => topic);
   const topics =
     kind === 'queue'
-      ? PRIORITIES.map((priority) => jobTopic(group, priority))
+      ? jobTopicsOf(group)
       : [...read, ...members.flatMap(({ subscribedTopics }) => subscribedTopics)];
   return {
     group,

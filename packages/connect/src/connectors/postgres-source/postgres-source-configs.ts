@@ -2,6 +2,7 @@
 // the short name `postgres-source`, some defaults are replaced by ones that suit a new pipeline better.
 
 import { SSL_MODES } from '@moldau/postgres';
+import { POSTGRES_SOURCE } from '@moldau/protocol';
 import {
   boolean,
   type ConfigDef,
@@ -22,7 +23,7 @@ import { tlsFiles } from '../postgres/common-configs.ts';
 import { DEFAULT_PLACEHOLDER } from '../unavailable-values.ts';
 import { columnMask } from './values/column-mask.ts';
 
-export const SHORT_NAME = 'postgres-source';
+export const SHORT_NAME = POSTGRES_SOURCE.shortName;
 
 export const CONFIG_DEF = {
   'connection.url': important(
@@ -247,7 +248,7 @@ export const CONFIG_DEF = {
 export type SourceConfigs = ParsedConfig<typeof CONFIG_DEF>;
 
 export const SHORT_NAME_DEFAULTS = {
-  'whole.table.topics': 'true',
+  ...POSTGRES_SOURCE.shortNameDefaults,
   'stable.key.schemas': 'auto',
   'publish.via.partition.root': 'true',
   'skipped.operations': 'none',
