@@ -64,3 +64,12 @@ export const returnsJson = <Schema extends z.ZodType>(description: string, schem
   200: { description, content: { 'application/json': { schema } } },
   default: ERROR,
 });
+
+/** Describes the responses of an endpoint that streams one of the media `types`. */
+export const returnsStream = (description: string, types: readonly string[], schema: z.ZodType) => ({
+  ...returnsJson(description, schema),
+  200: { description, content: Object.fromEntries(types.map((type) => [type, { schema }])) },
+});
+
+/** The headers of server-sent events. The second keeps nginx from buffering them. */
+export const EVENT_STREAM = { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' };

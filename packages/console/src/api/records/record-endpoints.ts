@@ -6,7 +6,15 @@ import { createRoute, z } from '@hono/zod-openapi';
 import { murmur2 } from '@moldau/client';
 import { encodeUtf8 } from '@moldau/client/record-lines';
 import { ApiError } from '../api-error.ts';
-import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
+import {
+  type ApiEnv,
+  createEndpoints,
+  type Endpoints,
+  EVENT_STREAM,
+  jsonBody,
+  returnsJson,
+  returnsStream,
+} from '../endpoint.ts';
 import { createRegistryClient, type RegistryOptions } from '../schemas/registry-access.ts';
 import { DecoderCache, PayloadDecoder } from './payload-decoder.ts';
 import type { ReadKind, ReadLimiter } from './read-limiter.ts';
@@ -55,15 +63,8 @@ const PAGE_BYTES = 4 * 1024 * 1024;
 /** The length at which the decoded texts of a single record are truncated. */
 const DETAIL_LENGTH = 512 * 1024;
 
-// The second header keeps nginx from buffering the events.
-const EVENT_STREAM = { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' };
 const EVENTS = 'Server-sent events. The schema lists them by name.';
 const EXPORT_TYPES = { jsonl: 'application/jsonl', csv: 'text/csv' };
-
-const returnsStream = (description: string, types: readonly string[], schema: z.ZodType) => ({
-  ...returnsJson(description, schema),
-  200: { description, content: Object.fromEntries(types.map((type) => [type, { schema }])) },
-});
 
 interface RecordOptions {
   readonly limiter: ReadLimiter;

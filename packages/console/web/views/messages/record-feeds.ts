@@ -10,63 +10,13 @@ import type {
   SearchProgress,
   SkippedRecord,
 } from '../../../src/api/records/record-contract.ts';
-import { API_PREFIX, RequestError } from '../../data/api.ts';
+import { RequestError } from '../../data/api.ts';
+import { readEvents } from '../../data/server-events.ts';
 
 const MAX_SEARCH_RECORDS = 1000;
 export const MAX_TAIL_RECORDS = 200;
 const RETRY_MS = 3000;
 const RENDER_INTERVAL_MS = 300;
-
-interface ServerEvent {
-  readonly name: string;
-  readonly id: string | undefined;
-  readonly data: unknown;
-}
-
-/**
- * Yields the events of a response. Unlike EventSource, this reports the status and the message of an error.
- *
- * @throws RequestError, also if the server ends the stream
- */
-async function* readEvents(
-  url: string,
-  signal: AbortSignal,
-  position: { readonly cursor?: string } | { readonly lastEventId: string },
-): AsyncGenerator<ServerEvent> {
-  const unreachable = (error: Error): never => {
-    throw new RequestError(0, 'UNREACHABLE', error.message);
-  };
-  // The position grows with the number of partitions, so it would not fit into the URL or a header.
-  const response = await fetch(`${API_PREFIX}${url}`, {
-    method: 'POST',
-    headers: { 'content-type': 'application/json' },
-    body: JSON.stringify(position),
-    signal,
-  }).catch(unreachable);
-  if (!response.ok) {
-    const error = (await response.json().catch(() => ({}))) as { code?: string; message?: string };
-    const { status, statusText } = response;
-    throw new RequestError(status, error.code ?? `HTTP ${status}`, error.message ?? statusText);
-  }
-  const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
-  for (let rest = ''; ;) {
-    const { value } = await reader.read().catch(unreachable);
-    const blocks = (rest + (value ?? unreachable(new Error('The connection was closed.')))).split('\n\n');
-    rest = blocks.pop()!;
-    for (const block of blocks) {
-      signal.throwIfAborted();
-      const lines = block.split('\n');
-      const field = (name: string) =>
-        lines.find((line) => line.startsWith(`${name}: `))?.slice(name.length + 2);
-      const event = { name: field('event')!, id: field('id'), data: JSON.parse(field('data')!) as unknown };
-      if (event.name === 'error') {
-        const { status, code, message } = event.data as SearchEvents['error'];
-        throw new RequestError(status, code, message);
-      }
-      yield event;
-    }
-  }
-}
 
 /**
  * Runs `attempt` until it succeeds or fails for a reason other than an outage. Returns a function to stop.
