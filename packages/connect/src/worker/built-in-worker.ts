@@ -17,6 +17,7 @@ import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import { reserveDiskSpace } from '../allowed-files.ts';
 import type { DefaultRegistry } from '../config/parse-config.ts';
 import { builtInAccess } from '../connector-access.ts';
+import { protectClusterDatabases } from '../connectors/postgres/cluster-database.ts';
 import { Loggers } from '../rest/loggers.ts';
 import { createRestApp, createRestAuthenticator } from '../rest/rest-app.ts';
 import { createRoutes } from '../rest/routes.ts';
@@ -55,6 +56,7 @@ export async function startBuiltInWorker(options: BuiltInWorkerOptions): Promise
   const { clock } = kafka.cluster;
   const { group, configTopic: configs, statusTopic: states } = BUILT_IN_CONNECT;
   reserveDiskSpace();
+  protectClusterDatabases();
   const loggers = new Loggers();
   const access = builtInAccess(options.directory, options.registry);
   const worker = new ConnectWorker(

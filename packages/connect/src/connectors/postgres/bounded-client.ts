@@ -81,6 +81,11 @@ export class MessageLimiter {
     this.#forward = forward;
   }
 
+  /** Without a password, the only authentication message is AuthenticationOk. */
+  get wasAskedForPassword(): boolean {
+    return this.#authenticationMessages > 1;
+  }
+
   /** @throws ResponseTooLargeError, or RangeError for a malformed message */
   push(received: Buffer): void {
     const chunk = this.#partialHeader ? Buffer.concat([this.#partialHeader, received]) : received;

@@ -24,7 +24,8 @@ import { type AllowedPaths, readAllowedFile } from '../../allowed-files.ts';
 import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
 import type { RequestLimit } from '../../sink/request-limit.ts';
 import { errorMessage } from '../../sink/retry.ts';
-import { ResponseTooLargeError, withBounds } from './bounded-client.ts';
+import { type BoundedClient, ResponseTooLargeError, withBounds } from './bounded-client.ts';
+import { checkDatabaseAccess } from './cluster-database.ts';
 
 /**
  * The SQLSTATEs that a record can cause: cardinality violation, data exception, integrity constraint
@@ -130,10 +131,14 @@ export class PostgresDatabase {
       });
     let failed = true;
     try {
-      if (this.#searchPath !== undefined && !this.#initialized.has(connection)) {
-        await query("select set_config('search_path', $1, false)", [this.#searchPath]).catch(
-          rethrowAsConnectorFailure,
-        );
+      if (!this.#initialized.has(connection)) {
+        await checkDatabaseAccess(connection as PoolClient & BoundedClient).catch((error: unknown) => {
+          throw classifyError(error, address, 'connect');
+        });
+        if (this.#searchPath !== undefined)
+          await query("select set_config('search_path', $1, false)", [this.#searchPath]).catch(
+            rethrowAsConnectorFailure,
+          );
         this.#initialized.add(connection);
       }
       const result = await work(query);
@@ -211,6 +216,7 @@ export async function describeServers(options: DatabaseOptions): Promise<Postgre
  * @param phase when the error occurred. An error during `connect` is never a RecordError.
  */
 export function classifyError(error: unknown, address: string, phase: 'connect' | 'query'): Error {
+  if (error instanceof ConnectorFailure) return error;
   const state = sqlState(error);
   const reason = errorMessage(error);
   const options = { cause: error };

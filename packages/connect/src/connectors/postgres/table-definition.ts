@@ -2,7 +2,7 @@
 // the statements that change the catalog.
 
 import { sqlState } from '@moldau/postgres';
-import { RecordError } from '../../connector.ts';
+import { ConnectorFailure, RecordError } from '../../connector.ts';
 import type { Query } from './postgres-database.ts';
 
 /** The type of a column, or of the elements of an array column. */
@@ -68,7 +68,7 @@ with recursive resolved as (
 ), base as (select distinct on (attnum) * from resolved order by attnum, depth desc)
 select c.relnatts as slots, a.attname as column, b.modifier, b.is_array as array,
   case when t.typnamespace = 'pg_catalog'::regnamespace then t.typname else 'user-defined' end as name,
-  t.typname as "ownName",
+  t.typname as "ownName", c.relnamespace = 'pg_catalog'::regnamespace as "isCatalog",
   case when b.is_array then format_type(a.atttypid, -1) else format_type(b.type, -1) end as cast,
   format_type(a.atttypid, a.atttypmod) as declared,
   case when a.attgenerated <> '' then 'expression' when a.attidentity = 'a' then 'identity' end as generated,
@@ -89,6 +89,7 @@ where c.oid = to_regclass($1) order by b.attnum`;
 interface ColumnRow extends Column {
   readonly column: string | null;
   readonly isKey: boolean;
+  readonly isCatalog: boolean;
   readonly slots: number;
   readonly hasSideEffects: boolean;
 }
@@ -97,9 +98,19 @@ interface ColumnRow extends Column {
 export async function readTable(query: Query, table: string): Promise<TableDefinition | undefined> {
   const { rows } = await query<ColumnRow>(COLUMNS_QUERY, [quoteTable(table)]);
   if (rows.length === 0) return undefined;
+  // A superuser's rows in a catalog can define roles and functions, which reach the server's other databases.
+  if (rows[0]!.isCatalog)
+    throw new ConnectorFailure(`The table ${table} is a system catalog. Check the table name format.`);
   const columns = new Map<string, Column>();
   const primaryKey: string[] = [];
-  for (const { slots: _slots, hasSideEffects: _effects, isKey, column, ...definition } of rows) {
+  for (const {
+    slots: _slots,
+    hasSideEffects: _effects,
+    isCatalog: _,
+    isKey,
+    column,
+    ...definition
+  } of rows) {
     if (column === null) continue;
     columns.set(column, definition);
     if (isKey) primaryKey.push(column);

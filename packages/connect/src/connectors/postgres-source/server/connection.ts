@@ -10,6 +10,7 @@ import { connectToServer, type PostgresServer, sqlState } from '@moldau/postgres
 import type { Client, ClientConfig, Query, QueryArrayConfig, QueryResultRow, Submittable } from 'pg';
 import { RetriableError } from '../../../connector.ts';
 import { type BoundedClient, withBounds } from '../../postgres/bounded-client.ts';
+import { checkDatabaseAccess } from '../../postgres/cluster-database.ts';
 import { classifyError, type DatabaseOptions, describeServers } from '../../postgres/postgres-database.ts';
 
 const SETTINGS = Object.entries({
@@ -169,6 +170,7 @@ export class Server implements Disposable {
       // The next statement reports a broken connection.
       client.on('error', () => {}).on('end', () => this.#clients.delete(client));
       await client.connect();
+      await checkDatabaseAccess(client);
       return client;
     };
     const client = await connectToServer(server, connect).catch((error: unknown) => {
