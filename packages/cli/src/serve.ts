@@ -21,7 +21,7 @@ import {
   describeStartupError,
   type HostDeps,
 } from './serve/broker-host.ts';
-import { type ConnectPlan, planConnect } from './serve/connect/connect-options.ts';
+import { type ConnectPlan, explainConnectLock, planConnect } from './serve/connect/connect-options.ts';
 import {
   addHttpOptions,
   httpAddress,
@@ -29,7 +29,7 @@ import {
   type HttpService,
   startHttpService,
 } from './serve/http-service.ts';
-import { registryAddress, toRegistryConfigs } from './serve/registry-service.ts';
+import { isBrokerExposed, registryAddress, toRegistryConfigs } from './serve/registry-service.ts';
 
 const DEFAULT_LEASE = '6s';
 const MIN_LEASE_MS = 1000;
@@ -237,7 +237,16 @@ async function prepareBrokers(
 ): Promise<(defaults: readonly string[]) => Promise<BrokerHost>> {
   const { brokers, durability, processes, logLevel } = options;
   const backup = toBackupSpec(options, location.data);
-  const spec = { ...location, brokers, durability, backup, cluster: toClusterOptions(options) };
+  const isExposed = isBrokerExposed(config, [location.listen, httpAddress(options) ?? location.listen]);
+  const connectLockReason = explainConnectLock(options, config, isExposed);
+  const spec = {
+    ...location,
+    brokers,
+    durability,
+    backup,
+    connectLockReason,
+    cluster: toClusterOptions(options),
+  };
   const withDefaults = (defaults: readonly string[]): LoadedConfig['source'] => ({
     ...source,
     file: [...defaults, source.file].join('\n'),

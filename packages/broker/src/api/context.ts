@@ -57,6 +57,8 @@ export interface StorageContext {
   readonly membership: Membership | undefined;
   /** The secret from which a single node derives the credentials of its Connect worker. */
   readonly processSecret?: string | undefined;
+  /** If set, only the built-in Connect worker may write to its config topic. Others get this message. */
+  readonly connectLockReason?: string | undefined;
   /**
    * A lasting secret that all processes of a cluster share. Undefined if the broker is not in cluster mode.
    */

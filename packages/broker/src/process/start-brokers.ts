@@ -121,6 +121,8 @@ export interface StartOptions {
   readonly version?: string;
   /** The secret from which a single node derives the credentials of its Connect worker. */
   readonly processSecret?: string | undefined;
+  /** If set, only the built-in Connect worker may write to its config topic. Others get this message. */
+  readonly connectLockReason?: string | undefined;
   /**
    * Called for the first batch that needs schema validation. `stop` closes the validator. Without this
    * function, such batches are handled as if the schema registry were unavailable.
@@ -398,6 +400,7 @@ function createProcessContext(
     loadSchemaValidator,
     loadScheduler,
     processSecret,
+    connectLockReason,
     verifiesFetches = false,
   }: StartOptions,
   storage: Storage,
@@ -425,6 +428,7 @@ function createProcessContext(
     ...storage,
     random: runtime.random,
     processSecret,
+    connectLockReason,
     logger,
     metrics,
     requestMetrics: new RequestMetrics(),

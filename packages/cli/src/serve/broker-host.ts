@@ -39,6 +39,8 @@ export interface BrokerSpec {
   readonly backup?: BackupSpec | undefined;
   /** Undefined without --secure. */
   readonly securityDirectory?: string | undefined;
+  /** If set, only the built-in Connect worker may write to its config topic. Others get this message. */
+  readonly connectLockReason?: string | undefined;
 }
 
 export interface BackupSpec extends BackupLocation {

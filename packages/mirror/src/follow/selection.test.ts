@@ -5,10 +5,16 @@ import type { MirrorTarget } from '@moldau/protocol/mirror';
 import { MemoryMirror } from '../../test-support/memory-mirror.ts';
 import { Selection } from './selection.ts';
 
-test('selects no schedules for the topic of the schema registry', () => {
+test('selects no schedules for the topics of the schema registry and the built-in worker', () => {
   const target = { schemasTopic: '_schemas', compilePattern: () => ({ matches: () => true }) };
   const selection = new Selection(newMirrorDefinition({ topics: ['.*'] }), target as unknown as MirrorTarget);
-  const names = ['orders', '_schedules.orders', '_schemas', '_schedules._schemas'];
+  const names = [
+    'orders',
+    '_schedules.orders',
+    '_schemas',
+    '_schedules._schemas',
+    '_schedules.__moldau_connect_configs',
+  ];
   assert.deepEqual(
     names.filter((name) => selection.hasTopic(name)),
     ['orders', '_schedules.orders'],

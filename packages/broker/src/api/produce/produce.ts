@@ -16,7 +16,7 @@
 // - The batches of one connection reach their partitions in request order.
 // - A request of ordinary size passes on all its batches synchronously. Only a larger one yields.
 import type { CooperativeScheduler } from '@moldau/primitives';
-import { ErrorCode, isZeroUuid, uuidToString } from '@moldau/protocol';
+import { BUILT_IN_CONNECT, ErrorCode, isZeroUuid, uuidToString } from '@moldau/protocol';
 import {
   type BatchIndexAndErrorMessage,
   newBatchIndexAndErrorMessage,
@@ -171,7 +171,7 @@ class ProduceOperation {
       this.#reportLeaderError(leader, result);
       return complete(appendError(leader.error, null));
     }
-    const rejection = checkWritable(broker, leader, acks);
+    const rejection = checkWritable(broker, leader, acks, principal);
     if (rejection !== undefined) return complete(rejection);
 
     const { partition, image } = leader;
@@ -268,12 +268,16 @@ function checkWritable(
   broker: BrokerContext,
   { topic, partition, image }: Exclude<LeaderLookup, { partition: undefined }>,
   acks: number,
+  principal: string,
 ): AppendResult | undefined {
   if (topic.internal)
     return appendError(
       ErrorCode.INVALID_TOPIC_EXCEPTION,
       `Cannot produce to the internal topic ${topic.name}.`,
     );
+  const lockReason = topic.name === BUILT_IN_CONNECT.configTopic ? broker.connectLockReason : undefined;
+  if (lockReason !== undefined && principal !== BUILT_IN_CONNECT.user)
+    return appendError(ErrorCode.POLICY_VIOLATION, lockReason);
   const mirroredError = findMirroredTopicError(broker.metadata.image, topic.name);
   if (mirroredError !== undefined) return appendError(ErrorCode.POLICY_VIOLATION, mirroredError);
   if (broker.logs.readOnly === true)

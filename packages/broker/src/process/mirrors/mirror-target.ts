@@ -78,6 +78,10 @@ export class BrokerMirrorTarget implements MirrorTarget {
     return trusted.length === 0 ? undefined : trusted.map((certificate) => certificate.toString()).join('');
   }
 
+  get connectLockReason(): string | undefined {
+    return this.#options.context.connectLockReason;
+  }
+
   get hasBackpressure(): boolean {
     return this.#options.context.logs.pressure;
   }

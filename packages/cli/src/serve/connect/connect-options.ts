@@ -142,3 +142,15 @@ export function explainConnectOff(
     'everyone who can reach it create connectors.'
   );
 }
+
+/**
+ * Returns why the brokers must reject records for the config topic, or undefined if they accept them. Turning
+ * the worker off is not enough, because a later start would run the stored connectors.
+ */
+export function explainConnectLock(
+  { connect }: ConnectFlags,
+  config: BrokerConfig,
+  isExposed: boolean,
+): string | undefined {
+  return connect === 'on' ? undefined : explainConnectOff('auto', config, isExposed);
+}

@@ -10,9 +10,13 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
+import { migrate } from '@moldau/broker/cluster-storage';
+import { openPostgres } from '@moldau/broker/postgres';
+import { testDatabase } from '@moldau/broker/test-support/database';
 import { connect } from '@moldau/client';
 import { startConnectWorker } from '@moldau/connect';
 import { BUILT_IN_CONNECT } from '@moldau/protocol';
+import { NodeClock } from '@moldau/runtime/node';
 import { CLEAN_EXIT, waitUntil } from '@moldau/runtime/test-support';
 import { createTempDirectory, ServeProcess } from '../../../test-support/serve-process.ts';
 
@@ -171,6 +175,65 @@ test('ignores the connectors of separate workers, and the requests of other site
 test('is off on an unsecured broker that other machines can reach', async (t) => {
   const { call } = await serve(t, ['--listen', '0.0.0.0:0']);
   assert.match(await call(LINES_PATH, LINES), /^403.*--connect on/);
+});
+
+test('keeps its own connectors, and runs none that a stranger has sent, once it is secured', async (t) => {
+  const { configTopic } = BUILT_IN_CONNECT;
+  const local = await serve(t);
+  assert.match(await local.call(LINES_PATH, LINES), /^201/);
+  await local.broker.terminate();
+
+  const exposed = await serve(t, ['--listen', '0.0.0.0:0'], local.data);
+  await using stranger = exposed.connectAdmin();
+  const record = { key: 'connector-planted', value: JSON.stringify({ properties: LINES }) };
+  const [sent, scheduled] = await Promise.all(
+    [record, { ...record, deliverAt: Date.now() + 60_000 }].map((each) =>
+      stranger
+        .producer()
+        .send(configTopic, each)
+        .then(() => 'accepted', String),
+    ),
+  );
+  await exposed.broker.terminate();
+
+  const secured = await serve(t, ['--secure'], local.data);
+  assert.equal(await secured.call('/connect/connectors'), '200 ["copy"]');
+  assert.match(sent!, /--connect on/);
+  assert.match(scheduled!, /is internal/);
+});
+
+test('an exposed, unsecured broker mirrors no connectors', async (t) => {
+  const [source, exposed] = await Promise.all([serve(t), serve(t, ['--listen', '0.0.0.0:0'])]);
+  const mirror = (...args: string[]) =>
+    promisify(execFile)(process.execPath, [MAIN, 'mirror', ...args, '-b', exposed.brokers[0]!]).then(
+      ({ stdout }) => stdout,
+      (error: { stdout: string }) => error.stdout,
+    );
+  assert.match(await source.call(LINES_PATH, LINES), /^201/);
+  await mirror('create', 'planted', '--topics', '.*', '--from', source.brokers[0]!);
+  await using kafka = exposed.connectAdmin();
+  const listTopics = async () => JSON.stringify(await kafka.admin.topics.list());
+  await exposed.waitFor(listTopics, /__moldau_connect_status/);
+  assert.doesNotMatch(await listTopics(), /__moldau_connect_configs/);
+  await exposed.waitFor(() => mirror('status', 'planted'), /--connect\s+on/);
+});
+
+test("denies connectors a cluster's database that asks for no password", async (t) => {
+  const database = await testDatabase('built_in');
+  t.after(() => database.drop());
+  if (database.missing) return t.skip(database.missing);
+  const tables = await openPostgres({ url: database.url, clock: new NodeClock() });
+  await migrate(tables);
+  await tables.close();
+  const { call, waitFor, connectAdmin } = await serve(t);
+  await using kafka = connectAdmin();
+  await kafka.admin.topics.create('clicks');
+  await kafka.producer().send('clicks', { value: '{"a":1}' });
+  const sink = { 'connector.class': 'postgres', topics: 'clicks', 'connection.url': database.url };
+  assert.match(await call('/connect/connectors/sink/config', sink), /^201/);
+  const readStatus = () => call('/connect/connectors/sink/status');
+  await waitFor(readStatus, /FAILED/);
+  assert.match(await readStatus(), /tables of a Moldau cluster/);
 });
 
 test('moves the connectors to a standby only when it takes over', async (t) => {
