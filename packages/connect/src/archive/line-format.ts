@@ -3,6 +3,7 @@
 // 1952).
 
 import { gzipSync } from 'node:zlib';
+import { csvField } from '@moldau/primitives/csv';
 import { DataError, mismatch } from '@moldau/schemas/data/data-error';
 import { type PayloadStyle, READABLE, stringifyJson, toPayload } from '@moldau/schemas/data/payload';
 import { getField } from '@moldau/schemas/data/schema';
@@ -58,18 +59,17 @@ export function byteLines(options: LineOptions, separator: string): FileFormat {
 export function csv(table: Table, options: LineOptions): FileFormat {
   const { schema, row } = asStruct(table);
   const names = schema.fields!.map(({ field }) => field);
-  return lines(options, `${names.map(csvField).join(',')}\n`, (record) => {
+  return lines(options, `${names.map(toField).join(',')}\n`, (record) => {
     const payload = toPayload(schema, row(record), READABLE) as object;
-    const line = names.map((name) => csvField(getField(payload, name))).join(',');
+    const line = names.map((name) => toField(getField(payload, name))).join(',');
     if (line === '') throw new DataError('The only column is null. CSV readers would skip the empty line.');
     return `${line}\n`;
   });
 }
 
-function csvField(value: unknown): string {
+function toField(value: unknown): string {
   if (value === null) return '';
-  const text = typeof value === 'string' ? wellFormed(value) : JSON.stringify(value);
-  return text === '' || /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+  return csvField(typeof value === 'string' ? wellFormed(value) : JSON.stringify(value));
 }
 
 function lines(

@@ -5,6 +5,7 @@
 // - An export has a line for every record that it could not decode.
 // - The ID of an event is the next offset of every partition, so any console can resume from it.
 import { type RecordBytes, toJsonBytes, toJsonRecord, tryDecodeUtf8 } from '@moldau/client/record-lines';
+import { spreadsheetField } from '@moldau/primitives/csv';
 import { ApiError, toApiError } from '../api-error.ts';
 import { describeFailure, type PayloadDecoder } from './payload-decoder.ts';
 import type { ExactRecord, SearchProgress } from './record-contract.ts';
@@ -125,18 +126,14 @@ function requireFormattable(record: RecordBytes): RecordBytes {
 /** @throws ApiError 413 if the record is too large */
 export const toExactRecord = (record: RecordBytes): ExactRecord => toJsonRecord(requireFormattable(record));
 
-/** Matches text that a spreadsheet would evaluate, including the full-width forms of the operators. */
-const FORMULA = /^(?:[\t\r\n]|\s*[=+\-@＝＋－＠])/;
-
-const cell = (text: string): string => `"${FORMULA.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`;
-
 /** @param cells the key, the value, the headers and the error. Undefined is an empty cell. */
 function csvRow(
   { partition, offset, timestamp }: RecordBytes,
   cells: readonly (string | undefined)[],
 ): string {
   const time = timestamp < 0 ? '' : ((new Date(timestamp).toJSON() as string | null) ?? timestamp);
-  return `${[partition, offset, time, ...cells.map((text) => (text === undefined ? '' : cell(text)))].join()}\r\n`;
+  const fields = cells.map((text) => (text === undefined ? '' : spreadsheetField(text)));
+  return `${[partition, offset, time, ...fields].join()}\r\n`;
 }
 
 function toCsvRow(record: RecordBytes, decoder: PayloadDecoder): string {
