@@ -237,6 +237,13 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     short: '--cases 200 --kills 3',
     runs: [['nightly', 1100, '']],
   },
+  sql: {
+    program: 'features/sql/main.ts',
+    description: 'SQL over topics gives the same answers as PostgreSQL, and its guides work',
+    needs: `micromamba, Python 3, ${JAVA}`,
+    short: '--short --only moldau',
+    runs: [['nightly', 600, '']],
+  },
   'kafka-connect': {
     program: 'compatibility/kafka-connect/main.ts',
     description: 'Kafka Connect is exactly-once while the broker and the worker are killed',
