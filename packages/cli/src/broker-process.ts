@@ -7,7 +7,7 @@
 // - It imports the broker only after it has enabled the compile cache and installed its handlers.
 import { flushCompileCache } from 'node:module';
 import { setTimeout as delay } from 'node:timers/promises';
-import { ignoreStopSignals, sendToParent } from './child-program.ts';
+import { ignoreStopSignals, sendToParent } from '@moldau/runtime/node/child-program';
 import { enablePrivateCompileCache } from './compile-cache.ts';
 import { describeStartupError } from './serve/broker-host.ts';
 import type { LocalBrokers } from './serve/local-brokers.ts';

@@ -15,7 +15,7 @@ import { type BuiltInWorker, startBuiltInWorker } from '@moldau/connect/built-in
 import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import { formatAddress } from '@moldau/runtime';
 import { NodeClock, NodeNetwork, NodeRandom, NodeTlsNetwork } from '@moldau/runtime/node';
-import { ignoreStopSignals, preferForOomKill, sendToParent } from './child-program.ts';
+import { ignoreStopSignals, preferForOomKill, sendToParent } from '@moldau/runtime/node/child-program';
 import type { ChildMessage, SupervisorMessage, WorkerSetup } from './serve/connect/worker-process.ts';
 
 /** Without the broker, the connectors cannot commit anything. */

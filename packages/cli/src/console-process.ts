@@ -12,7 +12,7 @@ import { getRequestListener } from '@hono/node-server';
 import { createLogger } from '@moldau/client/logger';
 import { createConsole, type SessionStore } from '@moldau/console';
 import { type Dialer, formatAddress } from '@moldau/runtime';
-import { ignoreStopSignals, preferForOomKill, sendToParent } from './child-program.ts';
+import { ignoreStopSignals, preferForOomKill, sendToParent } from '@moldau/runtime/node/child-program';
 import { VERSION } from './version.ts';
 import { createDialer } from './console/console-dialer.ts';
 import {

@@ -15,7 +15,8 @@ import type { Logger } from '@moldau/broker/logger';
 import type { ConsoleOptions, SessionStore } from '@moldau/console';
 import { HttpError } from '@moldau/http';
 import type { Clock, Timer } from '@moldau/runtime';
-import { killIfOrphaned, lowerPriority, programPath, sendToChild } from '../child-program.ts';
+import { killIfOrphaned, lowerPriority, sendToChild } from '@moldau/runtime/node/child-program';
+import { programPath } from '../program-path.ts';
 import { relayRequest } from '../serve/relay-request.ts';
 
 export const TOKEN_HEADER = 'x-moldau-token';

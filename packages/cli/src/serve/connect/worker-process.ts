@@ -14,7 +14,8 @@ import type { ConnectAccess } from '@moldau/broker/connect-access';
 import type { BuiltInWorkerOptions } from '@moldau/connect/built-in';
 import { HttpError } from '@moldau/http';
 import type { MetricFamily } from '@moldau/metrics';
-import { killIfOrphaned, lowerPriority, programPath, sendToChild } from '../../child-program.ts';
+import { killIfOrphaned, lowerPriority, sendToChild } from '@moldau/runtime/node/child-program';
+import { programPath } from '../../program-path.ts';
 import type { HostDeps } from '../broker-host.ts';
 import { relayRequest } from '../relay-request.ts';
 

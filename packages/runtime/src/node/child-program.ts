@@ -1,5 +1,5 @@
-// Shared code for the child processes of `moldau serve`: the console, the Connect worker and, with
-// --processes, the brokers. The parent forks a program and talks to it over the IPC channel.
+// Shared code for child processes: the console, the Connect worker, SQL queries and, with --processes, the
+// brokers. The parent forks a program and talks to it over the IPC channel.
 //
 // Invariants:
 // - Secrets reach a child through IPC, never through its command line.
@@ -7,7 +7,6 @@
 import { type ChildProcess, type Serializable, spawn } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { getPriority, setPriority } from 'node:os';
-import { fileURLToPath } from 'node:url';
 
 /** How long a child may outlive a parent that was killed. It is longer than a graceful exit takes. */
 const ORPHAN_TIMEOUT_SECONDS = 8;
@@ -17,11 +16,6 @@ const ORPHAN_TIMEOUT_SECONDS = 8;
  */
 const WATCHDOG = `trap '' HUP INT TERM; read -r _; i=0
 while kill -0 "$1"; do [ $((i += 1)) -gt "$2" ] && { kill -KILL "$1"; exit; }; sleep 1; done`;
-
-/** Returns the file to fork. It is in the directory of this module, both in a checkout and in the bundle. */
-export function programPath(name: 'main' | 'broker-process' | 'connect-process' | 'console-process'): string {
-  return fileURLToPath(new URL(`${name}.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url));
-}
 
 /**
  * Kills the child if it is still there some seconds after this process has died. A child exits by itself when
@@ -67,6 +61,6 @@ export function lowerPriority({ pid }: ChildProcess, niceness: number): void {
 }
 
 /** When memory runs out, Linux should kill this child instead of the broker. Other systems lack the file. */
-export function preferForOomKill(): void {
-  writeFile('/proc/self/oom_score_adj', '1000', { flag: 'r+' }).catch(() => {});
+export function preferForOomKill(pid: number | 'self' = 'self'): void {
+  writeFile(`/proc/${pid}/oom_score_adj`, '1000', { flag: 'r+' }).catch(() => {});
 }
