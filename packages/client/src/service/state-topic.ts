@@ -51,6 +51,8 @@ export interface StateTopicOptions {
    * After this time without a response, a request is sent to the current leader again. Default: 10,000 ms.
    */
   readonly attemptTimeoutMs?: number;
+  /** Limits a Fetch response, except for its first batch. Default: only each partition has a limit. */
+  readonly maxFetchBytes?: number;
   /** Called if the first records of a partition were deleted before any was read. */
   readonly onRecordsDeleted?: (startOffset: number) => void;
 }
@@ -151,14 +153,18 @@ export class StateTopic {
    * Returns an offset of each of the leader's partitions. A new leader can report an outdated end in a Fetch
    * response, but not in a ListOffsets response (KIP-207).
    *
+   * @param which a number selects the first record with at least this timestamp, or else the offset -1
    * @param cursors are checked against the leader's log, because an offset does not show what precedes it
    */
   async listOffsets(
     leader: Leader,
-    which: keyof typeof OFFSET_QUERIES,
+    which: keyof typeof OFFSET_QUERIES | number,
     cursors: readonly PartitionCursor[] = [],
   ): Promise<Map<number, number>> {
-    const { timestamp, isolationLevel } = OFFSET_QUERIES[which];
+    const { timestamp, isolationLevel } =
+      typeof which === 'number'
+        ? { timestamp: which, isolationLevel: READ_COMMITTED }
+        : OFFSET_QUERIES[which];
     const partitions = leader.partitions.map(({ partition, leaderEpoch }) =>
       newListOffsetsPartition({ partitionIndex: partition, timestamp, currentLeaderEpoch: leaderEpoch }),
     );
@@ -246,6 +252,7 @@ export class StateTopic {
     );
     const topics = [{ topic: this.name, topicId, partitions }];
     const request = newFetchRequest({ minBytes: 1, maxWaitMs, isolationLevel: READ_COMMITTED, topics });
+    request.maxBytes = this.#options.maxFetchBytes ?? request.maxBytes;
     signal.throwIfAborted();
     // After an abort, the connection stays leased until its response, which would delay the next reader.
     const lease = acquireConnectionKey(this.#cluster, 'state');

@@ -1,0 +1,100 @@
+// Starts the process of one query, with as few rights and resources as Node.js can arrange.
+//
+// Invariants:
+// - The process inherits neither the environment nor the Node.js options of its parent.
+// - `onExit` is called exactly once, also if the process could not be started.
+
+import { fork } from 'node:child_process';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { getCompileCacheDir } from 'node:module';
+import { dirname, join } from 'node:path';
+import { killIfOrphaned, lowerPriority, preferForOomKill } from '@moldau/runtime/node/child-program';
+import { siblingProgram } from '@moldau/runtime/node/worker-thread';
+import type { QueryRequest } from '../query.ts';
+import { checkDuckDbInstalled, listCodeDirectories } from './installation.ts';
+import { OUT_OF_MEMORY, type ParentMessage } from './messages.ts';
+
+export interface QueryProcess {
+  /** Resolves when the message has left this process, or has failed. */
+  send(message: ParentMessage): Promise<void>;
+  /** Returns the resident and swapped memory, or 0 if the system does not report it. */
+  memoryBytes(): number;
+  kill(): void;
+}
+
+export interface ProcessEvents {
+  onMessage(message: unknown): void;
+  onExit(exit: { readonly cause: string; readonly isOutOfMemory: boolean }): void;
+}
+
+const NICENESS = 10;
+const MAX_STDERR_LENGTH = 4096;
+
+/** @throws QueryError ENGINE_NOT_INSTALLED */
+export function startQueryProcess(request: QueryRequest, events: ProcessEvents): QueryProcess {
+  checkDuckDbInstalled();
+  const versionedCache = getCompileCacheDir();
+  const compileCache = versionedCache && dirname(versionedCache);
+  const child = fork(siblingProgram(import.meta.url, 'query-program'), {
+    execArgv: [
+      '--no-warnings',
+      `--max-old-space-size=${Math.ceil(request.limits.memoryBytes / 2 ** 20)}`,
+      ...(request.hasFileAccess === true ? [] : permissionFlags(compileCache)),
+    ],
+    env: { NODE_COMPILE_CACHE: compileCache },
+    serialization: 'advanced',
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+  });
+  lowerPriority(child, NICENESS);
+  if (child.pid !== undefined) preferForOomKill(child.pid);
+  killIfOrphaned(child, 0);
+
+  let stderr = '';
+  const addOutput = (text: Buffer | Error): void =>
+    void (stderr = (stderr + String(text)).slice(0, MAX_STDERR_LENGTH));
+  child.stderr?.on('data', addOutput);
+  child.on('error', addOutput).on('message', (message) => events.onMessage(message));
+  child.once('close', (code, signal) =>
+    events.onExit({
+      cause: `${signal ?? `exit code ${code}`} ${stderr}`.trim(),
+      // The kernel's OOM killer leaves no other trace.
+      isOutOfMemory: signal === 'SIGKILL' || stderr.includes(OUT_OF_MEMORY),
+    }),
+  );
+  return {
+    send: (message) =>
+      new Promise((resolve) => {
+        if (child.connected) child.send(message, () => resolve());
+        else resolve();
+      }),
+    memoryBytes: () => readMemoryBytes(child.pid),
+    kill: () => void (child.pid !== undefined && child.kill('SIGKILL')),
+  };
+}
+
+/** Confines the JavaScript that decodes records. DuckDB is native code, which the engine must confine. */
+function permissionFlags(compileCache: string | undefined): string[] {
+  // Node.js does not use a compile cache that it cannot write.
+  const writable = compileCache === undefined ? [] : [compileCache];
+  const readable = [...listCodeDirectories(), ...writable].flatMap((path) =>
+    existsSync(path) ? [path, realpathSync(path)] : [path],
+  );
+  return [
+    '--permission',
+    '--allow-addons',
+    '--allow-worker',
+    ...Array.from(new Set(readable), (path) => `--allow-fs-read=${join(path, '*')}`),
+    ...writable.map((path) => `--allow-fs-write=${join(path, '*')}`),
+  ];
+}
+
+function readMemoryBytes(pid: number | undefined): number {
+  if (process.platform !== 'linux') return 0;
+  try {
+    const sizes = readFileSync(`/proc/${pid}/status`, 'latin1').matchAll(/^Vm(?:RSS|Swap):\s*(\d+)/gm);
+    return sizes.reduce((sum, [, kilobytes]) => sum + Number(kilobytes) * 1024, 0);
+  } catch {
+    // The process has exited.
+    return 0;
+  }
+}

@@ -1,0 +1,81 @@
+// The program of a query's process. It executes one query, and asks its parent for everything that it reads.
+//
+// Invariant: the process ends with SIGKILL, because a normal exit would wait for DuckDB's threads.
+
+import { writeSync } from 'node:fs';
+import { flushCompileCache } from 'node:module';
+import { ignoreStopSignals, sendToParent } from '@moldau/runtime/node/child-program';
+import { executeQuery } from '../engine/execute-query.ts';
+import type { QueryRequest } from '../query.ts';
+import { QueryError } from '../query-error.ts';
+import type { TopicSource } from '../source/topic-source.ts';
+import {
+  type ChildMessage,
+  MEMORY_CHECK_INTERVAL_MS,
+  OUT_OF_MEMORY,
+  type ParentMessage,
+  toErrorFields,
+} from './messages.ts';
+
+const send: (message: ChildMessage) => void = sendToParent;
+const calls = new Map<number, PromiseWithResolvers<unknown>>();
+let nextCallId = 0;
+let next = Promise.withResolvers<void>();
+
+const source: TopicSource = {
+  listTopics: () => call('listTopics'),
+  describeTopic: (topic) => call('describeTopic', topic),
+  findOffsets: (topic, timeMs) => call('findOffsets', topic, timeMs),
+  fetch: (topic, ranges) => call('fetch', topic, ranges),
+  readRegistry: (path) => call('readRegistry', path),
+};
+
+function call<Result>(method: keyof TopicSource, ...args: unknown[]): Promise<Result> {
+  const id = nextCallId++;
+  const result = Promise.withResolvers<unknown>();
+  calls.set(id, result);
+  send({ type: 'call', id, method, args });
+  return result.promise.finally(() => calls.delete(id)) as Promise<Result>;
+}
+
+function onMessage(message: ParentMessage): void {
+  switch (message.type) {
+    case 'start':
+      return void run(message.request).catch(fail);
+    case 'next':
+      return next.resolve();
+    case 'result':
+      return calls.get(message.id)!.resolve(message.value);
+    case 'failure':
+      return calls.get(message.id)!.reject(new QueryError(message.code, message.message));
+  }
+}
+
+async function run(request: QueryRequest): Promise<void> {
+  setInterval(() => checkMemory(request.limits.memoryBytes), MEMORY_CHECK_INTERVAL_MS);
+  for await (const event of executeQuery(request, source)) {
+    // Node.js would write the cache only at a normal exit.
+    if (event.type === 'columns') flushCompileCache();
+    next = Promise.withResolvers();
+    send({ type: 'event', event });
+    await next.promise;
+  }
+}
+
+/** The parent checks the memory too, but only on Linux, and not while it is busy. */
+function checkMemory(limitBytes: number): void {
+  if (process.memoryUsage.rss() <= limitBytes) return;
+  writeSync(2, OUT_OF_MEMORY);
+  exit();
+}
+
+function fail(error: unknown): void {
+  send({ type: 'error', ...toErrorFields(error) });
+}
+
+function exit(): void {
+  process.kill(process.pid, 'SIGKILL');
+}
+
+ignoreStopSignals();
+process.on('disconnect', exit).on('uncaughtException', fail).on('message', onMessage);

@@ -1,0 +1,160 @@
+// Supervises the process of one query: answers its calls, receives its events and enforces its limits. It
+// does no I/O of its own.
+//
+// Invariants:
+// - The limits apply whether or not the caller reads the events.
+// - The parent holds at most one unread event and one result of a call.
+// - The child is untrusted. It reaches only the methods of TopicSource, with arguments of the right types.
+
+import { Mutex } from '@moldau/primitives';
+import type { Clock, Timer } from '@moldau/runtime';
+import type { QueryEvent, QueryRequest } from '../query.ts';
+import { QueryError } from '../query-error.ts';
+import type { OffsetRange, TopicSource } from '../source/topic-source.ts';
+import { type ChildMessage, MEMORY_CHECK_INTERVAL_MS, type SourceCall, toErrorFields } from './messages.ts';
+import type { QueryProcess, startQueryProcess } from './query-process.ts';
+
+interface QueryContext {
+  readonly clock: Clock;
+  readonly source: TopicSource;
+  readonly startProcess: typeof startQueryProcess;
+}
+
+const MAX_PENDING_CALLS = 4096;
+const MAX_ARGUMENT_LENGTH = 4096;
+
+export class RunningQuery {
+  readonly #context: QueryContext;
+  readonly #process: QueryProcess;
+  readonly #exit = Promise.withResolvers<void>();
+  readonly #stop = new AbortController();
+  readonly #callMutex = new Mutex();
+  readonly #timeoutTimer: Timer | undefined;
+  #memoryTimer: Timer | undefined;
+  #pendingCalls = 0;
+  #sourceError: QueryError | undefined;
+  #unread: QueryEvent | undefined;
+  #wakeReader: (() => void) | undefined;
+
+  constructor(request: QueryRequest, context: QueryContext) {
+    const { memoryBytes, timeoutMs } = request.limits;
+    this.#context = context;
+    this.#process = context.startProcess(request, {
+      onMessage: (message) => this.#onMessage(message as ChildMessage | undefined),
+      onExit: ({ cause, isOutOfMemory }) => {
+        this.stop(isOutOfMemory ? memoryLimitError(memoryBytes) : processError(`has ended with ${cause}`));
+        this.#exit.resolve();
+      },
+    });
+    void this.#process.send({ type: 'start', request });
+    if (timeoutMs !== undefined)
+      this.#timeoutTimer = context.clock.setTimer(timeoutMs, () => this.stop(timeLimitError(timeoutMs)));
+    this.#watchMemory(memoryBytes);
+  }
+
+  /** Resolves when the process is gone. */
+  get exited(): Promise<void> {
+    return this.#exit.promise;
+  }
+
+  /** Returns the next event, or rejects with the reason why the query was stopped. */
+  async next(): Promise<QueryEvent> {
+    while (this.#unread === undefined) {
+      this.#stop.signal.throwIfAborted();
+      await new Promise<void>((resolve) => void (this.#wakeReader = resolve));
+    }
+    const event = this.#unread;
+    this.#unread = undefined;
+    void this.#process.send({ type: 'next' });
+    return event;
+  }
+
+  /** Kills the process. Only the first reason counts. */
+  stop(reason?: unknown): void {
+    this.#stop.abort(reason);
+    this.#timeoutTimer?.cancel();
+    this.#memoryTimer?.cancel();
+    this.#process.kill();
+    this.#wakeReader?.();
+  }
+
+  #watchMemory(limitBytes: number): void {
+    this.#memoryTimer = this.#context.clock.setTimer(MEMORY_CHECK_INTERVAL_MS, () => {
+      if (this.#process.memoryBytes() > limitBytes) this.stop(memoryLimitError(limitBytes));
+      else this.#watchMemory(limitBytes);
+    });
+  }
+
+  #onMessage(message: ChildMessage | undefined): void {
+    if (this.#stop.signal.aborted) return;
+    if (message?.type === 'call') this.#onCall(message);
+    else if (message?.type === 'event' && message.event instanceof Object && this.#unread === undefined)
+      this.#onEvent(message.event);
+    else if (message?.type === 'error' && typeof message.message === 'string')
+      this.#onError(message.code, message.message);
+    else this.stop(processError('has sent an invalid message.'));
+  }
+
+  #onEvent(event: QueryEvent): void {
+    this.#unread = event;
+    if (event.type === 'end') this.stop();
+    else this.#wakeReader?.();
+  }
+
+  #onError(code: QueryError['code'], message: string): void {
+    // The cause of a failed call stays in this process. It can tell the caller what to suggest.
+    const cause = this.#sourceError?.code === code ? this.#sourceError.cause : undefined;
+    this.stop(new QueryError(code, message, { cause }));
+  }
+
+  #onCall(call: SourceCall): void {
+    if (++this.#pendingCalls > MAX_PENDING_CALLS)
+      return this.stop(processError(`has more than ${MAX_PENDING_CALLS} pending requests.`));
+    void this.#callMutex.run(async () => {
+      if (this.#stop.signal.aborted) return;
+      const { id } = call;
+      try {
+        await this.#process.send({ type: 'result', id, value: await callSource(this.#context.source, call) });
+      } catch (error) {
+        if (!(error instanceof QueryError)) return this.stop(error);
+        this.#sourceError = error;
+        await this.#process.send({ type: 'failure', id, ...toErrorFields(error) });
+      }
+      this.#pendingCalls--;
+    });
+  }
+}
+
+function callSource(source: TopicSource, { method, args: [name, detail] }: SourceCall): Promise<unknown> {
+  if (method === 'listTopics') return source.listTopics();
+  if (typeof name === 'string') {
+    if (name.length > MAX_ARGUMENT_LENGTH)
+      throw new QueryError('INVALID_QUERY', `A name has more than ${MAX_ARGUMENT_LENGTH} characters.`);
+    if (method === 'describeTopic') return source.describeTopic(name);
+    if (method === 'readRegistry') return source.readRegistry(name);
+    if (method === 'findOffsets' && typeof detail === 'number') return source.findOffsets(name, detail);
+    // The source checks the ranges against the topic.
+    if (method === 'fetch' && Array.isArray(detail)) return source.fetch(name, detail as OffsetRange[]);
+  }
+  throw processError('has sent an invalid request.');
+}
+
+function memoryLimitError(limitBytes: number): QueryError {
+  return new QueryError(
+    'MEMORY_LIMIT',
+    `The query ran out of memory. Its limit is ${Math.round(limitBytes / 2 ** 20)} MiB. ` +
+      'Read fewer records with a condition on _time, or raise the limit.',
+  );
+}
+
+function timeLimitError(timeoutMs: number): QueryError {
+  return new QueryError(
+    'TIME_LIMIT',
+    `The query has reached its time limit of ${timeoutMs / 1000} s. ` +
+      'Read fewer records with a condition on _time, or raise the limit.',
+  );
+}
+
+function processError(predicate: string): QueryError {
+  return new QueryError('ENGINE_FAILED', `The query's process ${predicate}`);
+}
