@@ -75,6 +75,7 @@ export function avroFormat(options: AvroOptions = {}): SchemaFormat {
       const type = toAvroType(source, qualifiedUnionFields);
       const { schema, typedDepth } = expandSchema((nesting) => toDataSchema(type, nesting));
       return {
+        dataSchema: () => schema,
         read(bytes) {
           // Confluent's serializers write a top-level `bytes` without its length.
           if (type.kind === 'bytes')

@@ -159,7 +159,7 @@ function protobufDecoder(schema: SchemaSource): RecordDecoder {
   const codec = withTimeout(() => protobufFormat().createCodec(schema));
   const seenTypes = new Set<string>();
   return fromCodec('protobuf', {
-    write: (data) => codec.write(data),
+    ...codec,
     read(bytes) {
       const indexes = readMessageIndexes(bytes).indexes.join();
       if (!seenTypes.has(indexes) && seenTypes.size >= MAX_MESSAGE_TYPES)

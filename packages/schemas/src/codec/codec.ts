@@ -4,12 +4,18 @@ import type { Data, DataSchema } from '../data/schema.ts';
 import type { SchemaSource } from '../language.ts';
 
 /**
- * Decodes and encodes the data of one registered schema, without the magic byte and schema id. Both methods
+ * Decodes and encodes the data of one registered schema, without the magic byte and schema id. The methods
  * throw DataError for invalid data.
  */
 export interface Codec {
   read(bytes: Uint8Array): Data;
   write(data: Data): Uint8Array;
+  /**
+   * Returns the declared schema of the data, or undefined if a .proto file has no such message.
+   *
+   * @param messageName the full name of a top-level Protobuf message. Default: the first.
+   */
+  dataSchema(messageName?: string): DataSchema | undefined;
 }
 
 export interface SchemaFormat {

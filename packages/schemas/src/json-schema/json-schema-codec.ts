@@ -91,6 +91,7 @@ export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat 
       const declaredStyle = { plainDecimals };
       const readableStyle = { ...READABLE, replaceNull };
       return {
+        dataSchema: () => declared,
         read(bytes) {
           const value = parseJsonBytes(bytes);
           if (validateOnRead) validate(JSON.stringify(value), value);

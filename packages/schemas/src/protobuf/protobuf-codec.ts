@@ -159,6 +159,10 @@ export function protobufFormat({
         return { schema, value: decoder.message(message, [bytes.subarray(start)], 0) };
       };
       return {
+        dataSchema(name) {
+          const type = messages.find(({ typeName }) => name === undefined || typeName === name);
+          return type && getRoot(type).schema;
+        },
         read(bytes): Data {
           const { indexes, length } = readMessageIndexes(bytes);
           const types = findMessageTypes(messages, indexes);

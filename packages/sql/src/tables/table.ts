@@ -83,6 +83,8 @@ export interface ScanRequest {
   /** Indexes into `Table.columns`. */
   readonly columns: readonly number[];
   readonly bounds: ScanBounds;
+  /** Whether the query asks for all columns, as `*` does. Default: whether `columns` has all visible ones. */
+  readonly hasWildcard?: boolean;
 }
 
 /** The query discards the rows outside these inclusive bounds, so a table need not read them. */

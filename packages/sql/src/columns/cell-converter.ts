@@ -1,0 +1,196 @@
+// Converts decoded values to cells, which are the representations that `ColumnType` lists.
+//
+// Invariant: a cell equals its value. A part that does not fit becomes null, and is reported.
+
+import { DataError, describeValue } from '@moldau/schemas/data/data-error';
+import { isNumeric, toUnscaled } from '@moldau/schemas/data/exact-number';
+import { parseJson } from '@moldau/schemas/data/json';
+import { decimalValue, getLogicalType, temporalText } from '@moldau/schemas/data/logical-type';
+import { stringifyJson } from '@moldau/schemas/data/payload';
+import { type DataSchema, getField, isPlainObject } from '@moldau/schemas/data/schema';
+import type { ColumnType } from '../tables/table.ts';
+import { findDouble } from './number-range.ts';
+import { getTimeKind, readTime, toTimeCell } from './time-cells.ts';
+import type { FieldColumn } from './type-inference.ts';
+
+export type CellConverter = (value: unknown) => unknown;
+/** Receives a sentence about a value that does not fit. */
+type OnMisfit = (detail: string) => void;
+
+const INTEGER_BITS = { integer: 32n, bigint: 64n, hugeint: 128n };
+/** Decimals below this have at most 15 digits, so no two of them are the same double. */
+const MAX_FAST_UNSCALED = 1e15;
+/** Larger powers of ten are not doubles. */
+const MAX_FAST_SCALE = 22;
+
+/**
+ * @param type a result of TypeInference
+ * @param schema the schema of the values, or undefined for JSON
+ */
+export function createCellConverter(
+  type: ColumnType,
+  schema: DataSchema | undefined,
+  onMisfit: OnMisfit,
+): CellConverter {
+  const convert = selectConverter(type, schema?.type === 'json' ? undefined : schema, onMisfit);
+  return (value) => {
+    if (value === null || value === undefined) return null;
+    try {
+      const cell = convert(value);
+      if (cell !== undefined) return cell;
+      onMisfit(`The type ${type.kind} cannot hold ${describeValue(value)}.`);
+    } catch (error) {
+      if (!(error instanceof DataError)) throw error;
+      onMisfit(error.message);
+    }
+    return null;
+  };
+}
+
+/** Returns a function from an object with the schema `parent` to the cell of one of its fields. */
+export function createFieldConverter(
+  { field, type, fallback }: FieldColumn,
+  parent: DataSchema | undefined,
+  onMisfit: OnMisfit,
+): (object: object) => unknown {
+  const schema = parent?.fields?.find((each) => each.field === field);
+  if (parent !== undefined && schema === undefined && fallback !== undefined) {
+    const convertDefault = createCellConverter(type, fallback.schema, onMisfit);
+    return () => convertDefault(fallback.value);
+  }
+  const convert = createCellConverter(type, schema, onMisfit);
+  return (object) => convert(getField(object, field));
+}
+
+/** Returns a function that reports the first field of an object that has a value but no column. */
+export function createFieldCheck(
+  fields: readonly FieldColumn[],
+  onMisfit: OnMisfit,
+): (object: Readonly<Record<string, unknown>>) => void {
+  const known = new Set(fields.map(({ field }) => field));
+  return (object) => {
+    const name = Object.keys(object).find((each) => !known.has(each) && object[each] !== null);
+    if (name !== undefined) onMisfit(`Its field ${describeValue(name)} is omitted.`);
+  };
+}
+
+/** Returns whether a value has fields. A map or a decimal can also be a plain object. */
+export function isStruct(
+  value: unknown,
+  schema: DataSchema | undefined,
+): value is Readonly<Record<string, unknown>> {
+  return (
+    isPlainObject(value) &&
+    (schema === undefined || (schema.type === 'struct' && getLogicalType(schema) === undefined))
+  );
+}
+
+/** The result takes no null. For a misfit, it returns undefined or throws DataError. */
+function selectConverter(
+  type: ColumnType,
+  schema: DataSchema | undefined,
+  onMisfit: OnMisfit,
+): CellConverter {
+  switch (type.kind) {
+    case 'boolean':
+      return (value) => (typeof value === 'boolean' ? value : undefined);
+    case 'integer':
+    case 'bigint':
+    case 'hugeint':
+      return fromNumber(schema, unscaledConverter(0, 2n ** (INTEGER_BITS[type.kind] - 1n), true));
+    case 'decimal':
+      return fromNumber(schema, unscaledConverter(type.scale, 10n ** BigInt(type.precision), false));
+    case 'float':
+      return (value) => (schema?.type === 'float' ? value : undefined);
+    case 'double':
+      return fromNumber(schema, (value) => (isNumeric(value) ? findDouble(value) : undefined));
+    case 'text':
+      return textConverter(schema);
+    case 'bytes':
+      return (value) =>
+        value instanceof Uint8Array
+          ? value
+          : schema?.type === 'string'
+            ? Buffer.from(value as string)
+            : undefined;
+    case 'json':
+      return getLogicalType(schema)?.kind === 'jsonText'
+        ? (value) => stringifyJson(parseJson(value as string))
+        : (value) => stringifyJson(value, schema);
+    case 'list': {
+      const convert = createCellConverter(type.items, schema?.items, onMisfit);
+      return (value) => (Array.isArray(value) ? value.map((item) => convert(item)) : undefined);
+    }
+    case 'map':
+      return mapConverter(type, schema, onMisfit);
+    case 'struct':
+      return structConverter(type.fields as readonly FieldColumn[], schema, onMisfit);
+    default:
+      return timeConverter(type.kind, schema);
+  }
+}
+
+function fromNumber(schema: DataSchema | undefined, convert: CellConverter): CellConverter {
+  if (schema === undefined) return convert;
+  if (getTimeKind(schema) !== undefined) return () => undefined;
+  return schema.type === 'struct' ? (value) => convert(decimalValue(schema, value)) : convert;
+}
+
+function unscaledConverter(scale: number, limit: bigint, allowsNegativeLimit: boolean): CellConverter {
+  const factor = Number(`1e${scale}`);
+  const fastLimit = scale > MAX_FAST_SCALE ? 0 : Math.min(MAX_FAST_UNSCALED, Number(limit));
+  const min = allowsNegativeLimit ? -limit : 1n - limit;
+  return (value) => {
+    if (typeof value === 'number') {
+      const rounded = Math.round(value * factor);
+      if (Math.abs(rounded) < fastLimit && rounded / factor === value) return rounded;
+    } else if (!isNumeric(value)) return undefined;
+    const unscaled = toUnscaled(value, scale);
+    if (unscaled < min || unscaled >= limit) return undefined;
+    return Number.isSafeInteger(Number(unscaled)) ? Number(unscaled) : unscaled;
+  };
+}
+
+function textConverter(schema: DataSchema | undefined): CellConverter {
+  if (schema !== undefined && schema.type !== 'string' && getTimeKind(schema) !== undefined)
+    return (value) => temporalText(schema, value);
+  return (value) => (typeof value === 'string' && value.isWellFormed() ? value : undefined);
+}
+
+function timeConverter(kind: string, schema: DataSchema | undefined): CellConverter {
+  const hasNanos = kind.endsWith('_ns');
+  const timeKinds = kind === 'timestamp_ns' ? ['timestamp', 'timestamptz'] : [kind.replace('_ns', '')];
+  return (value) => {
+    const time = readTime(value, schema);
+    return time !== undefined && timeKinds.includes(time.kind) ? toTimeCell(time, hasNanos) : undefined;
+  };
+}
+
+function mapConverter(
+  type: Extract<ColumnType, { kind: 'map' }>,
+  schema: DataSchema | undefined,
+  onMisfit: OnMisfit,
+): CellConverter {
+  const convertKey = createCellConverter(type.keys, schema?.keys, onMisfit);
+  const convertValue = createCellConverter(type.values, schema?.values, onMisfit);
+  return (value) => {
+    if (schema?.type !== 'map') return undefined;
+    const entries = value instanceof Map ? [...value] : Object.entries(value as object);
+    const cells = entries.map(([key, item]) => [convertKey(key), convertValue(item)]);
+    return cells.some(([key]) => key === null) ? undefined : cells;
+  };
+}
+
+function structConverter(
+  fields: readonly FieldColumn[],
+  schema: DataSchema | undefined,
+  onMisfit: OnMisfit,
+): CellConverter {
+  const converters = fields.map((field) => createFieldConverter(field, schema, onMisfit));
+  const checkFields = createFieldCheck(fields, onMisfit);
+  return (value) => {
+    if (!isStruct(value, schema)) return undefined;
+    checkFields(value);
+    return converters.map((convert) => convert(value));
+  };
+}

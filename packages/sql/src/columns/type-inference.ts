@@ -1,0 +1,228 @@
+// Finds the column type for a set of values and schemas. Each instance stands for one place in the values,
+// and has further instances for the fields and elements at that place.
+//
+// Invariants:
+// - The type holds every value that was added. If no narrower type does, it is `json`.
+// - The size of the type is bounded, whatever the values are.
+
+import { getDefault, hasDefault } from '@moldau/schemas/data/conform';
+import { isNumeric, type Numeric } from '@moldau/schemas/data/exact-number';
+import { decimalValue, getLogicalType, getTemporalType } from '@moldau/schemas/data/logical-type';
+import { type Data, type DataSchema, getField, isPlainObject } from '@moldau/schemas/data/schema';
+import type { Column, ColumnType } from '../tables/table.ts';
+import { NumberRange } from './number-range.ts';
+import { getTimeKind, readTime, type Time, type TimeKind, toTimeCell } from './time-cells.ts';
+
+/** A column, or a field of a struct, with its origin. */
+export interface FieldColumn extends Column {
+  /** The name in the records. `name` differs if it would collide. */
+  readonly field: string;
+  /** The value for records whose schema lacks the field. */
+  readonly fallback: Data | undefined;
+}
+
+type Kind = 'boolean' | 'number' | 'text' | 'bytes' | 'json' | 'list' | 'map' | 'struct' | TimeKind;
+
+/** Deeper values are `json`. */
+const MAX_TYPED_DEPTH = 12;
+/** The limit on fields at all levels together. */
+const MAX_FIELDS = 5000;
+const MAX_COLUMNS = 1600;
+/** A nested JSON object with more names is `json`, because its names are probably data. */
+const MAX_INFERRED_FIELDS = 100;
+const TEXT_KINDS: ReadonlySet<Kind> = new Set(['text', 'date', 'time', 'timestamp', 'timestamptz']);
+const NUMBER_KINDS = {
+  int8: 'integer',
+  int16: 'integer',
+  int32: 'integer',
+  int64: 'bigint',
+  float: 'float',
+  double: 'double',
+} as const;
+
+export class TypeInference {
+  readonly #depth: number;
+  readonly #budget: { fields: number };
+  readonly #kinds = new Set<Kind>();
+  readonly #numbers = new NumberRange();
+  readonly #fields = new Map<string, TypeInference>();
+  #items: TypeInference | undefined;
+  #keys: TypeInference | undefined;
+  #fallback: Data | undefined;
+  #hasOmittedFields = false;
+  #fitsMicros = true;
+  #fitsNanos = true;
+
+  constructor(parent?: TypeInference) {
+    this.#depth = parent === undefined ? 0 : parent.#depth + 1;
+    this.#budget = parent === undefined ? { fields: MAX_FIELDS } : parent.#budget;
+  }
+
+  /**
+   * Adds a value and its schema. To add only a schema, pass the value null.
+   *
+   * @throws DataError if a value of a logical type is malformed
+   */
+  add({ schema, value = null }: Data): void {
+    if (this.#depth > MAX_TYPED_DEPTH) this.#kinds.add('json');
+    else if (schema !== undefined) this.#addTyped(schema, value);
+    else if (value !== null) this.#addJson(value);
+  }
+
+  /** Takes the defaults of fields from a schema that was added. */
+  setDefaults(schema: DataSchema): void {
+    if (hasDefault(schema)) this.#fallback = { schema, value: getDefault(schema) };
+    for (const field of schema.fields ?? []) this.#fields.get(field.field)?.setDefaults(field);
+    const items = schema.items ?? schema.values;
+    if (items !== undefined) this.#items?.setDefaults(items);
+  }
+
+  toType(): ColumnType {
+    return this.#merge([...this.#kinds]);
+  }
+
+  /** Returns the type of the values that are not objects, if there are any. */
+  toNonObjectType(): ColumnType | undefined {
+    const kinds = [...this.#kinds].filter((kind) => kind !== 'struct');
+    return kinds.length === 0 ? undefined : this.#merge(kinds);
+  }
+
+  /** Returns the fields of the objects. A name that is empty or in use gets a suffix, as in `_time_1`. */
+  toFields(reservedNames: readonly string[] = []): FieldColumn[] {
+    const used = new Set(['', ...reservedNames.map((name) => name.toLowerCase())]);
+    const original = new Set(this.#fields.keys().map((name) => name.toLowerCase()));
+    return Array.from(this.#fields, ([field, inference]) => {
+      const base = field.toWellFormed().replaceAll('\0', '_');
+      const isFree = (name: string): boolean =>
+        !used.has(name.toLowerCase()) && (name === field || !original.has(name.toLowerCase()));
+      let name = base;
+      for (let suffix = 1; !isFree(name); suffix++) name = `${base}_${suffix}`;
+      used.add(name.toLowerCase());
+      return { name, field, type: inference.toType(), fallback: inference.#fallback };
+    });
+  }
+
+  #addJson(value: unknown): void {
+    if (typeof value === 'string') this.#addTime(readTime(value, undefined));
+    else if (typeof value === 'boolean') this.#kinds.add('boolean');
+    else if (isNumeric(value)) this.#asNumber().add(value);
+    else if (Array.isArray(value)) this.#addItems('list', undefined, value);
+    else if (isPlainObject(value)) {
+      this.#kinds.add('struct');
+      const limit = this.#depth === 0 ? MAX_COLUMNS : MAX_INFERRED_FIELDS;
+      for (const name in value) this.#field(name, limit)?.add({ schema: undefined, value: value[name] });
+    } else this.#kinds.add('json');
+  }
+
+  #addTyped(schema: DataSchema, value: unknown): void {
+    if (this.#addLogical(schema, value)) return;
+    switch (schema.type) {
+      case 'struct':
+        this.#kinds.add('struct');
+        for (const field of schema.fields ?? [])
+          this.#field(field.field, MAX_COLUMNS)?.add({
+            schema: field,
+            value: getField(value ?? {}, field.field),
+          });
+        break;
+      case 'array':
+        this.#addItems('list', schema.items, (value ?? []) as unknown[]);
+        break;
+      case 'map':
+        (this.#keys ??= new TypeInference(this)).add({ schema: schema.keys, value: null });
+        this.#addItems(
+          'map',
+          schema.values,
+          value instanceof Map ? value.values() : Object.values(value ?? {}),
+        );
+        break;
+      case 'string':
+        this.#kinds.add('text');
+        break;
+      case 'boolean':
+      case 'bytes':
+      case 'json':
+        this.#kinds.add(schema.type);
+        break;
+      default:
+        this.#asNumber().addDeclared(NUMBER_KINDS[schema.type], value as Numeric | null);
+    }
+  }
+
+  /** Returns false if the physical type decides. */
+  #addLogical(schema: DataSchema, value: unknown): boolean {
+    const logical = getLogicalType(schema);
+    const timeKind = getTimeKind(schema);
+    if (timeKind !== undefined) {
+      this.#kinds.add(timeKind);
+      if (declaresNanos(schema)) this.#fitsMicros = false;
+      if (value !== null) this.#addTime(readTime(value, schema));
+    } else if (logical?.kind === 'decimal')
+      this.#asNumber().addDecimal(value === null ? null : decimalValue(schema, value), logical.scale);
+    else if (logical?.kind === 'jsonText') this.#kinds.add('json');
+    else return false;
+    return true;
+  }
+
+  #addTime(time: Time | undefined): void {
+    this.#kinds.add(time?.kind ?? 'text');
+    if (time === undefined) return;
+    this.#fitsMicros &&= toTimeCell(time, false) !== undefined;
+    this.#fitsNanos &&= toTimeCell(time, true) !== undefined;
+  }
+
+  #addItems(kind: Kind, schema: DataSchema | undefined, values: Iterable<unknown>): void {
+    this.#kinds.add(kind);
+    this.#items ??= new TypeInference(this);
+    for (const value of [null, ...values]) this.#items.add({ schema, value });
+  }
+
+  #asNumber(): NumberRange {
+    this.#kinds.add('number');
+    return this.#numbers;
+  }
+
+  #field(name: string, limit: number): TypeInference | undefined {
+    if (this.#fields.has(name)) return this.#fields.get(name);
+    if (this.#fields.size < limit && this.#budget.fields-- > 0)
+      this.#fields.set(name, new TypeInference(this));
+    else this.#hasOmittedFields = true;
+    return this.#fields.get(name);
+  }
+
+  #merge(kinds: readonly Kind[]): ColumnType {
+    if (kinds.length === 1) return this.#typeOf(kinds[0]!);
+    if (kinds.every((kind) => TEXT_KINDS.has(kind))) return { kind: 'text' };
+    return { kind: kinds.every((kind) => kind === 'text' || kind === 'bytes') ? 'bytes' : 'json' };
+  }
+
+  #typeOf(kind: Kind): ColumnType {
+    switch (kind) {
+      case 'number':
+        return this.#numbers.toType();
+      case 'list':
+        return { kind, items: this.#items!.toType() };
+      case 'map':
+        return { kind, keys: this.#keys!.toType(), values: this.#items!.toType() };
+      case 'struct':
+        return this.#hasOmittedFields || this.#fields.size === 0
+          ? { kind: 'json' }
+          : { kind, fields: this.toFields() };
+      case 'date':
+      case 'time':
+      case 'timestamp':
+      case 'timestamptz':
+        if (this.#fitsMicros) return { kind };
+        if (!this.#fitsNanos) return { kind: 'text' };
+        return { kind: kind === 'time' ? 'time_ns' : 'timestamp_ns' };
+      default:
+        return { kind };
+    }
+  }
+}
+
+/** Protobuf has no coarser timestamp, and its range exceeds 64 bits of nanoseconds. So its values decide. */
+function declaresNanos(schema: DataSchema): boolean {
+  const type = getTemporalType(schema)!;
+  return 'unit' in type && type.unit === 'nanos' && schema.type === 'int64';
+}

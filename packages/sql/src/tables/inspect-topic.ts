@@ -1,0 +1,117 @@
+// Finds the format and the types of a topic's values, from a sample and from the versions of its subject.
+
+import { DataError } from '@moldau/schemas/data/data-error';
+import { type Data, isPlainObject } from '@moldau/schemas/data/schema';
+import { NoticeLog } from '../columns/notice-log.ts';
+import { TypeInference } from '../columns/type-inference.ts';
+import { QueryError } from '../query-error.ts';
+import type { OffsetRange, TopicSource } from '../source/topic-source.ts';
+import { readRecords, type TopicRecord } from './read-records.ts';
+import { isText, RECORD_FORMATS, RecordDecoder, type RecordFormat } from './record-decoder.ts';
+import { sampleRecords } from './sample-records.ts';
+import type { TableContext, TableReference } from './table.ts';
+
+export interface InspectedTopic {
+  readonly ranges: readonly OffsetRange[];
+  readonly keys: RecordDecoder;
+  readonly values: RecordDecoder;
+  readonly inference: TypeInference;
+}
+
+interface TopicOptions {
+  readonly format?: RecordFormat;
+  readonly key_format?: RecordFormat;
+  readonly sample?: 'all';
+}
+
+const OPTION_VALUES = new Map<string, readonly string[]>([
+  ['format', RECORD_FORMATS],
+  ['key_format', RECORD_FORMATS],
+  ['sample', ['all']],
+]);
+/** If this fraction of a sample is structured, the other records are undecodable rather than text. */
+const MIN_STRUCTURED_FRACTION = 0.25;
+
+/** @throws QueryError INVALID_QUERY if an option is invalid */
+export async function inspectTopic(
+  topic: string,
+  namedArguments: TableReference['options'],
+  context: TableContext,
+): Promise<InspectedTopic> {
+  const { source } = context;
+  const options = parseOptions(namedArguments);
+  const { ranges } = await source.describeTopic(topic);
+  const keys = new RecordDecoder(source, topic, 'key', options.key_format);
+  const inference = new TypeInference();
+  let values = new RecordDecoder(source, topic, 'value', options.format);
+  const sample = values.fixedSchema === undefined ? await sampleRecords(source, topic) : [];
+  await values.prepare(sample);
+  const decoded = sample.flatMap((record) => values.tryDecode(record) ?? []);
+  if (options.format === undefined && !isStructured(decoded, sample.length))
+    values = plainDecoder(source, topic, sample);
+  if (values.fixedSchema !== undefined) {
+    inference.add({ schema: values.fixedSchema, value: null });
+    return { ranges, keys, values, inference };
+  }
+  // Plain JSON must not depend on the registry.
+  const declared = values.usesRegistry || sample.length === 0 ? await describeVersions(values, decoded) : [];
+  addAll(inference, [...declared, ...decoded]);
+  const newest = (declared[0] ?? decoded.at(-1))?.schema;
+  if (newest !== undefined) inference.setDefaults(newest);
+  if (options.sample === 'all')
+    for await (const records of readRecords({ context, topic, ranges, notices: new NoticeLog(topic) })) {
+      await values.prepare(records);
+      addAll(
+        inference,
+        records.flatMap((record) => values.tryDecode(record) ?? []),
+      );
+    }
+  return { ranges, keys, values, inference };
+}
+
+function parseOptions(options: TableReference['options']): TopicOptions {
+  for (const [name, value] of Object.entries(options)) {
+    const allowed = OPTION_VALUES.get(name);
+    if (allowed?.includes(value) === true) continue;
+    throw new QueryError(
+      'INVALID_QUERY',
+      allowed === undefined
+        ? `The option "${name}" is unknown. The options are: ${[...OPTION_VALUES.keys()].join(', ')}.`
+        : `The option "${name}" cannot be '${value}'. Its values are: ${allowed.join(', ')}.`,
+    );
+  }
+  return options;
+}
+
+/** A line of text such as `404` is also JSON, so scalars count only if the whole sample is JSON. */
+function isStructured(decoded: readonly Data[], sampleSize: number): boolean {
+  const structured = decoded.filter(
+    ({ schema, value }) => schema !== undefined || isPlainObject(value) || Array.isArray(value),
+  );
+  return decoded.length === sampleSize || structured.length >= sampleSize * MIN_STRUCTURED_FRACTION;
+}
+
+function plainDecoder(source: TopicSource, topic: string, sample: readonly TopicRecord[]): RecordDecoder {
+  return new RecordDecoder(
+    source,
+    topic,
+    'value',
+    sample.every(({ value }) => isText(value!)) ? 'text' : 'bytes',
+  );
+}
+
+/** Of a .proto file, only the messages that the sample uses become columns. */
+async function describeVersions(values: RecordDecoder, decoded: readonly Data[]): Promise<Data[]> {
+  const names = decoded.length === 0 ? [undefined] : [...new Set(decoded.map(({ schema }) => schema?.name))];
+  return (await values.loadVersions()).flatMap((version) => names.map((name) => version.describe(name)));
+}
+
+function addAll(inference: TypeInference, values: readonly Data[]): void {
+  for (const data of values)
+    try {
+      inference.add(data);
+    } catch (error) {
+      // A scan reports the malformed value.
+      if (!(error instanceof DataError)) throw error;
+    }
+}

@@ -1,0 +1,163 @@
+// Reads the records of a topic that lie within the bounds of a scan.
+//
+// Invariants:
+// - The records of a partition are in the order of their offsets.
+// - A batch is used only after its checksum is verified. The records of a corrupt batch get a notice.
+// - Producers choose their timestamps, so any later record can be within an upper time bound. That bound ends
+//   a fetch only if the broker has set the timestamps.
+
+import { CompressionError } from '@moldau/protocol/compression';
+import {
+  batchBaseOffset,
+  batchComputedCrc,
+  batchCrc,
+  batchMaxTimestamp,
+  batchNextOffset,
+  batchTimestampType,
+  openBatch,
+  type RecordCursor,
+  RecordError,
+  type RecordView,
+} from '@moldau/protocol/records';
+import { SCHEMA_ID_HEADERS } from '@moldau/schemas/client/wire-format';
+import type { NoticeLog, Problem } from '../columns/notice-log.ts';
+import type { FetchedBatches, OffsetRange } from '../source/topic-source.ts';
+import { MAX_CHUNK_ROWS, type ScanBounds, type TableContext } from './table.ts';
+
+/** Its bytes are views that keep a whole fetch in memory. Copy what you keep. */
+export interface TopicRecord extends RecordView {
+  readonly partition: number;
+}
+
+export interface RecordRequest {
+  readonly context: Pick<TableContext, 'source' | 'addProgress'>;
+  readonly topic: string;
+  /** At most one for each partition. */
+  readonly ranges: readonly OffsetRange[];
+  readonly notices: NoticeLog;
+  readonly bounds?: ScanBounds;
+  /** Whether to omit the keys, and the headers that values do not need. Default: false. */
+  readonly valuesOnly?: boolean;
+}
+
+const MAX_GROUP_BYTES = 2 * 1024 * 1024;
+/** How far LogAppendTime may step back, when a clock is corrected or the leader changes. */
+const MAX_CLOCK_SKEW_MS = 15 * 60_000;
+/** The offsets at the end of a partition in which to look for its last batch. The others can be markers. */
+const LAST_BATCH_OFFSETS = 16;
+const VALUE_SCHEMA_HEADER = Buffer.from(SCHEMA_ID_HEADERS.value);
+const NO_HEADERS: RecordView['headers'] = [];
+const CORRUPT_BATCH: Problem = {
+  kind: 'undecodable',
+  summary: 'could not be read from a corrupt or oversized batch',
+  remedy: 'To query only the other records, add bounds on _partition and _offset.',
+};
+
+/** Yields groups of 1 to MAX_CHUNK_ROWS records, and reports the progress. */
+export async function* readRecords(request: RecordRequest): AsyncGenerator<TopicRecord[]> {
+  const { context, topic } = request;
+  const pending = new Map((await narrowRanges(request)).map((range) => [range.partition, range]));
+  context.addProgress(0, countOffsets([...pending.values()]));
+  while (pending.size > 0)
+    for (const fetched of await context.source.fetch(topic, [...pending.values()])) {
+      const range = pending.get(fetched.partition)!;
+      const isDone = fetched.nextOffset >= range.end || (await hasPassedMaxTime(fetched, range, request));
+      const start = isDone ? range.end : fetched.nextOffset;
+      if (isDone) pending.delete(range.partition);
+      else pending.set(range.partition, { ...range, start });
+      context.addProgress(start - range.start, 0);
+      yield* readBatches(fetched.batches, range, request);
+    }
+}
+
+export function countOffsets(ranges: readonly OffsetRange[]): number {
+  return ranges.reduce((sum, { start, end }) => sum + end - start, 0);
+}
+
+async function narrowRanges({ context, topic, ranges, bounds = {} }: RecordRequest): Promise<OffsetRange[]> {
+  const {
+    partitions,
+    minOffset = 0,
+    maxOffset = Infinity,
+    minTimeMs = -Infinity,
+    maxTimeMs = Infinity,
+  } = bounds;
+  if (minTimeMs > maxTimeMs) return [];
+  // ListOffsets gives negative times a special meaning.
+  const timeMs = Math.min(Math.floor(minTimeMs), Number.MAX_SAFE_INTEGER);
+  const firstOffsets = timeMs > 0 ? await context.source.findOffsets(topic, timeMs) : [];
+  return ranges
+    .map(({ partition, start, end }) => ({
+      partition,
+      start: Math.max(start, minOffset, firstOffsets[partition] ?? 0),
+      end: Math.min(end, maxOffset + 1),
+    }))
+    .filter(({ partition, start, end }) => start < end && (partitions?.includes(partition) ?? true));
+}
+
+/** Also checks the last batch of the range, because the topic may have changed to CreateTime. */
+async function hasPassedMaxTime(
+  { batches }: FetchedBatches,
+  range: OffsetRange,
+  { context, topic, bounds }: RecordRequest,
+): Promise<boolean> {
+  const isLater = (batch: Uint8Array | undefined): boolean =>
+    batch !== undefined &&
+    batchTimestampType(batch, 0) === 'LogAppendTime' &&
+    batchMaxTimestamp(batch, 0) > (bounds?.maxTimeMs ?? Infinity) + MAX_CLOCK_SKEW_MS;
+  if (!isLater(batches.at(-1))) return false;
+  const start = Math.max(range.start, range.end - LAST_BATCH_OFFSETS);
+  const [last] = await context.source.fetch(topic, [{ ...range, start }]);
+  return last !== undefined && last.nextOffset >= range.end && isLater(last.batches.at(-1));
+}
+
+function* readBatches(
+  batches: readonly Uint8Array[],
+  { partition, start, end }: OffsetRange,
+  request: RecordRequest,
+): Generator<TopicRecord[]> {
+  const { bounds: { minTimeMs = -Infinity, maxTimeMs = Infinity } = {}, valuesOnly = false } = request;
+  let group: TopicRecord[] = [];
+  let groupBytes = 0;
+  for (const batch of batches) {
+    let unread = Math.max(start, batchBaseOffset(batch, 0));
+    if (unread >= end) break;
+    try {
+      if (batchCrc(batch, 0) !== batchComputedCrc(batch, 0)) throw new RecordError('its checksum is wrong');
+      for (const cursor = openBatch(batch); cursor.next() && cursor.offset < end;) {
+        const { offset, timestamp } = cursor;
+        if (offset < start) continue;
+        unread = offset + 1;
+        groupBytes += cursor.sizeInBytes;
+        if (timestamp < minTimeMs || timestamp > maxTimeMs) continue;
+        group.push(toRecord(cursor, partition, valuesOnly));
+        if (group.length < MAX_CHUNK_ROWS && groupBytes < MAX_GROUP_BYTES) continue;
+        yield group;
+        group = [];
+        groupBytes = 0;
+      }
+    } catch (error) {
+      reportBatch(
+        error,
+        { partition, start: unread, end: Math.min(end, batchNextOffset(batch, 0)) },
+        request.notices,
+      );
+    }
+  }
+  if (group.length > 0) yield group;
+}
+
+function toRecord(cursor: RecordCursor, partition: number, valuesOnly: boolean): TopicRecord {
+  const { offset, timestamp, value } = cursor;
+  const needsHeaders = !valuesOnly || cursor.findHeader(VALUE_SCHEMA_HEADER) !== undefined;
+  const key = valuesOnly ? null : cursor.key;
+  return { partition, offset, timestamp, key, value, headers: needsHeaders ? cursor.headers : NO_HEADERS };
+}
+
+function reportBatch(error: unknown, { partition, start, end }: OffsetRange, notices: NoticeLog): void {
+  if (!(error instanceof RecordError || error instanceof CompressionError)) throw error;
+  const detail = `The batch is unreadable: ${error.message}.`;
+  // The end comes from the corrupt header, so it can be too low.
+  for (let offset = start; offset < Math.max(end, start + 1); offset++)
+    notices.add(CORRUPT_BATCH, { partition, offset }, detail);
+}
