@@ -96,3 +96,26 @@ function isWithin(bounds: ScanBounds, columns: readonly Column[], row: readonly 
   if (get('_time') / 1000 < minTimeMs || get('_time') / 1000 > maxTimeMs) return false;
   return partitions?.includes(get('_partition')) ?? true;
 }
+
+/** Returns records that are 5 hours apart from 1 March 2024, in 4 partitions. `seen` runs backward. */
+export function createClicks(count: number): MemoryTable {
+  const timeOf = (i: number): number => (Date.UTC(2024, 2) + i * 5 * 3_600_000) * 1000;
+  return {
+    columns: [
+      { name: 'page', type: { kind: 'text' } },
+      { name: 'seen', type: { kind: 'timestamptz' } },
+      { name: '_time', type: { kind: 'timestamptz' } },
+      { name: '_partition', type: { kind: 'integer' } },
+      { name: '_offset', type: { kind: 'bigint' } },
+      { name: '_value', type: { kind: 'json' }, isHidden: true },
+    ],
+    rows: Array.from({ length: count }, (_, i) => [
+      `/${i % 3}`,
+      timeOf(count - i),
+      timeOf(i),
+      i % 4,
+      i >> 2,
+      `{"n":${i}}`,
+    ]),
+  };
+}

@@ -107,6 +107,7 @@ function joinedTables(node: SyntaxNode | undefined): (SyntaxNode | undefined)[] 
 function namedColumns(node: SyntaxNode): string[] {
   return [
     node.column_names,
+    node.using_columns,
     node.exclude_list,
     node.qualified_exclude_list?.map(({ column }) => column),
     node.replace_list?.map(({ key }) => key),

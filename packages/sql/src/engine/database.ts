@@ -39,7 +39,7 @@ export class Database {
       set streaming_buffer_size = '256KB';
       set allow_persistent_secrets = false;
       set temp_directory = ${quoteString(hasFileAccess ? spillDirectory : '')};
-      set enable_external_access = ${hasFileAccess};
+      ${hasFileAccess ? '' : 'set enable_external_access = false;'}
       set allowed_configs = ['disabled_optimizers'];
       set lock_configuration = true`);
     return database;

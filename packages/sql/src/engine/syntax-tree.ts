@@ -28,6 +28,7 @@ export interface SyntaxNode {
   table_name?: string;
   ref_type?: string;
   join_type?: string;
+  using_columns?: string[];
   column_name_alias?: string[];
   function?: SyntaxNode;
   with_ordinality?: string;
