@@ -91,6 +91,8 @@ export class PartitionCursor implements TopicPartition {
   readonly #maxLagMs: number;
   readonly #startsAtLogStart: boolean;
   #marks: readonly BatchMark[] = [];
+  /** The highest position before a seek. */
+  #readEnd = 0;
   /** The leader that is known to have what was read, and the connections that lead to it. */
   #checked = { leaderEpoch: -1, connections: new Set<symbol>() };
   /** When `lastStableOffset` was requested. Undefined once the reader is known to have reached it. */
@@ -115,6 +117,12 @@ export class PartitionCursor implements TopicPartition {
     return highWatermark !== undefined && position >= lastStableOffset && position < highWatermark;
   }
 
+  /** Moves the position. After a move back, the log must still have everything that was read. */
+  seek(offset: number): void {
+    this.#readEnd = Math.max(this.#readEnd, this.position);
+    this.position = offset;
+  }
+
   /**
    * Checks that the sender of a response has what was read, unless that is known. Call it before the response
    * is used.
@@ -122,7 +130,8 @@ export class PartitionCursor implements TopicPartition {
    * @throws StaleStateError, or the error of `log`
    */
   async check(leaderEpoch: number, connection: symbol, log: LogReader): Promise<void> {
-    const position = { topicId: undefined, marks: this.#marks, offset: this.position };
+    const offset = Math.max(this.position, this.#readEnd);
+    const position = { topicId: undefined, marks: this.#marks, offset };
     if (leaderEpoch === this.#checked.leaderEpoch && this.#checked.connections.has(connection)) return;
     if (position.marks.length > 0 && (await checkPosition(log, position)).outcome !== 'intact')
       throw this.#offsetRemoved(position.offset);

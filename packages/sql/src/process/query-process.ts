@@ -5,20 +5,26 @@
 // - `onExit` is called exactly once, also if the process could not be started.
 
 import { fork } from 'node:child_process';
-import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { existsSync, mkdtempSync, realpathSync, rm } from 'node:fs';
 import { getCompileCacheDir } from 'node:module';
+import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { killIfOrphaned, lowerPriority, preferForOomKill } from '@moldau/runtime/node/child-program';
+import {
+  killIfOrphaned,
+  lowerPriority,
+  preferForOomKill,
+  sendToChild,
+} from '@moldau/runtime/node/child-program';
 import { siblingProgram } from '@moldau/runtime/node/worker-thread';
 import type { QueryRequest } from '../query.ts';
 import { checkDuckDbInstalled, listCodeDirectories } from './installation.ts';
+import { type MemoryUsage, readMemoryUsage } from './memory-usage.ts';
 import { OUT_OF_MEMORY, type ParentMessage } from './messages.ts';
 
 export interface QueryProcess {
   /** Resolves when the message has left this process, or has failed. */
   send(message: ParentMessage): Promise<void>;
-  /** Returns the resident and swapped memory, or 0 if the system does not report it. */
-  memoryBytes(): number;
+  memoryUsage(): MemoryUsage;
   kill(): void;
 }
 
@@ -33,13 +39,15 @@ const MAX_STDERR_LENGTH = 4096;
 /** @throws QueryError ENGINE_NOT_INSTALLED */
 export function startQueryProcess(request: QueryRequest, events: ProcessEvents): QueryProcess {
   checkDuckDbInstalled();
-  const versionedCache = getCompileCacheDir();
-  const compileCache = versionedCache && dirname(versionedCache);
+  const { hasFileAccess = false } = request;
+  // A confined process must not be able to change the code of any process that has more rights.
+  const ownCache = getCompileCacheDir();
+  const compileCache = ownCache && (hasFileAccess ? dirname(ownCache) : join(ownCache, 'sql'));
   const child = fork(siblingProgram(import.meta.url, 'query-program'), {
     execArgv: [
       '--no-warnings',
       `--max-old-space-size=${Math.ceil(request.limits.memoryBytes / 2 ** 20)}`,
-      ...(request.hasFileAccess === true ? [] : permissionFlags(compileCache)),
+      ...(hasFileAccess ? [] : permissionFlags(compileCache)),
     ],
     env: { NODE_COMPILE_CACHE: compileCache },
     serialization: 'advanced',
@@ -47,27 +55,31 @@ export function startQueryProcess(request: QueryRequest, events: ProcessEvents):
   });
   lowerPriority(child, NICENESS);
   if (child.pid !== undefined) preferForOomKill(child.pid);
-  killIfOrphaned(child, 0);
+  killIfOrphaned(child);
+  const spillDirectory = hasFileAccess ? createSpillDirectory() : undefined;
+  sendToChild(child, { type: 'start', request: { ...request, spillDirectory } } satisfies ParentMessage);
 
   let stderr = '';
   const addOutput = (text: Buffer | Error): void =>
     void (stderr = (stderr + String(text)).slice(0, MAX_STDERR_LENGTH));
   child.stderr?.on('data', addOutput);
   child.on('error', addOutput).on('message', (message) => events.onMessage(message));
-  child.once('close', (code, signal) =>
-    events.onExit({
+  child.once('close', (code, signal) => {
+    const exit = {
       cause: `${signal ?? `exit code ${code}`} ${stderr}`.trim(),
       // The kernel's OOM killer leaves no other trace.
       isOutOfMemory: signal === 'SIGKILL' || stderr.includes(OUT_OF_MEMORY),
-    }),
-  );
+    };
+    if (spillDirectory === undefined) events.onExit(exit);
+    else rm(spillDirectory, { recursive: true, force: true }, () => events.onExit(exit));
+  });
   return {
     send: (message) =>
       new Promise((resolve) => {
         if (child.connected) child.send(message, () => resolve());
         else resolve();
       }),
-    memoryBytes: () => readMemoryBytes(child.pid),
+    memoryUsage: () => readMemoryUsage(child.pid),
     kill: () => void (child.pid !== undefined && child.kill('SIGKILL')),
   };
 }
@@ -88,13 +100,11 @@ function permissionFlags(compileCache: string | undefined): string[] {
   ];
 }
 
-function readMemoryBytes(pid: number | undefined): number {
-  if (process.platform !== 'linux') return 0;
+/** Returns undefined on a read-only file system, where the query must fit into memory. */
+function createSpillDirectory(): string | undefined {
   try {
-    const sizes = readFileSync(`/proc/${pid}/status`, 'latin1').matchAll(/^Vm(?:RSS|Swap):\s*(\d+)/gm);
-    return sizes.reduce((sum, [, kilobytes]) => sum + Number(kilobytes) * 1024, 0);
+    return mkdtempSync(join(tmpdir(), 'moldau-sql-'));
   } catch {
-    // The process has exited.
-    return 0;
+    return undefined;
   }
 }

@@ -2,7 +2,7 @@
 //
 // Invariant: the process ends with SIGKILL, because a normal exit would wait for DuckDB's threads.
 
-import { writeSync } from 'node:fs';
+import { rmSync, writeSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
 import { ignoreStopSignals, sendToParent } from '@moldau/runtime/node/child-program';
 import { executeQuery } from '../engine/execute-query.ts';
@@ -20,6 +20,7 @@ import {
 const send: (message: ChildMessage) => void = sendToParent;
 const calls = new Map<number, PromiseWithResolvers<unknown>>();
 let nextCallId = 0;
+let spillDirectory: string | undefined;
 let next = Promise.withResolvers<void>();
 
 const source: TopicSource = {
@@ -52,6 +53,7 @@ function onMessage(message: ParentMessage): void {
 }
 
 async function run(request: QueryRequest): Promise<void> {
+  ({ spillDirectory } = request);
   setInterval(() => checkMemory(request.limits.memoryBytes), MEMORY_CHECK_INTERVAL_MS);
   for await (const event of executeQuery(request, source)) {
     // Node.js would write the cache only at a normal exit.
@@ -77,5 +79,15 @@ function exit(): void {
   process.kill(process.pid, 'SIGKILL');
 }
 
+function onOrphaned(): void {
+  try {
+    if (spillDirectory !== undefined) rmSync(spillDirectory, { recursive: true, maxRetries: 3 });
+  } finally {
+    exit();
+  }
+}
+
 ignoreStopSignals();
-process.on('disconnect', exit).on('uncaughtException', fail).on('message', onMessage);
+// A closed terminal sends SIGHUP to the parent too, which then disconnects.
+process.on('SIGHUP', () => {});
+process.on('disconnect', onOrphaned).on('uncaughtException', fail).on('message', onMessage);

@@ -1,7 +1,7 @@
 // Runs each query in a process of its own, and limits how many run at once.
 //
 // Invariants:
-// - A query counts from its first `next()` until its process is gone, even if nobody reads its events.
+// - A query counts from its first `next()` until its process is gone, even if its events are not read.
 // - When an iteration has ended, in any way, the process is gone.
 
 import type { Clock } from '@moldau/runtime';
@@ -72,6 +72,6 @@ export class QueryRunner {
 function tooManyQueries(limit: string): QueryError {
   return new QueryError(
     'TOO_MANY_QUERIES',
-    `Too many queries are running. The limit is ${limit}. Try again when one has ended.`,
+    `Too many queries are running. The limit is ${limit}. Retry when one has ended.`,
   );
 }

@@ -20,6 +20,8 @@ interface QueryContext {
   readonly startProcess: typeof startQueryProcess;
 }
 
+/** When a container reaches its memory limit, Kubernetes kills all of its processes, including a broker. */
+const MAX_CONTAINER_FRACTION = 0.9;
 const MAX_PENDING_CALLS = 4096;
 const MAX_ARGUMENT_LENGTH = 4096;
 
@@ -46,7 +48,6 @@ export class RunningQuery {
         this.#exit.resolve();
       },
     });
-    void this.#process.send({ type: 'start', request });
     if (timeoutMs !== undefined)
       this.#timeoutTimer = context.clock.setTimer(timeoutMs, () => this.stop(timeLimitError(timeoutMs)));
     this.#watchMemory(memoryBytes);
@@ -80,7 +81,9 @@ export class RunningQuery {
 
   #watchMemory(limitBytes: number): void {
     this.#memoryTimer = this.#context.clock.setTimer(MEMORY_CHECK_INTERVAL_MS, () => {
-      if (this.#process.memoryBytes() > limitBytes) this.stop(memoryLimitError(limitBytes));
+      const { processBytes, containerFraction } = this.#process.memoryUsage();
+      if (processBytes > limitBytes) this.stop(memoryLimitError(limitBytes));
+      else if (containerFraction > MAX_CONTAINER_FRACTION) this.stop(containerMemoryError());
       else this.#watchMemory(limitBytes);
     });
   }
@@ -144,6 +147,13 @@ function memoryLimitError(limitBytes: number): QueryError {
     'MEMORY_LIMIT',
     `The query ran out of memory. Its limit is ${Math.round(limitBytes / 2 ** 20)} MiB. ` +
       'Read fewer records with a condition on _time, or raise the limit.',
+  );
+}
+
+function containerMemoryError(): QueryError {
+  return new QueryError(
+    'MEMORY_LIMIT',
+    'The container is almost out of memory. Run the query later, or give the container more memory.',
   );
 }
 

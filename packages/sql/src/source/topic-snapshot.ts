@@ -120,7 +120,7 @@ export class TopicSnapshot {
 
   async #fetchFrom(leader: Leader, ranges: readonly OffsetRange[]): Promise<FetchedBatches[]> {
     const rangeByCursor = new Map(ranges.map((range) => [this.#cursors[range.partition]!, range]));
-    for (const [cursor, { start }] of rangeByCursor) cursor.position = start;
+    for (const [cursor, { start }] of rangeByCursor) cursor.seek(start);
     const fetched: FetchedBatches[] = [];
     await this.#offsets.topic.fetch(leader, [...rangeByCursor.keys()], FETCH_WAIT_MS, (cursor, received) => {
       if (received.length === 0) return;
@@ -130,7 +130,8 @@ export class TopicSnapshot {
       const batches = inRange
         .filter(({ kind }) => kind === 'records')
         .map(({ bytes, at }) => bytes.subarray(at, at + batchSizeInBytes(bytes, at)));
-      fetched.push({ partition, batches, nextOffset: Math.min(received.at(-1)!.nextOffset, end) });
+      cursor.position = Math.min(received.at(-1)!.nextOffset, end);
+      fetched.push({ partition, batches, nextOffset: cursor.position });
     });
     return fetched;
   }
