@@ -237,7 +237,8 @@ async function buildCli(directory: string): Promise<object> {
       ([name]) => !BUNDLED_INTO_CLI.has(name) && !browserLibraries.includes(`node_modules/${name}`),
     ),
   );
-  const external = Object.keys({ ...dependencies, ...optional });
+  // npm would install an optional dependency for everyone. The first query says how to install DuckDB.
+  const external = [...Object.keys({ ...dependencies, ...optional }), '@duckdb/*'];
   writeLicenses(directory, [
     ...(await bundlePackage(
       root,

@@ -15,11 +15,13 @@ import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build as esbuild, type BuildOptions, transformSync, type Plugin } from 'esbuild';
 
-/** Maps each module that starts a worker thread to the program that the thread runs. */
+/** Maps each module that starts a thread or a process to its program. A program follows its starter's. */
 const WORKER_PROGRAMS: Readonly<Record<string, string>> = {
   'packages/broker/src/partition/batch-preparer.ts': 'packages/broker/src/partition/batch-worker.ts',
   'packages/schemas/src/analyzer/worker-analyzer.ts': 'packages/schemas/src/analyzer/analyzer-worker.ts',
   'packages/registry/src/validation/payload-checker.ts': 'packages/registry/src/validation/payload-worker.ts',
+  'packages/sql/src/process/query-process.ts': 'packages/sql/src/process/query-program.ts',
+  'packages/sql/src/engine/execute-query.ts': 'packages/sql/src/engine/duckdb-worker.ts',
 };
 
 /**
@@ -57,7 +59,9 @@ export async function bundlePackage(
   // Each worker is bundled separately. Shared chunks would add files to the startup of every broker.
   for (const [starter, program] of Object.entries(WORKER_PROGRAMS)) {
     if (!inputs.has(starter)) continue;
-    const worker = await esbuild({ ...options, entryPoints: [program] });
+    // In one file, every query would load the dependencies of all kinds of tables.
+    const splitting = program.startsWith('packages/sql/');
+    const worker = await esbuild({ ...options, entryPoints: [program], splitting });
     for (const input of Object.keys(worker.metafile.inputs)) inputs.add(input);
   }
   return [...inputs];

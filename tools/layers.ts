@@ -84,7 +84,7 @@ const packagesInTests: Record<string, readonly string[]> = {
   streams: ['testing'],
 };
 
-/** Each package's modules, top first. A module is a directory or a file directly in `src/`. */
+/** Each package's modules, top first. A module is a directory or a file in `src/`. The last match counts. */
 const modules: Record<string, readonly string[]> = {
   broker: [
     'index.ts',
@@ -140,6 +140,18 @@ const modules: Record<string, readonly string[]> = {
     'site',
     'admin.ts',
     'finding.ts',
+  ],
+  sql: [
+    'index.ts',
+    'result-format.ts',
+    'process',
+    'engine',
+    'tables',
+    'columns',
+    'tables/table.ts', // the interface of all tables
+    'source',
+    'query-error.ts',
+    'query.ts',
   ],
   streams: [
     'index.ts',
@@ -242,7 +254,7 @@ function checkImport(name: string, file: string, { specifier, target }: Import):
 }
 
 function findModule(order: readonly string[], path: string): string | undefined {
-  return order.find((module) => path === module || path.startsWith(`${module}/`));
+  return order.findLast((module) => path === module || path.startsWith(`${module}/`));
 }
 
 /** Returns import cycles as `a -> b -> a`. The result is empty only if there is no cycle. */

@@ -3,17 +3,18 @@
 //
 //   node tools/run.mjs PROGRAM.ts [ARG...]
 //   node tools/run.mjs --install             only installs what the CLI needs
+//   node tools/run.mjs --install sql         also installs DuckDB
 //
 // This file is plain JavaScript because it must run on Node.js 20 or later, before anything is installed. If
 // it is already running on the pinned version, the program runs in this process, which saves memory and lets
 // signals reach it directly. Otherwise it starts the pinned version as a child and forwards signals to it.
 // Where the pinned version cannot run, as on Alpine Linux, the program runs in this process too.
 //
-//   nothing --the CLI--> "cli": Node.js and the CLI's dependencies --any other program--> "all"
+//   nothing --the CLI--> "cli" --moldau sql--> "sql" --any other program--> "all"
 //
 // Invariants:
-// - The step from "cli" to "all" only adds packages, because a broker may be running.
-// - Running the CLI never reduces "all" to "cli".
+// - A step to a larger scope only adds packages, because a broker may be running.
+// - Running the CLI never reduces the scope.
 // - node_modules/.bin/node is removed if it cannot run, because npm puts it first on the PATH of a script.
 import { spawn, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -48,11 +49,13 @@ const isWindows = process.platform === 'win32';
 const MIN_NODE_VERSION = 24;
 const MAX_INSTALL_MS = 15 * 60_000;
 
-/** The flags of npm that select the packages of each scope. */
+/** The flags of npm that select the packages of each scope. Those of "sql" only add to "cli". */
 const SCOPES = {
   cli: ['--omit=dev', '--workspace=packages/cli', '--include-workspace-root'],
+  sql: ['--include=dev', '--workspace=packages/sql'],
   all: ['--include=dev'],
 };
+const SCOPE_DESCRIPTIONS = { cli: "the CLI's dependencies", sql: 'DuckDB', all: 'all dependencies' };
 
 /**
  * The programs that need only the scope "cli". Each runs once after an installation, to fill the caches. The
@@ -87,7 +90,16 @@ function writeStamp(scope) {
 
 function installed(needed) {
   const { isCurrent, scope } = readStamp();
-  return isCurrent && (scope === 'all' || scope === needed);
+  return isCurrent && largerScope(scope, needed) === scope;
+}
+
+function largerScope(...scopes) {
+  return Object.keys(SCOPES).findLast((scope) => scopes.includes(scope));
+}
+
+function findScope(file, args) {
+  if (file !== undefined && !CLI_PROGRAMS.some(([path]) => file === join(root, path))) return 'all';
+  return args[0] === 'sql' && !args.includes('--help') && !args.includes('-h') ? 'sql' : 'cli';
 }
 
 /** True after a manual `npm ci`, and after a change of the lock file that needs no other package. */
@@ -151,11 +163,14 @@ function isLockHeld(lock) {
 async function install(needed) {
   const previous = readStamp();
   const isComplete = !previous.isCurrent && hasAllPackages();
-  const scope = isComplete || previous.scope === 'all' ? 'all' : needed;
+  const scope = isComplete ? 'all' : largerScope(previous.scope, needed);
   // `npm ci` first deletes node_modules. `npm install` keeps what is there, and follows the lock file too.
   // Windows cannot delete the running Node.js.
   const keepsFiles = previous.isCurrent || (isWindows && process.execPath.startsWith(modules));
-  if (!isComplete) await runNpm(keepsFiles ? ['install', '--no-save'] : ['ci'], scope);
+  const add = ['install', '--no-save'];
+  const baseScope = scope === 'sql' ? 'cli' : scope;
+  if (!isComplete && !installed(baseScope)) await runNpm(keepsFiles ? add : ['ci'], baseScope);
+  if (scope === 'sql') await runNpm(add, scope);
   writeStamp(scope);
   const { node, problem } = selectNode();
   if (problem !== undefined)
@@ -167,8 +182,7 @@ async function install(needed) {
 }
 
 async function runNpm(command, scope) {
-  const what = scope === 'all' ? 'all dependencies' : "the CLI's dependencies";
-  process.stderr.write(`moldau: installing ${what} (npm ${command[0]}) ...\n`);
+  process.stderr.write(`moldau: installing ${SCOPE_DESCRIPTIONS[scope]} (npm ${command[0]}) ...\n`);
   const args = [...command, ...SCOPES[scope], '--no-audit', '--no-fund', '--loglevel=error'];
   // On Windows, npm is a batch file.
   const [npm, ...prefix] = isWindows ? ['cmd.exe', '/d', '/c', 'npm'] : ['npm'];
@@ -293,7 +307,7 @@ if (program === undefined) {
   process.exit(2);
 }
 const file = program === '--install' ? undefined : resolve(root, program);
-const needed = file === undefined || CLI_PROGRAMS.some(([path]) => file === join(root, path)) ? 'cli' : 'all';
+const needed = findScope(file, process.argv.slice(3));
 if (!installed(needed)) await installOnce(needed);
 const node = process.versions.node === pinned ? process.execPath : selectNode().node;
 if (file === undefined) process.exit(0);

@@ -169,10 +169,10 @@ function createCliProject(t: TestContext) {
   mkdirSync(join(root, dirname(PINNED_NODE)), { recursive: true });
   writeFileSync(join(root, PINNED_NODE), '#!/bin/sh\n', { mode: 0o755 });
   const write = (file: string, text: string): void => writeFileSync(join(root, file), text);
-  const run = (program: string): string => {
+  const run = (program: string, ...args: string[]): string => {
     write(program, '');
     write('calls', '');
-    execFileSync(process.execPath, ['tools/run.mjs', program], { cwd: root, env, stdio: 'ignore' });
+    execFileSync(process.execPath, ['tools/run.mjs', program, ...args], { cwd: root, env, stdio: 'ignore' });
     return readFileSync(join(root, 'calls'), 'utf8').trim();
   };
   assert.equal(run(CLI), 'ci --omit=dev');
@@ -208,3 +208,13 @@ test(
     assert.equal(run('tools/test.mjs'), 'ci --include=dev');
   },
 );
+
+test('the first query adds DuckDB, which an upgrade keeps', { skip: process.platform === 'win32' }, (t) => {
+  const { write, run } = createCliProject(t);
+  assert.equal(run(CLI, 'sql', '--help'), '');
+  assert.equal(run(CLI, 'sql'), 'install --no-save');
+  assert.equal(run(CLI) + run('--install', 'sql'), '');
+
+  write('package-lock.json', '{ }');
+  assert.equal(run(CLI), 'ci --omit=dev\ninstall --no-save');
+});

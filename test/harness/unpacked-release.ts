@@ -17,7 +17,7 @@ export async function buildUnpackedRelease(): Promise<string> {
   }).flatMap((entry) => (entry.isFile() ? [join(entry.parentPath, entry.name)] : []));
   await installOnce('unpacked-release', out, inputs.toSorted(), () => {
     rmSync(out, { recursive: true, force: true });
-    const flags = ['--platform', `linux-${process.arch}`, '--unpacked', '--out', out];
+    const flags = ['--platform', `linux-${process.arch}`, '--unpacked', '--duckdb', '--out', out];
     return runCommand(process.execPath, [join(root, 'tools', 'release', 'main.ts'), ...flags], {
       deadlineMs: BUILD_TIMEOUT_MS,
     });

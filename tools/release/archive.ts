@@ -91,7 +91,7 @@ const readJson = (...path: readonly string[]): unknown => JSON.parse(readFileSyn
 export function assembleArchive(
   root: string,
   cli: string,
-  platform: Platform,
+  { platform, hasDuckDb }: { readonly platform: Platform; readonly hasDuckDb: boolean },
   directory: string,
 ): NodeBinary {
   const { os, node } = PLATFORMS[platform];
@@ -99,7 +99,7 @@ export function assembleArchive(
   for (const name of ['bin', 'libexec', 'lib', 'licenses'])
     mkdirSync(join(directory, name), { recursive: true });
   const manifest = readJson(cli, 'package.json') as Manifest;
-  installDependencies(root, manifest, platform, lib);
+  installDependencies(root, hasDuckDb ? withDuckDb(root, manifest) : manifest, platform, lib);
   for (const name of ['dist', 'package.json']) cpSync(join(cli, name), join(lib, name), { recursive: true });
 
   const nodePackage = join(lib, 'node_modules', node);
@@ -135,6 +135,12 @@ export function assembleArchive(
   for (const name of ['LICENSE', 'README.md', 'CHANGELOG.md', 'deploy', 'docs'])
     if (existsSync(join(root, name))) cpSync(join(root, name), join(directory, name), { recursive: true });
   return { version: nodeVersion, platform, bytes };
+}
+
+function withDuckDb(root: string, cli: Manifest): Manifest {
+  const name = '@duckdb/node-api';
+  const { version } = (readJson(root, 'package-lock.json') as LockFile).packages[`node_modules/${name}`]!;
+  return { ...cli, dependencies: { ...cli.dependencies, [name]: version } };
 }
 
 /** Installs the CLI's dependencies and Node.js into `lib`, at the versions in the repository's lock file. */
@@ -178,11 +184,10 @@ function installDependencies(root: string, cli: Manifest, platform: Platform, li
     );
 }
 
-/** Returns true for the lock file entry of a production package that contains a binary for the platform. */
+/** Returns true for the lock file entry of a package that contains a binary for the platform. */
 function isForPlatform(entry: object, os: string, cpu: string): boolean {
-  const fields = entry as Partial<Record<'os' | 'cpu' | 'libc', string | string[]>> & { dev?: boolean };
+  const fields = entry as Partial<Record<'os' | 'cpu' | 'libc', string | string[]>>;
   return (
-    fields.dev !== true &&
     [fields.os].flat().includes(os) &&
     [fields.cpu].flat().includes(cpu) &&
     [fields.libc ?? 'glibc'].flat().includes('glibc')

@@ -12,7 +12,8 @@ import { buildPackages, packPackages, PUBLISHED } from '../build-packages.ts';
 import { assembleArchive, packArchive, PLATFORMS, SBOM_FILE, type Platform } from './archive.ts';
 import { verifyNode } from './verify-node.ts';
 
-const USAGE = `usage: npm run release -- [--out DIR] [--platform NAME]... [--commit SHA] [--unpacked] [--verify-node]
+const USAGE = `usage: npm run release -- [--out DIR] [--platform NAME]... [--commit SHA] [--unpacked]
+         [--duckdb] [--verify-node]
 
 Writes these files to DIR:
   moldau-VERSION-PLATFORM.tar.gz    the CLI with its own Node.js
@@ -24,6 +25,7 @@ Writes these files to DIR:
   --platform NAME   ${Object.keys(PLATFORMS).join(', ')} (default: all)
   --commit SHA      the commit that --version prints (default: $MOLDAU_COMMIT, or HEAD)
   --unpacked        write only the directory DIR/moldau-VERSION-PLATFORM, for example for an image
+  --duckdb          include the engine of SQL queries, as the image does
   --verify-node     compare each Node.js binary with the checksums on nodejs.org
 `;
 
@@ -42,6 +44,7 @@ function parseOptions() {
         platform: { type: 'string', multiple: true, default: Object.keys(PLATFORMS) },
         commit: { type: 'string', default: process.env['MOLDAU_COMMIT'] ?? '' },
         unpacked: { type: 'boolean', default: false },
+        duckdb: { type: 'boolean', default: false },
         'verify-node': { type: 'boolean', default: false },
         help: { type: 'boolean', default: false },
       },
@@ -82,7 +85,12 @@ await buildPackages(packages, options.unpacked ? ['cli'] : PUBLISHED, commit);
 const files: string[] = [];
 for (const platform of new Set(options.platform as Platform[])) {
   const directory = join(out, `moldau-${version}-${platform}`);
-  const node = assembleArchive(root, join(packages, 'cli'), platform, directory);
+  const node = assembleArchive(
+    root,
+    join(packages, 'cli'),
+    { platform, hasDuckDb: options.duckdb },
+    directory,
+  );
   if (options['verify-node']) await verifyNode(node);
   if (options.unpacked) files.push(directory);
   else {

@@ -148,6 +148,7 @@ monitoring:
   dashboard: ''
 
 # The broker derives its memory budget from the memory limit. See docs/operations/sizing.md.
+# The console's SQL queries need a limit of at least 1Gi.
 resources:
   requests:
     cpu: 1

@@ -153,6 +153,7 @@ void test("the single-node compose file's environment starts a working broker", 
   const { kafka } = await renderCompose('single-node.yml');
   await start(t, { ...kafka!.environment, KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS: '0' });
   assert.equal(await produceAndConsume('127.0.0.1:9092', 'orders', 'first'), 'first');
+  assert.match(await exec('moldau', 'sql', '-o', 'csv', 'select upper(value) from orders'), /^FIRST$/m);
 });
 
 void test('the cluster compose file is valid, and the files that it mounts exist', async () => {

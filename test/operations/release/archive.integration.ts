@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { after, before, test, type TestContext } from 'node:test';
 import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
@@ -57,8 +57,7 @@ function readQuickStart(): string {
   return block.replace(/^export PATH=.*\n/m, '');
 }
 
-void test("the README's quick start runs in an empty directory without Node.js on the PATH", async (t) => {
-  await assert.rejects(shell('command -v node'));
+function startBroker(t: TestContext): ProgramProcess {
   const broker = new ProgramProcess({
     name: 'the broker',
     command: [join(bin, 'moldau'), 'serve', '--listen', '127.0.0.1:0', '--http', '127.0.0.1:0'],
@@ -67,6 +66,12 @@ void test("the README's quick start runs in an empty directory without Node.js o
     readyPattern: READY_LINE,
   });
   t.after(() => broker.kill());
+  return broker;
+}
+
+void test("the README's quick start runs in an empty directory without Node.js on the PATH", async (t) => {
+  await assert.rejects(shell('command -v node'));
+  const broker = startBroker(t);
   const brokers = `MOLDAU_BROKERS=${await broker.ready()}`;
   assert.match(await shell(readQuickStart(), brokers), /^greetings created, 3 partitions[^]*\bhello$/m);
   assert.deepEqual(readdirSync(emptyDirectory), ['data']);
@@ -75,6 +80,16 @@ void test("the README's quick start runs in an empty directory without Node.js o
   // If the launcher did not exec Node.js, SIGTERM would end the shell instead of the broker.
   await broker.terminate();
   assert.equal(broker.child.exitCode, 0);
+});
+
+void test('a query names the command that installs DuckDB, and then runs', async (t) => {
+  const brokers = `MOLDAU_BROKERS=${await startBroker(t).ready()}`;
+  await shell(`moldau topics create numbers; echo '{"n":21}' | moldau produce numbers`, brokers);
+  const query = 'moldau sql -o csv "select 2 * n as answer from numbers"';
+  const [install] = /npm install .*/.exec(await shell(`! ${query} 2>&1`, brokers))!;
+  t.after(() => rmSync(join(home, 'lib', 'dist', 'node_modules'), { recursive: true, force: true }));
+  await runCommand('sh', ['-c', install], { cwd: emptyDirectory, deadlineMs: TIMEOUT_MS });
+  assert.match(await shell(query, brokers), /^answer\s+42\s+$/);
 });
 
 void test('--version prints the commit of the build', async () => {
