@@ -7,7 +7,7 @@
 
 import { createHash } from 'node:crypto';
 import { type DataSchema, getField, isPlainObject } from '@moldau/schemas/data/schema';
-import type { SinkRecord } from '../sink/writer-api.ts';
+import type { WithHeaders } from '../converters/field-types.ts';
 
 /** Its value is a JSON array of field names. */
 export const UNAVAILABLE_HEADER = '__moldau.unavailable';
@@ -24,7 +24,7 @@ const TEXTS: ReadonlySet<unknown> = new Set([DEFAULT_PLACEHOLDER, toUuid(BYTES),
  * @param operation the event's `op`, if the record still has its envelope
  */
 export function findUnavailableFields(
-  { headers }: SinkRecord,
+  { headers }: WithHeaders,
   row: unknown,
   operation?: unknown,
 ): readonly string[] {

@@ -352,8 +352,8 @@ export class EventWriter {
     let headers = op === 'c' && format.marksInserts ? this.#insertHeaders : this.#headers;
     for (const mark of marks) if (mark) headers = [mark, ...headers];
     if (unavailable !== undefined) headers = [...headers, [UNAVAILABLE_HEADER, JSON.stringify(unavailable)]];
-    const { topic, keySchema, valueSchema, typesHeader, hasExternalSchemas } = format;
-    if (typesHeader !== undefined) headers = [...headers, typesHeader];
+    const { topic, keySchema, valueSchema, typeHeaders, hasExternalSchemas } = format;
+    if (typeHeaders.length > 0) headers = [...headers, ...typeHeaders];
     if (op === 'd' && key !== null && this.#config.configs['whole.table.topics']) {
       const known = source['snapshot'] === 'incremental' ? Object.keys(key) : format.identityFields;
       if (known !== undefined) headers = [...headers, [IDENTITY_HEADER, JSON.stringify(known)]];

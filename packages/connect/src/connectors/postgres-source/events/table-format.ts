@@ -10,7 +10,7 @@ import { DataError } from '@moldau/schemas/data/data-error';
 import { toPayload } from '@moldau/schemas/data/payload';
 import { type DataSchema, type FieldSchema, setField } from '@moldau/schemas/data/schema';
 import { quoteIdentifier } from '../../postgres/table-definition.ts';
-import { formatFieldTypes, TYPES_HEADER } from '../../../converters/field-types.ts';
+import { DECIMALS_HEADER, formatFieldTypes, TYPES_HEADER } from '../../../converters/field-types.ts';
 import { isPlaceholder, toPlaceholder } from '../../unavailable-values.ts';
 import { type CaptureConfig, qualify } from '../capture-config.ts';
 import type { ColumnFilter } from '../column-filter.ts';
@@ -75,8 +75,8 @@ export class TableFormat {
   keySchema: DataSchema | undefined;
   rowSchema!: DataSchema;
   valueSchema!: DataSchema;
-  /** Undefined if the config has a converter, which decides whether the events have a schema. */
-  typesHeader: readonly [name: string, value: Uint8Array] | undefined;
+  /** The headers with the types that the values and their schemas do not show. */
+  typeHeaders!: (readonly [name: string, value: Uint8Array])[];
   readonly #options: TableFormatOptions;
   readonly #fields: readonly Field[];
   readonly #keyFields: readonly Field[];
@@ -272,8 +272,13 @@ export class TableFormat {
     const row = struct('Value', this.#fields);
     this.rowSchema = row;
     this.valueSchema = envelopeSchema(prefix, row);
-    if (this.#options.config.hasDefaultFormat)
-      this.typesHeader = [TYPES_HEADER, Buffer.from(formatFieldTypes(row))];
+    const { hasDefaultFormat, configs } = this.#options.config;
+    this.typeHeaders = hasDefaultFormat ? [[TYPES_HEADER, Buffer.from(formatFieldTypes(row))]] : [];
+    const decimals = this.#fields.flatMap(({ name, format: { decimal }, isMasked }) =>
+      decimal === undefined || isMasked ? [] : [[name, decimal]],
+    );
+    if (decimals.length > 0 && configs['whole.table.topics'] && !this.hasEvents)
+      this.typeHeaders.push([DECIMALS_HEADER, Buffer.from(JSON.stringify(Object.fromEntries(decimals)))]);
   }
 }
 

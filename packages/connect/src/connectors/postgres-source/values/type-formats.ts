@@ -15,6 +15,7 @@ import {
 } from '@moldau/schemas/data/exact-number';
 import { MAX_DIGITS } from '@moldau/schemas/data/limits';
 import { type DataSchema, decimalSchema } from '@moldau/schemas/data/schema';
+import { toDecimalSize } from '../../../converters/field-types.ts';
 import type { PostgresType } from '../server/catalog.ts';
 import { parseArrayLiteral, parseHstore } from './array-literal.ts';
 import { GEOMETRIC_FORMATS } from './geometric-formats.ts';
@@ -156,8 +157,9 @@ function extensionFormat({ name }: PostgresType, options: FormatOptions): ValueF
   }
 }
 
-function arrayFormat({ schema, parse }: ValueFormat, delimiter: string): ValueFormat {
+function arrayFormat({ schema, parse, decimal }: ValueFormat, delimiter: string): ValueFormat {
   return {
+    decimal,
     schema: { type: 'array', items: { ...schema, optional: true } },
     parse: (text) =>
       mapItems(parseArrayLiteral(text, delimiter), (item) => (item === null ? null : parse(item as string))),
@@ -189,6 +191,7 @@ function decimalFormat(schema: DataSchema, { 'decimal.handling.mode': mode }: Fo
       schema: { type: 'string' },
       parse: (text) => (isFiniteText(text) ? text : NON_FINITE[text]!),
       zero: '0',
+      decimal: toDecimalSize(schema),
     };
   return { schema, parse: (text) => new ExactNumber(requireDecimal(text)), zero: new ExactNumber('0') };
 }

@@ -1,6 +1,7 @@
 // How the values of one PostgreSQL type appear in an event.
 
 import type { DataSchema, SchemaType } from '@moldau/schemas/data/schema';
+import type { DecimalSize } from '../../../converters/field-types.ts';
 
 export interface ValueFormat {
   readonly schema: DataSchema;
@@ -18,6 +19,8 @@ export interface ValueFormat {
   readonly nullValue?: string;
   /** The number of fraction digits that the text of every value has. */
   readonly scale?: number;
+  /** Set if the strings of a value are decimals. */
+  readonly decimal?: DecimalSize | undefined;
 }
 
 /** The configs that choose between formats. They have the names and values of Debezium's. */
