@@ -21,6 +21,7 @@ const PARTS: Readonly<Record<string, () => Promise<{ readonly CASES: CaseTable }
   schemas: () => import('./schema-cases.ts'),
   commands: () => import('./command-cases.ts'),
   verify: () => import('./verify/verify-cases.ts'),
+  sql: () => import('./verify/sql-cases.ts'),
   docs: () => import('./docs-cases.ts'),
   fidelity: () => import('./fidelity-cases.ts'),
   servers: () => import('./server-cases.ts'),

@@ -17,7 +17,12 @@ import {
   type StateBatch,
 } from '@moldau/client/service';
 import { InternalLimit, Mutex } from '@moldau/primitives';
-import { batchBaseOffset, batchLeaderEpoch, batchSizeInBytes } from '@moldau/protocol/records';
+import {
+  batchBaseOffset,
+  batchLeaderEpoch,
+  batchRecordCount,
+  batchSizeInBytes,
+} from '@moldau/protocol/records';
 import { QueryError } from '../query-error.ts';
 import { type ListedOffset, TopicOffsets } from './topic-offsets.ts';
 import type { FetchedBatches, OffsetRange } from './topic-source.ts';
@@ -124,14 +129,19 @@ export class TopicSnapshot {
     const fetched: FetchedBatches[] = [];
     await this.#offsets.topic.fetch(leader, [...rangeByCursor.keys()], FETCH_WAIT_MS, (cursor, received) => {
       if (received.length === 0) return;
-      const { partition, end } = rangeByCursor.get(cursor)!;
+      const { partition, start, end } = rangeByCursor.get(cursor)!;
       const inRange = received.filter(({ bytes, at }) => batchBaseOffset(bytes, at) < end);
       if (this.#isRewritten(leader, partition, inRange)) throw truncated(cursor);
       const batches = inRange
         .filter(({ kind }) => kind === 'records')
         .map(({ bytes, at }) => bytes.subarray(at, at + batchSizeInBytes(bytes, at)));
       cursor.position = Math.min(received.at(-1)!.nextOffset, end);
-      fetched.push({ partition, batches, nextOffset: cursor.position });
+      fetched.push({
+        partition,
+        batches,
+        nextOffset: cursor.position,
+        ...(hasGaps(received, start) && { supersededBefore: cursor.lastStableOffset }),
+      });
     });
     return fetched;
   }
@@ -188,7 +198,7 @@ export class TopicSnapshot {
     const cursor = this.#cursors[partition]!;
     if ((await topic.listOffsets(leader, 'high-watermark')).get(partition)! < end) throw truncated(cursor);
     if (emptyFetches >= EMPTY_FETCH_ATTEMPTS && cursor.lastStableOffset >= end && (await this.#isCompacted()))
-      return { partition, batches: [], nextOffset: end };
+      return { partition, batches: [], nextOffset: end, supersededBefore: cursor.lastStableOffset };
     const message = 'the broker returns no records, although the log ends later';
     throw new KafkaError('TIMED_OUT', {
       message,
@@ -204,6 +214,12 @@ export class TopicSnapshot {
     const { name } = this.#offsets.topic;
     return (await describeCleanup(kafka, [name], signal)).get(name)?.compacts === true;
   }
+}
+
+function hasGaps(batches: readonly StateBatch[], start: number): boolean {
+  const first = Math.min(start, batchBaseOffset(batches[0]!.bytes, batches[0]!.at));
+  const records = batches.reduce((sum, { bytes, at }) => sum + batchRecordCount(bytes, at), 0);
+  return records < batches.at(-1)!.nextOffset - first;
 }
 
 function truncated(cursor: PartitionCursor): StaleStateError {

@@ -34,4 +34,6 @@ export interface FetchedBatches {
   /** Record batches as on the wire, without aborted batches and markers. They can exceed the range. */
   readonly batches: readonly Uint8Array[];
   readonly nextOffset: number;
+  /** Set if compaction has removed records here. Those that have replaced them are before this offset. */
+  readonly supersededBefore?: number;
 }

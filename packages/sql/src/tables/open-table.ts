@@ -9,6 +9,12 @@ export async function openTable(reference: TableReference, context: TableContext
   switch (reference.kind) {
     case 'topic':
       return await openTopicTable(reference, context);
+    case 'latest':
+      return await (await import('./state/latest-table.ts')).openLatestTable(reference, context);
+    case 'cdc':
+      return await (await import('./state/cdc-table.ts')).openCdcTable(reference, context);
+    case 'store':
+      return await (await import('./state/store-table.ts')).openStoreTable(reference, context);
     default:
       throw new QueryError('INVALID_QUERY', `${reference.kind}() is not supported.`);
   }

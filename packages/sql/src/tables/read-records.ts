@@ -38,6 +38,8 @@ export interface RecordRequest {
   readonly bounds?: ScanBounds;
   /** Whether to omit the keys, and the headers that values do not need. Default: false. */
   readonly valuesOnly?: boolean;
+  /** Called after each fetch. It can raise the start or the end of what remains of the range. */
+  adjust?(rest: OffsetRange, fetched: FetchedBatches): OffsetRange;
 }
 
 const MAX_GROUP_BYTES = 2 * 1024 * 1024;
@@ -62,10 +64,11 @@ export async function* readRecords(request: RecordRequest): AsyncGenerator<Topic
     for (const fetched of await context.source.fetch(topic, [...pending.values()])) {
       const range = pending.get(fetched.partition)!;
       const isDone = fetched.nextOffset >= range.end || (await hasPassedMaxTime(fetched, range, request));
-      const start = isDone ? range.end : fetched.nextOffset;
-      if (isDone) pending.delete(range.partition);
-      else pending.set(range.partition, { ...range, start });
-      context.addProgress(start - range.start, 0);
+      const rest = { ...range, start: isDone ? range.end : fetched.nextOffset };
+      const { start, end } = request.adjust?.(rest, fetched) ?? rest;
+      if (start >= end) pending.delete(range.partition);
+      else pending.set(range.partition, { ...range, start, end });
+      context.addProgress(Math.min(start, end) - range.start, end - range.end);
       yield* readBatches(fetched.batches, range, request);
     }
 }

@@ -54,7 +54,7 @@ function keyColumn(keys: RecordDecoder): MetadataColumn<TopicRecord> {
   };
 }
 
-function toMicros(timestamp: number): number | bigint | null {
+export function toMicros(timestamp: number): number | bigint | null {
   if (timestamp === NO_TIMESTAMP) return null;
   return Number.isSafeInteger(timestamp * 1000) ? timestamp * 1000 : BigInt(timestamp) * 1000n;
 }

@@ -6,11 +6,12 @@ import { QueryError } from '../query-error.ts';
 import { inspectTopic } from './inspect-topic.ts';
 import { countOffsets, readRecords, type TopicRecord } from './read-records.ts';
 import { recordColumns } from './record-columns.ts';
-import type { RowChunk, ScanBounds, ScanRequest, Table, TableContext, TableReference } from './table.ts';
+import type { RecordDecoder } from './record-decoder.ts';
+import type { RowChunk, ScanRequest, Table, TableContext, TableReference } from './table.ts';
 
-/** It also offers the two steps of a scan, for tables that have only some of the records. */
+/** It can also convert given records, for a table that has only some of them. */
 export interface TopicTable extends Table {
-  read(bounds: ScanBounds): AsyncIterable<TopicRecord[]>;
+  readonly keys: RecordDecoder;
   toChunks(records: readonly TopicRecord[], request: ScanRequest): AsyncIterable<RowChunk>;
 }
 
@@ -45,7 +46,7 @@ export async function openTopicTable(reference: TableReference, context: TableCo
     columns,
     estimatedRows: countOffsets(ranges),
     notices: () => notices.list(),
-    read: (bounds) => readRecords({ context, topic, ranges, notices, bounds }),
+    keys,
     toChunks,
     async *scan(request) {
       const valuesOnly = !needs(request, '_key', '_headers', '_header_list');

@@ -48,9 +48,10 @@ export interface CommittedInput extends OffsetMetadata {
 }
 
 export const METADATA_PARTITIONS = 2;
-const DESCRIPTION_PARTITION = 0;
+export const METADATA_SUFFIX = '.streams.internal';
+export const DESCRIPTION_PARTITION = 0;
 const OFFSETS_PARTITION = 1;
-const DESCRIPTION_KEY = 'topology';
+export const DESCRIPTION_KEY = 'topology';
 /** The default of `offset.metadata.max.bytes`. */
 const MAX_METADATA_BYTES = new InternalLimit('streams.metadata-bytes', 4096);
 
@@ -69,7 +70,7 @@ export class MetadataTopic {
 
   constructor(kafka: Kafka, id: string) {
     this.#kafka = kafka;
-    this.name = `${id}.streams.internal`;
+    this.name = id + METADATA_SUFFIX;
   }
 
   /** @throws StreamsError INCOMPATIBLE_CHANGE if the description cannot be understood */

@@ -8,6 +8,7 @@
 // The topic is compacted and has no retention time. Expired windows are deleted with tombstones, so no state
 // is lost while an application is idle.
 
+import type { Entry } from './state-database.ts';
 import type { Header, SealedChanges, Store } from './store.ts';
 import type { ValueFormat } from './value-format.ts';
 
@@ -40,14 +41,14 @@ export function applyChangelogRecord(store: Store, key: string, value: string | 
     const header = parseHeader(value);
     return header === undefined ? store.invalidateHeader() : store.restoreHeader(header);
   }
-  if (value === null) return store.restore(key, undefined);
+  store.restore(key, value === null ? undefined : parseEntry(value));
+}
+
+export function parseEntry(value: string): Entry {
   const space = value.indexOf(' ');
   const text = value.slice(space + 1);
   const isNumber = text[0] === '-' || (text[0]! >= '0' && text[0]! <= '9');
-  store.restore(key, {
-    value: isNumber ? Number(text) : text,
-    timestamp: Number(value.slice(0, space)) || 0,
-  });
+  return { value: isNumber ? Number(text) : text, timestamp: Number(value.slice(0, space)) || 0 };
 }
 
 /**
@@ -64,7 +65,7 @@ export function applyGlobalRecord(
     store.restore(store.keyOf(key), value === null ? undefined : { value: values.encode(value), timestamp });
 }
 
-function parseHeader(text: string | null): Header | undefined {
+export function parseHeader(text: string | null): Header | undefined {
   try {
     const { version, entries, checksum, observed, time, sequence, head, inputs, arrayOrder } = JSON.parse(
       text!,

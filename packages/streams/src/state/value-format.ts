@@ -109,9 +109,7 @@ export class ValueFormat {
       const isCurrent = hash !== undefined && encoded.startsWith(hash, SCHEMA_MARK.length);
       return isCurrent ? value : this.#toCurrent(value, FIRST_VERSION, readRecord(encoded));
     }
-    if (typeof encoded === 'number' || encoded[0] !== VERSION_MARK)
-      return this.#toCurrent(decodeValue(encoded), FIRST_VERSION);
-    const version = Number(encoded.slice(1, encoded.indexOf(' ')));
+    const version = readVersion(encoded);
     if (version <= this.version) return this.#toCurrent(decodeAsStored(encoded), version);
     throw new StreamsError('INCOMPATIBLE_CHANGE', describeNewerVersion(this.#owner, version, this.version));
   }
@@ -236,6 +234,12 @@ export function versionedFormat(
 export function decodeAsStored(encoded: Encoded): unknown {
   const hasMark = typeof encoded === 'string' && (encoded[0] === VERSION_MARK || encoded[0] === SCHEMA_MARK);
   return decodeValue(hasMark ? encoded.slice(encoded.indexOf(' ') + 1) : encoded);
+}
+
+/** Returns the version with which a value was written. */
+export function readVersion(encoded: Encoded): number {
+  const hasMark = typeof encoded === 'string' && encoded[0] === VERSION_MARK;
+  return hasMark ? Number(encoded.slice(1, encoded.indexOf(' '))) : FIRST_VERSION;
 }
 
 /** Explains why an application cannot read the values of a later version, and how to roll back. */

@@ -4,9 +4,9 @@ import type { RawConfig } from '@moldau/connect';
 import { type CaseTable, type Fixture, WITH_SCHEMAS } from '../fixture.ts';
 import { generatedMigrations } from './generated-migrations.ts';
 import { MigratedDatabase } from './migrated-database.ts';
-import { openCdcTables, openReplica, openTopics } from './table-copies.ts';
+import { openCdcTables, openReplica, openSqlTables, openTopics } from './table-copies.ts';
 
-const COPIES = [openTopics, openReplica, openCdcTables];
+const COPIES = [openTopics, openReplica, openCdcTables, openSqlTables];
 const ROWS = "values (1, 5, 'free', '{paid}'), (2, 7, 'paid', '{}')";
 const COLUMNS = '(id int primary key, price int, plan plan, plans plan[])';
 const PLAN = "create type plan as enum ('free', 'paid');";

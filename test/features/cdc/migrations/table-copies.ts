@@ -4,6 +4,9 @@ import { json } from '@moldau/client';
 import { type RawConfig, startConnectors } from '@moldau/connect';
 import { recordInto } from '@moldau/connect/test-support';
 import { SchemaRegistry } from '@moldau/registry';
+import { RegistryClient } from '@moldau/schemas/client/registry-client';
+import { KafkaSource } from '@moldau/sql';
+import { readState } from '@moldau/sql/test-support/read-state';
 import { streams } from '@moldau/streams';
 import { type Fixture, type Json, type RawRecord, sinkConfig, toEvent } from '../fixture.ts';
 import { type GeneratedTable, readKey } from './generated-table.ts';
@@ -79,6 +82,19 @@ export async function openCdcTables({ f, format, tables }: CopyContext): Promise
       return rows;
     },
     status: () => app.status,
+  };
+}
+
+/** A notice counts as a difference, because a repaired table must have none. */
+export function openSqlTables({ f }: CopyContext): TableCopy {
+  const registry = new RegistryClient({ url: f.broker.schemaRegistryUrl });
+  return {
+    name: 'cdc()',
+    async read(table) {
+      const source = new KafkaSource({ kafka: f.kafka, registry });
+      const { rows, notices } = await readState(source, ['cdc', topicOf(f, table)]);
+      return notices === '' ? rows : [{ notices }];
+    },
   };
 }
 

@@ -1,0 +1,84 @@
+// Finds the stores of stream applications, from the descriptions in their metadata topics.
+
+import {
+  createStoreFormat,
+  type Description,
+  DESCRIPTION_KEY,
+  DESCRIPTION_PARTITION,
+  METADATA_SUFFIX,
+  parseDescription,
+  type StoreFormat,
+} from '@moldau/streams/admin';
+import { QueryError } from '../../query-error.ts';
+import type { TopicSource } from '../../source/topic-source.ts';
+import { StateTopic } from './state-topic.ts';
+
+interface StoreName {
+  readonly application: string;
+  readonly name: string;
+}
+
+const TEXT = new TextDecoder();
+
+/** Returns the arguments that `store()` accepts. It omits the applications that the caller cannot read. */
+export async function listStores(source: TopicSource): Promise<StoreName[]> {
+  const stores: StoreName[] = [];
+  for (const application of await listApplications(source))
+    try {
+      for (const name of listNames(application, await readStores(source, application)))
+        stores.push({ application, name });
+    } catch (error) {
+      if (!(error instanceof QueryError) || error.code === 'CLUSTER_UNAVAILABLE') throw error;
+    }
+  return stores;
+}
+
+/** @throws QueryError that lists the names which exist */
+export async function findStore(source: TopicSource, { application, name }: StoreName): Promise<StoreFormat> {
+  const stores = await readStores(source, application).catch(async (cause: unknown) => {
+    if (!(cause instanceof QueryError && cause.code === 'TABLE_NOT_FOUND')) throw cause;
+    const known = (await listApplications(source)).join(', ') || 'none';
+    throw new QueryError(
+      'TABLE_NOT_FOUND',
+      `The application "${application}" does not exist. Applications: ${known}.`,
+      { cause },
+    );
+  });
+  const store = stores.find((each) => each.name === name);
+  const format = store && createStoreFormat(application, store);
+  if (format !== undefined) return format;
+  const known = `Stores: ${listNames(application, stores).join(', ') || 'none'}.`;
+  throw new QueryError(
+    'TABLE_NOT_FOUND',
+    store === undefined
+      ? `The application "${application}" has no store "${name}". ${known} For a global table, query latest() of its topic.`
+      : `The store "${name}" is internal: it holds ${store.kind}. Query the operator's input or output. ${known}`,
+  );
+}
+
+async function listApplications(source: TopicSource): Promise<string[]> {
+  const topics = (await source.listTopics()).filter((topic) => topic.endsWith(METADATA_SUFFIX));
+  return topics.map((topic) => topic.slice(0, -METADATA_SUFFIX.length));
+}
+
+function listNames(application: string, stores: Description['stores']): string[] {
+  return stores
+    .filter((store) => createStoreFormat(application, store) !== undefined)
+    .map(({ name }) => name)
+    .sort();
+}
+
+async function readStores(source: TopicSource, application: string): Promise<Description['stores']> {
+  const topic = new StateTopic(application + METADATA_SUFFIX, { source, addProgress: () => undefined });
+  let text: string | null = null;
+  for await (const records of topic.readHistory({ partitions: [DESCRIPTION_PARTITION] }))
+    for (const { key, value } of records)
+      if (key !== null && TEXT.decode(key) === DESCRIPTION_KEY) text = value && TEXT.decode(value);
+  if (text === null) return [];
+  const description = parseDescription(text);
+  if (description !== undefined) return description.stores;
+  throw new QueryError(
+    'INVALID_QUERY',
+    `A newer version of Moldau, or another program, has written "${topic.name}".`,
+  );
+}
