@@ -8,7 +8,9 @@ import { buildWeb, REPOSITORY_ROOT, WEB_SOURCES } from './build-web.ts';
 
 const inputs = [
   join(REPOSITORY_ROOT, 'package-lock.json'),
-  ...globSync(['**/*.*', '../gen/*.ts', '../src/**/*.ts'], { cwd: WEB_SOURCES })
+  ...globSync(['**/*.*', '../gen/*.ts', '../src/**/*.ts', '../../sql/src/result-format.ts'], {
+    cwd: WEB_SOURCES,
+  })
     .sort()
     .map((file) => join(WEB_SOURCES, file)),
 ];

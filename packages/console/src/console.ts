@@ -12,6 +12,7 @@ import { Hono } from 'hono';
 import { API_PREFIX, createApi } from './api/api.ts';
 import type { RegistryOptions } from './api/schemas/registry-access.ts';
 import { Authenticator, type LoginOptions } from './api/session/authenticator.ts';
+import type { SqlOptions } from './api/sql/sql-limits.ts';
 import { createWebApp } from './web-app.ts';
 
 export interface ConsoleOptions {
@@ -31,6 +32,8 @@ export interface ConsoleOptions {
   readonly readOnly?: boolean;
   /** The schema registry for the Schemas section, and for records in Confluent's wire format. */
   readonly schemaRegistry?: RegistryOptions | undefined;
+  /** The limits of SQL queries. */
+  readonly sql?: SqlOptions;
   /** The Moldau version, for the OpenAPI document and the page. */
   readonly version: string;
   /** Called with each unexpected error. The HTTP client gets status 500 without the details. */

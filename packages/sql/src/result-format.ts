@@ -51,7 +51,7 @@ function toJson(value: ResultValue, { kind }: ResultColumn): string {
 const isFiniteNumber = (value: string): boolean => /^-?\d/.test(value);
 
 /** Numbers the repetitions of a name: `id`, `id_1`. */
-function distinctNames(columns: readonly ResultColumn[]): string[] {
+export function distinctNames(columns: readonly ResultColumn[]): string[] {
   const names = columns.map(({ name }) => name);
   const used = new Set(names);
   return names.map((name, at) => {

@@ -21,7 +21,13 @@ import {
   checkLoginFactors,
   loadCertificate,
 } from '../command/https-certificate.ts';
-import { collectHostNames, parseAddress } from '../command/option-values.ts';
+import {
+  collectHostNames,
+  integerInRange,
+  parseAddress,
+  parseDuration,
+  parseSize,
+} from '../command/option-values.ts';
 import { VERSION } from '../version.ts';
 import { connectUrlOption, httpUrlParser } from './connect-url-option.ts';
 
@@ -38,6 +44,10 @@ interface Options extends CertificateFlags, CommonOptions {
   readonly oidcIssuer?: string;
   readonly oidcClientId?: string;
   readonly oidcParameters?: string;
+  readonly sqlMaxQueries?: number;
+  readonly sqlMaxMemory?: number;
+  readonly sqlMaxTime?: number;
+  readonly sqlMaxRows?: number;
 }
 
 export function addConsole(parent: Command): void {
@@ -65,6 +75,14 @@ export function addConsole(parent: Command): void {
     )
     .option('--oidc-client-id <id>', 'the client ID; put its secret in MOLDAU_CONSOLE_OIDC_CLIENT_SECRET')
     .option('--oidc-parameters <query>', 'parameters of the authorization request (default: scope=openid)')
+    .option(
+      '--sql-max-queries <count>',
+      'concurrent SQL queries; 0 turns SQL off (default: up to 4)',
+      integerInRange(0, 16),
+    )
+    .option('--sql-max-memory <size>', 'the memory of one SQL query (default: 320MiB to 1GiB)', parseSize)
+    .option('--sql-max-time <duration>', 'the time limit of a SQL query (default: 1m)', parseDuration)
+    .option('--sql-max-rows <count>', "the rows of a SQL query's result (default: 10000)", integerInRange(1))
     .action(commandAction<Options>(serveConsole));
 }
 
@@ -108,6 +126,12 @@ async function serveConsole(context: CommandContext, options: Options): Promise<
     login,
     schemaRegistry: options.schemaRegistryUrl === undefined ? undefined : { url: options.schemaRegistryUrl },
     readOnly: options.readOnly === true,
+    sql: {
+      maxQueries: options.sqlMaxQueries,
+      memoryBytes: options.sqlMaxMemory,
+      timeoutMs: options.sqlMaxTime,
+      maxRows: options.sqlMaxRows,
+    },
     version: VERSION,
     connectUrl: options.connectUrl,
     onError,

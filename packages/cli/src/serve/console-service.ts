@@ -93,6 +93,7 @@ export function mountConsole(
         access: await running.describeConsoleAccess(),
         options: {
           readOnly: flags.console === 'read-only',
+          sql: config.sql,
           schemaRegistry: await chooseRegistry(running.config, openRegistry),
           connectUrl: flags.connectUrl ?? (await openConnect()),
           isConnectBuiltIn: flags.connectUrl === undefined,

@@ -31,6 +31,8 @@ import {
 } from './session/access.ts';
 import type { Authenticator } from './session/authenticator.ts';
 import { loginEndpoints, sessionEndpoints } from './session/session-endpoints.ts';
+import { sqlEndpoints } from './sql/sql-endpoints.ts';
+import type { SqlOptions } from './sql/sql-limits.ts';
 import { topicEndpoints } from './topics/topic-endpoints.ts';
 
 export const API_PREFIX = '/api/v1';
@@ -48,6 +50,7 @@ export interface ApiOptions {
   readonly isConnectBuiltIn?: boolean;
   readonly readOnly?: boolean;
   readonly schemaRegistry?: RegistryOptions | undefined;
+  readonly sql?: SqlOptions;
   readonly version: string;
   readonly onError: (error: unknown) => void;
 }
@@ -62,6 +65,7 @@ export function createApi({
   version,
   onError,
   schemaRegistry,
+  sql = {},
 }: ApiOptions): Endpoints {
   const worker =
     connectUrl === undefined ? undefined : new ConnectWorker(connectUrl, clock, isConnectBuiltIn);
@@ -85,6 +89,7 @@ export function createApi({
   api.route('/', flowEndpoints(worker));
   api.route('/', topicEndpoints());
   api.route('/', recordEndpoints({ schemaRegistry, limiter, onError }));
+  api.route('/', sqlEndpoints(sql, { clock, schemaRegistry, limiter, onError }));
   api.route('/', schemaEndpoints(schemaRegistry));
   api.route('/', groupEndpoints());
   api.route('/', jobEndpoints(limiter));

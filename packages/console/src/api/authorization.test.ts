@@ -70,6 +70,11 @@ const ENDPOINTS: Readonly<Record<string, Row>> = {
     body: { to: PARTITION.topic, records: [{ partition: 0, offset: 0 }] },
   },
 
+  'POST /sql': { body: { sql: `from "${PARTITION.topic}"` } },
+  'POST /sql/events': { body: { sql: `from "${PARTITION.topic}"` } },
+  'GET /sql/tables': { filtered: true },
+  'GET /topics/{topic}/first-query': {},
+
   'GET /topics/{topic}/schemas': {},
   'GET /subjects': { filtered: true },
   'GET /subjects/{subject}': {},
@@ -233,7 +238,7 @@ test('every endpoint needs authentication and ACLs, and rejects other sites', as
 test('read-only mode rejects every change', async () => {
   await using api = await startTestConsole({}, { readOnly: true });
   for (const endpoint of await listEndpoints(api))
-    if (!/^GET |\/records\/(?:search|follow)$|\/check$/.test(endpoint) && !PUBLIC.includes(endpoint))
+    if (!/^GET |\/records\/(?:search|follow)$|\/check$| \/sql/.test(endpoint) && !PUBLIC.includes(endpoint))
       assert.match(await send(api, endpoint), /^403 .*READ_ONLY/, endpoint);
   assert.match(await send(api, 'POST /subjects/{subject}/check'), /^200/);
 });

@@ -35,7 +35,7 @@ const t = defineMessages({
   },
 });
 
-const PAGE_SIZE = 50;
+export const PAGE_SIZE = 50;
 
 export interface Column<Row> {
   /** The heading. An empty one marks the column of row actions. */
@@ -152,8 +152,6 @@ export function ListTable<Row>({
     ...defaultSorting,
   });
   const query = useApi<ListPage<Row>>(url, { ...parameters, ...state, pageSize: PAGE_SIZE }, { interval });
-  const page = Number(state.page);
-  const first = (page - 1) * PAGE_SIZE;
   return (
     <Paper>
       <Group p="sm" gap="sm" style={{ borderBottom: '1px solid var(--line)' }}>
@@ -187,28 +185,47 @@ export function ListTable<Row>({
                 sorting={state}
                 onSort={(sorting) => update({ ...sorting, page: '1' })}
               />
-              {(total > PAGE_SIZE || page > 1) && (
-                <Group justify="space-between" p="sm" style={{ borderTop: '1px solid var(--line)' }}>
-                  <Text c="dimmed" size="xs">
-                    {t.range(
-                      formatCount(Math.min(first + 1, total)),
-                      formatCount(Math.min(first + PAGE_SIZE, total)),
-                      formatCount(total),
-                    )}
-                  </Text>
-                  <Pagination
-                    size="sm"
-                    total={Math.ceil(total / PAGE_SIZE)}
-                    value={page}
-                    onChange={(next) => update({ page: String(next) })}
-                    getControlProps={(control) => ({ 'aria-label': t.controls[control] })}
-                  />
-                </Group>
-              )}
+              <TablePages
+                page={Number(state.page)}
+                total={total}
+                onChange={(page) => update({ page: String(page) })}
+              />
             </>
           )
         }
       </Loaded>
     </Paper>
+  );
+}
+
+interface TablePagesProps {
+  /** The first page is 1. */
+  readonly page: number;
+  /** The number of rows on all pages. */
+  readonly total: number;
+  readonly onChange: (page: number) => void;
+}
+
+/** The footer of a table that has several pages. */
+export function TablePages({ page, total, onChange }: TablePagesProps) {
+  if (total <= PAGE_SIZE && page <= 1) return null;
+  const first = (page - 1) * PAGE_SIZE;
+  return (
+    <Group justify="space-between" p="sm" style={{ borderTop: '1px solid var(--line)' }}>
+      <Text c="dimmed" size="xs">
+        {t.range(
+          formatCount(Math.min(first + 1, total)),
+          formatCount(Math.min(first + PAGE_SIZE, total)),
+          formatCount(total),
+        )}
+      </Text>
+      <Pagination
+        size="sm"
+        total={Math.ceil(total / PAGE_SIZE)}
+        value={page}
+        onChange={onChange}
+        getControlProps={(control) => ({ 'aria-label': t.controls[control] })}
+      />
+    </Group>
   );
 }

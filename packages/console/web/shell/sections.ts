@@ -9,6 +9,7 @@ import {
   type LucideIcon,
   Server,
   Shield,
+  SquareTerminal,
   Users,
   Workflow,
 } from 'lucide-react';
@@ -46,6 +47,13 @@ export const SECTIONS: readonly Section[] = [
     icon: Layers,
     shortcut: 't',
     load: () => import('../views/topics/topics.tsx'),
+  },
+  {
+    segment: 'sql',
+    title: 'SQL',
+    icon: SquareTerminal,
+    shortcut: 'q',
+    load: () => import('../views/sql/sql.tsx'),
   },
   {
     segment: 'groups',

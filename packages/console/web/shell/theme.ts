@@ -58,6 +58,11 @@ export const resolveCssVariables: CSSVariablesResolver = () => ({
     '--series-3': '#c96a06',
     '--series-4': '#8a4fd3',
     '--series-5': '#d03b73',
+    '--series-6': '#1aa3c4',
+    '--series-7': '#7a9a01',
+    '--series-8': '#8c564b',
+    '--series-9': '#25307a',
+    '--series-10': '#6b7482',
   },
   dark: {
     '--mantine-color-placeholder': '#8c96a4',
@@ -71,5 +76,10 @@ export const resolveCssVariables: CSSVariablesResolver = () => ({
     '--series-3': '#ffb454',
     '--series-4': '#b794f6',
     '--series-5': '#f783ac',
+    '--series-6': '#99e9f2',
+    '--series-7': '#c0eb75',
+    '--series-8': '#c49a85',
+    '--series-9': '#ff6b57',
+    '--series-10': '#9ba5b3',
   },
 });

@@ -279,6 +279,28 @@ export const GENERAL_CONFIGS = {
         'The schema registry that the console uses instead of the built-in one. The URL may contain ' +
         '`user:password@`.',
     }),
+    sql: {
+      maxQueries: int('moldau.console.sql.max.queries', null, {
+        valid: '[0,...,16]',
+        doc:
+          'How many SQL queries the console runs at once. One user may run half of them. 0 turns SQL off. ' +
+          'The default is as many as fit into a third of the memory, up to 4.',
+      }),
+      memoryBytes: long('moldau.console.sql.memory.bytes', null, {
+        valid: '[1,...]',
+        doc:
+          "The memory at which a SQL query's process is killed. The default is from 320 MiB to 1 GiB, " +
+          'depending on the memory of the machine or container.',
+      }),
+      timeoutMs: int('moldau.console.sql.timeout.ms', 60_000, {
+        valid: '[1,...]',
+        doc: "The time after which a SQL query's process is killed.",
+      }),
+      maxRows: int('moldau.console.sql.max.rows', 10_000, {
+        valid: '[1,...]',
+        doc: "The rows of a SQL query's result. Further rows are omitted, with a notice.",
+      }),
+    },
     oidc: {
       clientId: string('moldau.console.oidc.client.id', null, {
         doc:

@@ -21,7 +21,7 @@ const MAX_RECORD_BYTES = 32 * 1024 * 1024;
 /** Returns a body that pulls one chunk at a time, and closes the reader when it ends. */
 export function toBody(
   reader: Pick<TopicReader, 'clock' | 'signal' | 'close'>,
-  chunks: AsyncIterator<string>,
+  chunks: AsyncIterator<string> | Iterator<string>,
 ): ReadableStream<Uint8Array> {
   const startTimer = () => reader.clock.setTimer(CLIENT_TIMEOUT_MS, () => reader.close());
   let timer = startTimer();

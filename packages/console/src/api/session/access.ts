@@ -22,8 +22,9 @@ const MAX_BODY_BUDGET_BYTES = 512 * 1024 * 1024;
  */
 const BODY_COSTS = { perByte: 6, perValue: 400 };
 
-/** These reads use POST, because their positions or schemas can be too long for a URL or a header. */
-const READ_BY_POST = /^\/api\/v1\/(?:topics\/[^/]+\/records\/(?:search|follow)|subjects\/[^/]+\/check)$/;
+/** These reads use POST, because their arguments can be too long for a URL or a header. */
+const READ_BY_POST =
+  /^\/api\/v1\/(?:topics\/[^/]+\/records\/(?:search|follow)|subjects\/[^/]+\/check|sql|sql\/events)$/;
 
 const isGet = (c: Context): boolean => c.req.method === 'GET' || c.req.method === 'HEAD';
 const isChange = (c: Context): boolean => !isGet(c) && !READ_BY_POST.test(c.req.path);

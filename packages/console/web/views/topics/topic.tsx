@@ -1,6 +1,6 @@
 // One topic, with tabs for its messages, partitions, consumers, schemas and configs.
 import { Badge, Button, Group, Progress, Text } from '@mantine/core';
-import { Eraser, Plus, Trash2, Users, Workflow } from 'lucide-react';
+import { Eraser, Plus, SquareTerminal, Trash2, Users, Workflow } from 'lucide-react';
 import { lazy, Suspense } from 'react';
 import { Link } from 'wouter';
 import type { TopicMirror } from '../../../src/api/mirrors/mirror-contract.ts';
@@ -29,6 +29,7 @@ const t = defineMessages({
     consumers: 'Consumers',
     schemas: 'Schemas',
     configs: 'Configs',
+    query: 'Query',
     flow: 'Watch',
     addPartitions: 'Add partitions',
     deleteRecords: 'Delete records',
@@ -55,6 +56,7 @@ const t = defineMessages({
     consumers: '컨슈머',
     schemas: '스키마',
     configs: '설정',
+    query: '쿼리',
     flow: '흐름 보기',
     addPartitions: '파티션 추가',
     deleteRecords: '레코드 삭제',
@@ -145,6 +147,14 @@ export function TopicPage({ name, tab, listTitle }: TopicPageProps) {
   const topic = query.data;
   const actions = topic && (
     <>
+      <Button
+        component={Link}
+        href={withQuery('/sql', { topic: name })}
+        variant="default"
+        leftSection={<SquareTerminal size={15} />}
+      >
+        {t.query}
+      </Button>
       <Button
         component={Link}
         href={withQuery('/flow', { topic: name })}

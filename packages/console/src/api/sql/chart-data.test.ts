@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { chartData, chooseAxes } from './chart-data.ts';
+import type { QueryResult } from './sql-contract.ts';
+
+const resultOf = (
+  kinds: Record<string, QueryResult['columns'][number]['kind']>,
+  ...rows: QueryResult['rows']
+) => ({
+  columns: Object.entries(kinds).map(([name, kind]) => ({ name, kind, type: '' })),
+  rows,
+});
+
+test('keeps the order of categories, and draws every number except the offset', () => {
+  const result = resultOf(
+    { n: 'number', city: 'text', sum: 'number', _offset: 'number' },
+    ['2', 'Seoul', '0.10', '0'],
+    ['1', null, '7', '1'],
+  );
+  const { labels, series } = chartData(result, chooseAxes(result, {}));
+  assert.deepEqual(labels, ['Seoul', 'NULL']);
+  assert.deepEqual(series, [
+    { label: 'n', values: ['2', '1'] },
+    { label: 'sum', values: ['0.10', '7'] },
+  ]);
+});
+
+test('sorts by time, and splits the series if times repeat', () => {
+  const [early, late] = ['1970-01-01T09:00:00+09:00', '1970-01-01T09:00:01+09:00'];
+  const result = resultOf(
+    { page: 'text', at: 'time', n: 'number' },
+    ['a', late, '1'],
+    ['a', early, '2'],
+    ['b', late, '3'],
+  );
+  const { positions, series } = chartData(result, chooseAxes(result, {}));
+  assert.deepEqual(positions, [0, 1000]);
+  assert.deepEqual(series, [
+    { label: 'a', values: ['2', '1'] },
+    { label: 'b', values: [null, '3'] },
+  ]);
+});
+
+test('draws every value or counts it as omitted', () => {
+  const value = fc.oneof(fc.nat(15).map(String), fc.constantFrom(null, 'NaN', 'Infinity'));
+  const table = fc.array(fc.tuple(value, value, value), { maxLength: 100, size: 'max' });
+  fc.assert(
+    fc.property(table, fc.constantFrom('text', 'number'), fc.constantFrom(-1, 2), (rows, x, split) => {
+      const { series, omitted } = chartData(resultOf({ x, y: 'number', by: 'text' }, ...rows), {
+        x: 0,
+        y: [1],
+        split,
+      });
+      const drawn = series.flatMap(({ values }) => values).filter((each) => /^\d/.test(each ?? '')).length;
+      assert.equal(
+        Object.values(omitted).reduce((sum, count) => sum + count, drawn),
+        rows.filter(([, y]) => y !== null).length,
+      );
+    }),
+  );
+});

@@ -1,0 +1,52 @@
+// Suggests a query that suits a topic, from its cleanup policy and a few of its records.
+import type { RecordBytes } from '@moldau/client/record-lines';
+import { ifAvailable } from '../api-error.ts';
+import type { ApiEnv } from '../endpoint.ts';
+import type { PayloadDecoder } from '../records/payload-decoder.ts';
+import type { TopicReader } from '../records/topic-reader.ts';
+import { quoteTopic } from './sql-text.ts';
+
+/** How many offsets are read from the end of the largest partition. Markers and tombstones tell nothing. */
+const SAMPLE_OFFSETS = 20;
+const MAX_VALUE_LENGTH = 512 * 1024;
+
+export async function firstQuery(
+  { kafka, call }: ApiEnv['Variables'],
+  reader: TopicReader,
+  decoder: PayloadDecoder,
+): Promise<string> {
+  const name = quoteTopic(reader.topic);
+  const select = (table: string): string => `select *\nfrom ${table}\nlimit 100`;
+  if (await hasChangeEvents(reader, decoder)) return select(`cdc(${name})`);
+  const configs = await ifAvailable(
+    kafka.admin.configs.describe({ type: 'topic', name: reader.topic }, call),
+  );
+  const policy = configs?.get('cleanup.policy')?.value;
+  return select(policy?.includes('compact') === true ? `latest(${name})` : name);
+}
+
+async function hasChangeEvents(reader: TopicReader, decoder: PayloadDecoder): Promise<boolean> {
+  const ranges = await reader.ranges(Array.from({ length: reader.partitionCount }, (_, index) => index));
+  const { partition, start, end } = ranges.reduce((a, b) => (b.end - b.start > a.end - a.start ? b : a));
+  if (start === end) return false;
+  const examine = async (record: RecordBytes): Promise<boolean | undefined> => {
+    await decoder.prepare(record);
+    const { key, value } = decoder.preview(record, MAX_VALUE_LENGTH);
+    return value === null ? undefined : key !== null && isChangeEvent(value.text);
+  };
+  const sample = { partition, start: Math.max(start, end - SAMPLE_OFFSETS), end };
+  for await (const slice of reader.read([sample], examine))
+    if (slice !== undefined && slice.items.length > 0) return slice.items.includes(true);
+  return false;
+}
+
+/** Recognizes Debezium's envelope, with or without the JSON converter's schema. */
+function isChangeEvent(text: string): boolean {
+  try {
+    const value = JSON.parse(text) as { payload?: object };
+    const event = value.payload ?? value;
+    return 'op' in event && 'source' in event && ('after' in event || 'before' in event);
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,191 @@
+// Runs SQL queries, and suggests tables and first queries.
+//
+// Invariants:
+// - @moldau/sql is loaded by the first request that needs it.
+// - A failure before a query's first event has an HTTP status. Only a later one becomes an `error` event.
+import { totalmem } from 'node:os';
+import { createRoute } from '@hono/zod-openapi';
+import type { Clock } from '@moldau/runtime';
+import type { QueryEvent } from '@moldau/sql';
+import { ApiError } from '../api-error.ts';
+import {
+  type ApiEnv,
+  createEndpoints,
+  type Endpoints,
+  EVENT_STREAM,
+  jsonBody,
+  returnsJson,
+  returnsStream,
+} from '../endpoint.ts';
+import { DecoderCache, PayloadDecoder } from '../records/payload-decoder.ts';
+import type { ReadLimiter } from '../records/read-limiter.ts';
+import { DecodeQuery, TopicPath } from '../records/record-contract.ts';
+import { event, toBody, withErrorEvent } from '../records/record-streams.ts';
+import { TopicReader } from '../records/topic-reader.ts';
+import { createRegistryClient, type RegistryOptions } from '../schemas/registry-access.ts';
+import { firstQuery } from './first-query.ts';
+import { resultDocument } from './result-export.ts';
+import { FirstQuery, Query, QueryEvents, ResultDocument, TableList } from './sql-contract.ts';
+import { sqlLimits, type SqlOptions } from './sql-limits.ts';
+import type { UserQueries } from './user-queries.ts';
+
+const tags = ['SQL'];
+
+/** A form spares the user of curl from escaping SQL inside JSON. `required` would demand both types. */
+const QUERY_BODY = {
+  content: { ...jsonBody(Query).content, 'application/x-www-form-urlencoded': { schema: Query } },
+};
+
+interface SqlDeps {
+  readonly clock: Clock;
+  readonly limiter: ReadLimiter;
+  readonly schemaRegistry: RegistryOptions | undefined;
+  readonly onError: (error: unknown) => void;
+}
+
+export function sqlEndpoints(options: SqlOptions, deps: SqlDeps): Endpoints {
+  const { limiter, schemaRegistry, onError } = deps;
+  const { maxQueries, ...limits } = sqlLimits(
+    options,
+    Math.min(totalmem(), process.constrainedMemory() || Infinity),
+  );
+  const endpoints = createEndpoints();
+  let loading: Promise<UserQueries> | undefined;
+  const load = (): Promise<UserQueries> => {
+    if (maxQueries === 0)
+      throw new ApiError(
+        501,
+        'SQL_DISABLED',
+        'SQL is turned off, which is the default with less than 1 GB of memory. To turn it on, set ' +
+          'moldau.console.sql.max.queries, or pass --sql-max-queries to "moldau console".',
+      );
+    return (loading ??= import('./user-queries.ts').then(
+      ({ UserQueries }) => new UserQueries({ ...deps, maxQueries, limits }),
+    ));
+  };
+
+  /** Returns the body of a query's response. A failure of `format` becomes an HTTP status. */
+  const respond = async (
+    context: ApiEnv['Variables'],
+    query: Query,
+    format: (events: AsyncGenerator<QueryEvent, void>) => Promise<AsyncIterator<string> | Iterator<string>>,
+  ): Promise<ReadableStream<Uint8Array>> => {
+    if (!('sql' in query))
+      throw new ApiError(400, 'INVALID_REQUEST', 'Send `sql` as JSON or as a form field.');
+    const read = startRead(context);
+    try {
+      return toBody(read, await format((await load()).run(context, query, read.signal)));
+    } catch (error) {
+      read.close();
+      throw error;
+    }
+  };
+
+  endpoints.openapi(
+    createRoute({
+      method: 'post',
+      path: '/sql',
+      tags,
+      summary: 'Run a query',
+      description: 'This changes nothing. Close the connection to cancel.',
+      request: { body: QUERY_BODY },
+      responses: returnsStream('The result.', ['application/json'], ResultDocument),
+    }),
+    async (c) => {
+      const query = { ...c.req.valid('form'), ...c.req.valid('json') };
+      return c.body(await respond(c.var, query, toDocument), 200, { 'content-type': 'application/json' });
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'post',
+      path: '/sql/events',
+      tags,
+      summary: 'Run a query, and report its progress',
+      description: 'This changes nothing. Close the connection to cancel.',
+      request: { body: QUERY_BODY },
+      responses: returnsStream(
+        'Server-sent events. The schema lists them by name.',
+        ['text/event-stream'],
+        QueryEvents,
+      ),
+    }),
+    async (c) => {
+      const query = { ...c.req.valid('form'), ...c.req.valid('json') };
+      const body = await respond(c.var, query, async (events) =>
+        withErrorEvent(toServerEvents(await events.next(), events), onError),
+      );
+      return c.body(body, 200, EVENT_STREAM);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/sql/tables',
+      tags,
+      summary: 'List the topics and stores that a query can name',
+      responses: returnsJson('The names.', TableList),
+    }),
+    async (c) => {
+      const queries = await load();
+      const read = startRead(c.var);
+      return c.json(await queries.listTables(c.var, read.signal).finally(read.close), 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/topics/{topic}/first-query',
+      tags,
+      summary: 'Suggest a query for a topic',
+      request: { params: TopicPath },
+      responses: returnsJson('The query.', FirstQuery),
+    }),
+    async (c) => {
+      const query = DecodeQuery.parse({});
+      const { topic } = c.req.valid('param');
+      using reader = await TopicReader.open(c.var, {
+        topic,
+        isolation: query.isolation,
+        kind: 'scan',
+        limiter,
+      });
+      const client =
+        schemaRegistry && createRegistryClient(schemaRegistry, c.var, reader.signal, c.var.call.timeout);
+      const decoder = await PayloadDecoder.create(query, client && { client, decoders: new DecoderCache() });
+      return c.json({ sql: await firstQuery(c.var, reader, decoder) }, 200);
+    },
+  );
+
+  return endpoints;
+}
+
+/** The signal is aborted with the request, or by `close()`. */
+function startRead({ call, clock }: ApiEnv['Variables']) {
+  const closed = new AbortController();
+  return { clock, signal: AbortSignal.any([call.signal, closed.signal]), close: () => closed.abort() };
+}
+
+/** Waits for the whole result, so that every failure has an HTTP status. */
+async function toDocument(query: AsyncIterable<QueryEvent>): Promise<Iterator<string>> {
+  const events: QueryEvent[] = [];
+  for await (const each of query) events.push(each);
+  return resultDocument({
+    columns: events.flatMap((each) => (each.type === 'columns' ? each.columns : [])),
+    rows: events.flatMap((each) => (each.type === 'rows' ? each.rows : [])),
+    notices: events.flatMap((each) => (each.type === 'end' ? each.notices : [])),
+  });
+}
+
+async function* toServerEvents(
+  first: IteratorResult<QueryEvent, void>,
+  rest: AsyncIterator<QueryEvent, void>,
+): AsyncGenerator<string> {
+  for (let next = first; next.done !== true; next = await rest.next()) {
+    const { type, ...data } = next.value;
+    yield event(type, data);
+  }
+}

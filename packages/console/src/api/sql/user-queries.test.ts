@@ -1,0 +1,74 @@
+// Tier: nightly, because each query starts a process.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { waitUntil } from '@moldau/runtime/test-support';
+import { readEvents } from '../../../test-support/server-events.ts';
+import { startTestConsole, type TestCaller } from '../../../test-support/test-console.ts';
+
+const ENDLESS = 'select sum(hash(range)) from range(1000000000000000)';
+const NO_TIMEOUT = { timeoutMs: 3_600_000 };
+
+const post = (caller: TestCaller, path: string, sql: string, signal: AbortSignal | null = null) =>
+  caller.fetch(`/api/v1${path}`, { method: 'POST', body: new URLSearchParams({ sql }), signal });
+
+/** Starts two endless queries. The rejection of one proves that the other is running. */
+async function occupy(caller: TestCaller, path: string, signal?: AbortSignal) {
+  const texts = [0, 1].map(async () => (await post(caller, path, ENDLESS, signal)).text());
+  assert.match(await Promise.race(texts), /TOO_MANY_QUERIES/);
+  return { texts };
+}
+
+test('streams the columns, the rows and the end', async () => {
+  await using api = await startTestConsole({ topics: { orders: {} } });
+  await api.kafka.producer().send('orders', { value: '{"id":7}' });
+  const events = [];
+  for await (const event of readEvents(await post(api, '/sql/events', 'select id from orders')))
+    events.push(event);
+  assert.partialDeepStrictEqual(events, [
+    { event: 'columns', data: { columns: [{ name: 'id', kind: 'number' }] } },
+    { event: 'rows', data: { rows: [['7']] } },
+    { event: 'end', data: { rowCount: 1 } },
+  ]);
+});
+
+test('reads no file', async () => {
+  await using api = await startTestConsole();
+  const response = await post(api, '/sql', `from read_text('${import.meta.filename.replaceAll("'", "''")}')`);
+  assert.match(String(response.status), /^40[03]$/);
+});
+
+test('ends a query at its time limit and at its memory limit', async () => {
+  for (const [sql, code] of [
+    [{ timeoutMs: 100 }, 'TIME_LIMIT'],
+    [{ memoryBytes: 1024 * 1024 }, 'MEMORY_LIMIT'],
+  ] as const) {
+    await using api = await startTestConsole({}, { sql });
+    assert.partialDeepStrictEqual(await api.request('POST', '/sql', { sql: ENDLESS }), {
+      status: 422,
+      body: { code },
+    });
+  }
+});
+
+for (const path of ['/sql', '/sql/events'])
+  test(`cancels the query when the client of ${path} disconnects`, async () => {
+    await using api = await startTestConsole({}, { sql: { ...NO_TIMEOUT, maxQueries: 1 } });
+    const connection = new AbortController();
+    await occupy(api, path, connection.signal);
+    connection.abort();
+    await waitUntil(async () => (await api.request('POST', '/sql', { sql: 'select 1' })).status === 200, {
+      timeoutMs: 60_000,
+    });
+  });
+
+test("leaves room for other users, and ends a user's query when the password changes", async () => {
+  await using api = await startTestConsole({ secure: true }, { sql: { ...NO_TIMEOUT, maxQueries: 2 } });
+  const { texts } = await occupy(await api.createUser('mallory'), '/sql');
+  assert.equal((await api.request('POST', '/sql', { sql: 'select 1' })).status, 200);
+  await api.kafka.admin.users.set({
+    user: 'mallory',
+    password: 'another password',
+    mechanism: 'SCRAM-SHA-256',
+  });
+  assert.match((await Promise.all(texts)).join(), /ABORTED/);
+});

@@ -1,0 +1,91 @@
+// Runs queries as the requesting user. Import it with `import()`, because it loads @moldau/sql.
+//
+// Invariants:
+// - A query has no file access, and reads only through the user's own clients.
+// - A query ends with its request: on a disconnect, at the end of the session, and at shutdown.
+import type { Clock } from '@moldau/runtime';
+import { KafkaSource, QueryError, type QueryEvent, type QueryLimits, QueryRunner } from '@moldau/sql';
+import { ApiError, toApiError } from '../api-error.ts';
+import type { ApiEnv } from '../endpoint.ts';
+import type { ReadLimiter } from '../records/read-limiter.ts';
+import { createRegistryClient, type RegistryOptions } from '../schemas/registry-access.ts';
+import type { Query, TableList } from './sql-contract.ts';
+
+const STATUS_BY_CODE: Readonly<Record<QueryError['code'], ApiError['status']>> = {
+  INVALID_QUERY: 400,
+  ACCESS_DENIED: 403,
+  TABLE_NOT_FOUND: 404,
+  TIME_LIMIT: 422,
+  MEMORY_LIMIT: 422,
+  TOO_MANY_QUERIES: 429,
+  ENGINE_FAILED: 500,
+  ENGINE_NOT_INSTALLED: 501,
+  CLUSTER_UNAVAILABLE: 503,
+};
+
+interface UserQueriesOptions {
+  readonly clock: Clock;
+  readonly limiter: ReadLimiter;
+  readonly limits: QueryLimits;
+  readonly maxQueries: number;
+  readonly schemaRegistry: RegistryOptions | undefined;
+}
+
+export class UserQueries {
+  readonly #options: UserQueriesOptions;
+  readonly #runner: QueryRunner;
+
+  constructor(options: UserQueriesOptions) {
+    const { clock, maxQueries } = options;
+    this.#options = options;
+    this.#runner = new QueryRunner({ clock, maxQueries, maxQueriesPerOwner: Math.ceil(maxQueries / 2) });
+  }
+
+  /**
+   * @param signal must be aborted when the request ends in any way
+   * @throws ApiError
+   */
+  async *run(
+    context: ApiEnv['Variables'],
+    { sql, timeZone }: Query,
+    signal: AbortSignal,
+  ): AsyncGenerator<QueryEvent, void> {
+    const request = { sql, timeZone, limits: this.#options.limits, hasFileAccess: false };
+    // Without a login, all visitors would be one owner. A token may have no name.
+    const owner = context.user === '' ? context.kafka : context.user;
+    try {
+      yield* this.#runner.run(request, { source: this.#openSource(context, signal), signal, owner });
+    } catch (error) {
+      throw translate(error);
+    }
+  }
+
+  /** Needs no process. The signal and the errors are those of `run()`. */
+  async listTables(context: ApiEnv['Variables'], signal: AbortSignal): Promise<TableList> {
+    const source = this.#openSource(context, signal);
+    try {
+      return { topics: [...(await source.listTopics())], stores: [] };
+    } catch (error) {
+      throw translate(error);
+    }
+  }
+
+  #openSource(context: ApiEnv['Variables'], signal: AbortSignal): KafkaSource {
+    const { clock, limiter, schemaRegistry } = this.#options;
+    limiter.admit('scan', context.user || context.kafka, signal);
+    return new KafkaSource({
+      kafka: context.kafka,
+      registry: schemaRegistry && createRegistryClient(schemaRegistry, context, signal),
+      signal,
+      // The query's own process decodes the records.
+      onBytes: (bytes) => limiter.pace(clock, { bytes, records: 0, cpuMs: 0 }, signal),
+    });
+  }
+}
+
+/** A denial keeps the code that the other endpoints use, such as `TOPIC_AUTHORIZATION_FAILED`. */
+function translate(error: unknown): unknown {
+  if (!(error instanceof QueryError)) return error;
+  const code = (error.code === 'ACCESS_DENIED' && toApiError(error.cause)?.code) || error.code;
+  return new ApiError(STATUS_BY_CODE[error.code], code, error.message, { cause: error });
+}

@@ -1,0 +1,69 @@
+// The SQL section: first queries, completion, charts, links, notices, export, errors and cancellation.
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import type { Walk } from '../walk.ts';
+
+const REVENUE = 'select customer.city, sum(total) as revenue, count(*) as orders from orders group by all';
+
+export default {
+  screens: { 'sql-empty': '/sql', 'sql-chart': `/sql?view=bar&sql=${encodeURIComponent(REVENUE)}` },
+  async run({ tab }) {
+    const { page } = tab;
+    const editor = page.getByRole('textbox', { name: 'Query' });
+    const run = async (sql: string): Promise<void> => {
+      // If text replaces colored text, Chromium tries to keep the color with a style that the policy blocks.
+      await editor.press('ControlOrMeta+A');
+      await editor.press('Backspace');
+      await editor.fill(sql);
+      await editor.press('Control+Enter');
+    };
+    const complete = async (typed: string, name: RegExp): Promise<void> => {
+      await page.keyboard.type(typed);
+      await page.getByRole('option', { name }).click();
+    };
+    const download = async (format: string): Promise<string> => {
+      await page.getByRole('button', { name: 'Export' }).click();
+      const item = page.getByRole('menuitem', { name: format, exact: true });
+      const [file] = await Promise.all([page.waitForEvent('download'), item.click()]);
+      return `${file.suggestedFilename()}: ${readFileSync(await file.path(), 'utf8')}`;
+    };
+
+    await page.goto('/topics/orders');
+    await page.getByRole('link', { name: 'Query' }).click();
+    await page.getByRole('table', { name: 'Result' }).getByText('_offset').waitFor();
+    await tab.check('sql-table');
+
+    await page.getByRole('link', { name: 'SQL' }).click();
+    await page.getByText('Ask your data a question').waitFor();
+    await editor.focus();
+    await complete('from ord', /^orders$/);
+    await complete(' select tot', /^total/);
+    assert.equal(await editor.innerText(), 'from orders select total');
+
+    await run(REVENUE);
+    await page.getByText('Bar', { exact: true }).click();
+    await page.getByRole('img', { name: 'Chart of revenue, orders by city' }).waitFor();
+    await page.getByRole('combobox', { name: 'Values' }).press('Backspace');
+    await page.getByText('Columns not in the chart: orders').waitFor();
+    assert.ok(new URL(page.url()).searchParams.has('tz'));
+    await page.reload();
+    await page.getByRole('img', { name: 'Chart of revenue by city' }).waitFor();
+    await tab.check('sql-chart');
+
+    await run("select '=a' as name, 9007199254740993 as id from range(10001)");
+    await page.getByText('Limit reached').waitFor();
+    await page.getByText('Values with the same X as an earlier row: 9,999').waitFor();
+    await tab.check('sql-notices');
+    assert.match(await download('CSV'), /^query-incomplete\.csv: name,id\n=a,9007199254740993\n/);
+    assert.match(await download('CSV for spreadsheets'), /'=a/);
+    assert.match(await download('JSON'), /"isExact":false.*"id":9007199254740993/s);
+
+    await run('select sum(hash(range)) from range(1000000000000000)');
+    await page.getByRole('button', { name: 'Cancel' }).click();
+    await page.getByText('The query was cancelled').waitFor();
+
+    await run('select totl from orders');
+    await page.getByRole('alert').getByText('totl').waitFor();
+    await tab.check('sql-error');
+  },
+} satisfies Walk;
