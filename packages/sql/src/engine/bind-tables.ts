@@ -5,10 +5,11 @@
 // Each use of a table has its own function, and so its own bounds. It also has its own schema, because the
 // names of topics are case-sensitive and DuckDB's are not.
 
+import { QueryError } from '../query-error.ts';
 import type { Database } from './database.ts';
-import { findTables, type TableUse } from './find-tables.ts';
+import { findTables, isFileName, type TableUse } from './find-tables.ts';
 import { createScanFunction, type Host, type Scan, scanColumnName } from './scan-function.ts';
-import type { Statement } from './statement.ts';
+import { parseStatement, type Statement } from './statement.ts';
 import { allNodes, childrenOf, foldCase, quoteName, quoteString, type SyntaxNode } from './syntax-tree.ts';
 
 export async function bindTables(
@@ -16,8 +17,9 @@ export async function bindTables(
   statement: Statement,
   hasFileAccess: boolean,
   host: Host,
-): Promise<Scan[]> {
+): Promise<{ query: Statement; scans: Scan[] }> {
   const { uses, listings } = findTables(statement, hasFileAccess);
+  checkDistinctNames(uses);
   const shapes = host.openTables(uses.map((use) => use.reference));
   const nodes = allNodes(statement.root);
   const usedNames = new Set(nodes.flatMap(namedColumns));
@@ -28,6 +30,7 @@ export async function bindTables(
     hasWildcard: hasWildcard(nodes, uses[index]!),
     bounds: {},
   }));
+  qualifyDottedNames(nodes, uses, scans);
   for (const scan of scans) {
     const use = uses[scan.index]!;
     const columns = scan.columns.filter(({ name, isHidden }) => !isHidden || usedNames.has(foldCase(name)));
@@ -38,7 +41,6 @@ export async function bindTables(
       create view ${scan.name}.${quoteName(use.name)} (${columns.map(({ name }) => quoteName(name)).join()})
       as select ${sources.join()} from ${scan.name}()`);
     for (const { name, isHidden } of columns) if (isHidden) excludeFromStars(nodes, use, name);
-    shortenQualifiers(nodes, use);
     replaceWithView(use.node, scan.name, use.name);
   }
   if (listings.length > 0) {
@@ -46,12 +48,30 @@ export async function bindTables(
     await database.read(`create view topics as select unnest([${names.join()}]::varchar[]) as name`);
     for (const node of listings) replaceWithView(node, 'main', 'topics');
   }
-  return scans;
+  return { query: await printChecked(database, statement.root, hasFileAccess), scans };
 }
 
 /** Removes the generated prefixes from a message, or from the name of a column. */
 export function hideScanNames(text: string): string {
   return text.replaceAll(/(?:memory\.)?moldau_scan_\d+(?:\.|__)/g, '');
+}
+
+/** Checks the printed SQL too, because a name that DuckDB prints without quotes could inject SQL. */
+async function printChecked(
+  database: Database,
+  node: SyntaxNode,
+  hasFileAccess: boolean,
+): Promise<Statement> {
+  const query = await parseStatement(
+    database,
+    await database.print({ error: false, statements: [{ node }] }),
+  );
+  const { uses, listings } = findTables(query, hasFileAccess);
+  const isView = ({ reference }: TableUse): boolean =>
+    /^(?:moldau_scan_\d+\.|main\.topics$)/.test(reference.arguments.join());
+  if (listings.length === 0 && uses.every((use) => isView(use) || (hasFileAccess && isFileName(use.name))))
+    return query;
+  throw new QueryError('INVALID_QUERY', 'A quoted name of the query has characters that are not supported.');
 }
 
 function replaceWithView(node: SyntaxNode, schema: string, name: string): void {
@@ -60,13 +80,36 @@ function replaceWithView(node: SyntaxNode, schema: string, name: string): void {
   node.qualified_name = { path: [schema, name] };
 }
 
-/** Changes `shop.public.orders.id` to `orders.id`. */
-function shortenQualifiers(nodes: readonly SyntaxNode[], { node }: TableUse): void {
-  const path = node.qualified_name?.path ?? [];
-  if (path.length < 2 || node.alias) return;
-  for (const { column_names: names = [] } of nodes)
-    if (names.length > path.length && path.every((part, i) => part === names[i]))
-      names.splice(0, path.length - 1);
+/** Changes `eu.orders.id` to `moldau_scan_0.orders.id`. An inner query's table hides that of an outer query. */
+function qualifyDottedNames(
+  nodes: readonly SyntaxNode[],
+  uses: readonly TableUse[],
+  scans: readonly Scan[],
+): void {
+  for (const select of nodes.toReversed()) {
+    for (const table of joinedTables(select.from_table)) {
+      const path = table?.qualified_name?.path ?? [];
+      const scan = path.length > 1 && !table?.alias && scans.find(({ index }) => uses[index]!.node === table);
+      if (!scan) continue;
+      for (const { column_names: names = [] } of allNodes(select)) {
+        if (names.length > path.length && path.every((part, i) => part === names[i]))
+          names.splice(0, path.length - 1, scan.name);
+      }
+    }
+  }
+}
+
+/** In a subquery, DuckDB would silently read `Clicks.page` as `clicks.page`. */
+function checkDistinctNames(uses: readonly TableUse[]): void {
+  const names = uses.filter(({ node }) => !node.alias).map(({ name }) => name);
+  for (const name of names) {
+    const other = names.find((candidate) => candidate !== name && foldCase(candidate) === foldCase(name));
+    if (other !== undefined)
+      throw new QueryError(
+        'INVALID_QUERY',
+        `"${name}" and "${other}" differ only in case. Give one an alias.`,
+      );
+  }
 }
 
 /** Tells whether the answer can depend on columns that the statement does not name. */

@@ -4,7 +4,7 @@
 // - The configs are locked before DuckDB sees the user's SQL.
 // - DuckDB loads no extension, and so has no network code. Without `hasFileAccess`, it opens no file.
 
-import { type DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
+import { type DuckDBConnection, DuckDBInstance, type DuckDBPreparedStatement } from '@duckdb/node-api';
 import type { QueryRequest } from '../query.ts';
 import { QueryError } from '../query-error.ts';
 import { parseTree, quoteString, type SyntaxTree } from './syntax-tree.ts';
@@ -17,6 +17,8 @@ const MIN_DUCKDB_BYTES = 32 << 20;
 
 export class Database {
   readonly connection: DuckDBConnection;
+  /** The SQL to which the position in an error refers. */
+  lastSql = '';
   readonly #instance: DuckDBInstance;
 
   static async open(request: QueryRequest): Promise<Database> {
@@ -52,8 +54,25 @@ export class Database {
 
   /** Returns all rows of a small result, as text. */
   async read(sql: string, parameters?: string[]): Promise<string[][]> {
+    this.lastSql = sql;
     const result = await this.connection.runAndReadAll(sql, parameters);
     return result.getRows().map((row) => row.map(String));
+  }
+
+  /** Yields the chunks of a result that has one text column. */
+  async *stream(sql: string): AsyncGenerator<string[]> {
+    this.lastSql = sql;
+    for await (const chunk of await this.connection.stream(sql)) {
+      const rows = chunk.getColumnValues(0) as string[];
+      // The garbage collector does not know the size of a chunk, and would free it too late.
+      chunk.reset();
+      yield rows;
+    }
+  }
+
+  prepare(sql: string): Promise<DuckDBPreparedStatement> {
+    this.lastSql = sql;
+    return this.connection.prepare(sql);
   }
 
   async parse(sql: string): Promise<SyntaxTree> {

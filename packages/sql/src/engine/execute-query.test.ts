@@ -16,7 +16,7 @@ const limits = { memoryBytes: 512 << 20 };
 const source = { listTopics: () => Promise.resolve(['clicks']) } as Partial<TopicSource> as TopicSource;
 
 /** The table has one chunk, and then fails. */
-function execute(sql: string): Promise<QueryEvent[]> {
+async function execute(sql: string): Promise<QueryEvent[]> {
   const events = executeQuery({ sql, limits }, source, (reference, context) => {
     if (reference.arguments[0] !== 'clicks') throw new QueryError('TABLE_NOT_FOUND', 'No such topic.');
     return Promise.resolve<Table>({
@@ -30,7 +30,9 @@ function execute(sql: string): Promise<QueryEvent[]> {
       },
     });
   });
-  return Array.fromAsync(events);
+  const all: QueryEvent[] = [];
+  for await (const event of events) all.push(event);
+  return all;
 }
 
 test('ends a scan at the LIMIT, and reports its progress and notices', async () => {

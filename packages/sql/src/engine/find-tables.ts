@@ -63,7 +63,7 @@ export function findTables({ sql, root }: Statement, hasFileAccess: boolean): Fo
     const canBeCte = path.length === 1 || (path.length === 2 && foldCase(path[0]) === 'recurring');
     if (canBeCte && ctes.includes(foldCase(name))) return;
     // The tree does not distinguish the file 'a.csv' from the topic "a.csv".
-    if (path.length === 1 && FILE_NAME.test(name) && sql.includes(quoteString(name))) checkFileAccess(node);
+    if (path.length === 1 && isFileName(name) && sql.includes(quoteString(name))) checkFileAccess(node);
     else
       found.uses.push({ node, name, reference: { kind: 'topic', arguments: [path.join('.')], options: {} } });
   }
@@ -115,4 +115,8 @@ export function findTables({ sql, root }: Statement, hasFileAccess: boolean): Fo
   function reject(node: SyntaxNode, message: string, code?: QueryErrorCode): never {
     throw errorAt(sql, node.query_location, message, code);
   }
+}
+
+export function isFileName(name: string): boolean {
+  return FILE_NAME.test(name);
 }

@@ -15,6 +15,7 @@ const tables = {
   clicks: createClicks(6),
   Clicks: createClicks(2),
   'a.b.c': createClicks(1),
+  'x.c': createClicks(3),
   big: createClicks(20_000),
 };
 const limits = { memoryBytes: 256 << 20 };
@@ -144,12 +145,14 @@ test('keeps the meaning of a query that it prints from its syntax tree', async (
 });
 
 for (const [sql, expected] of Object.entries({
-  'select (select count(*) from clicks), (select count(*) from Clicks);': '6,2',
+  'select (select count(*) from clicks), (select count(*) from Clicks c);': '6,2',
   'select a.b.c.page, c._offset, clicks.page from a.b.c, latest(clicks) limit 1': '/0,0,/0',
   'with clicks as (from clicks limit 1) select count(*) from clicks -- One': '1',
   'select _offset from big order by _offset desc limit 2 offset 3': '4999,4998',
   'select _value.n from clicks order by seen': '5,4,3,2,1,0',
-  'show tables': 'Clicks,a.b.c,big,clicks',
+  'show tables': 'Clicks,a.b.c,big,clicks,x.c',
+  'select count(*) from x.c where exists (from a.b.c where a.b.c.page = x.c.page)': '1',
+  'select x.c.page from x.c where x.c.page = (select max(x.c.page) from x.c)': '/2',
   'select max from (summarize clicks) limit 1': '/2',
   "pivot (select page from clicks) on page in ('/0', '/9')": '2,0',
 })) {
@@ -188,6 +191,15 @@ test("quotes the user's text in errors of binding and of execution", async () =>
     message: /column page\n\nLINE 1: select page::int from clicks\n {19}\^$/,
   });
   await assert.rejects(queryTables(tables, 'select $1'), { code: 'INVALID_QUERY' });
+});
+
+test('rejects a name that injects SQL into the printed query', async () => {
+  await assert.rejects(queryTables({}, 'select $"a, (from pg_settings)"'), { message: /quoted name/ });
+});
+
+test('rejects tables whose names DuckDB cannot distinguish', async () => {
+  const sql = 'from clicks where exists (from Clicks where Clicks.page = clicks.page)';
+  await assert.rejects(queryTables(tables, sql), { message: /alias/ });
 });
 
 test('has a notice only if a limit omits rows', async () => {

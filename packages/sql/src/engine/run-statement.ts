@@ -26,58 +26,48 @@ const ERROR_CODES: Readonly<Record<string, QueryErrorCode>> = {
   FATAL: 'ENGINE_FAILED',
 };
 
+/** Converts the position of an error in the executed SQL to a location in the user's SQL. */
+type Locate = (position: number) => number | undefined;
+
 interface Outcome {
   readonly rowCount: number;
   readonly notices: readonly Notice[];
 }
 
 export async function runStatement(database: Database, request: QueryRequest, host: Host): Promise<Outcome> {
-  const { hasFileAccess = false, parquetPath, limits } = request;
-  let statement: Statement | undefined;
-  let query = '';
-  // The last SQL that contains `query`, to which the location of an error refers.
-  let executed = '';
+  const { sql, hasFileAccess = false, parquetPath, limits } = request;
+  let locate: Locate | undefined;
   try {
-    statement = await parseStatement(database, request.sql);
+    const statement = await parseStatement(database, sql);
     if (parquetPath !== undefined) checkParquetRequest(request, statement);
-    const scans = await bindTables(database, statement, hasFileAccess, host);
-    executed = query = await database.print({ error: false, statements: [{ node: statement.root }] });
+    const { query, scans } = await bindTables(database, statement, hasFileAccess, host);
+    locate = (position) => {
+      const start = Buffer.from(database.lastSql).indexOf(query.sql);
+      return start < 0 ? undefined : findOriginalLocation(statement.root, query.root, position - start);
+    };
     await database.read('begin transaction read only');
-    const { columns, types } = await describeResult(database, query);
-    executed = '';
-    await setScanBounds(database, query, statement.root, scans);
+    const { columns, types } = await describeResult(database, query.sql);
+    await setScanBounds(database, query, scans);
 
     if (statement.explain !== undefined) {
-      executed = `${statement.explain} ${query}`;
-      const lines = (await database.read(executed)).flatMap(([, plan = '']) => plan.trimEnd().split('\n'));
+      const plans = await database.read(`${statement.explain} ${query.sql}`);
+      const lines = plans.flatMap(([, plan = '']) => plan.trimEnd().split('\n'));
       for (const { name, bounds } of scans) lines.push(`Bounds of ${name}: ${JSON.stringify(bounds)}`);
       host.emit({ type: 'columns', columns: [{ name: 'plan', type: 'VARCHAR', kind: 'text' }] });
       return await emitRows([lines.map((line) => JSON.stringify([line]))], limits, host);
     }
     host.emit({ type: 'columns', columns });
-    const from = `from (${query}) result(${columns.map((_, i) => `c${i}`).join()})`;
-    if (parquetPath !== undefined) {
-      const values = columns.map(({ name, type }, i) => {
-        const exact = parquetType(type);
-        return `c${i}${exact === type ? '' : `::${exact}`} as ${quoteName(name)}`;
-      });
-      executed = `copy (select ${values.join()} ${from}) to ${quoteString(parquetPath)} (format parquet)`;
-      return { rowCount: Number((await database.read(executed))[0]![0]), notices: [] };
-    }
+    const from = `from (${query.sql}) result(${columns.map((_, i) => `c${i}`).join()})`;
+    if (parquetPath !== undefined) return await writeParquet(database, from, columns, parquetPath);
     const values = types.map((type, i) => textExpression(`c${i}`, type));
     const limit = limits.maxRows === undefined ? '' : `limit ${limits.maxRows + 1}`;
-    executed = `select to_json([${values.join()}]) ${from} ${limit}`;
-    return await emitRows(streamRows(database, executed), limits, host);
+    return await emitRows(
+      database.stream(`select to_json([${values.join()}]) ${from} ${limit}`),
+      limits,
+      host,
+    );
   } catch (error) {
-    throw await toQueryError(error, request.sql, async (position) => {
-      if (executed === '') return undefined;
-      await database.read('rollback');
-      const tree = await database.parse(query);
-      const location = position - Buffer.from(executed).indexOf(query);
-      return tree.error
-        ? undefined
-        : findOriginalLocation(statement?.root, tree.statements[0]?.node, location);
-    });
+    throw toQueryError(error, sql, locate);
   }
 }
 
@@ -95,7 +85,7 @@ async function describeResult(
   database: Database,
   query: string,
 ): Promise<{ columns: ResultColumn[]; types: DuckDBType[] }> {
-  const prepared = await database.connection.prepare(query);
+  const prepared = await database.prepare(query);
   if (prepared.parameterCount > 0)
     throw new QueryError(
       'INVALID_QUERY',
@@ -112,14 +102,20 @@ async function describeResult(
   return { columns, types };
 }
 
-async function* streamRows(database: Database, sql: string): AsyncGenerator<string[]> {
-  const result = await database.connection.stream(sql);
-  for await (const chunk of result) {
-    const rows = chunk.getColumnValues(0) as string[];
-    // The garbage collector does not know the size of a chunk, and would free it too late.
-    chunk.reset();
-    yield rows;
-  }
+async function writeParquet(
+  database: Database,
+  from: string,
+  columns: readonly ResultColumn[],
+  path: string,
+): Promise<Outcome> {
+  const values = columns.map(({ name, type }, i) => {
+    const exact = parquetType(type);
+    return `c${i}${exact === type ? '' : `::${exact}`} as ${quoteName(name)}`;
+  });
+  const rows = await database.read(
+    `copy (select ${values.join()} ${from}) to ${quoteString(path)} (format parquet)`,
+  );
+  return { rowCount: Number(rows[0]![0]), notices: [] };
 }
 
 /** Emits chunks of rows, each of which is JSON, up to the limits. */
@@ -156,11 +152,7 @@ async function emitRows(
 }
 
 /** Converts an error of DuckDB, which has JSON in its message. Returns any other error as it is. */
-async function toQueryError(
-  error: unknown,
-  sql: string,
-  locate: (position: number) => Promise<number | undefined>,
-): Promise<unknown> {
+function toQueryError(error: unknown, sql: string, locate: Locate | undefined): unknown {
   const json = error instanceof QueryError ? undefined : /\{"exception_type".*\}/s.exec(String(error))?.[0];
   if (json === undefined) return error;
   const details = JSON.parse(json) as {
@@ -177,6 +169,10 @@ async function toQueryError(
   // The further lines are a stack trace with host paths.
   if (code === 'ENGINE_FAILED')
     return new QueryError(code, `DuckDB failed: ${details.exception_message.split('\n')[0]}`);
-  const location = details.position === undefined ? undefined : await locate(Number(details.position));
-  return errorAt(sql, location, hideScanNames(details.exception_message).trimEnd(), code);
+  const message = details.exception_message.replace(
+    /\s+Please try installing.*/s,
+    ' Extensions are not available.',
+  );
+  const location = details.position === undefined ? undefined : locate?.(Number(details.position));
+  return errorAt(sql, location, hideScanNames(message).trimEnd(), code);
 }

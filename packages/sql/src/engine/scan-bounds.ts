@@ -8,6 +8,7 @@
 import type { ScanBounds } from '../tables/table.ts';
 import type { Database } from './database.ts';
 import { type Scan, scanColumnName } from './scan-function.ts';
+import type { Statement } from './statement.ts';
 import { allNodes, foldCase, type SyntaxNode } from './syntax-tree.ts';
 
 const BOUNDED_COLUMNS = new Set(['_time', '_offset', '_partition']);
@@ -31,15 +32,14 @@ type IsColumn = (node: SyntaxNode | undefined) => boolean;
 /** Sets the bounds of the scans of `query`. They hold in the current transaction, which fixes `now()`. */
 export async function setScanBounds(
   database: Database,
-  query: string,
-  root: SyntaxNode,
+  query: Statement,
   scans: readonly Scan[],
 ): Promise<void> {
-  const nodes = allNodes(root);
+  const nodes = allNodes(query.root);
   if (!nodes.some(isBoundedColumn)) return;
   // This optimizer changes a long IN list into a join.
   await database.read("set disabled_optimizers = 'in_clause'");
-  const rows = await database.read(`explain (format json) ${query}`);
+  const rows = await database.read(`explain (format json) ${query.sql}`);
   await database.read("set disabled_optimizers = ''");
   const plan = JSON.parse(rows[0]![1]!) as PlanNode[];
   const hasPlainNames = !canRenameColumns(nodes);

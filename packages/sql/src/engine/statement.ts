@@ -16,7 +16,6 @@ const DESCRIBE_FUNCTION = /^(?:desc|describe|summarize)\s+(?=(?!select\b|from\b|
 const EXCERPT_CHARS = 60;
 
 export interface Statement {
-  /** What the user has written. */
   readonly sql: string;
   /** The words EXPLAIN or EXPLAIN ANALYZE before the query. */
   readonly explain: string | undefined;

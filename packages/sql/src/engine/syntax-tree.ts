@@ -1,5 +1,7 @@
 // The parts of DuckDB's syntax tree that the engine uses, as `json_serialize_sql()` returns them.
 
+import { QueryError } from '../query-error.ts';
+
 export type SyntaxTree =
   | { readonly error: false; readonly statements: readonly { readonly node: SyntaxNode }[] }
   | {
@@ -55,9 +57,14 @@ export interface SyntaxNode {
 /** Keeps numbers such as `10.0` and 2^64 - 1 as they are, so that DuckDB can read the tree again. */
 export function parseTree(json: string): SyntaxTree {
   const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => unknown };
-  return JSON.parse(json, (_, value: unknown, { source = '' }: { source?: string } = {}) =>
-    typeof value === 'number' && String(value) !== source ? rawJSON(source) : value,
-  ) as SyntaxTree;
+  try {
+    return JSON.parse(json, (_, value: unknown, { source = '' }: { source?: string } = {}) =>
+      typeof value === 'number' && String(value) !== source ? rawJSON(source) : value,
+    ) as SyntaxTree;
+  } catch (cause) {
+    if (!(cause instanceof RangeError)) throw cause;
+    throw new QueryError('INVALID_QUERY', 'The query is nested too deeply.', { cause });
+  }
 }
 
 /** Returns the objects and arrays directly in a node, so a traversal cannot miss an unknown kind of node. */
