@@ -81,6 +81,10 @@ export const COMMANDS: CommandTable = {
     summary: 'consume records, up to the end or continuously',
     add: async (parent) => (await import('./consume/consume.ts')).addConsume(parent),
   },
+  sql: {
+    summary: 'query topics with SQL, once or at a prompt',
+    add: async (parent) => (await import('./sql/sql.ts')).addSql(parent),
+  },
   groups: {
     summary: 'list groups, watch their lag, reset their offsets',
     aliases: ['group'],

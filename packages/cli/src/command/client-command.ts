@@ -65,9 +65,9 @@ export interface CommandContext {
   ask(question: string): Promise<boolean>;
 }
 
-/** Adds a subcommand with the output and connection options. */
-export function clientCommand(parent: Command, nameAndArguments: string): Command {
-  return addCommonOptions(parent.command(nameAndArguments), true);
+/** Adds a subcommand with the output and connection options. `format` replaces the usual `--output`. */
+export function clientCommand(parent: Command, nameAndArguments: string, format?: Option): Command {
+  return addCommonOptions(parent.command(nameAndArguments), true, format);
 }
 
 /** Adds a subcommand that does not connect to brokers. */
@@ -80,11 +80,12 @@ export function addYesOption(command: Command): Command {
   return command.option('-y, --yes', 'do not ask for confirmation');
 }
 
-function addCommonOptions(command: Command, connects: boolean): Command {
+function addCommonOptions(
+  command: Command,
+  connects: boolean,
+  format = new Option('-o, --output <format>', 'output format').choices(OUTPUT_FORMATS).default('table'),
+): Command {
   const group = 'Output options:';
-  const format = new Option('-o, --output <format>', 'output format')
-    .choices([...OUTPUT_FORMATS])
-    .default('table');
   command.addOption(format.helpGroup(group));
   command.addOption(new Option('--no-color', 'disable colors (env: NO_COLOR=1)').helpGroup(group));
   command.addOption(new Option('--debug', 'print stack traces of errors').helpGroup(group));
@@ -161,7 +162,7 @@ function writeFailure(
   terminal: Terminal,
   format: OutputFormat = 'table',
 ): void {
-  if (format !== 'table') {
+  if (hasJsonMessages(format)) {
     process.stderr.write(`${JSON.stringify({ error: message.trim(), code, hint, exitCode })}\n`);
     return;
   }
@@ -169,6 +170,8 @@ function writeFailure(
   process.stderr.write(`${label} ${visibleLine(message)}\n`);
   if (hint !== undefined) process.stderr.write(`        ${visibleLine(hint)}\n`);
 }
+
+const hasJsonMessages = (format: OutputFormat): boolean => format === 'json' || format === 'yaml';
 
 /**
  * Joins the text into one line and escapes control characters, so that untrusted text cannot move the cursor.
@@ -269,7 +272,7 @@ class RunningCommand implements CommandContext {
 
   note(text: string): void {
     process.stderr.write(
-      this.output.format === 'table' ? `${text}\n` : `${JSON.stringify({ note: text })}\n`,
+      hasJsonMessages(this.output.format) ? `${JSON.stringify({ note: text })}\n` : `${text}\n`,
     );
   }
 

@@ -26,6 +26,11 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'moldau topics reassign',
   ],
   'topics elect-leaders': ['moldau topics elect-leaders --all', 'moldau topics elect-leaders orders:3'],
+  sql: [
+    'moldau sql "select page, count(*) from clicks where _time > now() - interval 1 hour group by all"',
+    'moldau sql "from latest(users)" -o json',
+    'moldau sql -f revenue.sql --out revenue.parquet',
+  ],
   'groups list': ['moldau groups list -o json'],
   'groups describe': ['moldau groups describe billing'],
   'groups lag': [

@@ -23,7 +23,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { RegistryClientOptions } from '@moldau/schemas/client/registry-client';
 import type { ProfileRegistry } from '../profile/profile-store.ts';
 import { toConnectOptions } from './client-options.ts';
-import { usageFailure } from './command-failure.ts';
+import { CommandFailure, usageFailure } from './command-failure.ts';
 import {
   chooseBrokers,
   type ConfigSource,
@@ -33,6 +33,7 @@ import {
   readVariables,
   resolveConnectionConfig,
 } from './connection-options.ts';
+import { EXIT } from './exit-code.ts';
 import { hiddenAlias } from './option-alias.ts';
 
 const URL_VARIABLE = 'MOLDAU_SCHEMA_REGISTRY_URL';
@@ -78,6 +79,9 @@ export function addRegistryOptions(command: Command): Command {
   return command;
 }
 
+/** The brokers are not local, and nothing names their registry. */
+export class NoRegistryFailure extends CommandFailure {}
+
 function parseAuth(text: string): RegistryAuth {
   const method = REGISTRY_AUTH_METHODS.find((each) => each === text.toLowerCase());
   if (method !== undefined) return method;
@@ -113,7 +117,8 @@ export function resolveRegistryConfig(
   const isForeign = variables?.auth === 'kafka' && !['MOLDAU_BROKERS', 'the default'].includes(source);
   const named = chooseRegistry(options, profile.registry, isForeign ? { url: variables.url } : variables);
   if (named === undefined && !areLocalBrokers(brokers))
-    throw usageFailure(
+    throw new NoRegistryFailure(
+      EXIT.usage,
       `No schema registry is configured for the brokers ${brokers.join(',')} (from ${source}).`,
       HOW_TO_NAME,
     );

@@ -9,7 +9,8 @@ import { renderTable, renderFields, type Cell, type Table } from './table.ts';
 import type { Terminal } from './terminal.ts';
 
 export const OUTPUT_FORMATS = ['table', 'json', 'yaml'] as const;
-export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
+/** Only `moldau sql` has CSV and Parquet. */
+export type OutputFormat = (typeof OUTPUT_FORMATS)[number] | 'csv' | 'parquet';
 
 /** Size of the write buffer. */
 const CHUNK_BYTES = 64 * 1024;

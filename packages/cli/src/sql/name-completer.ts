@@ -1,0 +1,68 @@
+// Completes topics where a statement expects a table, and elsewhere the columns of the statement's tables.
+//
+// Invariant: a failed lookup gives no candidates, and no error.
+
+const LOOKUP_TIMEOUT_MS = 10_000;
+const TABLE_FUNCTIONS = ['archive(', 'cdc(', 'latest(', 'store(', 'topic('];
+const TABLE_PREFIX = /\b(?:(from|join|describe|summarize)\s+|(?:archive|cdc|latest|topic)\(\s*)("?[\w.-]*)$/i;
+const TABLES = /\b(?:from|join)\s+(\w+\([^()]*\)|"[^"]+"|[\w.]+)/gi;
+
+export interface NameSource {
+  listTopics(signal: AbortSignal): Promise<readonly string[]>;
+  listColumns(table: string, signal: AbortSignal): Promise<readonly string[]>;
+}
+
+export class NameCompleter {
+  readonly #source: NameSource;
+  /** By table. Each lookup starts a process, so it is done once for each statement. */
+  readonly #columns = new Map<string, readonly string[]>();
+  /** SELECT precedes FROM, so the tables of the previous statement are the best guess. */
+  #previousTables: readonly string[] = [];
+
+  constructor(source: NameSource) {
+    this.#source = source;
+  }
+
+  /** Takes the text before and after the cursor. Returns the candidates, and the text that they replace. */
+  async complete(before: string, after: string): Promise<[string[], string]> {
+    const signal = AbortSignal.timeout(LOOKUP_TIMEOUT_MS);
+    const [, keyword, typedTable] = TABLE_PREFIX.exec(before) ?? [];
+    if (typedTable !== undefined) {
+      const topics = await this.#source.listTopics(signal).catch(() => []);
+      const functions = TABLE_FUNCTIONS.filter(
+        (name) => keyword !== undefined && name.startsWith(typedTable),
+      );
+      return [[...matchNames(topics, typedTable, /^[a-z_]\w*(?:\.[a-z_]\w*)*$/i), ...functions], typedTable];
+    }
+    const [typed] = /"?[\p{L}\p{N}_]*$/u.exec(before)!;
+    const columns: string[] = [];
+    for (const table of this.#findTables(before + after)) {
+      if (!this.#columns.get(table)?.length)
+        this.#columns.set(table, await this.#source.listColumns(table, signal).catch(() => []));
+      columns.push(...this.#columns.get(table)!);
+    }
+    return [matchNames(columns, typed, /^[\p{L}_][\p{L}\p{N}_]*$/u), typed];
+  }
+
+  endStatement(statement: string): void {
+    this.#previousTables = this.#findTables(statement);
+    this.#columns.clear();
+  }
+
+  #findTables(statement: string): readonly string[] {
+    const tables = Array.from(statement.matchAll(TABLES), ([, table]) => table!);
+    return tables.length > 0 ? tables : this.#previousTables;
+  }
+}
+
+/** readline replaces the typed text with the candidates' common prefix, so all or none of them are quoted. */
+function matchNames(names: readonly string[], typed: string, plainName: RegExp): string[] {
+  const prefix = typed.replace('"', '');
+  const matches = [...new Set(names)]
+    .filter((name) => name.startsWith(prefix) && !/\p{Cc}/u.test(name))
+    .sort();
+  if (prefix === typed && matches.every((name) => plainName.test(name))) return matches;
+  return matches.map((name) =>
+    typed === '' && plainName.test(name) ? name : `"${name.replaceAll('"', '""')}"`,
+  );
+}

@@ -1,0 +1,159 @@
+// Runs the queries of one `moldau sql` command, and prints their progress, results, notices and errors.
+//
+// Invariants:
+// - The exit code is 0 only if the result is exact.
+// - The next rows are requested only after the previous ones are written.
+
+import { totalmem } from 'node:os';
+import type { Kafka } from '@moldau/client';
+import { escapeControlChars } from '@moldau/primitives';
+import { NodeClock } from '@moldau/runtime/node/clock';
+import type { RegistryClient } from '@moldau/schemas/client/registry-client';
+import { KafkaSource, type Notice, type QueryEvent, type QueryRequest, QueryRunner } from '@moldau/sql';
+import { type CommandContext, type CommonOptions, reportFailure } from '../command/client-command.ts';
+import { EXIT, type ExitCode } from '../command/exit-code.ts';
+import { NoRegistryFailure } from '../command/registry-options.ts';
+import { formatDuration, pluralize } from '../output/format.ts';
+import type { OutputFormat } from '../output/output.ts';
+import { formatProgressLine, StatusLine } from '../output/progress.ts';
+import { explainQueryError } from './explain-query-error.ts';
+import { ResultFile } from './result-file.ts';
+import { createResultPrinter, type ResultPrinter } from './result-printer.ts';
+
+export interface SessionOptions extends CommonOptions {
+  readonly format: OutputFormat;
+  readonly out?: string;
+  readonly timeZone?: string;
+  readonly maxRows?: number;
+  readonly maxTime?: number;
+  readonly maxMemory?: number;
+}
+
+type EndEvent = Extract<QueryEvent, { type: 'end' }>;
+
+export class QuerySession {
+  readonly #context: CommandContext;
+  readonly #options: SessionOptions;
+  readonly #clients: { readonly kafka: Kafka; readonly registry: RegistryClient | undefined };
+  /** The user can press Tab while a query runs, and the completion needs a query too. */
+  readonly #runner = new QueryRunner({ clock: new NodeClock(), maxQueries: 2 });
+
+  private constructor(
+    context: CommandContext,
+    options: SessionOptions,
+    kafka: Kafka,
+    registry?: RegistryClient,
+  ) {
+    this.#context = context;
+    this.#options = options;
+    this.#clients = { kafka, registry };
+  }
+
+  static async open(context: CommandContext, options: SessionOptions): Promise<QuerySession> {
+    const registry = await context.registry().catch((error: unknown) => {
+      if (error instanceof NoRegistryFailure) return undefined;
+      throw error;
+    });
+    return new QuerySession(context, options, await context.kafka(), registry);
+  }
+
+  /** Prints the result or the error. */
+  async print(sql: string, signal: AbortSignal): Promise<ExitCode> {
+    const { terminal } = this.#context;
+    const { out } = this.#options;
+    const startedAt = performance.now();
+    try {
+      using file = out === undefined ? undefined : new ResultFile(out);
+      const { rowCount, notices } = await this.#writeResult(sql, signal, file);
+      file?.commit();
+      const summary = `${pluralize(rowCount, 'row')} in ${formatDuration(performance.now() - startedAt)}`;
+      if (terminal.interactive && terminal.errorInteractive)
+        process.stderr.write(`${terminal.style('dim', summary)}\n`);
+      for (const notice of notices) process.stderr.write(`${this.#formatNotice(notice)}\n`);
+      return notices.length === 0 ? EXIT.ok : EXIT.partial;
+    } catch (error) {
+      if (signal.aborted) return EXIT.interrupted;
+      const { failure, excerpt } = explainQueryError(error);
+      const exitCode = reportFailure(failure, terminal, this.#options);
+      if (excerpt !== undefined) this.#context.note(excerpt);
+      return exitCode;
+    }
+  }
+
+  listTopics(signal: AbortSignal): Promise<readonly string[]> {
+    return new KafkaSource({ ...this.#clients, signal }).listTopics();
+  }
+
+  /** @param table as in a FROM clause, such as `latest(users)` */
+  async listColumns(table: string, signal: AbortSignal): Promise<readonly string[]> {
+    const names: string[] = [];
+    for await (const event of this.#run({ sql: `describe ${table}` }, signal))
+      if (event.type === 'rows') names.push(...event.rows.map(([name]) => name!));
+    return names;
+  }
+
+  async #writeResult(sql: string, signal: AbortSignal, file: ResultFile | undefined): Promise<EndEvent> {
+    const { terminal, output } = this.#context;
+    const { format, maxRows } = this.#options;
+    const parquetPath = format === 'parquet' ? file?.temporaryPath : undefined;
+    const status = new StatusLine(terminal.errorInteractive);
+    const startedAt = performance.now();
+    const write = async (text = ''): Promise<void> => {
+      if (text === '') return;
+      if (file !== undefined) return file.append(text);
+      status.clear();
+      await output.write(text);
+      await output.flush();
+    };
+    let printer: ResultPrinter | undefined;
+    try {
+      for await (const event of this.#run({ sql, parquetPath }, signal, maxRows)) {
+        if (event.type === 'progress' && status.due) {
+          const { scannedOffsets: done, totalOffsets: total } = event;
+          const elapsed = performance.now() - startedAt;
+          status.draw(
+            formatProgressLine({ label: 'sql', done, total, elapsed, width: process.stderr.columns }),
+          );
+        } else if (event.type === 'columns' && parquetPath === undefined) {
+          printer = createResultPrinter(format, event.columns, file === undefined ? terminal : undefined);
+        } else if (event.type === 'rows') {
+          for (const text of printer!.add(event.rows)) await write(text);
+        } else if (event.type === 'end') {
+          await write(printer?.finish());
+          return event;
+        }
+      }
+    } finally {
+      status.clear();
+    }
+    throw new Error('The query has ended without a result.');
+  }
+
+  #run(
+    query: Pick<QueryRequest, 'sql' | 'parquetPath'>,
+    signal: AbortSignal,
+    maxRows?: number,
+  ): AsyncIterable<QueryEvent> {
+    const { timeZone = localTimeZone(), maxTime, maxMemory = defaultMemoryBytes() } = this.#options;
+    const limits = { memoryBytes: maxMemory, timeoutMs: maxTime, maxRows };
+    const source = new KafkaSource({ ...this.#clients, signal });
+    return this.#runner.run({ ...query, timeZone, limits, hasFileAccess: true }, { source, signal });
+  }
+
+  #formatNotice({ message, ...details }: Notice): string {
+    const { terminal, output } = this.#context;
+    if (output.format === 'json') return JSON.stringify({ notice: message, ...details });
+    const label = terminal.errorInteractive ? terminal.style('yellow', 'Not exact:') : 'Not exact:';
+    return `${label} ${escapeControlChars(message)}`;
+  }
+}
+
+/** Returns undefined if the variable TZ is empty or names no zone. */
+function localTimeZone(): string | undefined {
+  const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
+  return timeZone === 'Etc/Unknown' ? undefined : timeZone;
+}
+
+function defaultMemoryBytes(): number {
+  return Math.floor(Math.min(totalmem(), process.constrainedMemory() || Infinity) / 2);
+}
