@@ -6,7 +6,11 @@ import { Suite } from '../../harness/suite.ts';
 import type { Part } from './part.ts';
 
 /** Each part is a module that exports `run`. */
-const PARTS: Readonly<Record<string, () => Promise<Part>>> = {};
+const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
+  moldau: async () => (await import('./oracle/compare-answers.ts')).ON_MOLDAU,
+  kafka: async () => (await import('./oracle/compare-answers.ts')).ON_KAFKA,
+  'command-line': () => import('./command-line.ts'),
+};
 
 const suite = new Suite('sql', {
   only: flag.choices('the parts', Object.keys(PARTS)),
