@@ -159,10 +159,10 @@ function textConverter(schema: DataSchema | undefined): CellConverter {
 
 function timeConverter(kind: string, schema: DataSchema | undefined): CellConverter {
   const hasNanos = kind.endsWith('_ns');
-  const timeKinds = kind === 'timestamp_ns' ? ['timestamp', 'timestamptz'] : [kind.replace('_ns', '')];
+  const timeKind = kind.replace('_ns', '');
   return (value) => {
     const time = readTime(value, schema);
-    return time !== undefined && timeKinds.includes(time.kind) ? toTimeCell(time, hasNanos) : undefined;
+    return time?.kind === timeKind ? toTimeCell(time, hasNanos) : undefined;
   };
 }
 

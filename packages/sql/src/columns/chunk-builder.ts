@@ -30,14 +30,23 @@ export interface ChunkBuilderOptions<Row> {
   readonly inference: TypeInference;
   readonly metadata: readonly MetadataColumn<Row>[];
   readonly notices: NoticeLog;
-  /** Returns null for a tombstone. A DataError becomes a notice. */
-  getValue(row: Row): Data | null;
+  /**
+   * Returns null for a tombstone. A DataError becomes a notice.
+   *
+   * @param fields if defined, an object needs only these fields
+   */
+  getValue(row: Row, fields: readonly string[] | undefined): Data | null;
   /** The sentences that end the notices. The defaults suit any table. */
   readonly remedies?: { readonly misfit?: string; readonly undecodable?: string };
 }
 
 /** Converts a value. The cell of the n-th requested column goes to the end of `cells[n]`. */
 type ValueWriter = (value: unknown, cells: readonly unknown[][]) => void;
+
+interface ScanPlan {
+  readonly fields: readonly string[] | undefined;
+  readonly getWriter: (schema: DataSchema | undefined) => ValueWriter;
+}
 
 const WHOLE_VALUE: Column = { name: '_value', type: { kind: 'json' }, isHidden: true };
 const REMEDIES = {
@@ -51,7 +60,7 @@ export class ChunkBuilder<Row extends Position> {
   readonly #options: ChunkBuilderOptions<Row>;
   readonly #fields: readonly FieldColumn[];
   readonly #hasValueColumn: boolean;
-  readonly #writers = new WeakMap<ScanRequest, (schema: DataSchema | undefined) => ValueWriter>();
+  readonly #plans = new WeakMap<ScanRequest, ScanPlan>();
   /** The row that is being converted. */
   #row: Row | undefined;
 
@@ -104,19 +113,25 @@ export class ChunkBuilder<Row extends Position> {
   }
 
   #writeValues(rows: readonly Row[], request: ScanRequest, cells: readonly unknown[][]): void {
-    let getWriter = this.#writers.get(request);
-    if (getWriter === undefined) {
-      const forJson = this.#createWriter(request, undefined);
-      const forSchema = memoizeBySchema((schema) => this.#createWriter(request, schema));
-      getWriter = (schema) => (schema === undefined ? forJson : forSchema(schema));
-      this.#writers.set(request, getWriter);
-    }
-    const values = { name: 'value', read: (row: Row) => this.#options.getValue(row) };
+    if (!this.#plans.has(request)) this.#plans.set(request, this.#plan(request));
+    const { fields, getWriter } = this.#plans.get(request)!;
+    const values = { name: 'value', read: (row: Row) => this.#options.getValue(row, fields) };
     for (const row of rows) {
       this.#row = row;
       const data = this.#read(values, row);
       getWriter(data?.schema)(data?.value, cells);
     }
+  }
+
+  #plan(request: ScanRequest): ScanPlan {
+    const forJson = this.#createWriter(request, undefined);
+    const forSchema = memoizeBySchema((schema) => this.#createWriter(request, schema));
+    const columns = request.columns.map((index) => this.#layout[index]!).filter((each) => !('read' in each));
+    const isPartial = columns.every((column) => 'field' in column);
+    return {
+      fields: isPartial && !this.#needsAllFields(request) ? columns.map(({ field }) => field) : undefined,
+      getWriter: (schema) => (schema === undefined ? forJson : forSchema(schema)),
+    };
   }
 
   #read<Cell>(part: { readonly name: string; read(row: Row): Cell }, row: Row): Cell | null {
@@ -158,7 +173,8 @@ export class ChunkBuilder<Row extends Position> {
     const convert = createCellConverter(column.type, schema, onMisfit);
     // Only a tombstone is SQL's null.
     if (column === WHOLE_VALUE) return (value) => (value === null ? 'null' : convert(value));
-    return (value) => (this.#fields.length > 0 && isStruct(value, schema) ? null : convert(value));
+    const { hasObjects } = this.#options.inference;
+    return (value) => (hasObjects && isStruct(value, schema) ? null : convert(value));
   }
 
   #onMisfit(summary: string): (detail: string) => void {

@@ -77,6 +77,10 @@ export class TypeInference {
     if (items !== undefined) this.#items?.setDefaults(items);
   }
 
+  get hasObjects(): boolean {
+    return this.#kinds.has('struct');
+  }
+
   toType(): ColumnType {
     return this.#merge([...this.#kinds]);
   }
@@ -213,8 +217,7 @@ export class TypeInference {
       case 'timestamp':
       case 'timestamptz':
         if (this.#fitsMicros) return { kind };
-        if (!this.#fitsNanos) return { kind: 'text' };
-        return { kind: kind === 'time' ? 'time_ns' : 'timestamp_ns' };
+        return { kind: this.#fitsNanos && kind !== 'date' ? `${kind}_ns` : 'text' };
       default:
         return { kind };
     }

@@ -44,6 +44,7 @@ function encodeValues(type: ColumnType, values: Values): EncodedVector {
     case 'timestamp':
     case 'timestamp_ns':
     case 'timestamptz':
+    case 'timestamptz_ns':
       return encodeIntegers(values, 8);
     case 'hugeint':
       return encodeIntegers(values, 16);

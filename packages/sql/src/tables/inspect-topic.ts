@@ -47,7 +47,7 @@ export async function inspectTopic(
   const sample = values.fixedSchema === undefined ? await sampleRecords(source, topic) : [];
   await values.prepare(sample);
   const decoded = sample.flatMap((record) => values.tryDecode(record) ?? []);
-  if (options.format === undefined && !isStructured(decoded, sample.length))
+  if (options.format === undefined && !isStructured(values, sample, decoded))
     values = plainDecoder(source, topic, sample);
   if (values.fixedSchema !== undefined) {
     inference.add({ schema: values.fixedSchema, value: null });
@@ -84,11 +84,16 @@ function parseOptions(options: TableReference['options']): TopicOptions {
 }
 
 /** A line of text such as `404` is also JSON, so scalars count only if the whole sample is JSON. */
-function isStructured(decoded: readonly Data[], sampleSize: number): boolean {
+function isStructured(
+  values: RecordDecoder,
+  sample: readonly TopicRecord[],
+  decoded: readonly Data[],
+): boolean {
   const structured = decoded.filter(
     ({ schema, value }) => schema !== undefined || isPlainObject(value) || Array.isArray(value),
   );
-  return decoded.length === sampleSize || structured.length >= sampleSize * MIN_STRUCTURED_FRACTION;
+  const count = Math.max(structured.length, sample.filter((record) => values.namesSchema(record)).length);
+  return decoded.length === sample.length || count >= sample.length * MIN_STRUCTURED_FRACTION;
 }
 
 function plainDecoder(source: TopicSource, topic: string, sample: readonly TopicRecord[]): RecordDecoder {

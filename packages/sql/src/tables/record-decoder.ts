@@ -22,6 +22,7 @@ import { READABLE, toPayload } from '@moldau/schemas/data/payload';
 import { type Data, type DataSchema, isPlainObject, SCHEMA_TYPES } from '@moldau/schemas/data/schema';
 import { decodeUtf8 } from '@moldau/schemas/data/value-text';
 import type { TopicSource } from '../source/topic-source.ts';
+import { JsonPicker } from './json-picker.ts';
 import type { TopicRecord } from './read-records.ts';
 import type { RegistrySchemas, SchemaReader } from './registry-schemas.ts';
 
@@ -42,6 +43,8 @@ const FIXED_FORMATS: Record<
 };
 /** Binary data can look like any number of schema ids. */
 const MAX_SCHEMAS = 1000;
+const MAX_LIKELY_SCHEMA_ID = 1_000_000;
+const INTEGER_BYTES = new Set([8, 16]);
 const TAB = 0x09;
 
 export class RecordDecoder {
@@ -52,6 +55,8 @@ export class RecordDecoder {
   readonly #envelopeSchemas = new SchemaCache(MAX_SCHEMAS);
   readonly #loads = new Map<SchemaId, Promise<void>>();
   readonly #readers = new Map<SchemaId, SchemaReader | DataError>();
+  readonly #pickers = new WeakMap<readonly string[], JsonPicker>();
+  #mayHaveEnvelopes = false;
 
   constructor(source: TopicSource, topic: string, part: RecordPart, format: RecordFormat = 'json') {
     this.#source = source;
@@ -89,14 +94,15 @@ export class RecordDecoder {
   /**
    * Returns null if the record has no key, or no value.
    *
+   * @param fields the only fields that the caller needs. Pass the same array for all records.
    * @throws DataError
    */
-  decode(record: Encoded): Data | null {
+  decode(record: Encoded, fields?: readonly string[]): Data | null {
     const bytes = record[this.#part];
     if (bytes === null) return null;
     if (this.#fixed !== undefined) return { schema: this.#fixed.schema, value: this.#fixed.read(bytes) };
     const id = this.#findSchemaId(record);
-    if (id === undefined) return this.#unwrap(parseJsonBytes(bytes), bytes.length);
+    if (id === undefined) return this.#unwrap(this.#parse(bytes, fields), bytes.length);
     const reader =
       this.#readers.get(id) ?? new DataError(`The topic has more than ${MAX_SCHEMAS} schema ids.`);
     if (reader instanceof DataError) throw reader;
@@ -113,13 +119,31 @@ export class RecordDecoder {
     }
   }
 
-  /** Returns any key as text. A key with a schema is decoded, and becomes JSON unless it is a string. */
+  /** Returns whether a record has a schema id that binary data is unlikely to have by chance. */
+  namesSchema(record: Encoded): boolean {
+    const id = this.#findSchemaId(record);
+    if (id === undefined) return false;
+    if (this.#findHeader(record) instanceof Uint8Array) return true;
+    return (
+      typeof id === 'number' && id <= MAX_LIKELY_SCHEMA_ID && !INTEGER_BYTES.has(record[this.#part]!.length)
+    );
+  }
+
+  /**
+   * Returns any key as text. A key with a schema is decoded, and becomes JSON unless it is a string.
+   *
+   * @throws DataError if the key names a schema, but cannot be decoded with it
+   */
   toText(record: Encoded): string | null {
     const bytes = record[this.#part];
     if (bytes === null) return null;
     const text = readableText(bytes);
-    const hasSchema = text.startsWith('{"schema":') || this.#findSchemaId(record) !== undefined;
-    const data = hasSchema ? this.tryDecode(record) : undefined;
+    const mayHaveSchema = text.startsWith('{"schema":') || this.#findSchemaId(record) !== undefined;
+    const data = this.namesSchema(record)
+      ? this.decode(record)
+      : mayHaveSchema
+        ? this.tryDecode(record)
+        : undefined;
     if (data === undefined || data === null) return text;
     const payload = toPayload(data.schema, data.value, READABLE);
     return typeof payload === 'string' || payload === null ? payload : JSON.stringify(payload);
@@ -133,7 +157,9 @@ export class RecordDecoder {
 
   #findSchemaId(record: Encoded): SchemaId | undefined {
     const bytes = record[this.#part];
-    return bytes === null ? undefined : peekSchemaId(this.#findHeader(record) ?? bytes);
+    const id = bytes === null ? undefined : peekSchemaId(this.#findHeader(record) ?? bytes);
+    // Registries count from 1, and every small 64-bit integer starts like the id 0.
+    return id === 0 ? undefined : id;
   }
 
   async #load(id: SchemaId): Promise<void> {
@@ -143,6 +169,15 @@ export class RecordDecoder {
   async #openRegistry(): Promise<RegistrySchemas> {
     const registry = await import('./registry-schemas.ts');
     return new registry.RegistrySchemas(this.#source, `${this.#topic}-${this.#part}`);
+  }
+
+  #parse(bytes: Uint8Array, fields: readonly string[] | undefined): unknown {
+    if (fields === undefined || this.#mayHaveEnvelopes) return parseJsonBytes(bytes);
+    let picker = this.#pickers.get(fields);
+    if (picker === undefined) this.#pickers.set(fields, (picker = new JsonPicker([...fields, 'schema'])));
+    const picked = picker.pick(bytes);
+    this.#mayHaveEnvelopes = typeof picked?.schema === 'object';
+    return picked === undefined || this.#mayHaveEnvelopes ? parseJsonBytes(bytes) : picked;
   }
 
   #unwrap(json: unknown, size: number): Data {
@@ -166,7 +201,13 @@ export function isText(bytes: Uint8Array): boolean {
 }
 
 function isEnvelope(json: unknown): json is { readonly schema: unknown; readonly payload: unknown } {
-  if (!isPlainObject(json) || json.payload === undefined || Object.keys(json).length !== 2) return false;
+  if (
+    !isPlainObject(json) ||
+    json.schema === undefined ||
+    json.payload === undefined ||
+    Object.keys(json).length !== 2
+  )
+    return false;
   const { schema } = json;
   return schema === null || (isPlainObject(schema) && SCHEMA_TYPES.some((type) => type === schema.type));
 }

@@ -46,7 +46,10 @@ export class RegistrySchemas {
       async transport(url) {
         const body = await source.readRegistry(url.slice(BASE_URL.length));
         if (body !== undefined) return new Response(body);
-        return Response.json({ error_code: 40_403, message: 'Schema not found.' }, { status: 404 });
+        return Response.json(
+          { error_code: 40_403, message: 'The schema does not exist, or no registry is configured.' },
+          { status: 404 },
+        );
       },
     });
   }
@@ -57,7 +60,12 @@ export class RegistrySchemas {
 
   /** Returns the valid versions of the subject, newest first. */
   async loadVersions(): Promise<SchemaReader[]> {
-    const versions = await this.#client.listVersions(this.#subject).catch(toDataError);
+    // The caller may be denied a subject that the topic does not use. The records then give the columns.
+    const versions = await this.#client
+      .listVersions(this.#subject)
+      .catch((error: Error) =>
+        error.cause instanceof QueryError && error.cause.code === 'ACCESS_DENIED' ? [] : toDataError(error),
+      );
     if (versions instanceof DataError) return [];
     const readers: SchemaReader[] = [];
     for (const version of versions.toSorted((a, b) => b - a).slice(0, MAX_VERSIONS)) {
@@ -84,6 +92,7 @@ async function createReader(schema: ResolvedSchema): Promise<SchemaReader | Data
   const format = await FORMATS[schema.type]();
   try {
     const codec = format.createCodec(schema);
+    const declared = codec.dataSchema();
     if (schema.type !== 'JSON' || schema.text.includes('"connect.type"'))
       return {
         read: (body) => codec.read(body),
@@ -92,7 +101,7 @@ async function createReader(schema: ResolvedSchema): Promise<SchemaReader | Data
     // A JSON Schema does not say whether a number is a price or a double, so the values refine its types.
     return {
       read: (body) => ({ schema: undefined, value: parseJsonBytes(body) }),
-      describe: () => ({ schema: undefined, value: exampleOf(codec.dataSchema()!) }),
+      describe: () => ({ schema: undefined, value: exampleOf(declared!) }),
     };
   } catch (error) {
     return new DataError(`Its schema is invalid: ${(error as Error).message}`, { cause: error });

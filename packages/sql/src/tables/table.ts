@@ -50,7 +50,7 @@ export interface Column {
  *     bytes                          a Uint8Array
  *     date                           days since the epoch
  *     time, timestamp, timestamptz   microseconds, as a safe integer or a bigint
- *     time_ns, timestamp_ns          nanoseconds, likewise
+ *     the same with _ns              nanoseconds, likewise
  *     list                           an array
  *     struct                         an array, in the order of the fields
  *     map                            an array of `[key, value]`, with distinct keys
@@ -77,7 +77,8 @@ export type ScalarKind =
   | 'time_ns'
   | 'timestamp'
   | 'timestamp_ns'
-  | 'timestamptz';
+  | 'timestamptz'
+  | 'timestamptz_ns';
 
 export interface ScanRequest {
   /** Indexes into `Table.columns`. */

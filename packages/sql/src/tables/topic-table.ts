@@ -26,7 +26,7 @@ export async function openTopicTable(reference: TableReference, context: TableCo
     inference,
     notices,
     metadata: recordColumns(keys),
-    getValue: (record) => values.decode(record),
+    getValue: (record, fields) => values.decode(record, fields),
     remedies: {
       undecodable: `To see the bytes, query ${kind}('${topic}', format := 'bytes', key_format := 'bytes').`,
       ...(options.sample === undefined && {

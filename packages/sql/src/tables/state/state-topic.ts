@@ -9,9 +9,10 @@
 
 import { crc32 } from 'node:zlib';
 import { FORMER_KEY_HEADER } from '@moldau/protocol/records/change-headers';
+import { DataError } from '@moldau/schemas/data/data-error';
 import { NoticeLog, type Position, type Problem } from '../../columns/notice-log.ts';
 import { readRecords, type TopicRecord } from '../read-records.ts';
-import { isText, type RecordDecoder } from '../record-decoder.ts';
+import { isText, readableText, type RecordDecoder } from '../record-decoder.ts';
 import type { ScanBounds, TableContext } from '../table.ts';
 import { compareVersions, type KeyIndex, type KeyVersion } from './key-index.ts';
 
@@ -128,7 +129,14 @@ export function countSelected(selection: Selection): number {
 
 /** Returns a text that is equal for equal keys, whatever their schema ids, or null if there is no key. */
 export function identifyKey(keys: RecordDecoder, record: TopicRecord): string | null {
-  const text = keys.toText(record);
+  let text: string | null;
+  try {
+    text = keys.toText(record);
+  } catch (error) {
+    if (!(error instanceof DataError)) throw error;
+    // The bytes identify a key that cannot be decoded, as they do in compaction.
+    text = readableText(record.key!);
+  }
   // The text "0x00" reads like the byte 0.
   return text?.startsWith('0x') === true && isText(record.key!) ? `\0${text}` : text;
 }
