@@ -12,7 +12,7 @@ export interface QueryRequest {
   readonly limits: QueryLimits;
   /** Whether the query may use the files of the process's user. Default: false. */
   readonly hasFileAccess?: boolean | undefined;
-  /** Writes the rows to this Parquet file instead of `rows` events. It needs `hasFileAccess` and no row limits. */
+  /** Writes the rows to this Parquet file, not to events. It needs `hasFileAccess` and no row limits. */
   readonly parquetPath?: string | undefined;
   /** Where a query with `hasFileAccess` keeps what does not fit in memory. Default: nowhere. */
   readonly spillDirectory?: string | undefined;

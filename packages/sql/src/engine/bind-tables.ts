@@ -80,7 +80,7 @@ function replaceWithView(node: SyntaxNode, schema: string, name: string): void {
   node.qualified_name = { path: [schema, name] };
 }
 
-/** Changes `eu.orders.id` to `moldau_scan_0.orders.id`. An inner query's table hides that of an outer query. */
+/** Changes `eu.orders.id` to `moldau_scan_0.orders.id`. An inner table hides an outer one. */
 function qualifyDottedNames(
   nodes: readonly SyntaxNode[],
   uses: readonly TableUse[],

@@ -1,6 +1,6 @@
 // Builds the SQL that converts the values of a result to the text of `ResultColumn.kind`.
 //
-// DuckDB's JavaScript values lose data (a leading U+FEFF, a field `__proto__`, daylight saving time), and so do
+// DuckDB's JavaScript values lose data (a leading U+FEFF, a field `__proto__`, daylight saving time). So do
 // its JSON functions (the digits of nested decimals). Its casts to text are exact.
 
 import type { DuckDBType } from '@duckdb/node-api';
@@ -37,7 +37,7 @@ export function textExpression(value: string, type: DuckDBType): string {
   return name.startsWith('TIMESTAMP') ? isoExpression(text) : text;
 }
 
-/** Replaces the types that DuckDB would round when it writes Parquet. A value that is too large is an error. */
+/** Replaces the types that DuckDB would round when it writes Parquet. An overflow is an error. */
 export function parquetType(typeName: string): string {
   return typeName.replaceAll(
     /"[^"]*"|'[^']*'|\b(?:(U?HUGEINT)|(INTERVAL|TIME WITH TIME ZONE))(?=[,)[]|$)/g,

@@ -103,7 +103,7 @@ function writeVector(vector: Vector, encoded: EncodedVector): void {
   for (const [i, field] of fields.entries()) writeVector(bindings.struct_vector_get_child(vector, i), field);
 }
 
-/** Copies all strings into the vector's memory as one value, and changes their offsets to pointers into it. */
+/** Copies all strings into the vector's memory as one value, and changes their offsets to pointers. */
 function storeStrings(vector: Vector, strings: Uint8Array, entries: DataView): void {
   bindings.vector_assign_string_element_len(vector, 0, strings);
   const stored = Buffer.from(bindings.vector_get_data(vector, STRING_BYTES));
