@@ -5,6 +5,7 @@ export {
   fieldAt,
   fromJsonRecord,
   LineError,
+  numberText,
   parseExactJson,
   parseJsonLine,
   toJsonBytes,

@@ -40,7 +40,13 @@ export {
   KEY_VERSION_HEADER,
   REPAIR_HEADER,
 } from '@moldau/protocol/records/change-headers';
-export { defaultDeadLetterTopic, restoreRetry, retryHeaders, retryTopic } from '../consumer/retry-topic.ts';
+export {
+  defaultDeadLetterTopic,
+  restoreRetry,
+  RETRY_TOPIC_PREFIX,
+  retryHeaders,
+  retryTopic,
+} from '../consumer/retry-topic.ts';
 export { draftDeadLetter, sendDeadLetter } from '../consumer/run/dead-letter.ts';
 export { FAILURE_TOPIC_CONFIGS, MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
 

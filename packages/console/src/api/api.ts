@@ -33,6 +33,7 @@ import type { Authenticator } from './session/authenticator.ts';
 import { loginEndpoints, sessionEndpoints } from './session/session-endpoints.ts';
 import { sqlEndpoints } from './sql/sql-endpoints.ts';
 import type { SqlOptions } from './sql/sql-limits.ts';
+import { timelineEndpoints } from './timeline/timeline-endpoints.ts';
 import { topicEndpoints } from './topics/topic-endpoints.ts';
 
 export const API_PREFIX = '/api/v1';
@@ -93,6 +94,7 @@ export function createApi({
   api.route('/', schemaEndpoints(schemaRegistry));
   api.route('/', groupEndpoints());
   api.route('/', jobEndpoints(limiter));
+  api.route('/', timelineEndpoints({ schemaRegistry, limiter, onError }));
   api.route('/', mirrorEndpoints());
   api.route('/', clusterEndpoints());
   api.route('/', transactionEndpoints());

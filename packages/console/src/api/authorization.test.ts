@@ -43,6 +43,7 @@ const ENDPOINTS: Readonly<Record<string, Row>> = {
   'GET /session': { filtered: true },
   'GET /overview': { filtered: true },
   'GET /overview/history': {},
+  'GET /timeline': { query: 'key=123', filtered: true },
   'GET /flow': { filtered: true },
   'GET /flow/topics/{topic}': {},
 

@@ -9,21 +9,21 @@ interface ServerEvent {
 }
 
 /**
- * Sends a POST request, and yields the events of the response. Unlike EventSource, this reports the status
- * and the message of an error.
+ * Sends a request, with POST if it has a body, and yields the events of the response. Unlike EventSource,
+ * this reports the status and the message of an error.
  *
  * @throws RequestError, also if the server ends the stream
  */
 export async function* readEvents(
   url: string,
   signal: AbortSignal,
-  body: object,
+  body?: object,
 ): AsyncGenerator<ServerEvent> {
   const unreachable = (error: Error): never => {
     throw new RequestError(0, 'UNREACHABLE', error.message);
   };
   const response = await fetch(`${API_PREFIX}${url}`, {
-    method: 'POST',
+    method: body === undefined ? 'GET' : 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify(body),
     signal,

@@ -1,18 +1,19 @@
-// The command palette: jumps to a section, topic or group, and changes preferences.
+// The command palette: jumps to a section, topic or group, follows a key, and changes preferences.
 import { Kbd, useMantineColorScheme } from '@mantine/core';
 import { createSpotlight, Spotlight, type SpotlightActionData } from '@mantine/spotlight';
-import { Languages, Layers, Search, SunMoon, Users } from 'lucide-react';
+import { Languages, Layers, Route, Search, SunMoon, Users } from 'lucide-react';
 import { useEffect, useState } from 'react';
 import { useLocation } from 'wouter';
 import type { ListPage } from '../../src/api/list.ts';
-import { path, useApi } from '../data/api.ts';
+import { path, useApi, withQuery } from '../data/api.ts';
 import { defineMessages, locale, switchLocale } from '../i18n/locale.ts';
 import { SECTIONS } from './sections.ts';
 
 const t = defineMessages({
   en: {
     placeholder: 'Search topics, groups and commands',
-    nothing: 'Nothing found',
+    keys: 'Keys',
+    follow: (key: string) => `Follow the key ${key}`,
     sections: 'Go to',
     topics: 'Topics',
     groups: 'Groups',
@@ -22,7 +23,8 @@ const t = defineMessages({
   },
   ko: {
     placeholder: '토픽, 그룹, 명령 검색',
-    nothing: '결과가 없습니다',
+    keys: '키',
+    follow: (key) => `키 추적: ${key}`,
     sections: '이동',
     topics: '토픽',
     groups: '그룹',
@@ -73,11 +75,19 @@ export default function CommandPalette({ close }: { readonly close: () => void }
       onClick: () => switchLocale(locale === 'en' ? 'ko' : 'en'),
     },
   ];
+  const key = search.trim();
+  const follow = {
+    id: 'follow',
+    label: t.follow(key),
+    leftSection: <Route size={17} />,
+    onClick: () => navigate(withQuery('/timeline', { key })),
+  };
   const groups = [
     { group: t.sections, actions: sections },
     { group: t.topics, actions: useMatches('topics', Layers) },
     { group: t.groups, actions: useMatches('groups', Users) },
     { group: t.preferences, actions: preferences },
+    { group: t.keys, actions: key === '' ? [] : [follow] },
   ];
   return (
     <Spotlight
@@ -87,7 +97,6 @@ export default function CommandPalette({ close }: { readonly close: () => void }
       actions={groups.filter(({ actions }) => actions.length > 0)}
       query={search}
       onQueryChange={setSearch}
-      nothingFound={t.nothing}
       overlayProps={{ backgroundOpacity: 0.5, blur: 0 }}
       scrollable
       maxHeight={480}

@@ -7,6 +7,7 @@ import {
   LayoutDashboard,
   ListChecks,
   type LucideIcon,
+  Route,
   Server,
   Shield,
   SquareTerminal,
@@ -68,6 +69,13 @@ export const SECTIONS: readonly Section[] = [
     icon: ListChecks,
     shortcut: 'j',
     load: () => import('../views/jobs/jobs.tsx'),
+  },
+  {
+    segment: 'timeline',
+    title: defineMessages({ en: 'Follow a key', ko: '키 추적' }),
+    icon: Route,
+    shortcut: 'k',
+    load: () => import('../views/timeline/timeline.tsx'),
   },
   {
     segment: 'schemas',

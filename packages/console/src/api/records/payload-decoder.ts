@@ -36,7 +36,7 @@ const MAX_ERROR_LENGTH = 300;
 const PREVIEW_LENGTH = 300;
 /** Valid UTF-8 with these characters is more likely a number or another binary encoding. */
 // oxlint-disable-next-line no-control-regex
-const CONTROL_CHARACTER = /[\0-\x08\x0e-\x1a\x1c-\x1f]/;
+export const CONTROL_CHARACTER = /[\0-\x08\x0e-\x1a\x1c-\x1f]/;
 
 const loadCodecs = () => import('@moldau/schemas/client/record-decoder');
 

@@ -16,8 +16,8 @@ const MAX_CPU_SHARE = 0.5;
 const BURST_MS = 100;
 
 /** The maximum number of concurrent reads of each kind. Each buffers a few MiB. */
-const MAX_READS = { scan: 32, follow: 128 } as const;
-export type ReadKind = keyof typeof MAX_READS;
+const MAX_READS = { scan: 32, follow: 128, timeline: 8 } as const;
+type ReadKind = keyof typeof MAX_READS;
 /** The share of MAX_READS that one user may hold. */
 const MAX_USER_SHARE = 0.5;
 

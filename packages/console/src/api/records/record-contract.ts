@@ -209,7 +209,7 @@ const Origin = z
   })
   .openapi('DeadLetterOrigin');
 
-const RecordPreview = z
+export const RecordPreview = z
   .object({
     partition: int,
     offset: int,
@@ -251,7 +251,7 @@ const SearchProgress = z.object({
 });
 export type SearchProgress = z.infer<typeof SearchProgress>;
 
-const StreamError = z.object({ status: int, code: z.string(), message: z.string() });
+export const StreamError = z.object({ status: int, code: z.string(), message: z.string() });
 
 /** The data of each event, by the event's name. */
 export const SearchEvents = z

@@ -17,7 +17,7 @@ import {
 } from '../endpoint.ts';
 import { createRegistryClient, type RegistryOptions } from '../schemas/registry-access.ts';
 import { DecoderCache, PayloadDecoder } from './payload-decoder.ts';
-import type { ReadKind, ReadLimiter } from './read-limiter.ts';
+import type { ReadLimiter } from './read-limiter.ts';
 import {
   DecodeQuery,
   EncodedValue,
@@ -53,7 +53,7 @@ import {
   toExactRecord,
   withErrorEvent,
 } from './record-streams.ts';
-import { type OffsetRange, TopicReader } from './topic-reader.ts';
+import { type OffsetRange, type ReadKind, TopicReader } from './topic-reader.ts';
 import { writeEndpoints } from './write-endpoints.ts';
 
 const tags = ['Records'];
@@ -63,10 +63,10 @@ const PAGE_BYTES = 4 * 1024 * 1024;
 /** The length at which the decoded texts of a single record are truncated. */
 const DETAIL_LENGTH = 512 * 1024;
 
-const EVENTS = 'Server-sent events. The schema lists them by name.';
+export const EVENTS = 'Server-sent events. The schema lists them by name.';
 const EXPORT_TYPES = { jsonl: 'application/jsonl', csv: 'text/csv' };
 
-interface RecordOptions {
+export interface RecordOptions {
   readonly limiter: ReadLimiter;
   readonly schemaRegistry?: RegistryOptions | undefined;
   readonly onError: (error: unknown) => void;
@@ -74,13 +74,7 @@ interface RecordOptions {
 
 export function recordEndpoints({ schemaRegistry, limiter, onError }: RecordOptions): Endpoints {
   const endpoints = createEndpoints();
-  const decoders = new DecoderCache();
-  /** A user who may read a topic may decode its records, so an external registry needs no further ACL. */
-  const createDecoder = (context: ApiEnv['Variables'], query: DecodeQuery) => {
-    const { signal, timeout } = context.call;
-    const client = schemaRegistry && createRegistryClient(schemaRegistry, context, signal, timeout);
-    return PayloadDecoder.create(query, client && { client, decoders });
-  };
+  const createDecoder = createDecoderFactory(schemaRegistry);
 
   /** Prepares a streaming read. `start` returns the chunks, and the body then owns the reader. */
   const stream = async (
@@ -340,6 +334,16 @@ export function recordEndpoints({ schemaRegistry, limiter, onError }: RecordOpti
   );
 
   return endpoints;
+}
+
+/** A user who may read a topic may decode its records, so an external registry needs no further ACL. */
+export function createDecoderFactory(schemaRegistry: RegistryOptions | undefined) {
+  const decoders = new DecoderCache();
+  return (context: ApiEnv['Variables'], query: DecodeQuery) => {
+    const { signal, timeout } = context.call;
+    const client = schemaRegistry && createRegistryClient(schemaRegistry, context, signal, timeout);
+    return PayloadDecoder.create(query, client && { client, decoders });
+  };
 }
 
 /** Returns the offsets that a request selects. A cursor is limited to the offsets that still exist. */

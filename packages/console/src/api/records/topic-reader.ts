@@ -10,7 +10,7 @@ import type { RecordBytes } from '@moldau/client/record-lines';
 import type { Clock } from '@moldau/runtime';
 import { ApiError } from '../api-error.ts';
 import type { ApiEnv } from '../endpoint.ts';
-import type { ReadKind, ReadLimiter } from './read-limiter.ts';
+import type { ReadLimiter } from './read-limiter.ts';
 import type { Isolation } from './record-contract.ts';
 
 const BUFFER_BYTES = 2 * 1024 * 1024;
@@ -23,6 +23,8 @@ const SLICE_MS = 5;
 const SLICE_BYTES = 1024 * 1024;
 /** How long a scan waits for records that must exist, in ms. */
 const STALL_TIMEOUT_MS = 30_000;
+
+export type ReadKind = keyof typeof WAIT_MS;
 
 export interface OffsetRange {
   readonly partition: number;

@@ -1,6 +1,7 @@
 // Converts keys and values between the forms that the page shows and edits.
 //
 // Invariant: JSON is formatted as text and its numbers are never converted, so they keep all their digits.
+import type { Payload } from '../../../src/api/records/record-contract.ts';
 
 /** Deeper levels are not indented further, so that the output stays proportional to the input. */
 const MAX_INDENT = 24;
@@ -15,6 +16,17 @@ export function isJson(text: string): boolean {
   } catch {
     return false;
   }
+}
+
+/** Returns the id in a key, such as 123 for {"id":123}. Returns undefined for unknown binary data. */
+export function idOf({ format, text }: Payload): string | undefined {
+  if (format === 'hex')
+    return [8, 16].includes(text.length)
+      ? String(BigInt.asIntN(4 * text.length, BigInt(`0x${text}`)))
+      : undefined;
+  const payload = /^\{"schema":.*,"payload":(.*)$/s.exec(text)?.[1]?.slice(0, -1) ?? text;
+  const field = /^\{\s*"[^"]*":\s*("[^"\\]*"|-?\d+)\s*\}$/.exec(payload)?.[1] ?? payload;
+  return isJson(field) ? text : field.replace(/^"([^"\\]*)"$/, '$1');
 }
 
 /** Indents JSON text. The text may be truncated. */

@@ -6,6 +6,7 @@ import {
   Alert,
   Anchor,
   Badge,
+  Button,
   CloseButton,
   Group,
   Paper,
@@ -16,7 +17,7 @@ import {
   Tooltip,
 } from '@mantine/core';
 import { useClipboard } from '@mantine/hooks';
-import { Check, Copy, Download, MailWarning, Pencil, Undo2 } from 'lucide-react';
+import { Check, Copy, Download, MailWarning, Pencil, Route, Undo2 } from 'lucide-react';
 import { lazy, Suspense, useEffect, useMemo, useRef, useState } from 'react';
 import { Link } from 'wouter';
 import type { Bytes, Payload, RecordDetail } from '../../../src/api/records/record-contract.ts';
@@ -26,7 +27,7 @@ import { Loaded, LoadingState } from '../../components/states.tsx';
 import { path, useApi, withQuery } from '../../data/api.ts';
 import { formatBytes, formatCount } from '../../i18n/format.ts';
 import { defineMessages } from '../../i18n/locale.ts';
-import { hexDump, indentJson, isJson, toBytes } from './payload-text.ts';
+import { hexDump, idOf, indentJson, isJson, toBytes } from './payload-text.ts';
 import { ProduceDialog } from './produce-dialog.tsx';
 import { FORMAT_NAMES, formatTimestamp } from './record-table.tsx';
 import { RedriveDialog } from './redrive-dialog.tsx';
@@ -50,6 +51,7 @@ const t = defineMessages({
     undecodable: (reason: string) => `Could not be decoded: ${reason}`,
     moreHeaders: (count: string) => `${count} more headers are in the export.`,
     resend: 'Edit and resend',
+    follow: 'Follow this key',
     redrive: 'Redrive',
     deadLetter: 'Dead letter',
     origin: (topic: string, partition: number, offset: number) =>
@@ -71,6 +73,7 @@ const t = defineMessages({
     undecodable: (reason) => `디코딩하지 못했습니다: ${reason}`,
     moreHeaders: (count) => `나머지 헤더 ${count}개는 내보내기에서 볼 수 있습니다.`,
     resend: '수정 후 다시 보내기',
+    follow: '이 키 추적',
     redrive: '재처리',
     deadLetter: '데드 레터',
     origin: (topic, partition, offset) => `원본: ${topic} 토픽, 파티션 ${partition}, 오프셋 ${offset}`,
@@ -80,6 +83,8 @@ const t = defineMessages({
 
 const MAX_TEXT_BYTES = 512 * 1024;
 const MAX_HEX_BYTES = 64 * 1024;
+/** The timeline of an older record covers this time before and after it, instead of the last day. */
+const RECENT_MS = 12 * 3_600_000;
 const MAX_HEADERS = 100;
 const MAX_HEADER_LENGTH = 2000;
 
@@ -140,6 +145,11 @@ function RecordContent({
   const headers = (record.headers ?? [])
     .slice(0, MAX_HEADERS)
     .map(([name, bytes], index) => ({ name, bytes, index }));
+  const key = detail.key && idOf(detail.key);
+  const period =
+    Date.now() - timestamp < RECENT_MS
+      ? {}
+      : { period: 'custom', from: Math.max(0, timestamp - RECENT_MS), to: timestamp + RECENT_MS };
   const fileName = `${topic}-${recordId(detail)}`;
   return (
     <Stack gap="md">
@@ -148,6 +158,17 @@ function RecordContent({
           {formatTimestamp(timestamp)}
         </Text>
         <Group gap="xs">
+          {key && (
+            <Button
+              component={Link}
+              href={withQuery('/timeline', { key, ...period })}
+              variant="default"
+              size="xs"
+              leftSection={<Route size={15} />}
+            >
+              {t.follow}
+            </Button>
+          )}
           {origin && (
             <ActionButton
               size="xs"

@@ -1,0 +1,119 @@
+// Chooses the topics and offsets that a timeline reads, and reports what it cannot read.
+//
+// Invariants:
+// - Only topics that the caller may describe are named.
+// - A range does not stop at the end of the period, because timestamps need not ascend.
+// - A schedule topic is read from its start, because an older schedule can still be pending.
+import { jobTopic, PRIORITIES, RETRY_TOPIC_PREFIX } from '@moldau/client/service';
+import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
+import type { ApiEnv } from '../endpoint.ts';
+import type { Isolation } from '../records/record-contract.ts';
+import { countOffsets } from '../records/record-search.ts';
+import type { OffsetRange } from '../records/topic-reader.ts';
+import { internalTopics } from '../topics/internal-topics.ts';
+import type { Findings } from './findings.ts';
+
+const MAX_TOPIC_OFFSETS = 2_000_000;
+/** A transaction is reported once it has hidden records for this long. */
+const OLD_TRANSACTION_MS = 60_000;
+
+export interface TopicScan {
+  readonly topic: string;
+  readonly ranges: readonly OffsetRange[];
+}
+
+interface ScanPlan {
+  /** Schedules precede their deliveries. Small topics come next, so that a time limit cuts few topics. */
+  readonly scans: readonly TopicScan[];
+  readonly internalTopics: string[];
+  /** The name of the queue, by job topic. */
+  readonly queues: ReadonlyMap<string, string>;
+}
+
+type Context = ApiEnv['Variables'];
+
+const isSchedules = (topic: string): boolean => scheduleTargetOf(topic) !== undefined;
+
+export async function createScanPlan(context: Context, findings: Findings): Promise<ScanPlan> {
+  const [all, groups] = await Promise.all([context.activity.metadata(), context.activity.groups()]);
+  const internal = internalTopics(all, groups);
+  const names = all.map(({ name }) => name).sort();
+  const queues = new Map(
+    names
+      .filter((name) => !internal.has(name) && internal.has(jobTopic(name, 'high')))
+      .flatMap((name) => PRIORITIES.map((priority) => [jobTopic(name, priority), name] as const)),
+  );
+  const holdsState = (name: string): boolean =>
+    internal.has(name) && !queues.has(name) && !isSchedules(name) && !name.startsWith(RETRY_TOPIC_PREFIX);
+  const { topics } = findings.search;
+  const { read = [], omitted = [] } = Object.groupBy(
+    names.filter((name) => name.includes(topics)),
+    (name) => (holdsState(name) && name !== topics ? 'omitted' : 'read'),
+  );
+  const byTopic = Map.groupBy(await listRanges(context, read, findings), ({ topic }) => topic);
+  const scans = Array.from(byTopic, ([topic, ranges]) => limitScan({ topic, ranges }, findings)).sort(
+    (a, b) =>
+      Number(isSchedules(b.topic)) - Number(isSchedules(a.topic)) ||
+      countOffsets(a.ranges) - countOffsets(b.ranges),
+  );
+  return { scans, internalTopics: omitted, queues };
+}
+
+async function listReadablePartitions({ kafka, call }: Context, topics: string[], findings: Findings) {
+  const described = await kafka.admin.topics.describe(topics, { ...call, authorizedOperations: true });
+  const readable: { topic: string; partition: number }[] = [];
+  for (const { item: topic, value, error } of described) {
+    if (value === undefined) findings.addFailure(topic, error);
+    else if (value.authorizedOperations?.includes('read') === false) findings.addGap(topic, 'denied');
+    else
+      for (const { partition, leader } of value.partitions)
+        if (leader >= 0) readable.push({ topic, partition });
+        else findings.addGap(topic, 'failed', `Partition ${partition} has no leader.`);
+  }
+  return readable;
+}
+
+async function listRanges(context: Context, topics: string[], findings: Findings) {
+  const { kafka, call, clock } = context;
+  const partitions = await listReadablePartitions(context, topics, findings);
+  const list = async (at: 'earliest' | 'latest' | { time: number }, isolation: Isolation) => {
+    const specs = partitions.map((partition) => ({ ...partition, at }));
+    return [...(await kafka.admin.offsets.list(specs, { ...call, isolation }))];
+  };
+  // In this order, a record that arrives between two lookups cannot look like an old one.
+  const lookups = [
+    await list('latest', 'read_uncommitted'),
+    await list('latest', 'read_committed'),
+    await list({ time: Math.floor(clock.now()) - OLD_TRANSACTION_MS }, 'read_uncommitted'),
+    await list({ time: findings.search.from }, 'read_committed'),
+    await list('earliest', 'read_committed'),
+  ];
+  return partitions.flatMap(({ topic, partition }, index) => {
+    const results = lookups.map((lookup) => lookup[index]!);
+    const failed = results.find(({ error }) => error !== undefined);
+    if (failed !== undefined) {
+      findings.addFailure(topic, failed.error);
+      return [];
+    }
+    const [highWatermark = 0, end = 0, firstRecent = highWatermark, first = end, logStart = 0] = results.map(
+      ({ value }) => (value!.offset < 0 ? undefined : value!.offset),
+    );
+    if (end < Math.min(firstRecent, highWatermark)) findings.addGap(topic, 'transaction');
+    if (logStart > 0 && first <= logStart) findings.addGap(topic, 'expired');
+    return { topic, partition, start: Math.min(isSchedules(topic) ? logStart : first, end), end };
+  });
+}
+
+/** Keeps the newest offsets of a large topic, or the oldest if the period has an end. */
+function limitScan({ topic, ranges }: TopicScan, findings: Findings): TopicScan {
+  const fraction = MAX_TOPIC_OFFSETS / countOffsets(ranges);
+  if (fraction >= 1) return { topic, ranges };
+  const keepsNewest = findings.search.to === Infinity || isSchedules(topic);
+  const part = `${keepsNewest ? 'last' : 'first'} ${MAX_TOPIC_OFFSETS}`;
+  findings.addGap(topic, 'limit', `At most the ${part} offsets were read.`);
+  const limited = ranges.map(({ partition, start, end }) => {
+    const count = Math.ceil((end - start) * fraction);
+    return keepsNewest ? { partition, start: end - count, end } : { partition, start, end: start + count };
+  });
+  return { topic, ranges: limited };
+}
