@@ -18,6 +18,7 @@ import { findFreePort, startBroker } from './local-broker.ts';
 import { storeOrders } from './orders.ts';
 import { PageServer } from './page-server.ts';
 import { querySearchEngine } from './search-stats.ts';
+import { runShipments } from './shipments.ts';
 import { PRICES, type ShopEvent } from './shop-event.ts';
 import { defineShopStats } from './shop-stats.ts';
 import { type DashboardUpdate, MINUTES } from './shop-view.ts';
@@ -80,6 +81,9 @@ runCartReminders(kafka, {
   remind: ({ visitor, product }) =>
     print(`Reminder for ${JSON.stringify(visitor)}: ${JSON.stringify(product)} is still in your cart.`),
 }).catch((error: Error) => print(`Cart reminders have stopped: ${error.message}`));
+runShipments(kafka, (id) => print(`Order ${id} is late: ${broker.url}/timeline?key=${id}`)).catch(
+  (error: Error) => print(`Shipments have stopped: ${error.message}`),
+);
 if (values.postgres !== undefined)
   storeOrders(kafka, values.postgres).catch((error: Error) => print(`Orders have stopped: ${error.message}`));
 

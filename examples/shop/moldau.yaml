@@ -3,9 +3,11 @@ name: shop
 
 topics:
   clicks: { partitions: 3 }
+  order-status: { partitions: 1 }
 
 queues:
   reminders: {}
+  shipments: {}
 
 connectors:
   collect:
