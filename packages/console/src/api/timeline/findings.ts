@@ -9,13 +9,17 @@ import type { Gap, ScheduleStatus, TimelineEntry, TimelineQuery } from './timeli
 const MAX_ENTRIES = 1000;
 const MAX_TOPIC_ENTRIES = 200;
 const MAX_INCOMPLETE_DEAD_LETTERS = 2000;
+/** A target with LogAppendTime gives a delivery a later timestamp than that of its schedule's end. */
+const MAX_APPEND_DELAY_MS = 10_000;
 
 /** A query with its period. `to` can be Infinity. */
 export type Search = TimelineQuery & { readonly from: number; readonly to: number };
 
 type Position = Pick<RecordBytes, 'topic' | 'partition' | 'offset'>;
 
-interface Delivery {
+export interface Delivery {
+  /** The timestamp that the producer has chosen for the delivered record. */
+  readonly timestamp: number | undefined;
   readonly digest: string;
   readonly schedule: ScheduleStatus;
 }
@@ -27,8 +31,8 @@ export class Findings {
   readonly #entries = new Map<string, TimelineEntry[]>();
   readonly #gaps = new Map<string, Gap>();
   readonly #incompleteDeadLetters: TimelineEntry[] = [];
-  /** By timestamp. */
-  readonly #deliveries = new Map<number, Delivery[]>();
+  /** By target. */
+  readonly #deliveries = new Map<string, Delivery[]>();
 
   constructor(search: Search) {
     this.search = search;
@@ -79,16 +83,21 @@ export class Findings {
   }
 
   /** Notes the record that the target has if the scheduler, and not a cancellation, ended a schedule. */
-  expectDelivery(timestamp: number, delivery: Delivery): void {
-    this.#deliveries.set(timestamp, [...(this.#deliveries.get(timestamp) ?? []), delivery]);
+  expectDelivery(delivery: Delivery): void {
+    const { target } = delivery.schedule;
+    this.#deliveries.set(target, [...(this.#deliveries.get(target) ?? []), delivery]);
   }
 
   /** Returns whether the record is an expected delivery, and marks its schedule. */
   confirmDelivery(record: RecordBytes): boolean {
-    const expected = this.#deliveries.get(record.timestamp);
-    if (expected === undefined) return false;
+    const expected = this.#deliveries.get(record.topic)?.filter(({ timestamp, schedule }) => {
+      const delayMs = record.timestamp - schedule.endedMs!;
+      const isInTime = record.timestamp === timestamp || (delayMs >= 0 && delayMs <= MAX_APPEND_DELAY_MS);
+      return isInTime && schedule.state !== 'delivered';
+    });
+    if (expected === undefined || expected.length === 0) return false;
     const digest = digestOf(record);
-    const delivery = expected.find((each) => each.digest === digest && each.schedule.state !== 'delivered');
+    const delivery = expected.findLast((each) => each.digest === digest);
     if (delivery !== undefined) delivery.schedule.state = 'delivered';
     return delivery !== undefined;
   }
@@ -109,5 +118,5 @@ export class Findings {
 export const positionOf = ({ topic, partition, offset }: Position): string =>
   `${topic}/${partition}/${offset}`;
 
-export const digestOf = ({ topic, key, value }: RecordBytes): string =>
-  [topic, hash('sha256', key ?? ''), hash('sha256', value ?? '')].join();
+export const digestOf = ({ key, value }: RecordBytes): string =>
+  [hash('sha256', key ?? ''), hash('sha256', value ?? '')].join();

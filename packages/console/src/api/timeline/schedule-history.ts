@@ -9,22 +9,14 @@
 // - A schedule is `pending` only if the topic was read to its end.
 import type { RecordBytes } from '@moldau/client/record-lines';
 import { decodeSchedule, SCHEDULE_ERROR_HEADER, scheduleTargetOf } from '@moldau/protocol/records/schedule';
-import { digestOf, type Findings } from './findings.ts';
+import { type Delivery, digestOf, type Findings } from './findings.ts';
 import { headerText, type RecordInspector } from './record-inspector.ts';
 import type { ScheduleStatus, TimelineEntry } from './timeline-contract.ts';
-
-interface Followed {
-  readonly id: string;
-  readonly schedule: ScheduleStatus;
-  readonly digest: string;
-  /** The timestamp that the producer has chosen for the delivered record. */
-  readonly timestamp: number | undefined;
-}
 
 export class ScheduleHistory {
   readonly #inspector: RecordInspector;
   readonly #findings: Findings;
-  readonly #followed = new Map<TimelineEntry, Followed>();
+  readonly #followed = new Map<TimelineEntry, Delivery & { readonly id: string }>();
   /** The schedules that have not ended, by id. */
   readonly #open = new Map<string, TimelineEntry>();
 
@@ -69,7 +61,7 @@ export class ScheduleHistory {
       if (schedule.state === 'unknown') schedule.state = 'pending';
       const { endedMs = -1, dueMs, error } = schedule;
       if (endedMs >= dueMs && error === undefined)
-        this.#findings.expectDelivery(timestamp ?? endedMs, { schedule, digest });
+        this.#findings.expectDelivery({ schedule, digest, timestamp });
     }
   }
 

@@ -101,6 +101,11 @@ test('shows the changed columns of change events in JSON and Avro', async () => 
 
 test('tells delivered, canceled, replaced and pending schedules apart', async () => {
   await using api = await startTestConsole({ topics: { mails: 1 } });
+  await api.kafka.admin.configs.alter({
+    type: 'topic',
+    name: 'mails',
+    set: { 'message.timestamp.type': 'LogAppendTime' },
+  });
   const producer = api.kafka.producer();
   await producer.sendMany('mails', [
     { key: '123', value: 'a', delay: HOUR_MS, scheduleId: 'a' },
