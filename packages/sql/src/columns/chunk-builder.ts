@@ -9,13 +9,7 @@
 import { DataError, describeValue } from '@moldau/schemas/data/data-error';
 import { type Data, type DataSchema, memoizeBySchema } from '@moldau/schemas/data/schema';
 import { type Column, MAX_CHUNK_ROWS, type RowChunk, type ScanRequest } from '../tables/table.ts';
-import {
-  type CellConverter,
-  createCellConverter,
-  createFieldCheck,
-  createFieldConverter,
-  isStruct,
-} from './cell-converter.ts';
+import { createCellConverter, createFieldCheck, createFieldConverter, isStruct } from './cell-converter.ts';
 import type { NoticeLog, Position, Problem } from './notice-log.ts';
 import type { FieldColumn, TypeInference } from './type-inference.ts';
 
@@ -156,25 +150,29 @@ export class ChunkBuilder<Row extends Position> {
     const checkFields = createFieldCheck(this.#fields, onOmitted);
     const expectsObjects = needsFields && !this.#hasValueColumn;
     return (value, cells) => {
-      for (const { position, convert } of targets) cells[position]!.push(convert(value));
-      if (isStruct(value, schema)) {
+      const hasFields = isStruct(value, schema);
+      for (const { position, convert } of targets) cells[position]!.push(convert(value, hasFields));
+      if (hasFields) {
         if (needsAllFields) checkFields(value);
       } else if (expectsObjects && value !== null && value !== undefined)
         onOmitted(`Its value is ${describeValue(value)}, which has no fields.`);
     };
   }
 
-  #createConverter(column: Column | FieldColumn, schema: DataSchema | undefined): CellConverter {
+  #createConverter(
+    column: Column | FieldColumn,
+    schema: DataSchema | undefined,
+  ): (value: unknown, hasFields: boolean) => unknown {
     const onMisfit = this.#onMisfit(`did not fit the column "${column.name}"`);
     if ('field' in column) {
       const convertField = createFieldConverter(column, schema, onMisfit);
-      return (value) => (isStruct(value, schema) ? convertField(value) : null);
+      return (value, hasFields) => (hasFields ? convertField(value as object) : null);
     }
     const convert = createCellConverter(column.type, schema, onMisfit);
     // Only a tombstone is SQL's null.
     if (column === WHOLE_VALUE) return (value) => (value === null ? 'null' : convert(value));
     const { hasObjects } = this.#options.inference;
-    return (value) => (hasObjects && isStruct(value, schema) ? null : convert(value));
+    return (value, hasFields) => (hasObjects && hasFields ? null : convert(value));
   }
 
   #onMisfit(summary: string): (detail: string) => void {

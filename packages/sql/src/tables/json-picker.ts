@@ -8,6 +8,13 @@ import { parseJsonBytes, parseJsonNumber } from '@moldau/schemas/data/json';
 import { MAX_DEPTH, MAX_VALUES } from '@moldau/schemas/data/limits';
 import { setField } from '@moldau/schemas/data/schema';
 
+interface Field {
+  readonly name: string;
+  readonly quoted: Uint8Array;
+  /** Another field of the same length. */
+  readonly next: Field | undefined;
+}
+
 /** Each `skip` function returns the position after its token, or this. It also accepts this as input. */
 const FAILED = MAX_VALUES + 1;
 const MAX_NUMBER_BYTES = 100;
@@ -35,15 +42,21 @@ const WHITESPACE = new Set(Buffer.from(' \t\n\r'));
 const LITERALS = ['true', 'false', 'null'].map((text) => Buffer.from(text));
 const ESCAPE = /^\\(?:["\\/bfnrt]|u[\dA-Fa-f]{4})/;
 const MAX_ESCAPE_BYTES = 6;
+/** Reusable arguments for String.fromCharCode(). */
+const CODES_BY_LENGTH = Array.from({ length: 64 }, (_, length) => Array.from({ length }, () => 0));
+const utf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 export class JsonPicker {
-  readonly #fields: readonly { readonly name: string; readonly quoted: Uint8Array }[];
+  readonly #fieldsByLength: (Field | undefined)[] = [];
   #picked: Record<string, unknown> = {};
   /** Describes the last string. */
   #hasEscape = false;
 
   constructor(names: readonly string[]) {
-    this.#fields = names.map((name) => ({ name, quoted: Buffer.from(JSON.stringify(name)) }));
+    for (const name of names) {
+      const quoted = Buffer.from(JSON.stringify(name));
+      this.#fieldsByLength[quoted.length] = { name, quoted, next: this.#fieldsByLength[quoted.length] };
+    }
   }
 
   pick(bytes: Uint8Array): Record<string, unknown> | undefined {
@@ -81,9 +94,9 @@ export class JsonPicker {
     const start = skipSpace(bytes, colon + 1);
     const end = this.#skipValue(bytes, start, depth);
     if (depth > 1 || end === FAILED) return end;
-    for (const { name, quoted } of this.#fields)
-      if (quoted.length === nameEnd - at && hasBytesAt(bytes, at, quoted))
-        setField(this.#picked, name, this.#readValue(bytes, start, end));
+    let field = this.#fieldsByLength[nameEnd - at];
+    while (field !== undefined && !hasBytesAt(bytes, at, field.quoted)) field = field.next;
+    if (field !== undefined) setField(this.#picked, field.name, this.#readValue(bytes, start, end));
     return end;
   }
 
@@ -147,7 +160,13 @@ function hasBytesAt(bytes: Uint8Array, at: number, expected: Uint8Array): boolea
   return true;
 }
 
-/** Buffer's methods accept any Uint8Array, which saves a view for each string. */
+/** For short ASCII text, a native decoder costs more than the whole rest of a field. */
 function textAt(bytes: Uint8Array, start: number, end: number): string {
-  return (Buffer.prototype as Buffer).toString.call(bytes, undefined, start, end);
+  const codes = CODES_BY_LENGTH[end - start];
+  if (codes !== undefined) {
+    let allBits = 0;
+    for (let at = start; at < end; at++) allBits |= codes[at - start] = bytes[at]!;
+    if (allBits <= MAX_ASCII) return String.fromCharCode(...codes);
+  }
+  return utf8.decode(bytes.subarray(start, end));
 }

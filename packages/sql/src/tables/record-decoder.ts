@@ -102,7 +102,8 @@ export class RecordDecoder {
     if (bytes === null) return null;
     if (this.#fixed !== undefined) return { schema: this.#fixed.schema, value: this.#fixed.read(bytes) };
     const id = this.#findSchemaId(record);
-    if (id === undefined) return this.#unwrap(this.#parse(bytes, fields), bytes.length);
+    if (id === undefined)
+      return this.#pick(bytes, fields) ?? this.#unwrap(parseJsonBytes(bytes), bytes.length);
     const reader =
       this.#readers.get(id) ?? new DataError(`The topic has more than ${MAX_SCHEMAS} schema ids.`);
     if (reader instanceof DataError) throw reader;
@@ -171,13 +172,13 @@ export class RecordDecoder {
     return new registry.RegistrySchemas(this.#source, `${this.#topic}-${this.#part}`);
   }
 
-  #parse(bytes: Uint8Array, fields: readonly string[] | undefined): unknown {
-    if (fields === undefined || this.#mayHaveEnvelopes) return parseJsonBytes(bytes);
+  #pick(bytes: Uint8Array, fields: readonly string[] | undefined): Data | undefined {
+    if (fields === undefined || this.#mayHaveEnvelopes) return undefined;
     let picker = this.#pickers.get(fields);
     if (picker === undefined) this.#pickers.set(fields, (picker = new JsonPicker([...fields, 'schema'])));
     const picked = picker.pick(bytes);
     this.#mayHaveEnvelopes = typeof picked?.schema === 'object';
-    return picked === undefined || this.#mayHaveEnvelopes ? parseJsonBytes(bytes) : picked;
+    return picked === undefined || this.#mayHaveEnvelopes ? undefined : { schema: undefined, value: picked };
   }
 
   #unwrap(json: unknown, size: number): Data {
