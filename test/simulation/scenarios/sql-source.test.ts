@@ -4,7 +4,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Kafka } from '@moldau/client';
+import { FETCH } from '@moldau/client/cluster';
 import { overrideLimits } from '@moldau/primitives';
+import type { FetchResponse } from '@moldau/protocol/messages/fetch';
 import { openBatch } from '@moldau/protocol/records';
 import { KafkaSource } from '@moldau/sql';
 import { loadAdminModules } from '../admin-modules.ts';
@@ -99,6 +101,23 @@ test('ends if compaction has removed the records before its end', () =>
     await writeKeys(world, side, 'bcd');
     await world.sleep(MINUTE);
     assert.deepEqual(await readValues(source, 'state'), ['a']);
+  }));
+
+test('accepts empty responses before the end only from a compacted topic', () =>
+  simulatePair({}, async ({ source: side }) => {
+    await createState(side);
+    const { kafka } = side;
+    for (const topic of ['state', TOPIC]) await kafka.producer().send(topic, { key: 'a', value: 'a' });
+    const request = kafka.cluster.request.bind(kafka.cluster);
+    kafka.cluster.request = async (target, api, message, options) => {
+      const response = await request(target, api, message, options);
+      if (Object.is(api, FETCH))
+        (response.message as FetchResponse).responses[0]!.partitions[0]!.records = null;
+      return response;
+    };
+    const source = new KafkaSource({ kafka });
+    assert.deepEqual(await readValues(source, 'state'), []);
+    await assert.rejects(readValues(source), /returns no records/);
   }));
 
 test('reports only the records that are deleted during the query', () =>
