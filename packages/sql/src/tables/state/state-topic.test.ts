@@ -218,6 +218,20 @@ describe('current state', () => {
     it('omits a dropped column', () =>
       assertRows([change('c', { id: 1, a: 1 }), change('c', { id: 2 })], [{ id: 1 }, { id: 2 }]));
 
+    it('keeps every digit of a numeric without a scale, and reports NaN', async () => {
+      const headers = { '__moldau.decimals': '{"n":[]}' };
+      const long = `${'1'.repeat(40)}.5`;
+      await assertRows([change('c', { id: 1, n: long }, { headers })], [{ id: 1, n: long }]);
+      const { rows, notices } = await read(
+        await create(['1.5', 'NAN'].map((n, id) => change('c', { id, n }, { headers }))),
+      );
+      assert.deepEqual(
+        rows.map(({ n }) => n),
+        [1_500_000, null],
+      );
+      assert.match(notices, /did not fit/);
+    });
+
     it('has no rows without events', () => assertRows([], []));
 
     const typed = { headers: { '__moldau.types': '{}' } };
