@@ -60,6 +60,18 @@ export interface SinkContext<S extends ConfigDef> extends ConnectorContext<S> {
   readonly countPartitions: (topic: string) => Promise<number>;
   /** Present if the sink is opened only to validate its config. See `SinkDefinition.supportsDryRun`. */
   readonly dryRun?: DryRun | undefined;
+  /** How the records that the sink receives can differ from the topic's. Absent if it will receive none. */
+  readonly input?: SinkInput | undefined;
+}
+
+/** What the runtime does to records before a sink receives them. */
+export interface SinkInput {
+  /** The config `value.converter`, if it is set. */
+  readonly valueConverter: string | undefined;
+  /** Whether transforms can change or drop records. */
+  readonly hasTransforms: boolean;
+  /** Whether a record can be omitted without failing the task, as with `errors.tolerance: all`. */
+  readonly skipsRecords: boolean;
 }
 
 /** What a sink would receive, for checking that the destination can store it. */

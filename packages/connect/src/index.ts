@@ -29,6 +29,7 @@ export {
   type ConnectorContext,
   type SourceContext,
   type SinkContext,
+  type SinkInput,
   type RetryPolicy,
   type RunningSource,
   type SinkDefinition,

@@ -147,6 +147,11 @@ async function openSink(
       random,
       logger,
       allowedPaths,
+      input: {
+        valueConverter: common['value.converter'],
+        hasTransforms: pipeline.transform !== undefined,
+        skipsRecords: common['errors.tolerance'] === 'all',
+      },
       async countPartitions(topic) {
         try {
           return (await scope.callRuntime(() => kafka.admin.topics.describe(topic))).partitions.length;

@@ -67,6 +67,7 @@ export {
   checkPosition,
   formatPosition,
   formatShortPosition,
+  hasUnreadOffsets,
   joinMarks,
   type LogHistory,
   type LogPosition,

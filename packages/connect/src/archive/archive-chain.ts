@@ -5,6 +5,7 @@
 //                      ^ the `next` of the previous link
 //
 // A link also has the history of the log. After a rewind, `next` can decrease, so a name is a unique offset.
+// For readers of the archive, each link counts the files so far, and says what they contain.
 //
 // A worker uploads its files as drafts, which readers do not see. The worker then creates the link, which
 // commits the drafts, and renames the drafts to their final paths. If the worker dies before the renames, the
@@ -16,7 +17,7 @@
 // - A link that is read from the FileStore is untrusted, because anything that can write into the archive can
 //   forge one. A link is rejected if one of its paths could point outside the archive.
 import type { TopicPartition } from '@moldau/client';
-import { ConnectorFailure, RewindError } from '../connector.ts';
+import { ConnectorFailure, RewindError, type SinkInput } from '../connector.ts';
 import { uniqueOffset } from '../sink/writer-api.ts';
 import type { FileStore } from './file-store.ts';
 
@@ -34,7 +35,20 @@ export interface ArchiveEnd {
   readonly history?: string | undefined;
 }
 
-interface Link extends ArchiveEnd {
+/** The configs that make the rows of a file differ from the records of the topic. */
+export interface FileContents extends SinkInput {
+  readonly columns: readonly string[] | undefined;
+}
+
+/** Both are absent from the links of older versions. */
+interface Inventory {
+  /** The number of files in this link and all earlier ones. Absent if an earlier link lacks it. */
+  readonly fileCount?: number | undefined;
+  /** One entry for each change. It applies to the files from a unique offset on. */
+  readonly contents?: readonly (readonly [from: string, contents: FileContents])[] | undefined;
+}
+
+export interface Link extends ArchiveEnd, Inventory {
   /**
    * The id that was passed to `add()`. A worker that retries uses it to distinguish its own link from another
    * worker's.
@@ -53,9 +67,11 @@ const PARENT = /(?:^|[/\\])\.\.(?:[/\\]|$)/;
 export class ArchiveChain {
   readonly #store: FileStore;
   readonly #directory: string;
-  #end: ArchiveEnd = { next: 0 };
+  readonly #contents: FileContents | undefined;
+  #end: ArchiveEnd & Inventory = { next: 0, fileCount: 0 };
 
-  constructor(store: FileStore, { topic, partition }: TopicPartition) {
+  constructor(store: FileStore, { topic, partition }: TopicPartition, contents?: FileContents) {
+    this.#contents = contents;
     this.#store = store;
     this.#directory = `_moldau/${topic}/${partition}`;
   }
@@ -78,6 +94,12 @@ export class ArchiveChain {
     await this.#clean(names, newest);
   }
 
+  /** Returns the newest link, and changes nothing. */
+  async peek(): Promise<Link | undefined> {
+    const newest = newestLink(await this.#store.list(this.#directory));
+    return newest === undefined ? undefined : await this.#read(newest);
+  }
+
   /** Returns the draft path to which a file is uploaded. */
   draft(id: string, fileIndex: number): string {
     return `${this.#directory}/${linkName(this.#end)}-${id}-${fileIndex}`;
@@ -95,7 +117,7 @@ export class ArchiveChain {
     const newest = newestLink(names);
     if (newest !== undefined && newest > name)
       throw new RewindError('another worker has written later records');
-    const link: Link = { ...end, by: id, files };
+    const link: Link = { ...end, ...this.#inventoryWith(files), by: id, files };
     const missing = files.find((file) => !this.#isListed(file, names));
     if (newest !== name && missing !== undefined)
       throw new RewindError(`the draft ${missing.from} has disappeared`);
@@ -107,7 +129,18 @@ export class ArchiveChain {
     // it makes it durable.
     for (const { from, to } of files) await this.#store.move(from, to);
     await this.#clean(names, name);
-    this.#end = end;
+    this.#end = link;
+  }
+
+  #inventoryWith(files: readonly Draft[]): Inventory {
+    const { fileCount, contents = [] } = this.#end;
+    const current = this.#contents;
+    const hasChanged =
+      current !== undefined && JSON.stringify(current) !== JSON.stringify(contents.at(-1)?.[1]);
+    return {
+      fileCount: fileCount === undefined ? undefined : fileCount + files.length,
+      contents: hasChanged ? [...contents, [linkName(this.#end), current]] : contents,
+    };
   }
 
   async #read(name: string): Promise<Link> {
@@ -119,6 +152,11 @@ export class ArchiveChain {
         Number.isSafeInteger(link.next) &&
         Number.isSafeInteger(link.generation ?? 0) &&
         typeof (link.history ?? '') === 'string' &&
+        Number.isSafeInteger(link.fileCount ?? 0) &&
+        (link.contents ?? []).every(
+          ([from, { columns = [] }]) =>
+            /^\d+$/.test(from) && columns.every((text) => typeof text === 'string'),
+        ) &&
         link.files.every(
           ({ from, to }) => from.startsWith(`${this.#directory}/`) && !PARENT.test(`${from}/${to}`),
         );

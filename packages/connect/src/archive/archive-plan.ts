@@ -12,6 +12,7 @@ import type { Clock, Random } from '@moldau/runtime';
 import { conform } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { type DataSchema, memoizeBySchema } from '@moldau/schemas/data/schema';
+import type { SinkInput } from '../connector.ts';
 import type { SinkRecord } from '../sink/writer-api.ts';
 import type { ArchiveConfig } from './archive-config.ts';
 import type { ArchiveOptions, Rotation } from './archive-writer.ts';
@@ -39,7 +40,7 @@ const MAX_CACHED_CHARS = 1_000_000;
 
 export type ArchivePlan = Pick<
   ArchiveOptions,
-  'getFormat' | 'partitioner' | 'fileName' | 'nulls' | 'rotation'
+  'getFormat' | 'partitioner' | 'fileName' | 'nulls' | 'rotation' | 'contents'
 >;
 
 const DEFAULT_ROTATE_MS = 60_000;
@@ -51,7 +52,11 @@ const DEFAULT_ROTATE_MS = 60_000;
  */
 export async function createArchivePlan(
   config: ArchiveConfig,
-  { clock, random }: { readonly clock: Clock; readonly random: Random },
+  {
+    clock,
+    random,
+    input,
+  }: { readonly clock: Clock; readonly random: Random; readonly input?: SinkInput | undefined },
   gzipLevel = -1,
 ): Promise<ArchivePlan> {
   const zone = new TimeZone(config.timezone);
@@ -62,6 +67,11 @@ export async function createArchivePlan(
     fileName: createFileName(config),
     nulls: config['behavior.on.null.values'],
     rotation: createRotation(config, zone, extract),
+    contents: input && {
+      ...input,
+      skipsRecords: input.skipsRecords || config['behavior.on.null.values'] === 'ignore',
+      columns: config.columns,
+    },
   };
 }
 

@@ -21,7 +21,7 @@ import {
   uniqueOffset,
   type WriterStart,
 } from '../sink/writer-api.ts';
-import { ArchiveChain, type Draft } from './archive-chain.ts';
+import { ArchiveChain, type Draft, type FileContents } from './archive-chain.ts';
 import type { FileFormat } from './file-format.ts';
 import { classify, type FileStore, IncompleteFile, rethrowClassified } from './file-store.ts';
 import {
@@ -67,6 +67,7 @@ export interface ArchiveOptions {
   /** Returns a file name without its extension, from the unique offsets of its first and last record. */
   readonly fileName: (partition: TopicPartition, first: bigint, last: bigint) => string;
   readonly rotation: Rotation;
+  readonly contents?: FileContents | undefined;
   /** Returns how much heap this writer is allowed to use, in bytes. */
   readonly memoryLimit: () => number;
 }
@@ -74,8 +75,8 @@ export interface ArchiveOptions {
 /** Complete files that are published together. */
 interface SealedFiles {
   readonly id: string;
-  /** The offset after the last record in these files. */
-  readonly next: number;
+  /** The offset up to which these files complete the archive. */
+  next: number;
   readonly files: readonly StagedFile[];
   /** The files that have been uploaded so far. */
   readonly drafts: Draft[];
@@ -122,7 +123,7 @@ export class ArchiveWriter implements PartitionWriter {
   constructor(options: ArchiveOptions, partition: TopicPartition) {
     this.#options = options;
     this.#partition = partition;
-    this.#chain = new ArchiveChain(options.store, partition);
+    this.#chain = new ArchiveChain(options.store, partition, options.contents);
   }
 
   async open(): Promise<this> {
@@ -148,6 +149,7 @@ export class ArchiveWriter implements PartitionWriter {
     return this.#runOrInvalidate(async () => {
       const { rotation, memoryLimit, nulls } = this.#options;
       const limit = memoryLimit();
+      const sealedBefore = this.#sealed.length;
       for (const record of records) {
         if (record.value === null && nulls === 'ignore') continue;
         try {
@@ -170,6 +172,8 @@ export class ArchiveWriter implements PartitionWriter {
       }
       await this.#write('ready');
       this.#next = Math.max(this.#next, next);
+      // Include the transaction markers after the last record, which a reader would take for lost records.
+      if (this.#records === 0 && this.#sealed.length > sealedBefore) this.#sealed.at(-1)!.next = this.#next;
     });
   }
 

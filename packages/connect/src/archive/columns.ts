@@ -70,11 +70,10 @@ export function identifier(name: string): string {
 export function parseColumns(texts: readonly string[]): Table | string {
   const columns: (readonly [path: string, schema: FieldSchema])[] = [];
   for (const text of texts) {
-    const [path = '', ...type] = text.split(':');
-    const schema = parseType(type.length === 0 ? 'string' : type.join(':'));
+    const { path, type, field } = splitColumn(text);
+    const schema = parseType(type);
     if (schema === undefined || /^@?$/.test(path))
       return `"${text}" is not a column. Write FIELD or FIELD:TYPE, where TYPE is ${COLUMN_TYPES}`;
-    const field = identifier(path.replace(/^@/, ''));
     if (columns.some(([, item]) => item.field === field)) return `two columns have the name "${field}"`;
     columns.push([path, { ...schema, field, optional: true }]);
   }
@@ -91,6 +90,16 @@ export function parseColumns(texts: readonly string[]): Table | string {
     return cells;
   };
   return { schema: { type: 'struct', name: 'Record', fields: columns.map(([, schema]) => schema) }, row };
+}
+
+/** Returns the parts of an entry of `columns`. `field` is the column's name in the files. */
+export function splitColumn(text: string): Readonly<Record<'path' | 'type' | 'field', string>> {
+  const [path = '', ...type] = text.split(':');
+  return {
+    path,
+    type: type.length === 0 ? 'string' : type.join(':'),
+    field: identifier(path.replace(/^@/, '')),
+  };
 }
 
 function parseType(text: string): DataSchema | undefined {

@@ -20,7 +20,7 @@ export const files = defineSink({
     ...ARCHIVE_CONFIG_DEF,
   },
   supportsDryRun: true,
-  async open({ config, clock, random, dryRun, allowedPaths }) {
+  async open({ config, clock, random, dryRun, allowedPaths, input }) {
     const disk = createArchiveDisk(allowedPaths);
     const directory = resolve(config.directory);
     if (dryRun !== undefined) await requireWritable(directory);
@@ -32,7 +32,7 @@ export const files = defineSink({
       disk,
       clock,
       newId: randomUUID,
-      ...(await createArchivePlan(config, { clock, random })),
+      ...(await createArchivePlan(config, { clock, random, input })),
     });
   },
 });

@@ -121,7 +121,7 @@ export const hdfs = defineSink({
     ];
   },
   supportsDryRun: true,
-  async open({ config, clock, random, logger, dryRun, allowedPaths }) {
+  async open({ config, clock, random, logger, dryRun, allowedPaths, input }) {
     const user = config['hadoop.user'];
     const token = config['delegation.token'];
     const baseUrl = webHdfsUrl(config['hdfs.url']);
@@ -148,7 +148,7 @@ export const hdfs = defineSink({
       disk,
       clock,
       newId: randomUUID,
-      ...(await createArchivePlan(config, { clock, random })),
+      ...(await createArchivePlan(config, { clock, random, input })),
     });
   },
 });

@@ -128,7 +128,7 @@ export const s3 = defineSink({
   workerCredentialsEndpoint: (config) =>
     config['aws.access.key.id'] === undefined ? 'store.url' : undefined,
   supportsDryRun: true,
-  async open({ config, clock, random, logger, dryRun, allowedPaths }) {
+  async open({ config, clock, random, logger, dryRun, allowedPaths, input }) {
     const { openBucket } = await import('@moldau/runtime/node/s3');
     const accessKeyId = config['aws.access.key.id'];
     const secretAccessKey = config['aws.secret.access.key'];
@@ -180,7 +180,11 @@ export const s3 = defineSink({
       disk,
       clock,
       newId: randomUUID,
-      ...(await createArchivePlan({ ...config, gzip }, { clock, random }, config['s3.compression.level'])),
+      ...(await createArchivePlan(
+        { ...config, gzip },
+        { clock, random, input },
+        config['s3.compression.level'],
+      )),
     });
   },
 });

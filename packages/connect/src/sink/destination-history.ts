@@ -105,7 +105,8 @@ export class DestinationHistory {
   }
 }
 
-function parseHistory(text: string): {
+/** @throws ConnectorFailure if the text is invalid */
+export function parseHistory(text: string): {
   readonly position: LogPosition;
   readonly branches: readonly number[];
 } {
