@@ -28,6 +28,7 @@ const source: TopicSource = {
   describeTopic: (topic) => call('describeTopic', topic),
   findOffsets: (topic, timeMs) => call('findOffsets', topic, timeMs),
   fetch: (topic, ranges) => call('fetch', topic, ranges),
+  checkPositions: (topic, positions) => call('checkPositions', topic, positions),
   readRegistry: (path) => call('readRegistry', path),
 };
 

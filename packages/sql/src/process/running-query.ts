@@ -136,6 +136,8 @@ function callSource(source: TopicSource, { method, args: [name, detail] }: Sourc
     if (method === 'describeTopic') return source.describeTopic(name);
     if (method === 'readRegistry') return source.readRegistry(name);
     if (method === 'findOffsets' && typeof detail === 'number') return source.findOffsets(name, detail);
+    if (method === 'checkPositions' && Array.isArray(detail))
+      return source.checkPositions(name, detail.map(String));
     // The source checks the ranges against the topic.
     if (method === 'fetch' && Array.isArray(detail)) return source.fetch(name, detail as OffsetRange[]);
   }

@@ -9,7 +9,13 @@ import type { Notice } from '../query.ts';
 import { QueryError } from '../query-error.ts';
 import { readRegistry } from './read-registry.ts';
 import { TopicSnapshot } from './topic-snapshot.ts';
-import type { FetchedBatches, OffsetRange, TopicExtent, TopicSource } from './topic-source.ts';
+import type {
+  CheckedPositions,
+  FetchedBatches,
+  OffsetRange,
+  TopicExtent,
+  TopicSource,
+} from './topic-source.ts';
 
 interface KafkaSourceOptions {
   /** Its `requestTimeout` limits the retries of each call. */
@@ -53,6 +59,10 @@ export class KafkaSource implements TopicSource {
       fetched.flatMap(({ batches }) => batches).reduce((sum, { length }) => sum + length, 0),
     );
     return fetched;
+  }
+
+  checkPositions(topic: string, positions: readonly string[]): Promise<CheckedPositions> {
+    return this.#withSnapshot(topic, (snapshot) => snapshot.checkPositions(positions));
   }
 
   readRegistry(path: string): Promise<string | undefined> {

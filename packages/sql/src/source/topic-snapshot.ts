@@ -10,8 +10,11 @@
 
 import { type Kafka, KafkaError } from '@moldau/client';
 import {
+  checkPosition,
   describeCleanup,
   type Leader,
+  openLogReader,
+  parsePosition,
   PartitionCursor,
   StaleStateError,
   type StateBatch,
@@ -25,7 +28,7 @@ import {
 } from '@moldau/protocol/records';
 import { QueryError } from '../query-error.ts';
 import { type ListedOffset, TopicOffsets } from './topic-offsets.ts';
-import type { FetchedBatches, OffsetRange } from './topic-source.ts';
+import type { CheckedPositions, FetchedBatches, OffsetRange } from './topic-source.ts';
 
 interface SnapshotContext {
   readonly kafka: Kafka;
@@ -115,6 +118,20 @@ export class TopicSnapshot {
     return await this.#cursorMutex.run(() => this.#offsets.retry(attempt));
   }
 
+  async checkPositions(positions: readonly string[]): Promise<CheckedPositions> {
+    const { kafka, signal } = this.#context;
+    const topic = this.#offsets.topic.name;
+    const commonEnds = this.ranges.map(() => 0);
+    for (const { partition } of this.ranges) {
+      const position = parsePosition(positions[partition] ?? '');
+      if (position === undefined) continue;
+      const log = openLogReader(kafka.cluster, { topic, partition }, { signal });
+      const checked = await this.#offsets.retry(() => checkPosition(log, position));
+      if (checked.outcome !== 'replaced') commonEnds[partition] = checked.position.offset;
+    }
+    return { commonEnds, canBeCompacted: (await this.#isCompacted()) ?? true };
+  }
+
   #checkRanges(ranges: readonly OffsetRange[]): void {
     const isValid = ({ partition, start, end }: OffsetRange): boolean =>
       [partition, start, end].every((value) => Number.isSafeInteger(value) && value >= 0) &&
@@ -197,7 +214,11 @@ export class TopicSnapshot {
     const { topic } = this.#offsets;
     const cursor = this.#cursors[partition]!;
     if ((await topic.listOffsets(leader, 'high-watermark')).get(partition)! < end) throw truncated(cursor);
-    if (emptyFetches >= EMPTY_FETCH_ATTEMPTS && cursor.lastStableOffset >= end && (await this.#isCompacted()))
+    if (
+      emptyFetches >= EMPTY_FETCH_ATTEMPTS &&
+      cursor.lastStableOffset >= end &&
+      (await this.#isCompacted()) === true
+    )
       return { partition, batches: [], nextOffset: end, supersededBefore: cursor.lastStableOffset };
     const message = 'the broker returns no records, although the log ends later';
     throw new KafkaError('TIMED_OUT', {
@@ -209,10 +230,10 @@ export class TopicSnapshot {
     });
   }
 
-  async #isCompacted(): Promise<boolean> {
+  async #isCompacted(): Promise<boolean | undefined> {
     const { kafka, signal } = this.#context;
     const { name } = this.#offsets.topic;
-    return (await describeCleanup(kafka, [name], signal)).get(name)?.compacts === true;
+    return (await describeCleanup(kafka, [name], signal)).get(name)?.compacts;
   }
 }
 

@@ -13,6 +13,8 @@ export interface TopicSource {
   findOffsets(topic: string, timeMs: number): Promise<readonly number[]>;
   /** Returns the next committed batches of some of the ranges. The size of the result is bounded. */
   fetch(topic: string, ranges: readonly OffsetRange[]): Promise<readonly FetchedBatches[]>;
+  /** Compares the log with a reader's stored position in each partition, from formatPosition(). */
+  checkPositions(topic: string, positions: readonly string[]): Promise<CheckedPositions>;
   /** Returns the body of a GET request to the schema registry, or undefined if there is no such resource. */
   readRegistry(path: string): Promise<string | undefined>;
 }
@@ -20,6 +22,13 @@ export interface TopicSource {
 export interface TopicExtent {
   /** By partition. The end is the last stable offset. */
   readonly ranges: readonly OffsetRange[];
+}
+
+export interface CheckedPositions {
+  /** By partition. Before this offset, the log and the reader have the same history. */
+  readonly commonEnds: readonly number[];
+  /** Also true if the caller may not describe the topic's configs. */
+  readonly canBeCompacted: boolean;
 }
 
 export interface OffsetRange {

@@ -1,7 +1,7 @@
 // Finds the format and the types of a topic's values, from a sample and from the versions of its subject.
 
 import { DataError } from '@moldau/schemas/data/data-error';
-import { type Data, isPlainObject } from '@moldau/schemas/data/schema';
+import { type Data, type DataSchema, isPlainObject } from '@moldau/schemas/data/schema';
 import { NoticeLog } from '../columns/notice-log.ts';
 import { TypeInference } from '../columns/type-inference.ts';
 import { QueryError } from '../query-error.ts';
@@ -16,6 +16,8 @@ export interface InspectedTopic {
   readonly keys: RecordDecoder;
   readonly values: RecordDecoder;
   readonly inference: TypeInference;
+  /** The known schemas of the values, newest first. */
+  readonly schemas: readonly DataSchema[];
 }
 
 interface TopicOptions {
@@ -51,7 +53,7 @@ export async function inspectTopic(
     values = plainDecoder(source, topic, sample);
   if (values.fixedSchema !== undefined) {
     inference.add({ schema: values.fixedSchema, value: null });
-    return { ranges, keys, values, inference };
+    return { ranges, keys, values, inference, schemas: [values.fixedSchema] };
   }
   // Plain JSON must not depend on the registry.
   const declared = values.usesRegistry || sample.length === 0 ? await describeVersions(values, decoded) : [];
@@ -66,7 +68,8 @@ export async function inspectTopic(
         records.flatMap((record) => values.tryDecode(record) ?? []),
       );
     }
-  return { ranges, keys, values, inference };
+  const schemas = [...new Set([...declared, ...decoded.toReversed()].flatMap(({ schema }) => schema ?? []))];
+  return { ranges, keys, values, inference, schemas };
 }
 
 function parseOptions(options: TableReference['options']): TopicOptions {

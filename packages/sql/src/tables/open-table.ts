@@ -1,6 +1,5 @@
 // Opens the table that a query names. Only the code for that kind of table is loaded.
 
-import { QueryError } from '../query-error.ts';
 import type { Table, TableContext, TableReference } from './table.ts';
 import { openTopicTable } from './topic-table.ts';
 
@@ -16,6 +15,7 @@ export async function openTable(reference: TableReference, context: TableContext
     case 'store':
       return await (await import('./state/store-table.ts')).openStoreTable(reference, context);
     default:
-      throw new QueryError('INVALID_QUERY', `${reference.kind}() is not supported.`);
+      reference.kind satisfies 'archive';
+      return await (await import('./archive/archive-table.ts')).openArchiveTable(reference, context);
   }
 }

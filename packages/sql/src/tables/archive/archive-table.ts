@@ -1,0 +1,133 @@
+// `archive(topic, directory)`: a local archive of the files sink together with the live topic.
+//
+// Invariant: if a query uses a column that a file lacks, the column is null and the table has a notice.
+
+import { ChunkBuilder, type MetadataColumn } from '../../columns/chunk-builder.ts';
+import { NoticeLog, type Problem } from '../../columns/notice-log.ts';
+import { QueryError } from '../../query-error.ts';
+import { inspectTopic } from '../inspect-topic.ts';
+import { countOffsets, readRecords, type TopicRecord } from '../read-records.ts';
+import { recordColumns } from '../record-columns.ts';
+import type { ScanRequest, Table, TableContext, TableReference } from '../table.ts';
+import { ArchivedRows, type FileRow } from './archived-rows.ts';
+import { RowDecoder } from './row-decoder.ts';
+
+/** The entries of the sink's `columns` that store a record's metadata. */
+const METADATA_PATHS = new Map([
+  ['_key', '@key'],
+  ['_time', '@timestamp'],
+  ['_offset', '@offset'],
+]);
+const KEY_AND_HEADERS = new Set(['_key', '_headers', '_header_list']);
+const TRANSFORMED: Problem = {
+  kind: 'misfit',
+  summary: 'came from a sink with transforms, so the values can differ from those of the topic',
+  remedy: 'To query only the transformed values, use read_json() or read_parquet().',
+};
+
+export async function openArchiveTable(
+  reference: TableReference,
+  tableContext: TableContext,
+): Promise<Table> {
+  const { topic, directory } = parseArguments(reference, tableContext);
+  const archive = await ArchivedRows.open(topic, directory, tableContext);
+  const { context } = archive;
+  const inspected = await inspectTopic(topic, reference.options, context);
+  const { ranges, keys, values, inference } = inspected;
+  const decoder = new RowDecoder(context.source, topic, inspected);
+  for await (const rows of reference.options['sample'] === 'all' ? archive.read({}) : archive.sample()) {
+    await decoder.prepare(rows);
+    for (const row of rows) decoder.sample(row);
+  }
+  const notices = new NoticeLog(topic);
+  const builder = new ChunkBuilder<TopicRecord | FileRow>({
+    inference,
+    notices,
+    metadata: recordColumns(keys).map((column) => withFileRows(column, decoder)),
+    getValue: (row, fields) => ('file' in row ? decoder.decode(row) : values.decode(row, fields)),
+    remedies: {
+      misfit:
+        "To infer the columns from all records, add sample := 'all'. The column _value has the whole value as JSON.",
+    },
+  });
+  const { columns } = builder;
+  const fields = inference.toFields();
+
+  /** Returns how the rows of a file differ from the records, in the requested columns. */
+  function findProblems({ file, hasOffset }: FileRow, request: ScanRequest): Problem[] {
+    const paths = decoder.columnsOf(file)?.map(({ path }) => path);
+    const isStored = (index: number): boolean => {
+      const { name } = columns[index]!;
+      if (name === '_partition' || (name === '_offset' && hasOffset)) return true;
+      if (paths === undefined) return !METADATA_PATHS.has(name) && !KEY_AND_HEADERS.has(name);
+      return paths.includes(fields[index]?.field ?? METADATA_PATHS.get(name) ?? '');
+    };
+    const absent = request.columns.filter((index) => !isStored(index)).map((index) => columns[index]!.name);
+    return [
+      ...(absent.length > 0 ? [lacksColumns(absent)] : []),
+      ...(file.contents?.hasTransforms === true && request.columns.length > 0 ? [TRANSFORMED] : []),
+    ];
+  }
+
+  return {
+    columns,
+    estimatedRows: archive.estimatedRows + countOffsets(ranges),
+    notices: () => [...archive.notices(), ...notices.list()],
+    async *scan(request) {
+      const { bounds } = request;
+      const needsValues = builder.needsValues(request);
+      for await (const rows of archive.read(bounds)) {
+        const detail = `It is in ${rows[0]!.file.path}.`;
+        for (const problem of findProblems(rows[0]!, request))
+          for (const row of rows) notices.add(problem, row, detail);
+        if (needsValues) await decoder.prepare(rows);
+        yield* builder.toChunks(rows, request);
+      }
+      const valuesOnly = !request.columns.some((index) => KEY_AND_HEADERS.has(columns[index]!.name));
+      for await (const fetched of readRecords({ context, topic, ranges, notices, bounds, valuesOnly })) {
+        const records = fetched.filter((record) => !archive.replaces(record));
+        if (!valuesOnly) await keys.prepare(records);
+        if (needsValues) await values.prepare(records);
+        yield* builder.toChunks(records, request);
+      }
+    },
+  };
+}
+
+function parseArguments(reference: TableReference, { hasFileAccess }: TableContext) {
+  if (!hasFileAccess)
+    throw new QueryError('ACCESS_DENIED', 'archive() reads local files, so it works only in "moldau sql".');
+  const [topic, directory, ...others] = reference.arguments;
+  if (topic === undefined || directory === undefined || others.length > 0)
+    throw new QueryError(
+      'INVALID_QUERY',
+      "archive() takes a topic and a directory, as in archive(clicks, './archive').",
+    );
+  if (Object.keys(reference.options).some((name) => name !== 'sample'))
+    throw new QueryError('INVALID_QUERY', 'The only option of archive() is "sample".');
+  return { topic, directory };
+}
+
+function withFileRows(
+  column: MetadataColumn<TopicRecord>,
+  decoder: RowDecoder,
+): MetadataColumn<TopicRecord | FileRow> {
+  const path = METADATA_PATHS.get(column.name);
+  return {
+    ...column,
+    read(row) {
+      if (!('file' in row)) return column.read(row);
+      if (column.name === '_partition') return row.partition;
+      if (column.name === '_offset' && row.hasOffset) return row.offset;
+      return path === undefined ? null : decoder.readMetadata(row, path);
+    },
+  };
+}
+
+function lacksColumns(names: readonly string[]): Problem {
+  return {
+    kind: 'misfit',
+    summary: `came from files that lack all or part of ${names.join(', ')}, which reads as null`,
+    remedy: 'Use other columns. For new files, the sink\'s "columns" can add @key, @timestamp and @offset.',
+  };
+}
