@@ -47,6 +47,7 @@ import { startScenario } from './scenarios/start.ts';
 import { tlsScenario } from './scenarios/tls.ts';
 import { transactionsScenario } from './scenarios/transactions.ts';
 import { soakBench } from './soak/soak-bench.ts';
+import { sqlBench } from './sql/sql-bench.ts';
 import { streamsBench } from './streams/streams-bench.ts';
 import { findKafka, NotFound } from './systems/kafka.ts';
 import { moldauInstalled, moldauThroughNpm } from './systems/moldau.ts';
@@ -218,6 +219,7 @@ const SUBCOMMANDS = new Map<string, Benchmark>([
   ['schedules', schedulesBench],
   ['scrape', scrapeBench],
   ['soak', soakBench],
+  ['sql', sqlBench],
   ['streams', streamsBench],
   ['targets', targetsBench],
   ['validation', validationBench],
