@@ -8,7 +8,7 @@
 //
 // Invariants: no timer of this module keeps the process alive.
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { collectGarbage } from '../command/collect-garbage.ts';
 
 const MB = 2 ** 20;
 const INTERVAL_MS = 250;
@@ -73,12 +73,8 @@ export function scheduleStartupGc(): void {
   const start = performance.eventLoopUtilization();
   setTimeout(() => {
     if (performance.eventLoopUtilization(start).utilization > IDLE_UTILIZATION) return;
-    setFlagsFromString('--expose-gc');
-    const collect = runInNewContext('gc') as (options: object) => Promise<void>;
-    // V8 rejects cached code that was compiled with other flags.
-    setFlagsFromString('--no-expose-gc');
     // A 'last-resort' collection, unlike a regular one, also shrinks V8's young generation and discards
     // compiled code that ran only once.
-    void collect({ type: 'major', execution: 'async', flavor: 'last-resort' });
+    collectGarbage({ type: 'major', execution: 'async', flavor: 'last-resort' });
   }, STARTUP_GC_DELAY_MS).unref();
 }

@@ -11,6 +11,7 @@ import { NodeClock } from '@moldau/runtime/node/clock';
 import type { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { KafkaSource, type Notice, type QueryEvent, type QueryRequest, QueryRunner } from '@moldau/sql';
 import { type CommandContext, type CommonOptions, reportFailure } from '../command/client-command.ts';
+import { collectGarbage } from '../command/collect-garbage.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
 import { NoRegistryFailure } from '../command/registry-options.ts';
 import { formatDuration, pluralize } from '../output/format.ts';
@@ -136,7 +137,9 @@ export class QuerySession {
   ): AsyncIterable<QueryEvent> {
     const { timeZone = localTimeZone(), maxTime, maxMemory = defaultMemoryBytes() } = this.#options;
     const limits = { memoryBytes: maxMemory, timeoutMs: maxTime, maxRows };
-    const source = new KafkaSource({ ...this.#clients, signal });
+    // Forwarding batches allocates so few objects that V8 would keep tens of MB of dead buffers.
+    const onBytes = (): void => collectGarbage({ type: 'minor' });
+    const source = new KafkaSource({ ...this.#clients, signal, onBytes });
     return this.#runner.run({ ...query, timeZone, limits, hasFileAccess: true }, { source, signal });
   }
 

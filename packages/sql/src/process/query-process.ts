@@ -46,6 +46,8 @@ export function startQueryProcess(request: QueryRequest, events: ProcessEvents):
   const child = fork(siblingProgram(import.meta.url, 'query-program'), {
     execArgv: [
       '--no-warnings',
+      // Decoded records die young. More room for them only keeps more fetched batches in memory.
+      '--max-semi-space-size=8',
       `--max-old-space-size=${Math.ceil(request.limits.memoryBytes / 2 ** 20)}`,
       ...(hasFileAccess ? [] : permissionFlags(compileCache)),
     ],

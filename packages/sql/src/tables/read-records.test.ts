@@ -104,7 +104,7 @@ test('samples both ends of a topic at a cost that does not depend on its size', 
   const { source, counts } = sourceOf({ end: 1e12, timeAt: () => 0 });
   const sample = await sampleRecords(source, 't');
   assert.deepEqual([sample.length, sample[0]!.offset, sample.at(-1)!.offset], [2000, 0, 1e12 - 1]);
-  assert.ok(counts.fetches <= 2000 / BATCH_RECORDS + 2);
+  assert.equal(counts.fetches, 2000 / BATCH_RECORDS);
 });
 
 test('gives a record without a timestamp the time null', async () => {

@@ -60,12 +60,8 @@ export async function* readRecords(request: RecordRequest): AsyncGenerator<Topic
   const { context, topic } = request;
   const pending = new Map((await narrowRanges(request)).map((range) => [range.partition, range]));
   context.addProgress(0, countOffsets([...pending.values()]));
-  const fetchNext = (): Promise<readonly FetchedBatches[]> =>
-    context.source.fetch(topic, [...pending.values()]);
-  let ahead: ReturnType<typeof fetchNext> | undefined;
-  for (let round = 0; pending.size > 0; round++) {
-    const parts: Iterable<TopicRecord[]>[] = [];
-    for (const fetched of await (ahead ?? fetchNext())) {
+  while (pending.size > 0)
+    for (const fetched of await context.source.fetch(topic, [...pending.values()])) {
       const range = pending.get(fetched.partition)!;
       const isDone = fetched.nextOffset >= range.end || (await hasPassedMaxTime(fetched, range, request));
       const rest = { ...range, start: isDone ? range.end : fetched.nextOffset };
@@ -73,13 +69,8 @@ export async function* readRecords(request: RecordRequest): AsyncGenerator<Topic
       if (start >= end) pending.delete(range.partition);
       else pending.set(range.partition, { ...range, start, end });
       context.addProgress(Math.min(start, end) - range.start, end - range.end);
-      parts.push(readBatches(fetched.batches, range, request));
+      yield* readBatches(fetched.batches, range, request);
     }
-    // A sample or a LIMIT often needs only the first fetch. A failure matters only if its fetch is needed.
-    ahead = round > 0 && pending.size > 0 ? fetchNext() : undefined;
-    ahead?.catch(() => undefined);
-    for (const part of parts) yield* part;
-  }
 }
 
 export function countOffsets(ranges: readonly OffsetRange[]): number {
