@@ -4,10 +4,11 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type Kafka } from '@moldau/client';
 import { startTestRegistry } from '@moldau/connect/test-support';
-import { ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
+import { freePort, ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
 import { startBrokerUnderTest } from '../../../harness/broker-under-test.ts';
 import { KillableService } from '../../../harness/killable-service.ts';
 import { flag } from '../../../harness/flags.ts';
+import { runCommand } from '../../../harness/run-command.ts';
 import { print, Suite } from '../../../harness/suite.ts';
 import { converterConfig, type Input, INPUTS, ORDINARY_KEY, RecordGenerator } from './records.ts';
 import { type OpenDestination, SINKS } from './sinks.ts';
@@ -159,23 +160,19 @@ await suite.run(async () => {
   ]);
   const file = join(directory, 'connectors.json');
   writeFileSync(file, JSON.stringify({ connectors: Object.fromEntries(configs) as object }));
+  const address = `127.0.0.1:${await freePort()}`;
+  const brokers = ['--brokers', broker.bootstrap];
+  const serve = ['connect', 'serve', '--listen', address, '--allow-path', directory];
   const died = new AbortController();
   const worker = new ProgramProcess({
     name: 'the worker',
-    command: [
-      process.execPath,
-      '--max-old-space-size=416',
-      CLI,
-      'connect',
-      'run',
-      file,
-      '--brokers',
-      broker.bootstrap,
-    ],
+    command: [process.execPath, '--max-old-space-size=416', CLI, ...serve, ...brokers],
     logFile: join(directory, 'worker.log'),
     onFailure: (error) => died.abort(error),
   });
   stack.defer(() => worker.kill());
+  const apply = ['apply', '-f', file, '--worker', address, '--wait', '5m'];
+  await runCommand(process.execPath, [CLI, ...apply, ...brokers]);
 
   const generators = await Promise.all(
     inputs.map((input) => RecordGenerator.open(input, registry, flags.seed)),
