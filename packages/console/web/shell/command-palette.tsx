@@ -45,19 +45,20 @@ export default function CommandPalette({ close }: { readonly close: () => void }
   useEffect(() => {
     spotlight.open();
   }, []);
-  const useMatches = (section: string, Icon: typeof Layers): SpotlightActionData[] => {
+  const useMatches = (section: string, Icon: typeof Layers) => {
     const options = { enabled: search !== '', interval: false } as const;
-    const { data } = useApi<ListPage<{ name: string }>>(
+    const { data, isPending, isPlaceholderData } = useApi<ListPage<{ name: string }>>(
       `/${section}`,
       { search, pageSize: MAX_MATCHES },
       options,
     );
-    return (search === '' ? [] : (data?.items ?? [])).map(({ name }) => ({
+    const actions = (search === '' ? [] : (data?.items ?? [])).map(({ name }): SpotlightActionData => ({
       id: `${section}/${name}`,
       label: name,
       leftSection: <Icon size={17} />,
       onClick: () => navigate(path`/${section}/${name}`),
     }));
+    return { actions, isLoading: isPending || isPlaceholderData };
   };
   const sections = SECTIONS.map(({ segment, title, icon: Icon, shortcut }) => ({
     id: `/${segment}`,
@@ -75,7 +76,11 @@ export default function CommandPalette({ close }: { readonly close: () => void }
       onClick: () => switchLocale(locale === 'en' ? 'ko' : 'en'),
     },
   ];
+  const topicMatches = useMatches('topics', Layers);
+  const groupMatches = useMatches('groups', Users);
   const key = search.trim();
+  // If the key appeared before the names, it would take the selection from them.
+  const offersKey = key !== '' && !topicMatches.isLoading && !groupMatches.isLoading;
   const follow = {
     id: 'follow',
     label: t.follow(key),
@@ -84,10 +89,10 @@ export default function CommandPalette({ close }: { readonly close: () => void }
   };
   const groups = [
     { group: t.sections, actions: sections },
-    { group: t.topics, actions: useMatches('topics', Layers) },
-    { group: t.groups, actions: useMatches('groups', Users) },
+    { group: t.topics, actions: topicMatches.actions },
+    { group: t.groups, actions: groupMatches.actions },
     { group: t.preferences, actions: preferences },
-    { group: t.keys, actions: key === '' ? [] : [follow] },
+    { group: t.keys, actions: offersKey ? [follow] : [] },
   ];
   return (
     <Spotlight

@@ -35,6 +35,7 @@ export default {
     await page.keyboard.press('Control+k');
     await page.getByRole('dialog').getByRole('textbox').fill(ID);
     await page.getByText(`Follow the key ${ID}`).waitFor();
+    await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Enter');
     const entry = (text: string) => page.getByRole('listitem').filter({ hasText: text });
     assert.match(await entry('Row updated').innerText(), /"new" → "paid"\s+labels\s+waiting · no members/);
