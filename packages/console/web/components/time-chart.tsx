@@ -100,7 +100,7 @@ export function TimeChart({ label, times, series, format, height = 170 }: TimeCh
 }
 
 /** Returns the indexes of the values between two gaps. A line does not show them, so they need a dot. */
-function findIsolated(values: ArrayLike<number | null | undefined>): number[] {
+export function findIsolated(values: ArrayLike<number | null | undefined>): number[] {
   const isPresent = Array.from(values, (value) => typeof value === 'number');
   return isPresent.flatMap((present, index) =>
     present && !isPresent[index - 1] && !isPresent[index + 1] ? [index] : [],

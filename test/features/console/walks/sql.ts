@@ -1,6 +1,8 @@
 // The SQL section: first queries, completion, charts, links, notices, export, errors and cancellation.
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { promisify } from 'node:util';
 import type { Walk } from '../walk.ts';
 
 const REVENUE = 'select customer.city, sum(total) as revenue, count(*) as orders from orders group by all';
@@ -65,5 +67,15 @@ export default {
     await run('select totl from orders');
     await page.getByRole('alert').getByText('totl').waitFor();
     await tab.check('sql-error');
+
+    await runGuide(new URL(page.url()).origin);
   },
 } satisfies Walk;
+
+/** Runs the curl commands of the HTTP API's guide. */
+async function runGuide(origin: string): Promise<void> {
+  const guide = readFileSync(new URL('../../../../docs/guides/http-api.md', import.meta.url), 'utf8');
+  const script = /## SQL\n.*?```sh\n(.*?)```/s.exec(guide)![1]!.replace('http://127.0.0.1:9080', origin);
+  const { stdout } = await promisify(execFile)('sh', ['-ec', script], { maxBuffer: Infinity });
+  assert.match(stdout, /"isExact":true.*"revenue":\d.*"isExact":true.*event: end/s);
+}

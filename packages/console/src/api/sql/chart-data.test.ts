@@ -18,7 +18,7 @@ test('keeps the order of categories, and draws every number except the offset', 
     ['2', 'Seoul', '0.10', '0'],
     ['1', null, '7', '1'],
   );
-  const { labels, series } = chartData(result, chooseAxes(result, {}));
+  const { labels, series } = chartData(result, chooseAxes(result, {}), 'line');
   assert.deepEqual(labels, ['Seoul', 'NULL']);
   assert.deepEqual(series, [
     { label: 'n', values: ['2', '1'] },
@@ -34,7 +34,7 @@ test('sorts by time, and splits the series if times repeat', () => {
     ['a', early, '2'],
     ['b', late, '3'],
   );
-  const { positions, series } = chartData(result, chooseAxes(result, {}));
+  const { positions, series } = chartData(result, chooseAxes(result, {}), 'line');
   assert.deepEqual(positions, [0, 1000]);
   assert.deepEqual(series, [
     { label: 'a', values: ['2', '1'] },
@@ -47,11 +47,15 @@ test('draws every value or counts it as omitted', () => {
   const table = fc.array(fc.tuple(value, value, value), { maxLength: 100, size: 'max' });
   fc.assert(
     fc.property(table, fc.constantFrom('text', 'number'), fc.constantFrom(-1, 2), (rows, x, split) => {
-      const { series, omitted } = chartData(resultOf({ x, y: 'number', by: 'text' }, ...rows), {
-        x: 0,
-        y: [1],
-        split,
-      });
+      const { series, omitted } = chartData(
+        resultOf({ x, y: 'number', by: 'text' }, ...rows),
+        {
+          x: 0,
+          y: [1],
+          split,
+        },
+        'line',
+      );
       const drawn = series.flatMap(({ values }) => values).filter((each) => /^\d/.test(each ?? '')).length;
       assert.equal(
         Object.values(omitted).reduce((sum, count) => sum + count, drawn),
@@ -59,4 +63,14 @@ test('draws every value or counts it as omitted', () => {
       );
     }),
   );
+});
+
+test('treats numbers as categories under bars, and if a double would round them', () => {
+  const place = (type: 'line' | 'bar', ...ids: string[]) => {
+    const result = resultOf({ id: 'number', n: 'number' }, ...ids.map((id) => [id, '1']));
+    return chartData(result, chooseAxes(result, {}), type).positions;
+  };
+  assert.deepEqual(place('line', '900', '7'), [7, 900]);
+  assert.deepEqual(place('bar', '900', '7'), [0, 1]);
+  assert.deepEqual(place('line', '9007199254740992', '9007199254740993'), [0, 1]);
 });

@@ -5,6 +5,10 @@ import type { QueryResult } from './sql-contract.ts';
 
 /** The number of colors. */
 export const MAX_SERIES = 10;
+/** Above this, a double is too coarse for the ticks of an axis. */
+const MAX_POSITION = 1e14;
+
+export type ChartType = 'line' | 'bar';
 
 type Result = Pick<QueryResult, 'columns' | 'rows'>;
 
@@ -27,9 +31,8 @@ export interface ChartData {
   readonly omitted: Readonly<Record<'repeated' | 'notFinite' | 'tooManySeries', number>>;
 }
 
-export function chartData({ columns, rows }: Result, { x, y, split }: Axes): ChartData {
-  const { kind } = columns[x]!;
-  const scale = kind === 'time' || kind === 'number' ? kind : 'category';
+export function chartData({ columns, rows }: Result, { x, y, split }: Axes, type: ChartType): ChartData {
+  const scale = chooseScale({ columns, rows }, x, type);
   const categories = new Map([...new Set(rows.map((row) => row[x]))].map((value, index) => [value, index]));
   const locate = (value: string | null): number => {
     if (scale === 'category') return categories.get(value)!;
@@ -85,6 +88,14 @@ export function chooseAxes(
   const numbers = ofKind('number').filter((index) => index !== x && index !== split);
   const wanted = chosen.y?.filter((index) => numbers.includes(index)) ?? [];
   return { x, y: wanted.length > 0 ? wanted : numbers.filter((index) => !isPosition(index)), split };
+}
+
+/** A number under a bar is usually an ID, whose distance to the next means nothing. */
+function chooseScale({ columns, rows }: Result, x: number, type: ChartType): ChartData['scale'] {
+  const { kind } = columns[x]!;
+  if (kind === 'time') return 'time';
+  if (kind !== 'number' || type === 'bar') return 'category';
+  return rows.some((row) => Math.abs(Number(row[x])) > MAX_POSITION) ? 'category' : 'number';
 }
 
 /** Whether a time in ISO 8601 is an instant. A chart shows any other time as it is written, by using UTC. */

@@ -1,10 +1,11 @@
-// Suggests a query that suits a topic, from its cleanup policy and a few of its records.
+// Suggests a query that suits a topic, from its name, its cleanup policy and a few of its records.
 import type { RecordBytes } from '@moldau/client/record-lines';
 import { ifAvailable } from '../api-error.ts';
 import type { ApiEnv } from '../endpoint.ts';
 import type { PayloadDecoder } from '../records/payload-decoder.ts';
 import type { TopicReader } from '../records/topic-reader.ts';
-import { quoteTopic } from './sql-text.ts';
+import type { TableList } from './sql-contract.ts';
+import { quoteStore, quoteTopic } from './sql-text.ts';
 
 /** How many offsets are read from the end of the largest partition. Markers and tombstones tell nothing. */
 const SAMPLE_OFFSETS = 20;
@@ -14,9 +15,13 @@ export async function firstQuery(
   { kafka, call }: ApiEnv['Variables'],
   reader: TopicReader,
   decoder: PayloadDecoder,
+  listTables: () => Promise<TableList>,
 ): Promise<string> {
   const name = quoteTopic(reader.topic);
   const select = (table: string): string => `select *\nfrom ${table}\nlimit 100`;
+  const stores = reader.topic.endsWith('-changelog') ? (await listTables()).stores : [];
+  const store = stores.find((each) => reader.topic === `${each.application}.${each.name}-changelog`);
+  if (store !== undefined) return select(`store(${quoteStore(store)})`);
   if (await hasChangeEvents(reader, decoder)) return select(`cdc(${name})`);
   const configs = await ifAvailable(
     kafka.admin.configs.describe({ type: 'topic', name: reader.topic }, call),

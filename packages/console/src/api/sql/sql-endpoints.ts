@@ -68,13 +68,16 @@ export function sqlEndpoints(options: SqlOptions, deps: SqlDeps): Endpoints {
   const respond = async (
     context: ApiEnv['Variables'],
     query: Query,
-    format: (events: AsyncGenerator<QueryEvent, void>) => Promise<AsyncIterator<string> | Iterator<string>>,
+    format: (
+      events: AsyncGenerator<QueryEvent, void>,
+      signal: AbortSignal,
+    ) => Promise<AsyncIterator<string> | Iterator<string>>,
   ): Promise<ReadableStream<Uint8Array>> => {
     if (!('sql' in query))
       throw new ApiError(400, 'INVALID_REQUEST', 'Send `sql` as JSON or as a form field.');
     const read = startRead(context);
     try {
-      return toBody(read, await format((await load()).run(context, query, read.signal)));
+      return toBody(read, await format((await load()).run(context, query, read.signal), read.signal));
     } catch (error) {
       read.close();
       throw error;
@@ -156,7 +159,8 @@ export function sqlEndpoints(options: SqlOptions, deps: SqlDeps): Endpoints {
       const client =
         schemaRegistry && createRegistryClient(schemaRegistry, c.var, reader.signal, c.var.call.timeout);
       const decoder = await PayloadDecoder.create(query, client && { client, decoders: new DecoderCache() });
-      return c.json({ sql: await firstQuery(c.var, reader, decoder) }, 200);
+      const listTables = async () => (await load()).listTables(c.var, reader.signal);
+      return c.json({ sql: await firstQuery(c.var, reader, decoder, listTables) }, 200);
     },
   );
 
@@ -170,14 +174,17 @@ function startRead({ call, clock }: ApiEnv['Variables']) {
 }
 
 /** Waits for the whole result, so that every failure has an HTTP status. */
-async function toDocument(query: AsyncIterable<QueryEvent>): Promise<Iterator<string>> {
+async function toDocument(query: AsyncIterable<QueryEvent>, signal: AbortSignal): Promise<Iterator<string>> {
   const events: QueryEvent[] = [];
   for await (const each of query) events.push(each);
-  return resultDocument({
+  const chunks = resultDocument({
     columns: events.flatMap((each) => (each.type === 'columns' ? each.columns : [])),
     rows: events.flatMap((each) => (each.type === 'rows' ? each.rows : [])),
     notices: events.flatMap((each) => (each.type === 'end' ? each.notices : [])),
   });
+  // A client that stops reading must not keep the rows in memory.
+  signal.addEventListener('abort', () => chunks.return(undefined), { once: true });
+  return chunks;
 }
 
 async function* toServerEvents(

@@ -1,6 +1,7 @@
 // Writes and recognizes the names in a query, for first queries and completion. The page imports this module.
 //
 // Invariant: nothing here authorizes or rewrites a query. A wrong guess costs only a suggestion.
+import type { TableList } from './sql-contract.ts';
 
 /** The keywords that DuckDB does not accept as a name without quotes. */
 export const RESERVED_WORDS: readonly string[] = `
@@ -36,6 +37,10 @@ export function quoteTopic(topic: string): string {
   const parts = topic.split('.');
   return parts.length <= 3 && parts.every(isPlain) ? topic : quoteName(topic);
 }
+
+/** Returns the arguments of `store()`. */
+export const quoteStore = ({ application, name }: TableList['stores'][number]): string =>
+  `${quoteTopic(application)}, ${quoteName(name)}`;
 
 /**
  * Returns the tables that an unfinished query mentions, as it writes them.

@@ -31,6 +31,16 @@ test('streams the columns, the rows and the end', async () => {
   ]);
 });
 
+test("decodes records with the caller's credentials for the registry", async () => {
+  await using api = await startTestConsole({ secure: true, topics: { orders: {} } });
+  const schema = '{"type":"record","name":"Order","fields":[{"name":"id","type":"int"}]}';
+  await api.request('POST', '/subjects/orders-value/versions', { type: 'AVRO', schema });
+  const encoded = await api.request('POST', '/subjects/orders-value/versions/1/encode', { json: '{"id":7}' });
+  await api.request('POST', '/topics/orders/records', { records: [{ value: encoded.body }] });
+  const { body } = await api.request('POST', '/sql', { sql: 'select id from orders' });
+  assert.partialDeepStrictEqual(body, { isExact: true, rows: [{ id: 7 }] });
+});
+
 test('reads no file', async () => {
   await using api = await startTestConsole();
   const response = await post(api, '/sql', `from read_text('${import.meta.filename.replaceAll("'", "''")}')`);

@@ -4,7 +4,14 @@
 // - A query has no file access, and reads only through the user's own clients.
 // - A query ends with its request: on a disconnect, at the end of the session, and at shutdown.
 import type { Clock } from '@moldau/runtime';
-import { KafkaSource, QueryError, type QueryEvent, type QueryLimits, QueryRunner } from '@moldau/sql';
+import {
+  KafkaSource,
+  listStores,
+  QueryError,
+  type QueryEvent,
+  type QueryLimits,
+  QueryRunner,
+} from '@moldau/sql';
 import { ApiError, toApiError } from '../api-error.ts';
 import type { ApiEnv } from '../endpoint.ts';
 import type { ReadLimiter } from '../records/read-limiter.ts';
@@ -64,7 +71,7 @@ export class UserQueries {
   async listTables(context: ApiEnv['Variables'], signal: AbortSignal): Promise<TableList> {
     const source = this.#openSource(context, signal);
     try {
-      return { topics: [...(await source.listTopics())], stores: [] };
+      return { topics: [...(await source.listTopics())], stores: await listStores(source) };
     } catch (error) {
       throw translate(error);
     }

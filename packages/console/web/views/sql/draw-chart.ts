@@ -2,10 +2,11 @@
 //
 // Invariant: the axes are rounded, but the legend shows the exact values under the cursor.
 import UPlot from 'uplot';
-import { type ChartData, hasOffset } from '../../../src/api/sql/chart-data.ts';
+import { type ChartData, type ChartType, hasOffset } from '../../../src/api/sql/chart-data.ts';
+import { findIsolated } from '../../components/time-chart.tsx';
 import { locale } from '../../i18n/locale.ts';
 
-const HEIGHT = 300;
+export const CHART_HEIGHT = 300;
 const Y_AXIS_WIDTH = 64;
 /** The fraction of the distance between two positions that their bars fill. */
 const BAR_FILL = 0.72;
@@ -20,7 +21,7 @@ const compact = new Intl.NumberFormat(locale, { notation: 'compact', maximumSign
 
 export interface Chart {
   readonly data: ChartData;
-  readonly type: 'line' | 'bar';
+  readonly type: ChartType;
   readonly xName: string;
   readonly timeZone: string;
 }
@@ -36,7 +37,9 @@ export function drawChart(parent: HTMLElement, width: number, { data, type, xNam
     ticks: { show: false },
   };
   const zone = hasOffset(labels[0]!) && isKnownZone(timeZone) ? timeZone : 'UTC';
+  const numbers = series.map(({ values }) => values.map((value) => (value === null ? null : Number(value))));
   const step = smallestStep(data);
+  const margin = Math.max(step / 2, (positions.at(-1)! - positions[0]!) / 100);
   const xAxis = {
     time: () => timeAxis(zone),
     number: () => numberAxis(data),
@@ -44,12 +47,12 @@ export function drawChart(parent: HTMLElement, width: number, { data, type, xNam
   };
   const options: UPlot.Options = {
     width,
-    height: HEIGHT,
+    height: CHART_HEIGHT,
     ms: 1,
     tzDate: (ms) => UPlot.tzDate(new Date(ms), zone),
     cursor: { y: false, drag: { x: false, y: false }, ...(type === 'bar' && { points: { show: false } }) },
     scales: {
-      x: { time: scale === 'time', range: () => [positions[0]! - step / 2, positions.at(-1)! + step / 2] },
+      x: { time: scale === 'time', range: () => [positions[0]! - margin, positions.at(-1)! + margin] },
       y: { range: (_, min, max) => (min || max ? [Math.min(0, min * 1.1), Math.max(0, max * 1.1)] : [0, 1]) },
     },
     axes: [
@@ -73,13 +76,14 @@ export function drawChart(parent: HTMLElement, width: number, { data, type, xNam
           value: (_plot, _value, _series, point) => values[point ?? 0] ?? '–',
           ...(type === 'bar'
             ? { fill: stroke, width: 0, points: { show: false }, paths: bars(data, index, step, width) }
-            : // A value between two gaps is visible only as a dot.
-              { width: 2, points: { size: 5, fill: stroke, ...(values.includes(null) && { show: true }) } }),
+            : {
+                width: 2,
+                points: { show: false, size: 6, fill: stroke, filter: () => findIsolated(numbers[index]!) },
+              }),
         };
       }),
     ],
   };
-  const numbers = series.map(({ values }) => values.map((value) => (value === null ? null : Number(value))));
   return new UPlot(options, [[...positions], ...numbers], parent);
 }
 

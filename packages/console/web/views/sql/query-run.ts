@@ -3,10 +3,12 @@
 // Invariant: rows are returned only after the `end` event, so they never appear without their notices.
 import { useEffect, useState } from 'react';
 import type { Query, QueryEvents, QueryResult } from '../../../src/api/sql/sql-contract.ts';
-import { RequestError } from '../../data/api.ts';
+import { queryClient, RequestError } from '../../data/api.ts';
 import { readEvents } from '../../data/server-events.ts';
 
 const RETRY_MS = 1000;
+/** The cache key of the editor's own queries, which must not make the user's query wait. */
+export const COLUMNS_KEY = 'columns';
 
 export type QueryRun =
   | { readonly state: 'idle' | 'waiting' | 'cancelled' }
@@ -32,6 +34,7 @@ export function useQueryRun({ sql, timeZone }: Query) {
           const error =
             cause instanceof RequestError ? cause : new RequestError(500, cause.name, cause.message);
           if (error.status !== 429) return setRun({ state: 'failed', error });
+          void queryClient.cancelQueries({ queryKey: [COLUMNS_KEY] });
           setRun({ state: 'waiting' });
           setTimeout(attempt, RETRY_MS);
         },

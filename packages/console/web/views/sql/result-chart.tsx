@@ -11,7 +11,7 @@ import { EmptyState } from '../../components/states.tsx';
 import { useUrlState } from '../../data/url-state.ts';
 import { formatCount } from '../../i18n/format.ts';
 import { defineMessages } from '../../i18n/locale.ts';
-import { type Chart, drawChart } from './draw-chart.ts';
+import { type Chart, CHART_HEIGHT, drawChart } from './draw-chart.ts';
 
 const t = defineMessages({
   en: {
@@ -64,7 +64,7 @@ export function ResultChart({
       split: split === SEPARATOR ? -1 : find(split),
     });
   }, [result, names, x, y, split]);
-  const data = useMemo(() => chartData(result, axes), [result, axes]);
+  const data = useMemo(() => chartData(result, axes, type), [result, axes, type]);
   const [xName, yNames] = [names[axes.x]!, axes.y.map((index) => names[index]!)];
   const isFree = (index: number): boolean => index !== axes.x && index !== axes.split;
   const unused = names.filter((_, index) => isFree(index) && !axes.y.includes(index));
@@ -85,7 +85,7 @@ export function ResultChart({
         <MultiSelect
           label={t.y}
           size="xs"
-          miw={180}
+          miw={212}
           data={names.filter((_, index) => isFree(index) && result.columns[index]!.kind === 'number')}
           value={yNames}
           onChange={(chosen) => update({ y: chosen.join(SEPARATOR) })}
@@ -140,6 +140,11 @@ function Plot({ label, data, type, xName, timeZone }: Chart & { readonly label: 
     return () => plot.destroy();
   }, [data, type, xName, timeZone, width, colorScheme]);
   return (
-    <div ref={useMergedRef(ref, sizeRef)} role="img" aria-label={label} style={{ overflow: 'hidden' }} />
+    <div
+      ref={useMergedRef(ref, sizeRef)}
+      role="img"
+      aria-label={label}
+      style={{ minHeight: CHART_HEIGHT, overflow: 'hidden' }}
+    />
   );
 }

@@ -19,13 +19,14 @@ import {
   findTables,
   findTableStart,
   quoteName,
+  quoteStore,
   quoteTopic,
   RESERVED_WORDS,
 } from '../../../src/api/sql/sql-text.ts';
 import CodeEditor from '../../components/code-editor.tsx';
 import { queryClient } from '../../data/api.ts';
 import { defineMessages } from '../../i18n/locale.ts';
-import { fetchResult } from './query-run.ts';
+import { COLUMNS_KEY, fetchResult } from './query-run.ts';
 
 const t = defineMessages({
   en: {
@@ -133,9 +134,7 @@ function completeTables({ topics, stores }: TableList): CompletionSource {
     label: quoteTopic(topic),
     boost: topic.startsWith('_') ? -1 : 0,
   }));
-  const storeOptions = stores.map(({ application, name }) => ({
-    label: `${quoteTopic(application)}, ${quoteName(name)}`,
-  }));
+  const storeOptions = stores.map((store) => ({ label: quoteStore(store) }));
   const functions = Object.entries(t.functions).map(([name, detail]): Completion => ({
     label: `${name}()`,
     detail,
@@ -162,22 +161,22 @@ function completeColumns({ topics, stores }: TableList): CompletionSource {
     if (word === null && !context.explicit && context.matchBefore(/[a-z"]\./i) === null) return null;
     const options: Completion[] = [];
     for (const table of findTables(context.state.doc.toString(), names))
-      options.push(...(await listColumns(table)));
+      options.push(...(await listColumns(table).catch(() => [])));
     return { from: word?.from ?? context.pos, options, validFor: /^"?[\p{L}\w]*$/u };
   };
 }
 
-/** Resolves to no columns after a failure, which the query itself will report. */
+/** Resolves to no columns after a failure, which the query itself will report. Rejects if it is cancelled. */
 function listColumns(table: string): Promise<Completion[]> {
   return queryClient.fetchQuery({
-    queryKey: ['columns', table],
+    queryKey: [COLUMNS_KEY, table],
     queryFn: ({ signal }) =>
       fetchResult({ sql: `describe select * from ${table}`, timeZone: 'UTC' }, signal).then(
         ({ rows }) =>
           rows.map(([name, type]): Completion => ({
             label: quoteName(name!),
             detail: type!.replace(/\(.{12,}/, ''),
-            boost: 1,
+            boost: name!.startsWith('_') ? 1 : 2,
           })),
         () => [],
       ),
