@@ -4,7 +4,7 @@ export { sleep } from './sleep.ts';
 export { forEachConcurrent, KeyedMutex, Mutex } from './concurrency.ts';
 export { CooperativeScheduler } from './cooperative-scheduler.ts';
 export { describeJsonError } from './describe-json-error.ts';
-export { escapeControlChars } from './escape-control-chars.ts';
+export { escapeControlChars } from './quoting/escape-control-chars.ts';
 export { FairQueue } from './fair-queue.ts';
 export { Fifo } from './fifo.ts';
 export { InternalLimit, overrideLimits } from './internal-limit.ts';
