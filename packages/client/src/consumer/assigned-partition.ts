@@ -308,6 +308,7 @@ export class AssignedPartition {
     const isInHistory =
       offset >= (this.marks[0]?.offset ?? Infinity) && offset <= this.marks.at(-1)!.nextOffset;
     if (!isInHistory) this.#forgetHistory();
+    this.#owned.startOffset = offset;
     this.fetchOffset = offset;
     this.offsetEpoch = offsetEpoch;
     this.offsetEpochAtStart = offsetEpoch;
@@ -552,6 +553,7 @@ export class OwnedPosition implements OwnedPartition {
   readonly assigned: AssignedPartition;
   /** Whether any record was delivered through this handle. */
   hasDelivered = false;
+  startOffset = -1;
   readonly #controller = new AbortController();
 
   constructor(assigned: AssignedPartition) {

@@ -30,6 +30,8 @@ export interface OwnedPartition extends TopicPartition {
   readonly history?: LogHistory;
   /** Increases whenever the log may have changed, after the consumer has validated its own position. */
   readonly validations?: number;
+  /** The offset from which this handle reads. Its first record can have a higher one. */
+  readonly startOffset?: number;
 }
 
 /** Consecutive records of one partition. */

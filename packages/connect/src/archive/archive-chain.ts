@@ -5,7 +5,7 @@
 //                      ^ the `next` of the previous link
 //
 // A link also has the history of the log. After a rewind, `next` can decrease, so a name is a unique offset.
-// For readers of the archive, each link counts the files so far, and says what they contain.
+// For readers of the archive, each link counts the files so far, and says what they contain and lack.
 //
 // A worker uploads its files as drafts, which readers do not see. The worker then creates the link, which
 // commits the drafts, and renames the drafts to their final paths. If the worker dies before the renames, the
@@ -40,10 +40,14 @@ export interface FileContents extends SinkInput {
   readonly columns: readonly string[] | undefined;
 }
 
-/** Both are absent from the links of older versions. */
+/** These are absent from the links of older versions. */
 interface Inventory {
   /** The number of files in this link and all earlier ones. Absent if an earlier link lacks it. */
   readonly fileCount?: number | undefined;
+  /** The total size of those files. Absent if an earlier link lacks it. */
+  readonly byteCount?: number | undefined;
+  /** One range that covers all offsets, of any generation, that a writer has omitted when it started. */
+  readonly skipped?: { readonly start: number; readonly end: number } | undefined;
   /** One entry for each change. It applies to the files from a unique offset on. */
   readonly contents?: readonly (readonly [from: string, contents: FileContents])[] | undefined;
 }
@@ -68,7 +72,7 @@ export class ArchiveChain {
   readonly #store: FileStore;
   readonly #directory: string;
   readonly #contents: FileContents | undefined;
-  #end: ArchiveEnd & Inventory = { next: 0, fileCount: 0 };
+  #end: ArchiveEnd & Inventory = { next: 0, fileCount: 0, byteCount: 0 };
 
   constructor(store: FileStore, { topic, partition }: TopicPartition, contents?: FileContents) {
     this.#contents = contents;
@@ -100,6 +104,15 @@ export class ArchiveChain {
     return newest === undefined ? undefined : await this.#read(newest);
   }
 
+  /** Notes for the next link that the archive will lack a range of offsets, which can be empty. */
+  skip(start: number, end: number): void {
+    // A new archive may begin at any offset.
+    if (start >= end || this.#end.next === 0) return;
+    const earlier = this.#end.skipped ?? { start, end };
+    const skipped = { start: Math.min(start, earlier.start), end: Math.max(end, earlier.end) };
+    this.#end = { ...this.#end, skipped };
+  }
+
   /** Returns the draft path to which a file is uploaded. */
   draft(id: string, fileIndex: number): string {
     return `${this.#directory}/${linkName(this.#end)}-${id}-${fileIndex}`;
@@ -111,13 +124,13 @@ export class ArchiveChain {
    *
    * @throws RewindError if another worker has committed these offsets
    */
-  async add(id: string, end: ArchiveEnd, files: readonly Draft[]): Promise<void> {
+  async add(id: string, end: ArchiveEnd, files: readonly Draft[], bytes: number): Promise<void> {
     const name = `${linkName(this.#end)}.json`;
     const names = await this.#store.list(this.#directory);
     const newest = newestLink(names);
     if (newest !== undefined && newest > name)
       throw new RewindError('another worker has written later records');
-    const link: Link = { ...end, ...this.#inventoryWith(files), by: id, files };
+    const link: Link = { ...end, ...this.#inventoryWith(files, bytes), by: id, files };
     const missing = files.find((file) => !this.#isListed(file, names));
     if (newest !== name && missing !== undefined)
       throw new RewindError(`the draft ${missing.from} has disappeared`);
@@ -132,13 +145,15 @@ export class ArchiveChain {
     this.#end = link;
   }
 
-  #inventoryWith(files: readonly Draft[]): Inventory {
-    const { fileCount, contents = [] } = this.#end;
+  #inventoryWith(files: readonly Draft[], bytes: number): Inventory {
+    const { fileCount, byteCount, skipped, contents = [] } = this.#end;
     const current = this.#contents;
     const hasChanged =
       current !== undefined && JSON.stringify(current) !== JSON.stringify(contents.at(-1)?.[1]);
     return {
       fileCount: fileCount === undefined ? undefined : fileCount + files.length,
+      byteCount: byteCount === undefined ? undefined : byteCount + bytes,
+      skipped,
       contents: hasChanged ? [...contents, [linkName(this.#end), current]] : contents,
     };
   }
@@ -152,7 +167,9 @@ export class ArchiveChain {
         Number.isSafeInteger(link.next) &&
         Number.isSafeInteger(link.generation ?? 0) &&
         typeof (link.history ?? '') === 'string' &&
-        Number.isSafeInteger(link.fileCount ?? 0) &&
+        [link.fileCount, link.byteCount, link.skipped?.start, link.skipped?.end].every((value) =>
+          Number.isSafeInteger(value ?? 0),
+        ) &&
         (link.contents ?? []).every(
           ([from, { columns = [] }]) =>
             /^\d+$/.test(from) && columns.every((text) => typeof text === 'string'),

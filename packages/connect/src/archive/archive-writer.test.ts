@@ -159,6 +159,24 @@ void test('when two workers write the same partition, one commits and the other 
   assert.equal((await openWriter(disk)).position, 10);
 });
 
+void test('commits the markers after a full file, but no buffered record and nothing of a later batch', async () => {
+  for (const [count, expected] of [
+    [10, 12],
+    [11, 10],
+  ] as const) {
+    const disk = new SimulatedDisk();
+    const [writer, zombie] = [await openWriter(disk), await openWriter(disk)];
+    await zombie.put(records(0, 10), 10, failOnReject);
+    await writer.put(records(0, count), 12, failOnReject);
+    // A failed flush could already have created the link.
+    await writer.put([], 13, failOnReject);
+    await writer.flush(false);
+    await assert.rejects(zombie.flush(false), RewindError);
+    assert.equal((await openWriter(disk)).position, expected);
+    assert.deepEqual(await readPublished(disk), FIRST_TEN);
+  }
+});
+
 void test('removes the staging directory of a killed worker, but not those of live workers', async () => {
   const killed = new SimulatedDisk();
   const dead = await openWriter(killed);

@@ -143,6 +143,7 @@ export class ArchiveWriter implements PartitionWriter {
   start(start: WriterStart): void {
     this.#start = start;
     this.#next = this.#durableOffset = this.#position = start.position;
+    this.#chain.skip(start.position, start.readFrom ?? start.position);
   }
 
   put(records: readonly SinkRecord[], next: number, reject: RejectRecord): Promise<void> {
@@ -294,6 +295,7 @@ export class ArchiveWriter implements PartitionWriter {
       id,
       { next, generation: this.#start?.generation, history: this.#start?.history() },
       drafts,
+      files.reduce((sum, { bytes }) => sum + bytes, 0),
     );
   }
 

@@ -36,8 +36,8 @@ export class RewindFollower {
   }
 
   /** @throws RetriableError, ConnectorFailure, or the error of the sink */
-  open(partition: TopicPartition, signal: AbortSignal): Promise<CheckedWriter> {
-    return this.#lock(partition).run(() => this.#open(partition, signal));
+  open(partition: TopicPartition, signal: AbortSignal, readFrom?: number): Promise<CheckedWriter> {
+    return this.#lock(partition).run(() => this.#open(partition, signal, readFrom));
   }
 
   /**
@@ -86,9 +86,9 @@ export class RewindFollower {
     }
   }
 
-  async #open(partition: TopicPartition, signal: AbortSignal): Promise<CheckedWriter> {
+  async #open(partition: TopicPartition, signal: AbortSignal, readFrom?: number): Promise<CheckedWriter> {
     signal.throwIfAborted();
-    const opened = await this.#options.logs.open(partition, signal);
+    const opened = await this.#options.logs.open(partition, signal, readFrom);
     if (opened.rereadOffset === undefined) return opened;
     try {
       await this.#reread(partition, opened.rereadOffset, signal);

@@ -63,7 +63,7 @@ export class RewoundLogs {
   }
 
   /** @throws RetriableError, ConnectorFailure, or the error of the sink */
-  async open(partition: TopicPartition, signal: AbortSignal): Promise<CheckedWriter> {
+  async open(partition: TopicPartition, signal: AbortSignal, readFrom?: number): Promise<CheckedWriter> {
     const { kafka } = this.#options;
     // Even opening a writer can fence the real one, or remove its unfinished files.
     await rejectDrill(kafka, { signal }).catch((error: unknown) => {
@@ -83,7 +83,7 @@ export class RewoundLogs {
       if (rewind !== undefined) this.report(partition, rewind);
       if (generation > 0) this.#withStoredRewind.add(partitionKey(partition));
       const position = Math.min(writer.position, history.checkedOffset);
-      writer.start?.({ position, generation, history: () => history.text });
+      writer.start?.({ position, readFrom, generation, history: () => history.text });
       const undone = await this.#undoInserts(partition, { writer, history }, signal);
       const rereads = history.isAtRewind && undone?.hasEverDeleted === true;
       return { writer, history, rereadOffset: rereads ? history.checkedOffset : undefined };

@@ -336,7 +336,7 @@ export class SinkTask {
       startOffset,
       open: async (signal) => {
         if (this.#options.writer.undoesInserts === true) await this.#checkForMissedDeletes(partition, signal);
-        return await this.#follower.open({ topic, partition: number }, signal);
+        return await this.#follower.open({ topic, partition: number }, signal, partition.startOffset);
       },
       retryOptions: this.#retryOptions(name),
       deadLetters: this.#deadLetters,

@@ -93,6 +93,11 @@ export interface StoredHistory {
 export interface WriterStart {
   /** The writer's new `position`. It is lower than the stored one if the log was rewound. */
   readonly position: number;
+  /**
+   * The offset from which the runtime reads the log for this writer, if it does. It is after `position` if
+   * records have expired, for example. The writer never receives the offsets in between.
+   */
+  readonly readFrom?: number | undefined;
   /** The number of rewinds that the destination has seen. See `uniqueOffset`. */
   readonly generation: number;
   /** Returns the text to store atomically with an offset. It covers all records passed to put() so far. */

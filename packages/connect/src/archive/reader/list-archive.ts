@@ -4,7 +4,7 @@
 // - A partition is listed as of its newest link. That includes the link's drafts, and no later file.
 // - A file is listed once, even if the directory has copies of it.
 
-import { existsSync, globSync } from 'node:fs';
+import { existsSync, globSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import type { LogPosition } from '@moldau/client/service';
 import { createArchiveDisk } from '../../allowed-files.ts';
@@ -14,13 +14,13 @@ import { uniqueOffset } from '../../sink/writer-api.ts';
 import { ArchiveChain, type FileContents, type Link } from '../archive-chain.ts';
 import { DirectoryStore } from '../file-store.ts';
 
-export interface ArchivedPartition {
+export interface ArchivedPartition extends Pick<Link, 'skipped'> {
   readonly partition: number;
   /** How far the sink has read the log. */
   readonly position: LogPosition;
   /** The offset at which each generation after the first begins. */
   readonly branches: readonly number[];
-  /** Whether every file that the sink has published is known to be present. */
+  /** Whether every file that the sink has published is known to be present, with its full size. */
   readonly hasAllFiles: boolean;
   /** Ordered by generation and start. */
   readonly files: readonly ArchivedFile[];
@@ -63,8 +63,10 @@ export async function listArchive(directory: string, topic: string): Promise<Arc
     });
     const files = selectCommitted([...(byPartition.get(partition) ?? []), ...newest], link);
     const { position, branches } = parseHistory(link.history ?? '0/');
-    const hasAllFiles = files.length === link.fileCount;
-    return { partition, position: { ...position, offset: link.next }, branches, hasAllFiles, files };
+    const { next: offset, fileCount, byteCount, skipped } = link;
+    const hasAllFiles =
+      files.length === fileCount && files.reduce((sum, file) => sum + sizeOf(file), 0) === byteCount;
+    return { partition, position: { ...position, offset }, branches, skipped, hasAllFiles, files };
   });
 }
 
@@ -119,6 +121,11 @@ function selectCommitted(files: readonly ArchivedFile[], link: Link): ArchivedFi
       `Partition ${files[0]!.partition} has ${committed.size} files instead of ${link.fileCount}`,
     );
   return [...committed.values()].sort((a, b) => a.generation - b.generation || a.start - b.start);
+}
+
+function sizeOf({ path, draftPath = path }: ArchivedFile): number {
+  const options = { throwIfNoEntry: false } as const;
+  return (statSync(draftPath, options) ?? statSync(path, options))?.size ?? 0;
 }
 
 function foreignFiles(evidence: string): ConnectorFailure {

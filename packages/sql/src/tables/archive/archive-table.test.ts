@@ -223,6 +223,34 @@ void test('reports records that were deleted from the start of a batch before th
   await f.expire(3);
   await f.archive(2);
   await f.expect([0, 1, 3, 4], /offsets 2 to 2 of partition 0/);
+  // The sink's position has marks for only 32 batches.
+  for (const start of [5, 35]) {
+    for (const n of range(start, start + 30)) await f.send(n, n + 1);
+    await f.archive(30);
+  }
+  await f.expect([0, 1, ...range(3, 65)], /offsets 2 to 2 of partition 0/);
+});
+
+void test('reports records that the sink had read but not published when they expired', async (t) => {
+  const f = await setUp(t);
+  await f.send(0, 3);
+  await f.archive(3, { 'flush.size': 2 });
+  // A killed sink would not have published its last file.
+  for (const paths of [f.files(), f.files('_moldau/clicks/0/*.json')]) rmSync(paths.at(-1)!);
+  await f.send(3, 4);
+  await f.expire(3);
+  await f.archive(1);
+  await f.expect([0, 1, 3], /offsets 2 to 2 of partition 0/);
+});
+
+void test('reports a file that was truncated at the end of a line', async (t) => {
+  const f = await setUp(t);
+  await f.send(0, 4);
+  await f.archive(4, { 'flush.size': 2 });
+  await f.expire(4);
+  writeFileSync(f.files()[0]!, `${click(0).value}\n`);
+  await f.expect([0, 2, 3], /offsets 0 to 1 of partition 0/);
+  await f.expect([2, 3], /^$/, { minOffset: 2 });
 });
 
 void test('reports a deleted file, unless it is the oldest or the topic has its records', async (t) => {

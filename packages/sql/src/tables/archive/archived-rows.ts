@@ -115,8 +115,8 @@ export class ArchivedRows {
     if (gap !== undefined)
       messages.push(
         `Records of "${topic}" can be missing, for example within the offsets ${gap.start} to ${gap.end - 1} of ` +
-          `partition ${gap.partition}. Either files were deleted, or the sink has not stored these records. ` +
-          'Restore the files, or add bounds on _partition and _offset.',
+          `partition ${gap.partition}. Either files were deleted or truncated, or the sink has not stored ` +
+          'these records. Restore the files, or add bounds on _partition and _offset.',
       );
     return messages.map((message) => ({ kind: 'missing-records', topic, message }));
   }

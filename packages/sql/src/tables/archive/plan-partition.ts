@@ -67,11 +67,7 @@ export function planPartition(archive: ArchivedPartition, log: LiveLog): Partiti
       start: Math.min(previous.end, ...branches.slice(previous.generation, generation)),
       end: start,
     };
-    // A batch with an archived record has neither markers nor aborted records.
-    const endsInBatch =
-      !log.canBeCompacted && position.marks.some((batch) => batch.offset < start && start < batch.nextOffset);
-    if (isNeeded(hole) && (endsInBatch || canLackRecords(archive, log, hole, [...previous.files, ...files])))
-      gaps.push(hole);
+    if (isNeeded(hole) && canLackRecords(archive, log, hole, [...previous.files, ...files])) gaps.push(hole);
   }
   if (log.commonEnd < log.start) gaps.push({ partition, start: log.commonEnd, end: log.start });
   return { spans, gaps };
@@ -92,13 +88,14 @@ function groupFiles(files: readonly ArchivedFile[]) {
 
 /** False if the sink has read every offset of the range, has written every record, and no file is gone. */
 function canLackRecords(
-  { hasAllFiles, position }: ArchivedPartition,
+  { hasAllFiles, position, skipped }: ArchivedPartition,
   { canBeCompacted }: LiveLog,
   { start, end }: OffsetRange,
   nearbyFiles: readonly ArchivedFile[],
 ): boolean {
   return (
     !hasAllFiles ||
+    (skipped !== undefined && skipped.start < end && start < skipped.end) ||
     nearbyFiles.some(
       ({ contents }) => contents === undefined || contents.skipsRecords || contents.hasTransforms,
     ) ||
