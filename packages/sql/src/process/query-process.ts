@@ -55,7 +55,8 @@ export function startQueryProcess(request: QueryRequest, events: ProcessEvents):
     serialization: 'advanced',
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
   });
-  lowerPriority(child, NICENESS);
+  // The console's queries yield to the broker. A user's own command would only starve on a busy machine.
+  if (!hasFileAccess) lowerPriority(child, NICENESS);
   if (child.pid !== undefined) preferForOomKill(child.pid);
   killIfOrphaned(child);
   const spillDirectory = hasFileAccess ? createSpillDirectory() : undefined;
