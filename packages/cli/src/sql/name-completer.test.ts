@@ -10,6 +10,7 @@ const COLUMNS: Record<string, string[]> = {
 const createCompleter = (): NameCompleter =>
   new NameCompleter({
     listTopics: async () => ['clicks', 'orders', 'orders-retry', 'shop.public.orders'],
+    listStores: async () => ["'shop', 'views'", "'other', 'views'"],
     listColumns: async (table) => COLUMNS[table] ?? assert.fail('There is no such table.'),
   });
 
@@ -17,6 +18,7 @@ for (const [text, expected] of Object.entries({
   'select * FROM c|': ['clicks', 'cdc('],
   'from latest(c|)': ['clicks'],
   'from cdc(shop.p|': ['shop.public.orders'],
+  'from store(sh|': ["'shop', 'views'"],
   'describe ord|': ['"orders"', '"orders-retry"'],
   'from "orders-|': ['"orders-retry"'],
   'select c.p| from clicks c join latest(users)': ['page', 'plan'],

@@ -7,8 +7,10 @@ const TABLE_FUNCTIONS = ['archive(', 'cdc(', 'latest(', 'store(', 'topic('];
 const TABLE_PREFIX = /\b(?:(from|join|describe|summarize)\s+|(?:archive|cdc|latest|topic)\(\s*)("?[\w.-]*)$/i;
 const TABLES = /\b(?:from|join)\s+(\w+\([^()]*\)|"[^"]+"|[\w.]+)/gi;
 
-export interface NameSource {
+interface NameSource {
   listTopics(signal: AbortSignal): Promise<readonly string[]>;
+  /** Returns the arguments of each `store()`. */
+  listStores(signal: AbortSignal): Promise<readonly string[]>;
   listColumns(table: string, signal: AbortSignal): Promise<readonly string[]>;
 }
 
@@ -26,6 +28,11 @@ export class NameCompleter {
   /** Takes the text before and after the cursor. Returns the candidates, and the text that they replace. */
   async complete(before: string, after: string): Promise<[string[], string]> {
     const signal = AbortSignal.timeout(LOOKUP_TIMEOUT_MS);
+    const [, typedStore] = /\bstore\(([^()]*)$/i.exec(before) ?? [];
+    if (typedStore !== undefined) {
+      const stores = await this.#source.listStores(signal).catch(() => []);
+      return [stores.filter((store) => store.startsWith(typedStore.replace(/^'?/, "'"))), typedStore];
+    }
     const [, keyword, typedTable] = TABLE_PREFIX.exec(before) ?? [];
     if (typedTable !== undefined) {
       const topics = await this.#source.listTopics(signal).catch(() => []);

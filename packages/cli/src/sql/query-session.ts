@@ -9,7 +9,7 @@ import type { Kafka } from '@moldau/client';
 import { escapeControlChars } from '@moldau/primitives';
 import { NodeClock } from '@moldau/runtime/node/clock';
 import type { RegistryClient } from '@moldau/schemas/client/registry-client';
-import { KafkaSource, type Notice, type QueryEvent, type QueryRequest, QueryRunner } from '@moldau/sql';
+import { KafkaSource, listStores, type Notice, type QueryEvent, type QueryRequest, QueryRunner } from '@moldau/sql';
 import { type CommandContext, type CommonOptions, reportFailure } from '../command/client-command.ts';
 import { collectGarbage } from '../command/collect-garbage.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
@@ -83,6 +83,11 @@ export class QuerySession {
 
   listTopics(signal: AbortSignal): Promise<readonly string[]> {
     return new KafkaSource({ ...this.#clients, signal }).listTopics();
+  }
+
+  async listStores(signal: AbortSignal): Promise<readonly string[]> {
+    const stores = await listStores(new KafkaSource({ ...this.#clients, signal }));
+    return stores.map(({ application, name }) => `'${application}', '${name}'`);
   }
 
   /** @param table as in a FROM clause, such as `latest(users)` */
