@@ -54,7 +54,7 @@ async function compareOn(brokers: string, { seed, short, test }: PartContext): P
     return rows;
   };
   const compare = async (sql: string, noticeKinds: readonly string[] = []): Promise<string> => {
-    const { rows, notices, scannedOffsets } = await query(kafka, sql, { registry, timeZone: TIME_ZONE });
+    const { rows, notices, scannedOffsets } = await query(kafka, sql, { registry, timeZone: TIME_ZONE, hasFileAccess: true });
     assert.deepEqual(
       notices.map(({ kind }) => kind),
       noticeKinds,
