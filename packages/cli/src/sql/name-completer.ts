@@ -2,7 +2,10 @@
 //
 // Invariant: a failed lookup gives no candidates, and no error.
 
-const LOOKUP_TIMEOUT_MS = 10_000;
+import { waitOrAbort } from '../command/abort.ts';
+
+/** readline reads no keys while it waits. A lookup of columns continues, and a later Tab gets its result. */
+const MAX_WAIT_MS = 5000;
 const TABLE_FUNCTIONS = ['archive(', 'cdc(', 'latest(', 'store(', 'topic('];
 const TABLE_PREFIX = /\b(?:(from|join|describe|summarize)\s+|(?:archive|cdc|latest|topic)\(\s*)("?[\w.-]*)$/i;
 const TABLES = /\b(?:from|join)\s+(\w+\([^()]*\)|"[^"]+"|[\w.]+)/gi;
@@ -17,7 +20,8 @@ interface NameSource {
 export class NameCompleter {
   readonly #source: NameSource;
   /** By table. Each lookup starts a process, so it is done once for each statement. */
-  readonly #columns = new Map<string, readonly string[]>();
+  readonly #columns = new Map<string, Promise<readonly string[]>>();
+  #lookups = new AbortController();
   /** SELECT precedes FROM, so the tables of the previous statement are the best guess. */
   #previousTables: readonly string[] = [];
 
@@ -27,7 +31,7 @@ export class NameCompleter {
 
   /** Takes the text before and after the cursor. Returns the candidates, and the text that they replace. */
   async complete(before: string, after: string): Promise<[string[], string]> {
-    const signal = AbortSignal.timeout(LOOKUP_TIMEOUT_MS);
+    const signal = AbortSignal.timeout(MAX_WAIT_MS);
     const [, typedStore] = /\bstore\(([^()]*)$/i.exec(before) ?? [];
     if (typedStore !== undefined) {
       const stores = await this.#source.listStores(signal).catch(() => []);
@@ -42,18 +46,31 @@ export class NameCompleter {
       return [[...matchNames(topics, typedTable, /^[a-z_]\w*(?:\.[a-z_]\w*)*$/i), ...functions], typedTable];
     }
     const [typed] = /"?[\p{L}\p{N}_]*$/u.exec(before)!;
-    const columns: string[] = [];
-    for (const table of this.#findTables(before + after)) {
-      if (!this.#columns.get(table)?.length)
-        this.#columns.set(table, await this.#source.listColumns(table, signal).catch(() => []));
-      columns.push(...this.#columns.get(table)!);
-    }
+    let columns: readonly string[] = [];
+    const lookups = Promise.all(this.#findTables(before + after).map((table) => this.#listColumns(table)));
+    await waitOrAbort(
+      lookups.then((names) => void (columns = names.flat())),
+      signal,
+    );
     return [matchNames(columns, typed, /^[\p{L}_][\p{L}\p{N}_]*$/u), typed];
   }
 
   endStatement(statement: string): void {
     this.#previousTables = this.#findTables(statement);
+    this.cancelLookups();
+  }
+
+  cancelLookups(): void {
+    this.#lookups.abort();
+    this.#lookups = new AbortController();
     this.#columns.clear();
+  }
+
+  #listColumns(table: string): Promise<readonly string[]> {
+    const lookup =
+      this.#columns.get(table) ?? this.#source.listColumns(table, this.#lookups.signal).catch(() => []);
+    this.#columns.set(table, lookup);
+    return lookup;
   }
 
   #findTables(statement: string): readonly string[] {

@@ -1,7 +1,7 @@
 // The prompt of `moldau sql`. A statement can span lines, and ends with a semicolon.
 //
-// Invariant: the terminal stays in raw mode while a query runs. Ctrl-C is therefore a key and not a signal. It
-// cancels the query and everything that was typed ahead, but not the prompt.
+// Invariant: the terminal stays in raw mode while a query runs. Ctrl-C is therefore a key and not a signal.
+// It cancels the query and everything that was typed ahead, but not the prompt.
 
 import { on } from 'node:events';
 import { createInterface, type Interface } from 'node:readline/promises';
@@ -51,7 +51,10 @@ class Prompt {
     });
     this.#editor.on('history', (lines) => (this.#editorHistory = lines));
     this.#editor.on('SIGCONT', () => this.#showPrompt());
-    this.#editor.on('close', () => (this.#isClosed = true));
+    this.#editor.on('close', () => {
+      this.#isClosed = true;
+      this.#completer.cancelLookups();
+    });
   }
 
   async run(): Promise<void> {
@@ -100,6 +103,7 @@ class Prompt {
 
   #discardInput(): void {
     this.#unfinished = '';
+    this.#completer.cancelLookups();
     this.#editor.write(null, { ctrl: true, name: 'e' });
     process.stderr.write('^C');
     // Nothing listens for lines now, so this only ends the line and keeps it in the history.

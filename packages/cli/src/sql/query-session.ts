@@ -9,7 +9,14 @@ import type { Kafka } from '@moldau/client';
 import { escapeControlChars } from '@moldau/primitives';
 import { NodeClock } from '@moldau/runtime/node/clock';
 import type { RegistryClient } from '@moldau/schemas/client/registry-client';
-import { KafkaSource, listStores, type Notice, type QueryEvent, type QueryRequest, QueryRunner } from '@moldau/sql';
+import {
+  KafkaSource,
+  listStores,
+  type Notice,
+  type QueryEvent,
+  type QueryRequest,
+  QueryRunner,
+} from '@moldau/sql';
 import { type CommandContext, type CommonOptions, reportFailure } from '../command/client-command.ts';
 import { collectGarbage } from '../command/collect-garbage.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
@@ -30,14 +37,17 @@ export interface SessionOptions extends CommonOptions {
   readonly maxMemory?: number;
 }
 
+const MAX_LOOKUPS = 4;
+
 type EndEvent = Extract<QueryEvent, { type: 'end' }>;
 
 export class QuerySession {
   readonly #context: CommandContext;
   readonly #options: SessionOptions;
   readonly #clients: { readonly kafka: Kafka; readonly registry: RegistryClient | undefined };
-  /** The user can press Tab while a query runs, and the completion needs a query too. */
-  readonly #runner = new QueryRunner({ clock: new NodeClock(), maxQueries: 2 });
+  /** Completion has its own runner, so that it cannot use up the limit of the user's query. */
+  readonly #lookupRunner = new QueryRunner({ clock: new NodeClock(), maxQueries: MAX_LOOKUPS });
+  readonly #runner = new QueryRunner({ clock: new NodeClock(), maxQueries: 1 });
 
   private constructor(
     context: CommandContext,
@@ -87,13 +97,15 @@ export class QuerySession {
 
   async listStores(signal: AbortSignal): Promise<readonly string[]> {
     const stores = await listStores(new KafkaSource({ ...this.#clients, signal }));
-    return stores.map(({ application, name }) => `'${application}', '${name}'`);
+    return stores.map(({ application, name }) =>
+      escapeControlChars(`'${application}', '${name.replaceAll("'", "''")}'`),
+    );
   }
 
   /** @param table as in a FROM clause, such as `latest(users)` */
   async listColumns(table: string, signal: AbortSignal): Promise<readonly string[]> {
     const names: string[] = [];
-    for await (const event of this.#run({ sql: `describe ${table}` }, signal))
+    for await (const event of this.#run(this.#lookupRunner, { sql: `describe ${table}` }, signal))
       if (event.type === 'rows') names.push(...event.rows.map(([name]) => name!));
     return names;
   }
@@ -113,7 +125,7 @@ export class QuerySession {
     };
     let printer: ResultPrinter | undefined;
     try {
-      for await (const event of this.#run({ sql, parquetPath }, signal, maxRows)) {
+      for await (const event of this.#run(this.#runner, { sql, parquetPath }, signal, maxRows)) {
         if (event.type === 'progress' && status.due) {
           const { scannedOffsets: done, totalOffsets: total } = event;
           const elapsed = performance.now() - startedAt;
@@ -136,6 +148,7 @@ export class QuerySession {
   }
 
   #run(
+    runner: QueryRunner,
     query: Pick<QueryRequest, 'sql' | 'parquetPath'>,
     signal: AbortSignal,
     maxRows?: number,
@@ -145,7 +158,7 @@ export class QuerySession {
     // Forwarding batches allocates so few objects that V8 would keep tens of MB of dead buffers.
     const onBytes = (): void => collectGarbage({ type: 'minor' });
     const source = new KafkaSource({ ...this.#clients, signal, onBytes });
-    return this.#runner.run({ ...query, timeZone, limits, hasFileAccess: true }, { source, signal });
+    return runner.run({ ...query, timeZone, limits, hasFileAccess: true }, { source, signal });
   }
 
   #formatNotice({ message, ...details }: Notice): string {

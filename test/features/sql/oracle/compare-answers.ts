@@ -28,7 +28,7 @@ export const ON_MOLDAU: Part = {
   async run(context) {
     const broker = await startMoldau(['--brokers', '3']);
     await using _ = { [Symbol.asyncDispose]: async () => void (await broker.stop()) };
-await compareOn(broker.bootstrap, context);
+    await compareOn(broker.bootstrap, context);
   },
 };
 
@@ -36,7 +36,7 @@ export const ON_KAFKA: Part = {
   async run(context) {
     const broker = await KafkaProcess.start(await installKafka(), context.directory);
     await using _ = { [Symbol.asyncDispose]: () => broker.stop('SIGKILL') };
-await compareOn(broker.bootstrap, context);
+    await compareOn(broker.bootstrap, context);
   },
 };
 
@@ -54,7 +54,11 @@ async function compareOn(brokers: string, { seed, short, test }: PartContext): P
     return rows;
   };
   const compare = async (sql: string, noticeKinds: readonly string[] = []): Promise<string> => {
-    const { rows, notices, scannedOffsets } = await query(kafka, sql, { registry, timeZone: TIME_ZONE, hasFileAccess: true });
+    const { rows, notices, scannedOffsets } = await query(kafka, sql, {
+      registry,
+      timeZone: TIME_ZONE,
+      hasFileAccess: true,
+    });
     assert.deepEqual(
       notices.map(({ kind }) => kind),
       noticeKinds,
@@ -67,7 +71,11 @@ async function compareOn(brokers: string, { seed, short, test }: PartContext): P
   await database.createTables(TOPICS);
   const positions: (readonly Position[])[] = [];
   for (const name of TOPICS) {
-    await kafka.admin.topics.create({ topic: name, partitions: PARTITIONS, configs: { 'retention.ms': '-1' } });
+    await kafka.admin.topics.create({
+      topic: name,
+      partitions: PARTITIONS,
+      configs: { 'retention.ms': '-1' },
+    });
     positions.push(await write(name, generateWrites(random, short ? 24 : 120)));
     await waitForMarkers(kafka, name);
   }

@@ -5,7 +5,8 @@ import assert from 'node:assert/strict';
 import pg from 'pg';
 
 export const TIME_ZONE = 'Europe/Berlin';
-const { BOOL, FLOAT8, JSONB, NUMERIC, TIMESTAMPTZ }: Record<keyof typeof pg.types.builtins, number> = pg.types.builtins;
+const { BOOL, FLOAT8, JSONB, NUMERIC, TIMESTAMPTZ }: Record<keyof typeof pg.types.builtins, number> =
+  pg.types.builtins;
 const TEXT_ARRAY = 1009;
 const MAX_REPORTED_ROWS = 2;
 
@@ -63,7 +64,8 @@ export class ReferenceDatabase {
 function toOurNotation(text: string, type: number): string {
   if (type === BOOL) return String(text === 't');
   if (type === JSONB) return JSON.parse(text) as string;
-  return type === TEXT_ARRAY ? JSON.stringify(pg.types.getTypeParser(type)(text)) : text;
+  const parse = pg.types.getTypeParser(type);
+  return type === TEXT_ARRAY ? JSON.stringify(parse(text)) : text;
 }
 
 function normalize(text: string, type: number): string {
