@@ -30,6 +30,7 @@ export interface ChunkBuilderOptions<Row> {
    * @param fields if defined, an object needs only these fields
    */
   getValue(row: Row, fields: readonly string[] | undefined): Data | null;
+  onMisfit?(row: Row): void;
   /** The sentences that end the notices. The defaults suit any table. */
   readonly remedies?: { readonly misfit?: string; readonly undecodable?: string };
 }
@@ -177,7 +178,10 @@ export class ChunkBuilder<Row extends Position> {
 
   #onMisfit(summary: string): (detail: string) => void {
     const problem = this.#problem('misfit', summary);
-    return (detail) => this.#options.notices.add(problem, this.#row!, detail);
+    return (detail) => {
+      this.#options.notices.add(problem, this.#row!, detail);
+      this.#options.onMisfit?.(this.#row!);
+    };
   }
 
   #problem(kind: keyof typeof REMEDIES, summary: string): Problem {

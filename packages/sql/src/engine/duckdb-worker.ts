@@ -10,11 +10,20 @@ import { runStatement } from './run-statement.ts';
 const { request, ...port } = workerData as WorkerData;
 const host = createBlockingProxy<QueryHost>(port);
 try {
-  const { rowCount, notices } = await run();
-  host.end(rowCount, notices);
+  // A pipe such as /dev/stdin would be empty in a second run.
+  if (!(request.hasFileAccess && request.sql.includes('/dev/'))) host.allowRestart();
+  await runToEnd().catch((error: unknown) => {
+    if (!host.needsRestart()) throw error;
+    return runToEnd();
+  });
 } catch (error) {
   const { code, message } = toFailure(error);
   host.fail(code, message);
+}
+
+async function runToEnd(): Promise<void> {
+  const { rowCount, notices } = await run();
+  host.end(rowCount, notices);
 }
 
 async function run(): ReturnType<typeof runStatement> {

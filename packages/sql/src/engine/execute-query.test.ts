@@ -98,6 +98,7 @@ test('resolves names, and rejects everything but queries over topics', async (t)
     'show secret_directory': /SHOW TABLES/,
     'select 1; select 2': /one statement/,
     '-- Nothing': /empty/,
+    'from order-status': /double quotes/,
     'from my-topic': /double quotes/,
     'from latest(my-topic)': /double quotes/,
     'pivot a on b': /list of its values/,

@@ -3,12 +3,14 @@
 // Invariants:
 // - All tables are open, and so all ends are fixed, before the first scan starts.
 // - A scan is at most one chunk ahead of DuckDB.
+// - A statement restarts with wider columns at most once, and only before its columns are emitted.
 
 import { closestName } from '@moldau/primitives';
 import type { Notice, QueryEvent } from '../query.ts';
 import { QueryError, type QueryErrorCode } from '../query-error.ts';
 import type { ScanRequest, Table, TableContext, TableReference } from '../tables/table.ts';
 import { type EncodedVector, encodeVector } from './encode-vector.ts';
+import { addTypeHint } from './type-hints.ts';
 
 export type TableShape = Pick<Table, 'columns' | 'estimatedRows'>;
 
@@ -30,6 +32,11 @@ export class QueryHost {
   readonly #scans: Scan[] = [];
   readonly #progress = { scannedOffsets: 0, totalOffsets: 0 };
   #tables: readonly Table[] = [];
+  readonly #opened = new Map<string, Promise<Table>>();
+  readonly #widened = new Map<Table, Table>();
+  #sampledReference: TableReference | undefined;
+  #mayRestart = false;
+  #heldColumns: QueryEvent | undefined;
   #hasNewProgress = false;
   #offer: { readonly event: QueryEvent; readonly taken: () => void } | undefined;
   #failure: QueryError | undefined;
@@ -68,7 +75,7 @@ export class QueryHost {
     } finally {
       this.fail('ENGINE_FAILED', 'The query has ended.');
       this.#offer?.taken();
-      for (const { chunks } of this.#scans) chunks.return(undefined).catch(() => {});
+      this.#endScans();
     }
   }
 
@@ -77,14 +84,14 @@ export class QueryHost {
   }
 
   async openTables(references: readonly TableReference[]): Promise<TableShape[]> {
-    const opened = new Map<string, Promise<Table>>();
     const tables = references.map((reference) => {
       const key = JSON.stringify(reference);
-      const table = opened.get(key) ?? this.#openOrSuggest(reference);
-      opened.set(key, table);
+      const table = this.#opened.get(key) ?? this.#openOrSuggest(reference);
+      this.#opened.set(key, table);
       return table;
     });
-    this.#tables = await Promise.all(tables);
+    this.#tables = (await Promise.all(tables)).map((table) => this.#widened.get(table) ?? table);
+    this.#sampledReference = references.find((_, index) => this.#tables[index]!.widen !== undefined);
     return this.#tables.map(({ columns, estimatedRows }) => ({ columns, estimatedRows }));
   }
 
@@ -104,7 +111,45 @@ export class QueryHost {
     return value;
   }
 
-  emit(event: QueryEvent): Promise<void> {
+  /** Lets `emit()` and `end()` throw if wider columns would hold values that have not fit. */
+  allowRestart(): void {
+    this.#mayRestart = true;
+  }
+
+  /** Returns whether the statement has failed only so that it runs again. */
+  needsRestart(): boolean {
+    return this.#widened.size > 0;
+  }
+
+  async emit(event: QueryEvent): Promise<void> {
+    if (this.#mayRestart && this.#sampledReference !== undefined) {
+      if (this.#heldColumns === undefined) {
+        this.#heldColumns = event;
+        return;
+      }
+      this.#mayRestart = false;
+      this.#widenTables();
+      if (this.needsRestart()) {
+        this.#endScans();
+        throw new QueryError('ENGINE_FAILED', 'The columns have changed.');
+      }
+      await this.#send(this.#heldColumns);
+    }
+    await this.#send(event);
+  }
+
+  #widenTables(): void {
+    for (const table of new Set(this.#tables)) {
+      const wider = table.widen?.();
+      if (wider !== undefined) this.#widened.set(table, wider);
+    }
+  }
+
+  #endScans(): void {
+    for (const { chunks } of this.#scans) chunks.return(undefined).catch(() => {});
+  }
+
+  #send(event: QueryEvent): Promise<void> {
     this.#throwIfFailed();
     return new Promise((resolve) => {
       this.#offer = { event, taken: resolve };
@@ -119,7 +164,10 @@ export class QueryHost {
 
   /** Ends the query. Only the first failure is reported. */
   fail(code: QueryErrorCode, message: string): void {
-    this.#failure ??= new QueryError(code, message);
+    this.#failure ??= new QueryError(
+      code,
+      code === 'INVALID_QUERY' ? addTypeHint(message, this.#sampledReference) : message,
+    );
     this.#wake?.();
   }
 

@@ -32,7 +32,8 @@ export async function parseStatement(database: Database, sql: string): Promise<S
   const tree = await database.parse(query);
   if (tree.error && tree.error_type === 'parser') {
     const location = tree.position === undefined ? undefined : Number(tree.position) + shift;
-    const hint = location !== undefined && /^-\w/.test(splitAt(sql, location)[1]) ? `. ${QUOTING_HINT}` : '';
+    const hint =
+      location !== undefined && /^\w*-\w/.test(splitAt(sql, location)[1]) ? `. ${QUOTING_HINT}` : '';
     throw errorAt(sql, location, tree.error_message.replace(/^s/, 'S') + hint);
   }
   if (tree.error) {

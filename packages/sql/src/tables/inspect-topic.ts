@@ -6,7 +6,7 @@ import { NoticeLog } from '../columns/notice-log.ts';
 import { TypeInference } from '../columns/type-inference.ts';
 import { QueryError } from '../query-error.ts';
 import type { OffsetRange, TopicSource } from '../source/topic-source.ts';
-import { readRecords, type TopicRecord } from './read-records.ts';
+import { countOffsets, readRecords, type TopicRecord } from './read-records.ts';
 import { isText, RECORD_FORMATS, RecordDecoder, type RecordFormat } from './record-decoder.ts';
 import { sampleRecords } from './sample-records.ts';
 import type { TableContext, TableReference } from './table.ts';
@@ -16,6 +16,8 @@ export interface InspectedTopic {
   readonly keys: RecordDecoder;
   readonly values: RecordDecoder;
   readonly inference: TypeInference;
+  /** Whether the topic can have plain JSON that the inference has not seen. */
+  readonly isSampled: boolean;
   /** The known schemas of the values, newest first. */
   readonly schemas: readonly DataSchema[];
 }
@@ -53,7 +55,7 @@ export async function inspectTopic(
     values = plainDecoder(source, topic, sample);
   if (values.fixedSchema !== undefined) {
     inference.add({ schema: values.fixedSchema, value: null });
-    return { ranges, keys, values, inference, schemas: [values.fixedSchema] };
+    return { ranges, keys, values, inference, schemas: [values.fixedSchema], isSampled: false };
   }
   // Plain JSON must not depend on the registry.
   const declared = values.usesRegistry || sample.length === 0 ? await describeVersions(values, decoded) : [];
@@ -69,7 +71,11 @@ export async function inspectTopic(
       );
     }
   const schemas = [...new Set([...declared, ...decoded.toReversed()].flatMap(({ schema }) => schema ?? []))];
-  return { ranges, keys, values, inference, schemas };
+  const isSampled =
+    options.sample === undefined &&
+    sample.length < countOffsets(ranges) &&
+    decoded.some(({ schema }) => schema === undefined);
+  return { ranges, keys, values, inference, schemas, isSampled };
 }
 
 function parseOptions(options: TableReference['options']): TopicOptions {

@@ -41,7 +41,8 @@ export function recordColumns(keys: RecordDecoder): MetadataColumn<TopicRecord>[
 
 function keyColumn(keys: RecordDecoder): MetadataColumn<TopicRecord> {
   const schema = keys.fixedSchema;
-  if (schema === undefined) return { name: '_key', type: TEXT, read: (record) => keys.toText(record) };
+  if (schema === undefined)
+    return { name: '_key', type: TEXT, read: (record) => unquoteKey(keys.toText(record)) };
   const inference = new TypeInference();
   inference.add({ schema, value: null });
   return {
@@ -52,6 +53,17 @@ function keyColumn(keys: RecordDecoder): MetadataColumn<TopicRecord> {
       return key instanceof ExactNumber ? key.toBigInt() : key;
     },
   };
+}
+
+/** A JSON serializer writes the key abc as "abc", which `_key = 'abc'` must find. */
+export function unquoteKey(text: string | null): string | null {
+  if (text?.startsWith('"') !== true) return text;
+  try {
+    const key = JSON.parse(text) as string;
+    return key.isWellFormed() ? key : text;
+  } catch {
+    return text;
+  }
 }
 
 export function toMicros(timestamp: number): number | bigint | null {

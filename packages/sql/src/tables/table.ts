@@ -15,6 +15,11 @@ export interface Table {
   scan(request: ScanRequest): AsyncIterable<RowChunk>;
   /** Returns the notices of all scans so far. */
   notices(): readonly Notice[];
+  /**
+   * Defined if the columns come from a sample. Returns a table whose columns also hold the values that have
+   * not fit so far, or undefined if no such table would help.
+   */
+  readonly widen?: (() => Table | undefined) | undefined;
 }
 
 /** How a query names a table: `clicks`, `latest(users)`, `cdc(shop.public.orders)` and so on. */

@@ -11,6 +11,7 @@ import { parseJson, parseJsonBytes } from '@moldau/schemas/data/json';
 import { type Data, type DataSchema, getField, isPlainObject, setField } from '@moldau/schemas/data/schema';
 import type { FieldColumn } from '../../columns/type-inference.ts';
 import type { InspectedTopic } from '../inspect-topic.ts';
+import { unquoteKey } from '../record-columns.ts';
 import { RecordDecoder } from '../record-decoder.ts';
 import type { TopicSource } from '../../source/topic-source.ts';
 import type { FileRow } from './archived-rows.ts';
@@ -91,7 +92,7 @@ export class RowDecoder {
     const column = this.columnsOf(file)?.find((each) => each.path === path);
     const cell = (column && getField(parseJsonBytes(json) ?? {}, column.field)) ?? null;
     if (cell === null) return null;
-    if (path === '@key') return typeof cell === 'string' ? cell : JSON.stringify(cell);
+    if (path === '@key') return typeof cell === 'string' ? unquoteKey(cell) : JSON.stringify(cell);
     if (path === '@offset') return Number(cell);
     return typeof cell === 'string' ? parseTimestamp(cell) / 1000n : Number(cell) * 1000;
   }

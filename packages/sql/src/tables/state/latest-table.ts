@@ -5,7 +5,7 @@
 import type { Problem } from '../../columns/notice-log.ts';
 import type { RecordDecoder } from '../record-decoder.ts';
 import type { Table, TableContext, TableReference } from '../table.ts';
-import { openTopicTable } from '../topic-table.ts';
+import { openTopicTable, type TopicTable } from '../topic-table.ts';
 import { KeyIndex } from './key-index.ts';
 import { identifyKey, type Selection, StateTopic, toKeyVersion } from './state-topic.ts';
 
@@ -16,13 +16,21 @@ const NO_KEY: Problem = {
 };
 
 export async function openLatestTable(reference: TableReference, context: TableContext): Promise<Table> {
-  const table = await openTopicTable(reference, context);
-  const topic = new StateTopic(reference.arguments[0]!, context);
+  return createTable(reference.arguments[0]!, await openTopicTable(reference, context), context);
+}
+
+function createTable(name: string, table: TopicTable, context: TableContext): Table {
+  const topic = new StateTopic(name, context);
+  function widen(): Table | undefined {
+    const wider = table.widen?.();
+    return wider && createTable(name, wider, context);
+  }
   let selection: Promise<Selection> | undefined;
   return {
     columns: table.columns,
     estimatedRows: table.estimatedRows,
     notices: () => [...topic.notices.list(), ...table.notices()],
+    widen: table.widen && widen,
     async *scan(request) {
       selection ??= findLatest(topic, table.keys);
       for await (const records of topic.readSelected(await selection, request.bounds))
