@@ -155,6 +155,7 @@ for (const [condition, durationMs, later, values, notices] of [
 for (const [condition, epochs, wasRead, added] of [
   ['loses unread records', 'repeated', false, []],
   ['replaces unread records in a later epoch', 'new', false, ['x', 'y']],
+  ['replaces unread records in the same epoch', 'repeated', false, ['x', 'y']],
   ['replaces records between two scans', 'repeated', true, ['x', 'y']],
 ] as const)
   test(`fails if a restored log ${condition}`, () =>

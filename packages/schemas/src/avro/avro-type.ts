@@ -29,6 +29,7 @@ import {
 } from '../data/schema.ts';
 import { readConnectAttributes } from '../codec/connect-attributes.ts';
 import type { RecordNesting } from '../codec/record-nesting.ts';
+import { setStructRules, type StructRules } from '../codec/resolve-fields.ts';
 import type { SchemaSource } from '../language.ts';
 import { toPlainJson } from './avro-json.ts';
 import { parseAvro } from './avro-parser.ts';
@@ -69,6 +70,7 @@ export interface AvroScalar {
 
 export interface AvroRecord {
   readonly kind: 'record';
+  readonly declaration: RecordSchema;
   readonly name: string;
   readonly attributes: Attributes;
   /**
@@ -163,7 +165,7 @@ class TypeMapper {
 
   #record(schema: RecordSchema, depth: number): AvroRecord {
     const attributes = { ...attributesOf(schema), doc: schema.doc };
-    const record: AvroRecord = { kind: 'record', name: schema.fullName, attributes, fields: new Map() };
+    const record: AvroRecord = { kind: 'record', declaration: schema, name: schema.fullName, attributes, fields: new Map() };
     this.#named.set(schema, record);
     if (depth > MAX_DEPTH) this.#deferred.set(schema, record);
     else this.#addFields(record, schema, depth);
@@ -291,6 +293,7 @@ export function toDataSchema(type: AvroType, nesting: RecordNesting, depth = 0):
         field,
       }));
       nesting.leave();
+      setStructRules(fields, () => toStructRules(type));
       const { doc } = type.attributes;
       const generated = /^io\.confluent\.connect\.avro\.ConnectDefault\d*$/.test(type.name);
       return {
@@ -304,6 +307,19 @@ export function toDataSchema(type: AvroType, nesting: RecordNesting, depth = 0):
     default:
       return type.schema;
   }
+}
+
+function toStructRules({ declaration, fields }: AvroRecord): StructRules {
+  return {
+    // Avro ignores the namespace of a record.
+    hasAlias: (name) => name.split('.').at(-1) === declaration.name || declaration.aliases.has(name),
+    fields: new Map(
+      Array.from(fields, ([name, field]) => [
+        name,
+        { aliases: declaration.fields.get(name)!.aliases, getDefault: () => defaultValue(field.type, field.default) },
+      ]),
+    ),
+  };
 }
 
 /** Returns the `default` property for a field's DataSchema. Only the defaults of scalar fields are kept. */

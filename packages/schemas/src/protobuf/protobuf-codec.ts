@@ -15,9 +15,9 @@
 import type { DescEnum, DescMessage, DescOneof } from '@bufbuild/protobuf';
 import protobuf from 'protobufjs/minimal.js';
 import { readMessageIndexes, writeMessageIndexes } from '../client/wire-format.ts';
-import { conform, mapItems } from '../data/conform.ts';
+import { mapItems } from '../data/conform.ts';
 import { atField, DataError, describeValue, mismatch } from '../data/data-error.ts';
-import { shortestFloat32, toBigInt } from '../data/exact-number.ts';
+import { toBigInt } from '../data/exact-number.ts';
 import { checkDepth, ValueBudget } from '../data/limits.ts';
 import { isConnectTemporal, temporalCount } from '../data/logical-type.ts';
 import { READABLE, toPayload } from '../data/payload.ts';
@@ -46,6 +46,7 @@ import {
   type ProtoMessage,
   type ProtoScalar,
   type ProtoValue,
+  scalarValue,
   toDataSchema,
   toProtoMessage,
 } from './protobuf-type.ts';
@@ -69,7 +70,6 @@ const WIRE_TYPES: Readonly<Partial<Record<ProtoScalar['type'], number>>> = {
   string: LENGTH_DELIMITED,
   bytes: LENGTH_DELIMITED,
 };
-const NO_BYTES = new Uint8Array(0);
 
 export interface ProtobufOptions {
   /**
@@ -387,36 +387,6 @@ function readGroup(reader: protobuf.Reader, tag: number): Uint8Array {
     const inner = reader.tag();
     if (inner === tag - START_GROUP + END_GROUP) return reader.buf.subarray(start, end);
     reader.skipType(inner & 7, 0, inner >>> 3);
-  }
-}
-
-/**
- * Converts a scalar from protobufjs's representation. Returns the type's zero value if `raw` is undefined.
- */
-function scalarValue({ type, schema, enumeration }: ProtoScalar, raw: unknown): unknown {
-  if (enumeration !== undefined) {
-    const number = (raw ?? 0) as number;
-    return enumeration.value[number]?.name ?? String(number);
-  }
-  switch (type) {
-    case 'string':
-      return raw ?? '';
-    case 'bool':
-      return raw ?? false;
-    case 'bytes': {
-      const bytes = (raw ?? NO_BYTES) as Uint8Array;
-      return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
-    }
-    case 'float':
-      return shortestFloat32(Number(raw ?? 0));
-    case 'double':
-      return Number(raw ?? 0);
-    default:
-      // 64-bit integers are instances of Long.
-      return conform(
-        schema,
-        typeof raw === 'object' ? BigInt((raw as { toString(): string }).toString()) : (raw ?? 0),
-      );
   }
 }
 

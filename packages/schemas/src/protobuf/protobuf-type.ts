@@ -16,12 +16,17 @@ import {
   ScalarType,
 } from '@bufbuild/protobuf';
 import { FeatureSet_FieldPresence as Presence } from '@bufbuild/protobuf/wkt';
+import { conform } from '../data/conform.ts';
 import { DataError } from '../data/data-error.ts';
+import { shortestFloat32 } from '../data/exact-number.ts';
 import { checkDepth } from '../data/limits.ts';
 import { type DataSchema, decimalSchema, type FieldSchema } from '../data/schema.ts';
 import { fieldsOf, findEnumNumber, metaParameters } from './protobuf-messages.ts';
 import type { RecordNesting } from '../codec/record-nesting.ts';
+import { setStructRules } from '../codec/resolve-fields.ts';
 import { findKnownType, type KnownType } from './protobuf-known-types.ts';
+
+const NO_BYTES = new Uint8Array(0);
 
 const INT32: DataSchema = { type: 'int32' };
 const INT64: DataSchema = { type: 'int64' };
@@ -220,7 +225,47 @@ export function toDataSchema(
     (union === undefined ? fields : unions.get(union)!).push(schema);
   }
   nesting.leave();
+  setStructRules(fields, () => ({
+    fields: new Map(layout.fields.map((field) => [field.name, { number: field.number, getDefault: () => absentValue(field) }])),
+  }));
   return { type: 'struct', name: value.type.typeName, fields };
+}
+
+/**
+ * Converts a scalar from protobufjs's representation. Returns the type's zero value if `raw` is undefined.
+ */
+export function scalarValue({ type, schema, enumeration }: ProtoScalar, raw: unknown): unknown {
+  if (enumeration !== undefined) {
+    const number = (raw ?? 0) as number;
+    return enumeration.value[number]?.name ?? String(number);
+  }
+  switch (type) {
+    case 'string':
+      return raw ?? '';
+    case 'bool':
+      return raw ?? false;
+    case 'bytes': {
+      const bytes = (raw ?? NO_BYTES) as Uint8Array;
+      return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
+    }
+    case 'float':
+      return shortestFloat32(Number(raw ?? 0));
+    case 'double':
+      return Number(raw ?? 0);
+    default:
+      // 64-bit integers are instances of Long.
+      return conform(
+        schema,
+        typeof raw === 'object' ? BigInt((raw as { toString(): string }).toString()) : (raw ?? 0),
+      );
+  }
+}
+
+function absentValue({ key, value, repeated, required, nullable, default: declared }: ProtoField): unknown {
+  if (key !== undefined) return key.type === 'string' ? {} : new Map();
+  if (repeated) return [];
+  if (value.kind === 'message' || required || (nullable && declared === undefined)) return null;
+  return scalarValue(value, declared);
 }
 
 function fieldSchema(field: ProtoField, schema: DataSchema): DataSchema {

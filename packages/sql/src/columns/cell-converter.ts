@@ -2,6 +2,7 @@
 //
 // Invariant: a cell equals its value. A part that does not fit becomes null, and is reported.
 
+import { resolveFields } from '@moldau/schemas/codec/resolve-fields';
 import { DataError, describeValue } from '@moldau/schemas/data/data-error';
 import { isNumeric, toUnscaled } from '@moldau/schemas/data/exact-number';
 import { parseJson } from '@moldau/schemas/data/json';
@@ -49,25 +50,26 @@ export function createCellConverter(
 
 /** Returns a function from an object with the schema `parent` to the cell of one of its fields. */
 export function createFieldConverter(
-  { field, type, fallback }: FieldColumn,
+  { field, type, readers }: FieldColumn,
   parent: DataSchema | undefined,
   onMisfit: OnMisfit,
 ): (object: object) => unknown {
-  const schema = parent?.fields?.find((each) => each.field === field);
-  if (parent !== undefined && schema === undefined && fallback !== undefined) {
-    const convertDefault = createCellConverter(type, fallback.schema, onMisfit);
-    return () => convertDefault(fallback.value);
-  }
-  const convert = createCellConverter(type, schema, onMisfit);
-  return (object) => convert(getField(object, field));
+  const resolved = parent && resolveFields(parent, readers).find(({ name }) => name === field);
+  const convert = createCellConverter(type, resolved?.schema, onMisfit);
+  if (resolved !== undefined) return (object) => convert(resolved.read(object));
+  const isRenamed = parent?.fields?.some((each) => each.field === field) ?? false;
+  return isRenamed ? () => null : (object) => convert(getField(object, field));
 }
 
 /** Returns a function that reports the first field of an object that has a value but no column. */
 export function createFieldCheck(
   fields: readonly FieldColumn[],
+  parent: DataSchema | undefined,
   onMisfit: OnMisfit,
 ): (object: Readonly<Record<string, unknown>>) => void {
   const known = new Set(fields.map(({ field }) => field));
+  for (const { name, schema } of parent === undefined ? [] : resolveFields(parent, fields[0]?.readers ?? []))
+    if (known.has(name)) known.add(schema.field);
   return (object) => {
     const name = Object.keys(object).find((each) => !known.has(each) && object[each] !== null);
     if (name !== undefined) onMisfit(`Its field ${describeValue(name)} is omitted.`);
@@ -187,7 +189,7 @@ function structConverter(
   onMisfit: OnMisfit,
 ): CellConverter {
   const converters = fields.map((field) => createFieldConverter(field, schema, onMisfit));
-  const checkFields = createFieldCheck(fields, onMisfit);
+  const checkFields = createFieldCheck(fields, schema, onMisfit);
   return (value) => {
     if (!isStruct(value, schema)) return undefined;
     checkFields(value);

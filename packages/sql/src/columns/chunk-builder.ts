@@ -148,7 +148,7 @@ export class ChunkBuilder<Row extends Position> {
     const needsAllFields = this.#needsAllFields(request);
     const needsFields = needsAllFields || request.columns.some((index) => index < this.#fields.length);
     const onOmitted = this.#onMisfit('had data for which the table has no column');
-    const checkFields = createFieldCheck(this.#fields, onOmitted);
+    const checkFields = createFieldCheck(this.#fields, schema, onOmitted);
     const expectsObjects = needsFields && !this.#hasValueColumn;
     return (value, cells) => {
       const hasFields = isStruct(value, schema);

@@ -5,10 +5,10 @@
 // - The type holds every value that was added. If no narrower type does, it is `json`.
 // - The size of the type is bounded, whatever the values are.
 
-import { getDefault, hasDefault } from '@moldau/schemas/data/conform';
+import { findReader, resolveFields } from '@moldau/schemas/codec/resolve-fields';
 import { isNumeric, type Numeric } from '@moldau/schemas/data/exact-number';
 import { decimalValue, getLogicalType, getTemporalType } from '@moldau/schemas/data/logical-type';
-import { type Data, type DataSchema, getField, isPlainObject } from '@moldau/schemas/data/schema';
+import { type Data, type DataSchema, isPlainObject } from '@moldau/schemas/data/schema';
 import type { Column, ColumnType } from '../tables/table.ts';
 import { NumberRange } from './number-range.ts';
 import { getTimeKind, readTime, type Time, type TimeKind, toTimeCell } from './time-cells.ts';
@@ -17,8 +17,8 @@ import { getTimeKind, readTime, type Time, type TimeKind, toTimeCell } from './t
 export interface FieldColumn extends Column {
   /** The name in the records. `name` differs if it would collide. */
   readonly field: string;
-  /** The value for records whose schema lacks the field. */
-  readonly fallback: Data | undefined;
+  /** The newest schemas of the enclosing struct. They have the field's former names and its default. */
+  readonly readers: readonly DataSchema[];
 }
 
 type Kind = 'boolean' | 'number' | 'text' | 'bytes' | 'json' | 'list' | 'map' | 'struct' | TimeKind;
@@ -46,9 +46,9 @@ export class TypeInference {
   readonly #kinds = new Set<Kind>();
   readonly #numbers = new NumberRange();
   readonly #fields = new Map<string, TypeInference>();
+  readonly #readers: DataSchema[] = [];
   #items: TypeInference | undefined;
   #keys: TypeInference | undefined;
-  #fallback: Data | undefined;
   #hasOmittedFields = false;
   #fitsMicros = true;
   #fitsNanos = true;
@@ -69,12 +69,10 @@ export class TypeInference {
     else if (value !== null) this.#addJson(value);
   }
 
-  /** Takes the defaults of fields from a schema that was added. */
-  setDefaults(schema: DataSchema): void {
-    if (hasDefault(schema)) this.#fallback = { schema, value: getDefault(schema) };
-    for (const field of schema.fields ?? []) this.#fields.get(field.field)?.setDefaults(field);
-    const items = schema.items ?? schema.values;
-    if (items !== undefined) this.#items?.setDefaults(items);
+  /** Adds a schema. Those that are added later count as older, and get its field names and defaults. */
+  addVersion(schema: DataSchema): void {
+    this.add({ schema, value: null });
+    this.#addReaders(schema);
   }
 
   get hasObjects(): boolean {
@@ -102,8 +100,18 @@ export class TypeInference {
       let name = base;
       for (let suffix = 1; !isFree(name); suffix++) name = `${base}_${suffix}`;
       used.add(name.toLowerCase());
-      return { name, field, type: inference.toType(), fallback: inference.#fallback };
+      return { name, field, type: inference.toType(), readers: this.#readers };
     });
+  }
+
+  #addReaders(schema: DataSchema): void {
+    if (schema.type === 'struct' && findReader(schema, this.#readers) === undefined) this.#readers.push(schema);
+    for (const field of resolveFields(schema, this.#readers)) {
+      const inference = this.#fields.get(field.name);
+      if (inference !== undefined) inference.#addReaders(field.schema);
+    }
+    const items = schema.items ?? schema.values;
+    if (items !== undefined && this.#items !== undefined) this.#items.#addReaders(items);
   }
 
   #addJson(value: unknown): void {
@@ -123,11 +131,8 @@ export class TypeInference {
     switch (schema.type) {
       case 'struct':
         this.#kinds.add('struct');
-        for (const field of schema.fields ?? [])
-          this.#field(field.field, MAX_COLUMNS)?.add({
-            schema: field,
-            value: getField(value ?? {}, field.field),
-          });
+        for (const field of resolveFields(schema, this.#readers))
+          this.#field(field.name, MAX_COLUMNS)?.add({ schema: field.schema, value: value && field.read(value) });
         break;
       case 'array':
         this.#addItems('list', schema.items, (value ?? []) as unknown[]);

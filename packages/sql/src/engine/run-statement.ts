@@ -174,5 +174,13 @@ function toQueryError(error: unknown, sql: string, locate: Locate | undefined): 
     ' Extensions are not available.',
   );
   const location = details.position === undefined ? undefined : locate?.(Number(details.position));
-  return errorAt(sql, location, hideScanNames(message).trimEnd(), code);
+  return errorAt(sql, location, addCastHint(hideScanNames(message).trimEnd()), code);
+}
+
+/** Few of DuckDB's functions accept this type, which a table has for the instants that Go writes. */
+function addCastHint(message: string): string {
+  return message.replace(
+    /^.*\bTIMESTAMPTZ_NS\b.*/,
+    '$&\nCast the TIMESTAMPTZ_NS value to microseconds, as in date_trunc(\'hour\', created_at::timestamptz).',
+  );
 }

@@ -63,7 +63,9 @@ export class TopicSnapshot {
         `An open transaction hides the records of "${name}" from offset ${ends[blockedPartition]!.offset} of ` +
           `partition ${blockedPartition}, including committed ones. Run the query again when it has ended.`,
       );
-    return new TopicSnapshot(context, offsets, starts, ends);
+    const snapshot = new TopicSnapshot(context, offsets, starts, ends);
+    await snapshot.#readLastBatches();
+    return snapshot;
   }
 
   private constructor(
@@ -132,6 +134,15 @@ export class TopicSnapshot {
     return { commonEnds, canBeCompacted: (await this.#isCompacted()) ?? true };
   }
 
+  /** A cursor checks only what it has read, and a restore can keep both the end and the leader epoch. */
+  async #readLastBatches(): Promise<void> {
+    let unread = this.ranges.filter(({ start, end }) => start < end).map((range) => ({ ...range, start: range.end - 1 }));
+    while (unread.length > 0) {
+      const read = new Set((await this.fetch(unread)).map(({ partition }) => partition));
+      unread = unread.filter(({ partition }) => !read.has(partition));
+    }
+  }
+
   #checkRanges(ranges: readonly OffsetRange[]): void {
     const isValid = ({ partition, start, end }: OffsetRange): boolean =>
       [partition, start, end].every((value) => Number.isSafeInteger(value) && value >= 0) &&
@@ -163,7 +174,7 @@ export class TopicSnapshot {
     return fetched;
   }
 
-  /** A cursor checks only what was read. A later leader's batch before the end has replaced unread ones. */
+  /** A later leader's batch before the end has replaced another, even if no cursor has read that one. */
   #isRewritten(leader: Leader, partition: number, batches: readonly StateBatch[]): boolean {
     const { offset: end, leaderEpoch } = this.#ends[partition]!;
     const hasNewLeader = leader.partitions.some(

@@ -59,9 +59,9 @@ export async function inspectTopic(
   }
   // Plain JSON must not depend on the registry.
   const declared = values.usesRegistry || sample.length === 0 ? await describeVersions(values, decoded) : [];
+  const schemas = [...new Set([...declared, ...decoded.toReversed()].flatMap(({ schema }) => schema ?? []))];
+  for (const schema of schemas) inference.addVersion(schema);
   addAll(inference, [...declared, ...decoded]);
-  const newest = (declared[0] ?? decoded.at(-1))?.schema;
-  if (newest !== undefined) inference.setDefaults(newest);
   if (options.sample === 'all')
     for await (const records of readRecords({ context, topic, ranges, notices: new NoticeLog(topic) })) {
       await values.prepare(records);
@@ -70,7 +70,6 @@ export async function inspectTopic(
         records.flatMap((record) => values.tryDecode(record) ?? []),
       );
     }
-  const schemas = [...new Set([...declared, ...decoded.toReversed()].flatMap(({ schema }) => schema ?? []))];
   const isSampled =
     options.sample === undefined &&
     sample.length < countOffsets(ranges) &&

@@ -87,11 +87,9 @@ test('fetches nothing for bounds that exclude all records', async () => {
     assert.equal((await read({ end: 100, timeAt: () => 5 }, bounds)).fetches, 0);
 });
 
-test('stops after an upper time bound only if the log also ends with LogAppendTime', async () => {
-  const log = { end: 1000, timeAt: (offset: number) => (offset === 901 ? 0 : offset * HOUR_MS) };
-  const ordered = await read({ ...log, appendTimeEnd: 1000 }, { maxTimeMs: 0 });
-  assert.deepEqual([ordered.offsets.length, ordered.fetches], [BATCH_RECORDS, 3]);
-  assert.equal((await read({ ...log, appendTimeEnd: 500 }, { maxTimeMs: 0 })).offsets.at(-1), 901);
+test('finds a record before an upper time bound after LogAppendTime has stepped back', async () => {
+  const timeAt = (offset: number): number => (offset === 900 ? 0 : offset * HOUR_MS);
+  assert.equal((await read({ end: 1000, timeAt, appendTimeEnd: 1000 }, { maxTimeMs: 0 })).offsets.at(-1), 919);
 });
 
 test('reports a batch with a wrong checksum, and reads the others', async () => {

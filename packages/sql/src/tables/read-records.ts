@@ -3,17 +3,14 @@
 // Invariants:
 // - The records of a partition are in the order of their offsets.
 // - A batch is used only after its checksum is verified. The records of a corrupt batch get a notice.
-// - Producers choose their timestamps, so any later record can be within an upper time bound. That bound ends
-//   a fetch only if the broker has set the timestamps.
+// - An upper time bound never ends a fetch, because any later record can have an earlier timestamp.
 
 import { CompressionError } from '@moldau/protocol/compression';
 import {
   batchBaseOffset,
   batchComputedCrc,
   batchCrc,
-  batchMaxTimestamp,
   batchNextOffset,
-  batchTimestampType,
   openBatch,
   type RecordCursor,
   RecordError,
@@ -38,15 +35,16 @@ export interface RecordRequest {
   readonly bounds?: ScanBounds;
   /** Whether to omit the keys, and the headers that values do not need. Default: false. */
   readonly valuesOnly?: boolean;
-  /** Called after each fetch. It can raise the start or the end of what remains of the range. */
-  adjust?(rest: OffsetRange, fetched: FetchedBatches): OffsetRange;
+  /**
+   * Whether to read beyond a range in which compaction has removed records, because those that have replaced
+   * them can be after its end. Default: false.
+   */
+  readonly followsCompaction?: boolean;
+  /** Called after each fetch. It can raise the start of what remains of the range. */
+  adjust?(rest: OffsetRange): OffsetRange;
 }
 
 const MAX_GROUP_BYTES = 2 * 1024 * 1024;
-/** How far LogAppendTime may step back, when a clock is corrected or the leader changes. */
-const MAX_CLOCK_SKEW_MS = 15 * 60_000;
-/** The offsets at the end of a partition in which to look for its last batch. The others can be markers. */
-const LAST_BATCH_OFFSETS = 16;
 const VALUE_SCHEMA_HEADER = Buffer.from(SCHEMA_ID_HEADERS.value);
 const NO_HEADERS: RecordView['headers'] = [];
 const CORRUPT_BATCH: Problem = {
@@ -63,9 +61,7 @@ export async function* readRecords(request: RecordRequest): AsyncGenerator<Topic
   while (pending.size > 0)
     for (const fetched of await context.source.fetch(topic, [...pending.values()])) {
       const range = pending.get(fetched.partition)!;
-      const isDone = fetched.nextOffset >= range.end || (await hasPassedMaxTime(fetched, range, request));
-      const rest = { ...range, start: isDone ? range.end : fetched.nextOffset };
-      const { start, end } = request.adjust?.(rest, fetched) ?? rest;
+      const { start, end } = remainingRange(range, fetched, request);
       if (start >= end) pending.delete(range.partition);
       else pending.set(range.partition, { ...range, start, end });
       context.addProgress(Math.min(start, end) - range.start, end - range.end);
@@ -77,7 +73,22 @@ export function countOffsets(ranges: readonly OffsetRange[]): number {
   return ranges.reduce((sum, { start, end }) => sum + end - start, 0);
 }
 
-async function narrowRanges({ context, topic, ranges, bounds = {} }: RecordRequest): Promise<OffsetRange[]> {
+function remainingRange(
+  { partition, end }: OffsetRange,
+  { nextOffset, supersededBefore = 0 }: FetchedBatches,
+  request: RecordRequest,
+): OffsetRange {
+  const { followsCompaction = false, bounds: { maxOffset = Infinity } = {} } = request;
+  const rest = {
+    partition,
+    start: Math.min(nextOffset, end),
+    end: followsCompaction ? Math.max(end, Math.min(supersededBefore, maxOffset + 1)) : end,
+  };
+  return request.adjust?.(rest) ?? rest;
+}
+
+async function narrowRanges(request: RecordRequest): Promise<OffsetRange[]> {
+  const { context, topic, ranges, bounds = {}, followsCompaction = false } = request;
   const {
     partitions,
     minOffset = 0,
@@ -89,29 +100,15 @@ async function narrowRanges({ context, topic, ranges, bounds = {} }: RecordReque
   // ListOffsets gives negative times a special meaning.
   const timeMs = Math.min(Math.floor(minTimeMs), Number.MAX_SAFE_INTEGER);
   const firstOffsets = timeMs > 0 ? await context.source.findOffsets(topic, timeMs) : [];
+  // Only a fetch notices that compaction or a restore has removed the records before the found offset.
+  const overlap = followsCompaction ? 1 : 0;
   return ranges
     .map(({ partition, start, end }) => ({
       partition,
-      start: Math.max(start, minOffset, firstOffsets[partition] ?? 0),
+      start: Math.max(start, minOffset, (firstOffsets[partition] ?? 0) - overlap),
       end: Math.min(end, maxOffset + 1),
     }))
     .filter(({ partition, start, end }) => start < end && (partitions?.includes(partition) ?? true));
-}
-
-/** Also checks the last batch of the range, because the topic may have changed to CreateTime. */
-async function hasPassedMaxTime(
-  { batches }: FetchedBatches,
-  range: OffsetRange,
-  { context, topic, bounds }: RecordRequest,
-): Promise<boolean> {
-  const isLater = (batch: Uint8Array | undefined): boolean =>
-    batch !== undefined &&
-    batchTimestampType(batch, 0) === 'LogAppendTime' &&
-    batchMaxTimestamp(batch, 0) > (bounds?.maxTimeMs ?? Infinity) + MAX_CLOCK_SKEW_MS;
-  if (!isLater(batches.at(-1))) return false;
-  const start = Math.max(range.start, range.end - LAST_BATCH_OFFSETS);
-  const [last] = await context.source.fetch(topic, [{ ...range, start }]);
-  return last !== undefined && last.nextOffset >= range.end && isLater(last.batches.at(-1));
 }
 
 function* readBatches(

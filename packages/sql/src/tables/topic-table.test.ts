@@ -115,6 +115,45 @@ test('merges Avro versions with references, defaults, wider types and ids in hea
   assert.equal(table.notices(), '');
 });
 
+test('applies the aliases and the structured defaults of the newest Avro schema', async () => {
+  const record = (name: string, field: object) => ({ type: 'record', name, fields: [field] });
+  const lines = (field: object) => ({ type: 'array', items: record('Line', { type: 'int', ...field }) });
+  const first = await register('alias-value', avro('Order', { name: 'items', type: lines({ name: 'n' }) }));
+  await register(
+    'alias-value',
+    avro(
+      'Order',
+      { name: 'lines', aliases: ['items'], type: lines({ name: 'count', aliases: ['n'] }) },
+      { name: 'tags', type: { type: 'array', items: 'string' }, default: ['old'] },
+      { name: 'fee', type: record('Fee', { name: 'cents', type: 'int', default: 5 }), default: {} },
+    ),
+  );
+  await createTopic('alias', [first('{"items":[{"n":3}]}')]);
+  const table = await open('alias');
+  assert.equal(table.types, 'lines list, tags list, fee struct');
+  assert.deepEqual(await table.column('lines', { hasWildcard: true }), [[[3]]]);
+  assert.deepEqual([await table.column('tags'), await table.column('fee')], [[['old']], [[5]]]);
+  assert.equal(table.notices(), '');
+});
+
+test('matches Protobuf fields by number, with zero values only for the same message', async () => {
+  const proto = (subject: string, text: string) =>
+    register(subject, { schemaType: 'PROTOBUF', schema: `syntax = "proto3"; ${text}` });
+  const first = await proto('zero-value', 'message Hit { string url = 1; }');
+  const other = await proto('other', 'message Other { string note = 1; }');
+  await proto(
+    'zero-value',
+    `message Hit { string page = 1; int32 ms = 2; optional int32 age = 3; repeated bool flags = 4; Kind kind = 5; }
+    enum Kind { VIEW = 0; }`,
+  );
+  await createTopic('zero', [first('{"url":"/"}'), other('{"note":"x"}')]);
+  const table = await open('zero');
+  assert.equal(table.types, 'page text, ms integer, age integer, flags list, kind text, note text');
+  for (const [name, value] of Object.entries({ page: '/', ms: 0, age: null, flags: [], kind: 'VIEW' }))
+    assert.deepEqual(await table.column(name, { hasWildcard: true }), [value, null]);
+  assert.equal(table.notices(), '');
+});
+
 test('reads uint64 and timestamps from Protobuf', async () => {
   const schema = `syntax = "proto3"; import "google/protobuf/timestamp.proto";
     message Hit { uint64 id = 1; google.protobuf.Timestamp at = 2; } message Other { bool unused = 1; }`;

@@ -88,6 +88,7 @@ function createTable(
         notices,
         bounds: request.bounds,
         valuesOnly,
+        followsCompaction: true,
       }))
         yield* toChunks(records, request);
     },

@@ -84,7 +84,8 @@ export async function openArchiveTable(
         yield* builder.toChunks(rows, request);
       }
       const valuesOnly = !request.columns.some((index) => KEY_AND_HEADERS.has(columns[index]!.name));
-      for await (const fetched of readRecords({ context, topic, ranges, notices, bounds, valuesOnly })) {
+      const live = { context, topic, ranges, notices, bounds, valuesOnly, followsCompaction: true };
+      for await (const fetched of readRecords(live)) {
         const records = fetched.filter((record) => !archive.replaces(record));
         if (!valuesOnly) await keys.prepare(records);
         if (needsValues) await values.prepare(records);

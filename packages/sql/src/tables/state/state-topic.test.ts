@@ -76,6 +76,23 @@ describe('current state', () => {
       return (await readState(openSource(), ['topic', topic], { maxOffset: 0 })).rows.length === 0;
     });
 
+  it('keeps a key in a plain scan if compaction replaces its only record during the query', async () => {
+    const topic = await create([['a', 1, { timestamp: 5 }], ['b', 1]], COMPACTED);
+    const source = openSource();
+    const readKeys = async (bounds = {}) => {
+      const { rows, notices } = await readState(source, ['topic', topic], bounds);
+      assert.equal(notices, '');
+      return [...new Set(rows.map((row) => row['_key']))].join('');
+    };
+    await source.describeTopic(topic);
+    await send(topic, [['c', 1]]);
+    assert.equal(await readKeys(), 'ab');
+    await replaceFirst(topic, 'a', 2);
+    assert.equal(await readKeys(), 'bca');
+    assert.equal(await readKeys({ minTimeMs: 1 }), 'ba');
+    assert.equal(await readKeys({ maxOffset: 1 }), 'b');
+  });
+
   describe('latest()', () => {
     it('goes by offsets within a partition, and by timestamps between partitions', async () => {
       const topic = await create([

@@ -48,7 +48,7 @@ export class StateTopic {
       notices: this.notices,
       ranges: (await this.#context.source.describeTopic(this.name)).ranges,
       bounds,
-      adjust: (rest, { supersededBefore = 0 }) => ({ ...rest, end: Math.max(rest.end, supersededBefore) }),
+      followsCompaction: true,
     });
   }
 
