@@ -7,7 +7,7 @@ import type { Kafka } from '@moldau/client';
 import { FETCH } from '@moldau/client/cluster';
 import { overrideLimits } from '@moldau/primitives';
 import type { FetchResponse } from '@moldau/protocol/messages/fetch';
-import { openBatch } from '@moldau/protocol/records';
+import { batchPositions, openBatch } from '@moldau/protocol/records';
 import { KafkaSource } from '@moldau/sql';
 import { loadAdminModules } from '../admin-modules.ts';
 import { ENGINES } from '../brokers.ts';
@@ -31,7 +31,7 @@ async function readValues(
   const values: string[] = [];
   while (ranges.some(({ start, end }) => start < end)) {
     for (const { partition, batches, nextOffset } of await source.fetch(topic, ranges)) {
-      for (const record of batches.map((batch) => openBatch(batch, 0)))
+      for (const record of Array.from(batchPositions(batches), (at) => openBatch(batches, at)))
         while (record.next()) values.push(Buffer.from(record.value!).toString());
       ranges[partition]!.start = nextOffset;
     }

@@ -18,7 +18,6 @@ import {
   QueryRunner,
 } from '@moldau/sql';
 import { type CommandContext, type CommonOptions, reportFailure } from '../command/client-command.ts';
-import { collectGarbage } from '../command/collect-garbage.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
 import { NoRegistryFailure } from '../command/registry-options.ts';
 import { formatDuration, pluralize } from '../output/format.ts';
@@ -155,9 +154,7 @@ export class QuerySession {
   ): AsyncIterable<QueryEvent> {
     const { timeZone = localTimeZone(), maxTime, maxMemory = defaultMemoryBytes() } = this.#options;
     const limits = { memoryBytes: maxMemory, timeoutMs: maxTime, maxRows };
-    // Forwarding batches allocates so few objects that V8 would keep tens of MB of dead buffers.
-    const onBytes = (): void => collectGarbage({ type: 'minor' });
-    const source = new KafkaSource({ ...this.#clients, signal, onBytes });
+    const source = new KafkaSource({ ...this.#clients, signal });
     return runner.run({ ...query, timeZone, limits, hasFileAccess: true }, { source, signal });
   }
 

@@ -165,7 +165,13 @@ class TypeMapper {
 
   #record(schema: RecordSchema, depth: number): AvroRecord {
     const attributes = { ...attributesOf(schema), doc: schema.doc };
-    const record: AvroRecord = { kind: 'record', declaration: schema, name: schema.fullName, attributes, fields: new Map() };
+    const record: AvroRecord = {
+      kind: 'record',
+      declaration: schema,
+      name: schema.fullName,
+      attributes,
+      fields: new Map(),
+    };
     this.#named.set(schema, record);
     if (depth > MAX_DEPTH) this.#deferred.set(schema, record);
     else this.#addFields(record, schema, depth);
@@ -316,7 +322,10 @@ function toStructRules({ declaration, fields }: AvroRecord): StructRules {
     fields: new Map(
       Array.from(fields, ([name, field]) => [
         name,
-        { aliases: declaration.fields.get(name)!.aliases, getDefault: () => defaultValue(field.type, field.default) },
+        {
+          aliases: declaration.fields.get(name)!.aliases,
+          getDefault: () => defaultValue(field.type, field.default),
+        },
       ]),
     ),
   };

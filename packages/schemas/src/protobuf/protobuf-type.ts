@@ -226,7 +226,12 @@ export function toDataSchema(
   }
   nesting.leave();
   setStructRules(fields, () => ({
-    fields: new Map(layout.fields.map((field) => [field.name, { number: field.number, getDefault: () => absentValue(field) }])),
+    fields: new Map(
+      layout.fields.map((field) => [
+        field.name,
+        { number: field.number, getDefault: () => absentValue(field) },
+      ]),
+    ),
   }));
   return { type: 'struct', name: value.type.typeName, fields };
 }

@@ -105,7 +105,8 @@ export class TypeInference {
   }
 
   #addReaders(schema: DataSchema): void {
-    if (schema.type === 'struct' && findReader(schema, this.#readers) === undefined) this.#readers.push(schema);
+    if (schema.type === 'struct' && findReader(schema, this.#readers) === undefined)
+      this.#readers.push(schema);
     for (const field of resolveFields(schema, this.#readers)) {
       const inference = this.#fields.get(field.name);
       if (inference !== undefined) inference.#addReaders(field.schema);
@@ -132,7 +133,10 @@ export class TypeInference {
       case 'struct':
         this.#kinds.add('struct');
         for (const field of resolveFields(schema, this.#readers))
-          this.#field(field.name, MAX_COLUMNS)?.add({ schema: field.schema, value: value && field.read(value) });
+          this.#field(field.name, MAX_COLUMNS)?.add({
+            schema: field.schema,
+            value: value && field.read(value),
+          });
         break;
       case 'array':
         this.#addItems('list', schema.items, (value ?? []) as unknown[]);

@@ -194,8 +194,13 @@ test("quotes the user's text in errors of binding and of execution", async () =>
 });
 
 test('suggests a cast if a function rejects an instant with nanoseconds', async () => {
-  const t = { columns: [{ name: 'seen', type: { kind: 'timestamptz_ns' } }], rows: [[3_600_000_000_001n]] } as const;
-  await assert.rejects(queryTables({ t }, "select date_trunc('hour', seen) from t"), { message: /::timestamptz/ });
+  const t = {
+    columns: [{ name: 'seen', type: { kind: 'timestamptz_ns' } }],
+    rows: [[3_600_000_000_001n]],
+  } as const;
+  await assert.rejects(queryTables({ t }, "select date_trunc('hour', seen) from t"), {
+    message: /::timestamptz/,
+  });
   const { rows } = await queryTables({ t }, "select date_trunc('hour', seen::timestamptz) from t");
   assert.deepEqual(rows, [['1970-01-01T01:00:00Z']]);
 });

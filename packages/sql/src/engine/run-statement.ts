@@ -181,6 +181,6 @@ function toQueryError(error: unknown, sql: string, locate: Locate | undefined): 
 function addCastHint(message: string): string {
   return message.replace(
     /^.*\bTIMESTAMPTZ_NS\b.*/,
-    '$&\nCast the TIMESTAMPTZ_NS value to microseconds, as in date_trunc(\'hour\', created_at::timestamptz).',
+    "$&\nCast the TIMESTAMPTZ_NS value to microseconds, as in date_trunc('hour', created_at::timestamptz).",
   );
 }

@@ -3,7 +3,7 @@
 //   parent                       child
 //   start            ------>
 //                    <------     call, at any time
-//   result | failure ------>
+//   result | failure ------>     the result of a fetch is `fetched`
 //                    <------     event, and then no other until `next`
 //   next             ------>
 //                    <------     the `end` event, or error
@@ -12,11 +12,13 @@
 import type { QueryEvent, QueryRequest } from '../query.ts';
 import { QueryError, type QueryErrorCode } from '../query-error.ts';
 import type { TopicSource } from '../source/topic-source.ts';
+import type { AnnouncedBatches } from './batch-pipe.ts';
 
 export type ParentMessage =
   | { readonly type: 'start'; readonly request: QueryRequest }
   | { readonly type: 'next' }
   | { readonly type: 'result'; readonly id: number; readonly value: unknown }
+  | { readonly type: 'fetched'; readonly id: number; readonly announced: readonly AnnouncedBatches[] }
   | ({ readonly type: 'failure'; readonly id: number } & ErrorFields);
 
 export type ChildMessage =

@@ -8,6 +8,7 @@ import { getPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { describe, test } from 'node:test';
+import { buildBatch } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node/clock';
 import { SimulatedClock } from '@moldau/runtime/simulated';
@@ -34,6 +35,28 @@ for (const [watcher, clock] of [
       message: /ran out of memory/,
     });
   });
+
+test('receives concurrent fetches that exceed the capacity of a pipe, and frees them', async () => {
+  const sent: Uint8Array[] = [];
+  const source: TopicSource = {
+    ...({} as TopicSource),
+    describeTopic: async () => ({ ranges: [0, 1, 2].map((partition) => ({ partition, start: 0, end: 1 })) }),
+    fetch: async (_, ranges) =>
+      ranges.map(({ partition }) => {
+        const records = [{ timestamp: 0, value: Buffer.from(`{"id":${partition}}`.padEnd(1_000_000)) }];
+        sent.push(partition === 1 ? new Uint8Array() : Uint8Array.from(buildBatch({ records })));
+        return { partition, batches: sent.at(-1)!, nextOffset: 1 };
+      }),
+  };
+  const runner = new QueryRunner({ clock: new SimulatedClock(), maxQueries: 1 });
+  const request = { sql: 'select id from t where id = _partition', limits: LIMITS };
+  const events = await Readable.from(runner.run(request, { source })).toArray();
+  assert.deepEqual(
+    events.flatMap(({ rows = [] }) => rows),
+    [['0'], ['2']],
+  );
+  assert.equal(sent[0]!.length, 0);
+});
 
 describe('on Linux', { skip: process.platform !== 'linux' }, () => {
   test('has no environment and a low priority, and is killed at its time limit even if it is stopped', async (t) => {

@@ -9,6 +9,8 @@ import { existsSync, mkdtempSync, realpathSync, rm } from 'node:fs';
 import { getCompileCacheDir } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import type { Writable } from 'node:stream';
+import { freeResponse } from '@moldau/client/cluster';
 import {
   killIfOrphaned,
   lowerPriority,
@@ -17,13 +19,15 @@ import {
 } from '@moldau/runtime/node/child-program';
 import { siblingProgram } from '@moldau/runtime/node/worker-thread';
 import type { QueryRequest } from '../query.ts';
+import type { FetchedBatches } from '../source/topic-source.ts';
+import { BATCH_PIPE_FD, writeBatches } from './batch-pipe.ts';
 import { checkDuckDbInstalled, listCodeDirectories } from './installation.ts';
 import { type MemoryUsage, readMemoryUsage } from './memory-usage.ts';
 import { OUT_OF_MEMORY, type ParentMessage } from './messages.ts';
 
 export interface QueryProcess {
-  /** Resolves when the message has left this process, or has failed. */
-  send(message: ParentMessage): Promise<void>;
+  /** Resolves when the message and its batches are sent, or have failed. It frees the batches. */
+  send(message: ParentMessage, fetched?: readonly FetchedBatches[]): Promise<void>;
   memoryUsage(): MemoryUsage;
   kill(): void;
 }
@@ -53,7 +57,7 @@ export function startQueryProcess(request: QueryRequest, events: ProcessEvents):
     ],
     env: { NODE_COMPILE_CACHE: compileCache },
     serialization: 'advanced',
-    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc', 'pipe'],
   });
   // The console's queries yield to the broker. A user's own command would only starve on a busy machine.
   if (!hasFileAccess) lowerPriority(child, NICENESS);
@@ -66,6 +70,9 @@ export function startQueryProcess(request: QueryRequest, events: ProcessEvents):
   const addOutput = (text: Buffer | Error): void =>
     void (stderr = (stderr + String(text)).slice(0, MAX_STDERR_LENGTH));
   child.stderr?.on('data', addOutput);
+  // A process that could not be started can lack its pipes.
+  const batchPipe = child.pid === undefined ? undefined : (child.stdio[BATCH_PIPE_FD] as Writable);
+  batchPipe?.on('error', addOutput);
   child.on('error', addOutput).on('message', (message) => events.onMessage(message));
   child.once('close', (code, signal) => {
     const exit = {
@@ -77,11 +84,12 @@ export function startQueryProcess(request: QueryRequest, events: ProcessEvents):
     else rm(spillDirectory, { recursive: true, force: true }, () => events.onExit(exit));
   });
   return {
-    send: (message) =>
-      new Promise((resolve) => {
-        if (child.connected) child.send(message, () => resolve());
-        else resolve();
-      }),
+    async send(message, fetched = []) {
+      if (!child.connected || batchPipe === undefined) return;
+      await new Promise((resolve) => void child.send(message, resolve));
+      await writeBatches(batchPipe, fetched);
+      for (const { batches } of fetched) freeResponse(batches);
+    },
     memoryUsage: () => readMemoryUsage(child.pid),
     kill: () => void (child.pid !== undefined && child.kill('SIGKILL')),
   };

@@ -9,6 +9,7 @@ import { executeQuery } from '../engine/execute-query.ts';
 import type { QueryRequest } from '../query.ts';
 import { QueryError } from '../query-error.ts';
 import type { TopicSource } from '../source/topic-source.ts';
+import { receiveBatches } from './batch-pipe.ts';
 import {
   type ChildMessage,
   MEMORY_CHECK_INTERVAL_MS,
@@ -48,6 +49,8 @@ function onMessage(message: ParentMessage): void {
       return next.resolve();
     case 'result':
       return calls.get(message.id)!.resolve(message.value);
+    case 'fetched':
+      return calls.get(message.id)!.resolve(receiveBatches(message.announced));
     case 'failure':
       return calls.get(message.id)!.reject(new QueryError(message.code, message.message));
   }

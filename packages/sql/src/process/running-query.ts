@@ -10,7 +10,8 @@ import { Mutex } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import type { QueryEvent, QueryRequest } from '../query.ts';
 import { QueryError } from '../query-error.ts';
-import type { OffsetRange, TopicSource } from '../source/topic-source.ts';
+import type { FetchedBatches, OffsetRange, TopicSource } from '../source/topic-source.ts';
+import { announceBatches } from './batch-pipe.ts';
 import { type ChildMessage, MEMORY_CHECK_INTERVAL_MS, type SourceCall, toErrorFields } from './messages.ts';
 import type { QueryProcess, startQueryProcess } from './query-process.ts';
 
@@ -110,6 +111,12 @@ export class RunningQuery {
     this.stop(new QueryError(code, message, { cause }));
   }
 
+  #sendResult({ id, method }: SourceCall, value: unknown): Promise<void> {
+    if (method !== 'fetch') return this.#process.send({ type: 'result', id, value });
+    const fetched = value as readonly FetchedBatches[];
+    return this.#process.send({ type: 'fetched', id, announced: fetched.map(announceBatches) }, fetched);
+  }
+
   #onCall(call: SourceCall): void {
     if (++this.#pendingCalls > MAX_PENDING_CALLS)
       return this.stop(processError(`has more than ${MAX_PENDING_CALLS} pending requests.`));
@@ -117,7 +124,7 @@ export class RunningQuery {
       if (this.#stop.signal.aborted) return;
       const { id } = call;
       try {
-        await this.#process.send({ type: 'result', id, value: await callSource(this.#context.source, call) });
+        await this.#sendResult(call, await callSource(this.#context.source, call));
       } catch (error) {
         if (!(error instanceof QueryError)) return this.stop(error);
         this.#sourceError = error;

@@ -55,9 +55,7 @@ export class KafkaSource implements TopicSource {
 
   async fetch(topic: string, ranges: readonly OffsetRange[]): Promise<readonly FetchedBatches[]> {
     const fetched = await this.#withSnapshot(topic, (snapshot) => snapshot.fetch(ranges));
-    await this.#options.onBytes?.(
-      fetched.flatMap(({ batches }) => batches).reduce((sum, { length }) => sum + length, 0),
-    );
+    await this.#options.onBytes?.(fetched.reduce((sum, { batches }) => sum + batches.length, 0));
     return fetched;
   }
 

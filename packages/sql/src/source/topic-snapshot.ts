@@ -136,7 +136,9 @@ export class TopicSnapshot {
 
   /** A cursor checks only what it has read, and a restore can keep both the end and the leader epoch. */
   async #readLastBatches(): Promise<void> {
-    let unread = this.ranges.filter(({ start, end }) => start < end).map((range) => ({ ...range, start: range.end - 1 }));
+    let unread = this.ranges
+      .filter(({ start, end }) => start < end)
+      .map((range) => ({ ...range, start: range.end - 1 }));
     while (unread.length > 0) {
       const read = new Set((await this.fetch(unread)).map(({ partition }) => partition));
       unread = unread.filter(({ partition }) => !read.has(partition));
@@ -160,9 +162,7 @@ export class TopicSnapshot {
       const { partition, start, end } = rangeByCursor.get(cursor)!;
       const inRange = received.filter(({ bytes, at }) => batchBaseOffset(bytes, at) < end);
       if (this.#isRewritten(leader, partition, inRange)) throw truncated(cursor);
-      const batches = inRange
-        .filter(({ kind }) => kind === 'records')
-        .map(({ bytes, at }) => bytes.subarray(at, at + batchSizeInBytes(bytes, at)));
+      const batches = joinBatches(inRange.filter(({ kind }) => kind === 'records'));
       cursor.position = Math.min(received.at(-1)!.nextOffset, end);
       fetched.push({
         partition,
@@ -208,7 +208,7 @@ export class TopicSnapshot {
     this.#hasDeletedRecords = true;
     return deleted.map(({ partition, end }) => ({
       partition,
-      batches: [],
+      batches: new Uint8Array(),
       nextOffset: Math.min(starts.get(partition)!, end),
     }));
   }
@@ -230,7 +230,12 @@ export class TopicSnapshot {
       cursor.lastStableOffset >= end &&
       (await this.#isCompacted()) === true
     )
-      return { partition, batches: [], nextOffset: end, supersededBefore: cursor.lastStableOffset };
+      return {
+        partition,
+        batches: new Uint8Array(),
+        nextOffset: end,
+        supersededBefore: cursor.lastStableOffset,
+      };
     const message = 'the broker returns no records, although the log ends later';
     throw new KafkaError('TIMED_OUT', {
       message,
@@ -246,6 +251,17 @@ export class TopicSnapshot {
     const { name } = this.#offsets.topic;
     return (await describeCleanup(kafka, [name], signal)).get(name)?.compacts;
   }
+}
+
+/** One view is much cheaper to send to another process than many. Adjacent batches need no copy. */
+function joinBatches(batches: readonly StateBatch[]): Uint8Array {
+  const runs: { readonly start: number; end: number }[] = [];
+  for (const { bytes, at } of batches) {
+    if (runs.at(-1)?.end !== at) runs.push({ start: at, end: at });
+    runs.at(-1)!.end += batchSizeInBytes(bytes, at);
+  }
+  const views = runs.map(({ start, end }) => batches[0]!.bytes.subarray(start, end));
+  return views.length === 1 ? views[0]! : Buffer.concat(views);
 }
 
 function hasGaps(batches: readonly StateBatch[], start: number): boolean {

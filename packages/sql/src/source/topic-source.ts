@@ -11,7 +11,7 @@ export interface TopicSource {
   describeTopic(topic: string): Promise<TopicExtent>;
   /** Returns, by partition, the first offset whose timestamp is at least `timeMs`, or the end. */
   findOffsets(topic: string, timeMs: number): Promise<readonly number[]>;
-  /** Returns the next committed batches of some of the ranges. The size of the result is bounded. */
+  /** Returns the next committed batches of some of the ranges, up to a size. The caller may free them. */
   fetch(topic: string, ranges: readonly OffsetRange[]): Promise<readonly FetchedBatches[]>;
   /** Compares the log with a reader's stored position in each partition, from formatPosition(). */
   checkPositions(topic: string, positions: readonly string[]): Promise<CheckedPositions>;
@@ -40,8 +40,8 @@ export interface OffsetRange {
 
 export interface FetchedBatches {
   readonly partition: number;
-  /** Record batches as on the wire, without aborted batches and markers. They can exceed the range. */
-  readonly batches: readonly Uint8Array[];
+  /** Batches with valid checksums, without aborted ones and markers. They can exceed the range. */
+  readonly batches: Uint8Array;
   readonly nextOffset: number;
   /** Set if compaction has removed records here. Those that have replaced them are before this offset. */
   readonly supersededBefore?: number;

@@ -39,6 +39,10 @@ const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 const MAX_ASCII = 0x7f;
 const WHITESPACE = new Set(Buffer.from(' \t\n\r'));
+/** By byte: 1 if it stands for itself in a string. */
+const IS_PLAIN = Uint8Array.from({ length: 256 }, (_, byte) =>
+  Number(byte >= SPACE && byte <= MAX_ASCII && byte !== QUOTE && byte !== BACKSLASH),
+);
 const LITERALS = ['true', 'false', 'null'].map((text) => Buffer.from(text));
 const ESCAPE = /^\\(?:["\\/bfnrt]|u[\dA-Fa-f]{4})/;
 const MAX_ESCAPE_BYTES = 6;
@@ -81,17 +85,17 @@ export class JsonPicker {
     if (bytes[at] === close) return at + 1;
     for (;;) {
       at = close === CLOSE_BRACE ? this.#skipMember(bytes, at, depth) : this.#skipValue(bytes, at, depth);
-      at = skipSpace(bytes, at);
+      if (bytes[at]! <= SPACE) at = skipSpace(bytes, at);
       if (bytes[at] !== COMMA) return bytes[at] === close ? at + 1 : FAILED;
-      at = skipSpace(bytes, at + 1);
+      if (bytes[++at]! <= SPACE) at = skipSpace(bytes, at);
     }
   }
 
   #skipMember(bytes: Uint8Array, at: number, depth: number): number {
     const nameEnd = this.#skipString(bytes, at);
-    const colon = skipSpace(bytes, nameEnd);
+    const colon = bytes[nameEnd] === COLON ? nameEnd : skipSpace(bytes, nameEnd);
     if (bytes[colon] !== COLON || this.#hasEscape) return FAILED;
-    const start = skipSpace(bytes, colon + 1);
+    const start = bytes[colon + 1]! > SPACE ? colon + 1 : skipSpace(bytes, colon + 1);
     const end = this.#skipValue(bytes, start, depth);
     if (depth > 1 || end === FAILED) return end;
     let field = this.#fieldsByLength[nameEnd - at];
@@ -103,6 +107,12 @@ export class JsonPicker {
   #skipString(bytes: Uint8Array, start: number): number {
     if (bytes[start] !== QUOTE) return FAILED;
     this.#hasEscape = false;
+    let at = start + 1;
+    while (IS_PLAIN[bytes[at] ?? 0] === 1) at++;
+    return bytes[at] === QUOTE ? at + 1 : this.#skipEncodedString(bytes, start);
+  }
+
+  #skipEncodedString(bytes: Uint8Array, start: number): number {
     let allBits = 0;
     for (let at = start + 1, { length } = bytes; at < length; at++) {
       const byte = bytes[at]!;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
-import { buildBatch } from '@moldau/protocol/records';
+import { buildBatch, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
 import fc from 'fast-check';
 import { NoticeLog } from '../columns/notice-log.ts';
 import type { TopicSource } from '../source/topic-source.ts';
@@ -45,8 +45,8 @@ function sourceOf({ end, timeAt, appendTimeEnd = 0, corruptOffset }: Log) {
         records,
         ...(baseOffset < appendTimeEnd && { logAppendTime: timeAt(baseOffset) }),
       });
-      if (baseOffset === corruptOffset) batch[batch.length - 2]! ^= 1;
-      return [{ partition: 0, batches: [batch], nextOffset: baseOffset + BATCH_RECORDS }];
+      if (baseOffset === corruptOffset) batch[RECORD_BATCH_OVERHEAD] = 0;
+      return [{ partition: 0, batches: batch, nextOffset: baseOffset + BATCH_RECORDS }];
     },
   };
   return { source, counts };
@@ -89,13 +89,16 @@ test('fetches nothing for bounds that exclude all records', async () => {
 
 test('finds a record before an upper time bound after LogAppendTime has stepped back', async () => {
   const timeAt = (offset: number): number => (offset === 900 ? 0 : offset * HOUR_MS);
-  assert.equal((await read({ end: 1000, timeAt, appendTimeEnd: 1000 }, { maxTimeMs: 0 })).offsets.at(-1), 919);
+  assert.equal(
+    (await read({ end: 1000, timeAt, appendTimeEnd: 1000 }, { maxTimeMs: 0 })).offsets.at(-1),
+    919,
+  );
 });
 
-test('reports a batch with a wrong checksum, and reads the others', async () => {
+test('reports a malformed batch, and reads the others', async () => {
   const { offsets, notices } = await read({ end: 60, timeAt: () => 0, corruptOffset: 20 }, {});
   assert.equal(offsets.length, 40);
-  assert.match(notices[0]!.message, /^20 records .*offset 20.*checksum/);
+  assert.match(notices[0]!.message, /^20 records .*offset 20.*invalid record size/);
 });
 
 test('samples both ends of a topic at a cost that does not depend on its size', async () => {

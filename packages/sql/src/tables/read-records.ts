@@ -2,15 +2,14 @@
 //
 // Invariants:
 // - The records of a partition are in the order of their offsets.
-// - A batch is used only after its checksum is verified. The records of a corrupt batch get a notice.
+// - The records of a malformed batch get a notice. The source has verified the checksums.
 // - An upper time bound never ends a fetch, because any later record can have an earlier timestamp.
 
 import { CompressionError } from '@moldau/protocol/compression';
 import {
   batchBaseOffset,
-  batchComputedCrc,
-  batchCrc,
   batchNextOffset,
+  batchPositions,
   openBatch,
   type RecordCursor,
   RecordError,
@@ -112,19 +111,18 @@ async function narrowRanges(request: RecordRequest): Promise<OffsetRange[]> {
 }
 
 function* readBatches(
-  batches: readonly Uint8Array[],
+  batches: Uint8Array,
   { partition, start, end }: OffsetRange,
   request: RecordRequest,
 ): Generator<TopicRecord[]> {
   const { bounds: { minTimeMs = -Infinity, maxTimeMs = Infinity } = {}, valuesOnly = false } = request;
   let group: TopicRecord[] = [];
   let groupBytes = 0;
-  for (const batch of batches) {
-    let unread = Math.max(start, batchBaseOffset(batch, 0));
+  for (const at of batchPositions(batches)) {
+    let unread = Math.max(start, batchBaseOffset(batches, at));
     if (unread >= end) break;
     try {
-      if (batchCrc(batch, 0) !== batchComputedCrc(batch, 0)) throw new RecordError('its checksum is wrong');
-      for (const cursor = openBatch(batch); cursor.next() && cursor.offset < end;) {
+      for (const cursor = openBatch(batches, at); cursor.next() && cursor.offset < end;) {
         const { offset, timestamp } = cursor;
         if (offset < start) continue;
         unread = offset + 1;
@@ -139,7 +137,7 @@ function* readBatches(
     } catch (error) {
       reportBatch(
         error,
-        { partition, start: unread, end: Math.min(end, batchNextOffset(batch, 0)) },
+        { partition, start: unread, end: Math.min(end, batchNextOffset(batches, at)) },
         request.notices,
       );
     }

@@ -77,7 +77,13 @@ describe('current state', () => {
     });
 
   it('keeps a key in a plain scan if compaction replaces its only record during the query', async () => {
-    const topic = await create([['a', 1, { timestamp: 5 }], ['b', 1]], COMPACTED);
+    const topic = await create(
+      [
+        ['a', 1, { timestamp: 5 }],
+        ['b', 1],
+      ],
+      COMPACTED,
+    );
     const source = openSource();
     const readKeys = async (bounds = {}) => {
       const { rows, notices } = await readState(source, ['topic', topic], bounds);
