@@ -21,7 +21,9 @@ export async function bindTables(
   const { uses, listings } = findTables(statement, hasFileAccess);
   checkDistinctNames(uses);
   const shapes = host.openTables(uses.map((use) => use.reference));
-  const nodes = allNodes(statement.root);
+  // DuckDB parses the topic in latest(clicks) as a column.
+  const tableArguments = new Set(uses.flatMap(({ node }) => allNodes(node.function ?? {})));
+  const nodes = allNodes(statement.root).filter((node) => !tableArguments.has(node));
   const usedNames = new Set(nodes.flatMap(namedColumns));
   const scans = shapes.map((shape, index): Scan => ({
     ...shape,

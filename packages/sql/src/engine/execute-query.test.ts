@@ -107,3 +107,13 @@ test('resolves names, and rejects everything but queries over topics', async (t)
   for (const sql of ["from read_text('/etc/passwd')", 'install httpfs', 'set enable_external_access = true'])
     await assert.rejects(database.read(sql), /disabled|locked/, sql);
 });
+
+test('does not mistake the argument of a table function for a whole row', async () => {
+  for (const [sql, hasWildcard] of Object.entries({
+    'select page from latest(clicks)': false,
+    'select to_json(clicks) from latest(clicks)': true,
+  })) {
+    const { scans } = await queryTables({ clicks: createClicks(1) }, sql);
+    assert.equal(scans[0]?.hasWildcard, hasWildcard, sql);
+  }
+});

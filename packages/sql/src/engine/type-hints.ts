@@ -5,7 +5,7 @@ import type { TableReference } from '../tables/table.ts';
 
 const UNKNOWN_FIELD = /^Referenced (?:column|table)|^Could not find key|does not have a column named/;
 const NEEDS_OTHER_TYPE = /^No function matches.*VARCHAR|^Cannot compare.*VARCHAR|is not a struct/;
-const MIXED_TYPES = /^Malformed JSON|^No function matches.*\bJSON\b/;
+const MIXED_TYPES = /^Malformed JSON|^Failed to cast value to numerical|^No function matches.*\bJSON\b/;
 
 /** @param sampled a table of the query whose columns come from a sample */
 export function addTypeHint(message: string, sampled: TableReference | undefined): string {
