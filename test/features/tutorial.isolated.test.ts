@@ -31,7 +31,8 @@ test('the tutorial leads from a clone to a secured deployment', async () => {
   const search = cleanup.adopt(await KillableService.start('opensearch'), (service) => service.stop());
   await using user = new User(join(scratch.path, 'shop'));
   const collector = String(await freePort());
-  const listen = `--listen 127.0.0.1:${await freePort()} --http 127.0.0.1:${await freePort()}`;
+  const http = `127.0.0.1:${await freePort()}`;
+  const listen = `--listen 127.0.0.1:${await freePort()} --http ${http}`;
   const localize = (text: string): string =>
     text
       .replaceAll(/\b8081\b/g, collector)
@@ -50,6 +51,11 @@ test('the tutorial leads from a clone to a secured deployment', async () => {
   const click = next();
   await user.run(click);
   await user.runUntil(next(), /"ada"/);
+  const [query] = /(?<=`)select [^`]+/.exec(readFileSync(join(root, 'docs/getting-started.md'), 'utf8'))!;
+  assert.match(
+    await user.run(`curl -s ${http}/api/v1/sql --data-urlencode "sql=${query}"`),
+    /"isExact":true.*checkout/s,
+  );
 
   const [runTest, runService] = nextLines();
   assert.match(await user.run(runTest), /pass 1/);
