@@ -21,7 +21,7 @@ import {
   describeStartupError,
   type HostDeps,
 } from './serve/broker-host.ts';
-import { type ConnectPlan, explainConnectLock, planConnect } from './serve/connect/connect-options.ts';
+import { type ConnectPlan, explainExposureLock, planConnect } from './serve/connect/connect-options.ts';
 import {
   addHttpOptions,
   httpAddress,
@@ -238,13 +238,13 @@ async function prepareBrokers(
   const { brokers, durability, processes, logLevel } = options;
   const backup = toBackupSpec(options, location.data);
   const isExposed = isBrokerExposed(config, [location.listen, httpAddress(options) ?? location.listen]);
-  const connectLockReason = explainConnectLock(options, config, isExposed);
+  const exposureLockReason = explainExposureLock(options, config, isExposed);
   const spec = {
     ...location,
     brokers,
     durability,
     backup,
-    connectLockReason,
+    exposureLockReason,
     cluster: toClusterOptions(options),
   };
   const withDefaults = (defaults: readonly string[]): LoadedConfig['source'] => ({

@@ -28,6 +28,9 @@ export const POSTGRES_SOURCE = {
 /** Records the users and ACLs that `moldau apply` has created, and that a later apply can delete. */
 export const SERVICES_TOPIC = '__moldau_services';
 
+/** A record in one of these topics runs a connector, or gives a user the ACLs of a service. */
+export const PRIVILEGED_TOPICS: readonly string[] = [BUILT_IN_CONNECT.configTopic, SERVICES_TOPIC];
+
 /** The topics whose records control a Connect worker, a schema registry or a project, by default names. */
 export const CONTROL_TOPICS: readonly string[] = [
   BUILT_IN_CONNECT.configTopic,

@@ -262,8 +262,8 @@ export interface MirrorTarget {
   readonly hasBackpressure: boolean;
   /** The topic of the built-in schema registry. */
   readonly schemasTopic: string;
-  /** If set, says why the mirror must not copy the config topic of the built-in Connect worker. */
-  readonly connectLockReason?: string | undefined;
+  /** If set, a mirror does not start to copy `PRIVILEGED_TOPICS`, and reports this message. */
+  readonly exposureLockReason?: string | undefined;
   /** The CAs that the inter-broker listener trusts now, as PEM text. Undefined if it has no truststore. */
   readonly ca: string | undefined;
   /** The advertised addresses of the coordinator. */

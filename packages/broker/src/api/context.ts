@@ -57,8 +57,8 @@ export interface StorageContext {
   readonly membership: Membership | undefined;
   /** The secret from which a single node derives the credentials of its Connect worker. */
   readonly processSecret?: string | undefined;
-  /** If set, only the built-in Connect worker may write to its config topic. Others get this message. */
-  readonly connectLockReason?: string | undefined;
+  /** If set, strangers can reach the broker. A change that would give them rights later gets this message. */
+  readonly exposureLockReason?: string | undefined;
   /**
    * A lasting secret that all processes of a cluster share. Undefined if the broker is not in cluster mode.
    */

@@ -84,6 +84,8 @@ const LIMITS: readonly Limit[] = [
 ];
 
 const MAX_CONFIG_VALUE_BYTES = 32_767;
+/** These dynamic configs decide who can log in, and override those of `--secure`. */
+const AUTHENTICATION_CONFIG = /(?:^|\.)(?:sasl\.|ssl\.truststore\.|ssl\.client\.auth$)/i;
 
 export interface AlterContext {
   readonly config: BrokerConfig;
@@ -98,6 +100,8 @@ export interface AlterContext {
    */
   readonly mode: 'incremental' | 'replace';
   readonly validateOnly: boolean;
+  /** If set, a new value for an authentication config is rejected with this message. */
+  readonly exposureLockReason?: string | undefined;
   /**
    * Authorizes a change of a group's dead-letter configs. If the change is allowed, returns the client's
    * encoded identity, which is stored as the group config `DEAD_LETTER_GRANTOR`. Otherwise returns the error.
@@ -216,12 +220,27 @@ function alterResource(
     return next;
   }
   const invalid =
-    limits.reserve(resource, current, next) ?? validate(image, resource, altered.resourceName, next, context);
+    checkExposureLock(resource, current, next, context) ??
+    limits.reserve(resource, current, next) ??
+    validate(image, resource, altered.resourceName, next, context);
   if (invalid !== undefined) return invalid;
   const grantor = resource === 'group' ? deadLetterGrantor(image, altered, stored, next, context) : undefined;
   if (typeof grantor === 'object') return grantor;
   if (grantor !== undefined) next.set(DEAD_LETTER_GRANTOR, grantor);
   return { resource, configs: difference(stored, next) };
+}
+
+function checkExposureLock(
+  resource: ConfigResource,
+  current: ConfigOverrides,
+  next: ConfigOverrides,
+  { exposureLockReason }: AlterContext,
+): Outcome | undefined {
+  if (resource !== 'broker' || exposureLockReason === undefined) return undefined;
+  const isLocked = [...next].some(
+    ([name, value]) => AUTHENTICATION_CONFIG.test(name) && value !== current.get(name),
+  );
+  return isLocked ? errorOutcome(ErrorCode.POLICY_VIOLATION, exposureLockReason) : undefined;
 }
 
 /**

@@ -1,5 +1,5 @@
 // Chooses how the batches of each partition are validated: as schedules, or as ordinary records.
-import { BUILT_IN_CONNECT } from '@moldau/protocol';
+import { PRIVILEGED_TOPICS } from '@moldau/protocol';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import { getTopicConfig } from '../config/topic-config.ts';
@@ -29,8 +29,8 @@ export function partitionPreparers(
     const describeTarget = (current: MetadataImage): ScheduleTarget | string => {
       const topic = current.topics.get(name);
       if (topic === undefined) return `The topic ${name} does not exist.`;
-      // A stranger's schedule could create a connector after the broker has been secured.
-      if (topic.internal || name === BUILT_IN_CONNECT.configTopic) return `The topic ${name} is internal.`;
+      // A stranger's schedule could be delivered after the broker has been secured.
+      if (topic.internal || PRIVILEGED_TOPICS.includes(name)) return `The topic ${name} is internal.`;
       const partitions = topic.partitions.length;
       return { name, partitions, config: getTopicConfig(current, config, name), preparer: targetPreparer };
     };

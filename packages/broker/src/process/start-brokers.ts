@@ -121,8 +121,8 @@ export interface StartOptions {
   readonly version?: string;
   /** The secret from which a single node derives the credentials of its Connect worker. */
   readonly processSecret?: string | undefined;
-  /** If set, only the built-in Connect worker may write to its config topic. Others get this message. */
-  readonly connectLockReason?: string | undefined;
+  /** If set, strangers can reach the broker. A change that would give them rights later gets this message. */
+  readonly exposureLockReason?: string | undefined;
   /**
    * Called for the first batch that needs schema validation. `stop` closes the validator. Without this
    * function, such batches are handled as if the schema registry were unavailable.
@@ -400,7 +400,7 @@ function createProcessContext(
     loadSchemaValidator,
     loadScheduler,
     processSecret,
-    connectLockReason,
+    exposureLockReason,
     verifiesFetches = false,
   }: StartOptions,
   storage: Storage,
@@ -428,7 +428,7 @@ function createProcessContext(
     ...storage,
     random: runtime.random,
     processSecret,
-    connectLockReason,
+    exposureLockReason,
     logger,
     metrics,
     requestMetrics: new RequestMetrics(),

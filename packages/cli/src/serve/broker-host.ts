@@ -39,8 +39,8 @@ export interface BrokerSpec {
   readonly backup?: BackupSpec | undefined;
   /** Undefined without --secure. */
   readonly securityDirectory?: string | undefined;
-  /** If set, only the built-in Connect worker may write to its config topic. Others get this message. */
-  readonly connectLockReason?: string | undefined;
+  /** If set, strangers can reach the broker. A change that would give them rights later gets this message. */
+  readonly exposureLockReason?: string | undefined;
 }
 
 export interface BackupSpec extends BackupLocation {

@@ -1,5 +1,5 @@
 // Decides which topics and groups of the source a mirror copies.
-import { BUILT_IN_CONNECT, ErrorCode } from '@moldau/protocol';
+import { ErrorCode, PRIVILEGED_TOPICS } from '@moldau/protocol';
 import type { MirrorDefinition } from '@moldau/protocol/messages/alter-mirror';
 import { MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
@@ -30,8 +30,8 @@ export class Selection {
   hasTopic(name: string): boolean {
     if (name === this.#schemasTopic) return this.#definition.schemas || this.#definition.standby;
     const topic = scheduleTargetOf(name) ?? name;
-    // The scheduler would write these to the registry's or the worker's log, with the brokers' permissions.
-    if (topic === this.#schemasTopic || scheduleTargetOf(name) === BUILT_IN_CONNECT.configTopic) return false;
+    // The scheduler would write these to their target with the brokers' permissions.
+    if (topic === this.#schemasTopic || (topic !== name && PRIVILEGED_TOPICS.includes(topic))) return false;
     return this.#isIncluded(topic) && !this.#isExcluded(topic) && !this.#isExcluded(name);
   }
 }

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { KafkaError } from '@moldau/client';
 import type { ConfigEntry } from '@moldau/client/admin';
 import { InternalLimit, invariant, partitionKey } from '@moldau/primitives';
-import { BUILT_IN_CONNECT, ErrorCode, errorName } from '@moldau/protocol';
+import { ErrorCode, errorName, PRIVILEGED_TOPICS } from '@moldau/protocol';
 import type { SourceTopic } from '@moldau/protocol/mirror';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import { describeError, finding, type Finding, isBlocked } from '../finding.ts';
@@ -165,8 +165,8 @@ function findProblem(
   ends: Offsets,
   options: Options,
 ): string | undefined {
-  const { connectLockReason } = context.target;
-  if (name === BUILT_IN_CONNECT.configTopic && connectLockReason !== undefined) return connectLockReason;
+  const { exposureLockReason } = context.target;
+  if (PRIVILEGED_TOPICS.includes(name) && exposureLockReason !== undefined) return exposureLockReason;
   if (errorCode !== ErrorCode.NONE) return `The source reports ${errorName(errorCode)} for the topic.`;
   if (configsError !== undefined) return `The topic's configs cannot be read: ${describeError(configsError)}`;
   const problem = options.isMoldau

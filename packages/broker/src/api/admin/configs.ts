@@ -223,6 +223,7 @@ export const alterConfigs = defineApi<AlterConfigsRequest, AlterConfigsResponse>
         mode: 'replace',
         validateOnly,
         authorizeDeadLetters,
+        exposureLockReason: broker.exposureLockReason,
       }),
     );
     const outcomes =
@@ -272,6 +273,7 @@ export const incrementalAlterConfigs = defineApi<
         mode: 'incremental',
         validateOnly,
         authorizeDeadLetters,
+        exposureLockReason: broker.exposureLockReason,
       });
     const { result, failure } = await (isCopied
       ? proposeOnPrimary(broker, context, decide)

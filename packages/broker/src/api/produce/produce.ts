@@ -16,7 +16,7 @@
 // - The batches of one connection reach their partitions in request order.
 // - A request of ordinary size passes on all its batches synchronously. Only a larger one yields.
 import type { CooperativeScheduler } from '@moldau/primitives';
-import { BUILT_IN_CONNECT, ErrorCode, isZeroUuid, uuidToString } from '@moldau/protocol';
+import { BUILT_IN_CONNECT, ErrorCode, isZeroUuid, PRIVILEGED_TOPICS, uuidToString } from '@moldau/protocol';
 import {
   type BatchIndexAndErrorMessage,
   newBatchIndexAndErrorMessage,
@@ -275,7 +275,7 @@ function checkWritable(
       ErrorCode.INVALID_TOPIC_EXCEPTION,
       `Cannot produce to the internal topic ${topic.name}.`,
     );
-  const lockReason = topic.name === BUILT_IN_CONNECT.configTopic ? broker.connectLockReason : undefined;
+  const lockReason = PRIVILEGED_TOPICS.includes(topic.name) ? broker.exposureLockReason : undefined;
   if (lockReason !== undefined && principal !== BUILT_IN_CONNECT.user)
     return appendError(ErrorCode.POLICY_VIOLATION, lockReason);
   const mirroredError = findMirroredTopicError(broker.metadata.image, topic.name);

@@ -3,9 +3,11 @@
 // In a cluster, the encryption key is derived from the key in the bucket. The local engine creates the file
 // `mirror.key` in the data directory. Neither key is part of the metadata.
 //
-// Invariant: the key file is durable before any metadata depends on it.
+// Invariants:
+// - The key file is durable before any metadata depends on it.
+// - A source that a stranger could have set fills no privileged topic, and a secured broker does not use it.
 import { createHmac } from 'node:crypto';
-import { ErrorCode, PRODUCER_ID_RANGE } from '@moldau/protocol';
+import { ErrorCode, PRIVILEGED_TOPICS, PRODUCER_ID_RANGE } from '@moldau/protocol';
 import type { ListenerEndpoint } from '@moldau/protocol/messages/describe-mirrors';
 import {
   type CoordinatorReader,
@@ -34,6 +36,8 @@ import { PointFiles } from './point-files.ts';
 
 const KEY_FILE = 'mirror.key';
 const KEY_BYTES = 32;
+/** Ends an encrypted source that a stranger could have set. Older versions ignore it. */
+const UNTRUSTED_MARK = '!';
 
 export interface MirrorTargetOptions {
   readonly context: ProcessContext;
@@ -78,8 +82,8 @@ export class BrokerMirrorTarget implements MirrorTarget {
     return trusted.length === 0 ? undefined : trusted.map((certificate) => certificate.toString()).join('');
   }
 
-  get connectLockReason(): string | undefined {
-    return this.#options.context.connectLockReason;
+  get exposureLockReason(): string | undefined {
+    return this.#options.context.exposureLockReason;
   }
 
   get hasBackpressure(): boolean {
@@ -132,6 +136,7 @@ export class BrokerMirrorTarget implements MirrorTarget {
     const state = topic?.partitions[index];
     if (topic === undefined || state === undefined || !this.brokerIds.includes(state.leader))
       return undefined;
+    if (PRIVILEGED_TOPICS.includes(name) && this.#hasUntrustedSource(name)) return undefined;
     const partition = partitions.get(topic.id, index);
     const log =
       partition &&
@@ -144,6 +149,14 @@ export class BrokerMirrorTarget implements MirrorTarget {
         name === this.schemasTopic,
       );
     return log?.isOpen === true ? log : undefined;
+  }
+
+  /** A switch turns every topic into a copy, including those that a mirror would not start to copy. */
+  #hasUntrustedSource(topic: string): boolean {
+    const { mirrors, mirroredTopics } = this.image;
+    return (
+      mirrors.get(mirroredTopics.get(topic)?.mirror ?? '')?.encryptedSource.endsWith(UNTRUSTED_MARK) === true
+    );
   }
 
   get canTruncate(): boolean {
@@ -172,10 +185,20 @@ export class BrokerMirrorTarget implements MirrorTarget {
   }
 
   async encrypt(mirror: string, text: string): Promise<string> {
-    return (await this.#openCipher()).encrypt(mirror, text);
+    const encrypted = (await this.#openCipher()).encrypt(mirror, text);
+    if (this.exposureLockReason === undefined) return encrypted;
+    if (PRIVILEGED_TOPICS.some((topic) => this.image.mirroredTopics.get(topic)?.mirror === mirror))
+      throw new MirrorError(ErrorCode.POLICY_VIOLATION, this.exposureLockReason);
+    return encrypted + UNTRUSTED_MARK;
   }
 
   async decrypt(mirror: string, encrypted: string): Promise<string> {
+    if (encrypted.endsWith(UNTRUSTED_MARK) && this.exposureLockReason === undefined)
+      throw new MirrorError(
+        ErrorCode.POLICY_VIOLATION,
+        'Any client could have set the source while the broker was exposed without authentication. If the ' +
+          `mirror is yours, confirm it with "moldau mirror update ${mirror} --from ...". Otherwise delete it.`,
+      );
     const text = (await this.#openCipher()).decrypt(mirror, encrypted);
     if (text !== encrypted) return text;
     throw new MirrorError(

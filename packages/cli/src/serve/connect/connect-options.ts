@@ -144,13 +144,18 @@ export function explainConnectOff(
 }
 
 /**
- * Returns why the brokers must reject records for the config topic, or undefined if they accept them. Turning
- * the worker off is not enough, because a later start would run the stored connectors.
+ * Returns why the brokers must reject connectors, services and authentication configs, or undefined if they
+ * accept them. A later start with --secure would apply what a stranger has stored.
  */
-export function explainConnectLock(
+export function explainExposureLock(
   { connect }: ConnectFlags,
   config: BrokerConfig,
   isExposed: boolean,
 ): string | undefined {
-  return connect === 'on' ? undefined : explainConnectOff('auto', config, isExposed);
+  if (connect === 'on' || explainConnectOff('auto', config, isExposed) === undefined) return undefined;
+  return (
+    'Other machines can reach the broker without authentication, so it stores no connectors, services or ' +
+    'authentication configs. Start it with --secure, or with --connect on (MOLDAU_CONNECT=on) to trust ' +
+    'everyone who can reach it.'
+  );
 }
