@@ -54,11 +54,11 @@ const isFiniteNumber = (value: string): boolean => /^-?\d/.test(value);
 export function distinctNames(columns: readonly ResultColumn[]): string[] {
   const names = columns.map(({ name }) => name);
   const used = new Set(names);
-  return names.map((name, at) => {
-    if (names.indexOf(name) === at) return name;
-    let number = 1;
-    while (used.has(`${name}_${number}`)) number++;
-    used.add(`${name}_${number}`);
-    return `${name}_${number}`;
+  const nextNumbers = new Map<string, number>();
+  return names.map((name) => {
+    let number = nextNumbers.get(name) ?? 0;
+    while (number > 0 && used.has(`${name}_${number}`)) number++;
+    nextNumbers.set(name, number + 1);
+    return number === 0 ? name : `${name}_${number}`;
   });
 }

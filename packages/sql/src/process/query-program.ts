@@ -6,7 +6,7 @@ import { rmSync, writeSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
 import { ignoreStopSignals, sendToParent } from '@moldau/runtime/node/child-program';
 import { executeQuery } from '../engine/execute-query.ts';
-import type { QueryRequest } from '../query.ts';
+import type { QueryEvent, QueryRequest } from '../query.ts';
 import { QueryError } from '../query-error.ts';
 import type { TopicSource } from '../source/topic-source.ts';
 import { receiveBatches } from './batch-pipe.ts';
@@ -17,6 +17,9 @@ import {
   type ParentMessage,
   toErrorFields,
 } from './messages.ts';
+
+/** Applies to the columns and to the notices of a result whose size is limited. */
+const MAX_METADATA_LENGTH = 512 * 1024;
 
 const send: (message: ChildMessage) => void = sendToParent;
 const calls = new Map<number, PromiseWithResolvers<unknown>>();
@@ -62,10 +65,20 @@ async function run(request: QueryRequest): Promise<void> {
   for await (const event of executeQuery(request, source)) {
     // Node.js would write the cache only at a normal exit.
     if (event.type === 'columns') flushCompileCache();
+    if (request.limits.maxResultBytes !== undefined) checkMetadata(event);
     next = Promise.withResolvers();
     send({ type: 'event', event });
     await next.promise;
   }
+}
+
+/** A query or a record can choose names that would fill the parent's heap. */
+function checkMetadata(event: QueryEvent): void {
+  if (event.type === 'rows' || JSON.stringify(event).length <= MAX_METADATA_LENGTH) return;
+  throw new QueryError(
+    'INVALID_QUERY',
+    `The names, types or notices of the result exceed ${MAX_METADATA_LENGTH} characters. Select fewer columns.`,
+  );
 }
 
 /** The parent checks the memory too, but only on Linux, and not while it is busy. */

@@ -6,7 +6,7 @@
 
 import { type Kafka, KafkaError } from '@moldau/client';
 import { fetchPartition } from '@moldau/client/cluster';
-import { type Leader, StaleStateError, StateTopic } from '@moldau/client/service';
+import { type Leader, StaleStateError, PartitionCursor, StateTopic } from '@moldau/client/service';
 import { InternalLimit, sleep } from '@moldau/primitives';
 import { errorName, isRetriable, isTopicRecreated, uuidFromString, ZERO_UUID } from '@moldau/protocol';
 import {
@@ -36,7 +36,7 @@ export class TopicOffsets {
   readonly #partitions: readonly number[];
 
   static async open(kafka: Kafka, name: string, signal: AbortSignal): Promise<TopicOffsets> {
-    const { id, partitions } = await describe(kafka, name, signal);
+    const { id, partitions, isDenied } = await describe(kafka, name, signal);
     const topic = new StateTopic(kafka.cluster, name, { signal, id, maxFetchBytes: FETCH_BYTES.value });
     const offsets = new TopicOffsets(kafka, topic, partitions, signal);
     // A long-lived client can have cached an earlier incarnation. A retry refreshes its metadata.
@@ -45,6 +45,7 @@ export class TopicOffsets {
       if (isTopicRecreated(id, cached.id))
         throw new KafkaError('INCONSISTENT_TOPIC_ID', { topic: name, retriable: true });
     });
+    if (isDenied) await offsets.#checkReadAccess();
     return offsets;
   }
 
@@ -53,6 +54,20 @@ export class TopicOffsets {
     this.topic = topic;
     this.#partitions = partitions;
     this.#signal = signal;
+  }
+
+  /**
+   * Sends a fetch, which the broker denies and audits. An empty topic would need none, and an external
+   * registry would then show its schema.
+   */
+  #checkReadAccess(): Promise<void> {
+    const cursor = new PartitionCursor({ topic: this.topic.name, partition: 0 }, this.#kafka.cluster.clock, {
+      startOffset: 0,
+    });
+    return this.retry(async (deadline) => {
+      const [leader] = await this.topic.findLeaders([0], deadline);
+      await this.topic.fetch(leader!, [cursor], 0, () => {});
+    });
   }
 
   /** Repeats `attempt` after transient failures, for at most the client's request timeout. */
@@ -129,10 +144,15 @@ async function describe(
   kafka: Kafka,
   name: string,
   signal: AbortSignal,
-): Promise<{ readonly id: Uint8Array; readonly partitions: number[] }> {
-  const { id, partitions } = await kafka.admin.topics.describe(name, {
+): Promise<{ readonly id: Uint8Array; readonly partitions: number[]; readonly isDenied: boolean }> {
+  const { id, partitions, authorizedOperations } = await kafka.admin.topics.describe(name, {
+    authorizedOperations: true,
     signal,
     timeout: kafka.cluster.requestTimeout,
   });
-  return { id: id === undefined ? ZERO_UUID : uuidFromString(id), partitions: [...partitions.keys()] };
+  return {
+    id: id === undefined ? ZERO_UUID : uuidFromString(id),
+    partitions: [...partitions.keys()],
+    isDenied: authorizedOperations?.includes('read') === false,
+  };
 }

@@ -16,11 +16,16 @@ export function exportResult(result: Result, format: ExportFormat): { name: stri
 }
 
 /** Yields the JSON of a `ResultDocument` row by row. Every row repeats the names, so it can be large. */
-export function* resultDocument({ columns, rows, notices }: Result): Generator<string> {
+export function* resultDocument({
+  columns,
+  rows,
+  notices,
+}: Omit<Result, 'rows'> & { readonly rows: Iterable<Result['rows'][number]> }): Generator<string> {
   const named = distinctNames(columns).map((name, index) => ({ ...columns[index], name }));
   yield `{"isExact":${notices.length === 0},"notices":${JSON.stringify(notices)},\n`;
   yield `"columns":${JSON.stringify(named)},\n"rows":[`;
   const { line } = jsonLinesFormat(columns);
-  for (const [index, row] of rows.entries()) yield `${index === 0 ? '' : ','}\n${line(row).trimEnd()}`;
+  let count = 0;
+  for (const row of rows) yield `${count++ === 0 ? '' : ','}\n${line(row).trimEnd()}`;
   yield '\n]}\n';
 }

@@ -25,7 +25,14 @@ import { TopicReader } from '../records/topic-reader.ts';
 import { createRegistryClient, type RegistryOptions } from '../schemas/registry-access.ts';
 import { firstQuery } from './first-query.ts';
 import { resultDocument } from './result-export.ts';
-import { FirstQuery, Query, QueryEvents, ResultDocument, TableList } from './sql-contract.ts';
+import {
+  FirstQuery,
+  Query,
+  QueryEvents,
+  type QueryResult,
+  ResultDocument,
+  TableList,
+} from './sql-contract.ts';
 import { sqlLimits, type SqlOptions } from './sql-limits.ts';
 import type { UserQueries } from './user-queries.ts';
 
@@ -176,15 +183,23 @@ function startRead({ call, clock }: ApiEnv['Variables']) {
 /** Waits for the whole result, so that every failure has an HTTP status. */
 async function toDocument(query: AsyncIterable<QueryEvent>, signal: AbortSignal): Promise<Iterator<string>> {
   const events: QueryEvent[] = [];
-  for await (const each of query) events.push(each);
+  // A slow client holds its result after the query has ended. Parsed rows need up to eight times the memory.
+  const pages: Buffer[] = [];
+  for await (const each of query)
+    if (each.type === 'rows') pages.push(Buffer.from(JSON.stringify(each.rows)));
+    else if (each.type !== 'progress') events.push(each);
   const chunks = resultDocument({
     columns: events.flatMap((each) => (each.type === 'columns' ? each.columns : [])),
-    rows: events.flatMap((each) => (each.type === 'rows' ? each.rows : [])),
+    rows: parsePages(pages),
     notices: events.flatMap((each) => (each.type === 'end' ? each.notices : [])),
   });
   // A client that stops reading must not keep the rows in memory.
   signal.addEventListener('abort', () => chunks.return(undefined), { once: true });
   return chunks;
+}
+
+function* parsePages(pages: readonly Buffer[]): Generator<QueryResult['rows'][number]> {
+  for (const page of pages) yield* JSON.parse(page.toString()) as QueryResult['rows'];
 }
 
 async function* toServerEvents(

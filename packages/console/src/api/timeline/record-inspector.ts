@@ -16,6 +16,7 @@ import { isChangeEvent, RowChanges, shorten } from './row-changes.ts';
 import type { Match, RowChange, TimelineEntry } from './timeline-contract.ts';
 
 const MAX_HEADER_LENGTH = 1000;
+const TOO_LARGE = 'The record is too large or too deeply nested.';
 /** The sizes of integers and UUIDs, which need no schema. */
 const BINARY_ID_BYTES = new Set([4, 8, 16]);
 
@@ -97,6 +98,7 @@ export class RecordInspector {
     const bytes = record[part];
     if (bytes === null) return undefined;
     if (this.#matcher.matchesBinary(bytes)) return { field: '', isId: part === 'key' };
+    if (bytes.length > MAX_PARSED_BYTES) return this.reportUndecodable(record, TOO_LARGE);
     const { json, error } = this.#decoder.decode(record, part);
     const text = json ?? tryDecodeUtf8(bytes);
     if (text === undefined || error !== undefined || CONTROL_CHARACTER.test(text))
@@ -108,6 +110,7 @@ export class RecordInspector {
   }
 
   #readChange(record: RecordBytes, { by }: Match): RowChange | undefined {
+    if (record.value!.length > MAX_PARSED_BYTES) return this.reportUndecodable(record, TOO_LARGE);
     const text = this.#decoder.decode(record, 'value').json ?? tryDecodeUtf8(record.value!) ?? '';
     return this.#withinLimits(record, text, () => {
       const json = parsePayload(text);
@@ -124,7 +127,7 @@ export class RecordInspector {
     } catch (error) {
       if (!(error instanceof RangeError)) throw error;
     }
-    return this.reportUndecodable(record, 'The record is too large or too deeply nested.');
+    return this.reportUndecodable(record, TOO_LARGE);
   }
 }
 

@@ -8,7 +8,12 @@
 // - A schedule is listed if it existed at any time in the period.
 // - A schedule is `pending` only if the topic was read to its end.
 import type { RecordBytes } from '@moldau/client/record-lines';
-import { decodeSchedule, SCHEDULE_ERROR_HEADER, scheduleTargetOf } from '@moldau/protocol/records/schedule';
+import {
+  decodeSchedule,
+  MAX_SCHEDULE_ID_BYTES,
+  SCHEDULE_ERROR_HEADER,
+  scheduleTargetOf,
+} from '@moldau/protocol/records/schedule';
 import { type Delivery, digestOf, type Findings } from './findings.ts';
 import { headerText, type RecordInspector } from './record-inspector.ts';
 import type { ScheduleStatus, TimelineEntry } from './timeline-contract.ts';
@@ -27,6 +32,9 @@ export class ScheduleHistory {
 
   visit(record: RecordBytes): Promise<undefined> | undefined {
     const inspector = this.#inspector;
+    // Apache Kafka does not validate the records of a schedule topic.
+    if ((record.key?.length ?? 0) > MAX_SCHEDULE_ID_BYTES)
+      return inspector.reportUndecodable(record, 'The id of the schedule is too long.');
     const id = Buffer.from(record.key ?? []).toString();
     this.#end(id, record);
     if (record.value === null || record.timestamp > this.#findings.search.to) return undefined;

@@ -1,5 +1,9 @@
 // Finds the stores of stream applications, from the descriptions in their metadata topics.
+//
+// Invariant: `listStores()` runs outside a query's process, so it bounds what a hostile topic can cost.
 
+import { CompressionError } from '@moldau/protocol/compression';
+import { openBatch, RecordError } from '@moldau/protocol/records';
 import {
   createStoreFormat,
   type Description,
@@ -19,15 +23,22 @@ interface StoreName {
 }
 
 const TEXT = new TextDecoder();
+/** Parsing JSON can need 50 times its size in memory. */
+const MAX_LISTED_DESCRIPTION_BYTES = 512 * 1024;
+const MAX_LISTED_STORES = 10_000;
+/** The name of a store is a part of a topic's name. */
+const MAX_NAME_LENGTH = 249;
 
 /** Returns the arguments that `store()` accepts. It omits the applications that the caller cannot read. */
 export async function listStores(source: TopicSource): Promise<StoreName[]> {
   const stores: StoreName[] = [];
   for (const application of await listApplications(source))
     try {
-      for (const name of listNames(application, await readStores(source, application)))
-        stores.push({ application, name });
+      for (const name of listNames(application, await readNewestStores(source, application)))
+        if (name.length <= MAX_NAME_LENGTH && stores.length < MAX_LISTED_STORES)
+          stores.push({ application, name });
     } catch (error) {
+      if (error instanceof CompressionError || error instanceof RecordError) continue;
       if (!(error instanceof QueryError) || error.code === 'CLUSTER_UNAVAILABLE') throw error;
     }
   return stores;
@@ -66,6 +77,18 @@ function listNames(application: string, stores: Description['stores']): string[]
     .filter((store) => createStoreFormat(application, store) !== undefined)
     .map(({ name }) => name)
     .sort();
+}
+
+/** Reads only the last batch of the partition, to which an application writes nothing but its description. */
+async function readNewestStores(source: TopicSource, application: string): Promise<Description['stores']> {
+  const topic = application + METADATA_SUFFIX;
+  const range = (await source.describeTopic(topic)).ranges[DESCRIPTION_PARTITION]!;
+  const [fetched] = await source.fetch(topic, [{ ...range, start: Math.max(range.start, range.end - 1) }]);
+  const batch = fetched?.batches.at(-1);
+  if (batch === undefined || batch.length > MAX_LISTED_DESCRIPTION_BYTES) return [];
+  const cursor = openBatch(batch, 0, { maxDecompressedSize: MAX_LISTED_DESCRIPTION_BYTES });
+  const value = cursor.next() ? cursor.value : null;
+  return parseDescription(TEXT.decode(value ?? undefined))?.stores ?? [];
 }
 
 async function readStores(source: TopicSource, application: string): Promise<Description['stores']> {
