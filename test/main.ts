@@ -242,7 +242,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'SQL over topics gives the same answers as PostgreSQL, and its guides work',
     needs: `micromamba, Python 3, ${JAVA}`,
     short: '--short --only moldau',
-    runs: [['nightly', 600, '']],
+    runs: [['nightly', 900, '']],
   },
   'kafka-connect': {
     program: 'compatibility/kafka-connect/main.ts',

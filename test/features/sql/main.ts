@@ -10,6 +10,7 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   moldau: async () => (await import('./oracle/compare-answers.ts')).ON_MOLDAU,
   kafka: async () => (await import('./oracle/compare-answers.ts')).ON_KAFKA,
   'command-line': () => import('./command-line.ts'),
+  hostile: () => import('./hostile/hostile.ts'),
   outgrowing: () => import('./outgrowing/outgrowing.ts'),
 };
 

@@ -106,7 +106,8 @@ test("a stranger's mirror copies no connectors and no ACLs until an administrato
 
   const secured = await serve(t, ['--secure', '--connect', 'off'], await exposed.stop());
   const hasAcls = async () => (await secured.kafka.admin.acls.list({})).length > 0;
-  const asksForUpdate = async () => /Any\s+client\s+could/.test(await secured.moldau('mirror', 'status', 'm'));
+  const asksForUpdate = async () =>
+    /Any\s+client\s+could/.test(await secured.moldau('mirror', 'status', 'm'));
   await waitUntil(async () => (await hasAcls()) || (await asksForUpdate()), WAIT);
   assert.equal(await hasAcls(), false);
   await secured.moldau('mirror', 'update', 'm', ...from);
