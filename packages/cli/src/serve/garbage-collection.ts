@@ -8,7 +8,7 @@
 //
 // Invariants: no timer of this module keeps the process alive.
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
-import { collectGarbage } from '../command/collect-garbage.ts';
+import { runInNewContext } from 'node:vm';
 
 const MB = 2 ** 20;
 const INTERVAL_MS = 250;
@@ -73,8 +73,12 @@ export function scheduleStartupGc(): void {
   const start = performance.eventLoopUtilization();
   setTimeout(() => {
     if (performance.eventLoopUtilization(start).utilization > IDLE_UTILIZATION) return;
+    setFlagsFromString('--expose-gc');
+    const collect = runInNewContext('gc') as (options: object) => Promise<void>;
+    // V8 rejects cached code that was compiled with other flags.
+    setFlagsFromString('--no-expose-gc');
     // A 'last-resort' collection, unlike a regular one, also shrinks V8's young generation and discards
     // compiled code that ran only once.
-    collectGarbage({ type: 'major', execution: 'async', flavor: 'last-resort' });
+    void collect({ type: 'major', execution: 'async', flavor: 'last-resort' });
   }, STARTUP_GC_DELAY_MS).unref();
 }

@@ -84,8 +84,8 @@ async function readNewestStores(source: TopicSource, application: string): Promi
   const topic = application + METADATA_SUFFIX;
   const range = (await source.describeTopic(topic)).ranges[DESCRIPTION_PARTITION]!;
   const [fetched] = await source.fetch(topic, [{ ...range, start: Math.max(range.start, range.end - 1) }]);
-  const batch = fetched?.batches.at(-1);
-  if (batch === undefined || batch.length > MAX_LISTED_DESCRIPTION_BYTES) return [];
+  const batch = fetched?.batches ?? new Uint8Array();
+  if (batch.length === 0 || batch.length > MAX_LISTED_DESCRIPTION_BYTES) return [];
   const cursor = openBatch(batch, 0, { maxDecompressedSize: MAX_LISTED_DESCRIPTION_BYTES });
   const value = cursor.next() ? cursor.value : null;
   return parseDescription(TEXT.decode(value ?? undefined))?.stores ?? [];
