@@ -113,3 +113,11 @@ test("a stranger's mirror copies no connectors and no ACLs until an administrato
   await secured.moldau('mirror', 'update', 'm', ...from);
   await waitUntil(hasAcls, WAIT);
 });
+
+test('rejects a switch after which the exposed primary could not copy its own topics', async (t) => {
+  const [primary, standby] = await Promise.all([serve(t, EXPOSED), serve(t, [])]);
+  await primary.kafka.admin.topics.create([SERVICES_TOPIC, 'orders']);
+  await standby.moldau('mirror', 'create', 's', '--standby', '--from', primary.address);
+  assert.match(await standby.moldau('mirror', 'switch', 's'), /cannot\s+be\s+fenced.*--connect\s+on/s);
+  await primary.kafka.producer().send('orders', { value: 'accepted' });
+});

@@ -7,7 +7,7 @@
 // - A fence ends only if the standby can no longer take over, or if the operator fails over.
 // - A log is truncated only in the state `reversing`, and only for a source that has taken over.
 import { forEachConcurrent, invariant, sleep } from '@moldau/primitives';
-import { ErrorCode } from '@moldau/protocol';
+import { ErrorCode, PRIVILEGED_TOPICS } from '@moldau/protocol';
 import type { AlterMirrorRequest, DivergentTail } from '@moldau/protocol/messages/alter-mirror';
 import type { DescribeMirrorsResponse } from '@moldau/protocol/messages/describe-mirrors';
 import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
@@ -40,6 +40,7 @@ export async function fence(
   const { target } = environment;
   const { name, switchId, dryRun } = request;
   requireSingleNode(target);
+  requireCopyableTopics(target);
   await withNewSource(environment, request, undefined, signal, async (context) => {
     const standby = await describeSource(context);
     if (switchId === '' || standby.mirrors.find((each) => each.name === name)?.switchId !== switchId)
@@ -75,6 +76,7 @@ export async function beginFailback(
   const { target } = environment;
   const { name, dryRun } = request;
   requireSingleNode(target);
+  requireCopyableTopics(target);
   return await withNewSource(environment, request, undefined, signal, async (connected) => {
     const { endpoints: primary, mirrors } = await describeSource(connected);
     // A topic that the former mirror has excluded is not divergent.
@@ -138,6 +140,13 @@ export async function abandonReversal(context: TargetContext): Promise<boolean> 
     isIntact ? { kind: 'unfence', switchId } : { kind: 'complete-reversal', claims: [] },
   );
   return isIntact;
+}
+
+/** A reversal ends only when every topic is a copy, and an exposed node copies no privileged topic. */
+function requireCopyableTopics({ image, exposureLockReason }: MirrorTarget): void {
+  const topic = PRIVILEGED_TOPICS.find((name) => image.topics.has(name));
+  if (topic !== undefined && exposureLockReason !== undefined)
+    throw invalidRequest(`As a standby, it could not copy the topic ${topic}. ${exposureLockReason}`);
 }
 
 /** The outcome is `unknown` if the standby has failed over, or has lost its mirror. */
