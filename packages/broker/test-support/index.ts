@@ -1,5 +1,6 @@
 // Scaffolding for the tests of other packages and for the suites in test/.
 
+export { Dispatcher } from '../src/network/dispatcher.ts';
 export { runBackupSimulation } from './backup/backup-simulation.ts';
 export { Bank } from './backup/bank.ts';
 export { runMachinesSimulation, runMachinesTransactions } from './machines/machines-simulation.ts';

@@ -19,6 +19,7 @@ import { Histogram, type MetricFamily } from '@moldau/metrics';
 import { invariant, Mutex, sleep } from '@moldau/primitives';
 import { findScheduleTargetError, scheduleTopicOf } from '@moldau/protocol/records/schedule';
 import type { Clock } from '@moldau/runtime';
+import { RetryLimiter } from './delivery/retry-limiter.ts';
 import { ScheduleTask } from './delivery/schedule-task.ts';
 import { schedulerMetrics } from './scheduler-metrics.ts';
 
@@ -48,6 +49,7 @@ export class Scheduler extends BaseService<CloseOptions> {
   readonly #lateness = new Histogram(LATENESS_BUCKETS_SECONDS);
   readonly #largeDeliveries = new Mutex();
   readonly #cronEvaluations = new Mutex();
+  readonly #retries: RetryLimiter;
   /** The memory that all tasks have reported. */
   #usedBytes = 0;
   /** The metadata refreshes since `#refreshedAtMs`, by target. */
@@ -60,6 +62,7 @@ export class Scheduler extends BaseService<CloseOptions> {
     super();
     this.#options = options;
     this.kafka = connect({ clientId: 'moldau-scheduler', ...options.connection, logger: options.logger });
+    this.#retries = new RetryLimiter(this.kafka.cluster.clock);
     this.closeWith(options.signal);
   }
 
@@ -139,6 +142,7 @@ export class Scheduler extends BaseService<CloseOptions> {
       refreshMetadata: () => this.#refreshMetadata(target),
       largeDeliveries: this.#largeDeliveries,
       cronEvaluations: this.#cronEvaluations,
+      retries: this.#retries,
       // A task may use what the others leave, and always an equal part.
       maxBytes: () => {
         const equalPart = maxBytes / Math.max(1, this.#tasks.size);

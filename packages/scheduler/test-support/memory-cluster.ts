@@ -21,6 +21,7 @@ import {
   scheduleTopicOf,
 } from '@moldau/protocol/records/schedule';
 import { SimulatedScheduler } from '@moldau/runtime/simulated';
+import { RetryLimiter } from '../src/delivery/retry-limiter.ts';
 import { ScheduleTask, type TaskContext } from '../src/delivery/schedule-task.ts';
 
 export const TARGET = 'mails';
@@ -138,6 +139,7 @@ export class MemoryCluster {
       logger: { info: log, warn: log, error: log },
       largeDeliveries: new Mutex(),
       cronEvaluations: new Mutex(),
+      retries: new RetryLimiter(this.clock),
       refreshMetadata: async () => {},
       maxBytes: () => 1_000_000,
       onUsage: () => {},

@@ -20,6 +20,7 @@ import { ReloadError } from '../log/reload-error.ts';
 import { ScheduleLog } from '../log/schedule-log.ts';
 import { type Floor, NO_FLOOR } from '../log/schedule-window.ts';
 import { Dispatcher, type DispatcherContext, type Session } from './dispatcher.ts';
+import type { RetryLimiter } from './retry-limiter.ts';
 import { ScheduleReader } from './schedule-reader.ts';
 import { Watchers } from './watchers.ts';
 
@@ -31,6 +32,7 @@ const CHECKPOINT_RENEWAL_MS = 3_600_000;
 const LOGGED_FAILURES = 5;
 
 export interface TaskContext extends DispatcherContext {
+  readonly retries: RetryLimiter;
   /** Returns the task's current memory limit, in bytes. */
   maxBytes(): number;
   /** Called with the estimated memory of the schedules that the task holds, in bytes. */
@@ -55,6 +57,8 @@ export class ScheduleTask {
   readonly #stopping = new AbortController();
   /** The loop that runs the sessions, and the loops of the current session. */
   readonly #loops = new Map<Step, SupervisedLoop>();
+  /** The number of consecutive failures of each step, across sessions. */
+  readonly #failures = new Map<Step, number>();
   /** Notified after every change of the window, the position or the status. */
   readonly #watchers = new Watchers();
   readonly #ended: Promise<void>;
@@ -123,9 +127,11 @@ export class ScheduleTask {
     const { kafka } = this.#context;
     const ended = new AbortController();
     const signal = AbortSignal.any([this.#stopping.signal, ended.signal]);
-    await this.#checkTopic(signal);
-    await this.#dispatcher.fencePredecessor(signal);
-    const log = await ScheduleLog.open(kafka, this.#topic, signal);
+    const log = await this.#attempt('session', signal, async () => {
+      await this.#checkTopic(signal);
+      await this.#dispatcher.fencePredecessor(signal);
+      return await ScheduleLog.open(kafka, this.#topic, signal);
+    });
     const floor = await this.#readFloor(log, signal);
     const reader = new ScheduleReader(kafka, log, floor, () => this.#context.maxBytes());
     const session: Session = { reader, signal, awaitedPartitions: new Map() };
@@ -186,6 +192,15 @@ export class ScheduleTask {
     return loop;
   }
 
+  /** Runs the requests of a step. After a failure, they wait for the retries of the other tasks. */
+  async #attempt<T>(step: Step, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    const failures = this.#failures.get(step) ?? 0;
+    this.#failures.set(step, failures + 1);
+    const result = await this.#context.retries.run(failures, signal, work);
+    this.#failures.delete(step);
+    return result;
+  }
+
   /** Returns why one of the steps or the reader makes no progress, if that is the case. */
   #findStall(steps: readonly Step[]): string | undefined {
     const statuses = steps.map((step) => this.#loops.get(step)!.status);
@@ -231,14 +246,15 @@ export class ScheduleTask {
     // Returning ends the stall, whose schedules were canceled meanwhile.
     if (isStalled && !hasDue) return;
     const isDue = await this.#watchers.waitForTime(clock, readDueMs, signal);
-    if (isDue) await this.#dispatcher.deliverDue(session);
+    if (isDue) await this.#attempt('deliver', signal, () => this.#dispatcher.deliverDue(session));
   }
 
   /** Reports the partitions whose schedules are set aside, and ends the session when one is back. */
   async #watchTarget(session: Session): Promise<void> {
     const { signal, awaitedPartitions } = session;
     await this.#watchers.waitUntil(() => awaitedPartitions.size > 0, signal);
-    if (!signal.aborted) await this.#dispatcher.reportAwaitedPartitions(session);
+    if (signal.aborted) return;
+    await this.#attempt('watch', signal, () => this.#dispatcher.reportAwaitedPartitions(session));
   }
 
   /** Waits until the checkpoint has changed or needs a renewal, and writes it. */
@@ -255,9 +271,11 @@ export class ScheduleTask {
       await sleep(clock, written.atMs + CHECKPOINT_INTERVAL_MS - clock.monotonic(), signal);
     await this.#watchers.waitUntil(hasChanged, signal, { clock, ms: CHECKPOINT_RENEWAL_MS });
     if (!reader.isLoaded || signal.aborted) return;
-    const checkpoint = describe();
-    await writeCheckpoint(kafka, this.#topic, checkpoint, signal);
-    this.#written = { checkpoint, atMs: clock.monotonic() };
+    await this.#attempt('checkpoint', signal, async () => {
+      const checkpoint = describe();
+      await writeCheckpoint(kafka, this.#topic, checkpoint, signal);
+      this.#written = { checkpoint, atMs: clock.monotonic() };
+    });
   }
 
   #notify(): void {

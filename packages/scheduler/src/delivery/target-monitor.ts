@@ -11,6 +11,8 @@ import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
 const MAX_AGE_MS = 1000;
 const RECHECK_MS = 5000;
 const TIMEOUT_MS = 2000;
+/** Applies after no partition has responded. The broker may only be slow, and no other partition waits. */
+const LONG_TIMEOUT_MS = 10_000;
 /** A failover ends within this time. */
 const LASTING_MS = 10_000;
 
@@ -30,6 +32,7 @@ export class TargetMonitor {
   readonly #target: string;
   #health: Health = { state: 'available' };
   #nextCheckAtMs = -Infinity;
+  #timeoutMs = TIMEOUT_MS;
 
   constructor(kafka: Kafka, target: string) {
     this.#kafka = kafka;
@@ -66,8 +69,9 @@ export class TargetMonitor {
       at: 'latest' as const,
     }));
     const unavailable = new Set<number>();
-    for (const { item, error } of await admin.offsets.list(queries, { signal, timeout: TIMEOUT_MS }))
+    for (const { item, error } of await admin.offsets.list(queries, { signal, timeout: this.#timeoutMs }))
       if (error !== undefined) unavailable.add(item.partition);
+    this.#timeoutMs = unavailable.size === partitions.length ? LONG_TIMEOUT_MS : TIMEOUT_MS;
     const nowMs = cluster.clock.monotonic();
     if (unavailable.size === 0) {
       this.#health = { state: 'available' };

@@ -15,6 +15,8 @@ const MAX_LONG_POLLS = new InternalLimit('scheduler.long-polls', 16, [0, 1]);
 const LANES = new InternalLimit('scheduler.lanes', 4, [1]);
 const WATCH_INTERVAL_MS = 250;
 const WATCH_TIMEOUT_MS = 2000;
+/** Applies after no topic has responded. Each timeout makes all readers fetch, which keeps a broker slow. */
+const LONG_WATCH_TIMEOUT_MS = 10_000;
 const SHARED_POLL_MS = 15_000;
 /** A reader in a shared poll still fetches this often, so that the client keeps its topic's metadata. */
 const QUIET_WAIT_MS = 240_000;
@@ -39,6 +41,7 @@ export class FetchLimits {
   /** By broker id. */
   readonly #sharedPolls = new Map<number, SharedPoll>();
   #longPolls = 0;
+  #watchTimeoutMs = WATCH_TIMEOUT_MS;
   #isWatching = false;
 
   private constructor(kafka: Kafka) {
@@ -109,6 +112,8 @@ export class FetchLimits {
 
   async #check(watches: readonly Watch[]): Promise<void> {
     const ends = await this.#readEnds(new Set(watches.map(({ topic }) => topic)));
+    const hasResponse = ends.values().some((end) => end !== undefined);
+    this.#watchTimeoutMs = hasResponse ? WATCH_TIMEOUT_MS : LONG_WATCH_TIMEOUT_MS;
     for (const watch of watches) {
       // After an error, the reader's own fetch reports the cause.
       if (ends.get(watch.topic) !== watch.position) watch.found.abort();
@@ -153,7 +158,7 @@ export class FetchLimits {
   async #readEnds(topics: ReadonlySet<string>): Promise<Map<string, number | undefined>> {
     const queries = Array.from(topics, (topic) => ({ topic, partition: 0, at: 'latest' as const }));
     const results = await this.#kafka.admin.offsets
-      .list(queries, { isolation: 'read_committed', timeout: WATCH_TIMEOUT_MS })
+      .list(queries, { isolation: 'read_committed', timeout: this.#watchTimeoutMs })
       .catch(() => []);
     return new Map(Array.from(results, ({ item, value }) => [item.topic, value?.offset]));
   }
