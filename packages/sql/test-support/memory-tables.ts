@@ -75,6 +75,7 @@ export async function queryTables(
         if (event.type === 'rows') result.rows.push(...event.rows);
       },
       fail() {},
+      preventRestart() {},
     });
     result.notices.push(...notices);
     return result;

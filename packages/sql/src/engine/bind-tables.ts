@@ -18,7 +18,9 @@ export async function bindTables(
   hasFileAccess: boolean,
   host: Host,
 ): Promise<{ query: Statement; scans: Scan[] }> {
-  const { uses, listings } = findTables(statement, hasFileAccess);
+  const { uses, listings, readsFiles } = findTables(statement, hasFileAccess);
+  // A file can be a pipe, which a second run would find empty.
+  if (readsFiles) host.preventRestart();
   checkDistinctNames(uses);
   const shapes = host.openTables(uses.map((use) => use.reference));
   // DuckDB parses the topic in latest(clicks) as a column.

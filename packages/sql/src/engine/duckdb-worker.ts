@@ -10,8 +10,6 @@ import { runStatement } from './run-statement.ts';
 const { request, ...port } = workerData as WorkerData;
 const host = createBlockingProxy<QueryHost>(port);
 try {
-  // A pipe such as /dev/stdin would be empty in a second run.
-  if (!(request.hasFileAccess && request.sql.includes('/dev/'))) host.allowRestart();
   await runToEnd().catch((error: unknown) => {
     if (!host.needsRestart()) throw error;
     return runToEnd();

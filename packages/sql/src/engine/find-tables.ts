@@ -31,10 +31,11 @@ interface FoundTables {
   readonly uses: TableUse[];
   /** The nodes of SHOW TABLES. */
   readonly listings: SyntaxNode[];
+  readsFiles: boolean;
 }
 
 export function findTables({ sql, root }: Statement, hasFileAccess: boolean): FoundTables {
-  const found: FoundTables = { uses: [], listings: [] };
+  const found: FoundTables = { uses: [], listings: [], readsFiles: false };
   visit(root, []);
   if (found.uses.length > MAX_TABLES) reject(root, `A query can name at most ${MAX_TABLES} tables.`);
   return found;
@@ -110,6 +111,7 @@ export function findTables({ sql, root }: Statement, hasFileAccess: boolean): Fo
 
   function checkFileAccess(node: SyntaxNode): void {
     if (!hasFileAccess) reject(node, NO_FILES, 'ACCESS_DENIED');
+    found.readsFiles = true;
   }
 
   function reject(node: SyntaxNode, message: string, code?: QueryErrorCode): never {

@@ -35,7 +35,8 @@ export class QueryHost {
   readonly #opened = new Map<string, Promise<Table>>();
   readonly #widened = new Map<Table, Table>();
   #sampledReference: TableReference | undefined;
-  #mayRestart = false;
+  #emptyReference: TableReference | undefined;
+  #mayRestart = true;
   #heldColumns: QueryEvent | undefined;
   #hasNewProgress = false;
   #offer: { readonly event: QueryEvent; readonly taken: () => void } | undefined;
@@ -92,6 +93,7 @@ export class QueryHost {
     });
     this.#tables = (await Promise.all(tables)).map((table) => this.#widened.get(table) ?? table);
     this.#sampledReference = references.find((_, index) => this.#tables[index]!.widen !== undefined);
+    this.#emptyReference = references.find((_, index) => this.#tables[index]!.estimatedRows === 0);
     return this.#tables.map(({ columns, estimatedRows }) => ({ columns, estimatedRows }));
   }
 
@@ -111,9 +113,9 @@ export class QueryHost {
     return value;
   }
 
-  /** Lets `emit()` and `end()` throw if wider columns would hold values that have not fit. */
-  allowRestart(): void {
-    this.#mayRestart = true;
+  /** Otherwise, `emit()` and `end()` throw if wider columns would hold values that have not fit. */
+  preventRestart(): void {
+    this.#mayRestart = false;
   }
 
   /** Returns whether the statement has failed only so that it runs again. */
@@ -166,7 +168,9 @@ export class QueryHost {
   fail(code: QueryErrorCode, message: string): void {
     this.#failure ??= new QueryError(
       code,
-      code === 'INVALID_QUERY' ? addTypeHint(message, this.#sampledReference) : message,
+      code === 'INVALID_QUERY'
+        ? addTypeHint(message, { sampled: this.#sampledReference, empty: this.#emptyReference })
+        : message,
     );
     this.#wake?.();
   }

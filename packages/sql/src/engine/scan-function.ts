@@ -10,7 +10,7 @@ import { type Blocking, toFailure } from './blocking-calls.ts';
 import { type EncodedVector, MAX_INLINE_BYTES, STRING_BYTES } from './encode-vector.ts';
 import type { QueryHost, TableShape } from './query-host.ts';
 
-export type Host = Blocking<Omit<QueryHost, 'allowRestart' | 'needsRestart' | 'events' | 'end'>>;
+export type Host = Blocking<Omit<QueryHost, 'needsRestart' | 'events' | 'end'>>;
 
 export interface Scan extends TableShape {
   /** Among the tables that the host has opened. */

@@ -7,8 +7,16 @@ const UNKNOWN_FIELD = /^Referenced (?:column|table)|^Could not find key|does not
 const NEEDS_OTHER_TYPE = /^No function matches.*VARCHAR|^Cannot compare.*VARCHAR|is not a struct/;
 const MIXED_TYPES = /^Malformed JSON|^Failed to cast value to numerical|^No function matches.*\bJSON\b/;
 
-/** @param sampled a table of the query whose columns come from a sample */
-export function addTypeHint(message: string, sampled: TableReference | undefined): string {
+interface QueryTables {
+  /** A table whose columns come from a sample. */
+  readonly sampled: TableReference | undefined;
+  /** A table without rows. */
+  readonly empty: TableReference | undefined;
+}
+
+export function addTypeHint(message: string, { sampled, empty }: QueryTables): string {
+  if (empty !== undefined && UNKNOWN_FIELD.test(message))
+    return `${message}\n\n"${empty.arguments.join(', ')}" is empty. Without a schema, its fields are unknown until it has a record.`;
   if (MIXED_TYPES.test(message))
     return `${message}\n\nA field with mixed types is JSON. Convert it, as in (title->>'$') = 'Up' or try_cast(price as double).`;
   if (sampled === undefined || !(UNKNOWN_FIELD.test(message) || NEEDS_OTHER_TYPE.test(message)))

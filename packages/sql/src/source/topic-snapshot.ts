@@ -53,6 +53,8 @@ export class TopicSnapshot {
   readonly #cursors: readonly PartitionCursor[];
   readonly #cursorMutex = new Mutex();
   #hasDeletedRecords = false;
+  /** Set for a compacted topic. A lookup by time can skip removed records, so no fetch shows their gap. */
+  #endsAfterLookup: readonly ListedOffset[] = [];
 
   static async open(name: string, context: SnapshotContext): Promise<TopicSnapshot> {
     const offsets = await TopicOffsets.open(context.kafka, name, context.signal);
@@ -93,6 +95,7 @@ export class TopicSnapshot {
     // A negative timestamp has a special meaning in ListOffsets.
     if (!(timeMs > 0)) return this.ranges.map(({ start }) => start);
     const found = await this.#offsets.list(Math.min(Math.ceil(timeMs), Number.MAX_SAFE_INTEGER));
+    if ((await this.#isCompacted()) === true) this.#endsAfterLookup = await this.#offsets.list('last-stable');
     await this.#offsets.checkIncarnation();
     return this.ranges.map(({ partition, start, end }) => {
       const { offset } = found[partition]!;
@@ -168,7 +171,9 @@ export class TopicSnapshot {
         partition,
         batches,
         nextOffset: cursor.position,
-        ...(hasGaps(received, start) && { supersededBefore: cursor.lastStableOffset }),
+        supersededBefore: hasGaps(received, start)
+          ? cursor.lastStableOffset
+          : this.#endsAfterLookup[partition]?.offset,
       });
     });
     return fetched;

@@ -43,6 +43,6 @@ export interface FetchedBatches {
   /** Batches with valid checksums, without aborted ones and markers. They can exceed the range. */
   readonly batches: Uint8Array;
   readonly nextOffset: number;
-  /** Set if compaction has removed records here. Those that have replaced them are before this offset. */
-  readonly supersededBefore?: number;
+  /** Set if compaction can have removed records here. Their replacements are before this offset. */
+  readonly supersededBefore?: number | undefined;
 }

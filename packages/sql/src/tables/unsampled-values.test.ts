@@ -60,3 +60,13 @@ test('names remedies that work for a rare field and for mixed types', async () =
     "select count(coupon), max(try_cast(qty as double)) from topic('orders', sample := 'all') where (title->>'$') = 'Up'";
   assert.deepEqual((await query(kafka, sql)).rows, [['1', '10']]);
 });
+
+test('does not restart a query that reads a file, which could be a pipe', async () => {
+  const sql = "select sum(tip), (select count(*) from read_text('package.json')) from orders";
+  assert.equal((await query(kafka, sql, { hasFileAccess: true })).notices[0]?.kind, 'misfit');
+});
+
+test('explains why an empty topic lacks a column', async () => {
+  await kafka.admin.topics.create('refunds');
+  await assert.rejects(query(kafka, 'select total from refunds'), /"refunds" is empty/);
+});

@@ -210,7 +210,7 @@ export class RegistryConverter implements Converter {
       const reject = (): never => {
         throw new DataError(`Cannot use schema ${id}. ${(error as Error).message}`, { cause: error });
       };
-      return { read: reject, write: reject };
+      return { read: reject, write: reject, dataSchema: reject };
     }
   }
 

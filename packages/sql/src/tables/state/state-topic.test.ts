@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { connect, type Kafka } from '@moldau/client';
 import { waitUntil } from '@moldau/runtime/test-support';
+import { overrideLimits } from '@moldau/primitives';
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { readState } from '../../../test-support/read-state.ts';
@@ -97,6 +98,18 @@ describe('current state', () => {
     assert.equal(await readKeys(), 'bca');
     assert.equal(await readKeys({ minTimeMs: 1 }), 'ba');
     assert.equal(await readKeys({ maxOffset: 1 }), 'b');
+  });
+
+  it('keeps a key whose removed record a lookup by time has skipped', async () => {
+    const topic = await create([['a', 1, { timestamp: 5 }]], COMPACTED);
+    await send(topic, [['b', 1]]);
+    // A fetch of one batch does not see the gaps after it.
+    using _ = overrideLimits(({ name, usual }) => (name === 'sql.fetch-bytes' ? 1 : usual));
+    const source = openSource();
+    await source.describeTopic(topic);
+    await replaceFirst(topic, 'a', 2);
+    const { rows } = await readState(source, ['topic', topic], { minTimeMs: 5 });
+    assert.equal(rows[0]?.['_key'], 'a');
   });
 
   describe('latest()', () => {
