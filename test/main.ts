@@ -286,7 +286,11 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: 'micromamba, S3; for --sinks search,hdfs: OpenSearch, HDFS',
     short: '--operations failover,failback,switch',
     runs: [
-      ['ci', 140, `--seed 1 --workers built-in --sinks table,bucket --operations ${APPLICATION_IN_CI}`],
+      [
+        'ci',
+        140,
+        `--seed 1 --workers built-in --sinks table,bucket --queries none --operations ${APPLICATION_IN_CI}`,
+      ],
       ['nightly', 3000, '--sequences 20'],
       ['nightly', 900, `${APPLICATION_ON_ALL_SINKS} --rewinds`],
     ],

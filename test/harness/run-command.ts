@@ -10,6 +10,8 @@ export interface CommandOptions {
   /** Added to the environment of this process. An undefined value removes a variable. */
   readonly env?: Readonly<NodeJS.ProcessEnv>;
   readonly deadlineMs?: number;
+  /** Decides whether a status other than 0 counts as success. Default: never. */
+  readonly acceptsFailure?: (status: number, stderr: string) => boolean;
 }
 
 /** Resolves to the command's stdout. Rejects with stderr and stdout if the command fails or times out. */
@@ -44,11 +46,13 @@ export function runCommand(
     child.on('close', (code, signal) => {
       clearTimeout(timer);
       const text = Buffer.concat(out).toString();
-      if (code === 0) return resolve(text);
+      const stderr = Buffer.concat(err).toString();
+      if (code === 0 || (code !== null && options.acceptsFailure?.(code, stderr) === true))
+        return resolve(text);
       const exit = timedOut
         ? `took longer than ${deadlineMs / 1000} s`
         : `ended with ${signal ?? `status ${code}`}`;
-      const output = `${Buffer.concat(err).toString()}\n${text}`.trim().slice(-2000);
+      const output = `${stderr}\n${text}`.trim().slice(-2000);
       reject(new Error(`${[command, ...args].join(' ').slice(0, 300)} ${exit}: ${output}`));
     });
   });

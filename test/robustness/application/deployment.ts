@@ -17,7 +17,7 @@ import type { SeededRandom } from '@moldau/runtime/simulated';
 import { freePorts, ProgramProcess, READY_LINE, TcpProxy, waitUntil } from '@moldau/runtime/test-support';
 import type pg from 'pg';
 import { cacheDirectory, root } from '../../harness/install-cache.ts';
-import { runCommand } from '../../harness/run-command.ts';
+import { type CommandOptions, runCommand } from '../../harness/run-command.ts';
 import { KINDS, Ledger } from './ledger.ts';
 import { projectFile } from './project-file.ts';
 import type { Notice, Request } from './shop-program.ts';
@@ -263,14 +263,18 @@ export class Deployment implements AsyncDisposable {
   }
 
   /** Runs a command line, whose arguments have no spaces, and returns its stdout. */
-  async moldau(line: string, host?: Host): Promise<string> {
+  async moldau(
+    line: string,
+    host?: Host,
+    options?: Pick<CommandOptions, 'input' | 'acceptsFailure'>,
+  ): Promise<string> {
     this.log(`$ moldau ${line}`);
     const { directory: cwd, timeoutMs } = this.options;
     const args = [...PRELOAD, MOLDAU, ...line.split(' ')];
     // On an overloaded machine, a broker can need more than the default to load its mirror service or worker.
-    if (/^(?:mirror|apply) /.test(line)) args.push('--timeout', `${timeoutMs}ms`);
+    if (/^(?:mirror|apply|sql) /.test(line)) args.push('--timeout', `${timeoutMs}ms`);
     const env = { ...this.#env, ...this.#adminVariables(host) };
-    const output = await runCommand(process.execPath, args, { cwd, env, deadlineMs: timeoutMs });
+    const output = await runCommand(process.execPath, args, { ...options, cwd, env, deadlineMs: timeoutMs });
     this.log(output);
     return output;
   }

@@ -10,6 +10,7 @@ import { print, Suite } from '../../harness/suite.ts';
 import { Deployment } from './deployment.ts';
 import { checkDestinations } from './destinations.ts';
 import { awaitStandby, createStandby, generateSequence, IDLE_MS, OPERATIONS } from './operations.ts';
+import { QUERIES } from './queries.ts';
 import { SINKS, type Storage } from './sinks.ts';
 
 const WORKERS = ['built-in', 'separate'];
@@ -20,6 +21,7 @@ const suite = new Suite('application', {
   length: flag.integer('the number of operations in a generated sequence', 6),
   operations: flag.choices('a sequence to run instead of a generated one', Object.keys(OPERATIONS), []),
   sinks: flag.choices('the sinks of the events', Object.keys(SINKS), ['table', 'files']),
+  queries: flag.choices('the SQL queries to check', [...Object.keys(QUERIES), 'none'], Object.keys(QUERIES)),
   workers: flag.choices('the kinds of Connect worker that a seed selects from', WORKERS, WORKERS),
   events: flag.integer('the number of events in each burst of the load', 12),
   timeout: flag.integer('the seconds after which a wait fails', 180),
@@ -30,6 +32,7 @@ for (const [index, name] of flags.operations.entries())
   if (OPERATIONS[name]!.canFollow?.(flags.operations.slice(0, index)) === false)
     suite.rejectFlags(`--operations: ${name} is not possible at position ${index + 1}. See operations.ts.`);
 
+const queries = flags.queries.flatMap((name) => QUERIES[name] ?? []);
 const services = new Map<ServiceName, KillableService>();
 
 /** Starts the services that a case is the first to need. */
@@ -77,6 +80,7 @@ async function runSequence(
     await deployment.runLoad();
     await deployment.stopLoad();
     const verdict = await checkDestinations(deployment);
+    await Promise.all(queries.map((check) => check(deployment)));
     await awaitStandby(deployment);
     print(`  ${name}, ${Math.round((performance.now() - startedAt) / 1000)} s: ${verdict}`);
     return verdict;

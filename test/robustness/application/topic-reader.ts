@@ -29,13 +29,24 @@ export class TopicReader {
 
   /** Returns the records of each partition in their order. */
   async read(topic: string): Promise<StoredRecord[]> {
+    const records = new Map([...(this.#kept.get(topic) ?? []), ...(await this.#fetch(topic))]);
+    this.#lastRead.set(topic, records);
+    return [...records.values()];
+  }
+
+  /** Returns only the records that the topic still has. */
+  async readRetained(topic: string): Promise<StoredRecord[]> {
+    return [...(await this.#fetch(topic)).values()];
+  }
+
+  async #fetch(topic: string): Promise<Records> {
     // A new client has no state from before an operation.
     await using kafka = this.#connect();
     const { partitions } = await kafka.admin.topics.describe(topic);
     const assign = partitions.map(({ partition }) => ({ topic, partition }));
     await using consumer = kafka.consumer({ assign, from: 'earliest' });
     const ends = await consumer.endOffsets(assign);
-    const records = new Map(this.#kept.get(topic));
+    const records = new Map<string, StoredRecord>();
     const decoder = new TextDecoder();
     const consume = async (): Promise<void> => {
       for await (const record of consumer) {
@@ -49,7 +60,6 @@ export class TopicReader {
       ends.every(({ partition, offset }) => (consumer.position({ topic, partition }) ?? -1) >= offset);
     const reachingEnd = waitUntil(isAtEnd, { timeoutMs: DEFAULT_TIMEOUT_MS });
     await Promise.all([consume(), reachingEnd.then(() => consumer.close())]);
-    this.#lastRead.set(topic, records);
-    return [...records.values()];
+    return records;
   }
 }
