@@ -62,7 +62,7 @@ export default {
 
     await run('select sum(hash(range)) from range(1000000000000000)');
     await page.getByRole('button', { name: 'Cancel' }).click();
-    await page.getByText('The query was cancelled').waitFor();
+    await page.getByText('The query was canceled').waitFor();
 
     await run('select totl from orders');
     await page.getByRole('alert').getByText('totl').waitFor();

@@ -11,7 +11,7 @@ const RETRY_MS = 1000;
 export const COLUMNS_KEY = 'columns';
 
 export type QueryRun =
-  | { readonly state: 'idle' | 'waiting' | 'cancelled' }
+  | { readonly state: 'idle' | 'waiting' | 'canceled' }
   | { readonly state: 'running'; readonly progress?: QueryEvents['progress'] }
   | { readonly state: 'failed'; readonly error: RequestError }
   | { readonly state: 'ended'; readonly result: QueryResult; readonly durationMs: number };
@@ -46,7 +46,7 @@ export function useQueryRun({ sql, timeZone }: Query) {
   }, [sql, timeZone, repeats]);
   const cancel = (): void => {
     cancellation?.abort();
-    setRun({ state: 'cancelled' });
+    setRun({ state: 'canceled' });
   };
   return { run, cancel, repeat: () => setRepeats(repeats + 1) };
 }

@@ -166,7 +166,7 @@ function completeColumns({ topics, stores }: TableList): CompletionSource {
   };
 }
 
-/** Resolves to no columns after a failure, which the query itself will report. Rejects if it is cancelled. */
+/** Resolves to no columns after a failure, which the query itself will report. Rejects if it is canceled. */
 function listColumns(table: string): Promise<Completion[]> {
   return queryClient.fetchQuery({
     queryKey: [COLUMNS_KEY, table],

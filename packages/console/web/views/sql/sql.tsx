@@ -30,7 +30,7 @@ const t = defineMessages({
     running: 'Running the query',
     waiting: 'Waiting for other queries to end',
     scanned: (scanned: string, total: string) => `Scanned ${scanned} of ${total} offsets`,
-    cancelled: 'The query was cancelled',
+    canceled: 'The query was canceled',
     failed: 'The query failed',
     empty: 'Ask your data a question',
     emptyDetail:
@@ -54,7 +54,7 @@ const t = defineMessages({
     running: '쿼리 실행 중',
     waiting: '다른 쿼리가 끝나기를 기다리는 중',
     scanned: (scanned, total) => `오프셋 ${total}개 중 ${scanned}개 스캔`,
-    cancelled: '쿼리를 취소했습니다',
+    canceled: '쿼리를 취소했습니다',
     failed: '쿼리가 실패했습니다',
     empty: '데이터에 질문해 보세요',
     emptyDetail:
@@ -142,9 +142,9 @@ function QueryForm({ tables }: { readonly tables: TableList }) {
       {run.state === 'idle' && <Examples />}
       {run.state === 'waiting' && <QueryProgress label={t.waiting} />}
       {run.state === 'running' && <QueryProgress label={t.running} {...run.progress} />}
-      {run.state === 'cancelled' && (
+      {run.state === 'canceled' && (
         <Paper role="status">
-          <EmptyState icon={CircleSlash} title={t.cancelled} />
+          <EmptyState icon={CircleSlash} title={t.canceled} />
         </Paper>
       )}
       {run.state === 'failed' && <QueryFailure error={run.error} />}
