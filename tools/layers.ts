@@ -144,6 +144,7 @@ const modules: Record<string, readonly string[]> = {
   sql: [
     'index.ts',
     'result-format.ts',
+    'sql-text.ts',
     'process',
     'engine',
     'tables',

@@ -8,7 +8,7 @@ import { buildWeb, REPOSITORY_ROOT, WEB_SOURCES } from './build-web.ts';
 
 const inputs = [
   join(REPOSITORY_ROOT, 'package-lock.json'),
-  ...globSync(['**/*.*', '../gen/*.ts', '../src/**/*.ts', '../../sql/src/result-format.ts'], {
+  ...globSync(['**/*.*', '../gen/*.ts', '../src/**/*.ts', '../../sql/src/{result-format,sql-text}.ts'], {
     cwd: WEB_SOURCES,
   })
     .sort()

@@ -1,11 +1,11 @@
 // Suggests a query that suits a topic, from its name, its cleanup policy and a few of its records.
 import type { RecordBytes } from '@moldau/client/record-lines';
+import { quoteStore, quoteTopic } from '@moldau/sql/sql-text';
 import { ifAvailable } from '../api-error.ts';
 import type { ApiEnv } from '../endpoint.ts';
 import type { PayloadDecoder } from '../records/payload-decoder.ts';
 import type { TopicReader } from '../records/topic-reader.ts';
 import type { TableList } from './sql-contract.ts';
-import { quoteStore, quoteTopic } from './sql-text.ts';
 
 /** How many offsets are read from the end of the largest partition. Markers and tombstones tell nothing. */
 const SAMPLE_OFFSETS = 20;

@@ -13,8 +13,6 @@ import { keywordCompletionSource, SQLDialect } from '@codemirror/lang-sql';
 import { Prec } from '@codemirror/state';
 import { EditorView, keymap, placeholder } from '@codemirror/view';
 import { useCallbackRef } from '@mantine/hooks';
-import { useMemo } from 'react';
-import type { TableList } from '../../../src/api/sql/sql-contract.ts';
 import {
   findTables,
   findTableStart,
@@ -22,7 +20,9 @@ import {
   quoteStore,
   quoteTopic,
   RESERVED_WORDS,
-} from '../../../src/api/sql/sql-text.ts';
+} from '@moldau/sql/sql-text';
+import { useMemo } from 'react';
+import type { TableList } from '../../../src/api/sql/sql-contract.ts';
 import CodeEditor from '../../components/code-editor.tsx';
 import { queryClient } from '../../data/api.ts';
 import { defineMessages } from '../../i18n/locale.ts';

@@ -2,12 +2,12 @@
 //
 // Invariant: the URL holds the query that last ran, its time zone and its chart. Opening it runs the query.
 import { Alert, Anchor, Button, Code, Group, Kbd, Paper, Progress, Select, Stack, Text } from '@mantine/core';
+import { quoteTopic } from '@moldau/sql/sql-text';
 import { CircleAlert, CircleSlash, Globe, PackagePlus, Play, Square, SquareTerminal } from 'lucide-react';
 import { lazy, Suspense, useEffect, useState } from 'react';
 import { Link, Redirect } from 'wouter';
 import type { ListPage } from '../../../src/api/list.ts';
 import type { FirstQuery, QueryEvents, TableList } from '../../../src/api/sql/sql-contract.ts';
-import { quoteTopic } from '../../../src/api/sql/sql-text.ts';
 import { WithInlineCode } from '../../components/code-block.tsx';
 import { Page } from '../../components/page.tsx';
 import { EmptyState, Loaded, LoadingState } from '../../components/states.tsx';

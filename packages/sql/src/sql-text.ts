@@ -1,7 +1,6 @@
-// Writes and recognizes the names in a query, for first queries and completion. The page imports this module.
+// Writes and recognizes the names in a query, for first queries and completion. It also runs in browsers.
 //
 // Invariant: nothing here authorizes or rewrites a query. A wrong guess costs only a suggestion.
-import type { TableList } from './sql-contract.ts';
 
 /** The keywords that DuckDB does not accept as a name without quotes. */
 export const RESERVED_WORDS: readonly string[] = `
@@ -39,7 +38,7 @@ export function quoteTopic(topic: string): string {
 }
 
 /** Returns the arguments of `store()`. */
-export const quoteStore = ({ application, name }: TableList['stores'][number]): string =>
+export const quoteStore = ({ application, name }: { application: string; name: string }): string =>
   `${quoteTopic(application)}, ${quoteName(name)}`;
 
 /**
