@@ -17,19 +17,20 @@ export const RESERVED_WORDS: readonly string[] = `
 
 const NAME = String.raw`(?:"[^"]*"|'[^']*'|[\w.]+)`;
 const BEFORE_TABLE = String.raw`\b(?:from|join|describe|summarize)\s+`;
+export const TABLE_FUNCTIONS: readonly string[] = ['archive', 'cdc', 'latest', 'store', 'topic'];
+const FUNCTION = TABLE_FUNCTIONS.join('|');
 const TABLE = new RegExp(
-  String.raw`(?<=${BEFORE_TABLE}|,\s*)(?:(?:topic|latest|cdc|store)\(\s*(${NAME})[^()]*\)|(${NAME}))`,
+  String.raw`(?<=${BEFORE_TABLE}|(,)\s*)(?:(?:${FUNCTION}|(?<!,\s*)\w+)\(\s*(${NAME})?[^()]*\)|(${NAME}))`,
   'gi',
 );
-const TABLE_START = new RegExp(
-  String.raw`(?:${BEFORE_TABLE}|\b(topic|latest|cdc|store)\(\s*)("?[\w.-]*)$`,
-  'i',
-);
+const TABLE_START = new RegExp(String.raw`(?:${BEFORE_TABLE}|\b(${FUNCTION})\(\s*)("?[\w.-]*)$`, 'i');
 
 const isPlain = (name: string): boolean =>
-  /^[a-z_]\w*$/i.test(name) && !RESERVED_WORDS.includes(name.toLowerCase());
+  /^[\p{L}_][\p{L}\p{N}_]*$/u.test(name) && !RESERVED_WORDS.includes(name.toLowerCase());
 
-export const quoteName = (name: string): string => (isPlain(name) ? name : `"${name.replaceAll('"', '""')}"`);
+export const quoteAlways = (name: string): string => `"${name.replaceAll('"', '""')}"`;
+
+export const quoteName = (name: string): string => (isPlain(name) ? name : quoteAlways(name));
 
 /** SQL allows a name to have three parts. */
 export function quoteTopic(topic: string): string {
@@ -44,11 +45,11 @@ export const quoteStore = ({ application, name }: { application: string; name: s
 /**
  * Returns the tables that an unfinished query mentions, as it writes them.
  *
- * @param names the topics and applications that exist
+ * @param names the topics and applications that exist. Without them, a name after a comma counts as a column.
  */
-export function findTables(sql: string, names: ReadonlySet<string>): string[] {
-  const found = [...sql.matchAll(TABLE)].filter(([, argument, name]) =>
-    names.has((argument ?? name!).replaceAll(/["']/g, '')),
+export function findTables(sql: string, names?: ReadonlySet<string>): string[] {
+  const found = [...sql.matchAll(TABLE)].filter(([, comma, argument, name]) =>
+    names === undefined ? comma === undefined : names.has((argument ?? name ?? '').replaceAll(/["']/g, '')),
   );
   return [...new Set(found.map(([table]) => table))];
 }

@@ -3,8 +3,9 @@ import { test } from 'node:test';
 import { NameCompleter } from './name-completer.ts';
 
 const COLUMNS: Record<string, string[]> = {
-  clicks: ['page', 'user id', 'p\u001b[2J', '가격'],
+  clicks: ['page', 'user id', 'group', 'p\u001b[2J', '가격'],
   'latest(users)': ['plan'],
+  "read_csv('a.csv')": ['price'],
 };
 
 const createCompleter = (): NameCompleter =>
@@ -24,6 +25,8 @@ for (const [text, expected] of Object.entries({
   'select c.p| from clicks c join latest(users)': ['page', 'plan'],
   'from clicks\nwhere u|': ['"user id"'],
   'from clicks where 가|': ['가격'],
+  'from clicks where g|': ['"group"'],
+  "from read_csv('a.csv') select a, clicks, p|": ['price'],
   'from missing where p|': [],
 }))
   test(`completes ${JSON.stringify(text)}`, async () => {

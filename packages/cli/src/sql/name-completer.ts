@@ -2,13 +2,18 @@
 //
 // Invariant: a failed lookup gives no candidates, and no error.
 
+import {
+  findTables,
+  findTableStart,
+  quoteAlways,
+  quoteName,
+  quoteTopic,
+  TABLE_FUNCTIONS,
+} from '@moldau/sql/sql-text';
 import { waitOrAbort } from '../command/abort.ts';
 
 /** readline reads no keys while it waits. A lookup of columns continues, and a later Tab gets its result. */
 const MAX_WAIT_MS = 5000;
-const TABLE_FUNCTIONS = ['archive(', 'cdc(', 'latest(', 'store(', 'topic('];
-const TABLE_PREFIX = /\b(?:(from|join|describe|summarize)\s+|(?:archive|cdc|latest|topic)\(\s*)("?[\w.-]*)$/i;
-const TABLES = /\b(?:from|join)\s+(\w+\([^()]*\)|"[^"]+"|[\w.]+)/gi;
 
 interface NameSource {
   listTopics(signal: AbortSignal): Promise<readonly string[]>;
@@ -37,13 +42,13 @@ export class NameCompleter {
       const stores = await this.#source.listStores(signal).catch(() => []);
       return [stores.filter((store) => store.startsWith(typedStore.replace(/^'?/, "'"))), typedStore];
     }
-    const [, keyword, typedTable] = TABLE_PREFIX.exec(before) ?? [];
+    const { within, typed: typedTable } = findTableStart(before) ?? {};
     if (typedTable !== undefined) {
       const topics = await this.#source.listTopics(signal).catch(() => []);
-      const functions = TABLE_FUNCTIONS.filter(
-        (name) => keyword !== undefined && name.startsWith(typedTable),
+      const functions = TABLE_FUNCTIONS.map((name) => `${name}(`).filter(
+        (name) => within === undefined && name.startsWith(typedTable),
       );
-      return [[...matchNames(topics, typedTable, /^[a-z_]\w*(?:\.[a-z_]\w*)*$/i), ...functions], typedTable];
+      return [[...matchNames(topics, typedTable, quoteTopic), ...functions], typedTable];
     }
     const [typed] = /"?[\p{L}\p{N}_]*$/u.exec(before)!;
     let columns: readonly string[] = [];
@@ -52,7 +57,7 @@ export class NameCompleter {
       lookups.then((names) => void (columns = names.flat())),
       signal,
     );
-    return [matchNames(columns, typed, /^[\p{L}_][\p{L}\p{N}_]*$/u), typed];
+    return [matchNames(columns, typed, quoteName), typed];
   }
 
   endStatement(statement: string): void {
@@ -74,19 +79,17 @@ export class NameCompleter {
   }
 
   #findTables(statement: string): readonly string[] {
-    const tables = Array.from(statement.matchAll(TABLES), ([, table]) => table!);
+    const tables = findTables(statement);
     return tables.length > 0 ? tables : this.#previousTables;
   }
 }
 
 /** readline replaces the typed text with the candidates' common prefix, so all or none of them are quoted. */
-function matchNames(names: readonly string[], typed: string, plainName: RegExp): string[] {
+function matchNames(names: readonly string[], typed: string, quote: (name: string) => string): string[] {
   const prefix = typed.replace('"', '');
   const matches = [...new Set(names)]
     .filter((name) => name.startsWith(prefix) && !/\p{Cc}/u.test(name))
     .sort();
-  if (prefix === typed && matches.every((name) => plainName.test(name))) return matches;
-  return matches.map((name) =>
-    typed === '' && plainName.test(name) ? name : `"${name.replaceAll('"', '""')}"`,
-  );
+  if (prefix === typed && matches.every((name) => quote(name) === name)) return matches;
+  return matches.map(typed === '' ? quote : quoteAlways);
 }
