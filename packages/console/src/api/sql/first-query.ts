@@ -5,6 +5,8 @@ import { ifAvailable } from '../api-error.ts';
 import type { ApiEnv } from '../endpoint.ts';
 import type { PayloadDecoder } from '../records/payload-decoder.ts';
 import type { TopicReader } from '../records/topic-reader.ts';
+import { parsePayload } from '../timeline/key-matcher.ts';
+import { isChangeEvent } from '../timeline/row-changes.ts';
 import type { TableList } from './sql-contract.ts';
 
 /** How many offsets are read from the end of the largest partition. Markers and tombstones tell nothing. */
@@ -37,21 +39,10 @@ async function hasChangeEvents(reader: TopicReader, decoder: PayloadDecoder): Pr
   const examine = async (record: RecordBytes): Promise<boolean | undefined> => {
     await decoder.prepare(record);
     const { key, value } = decoder.preview(record, MAX_VALUE_LENGTH);
-    return value === null ? undefined : key !== null && isChangeEvent(value.text);
+    return value === null ? undefined : key !== null && isChangeEvent(parsePayload(value.text));
   };
   const sample = { partition, start: Math.max(start, end - SAMPLE_OFFSETS), end };
   for await (const slice of reader.read([sample], examine))
     if (slice !== undefined && slice.items.length > 0) return slice.items.includes(true);
   return false;
-}
-
-/** Recognizes Debezium's envelope, with or without the JSON converter's schema. */
-function isChangeEvent(text: string): boolean {
-  try {
-    const value = JSON.parse(text) as { payload?: object };
-    const event = value.payload ?? value;
-    return 'op' in event && 'source' in event && ('after' in event || 'before' in event);
-  } catch {
-    return false;
-  }
 }
