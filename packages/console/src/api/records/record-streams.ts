@@ -7,6 +7,7 @@
 import { type RecordBytes, toJsonBytes, toJsonRecord, tryDecodeUtf8 } from '@moldau/client/record-lines';
 import { spreadsheetField } from '@moldau/primitives/csv';
 import { ApiError, toApiError } from '../api-error.ts';
+import type { ApiEnv } from '../endpoint.ts';
 import { describeFailure, type PayloadDecoder } from './payload-decoder.ts';
 import type { ExactRecord, SearchProgress } from './record-contract.ts';
 import { type OffsetRange, type Select, sizeOf, type TopicReader } from './topic-reader.ts';
@@ -18,9 +19,11 @@ const HEARTBEAT_MS = 10_000;
 /** A compressed batch can hold a record of 128 MiB, and escaping can make it six times as large. */
 const MAX_RECORD_BYTES = 32 * 1024 * 1024;
 
+type Read = Pick<TopicReader, 'clock' | 'signal'> & { readonly close: () => void };
+
 /** Returns a body that pulls one chunk at a time, and closes the reader when it ends. */
 export function toBody(
-  reader: Pick<TopicReader, 'clock' | 'signal' | 'close'>,
+  reader: Read,
   chunks: AsyncIterator<string> | Iterator<string>,
 ): ReadableStream<Uint8Array> {
   const startTimer = () => reader.clock.setTimer(CLIENT_TIMEOUT_MS, () => reader.close());
@@ -47,6 +50,12 @@ export function toBody(
     },
     { highWaterMark: 0 },
   );
+}
+
+/** Starts a read that has no TopicReader. Its signal is aborted with the request, or by `close()`. */
+export function startRead({ call, clock }: ApiEnv['Variables']): Read {
+  const closed = new AbortController();
+  return { clock, signal: AbortSignal.any([call.signal, closed.signal]), close: () => closed.abort() };
 }
 
 /** Formats a server-sent event. JSON has no line breaks, so a record cannot forge an event. */

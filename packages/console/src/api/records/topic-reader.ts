@@ -265,8 +265,7 @@ export class TopicReader implements Disposable {
   }
 }
 
-const closedError = (): ApiError =>
-  new ApiError(503, 'CLOSED', 'The read was canceled. Repeat the request.');
+const closedError = (): ApiError => new ApiError(503, 'CLOSED', 'The read was canceled. Repeat the request.');
 
 /**
  * Returns the topic's partitions. The check of the ACL lets a stream fail with status 403 before it

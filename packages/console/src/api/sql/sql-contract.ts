@@ -1,5 +1,6 @@
 // The shapes of the SQL endpoints.
 import { z } from '@hono/zod-openapi';
+import { StreamError } from '../records/record-contract.ts';
 
 const int = z.number().int();
 
@@ -54,7 +55,7 @@ export const QueryEvents = z
     end: z
       .object({ rowCount: int, scannedOffsets: int, notices })
       .describe('Without this event, the result is incomplete.'),
-    error: z.object({ status: int, code: z.string(), message: z.string() }),
+    error: StreamError,
   })
   .openapi('QueryEvents');
 export type QueryEvents = z.infer<typeof QueryEvents>;

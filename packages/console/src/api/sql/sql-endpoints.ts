@@ -17,12 +17,10 @@ import {
   returnsJson,
   returnsStream,
 } from '../endpoint.ts';
-import { DecoderCache, PayloadDecoder } from '../records/payload-decoder.ts';
-import type { ReadLimiter } from '../records/read-limiter.ts';
 import { DecodeQuery, TopicPath } from '../records/record-contract.ts';
-import { event, toBody, withErrorEvent } from '../records/record-streams.ts';
+import { createDecoderFactory, EVENTS, type RecordOptions } from '../records/record-endpoints.ts';
+import { event, startRead, toBody, withErrorEvent } from '../records/record-streams.ts';
 import { TopicReader } from '../records/topic-reader.ts';
-import { createRegistryClient, type RegistryOptions } from '../schemas/registry-access.ts';
 import { firstQuery } from './first-query.ts';
 import { resultDocument } from './result-export.ts';
 import {
@@ -43,11 +41,8 @@ const QUERY_BODY = {
   content: { ...jsonBody(Query).content, 'application/x-www-form-urlencoded': { schema: Query } },
 };
 
-interface SqlDeps {
+interface SqlDeps extends RecordOptions {
   readonly clock: Clock;
-  readonly limiter: ReadLimiter;
-  readonly schemaRegistry: RegistryOptions | undefined;
-  readonly onError: (error: unknown) => void;
 }
 
 export function sqlEndpoints(options: SqlOptions, deps: SqlDeps): Endpoints {
@@ -57,6 +52,7 @@ export function sqlEndpoints(options: SqlOptions, deps: SqlDeps): Endpoints {
     Math.min(totalmem(), process.constrainedMemory() || Infinity),
   );
   const endpoints = createEndpoints();
+  const createDecoder = createDecoderFactory(schemaRegistry);
   let loading: Promise<UserQueries> | undefined;
   const load = (): Promise<UserQueries> => {
     if (maxQueries === 0)
@@ -67,7 +63,7 @@ export function sqlEndpoints(options: SqlOptions, deps: SqlDeps): Endpoints {
           'moldau.console.sql.max.queries, or pass --sql-max-queries to "moldau console".',
       );
     return (loading ??= import('./user-queries.ts').then(
-      ({ UserQueries }) => new UserQueries({ ...deps, maxQueries, limits }),
+      ({ UserQueries }) => new UserQueries({ ...deps, schemaRegistry, maxQueries, limits }),
     ));
   };
 
@@ -115,11 +111,7 @@ export function sqlEndpoints(options: SqlOptions, deps: SqlDeps): Endpoints {
       summary: 'Run a query, and report its progress',
       description: 'This changes nothing. Close the connection to cancel.',
       request: { body: QUERY_BODY },
-      responses: returnsStream(
-        'Server-sent events. The schema lists them by name.',
-        ['text/event-stream'],
-        QueryEvents,
-      ),
+      responses: returnsStream(EVENTS, ['text/event-stream'], QueryEvents),
     }),
     async (c) => {
       const query = { ...c.req.valid('form'), ...c.req.valid('json') };
@@ -163,21 +155,13 @@ export function sqlEndpoints(options: SqlOptions, deps: SqlDeps): Endpoints {
         kind: 'scan',
         limiter,
       });
-      const client =
-        schemaRegistry && createRegistryClient(schemaRegistry, c.var, reader.signal, c.var.call.timeout);
-      const decoder = await PayloadDecoder.create(query, client && { client, decoders: new DecoderCache() });
+      const decoder = await createDecoder(c.var, query);
       const listTables = async () => (await load()).listTables(c.var, reader.signal);
       return c.json({ sql: await firstQuery(c.var, reader, decoder, listTables) }, 200);
     },
   );
 
   return endpoints;
-}
-
-/** The signal is aborted with the request, or by `close()`. */
-function startRead({ call, clock }: ApiEnv['Variables']) {
-  const closed = new AbortController();
-  return { clock, signal: AbortSignal.any([call.signal, closed.signal]), close: () => closed.abort() };
 }
 
 /** Waits for the whole result, so that every failure has an HTTP status. */

@@ -11,7 +11,7 @@ import { ApiError } from '../api-error.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, EVENT_STREAM, returnsStream } from '../endpoint.ts';
 import { createDecoderFactory, EVENTS, type RecordOptions } from '../records/record-endpoints.ts';
 import { countOffsets } from '../records/record-search.ts';
-import { event, toBody, withErrorEvent } from '../records/record-streams.ts';
+import { event, startRead, toBody, withErrorEvent } from '../records/record-streams.ts';
 import { TopicReader } from '../records/topic-reader.ts';
 import { Findings, type Search } from './findings.ts';
 import { addGroupProgress, describeJobs } from './group-progress.ts';
@@ -48,14 +48,11 @@ export function timelineEndpoints({ schemaRegistry, limiter, onError }: RecordOp
       const from = query.from ?? Math.max(0, (query.to ?? Math.floor(clock.now())) - DEFAULT_PERIOD_MS);
       const search = { ...query, from, to: query.to ?? Infinity };
       if (from > search.to) throw new ApiError(400, 'INVALID_REQUEST', 'The period ends before it starts.');
-      const closed = new AbortController();
-      const { signal } = closed;
-      const close = (): void => closed.abort();
-      call.signal.throwIfAborted();
+      const read = startRead(c.var);
+      const { signal } = read;
       limiter.admit('timeline', user || kafka, signal);
-      call.signal.addEventListener('abort', close, { signal });
       const events = followKey({ ...c.var, call: { ...call, signal } }, search, { limiter, createDecoder });
-      return c.body(toBody({ clock, signal, close }, withErrorEvent(events, onError)), 200, EVENT_STREAM);
+      return c.body(toBody(read, withErrorEvent(events, onError)), 200, EVENT_STREAM);
     },
   );
   return endpoints;
