@@ -4,5 +4,4 @@ export { QueryRunner } from './process/query-runner.ts';
 export type { Notice, QueryEvent, QueryLimits, QueryRequest, ResultColumn, ResultValue } from './query.ts';
 export { QueryError } from './query-error.ts';
 export { KafkaSource } from './source/kafka-source.ts';
-export type { TopicSource } from './source/topic-source.ts';
 export { listStores } from './tables/state/list-stores.ts';
