@@ -239,7 +239,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   sql: {
     program: 'features/sql/main.ts',
-    description: 'SQL over topics gives the same answers as PostgreSQL, and its guides work',
+    description: 'SQL over topics gives the same results as PostgreSQL, and its guides work',
     needs: `micromamba, Python 3, ${JAVA}`,
     short: '--short --only moldau',
     runs: [['nightly', 900, '']],

@@ -1,7 +1,7 @@
 // Measures `moldau sql` on a topic of JSON clicks, beside the console's search and kcat piped into DuckDB.
 //
 // Invariants:
-// - Every answer is checked.
+// - Every result is checked.
 // - A command's cost includes its startup and all its processes, but not the broker. The console is already
 //   running and warm, which favors it.
 // - Memory is the sum of the peaks of the processes, so shared pages count once for each.
@@ -28,7 +28,7 @@ interface Cost {
   readonly peakBytes: number;
 }
 
-/** The answer to groupBy, by page. */
+/** The result of groupBy, by page. */
 type Totals = Map<string, { readonly views: number; readonly ms: number }>;
 
 const CLI = [process.execPath, join(root, 'packages/cli/src/main.ts')];

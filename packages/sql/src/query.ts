@@ -1,4 +1,4 @@
-// A query and the events that answer it. All of them survive JSON.
+// A query and the events of its result. All of them survive JSON.
 //
 //   progress*  columns  (rows | progress)*  end
 //

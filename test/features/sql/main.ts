@@ -7,8 +7,8 @@ import type { Part } from './part.ts';
 
 /** Each part is a module that exports `run`. */
 const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
-  moldau: async () => (await import('./oracle/compare-answers.ts')).ON_MOLDAU,
-  kafka: async () => (await import('./oracle/compare-answers.ts')).ON_KAFKA,
+  moldau: async () => (await import('./oracle/compare-results.ts')).ON_MOLDAU,
+  kafka: async () => (await import('./oracle/compare-results.ts')).ON_KAFKA,
   'command-line': () => import('./command-line.ts'),
   hostile: () => import('./hostile/hostile.ts'),
   outgrowing: () => import('./outgrowing/outgrowing.ts'),

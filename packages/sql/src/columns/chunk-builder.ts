@@ -101,7 +101,7 @@ export class ChunkBuilder<Row extends Position> {
     }
   }
 
-  /** A field without a column is missing from an answer only if the query has a wildcard. */
+  /** A field without a column is missing from a result only if the query has a wildcard. */
   #needsAllFields({ columns, hasWildcard }: ScanRequest): boolean {
     if (hasWildcard !== undefined) return hasWildcard && columns.length > 0;
     return this.#layout.every(({ isHidden }, index) => isHidden === true || columns.includes(index));

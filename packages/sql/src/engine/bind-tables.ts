@@ -116,7 +116,7 @@ function checkDistinctNames(uses: readonly TableUse[]): void {
   }
 }
 
-/** Tells whether the answer can depend on columns that the statement does not name. */
+/** Returns whether the result can depend on columns that the statement does not name. */
 function hasWildcard(nodes: readonly SyntaxNode[], { node: table, name }: TableUse): boolean {
   const isWholeRow = (node: SyntaxNode): boolean =>
     foldCase(node.column_names?.join()) === foldCase(table.alias || name);

@@ -5,46 +5,46 @@ import { QueryError, type QueryErrorCode } from '../query-error.ts';
 
 export interface BlockingPort {
   readonly port: MessagePort;
-  /** Shared. It is 1 if the port has the answer to the last call. */
-  readonly answered: Int32Array;
+  /** Shared. It is 1 if the port has the response to the last call. */
+  readonly hasResponse: Int32Array;
 }
 
 export type Blocking<T> = {
   readonly [K in keyof T]: T[K] extends (...args: infer A) => infer R ? (...args: A) => Awaited<R> : never;
 };
 
-type Answer = { readonly value: unknown } | Failure;
+type Response = { readonly value: unknown } | Failure;
 
 interface Failure {
   readonly code: QueryErrorCode;
   readonly message: string;
 }
 
-export function createBlockingProxy<T>({ port, answered }: BlockingPort): Blocking<T> {
+export function createBlockingProxy<T>({ port, hasResponse }: BlockingPort): Blocking<T> {
   function call(method: string | symbol, ...args: unknown[]): unknown {
-    Atomics.store(answered, 0, 0);
+    Atomics.store(hasResponse, 0, 0);
     port.postMessage({ method, args });
-    // The notification of the previous answer can arrive late.
-    while (Atomics.load(answered, 0) === 0) Atomics.wait(answered, 0, 0);
-    const answer = receiveMessageOnPort(port)?.message as Answer;
-    if ('value' in answer) return answer.value;
-    throw new QueryError(answer.code, answer.message);
+    // The notification of the previous response can arrive late.
+    while (Atomics.load(hasResponse, 0) === 0) Atomics.wait(hasResponse, 0, 0);
+    const response = receiveMessageOnPort(port)?.message as Response;
+    if ('value' in response) return response.value;
+    throw new QueryError(response.code, response.message);
   }
   return new Proxy({} as Blocking<T>, { get: (_, method) => call.bind(undefined, method) });
 }
 
-export function answerCalls({ port, answered }: BlockingPort, target: object): void {
-  async function answer(method: string, args: unknown[]): Promise<void> {
+export function serveCalls({ port, hasResponse }: BlockingPort, target: object): void {
+  async function respond(method: string, args: unknown[]): Promise<void> {
     try {
       const call = Reflect.get(target, method) as (...args: unknown[]) => unknown;
       port.postMessage({ value: await call.apply(target, args) });
     } catch (error) {
       port.postMessage(toFailure(error));
     }
-    Atomics.store(answered, 0, 1);
-    Atomics.notify(answered, 0);
+    Atomics.store(hasResponse, 0, 1);
+    Atomics.notify(hasResponse, 0);
   }
-  port.on('message', ({ method, args }: { method: string; args: unknown[] }) => void answer(method, args));
+  port.on('message', ({ method, args }: { method: string; args: unknown[] }) => void respond(method, args));
 }
 
 /** Returns the parts of an error that cross a thread boundary. */

@@ -1,5 +1,5 @@
 // Executes one query. DuckDB runs in a worker thread, because its table functions are synchronous and must
-// block until their rows arrive. This thread reads the tables and answers the worker's calls.
+// block until their rows arrive. This thread reads the tables and serves the worker's calls.
 //
 // Invariant: the worker waits until the caller has taken an event, so a slow caller pauses the query.
 
@@ -8,7 +8,7 @@ import { siblingProgram } from '@moldau/runtime/node/worker-thread';
 import type { QueryEvent, QueryRequest } from '../query.ts';
 import type { TopicSource } from '../source/topic-source.ts';
 import { openTable } from '../tables/open-table.ts';
-import { answerCalls, type BlockingPort } from './blocking-calls.ts';
+import { serveCalls, type BlockingPort } from './blocking-calls.ts';
 import { QueryHost } from './query-host.ts';
 
 export interface WorkerData extends BlockingPort {
@@ -23,10 +23,10 @@ export async function* executeQuery(
 ): AsyncGenerator<QueryEvent> {
   const host = new QueryHost({ source, hasFileAccess: request.hasFileAccess ?? false }, open);
   const { port1, port2 } = new MessageChannel();
-  const answered = new Int32Array(new SharedArrayBuffer(4));
-  answerCalls({ port: port1, answered }, host);
+  const hasResponse = new Int32Array(new SharedArrayBuffer(4));
+  serveCalls({ port: port1, hasResponse }, host);
   const worker = new Worker(siblingProgram(import.meta.url, 'duckdb-worker'), {
-    workerData: { request, port: port2, answered } satisfies WorkerData,
+    workerData: { request, port: port2, hasResponse } satisfies WorkerData,
     transferList: [port2],
     // Frequent collections free the buffers of the chunks early.
     resourceLimits: { maxYoungGenerationSizeMb: 2 },

@@ -106,7 +106,7 @@ export class QueryHost {
     this.#throwIfFailed();
     const scan = this.#scans[scanId]!;
     const { value } = await (scan.ahead ?? scan.chunks.next());
-    // The worker gets its answer before this thread decodes the next chunk.
+    // The worker gets its response before this thread decodes the next chunk.
     scan.ahead = new Promise((resolve) => process.nextTick(() => resolve(scan.chunks.next())));
     // A failure matters only if DuckDB asks for that chunk.
     scan.ahead.catch(() => {});

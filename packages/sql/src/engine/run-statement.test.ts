@@ -156,7 +156,7 @@ for (const [sql, expected] of Object.entries({
   'select max from (summarize clicks) limit 1': '/2',
   "pivot (select page from clicks) on page in ('/0', '/9')": '2,0',
 })) {
-  test(`answers ${sql}`, async () => assert.equal((await queryTables(tables, sql)).rows.join(), expected));
+  test(`runs ${sql}`, async () => assert.equal((await queryTables(tables, sql)).rows.join(), expected));
 }
 
 test('omits a hidden column from stars, also if the query uses it', async () => {

@@ -70,7 +70,7 @@ const condition = fc.oneof(
     .map((parts) => `(${parts.join(' ')})`),
 );
 
-test('gives the same answer with and without bounds', async () => {
+test('gives the same result with and without bounds', async () => {
   const queries = fc
     .tuple(fc.constantFrom(...QUERIES), condition, condition)
     .map(([query, first, second]) => query.replace('?', first).replace('?', second));

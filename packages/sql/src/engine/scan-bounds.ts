@@ -1,5 +1,5 @@
 // Derives the bounds of each scan from DuckDB's plan. DuckDB passes no filters to a table function. But its
-// optimizer folds constants, and moves a filter down to a scan wherever that keeps the answer.
+// optimizer folds constants, and moves a filter down to a scan wherever that keeps the result.
 //
 // Invariants:
 // - Bounds come only from the filters directly above a scan. The filters still run, so bounds may be wide.
@@ -26,7 +26,7 @@ interface PlanNode {
 type Interval = readonly [min: number, max: number];
 const EVERYTHING: Interval = [-Infinity, Infinity];
 
-/** Tells whether an expression is the column whose values are wanted. */
+/** Returns whether an expression is the column whose values are wanted. */
 type IsColumn = (node: SyntaxNode | undefined) => boolean;
 
 /** Sets the bounds of the scans of `query`. They hold in the current transaction, which fixes `now()`. */
@@ -62,7 +62,7 @@ function isBoundedColumn(node: SyntaxNode): boolean {
   return BOUNDED_COLUMNS.has(foldCase(node.column_names?.at(-1)));
 }
 
-/** A filter with a cast keeps the query's names in the plan. Tells whether `_time` can be another column. */
+/** A filter with a cast keeps the query's names in the plan. Returns whether `_time` can be another column. */
 function canRenameColumns(nodes: readonly SyntaxNode[]): boolean {
   const tables = new Set(
     nodes.flatMap((node) => (node.type === 'BASE_TABLE' ? [node.alias || node.table_name] : [])),

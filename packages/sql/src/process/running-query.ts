@@ -1,4 +1,4 @@
-// Supervises the process of one query: answers its calls, receives its events and enforces its limits. It
+// Supervises the process of one query: serves its calls, receives its events and enforces its limits. It
 // does no I/O of its own.
 //
 // Invariants:

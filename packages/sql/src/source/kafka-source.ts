@@ -1,4 +1,4 @@
-// Answers the requests of one query with the caller's own clients. It joins no group and creates no topic.
+// Serves the requests of one query with the caller's own clients. It joins no group and creates no topic.
 //
 // Invariant: a call rejects with a QueryError, or with the signal's reason once the signal is aborted.
 

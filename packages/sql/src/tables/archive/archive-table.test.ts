@@ -363,7 +363,7 @@ void test('explains why it cannot read a directory', async (t) => {
   }
 });
 
-void test("answers the guide's queries with the guide's configs", async (t) => {
+void test("runs the guide's queries with the guide's configs", async (t) => {
   const guide = readFileSync(new URL('../../../../../docs/guides/sql/archives.md', import.meta.url), 'utf8');
   const [byPage, byDay] = guide.match(/(?<=moldau sql ").*(?=")/g)!;
   const columns = /^ +columns: (.*)/m.exec(guide)![1];

@@ -129,7 +129,7 @@ test('store()', async (t) => {
     await assert.rejects(read('sums', 'shoe'), /Applications: shop/);
   });
 
-  await t.test('answers the queries of the guide', async () => {
+  await t.test('runs the queries of the guide', async () => {
     await producer.sendMany(
       users,
       ['free', 'paid'].map((plan) => ({ key: 'a', value: { plan } })),

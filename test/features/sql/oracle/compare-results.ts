@@ -1,4 +1,4 @@
-// Writes the same generated rows to topics and to PostgreSQL, and compares the answers to the same queries.
+// Writes the same generated rows to topics and to PostgreSQL, and compares the results of the same queries.
 //
 // Invariant: PostgreSQL's rows come from the generator and the producer's offsets, and not from a consumer.
 import assert from 'node:assert/strict';
