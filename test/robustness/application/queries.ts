@@ -39,10 +39,12 @@ export const QUERIES: Readonly<Record<string, (deployment: Deployment) => Promis
   async store(deployment) {
     const totals = await deployment.topics.read('totals');
     const expected = new Map(totals.map(({ key, value }) => [key, JSON.parse(value!) as number[]]));
-    const { rows } = await query(deployment, 'from store(stats, ids)');
-    const column = deployment.streamVersion === 1 ? 'value' : 'ids';
+    const { rows, isExact } = await query(deployment, 'from store(stats, ids)', /value of another version/);
+    // A group that has had no event since the deployment can still have the plain list of version 1.
+    const hasOldValue = deployment.streamVersion === 2 && rows.some((row) => Array.isArray(row['value']));
+    assert.equal(isExact, !hasOldValue, 'store() must have a notice exactly if a value is not migrated');
     assert.equal(rows.length, expected.size);
-    assert.deepEqual(new Map(rows.map((row) => [row['_key'], row[column]])), expected);
+    assert.deepEqual(new Map(rows.map((row) => [row['_key'], row['ids'] ?? row['value']])), expected);
     if (deployment.streamVersion === 1) return;
     const ids = [...expected.values()].flat();
     const summary = await query(deployment, 'select count, sum from store(stats, summary)');
