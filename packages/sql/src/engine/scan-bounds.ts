@@ -62,7 +62,7 @@ function isBoundedColumn(node: SyntaxNode): boolean {
   return BOUNDED_COLUMNS.has(foldCase(node.column_names?.at(-1)));
 }
 
-/** A filter with a cast keeps the query's names in the plan. Returns whether `_time` can be another column. */
+/** A filter with a cast has the query's names in the plan. Returns whether `_time` can be another column. */
 function canRenameColumns(nodes: readonly SyntaxNode[]): boolean {
   const tables = new Set(
     nodes.flatMap((node) => (node.type === 'BASE_TABLE' ? [node.alias || node.table_name] : [])),

@@ -59,7 +59,7 @@ test('receives concurrent fetches that exceed the capacity of a pipe, and frees 
 });
 
 describe('on Linux', { skip: process.platform !== 'linux' }, () => {
-  test('has no environment and a low priority, and is killed at its time limit even if it is stopped', async (t) => {
+  test('has no environment and the priority of its parent, and is killed at its time limit even if it is stopped', async (t) => {
     const clock = new SimulatedClock();
     const events = run(ENDLESS, clock);
     t.after(() => events.return());
@@ -67,7 +67,7 @@ describe('on Linux', { skip: process.platform !== 'linux' }, () => {
     const pid = findChild();
     assert.match(readProc(pid, 'environ'), /^(?:NODE_(?:CHANNEL|COMPILE_CACHE|V8_COVERAGE)[^\0]*\0)*$/);
     assert.equal(readProc(pid, 'oom_score_adj'), '1000\n');
-    assert.equal(getPriority(pid), Math.min(getPriority() + 10, 19));
+    assert.equal(getPriority(pid), getPriority());
     process.kill(pid, 'SIGSTOP');
     clock.skip(LIMITS.timeoutMs, 0);
     clock.advance(1);

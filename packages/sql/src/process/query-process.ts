@@ -11,12 +11,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { freeResponse } from '@moldau/client/cluster';
-import {
-  killIfOrphaned,
-  lowerPriority,
-  preferForOomKill,
-  sendToChild,
-} from '@moldau/runtime/node/child-program';
+import { killIfOrphaned, preferForOomKill, sendToChild } from '@moldau/runtime/node/child-program';
 import { siblingProgram } from '@moldau/runtime/node/worker-thread';
 import type { QueryRequest } from '../query.ts';
 import type { FetchedBatches } from '../source/topic-source.ts';
@@ -37,7 +32,6 @@ export interface ProcessEvents {
   onExit(exit: { readonly cause: string; readonly isOutOfMemory: boolean }): void;
 }
 
-const NICENESS = 10;
 const MAX_STDERR_LENGTH = 4096;
 
 /** @throws QueryError ENGINE_NOT_INSTALLED */
@@ -59,8 +53,6 @@ export function startQueryProcess(request: QueryRequest, events: ProcessEvents):
     serialization: 'advanced',
     stdio: ['ignore', 'ignore', 'pipe', 'ipc', 'pipe'],
   });
-  // The console's queries yield to the broker. A user's own command would only starve on a busy machine.
-  if (!hasFileAccess) lowerPriority(child, NICENESS);
   if (child.pid !== undefined) preferForOomKill(child.pid);
   killIfOrphaned(child);
   const spillDirectory = hasFileAccess ? createSpillDirectory() : undefined;
