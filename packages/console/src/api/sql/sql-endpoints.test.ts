@@ -32,6 +32,7 @@ test('suggests a first query that suits the topic', async () => {
     topics: { 'page-views': {}, users: compacted, 'shop.public.orders': compacted },
   });
   const producer = api.kafka.producer();
+  await producer.send('page-views', { key: '0', value: '['.repeat(5000) + ']'.repeat(5000) });
   await producer.send('page-views', { key: '1', value: '{"op":"view","source":"ads"}' });
   for (const value of ['{"op":"d","source":{},"before":{"id":1},"after":null}', null])
     await producer.send('shop.public.orders', { key: '{"id":1}', value });
