@@ -39,7 +39,13 @@ async function hasChangeEvents(reader: TopicReader, decoder: PayloadDecoder): Pr
   const examine = async (record: RecordBytes): Promise<boolean | undefined> => {
     await decoder.prepare(record);
     const { key, value } = decoder.preview(record, MAX_VALUE_LENGTH);
-    return value === null ? undefined : key !== null && isChangeEvent(parsePayload(value.text));
+    try {
+      return value === null ? undefined : key !== null && isChangeEvent(parsePayload(value.text));
+    } catch (error) {
+      // The JSON is too large or too deeply nested.
+      if (error instanceof RangeError) return undefined;
+      throw error;
+    }
   };
   const sample = { partition, start: Math.max(start, end - SAMPLE_OFFSETS), end };
   for await (const slice of reader.read([sample], examine))
