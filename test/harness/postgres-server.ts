@@ -30,7 +30,8 @@ const OWNER = process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : undefine
 const INSTALL_DIRECTORY = '/tmp/services';
 const CONFIG = [
   'wal_level = logical',
-  'max_replication_slots = 50',
+  // The cases of the suite cdc share a server, and leave their slots.
+  'max_replication_slots = 500',
   'max_wal_senders = 50',
   "unix_socket_directories = ''",
   "listen_addresses = '127.0.0.1'",
