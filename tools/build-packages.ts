@@ -32,7 +32,12 @@ import { parseArgs } from 'node:util';
 import { buildWeb } from '../packages/console/gen/build-web.ts';
 import { bundlePackage, writeCommonJs } from './bundle-package.ts';
 import { collectTypes } from './collect-types.ts';
-import { collectLicenses, findPackageDirectories, findThirdPartyDependencies } from './third-party.ts';
+import {
+  collectLicenses,
+  findDuckDbPackages,
+  findPackageDirectories,
+  findThirdPartyDependencies,
+} from './third-party.ts';
 import { runNpm } from './run-npm.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
@@ -237,8 +242,8 @@ async function buildCli(directory: string): Promise<object> {
       ([name]) => !BUNDLED_INTO_CLI.has(name) && !browserLibraries.includes(`node_modules/${name}`),
     ),
   );
-  // npm would install an optional dependency for everyone. The first query says how to install DuckDB.
-  const external = [...Object.keys({ ...dependencies, ...optional }), '@duckdb/*'];
+  const peers = findDuckDbPackages(root);
+  const external = Object.keys({ ...dependencies, ...optional, ...peers });
   writeLicenses(directory, [
     ...(await bundlePackage(
       root,
@@ -260,6 +265,9 @@ async function buildCli(directory: string): Promise<object> {
     bin: { moldau: './dist/main.js' },
     dependencies,
     optionalDependencies: optional,
+    // An exact version would conflict with a project's own DuckDB. The first query checks the version.
+    peerDependencies: Object.fromEntries(Object.keys(peers).map((name) => [name, '*'])),
+    peerDependenciesMeta: Object.fromEntries(Object.keys(peers).map((name) => [name, { optional: true }])),
   };
 }
 

@@ -7,12 +7,12 @@ import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { MessageChannel, Worker } from 'node:worker_threads';
 import { bundlePackage } from './bundle-package.ts';
-import { findThirdPartyDependencies } from './third-party.ts';
+import { findDuckDbPackages, findThirdPartyDependencies } from './third-party.ts';
 
 const root = dirname(import.meta.dirname);
 const directory = mkdtempSync(join(tmpdir(), 'moldau-bundle-'));
 const { direct, inherited, optional } = findThirdPartyDependencies(root, 'cli');
-const needed = { ...direct, ...inherited, ...optional };
+const needed = { ...direct, ...inherited, ...optional, ...findDuckDbPackages(root) };
 
 before(async () => {
   await bundlePackage(root, 'cli', ['main'], directory, Object.keys(needed));

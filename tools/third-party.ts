@@ -75,3 +75,11 @@ export function collectLicenses(root: string, inputs: readonly string[]): string
     })
     .join('\n----\n\n');
 }
+
+/** Returns the CLI's optional peers. npm would install an optional dependency for everyone. */
+export function findDuckDbPackages(root: string): Record<string, string> {
+  const { devDependencies } = JSON.parse(readFileSync(join(root, 'packages/sql/package.json'), 'utf8')) as {
+    devDependencies: Record<string, string>;
+  };
+  return Object.fromEntries(Object.entries(devDependencies).filter(([name]) => name.startsWith('@duckdb/')));
+}

@@ -156,7 +156,9 @@ function installDependencies(root: string, cli: Manifest, platform: Platform, li
   const entries = Object.entries(lock.packages).filter(
     ([path, { link }]) => path === '' || (path.startsWith('node_modules/') && link !== true),
   );
-  writeFileSync(join(lib, 'package.json'), JSON.stringify({ ...cli, optionalDependencies }));
+  // npm would install an optional peer that the lock file has.
+  const peers = { peerDependencies: undefined, peerDependenciesMeta: undefined };
+  writeFileSync(join(lib, 'package.json'), JSON.stringify({ ...cli, ...peers, optionalDependencies }));
   writeFileSync(
     join(lib, 'package-lock.json'),
     JSON.stringify({ ...lock, packages: Object.fromEntries(entries) }),

@@ -184,13 +184,18 @@ void describe('the packages', { concurrency: 4 }, () => {
   void test('each package declares all packages that its code imports', async () => {
     for (const name of PUBLISHED) {
       const installed = join(project, 'node_modules', '@moldau', name);
-      const { dependencies, optionalDependencies } = JSON.parse(
-        readFileSync(join(installed, 'package.json'), 'utf8'),
-      ) as Record<string, Readonly<Record<string, string>>>;
+      const {
+        dependencies,
+        optionalDependencies,
+        peerDependenciesMeta: optionalPeers,
+      } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')) as Record<
+        string,
+        Readonly<Record<string, string>>
+      >;
       const imported = await findImportedPackages(globSync('dist/**/*.js', { cwd: installed }), installed);
       const others = [...new Set(imported)].filter((from) => !isBuiltin(from));
       assert.deepEqual(
-        others.filter((from) => !(from in dependencies!)),
+        others.filter((from) => !(from in { ...dependencies, ...optionalPeers })),
         [],
         name,
       );

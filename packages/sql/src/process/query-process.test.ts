@@ -86,7 +86,7 @@ describe('on Linux', { skip: process.platform !== 'linux' }, () => {
     for (const code of [
       `fs.readFileSync(${data})`,
       `fs.readFileSync('/proc/${process.pid}/environ')`,
-      `child_process.execSync('true')`,
+      `child_process.execFileSync('true')`,
     ])
       assert.throws(
         () => execFileSync(process.execPath, [...flags, '-e', code], { stdio: 'pipe' }),

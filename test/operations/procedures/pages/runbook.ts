@@ -80,7 +80,8 @@ const outages = defineProcedure({
     latency: 'runbook.md#moldauproducelatencyhigh',
   },
   async run(site, blocks) {
-    const service = (command: string): Promise<string> => site.database.sh(`${serviceScripts()}/${command}`);
+    const service = (command: string): Promise<string> =>
+      site.database.sh(`"${serviceScripts()}"/${command}`);
     await site.startBroker();
     await site.produce('orders', ['one']);
     await service('postgres.sh stop');
