@@ -1,7 +1,7 @@
 // The table of SQL queries, which the suite compares with the destinations that it has just checked.
 //
 // Invariants:
-// - A query runs once, so a later answer cannot hide a wrong one.
+// - A query runs once, so a later result cannot hide a wrong one.
 // - A notice fails the check, unless the suite has seen its cause.
 import assert from 'node:assert/strict';
 import type { Deployment } from './deployment.ts';

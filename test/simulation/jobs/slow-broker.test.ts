@@ -1,5 +1,5 @@
 // Tier: nightly, because it simulates minutes of a scheduler with many topics.
-// Tests a broker that needs several timeouts to answer one request of each scheduler task.
+// Tests a broker that needs several timeouts to respond to one request of each scheduler task.
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';

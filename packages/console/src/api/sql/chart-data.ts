@@ -48,11 +48,13 @@ export function chartData({ columns, rows }: Result, { x, y, split }: Axes, type
     for (const column of y) {
       const key = JSON.stringify([column, row[split]]);
       if (!series.has(key) && series.size < MAX_SERIES) {
-        const [name, group] = [columns[column]!.name, row[split] ?? 'NULL'];
+        const { name } = columns[column]!;
+        const group = row[split] ?? 'NULL';
         const label = split < 0 ? name : y.length === 1 ? group : `${group} · ${name}`;
         series.set(key, { label, values: new Map() });
       }
-      const [value, values] = [row[column] ?? null, series.get(key)?.values];
+      const value = row[column] ?? null;
+      const values = series.get(key)?.values;
       if (value === null) continue;
       if (values === undefined) omitted.tooManySeries += 1;
       else if (!Number.isFinite(position) || !Number.isFinite(Number(value))) omitted.notFinite += 1;

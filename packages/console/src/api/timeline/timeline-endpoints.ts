@@ -70,7 +70,8 @@ async function* followKey(
   const { scans, queues, internalTopics } = await createScanPlan(context, findings);
   const total = countOffsets(scans.flatMap(({ ranges }) => ranges));
   const deadline = clock.monotonic() + MAX_SCAN_MS;
-  let [scanned, reportedAt] = [0, clock.monotonic()];
+  let scanned = 0;
+  let reportedAt = clock.monotonic();
   const progress = () => ({ topics: scans.length, scanned, total, found: findings.count });
 
   /** Returns false if it has reached the deadline. */

@@ -65,7 +65,8 @@ export function ResultChart({
     });
   }, [result, names, x, y, split]);
   const data = useMemo(() => chartData(result, axes, type), [result, axes, type]);
-  const [xName, yNames] = [names[axes.x]!, axes.y.map((index) => names[index]!)];
+  const xName = names[axes.x]!;
+  const yNames = axes.y.map((index) => names[index]!);
   const isFree = (index: number): boolean => index !== axes.x && index !== axes.split;
   const unused = names.filter((_, index) => isFree(index) && !axes.y.includes(index));
   const reasons = (['repeated', 'notFinite', 'tooManySeries'] as const).filter(

@@ -105,7 +105,7 @@ export default function TimelineView() {
           <EmptyState icon={Route} color="river" title={t.intro} description={t.introDetail} />
         </Paper>
       ) : (
-        <Answer key={JSON.stringify([question, run])} question={question} ask={ask} />
+        <SearchResult key={JSON.stringify([question, run])} question={question} ask={ask} />
       )}
     </Page>
   );
@@ -194,7 +194,7 @@ function useTimeline({ period, from, to, ...rest }: QuestionProps['question'], i
 const describeCounts = ({ found, scanned, topics }: TimelineProgress): string =>
   t.counts(formatCount(found), formatCount(scanned), formatCount(topics));
 
-function Answer({ question, ask }: QuestionProps) {
+function SearchResult({ question, ask }: QuestionProps) {
   const [isCanceled, setCanceled] = useState(false);
   const { progress, end: timeline, error } = useTimeline(question, isCanceled);
   useEffect(() => {

@@ -73,7 +73,8 @@ export class ArchivedRows {
   /** Returns whether a record of the topic is read from a file instead. */
   replaces({ partition, offset }: Position): boolean {
     const ranges = this.#replaced.get(partition) ?? [];
-    let [low, high] = [0, ranges.length];
+    let low = 0;
+    let high = ranges.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (ranges[middle]!.end <= offset) low = middle + 1;
