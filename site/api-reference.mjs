@@ -5,7 +5,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { Application, ReflectionKind } from 'typedoc';
 import settings from './.cache/settings.json' with { type: 'json' };
 
-const entryPoints = settings.libraries.map((name) => `../packages/${name}/src/index.ts`);
+const entryPoints = settings.libraries.map((name) => `../packages/*/${name}/src/index.ts`);
 const tsconfig = { extends: '../../tsconfig.json', include: entryPoints.map((path) => `../${path}`) };
 writeFileSync('.cache/tsconfig.json', JSON.stringify(tsconfig));
 

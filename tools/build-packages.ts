@@ -29,7 +29,7 @@ import {
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { buildWeb } from '../packages/console/gen/build-web.ts';
+import { buildWeb } from '../packages/apps/console/gen/build-web.ts';
 import { bundlePackage, writeCommonJs } from './bundle-package.ts';
 import { collectTypes } from './collect-types.ts';
 import {
@@ -39,6 +39,7 @@ import {
   findThirdPartyDependencies,
 } from './third-party.ts';
 import { runNpm } from './run-npm.ts';
+import { findPackage } from './packages.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
@@ -90,7 +91,7 @@ export async function buildPackages(
   if (libraries.length > 0) emitTypes(emitted);
   for (const name of names) {
     const directory = join(target, name);
-    const source = join(root, 'packages', name);
+    const source = join(root, findPackage(name));
     const manifest = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8')) as PackageJson;
     const fields =
       name === 'cli' ? await buildCli(directory) : await buildLibrary(name, manifest, emitted, directory);
@@ -138,8 +139,10 @@ function emitTypes(emitted: string): void {
       tsBuildInfoFile: join(emitted, 'types.tsbuildinfo'),
       typeRoots: [join(root, 'node_modules', '@types')],
     },
-    include: [join(packages, '*', 'src')],
-    exclude: ['cli', 'console', 'storage-tools', '**/*.test.ts'].map((pattern) => join(packages, pattern)),
+    include: [join(packages, '*', '*', 'src')],
+    exclude: ['*/cli', '*/console', '*/storage-tools', '**/*.test.ts'].map((pattern) =>
+      join(packages, pattern),
+    ),
   };
   writeFileSync(config, JSON.stringify(tsconfig));
   const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
@@ -258,7 +261,7 @@ async function buildCli(directory: string): Promise<object> {
   const code = readFileSync(file, 'utf8');
   writeFileSync(file, code.startsWith('#!') ? code : SHEBANG + code);
   chmodSync(file, 0o755);
-  copyFileSync(join(root, 'packages/cli/moldau.schema.json'), join(directory, 'moldau.schema.json'));
+  copyFileSync(join(root, 'packages/apps/cli/moldau.schema.json'), join(directory, 'moldau.schema.json'));
   return {
     type: 'module',
     exports: { './package.json': './package.json' },

@@ -50,7 +50,7 @@ test('imports no @moldau package, and declares each third-party package with a v
 
 test('an admin command loads neither the broker nor the producer or consumer', () => {
   const { code } = traceImports('list-', /addTopicsList/);
-  assert.doesNotMatch(code, /packages\/(?:broker|client\/src\/(?:producer|consumer))\//);
+  assert.doesNotMatch(code, /packages\/core\/(?:broker|client\/src\/(?:producer|consumer))\//);
 });
 
 test('a local broker loads no cluster-only dependencies', () => {

@@ -14,14 +14,18 @@
 import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build as esbuild, type BuildOptions, transformSync, type Plugin } from 'esbuild';
+import { findPackage } from './packages.ts';
 
 /** Maps each module that starts a thread or a process to its program. A program follows its starter's. */
 const WORKER_PROGRAMS: Readonly<Record<string, string>> = {
-  'packages/broker/src/partition/batch-preparer.ts': 'packages/broker/src/partition/batch-worker.ts',
-  'packages/schemas/src/analyzer/worker-analyzer.ts': 'packages/schemas/src/analyzer/analyzer-worker.ts',
-  'packages/registry/src/validation/payload-checker.ts': 'packages/registry/src/validation/payload-worker.ts',
-  'packages/sql/src/process/query-process.ts': 'packages/sql/src/process/query-program.ts',
-  'packages/sql/src/engine/execute-query.ts': 'packages/sql/src/engine/duckdb-worker.ts',
+  'packages/core/broker/src/partition/batch-preparer.ts':
+    'packages/core/broker/src/partition/batch-worker.ts',
+  'packages/base/schemas/src/analyzer/worker-analyzer.ts':
+    'packages/base/schemas/src/analyzer/analyzer-worker.ts',
+  'packages/services/registry/src/validation/payload-checker.ts':
+    'packages/services/registry/src/validation/payload-worker.ts',
+  'packages/services/sql/src/process/query-process.ts': 'packages/services/sql/src/process/query-program.ts',
+  'packages/services/sql/src/engine/execute-query.ts': 'packages/services/sql/src/engine/duckdb-worker.ts',
 };
 
 /**
@@ -36,7 +40,7 @@ export async function bundlePackage(
   directory: string,
   external: readonly string[],
 ): Promise<readonly string[]> {
-  const sources = join(root, 'packages', name, 'src');
+  const sources = join(root, findPackage(name), 'src');
   const options = {
     absWorkingDir: root,
     outdir: directory,
@@ -60,7 +64,7 @@ export async function bundlePackage(
   for (const [starter, program] of Object.entries(WORKER_PROGRAMS)) {
     if (!inputs.has(starter)) continue;
     // In one file, every query would load the dependencies of all kinds of tables.
-    const splitting = program.startsWith('packages/sql/');
+    const splitting = program.startsWith('packages/services/sql/');
     const worker = await esbuild({ ...options, entryPoints: [program], splitting });
     for (const input of Object.keys(worker.metafile.inputs)) inputs.add(input);
   }
@@ -105,7 +109,7 @@ const brokerCodecsPlugin: Plugin = {
     );
   },
 };
-const BROKER_PATH = /packages[\\/](?:broker|storage-tools)[\\/]src[\\/]/;
+const BROKER_PATH = /packages[\\/]core[\\/](?:broker|storage-tools)[\\/]src[\\/]/;
 
 /** Converts the modules to CommonJS. The output needs no ES module loader, which Jest lacks. */
 export function writeCommonJs(modules: string, directory: string): void {

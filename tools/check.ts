@@ -56,13 +56,13 @@ const checks: readonly Check[] = [
   // The linter ignores these files.
   {
     name: 'types of the generated code',
-    run: program(TSC, '-p', 'packages/protocol/tsconfig.generated.json'),
+    run: program(TSC, '-p', 'packages/base/protocol/tsconfig.generated.json'),
   },
   {
     name: "types of the example's web pages",
     run: program(TSC, '-p', 'examples/shop/page'),
   },
-  { name: "types of the console's page", run: program(TSC, '-p', 'packages/console/web') },
+  { name: "types of the console's page", run: program(TSC, '-p', 'packages/apps/console/web') },
   { name: 'layers', run: () => findLayerViolations(imports).join('\n') || undefined },
   { name: 'import cycles', run: () => findImportCycles(imports).join('\n') || undefined },
   { name: 'directory sizes', run: () => findOversizedDirectories(imports.keys()).join('\n') || undefined },
@@ -74,7 +74,7 @@ const checks: readonly Check[] = [
   },
   {
     name: 'generated code (fix with npm run gen)',
-    run: program('packages/protocol/gen/main.ts', '--check'),
+    run: program('packages/base/protocol/gen/main.ts', '--check'),
   },
   {
     name: 'generated pages (fix with npm run gen)',

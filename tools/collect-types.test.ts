@@ -19,7 +19,7 @@ function write(path: string, ...lines: readonly string[]): void {
 
 test('copies only the @moldau declarations that are needed and leaves third-party imports unchanged', () => {
   write(
-    'client/src/index.d.ts',
+    'core/client/src/index.d.ts',
     "/** import { b } from '@moldau/protocol/messages/b' */",
     "import { a } from './a/a.ts';",
     'export {',
@@ -30,11 +30,11 @@ test('copies only the @moldau declarations that are needed and leaves third-part
     "import type { Socket } from 'node:net';",
     "export declare const from = 'here.ts';",
   );
-  write('client/src/a/a.d.ts', "import { p } from '@moldau/protocol';");
-  write('client/src/a/c.d.ts', "export * from '../index.ts';");
-  write('client/src/unused.d.ts', '');
-  write('protocol/src/index.d.ts', "export * from './generated/b.ts';");
-  write('protocol/src/generated/b.d.ts', 'export declare const b: 1;');
+  write('core/client/src/a/a.d.ts', "import { p } from '@moldau/protocol';");
+  write('core/client/src/a/c.d.ts', "export * from '../index.ts';");
+  write('core/client/src/unused.d.ts', '');
+  write('base/protocol/src/index.d.ts', "export * from './generated/b.ts';");
+  write('base/protocol/src/generated/b.d.ts', 'export declare const b: 1;');
   const target = join(directory, 'types');
   collectTypes(emitted, 'client', target, ['@opentelemetry/api']);
   const files = findFiles(target, '**/*.d.ts');

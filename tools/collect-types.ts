@@ -1,8 +1,8 @@
 // Collects a package's type declarations. Those it needs from other @moldau packages are copied in, so that
 // they need not be installed.
 //
-//   emitted/client/src/index.d.ts           --> DIR/client/index.d.ts, with rewritten imports
-//   emitted/protocol/src/generated/*.d.ts   --> DIR/protocol/generated/*.d.ts, if imported transitively
+//   emitted/core/client/src/index.d.ts           --> DIR/client/index.d.ts, with rewritten imports
+//   emitted/base/protocol/src/generated/*.d.ts   --> DIR/protocol/generated/*.d.ts, if imported transitively
 //
 // Invariant: the declarations import only third-party packages listed in package.json. A user's compiler may
 // check them without `skipLibCheck` and without a `types` option. Since TypeScript 6, Node's types then
@@ -10,6 +10,7 @@
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
+import { findPackage } from './packages.ts';
 
 const OWN_SCOPE = '@moldau/';
 /**
@@ -21,7 +22,7 @@ const SPECIFIERS = /(^(?:import|export|\})[^'"\n]* from ['"]|^import ['"]|\bimpo
 const NODE_TYPES_REFERENCE = '/// <reference types="node" />\n';
 
 /**
- * Copies the declarations reachable from `packages/NAME/src/index`. @param allowed third-party packages that
+ * Copies the declarations reachable from a package's `src/index`. @param allowed third-party packages that
  * may be imported
  */
 export function collectTypes(
@@ -59,10 +60,10 @@ export function collectTypes(
   }
 }
 
-/** `client/errors/kafka-error` is emitted as `client/src/errors/kafka-error.d.ts`. */
+/** `client/errors/kafka-error` is emitted as `core/client/src/errors/kafka-error.d.ts`. */
 function sourcePath(path: string): string {
   const slash = path.indexOf('/');
-  return `${path.slice(0, slash)}/src${path.slice(slash)}.d.ts`;
+  return `${posix.relative('packages', findPackage(path.slice(0, slash)))}/src${path.slice(slash)}.d.ts`;
 }
 
 /** Resolves an import to PACKAGE/PATH without extension. Returns undefined for a third-party import. */

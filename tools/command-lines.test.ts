@@ -45,7 +45,7 @@ test('reports unknown commands, unknown options and invalid values', () => {
 });
 
 test('every command line in the documentation is valid', () => {
-  const pages = globSync(['README.md', 'docs/**/*.md', 'packages/*/README.md'], { cwd: root });
+  const pages = globSync(['README.md', 'docs/**/*.md', 'packages/*/*/README.md'], { cwd: root });
   let lines = 0;
   const problems: string[] = [];
   for (const page of pages) {

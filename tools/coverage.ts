@@ -1,19 +1,18 @@
 // `npm run coverage [-- PACKAGE...]`: runs the unit tests of the given packages (default: all) with the
 // built-in coverage of Node.js. Prints a table of their source files and writes .cache/coverage/lcov.info.
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { PACKAGES } from './packages.ts';
 
 const root = dirname(import.meta.dirname);
 const names = process.argv.slice(2);
-const unknown = names.find((name) => !existsSync(join(root, 'packages', name, 'src')));
+const unknown = names.find((name) => !PACKAGES.has(name));
 if (unknown !== undefined) {
-  process.stderr.write(
-    `Unknown package "${unknown}". Pass a directory name from packages/, such as "client".\n`,
-  );
+  process.stderr.write(`Unknown package "${unknown}". Pass a name without its scope, such as "client".\n`);
   process.exit(2);
 }
-const packages = (names.length === 0 ? ['*'] : names).map((name) => `packages/${name}`);
+const packages = (names.length === 0 ? ['*'] : names).map((name) => `packages/*/${name}`);
 
 mkdirSync(join(root, '.cache', 'coverage'), { recursive: true });
 const args = [

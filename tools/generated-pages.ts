@@ -37,7 +37,7 @@ for (const [path, sections] of Object.entries(PAGES)) {
   update(path, page);
 }
 update('deploy/grafana/moldau.json', await renderDashboard());
-update('packages/cli/moldau.schema.json', renderJsonSchema());
+update('packages/apps/cli/moldau.schema.json', renderJsonSchema());
 
 function update(path: string, content: string): void {
   if (content === readFileSync(join(root, path), 'utf8')) return;

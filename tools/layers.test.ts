@@ -7,14 +7,16 @@ import {
   type ImportGraph,
   parseImports,
 } from './layers.ts';
+import { findPackage } from './packages.ts';
 
 function toGraph(sources: Record<string, string>): ImportGraph {
   return new Map(Object.entries(sources).map(([file, text]) => [file, parseImports(file, text)]));
 }
 
-/** Returns the violations of one file under packages/ that has one import. */
+/** Returns the violations of one file, given as PACKAGE/PATH, that has one import. */
 function check(file: string, specifier: string): string {
-  return findLayerViolations(toGraph({ [`packages/${file}`]: `import { x } from '${specifier}';` })).join();
+  const path = file.replace(/^[^/]+/, findPackage);
+  return findLayerViolations(toGraph({ [path]: `import { x } from '${specifier}';` })).join();
 }
 
 describe('findLayerViolations', () => {
@@ -28,11 +30,23 @@ describe('findLayerViolations', () => {
     assert.match(check('broker/src/new/a.ts', '../storage/b.ts'), /new\/a\.ts is in no known module/);
   });
 
-  it('rejects a package that is not listed for the importer', () => {
+  it('rejects a package of a higher group, except in a test', () => {
     assert.equal(check('client/src/kafka.ts', '@moldau/protocol'), '');
-    assert.match(check('client/src/kafka.ts', '@moldau/broker'), /client may not import @moldau\/broker/);
-    assert.match(check('connect/src/a.ts', '@moldau/testing'), /connect may not import/);
+    assert.equal(check('connect/src/a.ts', '@moldau/registry'), '');
+    assert.match(check('runtime/src/a.ts', '@moldau/client'), /from the higher group core/);
+    assert.match(check('connect/src/a.ts', '@moldau/testing'), /from the higher group apps/);
     assert.equal(check('connect/src/a.test.ts', '@moldau/testing'), '');
+  });
+
+  it('allows only apps to import both the broker and the client', () => {
+    assert.match(check('client/src/kafka.ts', '@moldau/broker'), /client may not import broker/);
+    assert.match(check('broker/src/index.ts', '@moldau/client'), /broker may not import client/);
+    assert.match(
+      check('mirror/src/admin.ts', '@moldau/storage-tools'),
+      /mirror may not import storage-tools/,
+    );
+    assert.equal(check('storage-tools/src/a.ts', '@moldau/broker'), '');
+    assert.equal(check('cli/src/a.ts', '@moldau/broker'), '');
   });
 
   it('allows only tests to import test-support', () => {
@@ -49,6 +63,14 @@ describe('findLayerViolations', () => {
 });
 
 describe('findImportCycles', () => {
+  it('reports two packages that import each other through different files', () => {
+    const graph = toGraph({
+      'packages/services/streams/src/a.ts': "import '@moldau/connect';",
+      'packages/services/connect/src/b.ts': "import '@moldau/streams';",
+    });
+    assert.deepEqual(findImportCycles(graph), ['streams -> connect -> streams']);
+  });
+
   const edges = {
     'a value import': "import { a } from './a.ts';",
     'a type-only import': "import type {\n  A,\n} from './a.ts';",
@@ -63,8 +85,8 @@ describe('findImportCycles', () => {
 
   it("finds a cycle through a package's entry point", () => {
     const graph = toGraph({
-      'packages/protocol/src/index.ts': "export * from './a.ts';",
-      'packages/protocol/src/a.ts': "import { b } from '@moldau/protocol';",
+      'packages/base/protocol/src/index.ts': "export * from './a.ts';",
+      'packages/base/protocol/src/a.ts': "import { b } from '@moldau/protocol';",
     });
     assert.equal(findImportCycles(graph).length, 1);
   });

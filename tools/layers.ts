@@ -1,88 +1,24 @@
 // Checks the structure of the source tree for `npm run check`.
 //
 // Invariants:
-// - A package imports only the packages that are listed for it.
-// - In the broker and the client, a module imports only itself and the modules below it.
+// - A package imports only its own group and the groups below it: apps, services, core, base.
+// - Only apps use both the broker and the client. Everything else on the client works with any Kafka.
+// - In a package that lists its modules, a module imports only itself and the modules below it.
 // - Product code never imports tests or `test-support/`.
-// - There are no import cycles. Type-only and dynamic imports count.
+// - There are no import cycles between files or between packages. Type-only and dynamic imports count.
 // - A directory has at most MAX_FILES_PER_DIRECTORY source files, not counting tests and generated code.
 import { readFileSync } from 'node:fs';
 import { dirname, join, posix, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { findFiles } from './find-files.ts';
+import { findPackage, GROUPS } from './packages.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
 const MAX_FILES_PER_DIRECTORY = 25;
 
-/** The packages that each package may import. */
-const packages: Record<string, readonly string[]> = {
-  protocol: [],
-  primitives: [],
-  runtime: ['primitives'],
-  metrics: ['runtime'],
-  postgres: ['primitives'],
-  broker: ['metrics', 'postgres', 'primitives', 'protocol', 'runtime'],
-  'storage-tools': ['broker', 'primitives', 'protocol', 'runtime'],
-  client: ['primitives', 'protocol', 'runtime'],
-  testing: [
-    'broker',
-    'client',
-    'http',
-    'primitives',
-    'project',
-    'protocol',
-    'registry',
-    'runtime',
-    'scheduler',
-    'schemas',
-  ],
-  testcontainers: ['primitives'],
-  kafkajs: ['client', 'primitives', 'protocol', 'runtime'],
-  otel: ['client', 'primitives'],
-  http: ['primitives', 'runtime'],
-  schemas: ['primitives', 'runtime'],
-  registry: ['client', 'http', 'metrics', 'primitives', 'protocol', 'runtime', 'schemas'],
-  scheduler: ['client', 'metrics', 'primitives', 'protocol', 'runtime'],
-  project: ['client', 'primitives', 'protocol', 'runtime', 'schemas'],
-  mirror: ['client', 'metrics', 'primitives', 'protocol', 'runtime'],
-  streams: ['client', 'primitives', 'runtime'],
-  connect: ['client', 'http', 'metrics', 'postgres', 'primitives', 'protocol', 'runtime', 'schemas'],
-  sql: ['client', 'connect', 'primitives', 'protocol', 'runtime', 'schemas', 'streams'],
-  console: ['client', 'http', 'mirror', 'primitives', 'protocol', 'runtime', 'scheduler', 'schemas', 'sql'],
-  cli: [
-    'console',
-    'broker',
-    'client',
-    'connect',
-    'http',
-    'metrics',
-    'mirror',
-    'postgres',
-    'primitives',
-    'project',
-    'protocol',
-    'registry',
-    'runtime',
-    'scheduler',
-    'schemas',
-    'sql',
-    'storage-tools',
-    'streams',
-    'testing',
-  ],
-};
-
-/** Additional packages that tests may import, for a test broker, a test database and Kafka's log files. */
-const packagesInTests: Record<string, readonly string[]> = {
-  broker: ['storage-tools'],
-  connect: ['testing', 'broker'],
-  console: ['testing', 'broker', 'connect', 'streams'],
-  project: ['testing', 'broker', 'connect'],
-  registry: ['testing', 'broker'],
-  sql: ['testing', 'broker'],
-  streams: ['testing'],
-};
+/** The packages that contain the broker. */
+const BROKER_PACKAGES: readonly string[] = ['broker', 'storage-tools'];
 
 /** Each package's modules, top first. A module is a directory or a file in `src/`. The last match counts. */
 const modules: Record<string, readonly string[]> = {
@@ -215,7 +151,7 @@ const isTestCode = (file: string): boolean => file.endsWith('.test.ts') || file.
 export function findLayerViolations(graph: ImportGraph): string[] {
   const violations: string[] = [];
   for (const [file, imports] of graph) {
-    const name = /^packages\/([^/]+)\/src\//.exec(file)?.[1];
+    const name = findOwner(file);
     if (name === undefined) continue;
     for (const imported of imports) {
       const violation = checkImport(name, file, imported);
@@ -225,19 +161,34 @@ export function findLayerViolations(graph: ImportGraph): string[] {
   return violations;
 }
 
+/** Returns the name of the package whose `src/` contains the file. */
+function findOwner(file: string): string | undefined {
+  return /^packages\/[^/]+\/([^/]+)\/src\//.exec(file)?.[1];
+}
+
+const findGroup = (name: string): string => findPackage(name).split('/')[1]!;
+
+function checkPackageImport(name: string, imported: string): string | undefined {
+  const order: readonly string[] = GROUPS;
+  const from = findGroup(name);
+  const to = findGroup(imported);
+  if (order.indexOf(to) < order.indexOf(from))
+    return `package ${name} (${from}) may not import ${imported} from the higher group ${to}`;
+  if (
+    from === 'apps' ||
+    to === 'base' ||
+    BROKER_PACKAGES.includes(name) === BROKER_PACKAGES.includes(imported)
+  )
+    return undefined;
+  return `package ${name} may not import ${imported}: only apps use both the broker and the client`;
+}
+
 function checkImport(name: string, file: string, { specifier, target }: Import): string | undefined {
-  const isTest = isTestCode(file);
-  if (!isTest && isTestCode(target ?? specifier))
-    return `product code may not import test code: ${specifier}`;
-  if (specifier.startsWith('@moldau/')) {
-    const imported = specifier.split('/')[1] ?? '';
-    const allowed = [...(packages[name] ?? []), ...(isTest ? (packagesInTests[name] ?? []) : [])];
-    return imported === name || allowed.includes(imported)
-      ? undefined
-      : `package ${name} may not import ${specifier} (allowed: ${allowed.join(', ') || 'nothing'})`;
-  }
-  if (isTest) return undefined;
-  const source = `packages/${name}/src/`;
+  // A test may start a broker or any service.
+  if (isTestCode(file)) return undefined;
+  if (isTestCode(target ?? specifier)) return `product code may not import test code: ${specifier}`;
+  if (specifier.startsWith('@moldau/')) return checkPackageImport(name, specifier.split('/')[1]!);
+  const source = `${findPackage(name)}/src/`;
   // A browser build replaces the compression code, so that directory is exempt.
   if (name === 'protocol' && specifier.startsWith('node:') && !file.startsWith(`${source}compression/`))
     return `${specifier}: the protocol package must run in a browser (only compression/ may use node:)`;
@@ -258,8 +209,21 @@ function findModule(order: readonly string[], path: string): string | undefined 
   return order.findLast((module) => path === module || path.startsWith(`${module}/`));
 }
 
-/** Returns import cycles as `a -> b -> a`. The result is empty only if there is no cycle. */
+/** Returns the cycles between files and between packages, as `a -> b -> a`. Empty only if there is none. */
 export function findImportCycles(graph: ImportGraph): string[] {
+  const packageGraph = new Map<string, Import[]>();
+  for (const [file, imports] of graph) {
+    const name = findOwner(file);
+    if (name === undefined || isTestCode(file)) continue;
+    const others = imports
+      .map(({ specifier, target }) => ({ specifier, target: findOwner(target ?? '') }))
+      .filter(({ target }) => target !== undefined && target !== name);
+    packageGraph.set(name, [...(packageGraph.get(name) ?? []), ...others]);
+  }
+  return [...findCycles(graph), ...findCycles(packageGraph)];
+}
+
+function findCycles(graph: ImportGraph): string[] {
   const cycles = new Set<string>();
   const finished = new Set<string>();
   const path: string[] = [];

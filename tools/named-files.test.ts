@@ -36,7 +36,7 @@ test('matches names by path suffix and ignores placeholders', () => {
 
 test('the map in ARCHITECTURE.md lists every directory of the broker, client and connect packages', () => {
   const map = readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8');
-  const directories = globSync('packages/{broker,client,connect}/src/*/', { cwd: root });
+  const directories = globSync('packages/*/{broker,client,connect}/src/*/', { cwd: root });
   const missing = directories.filter(
     (directory) =>
       basename(directory) !== 'testing' && !new RegExp(`(?<![\\w-])${basename(directory)}/`).test(map),

@@ -8,11 +8,11 @@ import { resolveSourceImport } from './own-imports.ts';
 
 const root = dirname(import.meta.dirname);
 
-const importer = pathToFileURL(join(root, 'packages', 'broker', 'src', 'broker.ts')).href;
+const importer = pathToFileURL(join(root, 'packages', 'core', 'broker', 'src', 'broker.ts')).href;
 
 test('resolves Moldau sources to the same files as Node.js', () => {
   assert.equal(resolveSourceImport('../testing/x.ts', importer), new URL('../testing/x.ts', importer).href);
-  const packages = globSync('packages/*/package.json', { cwd: root });
+  const packages = globSync('packages/*/*/package.json', { cwd: root });
   assert.ok(packages.length > 5);
   for (const file of packages) {
     const { name, exports = {} } = JSON.parse(readFileSync(join(root, file), 'utf8')) as {

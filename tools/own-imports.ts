@@ -2,17 +2,19 @@
 // package.json, a file and a real path for each of thousands of imports, which is half of the broker's
 // startup time.
 //
-//   ./x.ts, in packages/a/src/b/        packages/a/src/b/x.ts
-//   @moldau/a/b                         the file that `exports` in packages/a/package.json names
+//   ./x.ts, in packages/g/a/src/b/      packages/g/a/src/b/x.ts
+//   @moldau/a/b                         the file that `exports` in packages/g/a/package.json names
 //
 // All other imports are left to Node.js. The hook applies to everything that the process loads after this
 // file. It also keeps the compile cache from accumulating in memory.
 import { readFileSync } from 'node:fs';
 import { flushCompileCache, registerHooks } from 'node:module';
+import { PACKAGES } from './packages.ts';
 
 type Exports = Readonly<Record<string, string>>;
 
-const PACKAGES = new URL('../packages/', import.meta.url).href;
+const ROOT = new URL('..', import.meta.url).href;
+const SOURCES = `${ROOT}packages/`;
 const exportsByPackage = new Map<string, Exports>();
 
 /** Returns the URL of an imported Moldau source file, or undefined for any other import. */
@@ -20,19 +22,20 @@ export function resolveSourceImport(specifier: string, importer: string | undefi
   if (specifier.startsWith('.'))
     return specifier.endsWith('.ts') ? new URL(specifier, importer).href : undefined;
   // Code that installed the published packages must get those, not the sources.
-  if (importer?.startsWith(PACKAGES) !== true) return undefined;
-  const [, name, subpath] = /^@moldau\/([^/]+)(.*)$/.exec(specifier) ?? [];
-  if (name === undefined) return undefined;
-  const file = findExport(readExports(name), `.${subpath}`);
-  return file === undefined ? undefined : `${PACKAGES}${name}${file.slice(1)}`;
+  if (importer?.startsWith(SOURCES) !== true) return undefined;
+  const [, name = '', subpath] = /^@moldau\/([^/]+)(.*)$/.exec(specifier) ?? [];
+  const directory = PACKAGES.get(name);
+  if (directory === undefined) return undefined;
+  const file = findExport(readExports(directory), `.${subpath}`);
+  return file === undefined ? undefined : `${ROOT}${directory}${file.slice(1)}`;
 }
 
-function readExports(name: string): Exports {
-  let exports = exportsByPackage.get(name);
+function readExports(directory: string): Exports {
+  let exports = exportsByPackage.get(directory);
   if (exports === undefined) {
-    const manifest = readFileSync(new URL(`${PACKAGES}${name}/package.json`), 'utf8');
+    const manifest = readFileSync(new URL(`${ROOT}${directory}/package.json`), 'utf8');
     exports = (JSON.parse(manifest) as { exports?: Exports }).exports ?? {};
-    exportsByPackage.set(name, exports);
+    exportsByPackage.set(directory, exports);
   }
   return exports;
 }

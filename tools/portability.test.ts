@@ -44,7 +44,7 @@ const RULES = [
     example: "import { setTimeout } from 'node:timers';",
     files: [
       ...quickTests,
-      ...sources.filter(({ path }) => /^packages\/[^/]+\/src\/(?!.*\.test\.ts)/.test(path)),
+      ...sources.filter(({ path }) => /^packages\/[^/]+\/[^/]+\/src\/(?!.*\.test\.ts)/.test(path)),
     ],
   },
   {

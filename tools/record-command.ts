@@ -16,7 +16,7 @@ import { replaceSection } from './replace-section.ts';
 import { BrokerProcess } from '../test/harness/broker-process.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-const MAIN = join(root, 'packages/cli/bin/moldau.mjs');
+const MAIN = join(root, 'packages/apps/cli/bin/moldau.mjs');
 const PAGE = join(root, 'docs/reference/cli.md');
 const COLUMNS = 100;
 

@@ -51,8 +51,8 @@ const MAX_INSTALL_MS = 15 * 60_000;
 
 /** The flags of npm that select the packages of each scope. Those of "sql" only add to "cli". */
 const SCOPES = {
-  cli: ['--omit=dev', '--workspace=packages/cli', '--include-workspace-root'],
-  sql: ['--include=dev', '--workspace=packages/sql'],
+  cli: ['--omit=dev', '--workspace=packages/apps/cli', '--include-workspace-root'],
+  sql: ['--include=dev', '--workspace=packages/services/sql'],
   all: ['--include=dev'],
 };
 const SCOPE_DESCRIPTIONS = { cli: "the CLI's dependencies", sql: 'DuckDB', all: 'all dependencies' };
@@ -63,13 +63,13 @@ const SCOPE_DESCRIPTIONS = { cli: "the CLI's dependencies", sql: 'DuckDB', all: 
  * stripper, which would take 20 MB for as long as it runs.
  */
 const CLI_PROGRAMS = [
-  ['packages/cli/src/main.ts', 'serve', '--help'],
-  ['packages/cli/src/serve/local-brokers.ts'],
-  ['packages/cli/src/console/console-supervisor.ts'],
-  ['packages/cli/src/console-process.ts'],
-  ['packages/cli/src/serve/connect/worker-process.ts'],
-  ['packages/cli/src/connect-process.ts'],
-  ['packages/console/gen/main.ts'],
+  ['packages/apps/cli/src/main.ts', 'serve', '--help'],
+  ['packages/apps/cli/src/serve/local-brokers.ts'],
+  ['packages/apps/cli/src/console/console-supervisor.ts'],
+  ['packages/apps/cli/src/console-process.ts'],
+  ['packages/apps/cli/src/serve/connect/worker-process.ts'],
+  ['packages/apps/cli/src/connect-process.ts'],
+  ['packages/apps/console/gen/main.ts'],
 ];
 
 function lockHash() {

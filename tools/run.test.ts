@@ -17,7 +17,7 @@ import { delimiter, dirname, join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
 import manifest from '../package.json' with { type: 'json' };
 
-const CLI = 'packages/cli/src/main.ts';
+const CLI = 'packages/apps/cli/src/main.ts';
 const PINNED_NODE = `node_modules/node-${process.platform}-${process.arch}/bin/node`;
 
 /** On its first call, the fake npm starts a second run.mjs and exits once that one has written to stderr. */
@@ -41,7 +41,7 @@ function createProject(t: TestContext, npm: string): { root: string; env: NodeJS
   const root = mkdtempSync(join(tmpdir(), 'moldau 실행-'));
   t.after(() => rmSync(root, { recursive: true, force: true }));
   const bin = join(root, 'bin');
-  for (const directory of ['bin', 'node_modules/.bin', 'node_modules/a', 'tools', 'packages/cli/src'])
+  for (const directory of ['bin', 'node_modules/.bin', 'node_modules/a', 'tools', 'packages/apps/cli/src'])
     mkdirSync(join(root, directory), { recursive: true });
   for (const file of ['run.mjs', 'own-imports.ts'])
     cpSync(join(import.meta.dirname, file), join(root, 'tools', file));

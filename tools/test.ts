@@ -50,7 +50,7 @@ const tierOf = (file: string): string =>
   /^\/\/ Tier: (ci|nightly)\b/.exec(readFileSync(join(root, file), 'utf8'))?.[1] ?? 'quick';
 const all = findFiles(
   root,
-  'packages/*/{src,gen,test-support}/**/*.test.ts',
+  'packages/*/*/{src,gen,test-support}/**/*.test.ts',
   '{tools,bench,test,examples}/**/*.test.ts',
 );
 const files = all

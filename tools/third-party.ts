@@ -3,6 +3,7 @@
 
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { findPackage } from './packages.ts';
 
 /** Maps package names to versions. */
 type Versions = Readonly<Record<string, string>>;
@@ -23,10 +24,10 @@ interface PackageJson {
 
 const OWN_SCOPE = '@moldau/';
 
-/** @param name a directory in `packages` */
+/** @param name a package's name without its scope, such as "client" */
 export function findThirdPartyDependencies(root: string, name: string): ThirdPartyDependencies {
   const { dependencies = {}, optionalDependencies = {} } = JSON.parse(
-    readFileSync(join(root, 'packages', name, 'package.json'), 'utf8'),
+    readFileSync(join(root, findPackage(name), 'package.json'), 'utf8'),
   ) as PackageJson;
   const direct: Record<string, string> = {};
   const inherited: Record<string, string> = {};
@@ -78,7 +79,9 @@ export function collectLicenses(root: string, inputs: readonly string[]): string
 
 /** Returns the CLI's optional peers. npm would install an optional dependency for everyone. */
 export function findDuckDbPackages(root: string): Record<string, string> {
-  const { devDependencies } = JSON.parse(readFileSync(join(root, 'packages/sql/package.json'), 'utf8')) as {
+  const { devDependencies } = JSON.parse(
+    readFileSync(join(root, 'packages/services/sql/package.json'), 'utf8'),
+  ) as {
     devDependencies: Record<string, string>;
   };
   return Object.fromEntries(Object.entries(devDependencies).filter(([name]) => name.startsWith('@duckdb/')));

@@ -3,7 +3,9 @@ import { join } from 'node:path';
 import type * as Connect from '@moldau/connect';
 
 const [checkout = '', broker = '', configs = ''] = process.argv.slice(2);
-const { startConnectors } = (await import(join(checkout, 'packages/connect/src/index.ts'))) as typeof Connect;
+const { startConnectors } = (await import(
+  join(checkout, 'packages/services/connect/src/index.ts')
+)) as typeof Connect;
 const connectors = JSON.parse(configs) as Connect.ConnectorsOptions['connectors'];
 const running = await startConnectors({ kafka: { brokers: [broker] }, connectors });
 // Node.js writes the profile of --cpu-prof only at a regular exit.

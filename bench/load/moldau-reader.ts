@@ -5,7 +5,7 @@ import { createInterface } from 'node:readline';
 import type * as Client from '@moldau/client';
 
 const [checkout = '', broker = '', topic = '', partitions] = process.argv.slice(2);
-const { connect } = (await import(join(checkout, 'packages/client/src/index.ts'))) as typeof Client;
+const { connect } = (await import(join(checkout, 'packages/core/client/src/index.ts'))) as typeof Client;
 const assign = Array.from({ length: Number(partitions) }, (_, partition) => ({ topic, partition }));
 const consumer = connect({ brokers: [broker] }).consumer({ assign, from: 'earliest' });
 const lines = createInterface(process.stdin)[Symbol.asyncIterator]();

@@ -64,7 +64,7 @@ export async function createMirror(target: Server, from: string, topics = '.*'):
 }
 
 export function runMirrorCommand(target: Server, command: string, ...flags: string[]): Promise<string> {
-  const cli = [process.execPath, join(root, 'tools', 'run.mjs'), 'packages/cli/src/main.ts'];
+  const cli = [process.execPath, join(root, 'tools', 'run.mjs'), 'packages/apps/cli/src/main.ts'];
   const common = ['--brokers', target.address, '--timeout', `${WAIT.timeoutMs}ms`];
   return run([...cli, 'mirror', command, NAME, ...common, ...flags], {
     cwd: root,

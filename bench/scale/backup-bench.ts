@@ -30,7 +30,9 @@ const LOCATION = `s3://${BUCKET}/backup`;
 type Row = readonly [name: string, value: string];
 
 const moldau = (...args: readonly string[]): Promise<string> =>
-  run([process.execPath, join(root, 'packages', 'cli', 'src', 'main.ts'), ...args], { timeoutMs: 900_000 });
+  run([process.execPath, join(root, 'packages', 'apps', 'cli', 'src', 'main.ts'), ...args], {
+    timeoutMs: 900_000,
+  });
 
 /** Returns the path of the report. */
 export async function backupBench(args: readonly string[], dataDir: string): Promise<string> {

@@ -31,7 +31,7 @@ interface Cost {
 /** The result of groupBy, by page. */
 type Totals = Map<string, { readonly views: number; readonly ms: number }>;
 
-const CLI = [process.execPath, join(root, 'packages/cli/src/main.ts')];
+const CLI = [process.execPath, join(root, 'packages/apps/cli/src/main.ts')];
 const PARTITIONS = 6;
 const RECORDS_PER_BATCH = 500;
 const RECENT_RECORDS = 3000;

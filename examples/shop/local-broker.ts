@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 
-const CLI = join(import.meta.dirname, '..', '..', 'packages', 'cli', 'src', 'main.ts');
+const CLI = join(import.meta.dirname, '..', '..', 'packages', 'apps', 'cli', 'src', 'main.ts');
 
 export interface LocalBroker {
   readonly address: string;

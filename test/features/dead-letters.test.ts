@@ -13,10 +13,10 @@ import { defineSink, RecordError, startConnectors } from '@moldau/connect';
 import { findOrigin, type RecordContent } from '@moldau/protocol/records/dead-letter';
 import { redriveDeadJobs } from '@moldau/scheduler/admin';
 import { streams } from '@moldau/streams';
-import { startTestConsole, type TestConsole } from '../../packages/console/test-support/test-console.ts';
+import { startTestConsole, type TestConsole } from '../../packages/apps/console/test-support/test-console.ts';
 import { runCommand } from '../harness/run-command.ts';
 
-const MOLDAU = join(import.meta.dirname, '../../packages/cli/bin/moldau.mjs');
+const MOLDAU = join(import.meta.dirname, '../../packages/apps/cli/bin/moldau.mjs');
 const INPUT = 'orders';
 const GROUP = 'billing';
 const LETTERS = `dlq.${GROUP}`;

@@ -11,7 +11,7 @@ export function serveCommand(root: string, nodeFlags: readonly string[] = []): s
     ...NODE_FLAGS,
     ...nodeFlags,
     join(root, 'tools', 'run.mjs'),
-    'packages/cli/src/main.ts',
+    'packages/apps/cli/src/main.ts',
     'serve',
   ];
 }

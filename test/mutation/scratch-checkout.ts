@@ -23,7 +23,7 @@ export class ScratchCheckout {
     for (const file of [...files, 'node_modules/@moldau'])
       if (file !== '' && existsSync(join(root, file)))
         cpSync(join(root, file), join(path, file), { recursive: true, verbatimSymlinks: true });
-    for (const modules of globSync(['node_modules', 'packages/*/node_modules'], { cwd: root })) {
+    for (const modules of globSync(['node_modules', 'packages/*/*/node_modules'], { cwd: root })) {
       mkdirSync(join(path, modules), { recursive: true });
       for (const name of readdirSync(join(root, modules)))
         if (name !== '@moldau' && name !== '.cache')

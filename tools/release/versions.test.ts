@@ -10,7 +10,7 @@ const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 const { version } = JSON.parse(read('package.json')) as { version: string };
 
 void test('all manifests have the version of the root package', () => {
-  for (const file of globSync('{package-lock.json,packages/*/package.json}', { cwd: root }))
+  for (const file of globSync('{package-lock.json,packages/*/*/package.json}', { cwd: root }))
     assert.ok(replaceVersion(file, read(file), version, version) === read(file), file);
 });
 
@@ -34,7 +34,7 @@ void test('keeps the version of a third-party package that equals the old versio
     name: 'moldau',
     version: own,
     packages: {
-      'packages/cli': {
+      'packages/apps/cli': {
         name: '@moldau/cli',
         version: own,
         dependencies: { '@moldau/broker': own, x: '1.0.0' },

@@ -5,8 +5,8 @@
 /** Patterns of the files that `replaceVersion` may change. */
 export const VERSIONED_FILES: readonly string[] = [
   '{package.json,package-lock.json,README*.md}',
-  'packages/*/{package.json,README.md}',
-  'packages/*/src/**/*.ts',
+  'packages/*/*/{package.json,README.md}',
+  'packages/*/*/src/**/*.ts',
   'deploy/**/{Dockerfile,*.{yaml,yml,md,service}}',
   'docs/{guides,operations}/**/*.md',
 ];

@@ -1,7 +1,7 @@
 // `npm run docs [-- --base /PATH/] [--serve]`: builds the documentation site into .cache/site.
 //
 //   docs/**/*.md ──> site/.cache/pages ──(VitePress)──> .cache/site
-//   packages/*/src/index.ts ──(TypeDoc)──> site/.cache/api ──> .cache/site/api/reference
+//   packages/*/*/src/index.ts ──(TypeDoc)──> site/.cache/api ──> .cache/site/api/reference
 //
 // The tools have their own lock file in site/ and are installed on first use. See
 // docs/decisions/documentation-site.md.

@@ -12,13 +12,13 @@ function loadCopies(path: string): Promise<[Exports, Exports]> {
 
 void it('recognizes the errors that another package has created', async () => {
   const classesByModule = {
-    'client/src/errors/kafka-error.ts': ['KafkaError'],
-    'client/src/errors/permanent-error.ts': ['PermanentError'],
-    'client/src/serde/serde.ts': ['SerdeNotReadyError'],
-    'connect/src/connector.ts': ['RetriableError', 'RecordError', 'ConnectorFailure', 'RewindError'],
-    'connect/src/config/parse-config.ts': ['ConfigError'],
-    'schemas/src/client/registry-connection.ts': ['RegistryError'],
-    'schemas/src/data/data-error.ts': ['DataError'],
+    'core/client/src/errors/kafka-error.ts': ['KafkaError'],
+    'core/client/src/errors/permanent-error.ts': ['PermanentError'],
+    'core/client/src/serde/serde.ts': ['SerdeNotReadyError'],
+    'services/connect/src/connector.ts': ['RetriableError', 'RecordError', 'ConnectorFailure', 'RewindError'],
+    'services/connect/src/config/parse-config.ts': ['ConfigError'],
+    'base/schemas/src/client/registry-connection.ts': ['RegistryError'],
+    'base/schemas/src/data/data-error.ts': ['DataError'],
   };
   const others: unknown[] = [];
   for (const [path, names] of Object.entries(classesByModule)) {
@@ -36,7 +36,7 @@ void it('recognizes the errors that another package has created', async () => {
 void it("gives a service another connection than the application's group member", async () => {
   type Acquire = (cluster: object, kind: string) => { readonly key: string };
   const cluster = {};
-  const copies = await loadCopies('client/src/cluster/connection-keys.ts');
+  const copies = await loadCopies('core/client/src/cluster/connection-keys.ts');
   const keys = copies.map((copy) => (copy.acquireConnectionKey as Acquire)(cluster, 'group').key);
   assert.deepEqual(keys, ['group 0', 'group 1']);
 });

@@ -6,7 +6,7 @@ import { root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
 import { brief, type CaseTable, type Fixture } from './fixture.ts';
 
-export const CLI = join(root, 'packages/cli/src/main.ts');
+export const CLI = join(root, 'packages/apps/cli/src/main.ts');
 
 export const CASES: CaseTable = {
   async '`moldau cdc` checks, copies, follows, copies again and drops its slot'(f) {

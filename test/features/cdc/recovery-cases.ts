@@ -270,5 +270,5 @@ async function breakBackup(directory: string): Promise<void> {
 }
 
 export function moldau(...args: readonly string[]): Promise<unknown> {
-  return runCommand(process.execPath, [join(root, 'packages/cli/src/main.ts'), ...args]);
+  return runCommand(process.execPath, [join(root, 'packages/apps/cli/src/main.ts'), ...args]);
 }

@@ -4,9 +4,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { NodeClock } from '@moldau/runtime/node';
 import { createTestCa } from '@moldau/runtime/test-support';
-import { openPostgres } from '../../../packages/broker/src/storage/postgres/postgres-database.ts';
-import { parseConnectionUrl } from '../../../packages/connect/src/connectors/postgres/connection-url.ts';
-import { PostgresDatabase } from '../../../packages/connect/src/connectors/postgres/postgres-database.ts';
+import { openPostgres } from '../../../packages/core/broker/src/storage/postgres/postgres-database.ts';
+import { parseConnectionUrl } from '../../../packages/services/connect/src/connectors/postgres/connection-url.ts';
+import { PostgresDatabase } from '../../../packages/services/connect/src/connectors/postgres/postgres-database.ts';
 import type { CaseTable, Fixture } from './fixture.ts';
 
 /** Each user can connect in only one way, so a success shows how the client has connected. */

@@ -1,5 +1,5 @@
 // Records the results of Apache Kafka's transforms for
-// packages/connect/src/transforms/kafka-transforms.golden.jsonl.
+// packages/services/connect/src/transforms/kafka-transforms.golden.jsonl.
 //
 //   java -cp 'KAFKA_LIBS/*' KafkaTransforms.java < kafka-transforms.golden.jsonl > new.jsonl
 //

@@ -40,7 +40,7 @@ async function startKafkaTarget(): Promise<Target> {
   const flags = ['-b', kafka.bootstrap, '--http', `127.0.0.1:${await freePort()}`];
   const program = new ProgramProcess({
     name: 'moldau console',
-    command: [process.execPath, join(root, 'packages/cli/src/main.ts'), 'console', ...flags],
+    command: [process.execPath, join(root, 'packages/apps/cli/src/main.ts'), 'console', ...flags],
     readyPattern: READY_LINE,
     onOutput: (text, stream) => void (stream === 'stderr' && process.stderr.write(text)),
   });

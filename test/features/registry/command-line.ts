@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { root } from '../../harness/install-cache.ts';
 
-const MAIN = join(root, 'packages/cli/bin/moldau.mjs');
+const MAIN = join(root, 'packages/apps/cli/bin/moldau.mjs');
 
 const avro = (...fields: readonly object[]): string =>
   JSON.stringify({ type: 'record', name: 'Order', fields: [{ name: 'id', type: 'long' }, ...fields] });

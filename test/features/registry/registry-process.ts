@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { root } from '../../harness/install-cache.ts';
 
-export const MOLDAU = [process.execPath, join(root, 'packages/cli/src/main.ts')] as const;
+export const MOLDAU = [process.execPath, join(root, 'packages/apps/cli/src/main.ts')] as const;
 
 export class RegistryProcess implements AsyncDisposable {
   url = '';

@@ -3,31 +3,31 @@ import type { Kind } from '../../simulation/simulations.ts';
 
 export const AREAS = {
   cluster: {
-    sources: ['packages/broker/src/{storage/cluster,metadata/postgres}/**/*.ts'],
+    sources: ['packages/core/broker/src/{storage/cluster,metadata/postgres}/**/*.ts'],
     tests: [
-      'packages/broker/src/{storage/cluster,metadata/postgres}/**/*.test.ts',
-      'packages/broker/test-support/storage/cluster/*.test.ts',
-      'packages/broker/src/storage/partition-log.test.ts',
-      'packages/broker/src/api/fetch/follower-fetch.test.ts',
-      'packages/broker/src/process/{identity-guard,partition-metrics,step-down}.test.ts',
+      'packages/core/broker/src/{storage/cluster,metadata/postgres}/**/*.test.ts',
+      'packages/core/broker/test-support/storage/cluster/*.test.ts',
+      'packages/core/broker/src/storage/partition-log.test.ts',
+      'packages/core/broker/src/api/fetch/follower-fetch.test.ts',
+      'packages/core/broker/src/process/{identity-guard,partition-metrics,step-down}.test.ts',
     ],
     seeds: { sequencer: 4, 'read-ahead': 4, 'database-copies': 4, machines: 3, 'machines-transactions': 3 },
   },
   scheduler: {
-    sources: ['packages/scheduler/src/**/*.ts'],
+    sources: ['packages/services/scheduler/src/**/*.ts'],
     tests: [
-      'packages/scheduler/**/*.test.ts',
-      'packages/{testing,console}/src/**/*{schedule,job}*.test.ts',
+      'packages/services/scheduler/**/*.test.ts',
+      'packages/*/{testing,console}/src/**/*{schedule,job}*.test.ts',
       'test/simulation/**/*{schedule,job,share-worker}*.test.ts',
     ],
     seeds: { jobs: 5 },
   },
   mirror: {
-    sources: ['packages/mirror/src/**/*.ts'],
+    sources: ['packages/services/mirror/src/**/*.ts'],
     tests: [
-      'packages/mirror/**/*.test.ts',
-      'packages/{broker,console}/src/**/mirror*.test.ts',
-      'packages/cli/src/mirror/*.test.ts',
+      'packages/services/mirror/**/*.test.ts',
+      'packages/*/{broker,console}/src/**/mirror*.test.ts',
+      'packages/apps/cli/src/mirror/*.test.ts',
       'test/simulation/**/mirror*.test.ts',
     ],
     seeds: { mirror: 6, switch: 3, failover: 3 },

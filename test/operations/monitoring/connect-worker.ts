@@ -16,7 +16,7 @@ export async function startConnectWorker(
   mkdirSync(home);
   const file = join(home, 'input.log');
   writeFileSync(file, '{"path":"/"}\n');
-  const main = join(root, 'packages', 'cli', 'src', 'main.ts');
+  const main = join(root, 'packages', 'apps', 'cli', 'src', 'main.ts');
   const flags = ['--brokers', bootstrap, '--listen', address, '--allow-path', home];
   void new ProgramProcess({
     name: 'the Connect worker',

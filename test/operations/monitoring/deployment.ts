@@ -76,7 +76,9 @@ export class Deployment {
   /** Runs `moldau` against this deployment and returns its output. Rejects if the command fails. */
   cli(...args: readonly string[]): Promise<string> {
     const env = { ...this.services?.credentials, MOLDAU_BROKERS: this.bootstrap };
-    return runCommand(process.execPath, [join(root, 'packages', 'cli', 'src', 'main.ts'), ...args], { env });
+    return runCommand(process.execPath, [join(root, 'packages', 'apps', 'cli', 'src', 'main.ts'), ...args], {
+      env,
+    });
   }
 
   /** Adds a broker to the cluster that advertises a closed port, and that leads no partition. */

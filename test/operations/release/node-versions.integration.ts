@@ -12,12 +12,12 @@ import { NODE_VERSIONS, TIMEOUT_MS } from './release-files.ts';
 
 /** The modules that use private APIs, with their tests. The paths are relative to packages/. */
 const TESTS_BY_MODULE = {
-  'protocol/src/compression/zlib-decoder.ts': ['protocol/src/compression/zlib-decoder.test.ts'],
-  'runtime/src/node/node-connection.ts': ['runtime/src/node/chunked-writer.test.ts'],
-  'runtime/src/node/node-network.ts': ['runtime/src/network.test.ts'],
-  'runtime/src/node/tls-socket.ts': [
-    'runtime/src/node/tls-socket.test.ts',
-    'runtime/src/node/tls-socket-abuse.test.ts',
+  'base/protocol/src/compression/zlib-decoder.ts': ['base/protocol/src/compression/zlib-decoder.test.ts'],
+  'base/runtime/src/node/node-connection.ts': ['base/runtime/src/node/chunked-writer.test.ts'],
+  'base/runtime/src/node/node-network.ts': ['base/runtime/src/network.test.ts'],
+  'base/runtime/src/node/tls-socket.ts': [
+    'base/runtime/src/node/tls-socket.test.ts',
+    'base/runtime/src/node/tls-socket-abuse.test.ts',
   ],
 };
 
@@ -42,7 +42,7 @@ before(() =>
 );
 
 void test('every module that uses a private handle is listed', () => {
-  const modules = findFiles(packages, '*/src/**/*.ts').filter(
+  const modules = findFiles(packages, '*/*/src/**/*.ts').filter(
     (path) => !path.endsWith('.test.ts') && /\b_handle\b/.test(readFileSync(join(packages, path), 'utf8')),
   );
   assert.deepEqual(modules, Object.keys(TESTS_BY_MODULE));
@@ -51,7 +51,7 @@ void test('every module that uses a private handle is listed', () => {
 void test('every declared major version is tested, up to the pinned one', () => {
   const pinned = majorOf(process.versions.node);
   const tested = new Set([...NODE_VERSIONS.map(({ version }) => majorOf(version)), pinned]);
-  for (const manifest of findFiles(packages, '*/package.json')) {
+  for (const manifest of findFiles(packages, '*/*/package.json')) {
     const { engines } = JSON.parse(readFileSync(join(packages, manifest), 'utf8')) as {
       engines: { node: string };
     };

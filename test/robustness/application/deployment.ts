@@ -50,7 +50,7 @@ const LOOPBACK = '127.0.0.1';
 const BURST_INTERVAL_MS = 1500;
 const INPUTS_PER_BURST = 3;
 const MAX_BURST_AGE_MS = 300;
-const MOLDAU = join(root, 'packages/cli/src/main.ts');
+const MOLDAU = join(root, 'packages/apps/cli/src/main.ts');
 const SHOP = ['--env-file=.moldau/services/shop.env', join(import.meta.dirname, 'shop-program.ts')];
 /** The files of `--secure` that an operator copies to each new disk. */
 const SHARED_SECRETS = ['ca.pem', 'ca.key', 'token.key', 'admin.password'];

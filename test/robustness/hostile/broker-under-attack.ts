@@ -120,7 +120,7 @@ export class BrokerUnderAttack {
       '--disable-warning=ExperimentalWarning',
       `--import=${import.meta.resolve('./load-type-stripper.mjs')}`,
       join(root, 'tools', 'run.mjs'),
-      'packages/cli/src/main.ts',
+      'packages/apps/cli/src/main.ts',
       'serve',
       '--listen=127.0.0.1:{port}',
       `--data=${data}`,

@@ -89,7 +89,7 @@ interface Branch {
   count: number;
 }
 
-const SOURCES = join(import.meta.dirname, '../../../packages/broker/src');
+const SOURCES = join(import.meta.dirname, '../../../packages/core/broker/src');
 const RECOVERY_FILES = /\/(recovery|wal-replay|wal-scan|carry-over|corruption)\.ts$/;
 
 function findBranches(file: string, text: string): Branch[] {

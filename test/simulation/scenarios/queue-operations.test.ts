@@ -12,7 +12,7 @@ import {
   purgeDeadJobs,
   redriveDeadJobs,
 } from '@moldau/scheduler/admin';
-import { JobTable } from '../../../packages/broker/src/share/jobs/job-table.ts';
+import { JobTable } from '../../../packages/core/broker/src/share/jobs/job-table.ts';
 import { DAY, MINUTE, SECOND, simulate, type World } from '../world.ts';
 
 const CALL = { signal: new AbortController().signal, timeout: MINUTE };

@@ -174,7 +174,7 @@ class AdoptSuite implements AdoptSuiteResult {
   }
 
   async #adopt(source: string, data: string, flags: readonly string[]): Promise<void> {
-    const command = [join(root, 'tools', 'run.mjs'), 'packages/cli/src/main.ts', 'adopt'];
+    const command = [join(root, 'tools', 'run.mjs'), 'packages/apps/cli/src/main.ts', 'adopt'];
     const paths = ['--from', KafkaProcess.logDir(source), '--data', data];
     await runCommand(process.execPath, [...command, ...paths, ...flags], { cwd: root });
   }

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const MAIN = fileURLToPath(new URL('../../../../packages/cli/bin/moldau.mjs', import.meta.url));
+const MAIN = fileURLToPath(new URL('../../../../packages/apps/cli/bin/moldau.mjs', import.meta.url));
 /** Saves a third of each command's start. */
 const OWN_IMPORTS = `--import=${new URL('../../../../tools/own-imports.ts', import.meta.url).href}`;
 /** A command that runs longer than this is considered hung. */

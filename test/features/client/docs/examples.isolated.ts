@@ -24,7 +24,7 @@ after(() => rmSync(directory, { recursive: true, force: true }));
 mkdirSync(directory, { recursive: true });
 
 const files: string[] = [];
-for (const page of globSync(['README.md', 'docs/**/*.md', 'packages/*/README.md'], { cwd: root }).sort()) {
+for (const page of globSync(['README.md', 'docs/**/*.md', 'packages/*/*/README.md'], { cwd: root }).sort()) {
   const examples = extractExamples(readFileSync(join(root, page), 'utf8'));
   if (examples.length === 0) continue;
   describe(page, () => {

@@ -22,7 +22,7 @@ const suite = new Suite('connect-fuzz', {
 });
 const { flags } = suite;
 
-const CLI = join(import.meta.dirname, '../../../../packages/cli/src/main.ts');
+const CLI = join(import.meta.dirname, '../../../../packages/apps/cli/src/main.ts');
 const RECORDS_PER_ROUND = 100;
 /**
  * Every round has new schemas. With the default of 1,000, the converters' caches would grow during the whole

@@ -216,7 +216,7 @@ export default {
     ];
     const program = new ProgramProcess({
       name: 'moldau console',
-      command: [process.execPath, join(root, 'packages/cli/src/main.ts'), 'console', ...flags],
+      command: [process.execPath, join(root, 'packages/apps/cli/src/main.ts'), 'console', ...flags],
       readyPattern: READY_LINE,
     });
     stack.defer(async () => void (await program.terminate()));

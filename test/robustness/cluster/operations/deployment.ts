@@ -150,7 +150,7 @@ export class Deployment {
 
   /** Runs `moldau` with these arguments. A non-zero exit status is a result, not an error. */
   cli(...args: readonly string[]): Promise<CommandResult> {
-    const program = [join(root, 'packages', 'cli', 'src', 'main.ts'), ...args];
+    const program = [join(root, 'packages', 'apps', 'cli', 'src', 'main.ts'), ...args];
     const env = { ...process.env, ...this.shared.credentials };
     const options = { env, timeout: WAIT_TIMEOUT_MS, maxBuffer: MAX_OUTPUT_BYTES };
     return new Promise((resolve, reject) => {

@@ -36,6 +36,6 @@ export async function installPreviousRelease(): Promise<string[]> {
   });
   return [
     join(directory, 'node_modules', '.bin', 'node'),
-    join(directory, 'packages', 'cli', 'bin', 'moldau.mjs'),
+    join(directory, 'packages', 'apps', 'cli', 'bin', 'moldau.mjs'),
   ];
 }

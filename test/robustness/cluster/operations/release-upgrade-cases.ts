@@ -69,7 +69,7 @@ class UpgradableBroker implements AsyncDisposable {
         logFile: join(deployment.directory, `${name}.log`),
       });
     };
-    const current = [process.execPath, join(root, 'packages', 'cli', 'bin', 'moldau.mjs')];
+    const current = [process.execPath, join(root, 'packages', 'apps', 'cli', 'bin', 'moldau.mjs')];
     const broker = new UpgradableBroker(
       create(await installPreviousRelease()),
       create(current, UPLOAD_LARGE_BATCHES),

@@ -1,5 +1,5 @@
 // Prints the results of Java's assignors for seeded random groups, one JSON object per line. The output is
-// the golden file packages/client/test-support/golden/java-assignments.golden.jsonl.
+// the golden file packages/core/client/test-support/golden/java-assignments.golden.jsonl.
 //
 //   java -cp 'KAFKA_LIBS/*' JavaAssignments.java > java-assignments.golden.jsonl
 //

@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { EXIT } from './command/exit-code.ts';
+import { createFullProgram, createProgram, isCommandGroup } from './command/program.ts';
+import { COMMANDS } from './commands.ts';
+
+const PAGE = readFileSync(new URL('../../../../docs/reference/cli.md', import.meta.url), 'utf8');
+
+test('every command loads and has a summary or description', async () => {
+  const program = await createFullProgram(COMMANDS);
+  const all = program.commands.flatMap((command) => [command, ...command.commands]);
+  assert.deepEqual(
+    all.filter((command) => command.summary() === '' && command.description() === ''),
+    [],
+  );
+});
+
+test('the CLI reference lists every command and exit code', () => {
+  for (const [name, entry] of Object.entries(COMMANDS)) {
+    assert.ok(PAGE.includes(`\`${name}\``), name);
+    for (const sub of isCommandGroup(entry) ? Object.keys(entry.commands) : []) {
+      assert.ok(PAGE.includes(`\`${sub}\``) || /^(?:list|set|add|remove)$/.test(sub), `${name} ${sub}`);
+    }
+  }
+  for (const code of Object.values(EXIT)) assert.match(PAGE, new RegExp(`^\\| ${code} \\|`, 'm'));
+});
+
+test('the help of every command has an example', async () => {
+  const program = await createFullProgram(COMMANDS);
+  for (const command of program.commands.flatMap((each) =>
+    each.commands.length > 0 ? each.commands : [each],
+  )) {
+    let help = '';
+    command.configureOutput({ writeOut: (text) => (help += text) });
+    command.outputHelp();
+    assert.match(help, /moldau [a-z-]+ .|A file:/, command.name());
+    const after = help.slice(help.lastIndexOf('-h, --help'));
+    assert.match(after, /\bmoldau |A file:/, `${command.parent!.name()} ${command.name()}`);
+  }
+});
+
+test('loads only the requested command', async () => {
+  const program = await createProgram(COMMANDS, ['topics', 'list'], () => '0');
+  const topics = program.commands.find((command) => command.name() === 'topics')!;
+  const options = (name: string): number =>
+    topics.commands.find((command) => command.name() === name)!.options.length;
+  assert.ok(options('list') > 0);
+  assert.equal(options('create'), 0);
+});
+
+for (const [former, current, attribute, value] of [
+  ['rules list', 'acls list'],
+  ['rule list', 'acls list'],
+  ['tokens end id', 'tokens expire'],
+  ['tokens create --lasts 2s', 'tokens create', 'maxLifetime', 2000],
+  ['connect serve --rest-login-file a.txt', 'connect serve', 'restCredentialsFile', 'a.txt'],
+  ['doctor --give-up orders-0', 'doctor', 'giveUp', ['orders-0']],
+] as const) {
+  test(`accepts the former spelling "${former}" and hides it from the help`, async () => {
+    const argv = former.split(' ');
+    const program = await createProgram(COMMANDS, argv, () => '0');
+    const path = [program];
+    for (const name of current.split(' '))
+      path.push(path.at(-1)!.commands.find((each) => each.name() === name)!);
+    let parsed: Record<string, unknown> | undefined;
+    const command = path.at(-1)!;
+    command.action(() => void (parsed = command.opts()));
+    await program.parseAsync(argv, { from: 'user' });
+    assert.ok(parsed !== undefined, 'the command did not run');
+    if (attribute !== undefined) assert.deepEqual(parsed[attribute], value);
+    for (const each of path)
+      assert.doesNotMatch(each.helpInformation(), /\brules?\b|[|]|^ +end |--lasts|--rest-login|--give-up/m);
+  });
+}
