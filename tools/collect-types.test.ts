@@ -62,6 +62,6 @@ test('copies only the @moldau declarations that are needed and leaves third-part
 });
 
 test('throws if the types import an undeclared package', () => {
-  write('kafkajs/src/index.d.ts', "import { x } from 'pino';");
+  write('core/kafkajs/src/index.d.ts', "import { x } from 'pino';");
   assert.throws(() => collectTypes(emitted, 'kafkajs', join(directory, 'types'), []), /need pino/);
 });

@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { SuiteReport } from '../test/harness/suite.ts';
 import { findFiles } from './find-files.ts';
-import { runTestFiles } from './test-files.ts';
+import { runTestFiles } from './test-runner/test-files.ts';
 
 // These limits only end a test that hangs, so they allow for a machine that is heavily overloaded.
 const FILE_TIMEOUT_MS = 15 * 60_000;

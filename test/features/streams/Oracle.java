@@ -1,5 +1,5 @@
-// Runs the cases of packages/services/streams/test-support/generated-cases.ts with Kafka Streams' TopologyTestDriver.
-// It reads one case per line as JSON, and prints its outputs in the same way.
+// Runs the cases of packages/services/streams/test-support/generated-cases.ts with Kafka Streams'
+// TopologyTestDriver. It reads one case per line as JSON, and prints its outputs in the same way.
 import com.fasterxml.jackson.databind.*;
 import java.io.*;
 import java.time.*;

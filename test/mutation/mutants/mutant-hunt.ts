@@ -121,7 +121,7 @@ export class MutantHunt {
     budget: Parameters<ScratchCheckout['run']>[1],
   ): Promise<Run> {
     const args = [
-      '--import=./tools/test-tracking.ts',
+      '--import=./tools/test-runner/test-tracking.ts',
       '--test-reporter=dot',
       ...skipped.map(({ name }) => `--test-skip-pattern=^${RegExp.escape(name)}$`),
       'test/mutation/mutants/probe.ts',

@@ -8,7 +8,7 @@ import { writeFileSync, writeSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { afterEach, before, beforeEach, describe, it, test, type TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { setTracking } from '../../../tools/test-tracking.ts';
+import { setTracking } from '../../../tools/test-runner/test-tracking.ts';
 import type { Kind, Simulation } from '../../simulation/simulations.ts';
 
 export interface ProbeRequest {

@@ -1,5 +1,5 @@
-// `npm run gen` writes packages/base/protocol/src/generated/ from schemas/. With `--check`, it writes nothing and
-// exits with status 1 if a generated file is outdated, is missing or has no schema.
+// `npm run gen` writes packages/base/protocol/src/generated/ from schemas/. With `--check`, it writes nothing
+// and exits with status 1 if a generated file is outdated, is missing or has no schema.
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -5,8 +5,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import type { FileReport } from './test-reporter.ts';
 
 /** Many tests wait for a child process or a socket, so even one core gets two processes. */
@@ -27,7 +26,7 @@ export interface TestRun {
   readonly onReport: (file: string, report: FileReport) => void;
 }
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)));
+const root = join(import.meta.dirname, '..', '..');
 
 export async function runTestFiles(run: TestRun): Promise<void> {
   const isIsolated = (file: string): boolean => file.endsWith('.isolated.test.ts');
@@ -51,12 +50,12 @@ async function runQueue(
 ): Promise<void> {
   const options = [
     '--import=./tools/own-imports.ts',
-    '--import=./tools/test-tracking.ts',
-    '--test-reporter=./tools/test-reporter.ts',
+    '--import=./tools/test-runner/test-tracking.ts',
+    '--test-reporter=./tools/test-runner/test-reporter.ts',
     // Many tests cause failures on purpose.
     '--disable-warning=MoldauWarning',
   ];
-  const program = [join('tools', 'test-process.ts'), String(timeoutMs)];
+  const program = [join(import.meta.dirname, 'test-process.ts'), String(timeoutMs)];
   // These variables would make the child report to an enclosing `node --test` or to a tier's run.
   const env: NodeJS.ProcessEnv = {
     ...process.env,
