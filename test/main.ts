@@ -6,19 +6,12 @@
 //
 // | Tier    | Runs                       | Needs                           | Limit on two cores |
 // | quick   | npm test                   | Node.js                         | 3 minutes          |
-// | ci      | .ci/run, for every change  | see .ci/run                     | 20 minutes         |
+// | ci      | .ci/run, for every change  | see .ci/run                     | 45 minutes         |
 // | nightly | a scheduled workflow       | the same, and a C++ compiler    | none               |
 import { join } from 'node:path';
 import { flag, parseFlags } from './harness/flags.ts';
 import { print } from './harness/suite.ts';
-import {
-  npmArguments,
-  selectShard,
-  selectSteps,
-  type Step,
-  type SuiteEntry,
-  TIERS,
-} from './harness/tiers.ts';
+import { selectShard, selectSteps, type Step, type SuiteEntry, TIERS } from './harness/tiers.ts';
 
 const JAVA = 'Java 17, Maven';
 const SERVICES = 'PostgreSQL, S3';
@@ -39,33 +32,31 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: '../tools/test.ts',
     script: 'test',
     description: 'The test files beside the sources. A slow file names its tier in its first line.',
-    needs: `for --tier ci: Python 3, ${SERVICES}; for --tier nightly: ${JAVA}`,
-    short: '',
+    needs: `for --tier ci: Python 3, ${JAVA}, ${SERVICES}`,
     runs: [
       ['quick', 740, ''],
       ['ci', 880, '--tier ci'],
-      ['nightly', 380, '--tier nightly'],
     ],
   },
   check: {
     program: '../tools/check.ts',
     script: 'check',
     description: 'Formatting, lint, types, layers, unused code and generated files',
-    short: '',
     runs: [['ci', 220, '']],
   },
   docs: {
     program: '../tools/site/main.ts',
     script: 'docs',
     description: 'The documentation site builds',
-    short: '',
-    runs: [['nightly', 120, '']],
+    runs: [
+      ['ci', 60, ''],
+      ['nightly', 120, ''],
+    ],
   },
   client: {
     program: 'features/client/main.ts',
     description: 'The client and the CLI, against Moldau and Apache Kafka',
     needs: `${JAVA}, ${SERVICES}`,
-    short: '--on moldau',
     runs: [
       ['ci', 200, '--on moldau --limit 400 --except cli/records --except group/mixed-groups'],
       ['nightly', 60, '--on moldau --limit 400 --only cli/records --only group/mixed-groups'],
@@ -78,27 +69,32 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
   'client-faults': {
     program: 'features/client/faults/main.ts',
     description: 'The client while connections break and brokers restart',
-    short: '--seconds 30',
-    runs: [['nightly', 630, '']],
+    runs: [
+      ['ci', 60, '--seconds 30'],
+      ['nightly', 630, ''],
+    ],
   },
   'client-soak': {
     program: 'features/client/faults/soak.ts',
     description: "The client's heap does not grow over ten million records",
-    short: '',
-    runs: [['nightly', 60, '']],
+    runs: [
+      ['ci', 60, ''],
+      ['nightly', 60, ''],
+    ],
   },
   'client-long-run': {
     program: 'features/client/long-run/main.ts',
     description: 'Each kind of consumer for 30 minutes with default configs, on Moldau and Apache Kafka',
     needs: JAVA,
-    short: '--minutes 1 --on moldau',
-    runs: [['nightly', 2000, '']],
+    runs: [
+      ['ci', 60, '--minutes 1 --on moldau'],
+      ['nightly', 2000, ''],
+    ],
   },
   interop: {
     program: 'compatibility/interop/main.ts',
     description: 'Third-party clients against Moldau',
     needs: `${JAVA}, Go, Python 3`,
-    short: '--client kafkajs',
     runs: [
       ['ci', 90, '--client kafkajs --client confluent-kafka'],
       ['nightly', 380, ''],
@@ -110,7 +106,6 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'compatibility/conformance/main.ts',
     description: "Apache Kafka's own integration tests, unchanged",
     needs: JAVA,
-    short: '--short --jobs 2',
     runs: [
       ['ci', 130, '--slice commit --jobs 2'],
       ['nightly', 2400, '--jobs 2'],
@@ -120,35 +115,42 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'compatibility/conformance/librdkafka/main.ts',
     description: "librdkafka's own integration tests",
     needs: `${JAVA}, a C++ compiler (see test/compatibility/conformance/librdkafka/README.md)`,
-    short: '--tests 0012,0103',
-    runs: [['nightly', 2400, '']],
+    runs: [
+      ['ci', 60, '--tests 0012,0103'],
+      ['nightly', 2400, ''],
+    ],
   },
   oracle: {
     program: 'compatibility/oracle/main.ts',
     description: "Sends the same requests to Moldau and Apache Kafka and compares the responses' fields",
     needs: JAVA,
-    short: '',
-    runs: [['nightly', 120, '']],
+    runs: [
+      ['ci', 60, ''],
+      ['nightly', 120, ''],
+    ],
   },
   'group-tools': {
     program: 'compatibility/oracle/group-tools.ts',
     description: "Compares the output of Kafka's group tools on Moldau and Apache Kafka",
     needs: JAVA,
-    short: '',
-    runs: [['nightly', 90, '']],
+    runs: [
+      ['ci', 60, ''],
+      ['nightly', 90, ''],
+    ],
   },
   'java-api': {
     program: 'compatibility/oracle/java-api/main.ts',
     description: "Compares every method of Java's Admin and consumers on Moldau and Apache Kafka",
     needs: JAVA,
-    short: '',
-    runs: [['nightly', 300, '']],
+    runs: [
+      ['ci', 60, ''],
+      ['nightly', 300, ''],
+    ],
   },
   crash: {
     program: 'robustness/crash/main.ts',
     description: 'Acknowledged data survives SIGKILL',
     needs: `${JAVA}, Python 3`,
-    short: '--kills 10 --records 20000 --copy-kills 3',
     runs: [
       ['ci', 90, '--kills 2 --records 10000 --copy-kills 2'],
       ['nightly', 900, ''],
@@ -160,7 +162,6 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     script: 'simulate',
     description: 'All deterministic simulations, with fresh seeds',
     needs: 'for --branches: PostgreSQL',
-    short: '--regressions --short',
     runs: [
       ['ci', 180, '--regressions --short'],
       ['nightly', 500, '--regressions'],
@@ -171,7 +172,6 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'robustness/cluster/main.ts',
     description: 'Cluster mode under broker, database, object storage and network faults',
     needs: `${JAVA}, ${SERVICES}`,
-    short: '--short --rate 20',
     runs: [
       ['ci', 280, '--short --rate 20'],
       ['nightly', 1500, ''],
@@ -183,14 +183,15 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'robustness/cluster/operations/main.ts',
     description: 'Backup, restore, upgrade, failover and operator mistakes in cluster mode',
     needs: SERVICES,
-    short: '--short',
-    runs: [['nightly', 1200, '']],
+    runs: [
+      ['ci', 60, '--short'],
+      ['nightly', 1200, ''],
+    ],
   },
   procedures: {
     program: 'operations/procedures/main.ts',
     description: 'The commands of the operations guide have their promised effect',
     needs: `Debian, root, ${SERVICES}; for the full form: ${JAVA}, micromamba`,
-    short: '--short',
     runs: [
       ['ci', 100, '--short'],
       ['nightly', 2400, ''],
@@ -200,21 +201,24 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'operations/deploy/main.ts',
     description: 'The Helm chart on a real Kubernetes control plane, and the systemd unit',
     needs: `micromamba, ${SERVICES}`,
-    short: '',
-    runs: [['nightly', 120, '']],
+    runs: [
+      ['ci', 60, ''],
+      ['nightly', 120, ''],
+    ],
   },
   monitoring: {
     program: 'operations/monitoring/main.ts',
     description: 'Prometheus scrapes correct metrics, and each fault raises the right alert',
     needs: `${JAVA}, ${SERVICES}, Prometheus`,
-    short: '--short',
-    runs: [['nightly', 1200, '']],
+    runs: [
+      ['ci', 60, '--short'],
+      ['nightly', 1200, ''],
+    ],
   },
   registry: {
     program: 'features/registry/main.ts',
     description: 'The schema registry, with third-party clients and while its processes are killed',
     needs: `${JAVA}, Go, Python 3, ${SERVICES}`,
-    short: '--short',
     runs: [
       ['ci', 30, '--short --only command-line'],
       ['nightly', 900, ''],
@@ -224,8 +228,8 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'compatibility/kafka-streams/main.ts',
     description: 'Kafka Streams is exactly-once while the broker is killed',
     needs: JAVA,
-    short: '--records 6000 --kills 2',
     runs: [
+      ['ci', 60, '--records 6000 --kills 2'],
       ['nightly', 600, ''],
       ['nightly', 90, '--protocol streams --only word-count --records 2000 --kills 2 --brokers 1'],
     ],
@@ -234,57 +238,70 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'features/streams/main.ts',
     description: '@moldau/streams matches Kafka Streams, and is exactly-once while it is killed',
     needs: JAVA,
-    short: '--cases 200 --kills 3',
-    runs: [['nightly', 1100, '']],
+    runs: [
+      ['ci', 60, '--cases 200 --kills 3'],
+      ['nightly', 1100, ''],
+    ],
   },
   sql: {
     program: 'features/sql/main.ts',
     description: 'SQL over topics gives the same results as PostgreSQL, and its guides work',
     needs: `micromamba, Python 3, ${JAVA}`,
-    short: '--short --only moldau',
-    runs: [['nightly', 900, '']],
+    runs: [
+      ['ci', 60, '--short --only moldau'],
+      ['nightly', 900, ''],
+    ],
   },
   'kafka-connect': {
     program: 'compatibility/kafka-connect/main.ts',
     description: 'Kafka Connect is exactly-once while the broker and the worker are killed',
     needs: JAVA,
-    short: '--lines 3000',
-    runs: [['nightly', 300, '']],
+    runs: [
+      ['ci', 60, '--lines 3000'],
+      ['nightly', 300, ''],
+    ],
   },
   'connect-rest': {
     program: 'features/connect/rest/main.ts',
     description: "Compares the connector worker's REST API with Kafka Connect's",
     needs: JAVA,
-    short: '',
-    runs: [['nightly', 40, '']],
+    runs: [
+      ['ci', 60, ''],
+      ['nightly', 40, ''],
+    ],
   },
   'connect-parity': {
     program: 'features/connect/parity/main.ts',
     description: "Compares the converters and transforms with Kafka Connect's",
     needs: JAVA,
-    short: '--seed 1',
-    runs: [['nightly', 40, '']],
+    runs: [
+      ['ci', 60, '--seed 1'],
+      ['nightly', 40, ''],
+    ],
   },
   'connect-fuzz': {
     program: 'features/connect/fuzz/main.ts',
     description: 'Sends fuzzed records into every sink',
     needs: `Python 3, ${SERVICES}, OpenSearch, HDFS`,
-    short: '--seconds 5 --sinks json,csv,parquet,avro,lines,webhook',
-    runs: [['nightly', 600, '']],
+    runs: [
+      ['ci', 60, '--seconds 5 --sinks json,csv,parquet,avro,lines,webhook'],
+      ['nightly', 600, ''],
+    ],
   },
   fidelity: {
     program: 'features/connect/fidelity/main.ts',
     description: 'Sends every data type through every converter into every sink',
     needs: 'Python 3, PostgreSQL, OpenSearch',
-    short: '--random 3',
-    runs: [['nightly', 600, '']],
+    runs: [
+      ['ci', 60, '--random 3'],
+      ['nightly', 600, ''],
+    ],
   },
   application: {
     program: 'robustness/application/main.ts',
     description:
       'A whole application stays exact through kills, switches, failovers, restores and migrations',
     needs: 'micromamba, S3; for --sinks search,hdfs: OpenSearch, HDFS',
-    short: '--operations failover,failback,switch',
     runs: [
       [
         'ci',
@@ -299,7 +316,6 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'features/cdc/main.ts',
     description: 'The PostgreSQL source: events, snapshots and faults, and a comparison with Debezium',
     needs: `micromamba; for the parts debezium and search: ${JAVA}`,
-    short: '--short --only stream,ddl,safety,security,outbox,commands',
     runs: [
       ['ci', 140, '--short --only stream,safety,repair'],
       ['nightly', 60, '--short --only ddl,security,outbox,commands'],
@@ -317,7 +333,6 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'features/console/main.ts',
     description: 'Walks every view and action of the web console in a browser',
     needs: `Chromium; for --on cluster and --on kafka: ${JAVA}, ${SERVICES}`,
-    short: '--on local',
     runs: [
       ['ci', 35, '--only overview'],
       ['nightly', 900, '--on local --on cluster --on kafka'],
@@ -327,8 +342,8 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'features/mirror/main.ts',
     description: 'Mirrors Apache Kafka under faults, and moves running clients to the promoted copy',
     needs: `${JAVA}, Go, Python 3; for --on cluster: ${SERVICES}`,
-    short: '--only cut-over --rounds 1',
     runs: [
+      ['ci', 60, '--only cut-over --rounds 1'],
       ['nightly', 900, ''],
       ['nightly', 300, '--on cluster --only cut-over,truncation,compaction'],
     ],
@@ -338,35 +353,42 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description:
       'The release archive, the npm packages (on each supported Node.js), the checksums and the SBOM',
     needs: 'tar, shasum, openssl',
-    short: '',
-    runs: [['nightly', 240, '']],
+    runs: [
+      ['ci', 60, ''],
+      ['nightly', 240, ''],
+    ],
   },
   image: {
     program: 'operations/image/main.ts',
     description: 'Builds the container image and runs it, also with Docker Compose and Testcontainers',
     needs: 'Debian, root, micromamba (see test/operations/image/README.md)',
-    short: '--short',
-    runs: [['nightly', 600, '']],
+    runs: [
+      ['ci', 60, '--short'],
+      ['nightly', 600, ''],
+    ],
   },
   bugs: {
     program: 'mutation/bugs/main.ts',
     description: 'The simulations and tests find the bugs of a catalog of patches',
     needs: `Linux, git, ${SERVICES}`,
-    short: '--only rule-03-fencing-ignored',
-    runs: [['nightly', 6000, '--skip-missed --seconds 1800']],
+    runs: [
+      ['ci', 60, '--only rule-03-fencing-ignored'],
+      ['nightly', 6000, '--skip-missed --seconds 1800'],
+    ],
   },
   mutants: {
     program: 'mutation/mutants/main.ts',
     description:
       'Measures how many random mutants of the cluster engine, scheduler and mirror the tests kill',
     needs: 'Linux, git, PostgreSQL',
-    short: '--only mirror --count 2',
-    runs: [['nightly', 1200, '']],
+    runs: [
+      ['ci', 60, '--only mirror --count 2'],
+      ['nightly', 1200, ''],
+    ],
   },
   fuzz: {
     program: 'robustness/fuzz/main.ts',
     description: 'Sends malformed requests to a running broker',
-    short: '--seconds 10',
     runs: [
       ['ci', 15, '--seconds 10'],
       ['nightly', 310, '--seconds 300'],
@@ -375,8 +397,10 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
   hostile: {
     program: 'robustness/hostile/main.ts',
     description: 'Expensive but valid requests must not stall other clients',
-    short: '--short',
-    runs: [['nightly', 1000, '--minutes 15']],
+    runs: [
+      ['ci', 60, '--short'],
+      ['nightly', 1000, '--minutes 15'],
+    ],
     // It measures latency.
     runsAlone: true,
   },
@@ -397,8 +421,9 @@ function listSuites(): string {
   const entries = Object.entries(SUITES).map(
     ([name, suite]) =>
       `${name}\n  ${suite.description}\n  needs:      ${suite.needs ?? 'only Node.js'}\n` +
-      `  tiers:      ${[...new Set(suite.runs.map(([tier]) => tier))].join(', ')}\n` +
-      `  short form: npm ${npmArguments(name, suite, suite.short).join(' ')}\n`,
+      selectSteps({ [name]: suite }, 'ci')
+        .map(({ args }) => `  short form: npm ${args.join(' ')}\n`)
+        .join(''),
   );
   return (
     `${USAGE}\n${entries.join('\n')}\n` +

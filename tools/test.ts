@@ -18,7 +18,7 @@ import { runTestFiles } from './test-runner/test-files.ts';
 const FILE_TIMEOUT_MS = 15 * 60_000;
 const POLL_TIMEOUT_MS = 5 * 60_000;
 
-const USAGE = `usage: npm test -- [--tier quick|ci|nightly] [PATTERN...]
+const USAGE = `usage: npm test -- [--tier quick|ci] [PATTERN...]
 
   --tier TIER  runs the test files of exactly this tier (default: quick, or any tier with a pattern)
   PATTERN      runs the test files whose path contains this text
@@ -47,7 +47,7 @@ if (values.help === true) {
 }
 const tier = values.tier ?? (patterns.length === 0 ? 'quick' : undefined);
 const tierOf = (file: string): string =>
-  /^\/\/ Tier: (ci|nightly)\b/.exec(readFileSync(join(root, file), 'utf8'))?.[1] ?? 'quick';
+  /^\/\/ Tier: (ci)\b/.exec(readFileSync(join(root, file), 'utf8'))?.[1] ?? 'quick';
 const all = findFiles(
   root,
   'packages/*/*/{src,gen,test-support}/**/*.test.ts',

@@ -1,4 +1,4 @@
-// Tier: nightly, because it takes several seconds.
+// Tier: ci, because it takes several seconds.
 import assert from 'node:assert/strict';
 import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-// Tier: nightly, because it needs npm, curl, PostgreSQL and OpenSearch.
+// Tier: ci, because it needs npm, curl, PostgreSQL and OpenSearch.
 // Follows docs/getting-started.md block by block. It replaces only ports and the project's location.
 import assert from 'node:assert/strict';
 import { appendFileSync, existsSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';

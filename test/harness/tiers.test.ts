@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { selectShard, selectSteps, type SuiteEntry, type Tier } from './tiers.ts';
 
-const suite = (runs: SuiteEntry['runs']): SuiteEntry => ({ program: '', description: '', short: '', runs });
+const suite = (runs: SuiteEntry['runs']): SuiteEntry => ({ program: '', description: '', runs });
 const SUITES = {
   unit: { ...suite([['quick', 30, '']]), script: 'test' },
   crash: suite([

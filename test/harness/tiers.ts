@@ -18,8 +18,6 @@ export interface SuiteEntry {
   readonly description: string;
   /** What the suite needs in addition to Node.js. */
   readonly needs?: string;
-  /** Flags for a run of a few minutes at most. Empty if the full run is that short. */
-  readonly short: string;
   /** The runs of the suite: the lowest tier, the approximate seconds within that tier's run, the flags. */
   readonly runs: readonly (readonly [tier: Tier, seconds: number, flags: string])[];
   /** True if the suite's nightly runs must not share the CPU with another suite. */
@@ -66,7 +64,7 @@ export function selectShard(steps: readonly Step[], shard: number, count: number
 }
 
 /** Returns the arguments with which npm runs a suite. */
-export function npmArguments(name: string, { script }: SuiteEntry, flags: string): string[] {
+function npmArguments(name: string, { script }: SuiteEntry, flags: string): string[] {
   const words = flags.split(' ').filter((word) => word !== '');
   if (script === undefined) return ['run', 'suite', '--', name, ...words];
   return [...(script === 'test' ? [] : ['run']), script, ...(words.length > 0 ? ['--', ...words] : [])];

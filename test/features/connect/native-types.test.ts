@@ -1,4 +1,4 @@
-// Tier: nightly, because it is slow.
+// Tier: ci, because it is slow.
 // Verifies the types that pyarrow and fastavro read from Parquet and Avro files.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Tier: nightly, because it is slow.
+// Tier: ci, because it is slow.
 // Exchanges schema registry records between Moldau's converters and Confluent's Python client, in both
 // directions.
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: nightly, because it simulates a year on each engine.
+// Tier: ci, because it simulates a year on each engine.
 // Compares a year of cron jobs with a computation that uses neither the cron library nor the time zone
 // database. Brokers crash and stop around the deliveries, and new instances declare the jobs again.
 

@@ -1,4 +1,4 @@
-// Tier: nightly, because it starts a simulated cluster for each derived ACL.
+// Tier: ci, because it starts a simulated cluster for each derived ACL.
 // Each intent works without a warning under exactly its derived ACLs, and does not without any one of them.
 
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: nightly, because it loads the schema registry and logs in several times.
+// Tier: ci, because it loads the schema registry and logs in several times.
 import assert from 'node:assert/strict';
 import { mkdtempDisposableSync, readdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

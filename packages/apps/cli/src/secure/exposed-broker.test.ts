@@ -1,4 +1,4 @@
-// Tier: nightly, because it starts several brokers as processes.
+// Tier: ci, because it starts several brokers as processes.
 // Tests that a stranger who has reached an unsecured broker has no rights once it runs with --secure.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';

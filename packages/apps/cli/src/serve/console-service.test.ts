@@ -1,4 +1,4 @@
-// Tier: nightly, because it is slow, and `ci` runs the console in a browser.
+// Tier: ci, because it is slow, and `ci` runs the console in a browser.
 // Tests the console of `moldau serve` and `moldau console` as processes.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';

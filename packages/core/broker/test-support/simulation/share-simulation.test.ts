@@ -1,4 +1,4 @@
-// Tier: nightly, because it is slow, and `ci` runs the regression seeds of this simulation.
+// Tier: ci, because it is slow, and `ci` runs the regression seeds of this simulation.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runShareSimulation } from './share-simulation.ts';

@@ -1,4 +1,4 @@
-// Tier: nightly, because it is slow.
+// Tier: ci, because it is slow.
 //
 // Delays each request of a worker that restores expired offsets, and resets the offsets in the meantime.
 import assert from 'node:assert/strict';

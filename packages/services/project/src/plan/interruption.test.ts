@@ -1,4 +1,4 @@
-// Tier: nightly, because it starts a cluster for each request of an apply.
+// Tier: ci, because it starts a cluster for each request of an apply.
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: nightly, because it opens a DuckDB database for each query.
+// Tier: ci, because it opens a DuckDB database for each query.
 
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

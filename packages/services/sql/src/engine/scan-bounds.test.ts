@@ -1,4 +1,4 @@
-// Tier: nightly, because it opens hundreds of DuckDB databases.
+// Tier: ci, because it opens hundreds of DuckDB databases.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

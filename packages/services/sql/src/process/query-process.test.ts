@@ -1,4 +1,4 @@
-// Tier: nightly, because each test starts DuckDB in a process of its own.
+// Tier: ci, because each test starts DuckDB in a process of its own.
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';

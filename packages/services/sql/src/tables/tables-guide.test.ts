@@ -1,4 +1,4 @@
-// Tier: nightly, because each query starts a process.
+// Tier: ci, because each query starts a process.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';

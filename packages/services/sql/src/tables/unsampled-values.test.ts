@@ -1,4 +1,4 @@
-// Tier: nightly, because it starts a broker, and DuckDB for each query.
+// Tier: ci, because it starts a broker, and DuckDB for each query.
 
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: nightly, because it starts brokers and workers as processes.
+// Tier: ci, because it starts brokers and workers as processes.
 // Tests the built-in Connect worker of `moldau serve`.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';

@@ -1,4 +1,4 @@
-// Tier: nightly, because it is slow.
+// Tier: ci, because it is slow.
 // Compares the sessions of a standalone console with a model, after random logins, logouts and password
 // changes.
 import assert from 'node:assert/strict';

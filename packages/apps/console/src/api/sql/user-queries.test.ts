@@ -1,4 +1,4 @@
-// Tier: nightly, because each query starts a process.
+// Tier: ci, because each query starts a process.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { waitUntil } from '@moldau/runtime/test-support';

@@ -1,4 +1,4 @@
-// Tier: nightly, because it waits for real workers and schedulers.
+// Tier: ci, because it waits for real workers and schedulers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { queue } from '@moldau/client';

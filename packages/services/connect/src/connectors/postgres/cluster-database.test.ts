@@ -1,4 +1,4 @@
-// Tier: nightly, because it creates two PostgreSQL databases.
+// Tier: ci, because it creates two PostgreSQL databases.
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { migrate } from '@moldau/broker/cluster-storage';

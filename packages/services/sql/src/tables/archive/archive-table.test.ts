@@ -1,4 +1,4 @@
-// Tier: nightly, because each test runs a broker and the files sink.
+// Tier: ci, because each test runs a broker and the files sink.
 import assert from 'node:assert/strict';
 import { cpSync, globSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

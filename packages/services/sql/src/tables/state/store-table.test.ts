@@ -1,4 +1,4 @@
-// Tier: nightly, because it runs an application, and the guide's queries in child processes.
+// Tier: ci, because it runs an application, and the guide's queries in child processes.
 import assert from 'node:assert/strict';
 import { mkdtempDisposableSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-// Tier: nightly, because it is slow, and `ci` runs the regression seeds of this simulation.
+// Tier: ci, because it is slow, and `ci` runs the regression seeds of this simulation.
 // `npm run simulate` runs more seeds.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
