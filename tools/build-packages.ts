@@ -54,6 +54,7 @@ const DESCRIPTIONS = {
   connect:
     'Connectors between Kafka topics and files, search engines and HDFS, compatible with Kafka ' +
     'Connect configs',
+  cdc: 'PostgreSQL connectors for @moldau/connect: change data capture in the format of Debezium, and sinks',
   cli: 'The moldau CLI: a Kafka-compatible broker and tools for any Kafka cluster',
 } as const;
 

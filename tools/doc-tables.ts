@@ -15,6 +15,7 @@ import {
 } from '@moldau/broker/test-support/internals';
 import { BROKER_CONFIG_DEFS, parseBrokerConfig } from '@moldau/broker/config';
 import { DEFAULT_LOCAL_LOG_CONFIG } from '@moldau/broker/storage';
+import { cdcConnectors } from '@moldau/cdc';
 import type { ConfigDef, ConfigKey } from '@moldau/connect';
 import {
   COMMON_TRANSFORM_CONFIG_DEF,
@@ -135,10 +136,12 @@ export const CONNECTOR_SECTIONS: Readonly<Record<string, () => string>> = {
     `${combinedTable(TRANSFORMS)}\n\nEvery transform also has these configs:\n\n${configTable(COMMON_TRANSFORM_CONFIG_DEF)}`,
   predicates: () => combinedTable(PREDICATES),
   connectors: () =>
-    CONNECTORS.map(
-      ({ name, kind, doc, configDef }) =>
-        `## ${capitalize(name)}\n\nA ${kind}, \`connector.class: ${name}\`:\n${doc}.\n\n${configTable(configDef)}`,
-    ).join('\n\n'),
+    [...CONNECTORS, ...cdcConnectors]
+      .map(
+        ({ name, kind, doc, configDef }) =>
+          `## ${capitalize(name)}\n\nA ${kind}, \`connector.class: ${name}\`:\n${doc}.\n\n${configTable(configDef)}`,
+      )
+      .join('\n\n'),
 };
 
 /** The REST API differences in the Connect documentation. */

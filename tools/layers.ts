@@ -42,6 +42,13 @@ const modules: Record<string, readonly string[]> = {
     'instrumentation', // the logger and the counters, which higher modules call
     'resources', // memory budgets and cooperative scheduling
   ],
+  cdc: [
+    'index.ts',
+    'verify', // the commands that inspect a source without running it
+    'source',
+    'sink',
+    'database', // connections, which the source and the sinks share
+  ],
   client: [
     'index.ts',
     'entry-points',

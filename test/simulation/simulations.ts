@@ -247,7 +247,7 @@ export const SIMULATIONS = {
     regressions: [],
     sample: 1_000_001,
     run: async (swarm) => {
-      await (await import('@moldau/connect/test-support/source-simulation')).runSourceSimulation(swarm);
+      await (await import('@moldau/cdc/test-support/source-simulation')).runSourceSimulation(swarm);
       return [];
     },
   },

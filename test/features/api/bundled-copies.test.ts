@@ -17,6 +17,7 @@ void it('recognizes the errors that another package has created', async () => {
     'core/client/src/serde/serde.ts': ['SerdeNotReadyError'],
     'services/connect/src/connector.ts': ['RetriableError', 'RecordError', 'ConnectorFailure', 'RewindError'],
     'services/connect/src/config/parse-config.ts': ['ConfigError'],
+    'services/connect/src/source/missing-topics.ts': ['MissingTopicError'],
     'base/schemas/src/client/registry-connection.ts': ['RegistryError'],
     'base/schemas/src/data/data-error.ts': ['DataError'],
   };

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { cdcConnectors } from '@moldau/cdc';
 import { connect } from '@moldau/client';
 import { startConnectors } from '@moldau/connect';
 import { eventually, freePort, ProgramProcess } from '@moldau/runtime/test-support';
@@ -149,7 +150,7 @@ async function checkFaults(f: Fixture): Promise<string> {
   await stopLoad();
 
   const sink = sinkConfig(target.url(f.name), topics, { 'schema.evolution': 'full' });
-  await using running = await startConnectors({ kafka, connectors: { copy: sink } });
+  await using running = await startConnectors({ plugins: cdcConnectors, kafka, connectors: { copy: sink } });
   for (const table of TABLES) {
     const original = await dump(standby, f.name, table);
     const subject = (): string => `${table} ${running.status.connectors[0]!.reason ?? ''}`;

@@ -1,5 +1,6 @@
 // A database of its own, a topic prefix and a source in this process, for one case of the cdc suite.
 import assert from 'node:assert/strict';
+import { cdcConnectors } from '@moldau/cdc';
 import { connect, type ConsumerRecord, type Kafka } from '@moldau/client';
 import {
   type ConnectorStatus,
@@ -126,7 +127,7 @@ export class Fixture implements AsyncDisposable {
   }
 
   verify(overrides?: RawConfig): Promise<readonly string[]> {
-    return verifySources({ connectors: { [this.name]: this.config(overrides) } });
+    return verifySources({ plugins: cdcConnectors, connectors: { [this.name]: this.config(overrides) } });
   }
 
   /** Stops the running source, if any, and starts another. */
@@ -134,6 +135,7 @@ export class Fixture implements AsyncDisposable {
     await this.stop();
     this.logged.length = 0;
     this.#source = await startConnectors({
+      plugins: cdcConnectors,
       kafka: this.kafka,
       connectors: { [this.name]: this.config(overrides) },
       logger: recordInto(this.logged),
@@ -247,7 +249,11 @@ export class Fixture implements AsyncDisposable {
       overrides,
     );
     const start = async (): Promise<RunningConnectors> => {
-      const started = await startConnectors({ kafka: this.kafka, connectors: { [database]: sink } });
+      const started = await startConnectors({
+        plugins: cdcConnectors,
+        kafka: this.kafka,
+        connectors: { [database]: sink },
+      });
       started.stopped.catch(() => {});
       return this.cleanup.use(started);
     };

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { cdcConnectors } from '@moldau/cdc';
 import { startConnectors } from '@moldau/connect';
 import { openSink, recordInto, sinkRecord, writeAndFlush } from '@moldau/connect/test-support';
 import { eventually } from '@moldau/runtime/test-support';
@@ -194,7 +195,12 @@ export const SEARCH_CASES: CaseTable = {
       'write.method': 'replica',
     };
     const running = f.cleanup.use(
-      await startConnectors({ kafka: f.kafka, connectors: { sink }, logger: recordInto([]) }),
+      await startConnectors({
+        plugins: cdcConnectors,
+        kafka: f.kafka,
+        connectors: { sink },
+        logger: recordInto([]),
+      }),
     );
     const assertEqual = async (): Promise<void> => {
       const expected = await f.sql('select to_json(t) as row from t order by id');
@@ -233,7 +239,7 @@ export const SEARCH_CASES: CaseTable = {
         ]),
       );
       const running = f.cleanup.use(
-        await startConnectors({ kafka: f.kafka, connectors, logger: recordInto([]) }),
+        await startConnectors({ plugins: cdcConnectors, kafka: f.kafka, connectors, logger: recordInto([]) }),
       );
       const assertEqual = async (): Promise<void> => {
         const expected = await f.sql('select id, v from t order by id');

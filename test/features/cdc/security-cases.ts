@@ -1,5 +1,6 @@
 // What another user of the database, or of the worker, must not achieve through the source.
 import assert from 'node:assert/strict';
+import { cdcConnectors } from '@moldau/cdc';
 import { ConfigError, releaseSources } from '@moldau/connect';
 import { brief, type CaseTable, type Fixture } from './fixture.ts';
 
@@ -106,7 +107,7 @@ export const CASES: CaseTable = {
   async "a source that has never run does not drop another client's slot"(f) {
     await f.sql(`select pg_create_logical_replication_slot('${f.slot}', 'pgoutput')`);
     await assert.rejects(
-      releaseSources({ kafka: f.kafka, connectors: { [f.name]: f.config() } }),
+      releaseSources({ plugins: cdcConnectors, kafka: f.kafka, connectors: { [f.name]: f.config() } }),
       /has not used the slot/,
     );
   },

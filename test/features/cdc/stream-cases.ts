@@ -1,5 +1,6 @@
 // The events of the stream, and where it resumes.
 import assert from 'node:assert/strict';
+import { cdcConnectors } from '@moldau/cdc';
 import { sendToOutbox } from '@moldau/client';
 import { brief, type CaseTable, toEvent, WITH_SCHEMAS, WITHOUT_REPAIRS } from './fixture.ts';
 
@@ -194,7 +195,11 @@ export const CASES: CaseTable = {
     const { startConnectors } = await import('@moldau/connect');
     await f.sql('create table t (id int primary key)');
     await f.start();
-    await using standby = await startConnectors({ kafka: f.kafka, connectors: { [f.name]: f.config() } });
+    await using standby = await startConnectors({
+      plugins: cdcConnectors,
+      kafka: f.kafka,
+      connectors: { [f.name]: f.config() },
+    });
     await f.until(() => /in use/.test(standby.status.connectors[0]!.reason ?? ''));
     await f.sql('insert into t values (1)');
     await f.until(() => f.status.records === 1);

@@ -1,6 +1,7 @@
 // A topic has its whole table, also after compaction, and its readers are right or say that they may not be.
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
+import { cdcConnectors } from '@moldau/cdc';
 import { bytes, days, json, sendToOutbox, topic } from '@moldau/client';
 import { type RawConfig, startConnectors } from '@moldau/connect';
 import { type LoggedEvent, recordInto } from '@moldau/connect/test-support';
@@ -243,7 +244,12 @@ async function readBoth(
     await f.postgres.sql(TABLE, name);
   }
   const connectors = { [name]: sinkConfig(f.postgres.url(name), [topicOf(f)], converters) };
-  await using _sink = await startConnectors({ kafka: f.kafka, connectors, logger: recordInto(logged) });
+  await using _sink = await startConnectors({
+    plugins: cdcConnectors,
+    kafka: f.kafka,
+    connectors,
+    logger: recordInto(logged),
+  });
   const expected = await dump(f.postgres, f.name, 't');
   await f.until(async () => isDeepStrictEqual(await dump(f.postgres, name, 't'), expected));
   return [...new Set(logged.map(({ event }) => event))].filter((event) => event.endsWith('deletes_missed'));

@@ -2,11 +2,10 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { parseConnectionUrl, PostgresDatabase } from '@moldau/cdc/test-support/internals';
 import { NodeClock } from '@moldau/runtime/node';
 import { createTestCa } from '@moldau/runtime/test-support';
 import { openPostgres } from '../../../packages/core/broker/src/storage/postgres/postgres-database.ts';
-import { parseConnectionUrl } from '../../../packages/services/connect/src/connectors/postgres/connection-url.ts';
-import { PostgresDatabase } from '../../../packages/services/connect/src/connectors/postgres/postgres-database.ts';
 import type { CaseTable, Fixture } from './fixture.ts';
 
 /** Each user can connect in only one way, so a success shows how the client has connected. */

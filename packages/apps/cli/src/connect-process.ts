@@ -9,6 +9,8 @@ import { flushCompileCache } from 'node:module';
 import { BlockList } from 'node:net';
 import type { ConnectAccess } from '@moldau/broker/connect-access';
 import { workerClientOptions } from '@moldau/broker/internal-client';
+import { cdcConnectors } from '@moldau/cdc';
+import { protectClusterDatabases } from '@moldau/cdc/cluster-database';
 import { connect } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
 import { type BuiltInWorker, startBuiltInWorker } from '@moldau/connect/built-in';
@@ -66,11 +68,13 @@ async function start({ workingDirectory, ...setup }: WorkerSetup, password: stri
     new NodeRandom(),
     new NodeClock(),
   );
+  protectClusterDatabases();
   running = await startBuiltInWorker({
     ...setup,
     kafka: connect({ ...connection, clientId: BUILT_IN_CONNECT.group, logger }),
     id: formatAddress((await requestAccess()).localBrokers[0]!.advertised),
     credentials: { user: 'supervisor', password },
+    plugins: cdcConnectors,
     logger,
   });
   running.worker.ended.catch(fail);

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { cdcConnectors } from '@moldau/cdc';
 import { defineSink } from './connector.ts';
 import { trustedAccess } from './connector-access.ts';
 import { planConnectors } from './connector-plan.ts';
@@ -21,7 +22,11 @@ const plan = (
   connectors: Readonly<Record<string, RawConfig>>,
   environment = {},
 ): ReturnType<typeof planConnectors> =>
-  planConnectors(connectors, { directory: '.', access: trustedAccess(environment), plugins: [hook] });
+  planConnectors(connectors, {
+    directory: '.',
+    access: trustedAccess(environment),
+    plugins: [hook, ...cdcConnectors],
+  });
 
 async function validationErrors(connectors: Readonly<Record<string, RawConfig>>): Promise<readonly string[]> {
   try {

@@ -8,9 +8,6 @@ import { files } from './connectors/files.ts';
 import { hdfs } from './connectors/hdfs.ts';
 import { httpSource } from './connectors/http-source.ts';
 import { lines } from './connectors/lines.ts';
-import { debeziumPostgres } from './connectors/postgres/debezium-postgres.ts';
-import { postgres } from './connectors/postgres/postgres.ts';
-import { postgresSource } from './connectors/postgres-source/postgres-source.ts';
 import { s3 } from './connectors/s3.ts';
 import { search } from './connectors/search/search.ts';
 import { tail } from './connectors/tail/tail.ts';
@@ -22,12 +19,20 @@ export const CONNECTORS: readonly ConnectorDefinition[] = [
   hdfs,
   s3,
   search,
-  postgres,
-  debeziumPostgres,
   webhook,
   httpSource,
   tail,
-  postgresSource,
+];
+
+/** The names and aliases of the connectors in @moldau/cdc, which imports this package. */
+const CDC_CLASSES: readonly string[] = [
+  'postgres',
+  'debezium-postgres',
+  'postgres-source',
+  'io.aiven.connect.jdbc.JdbcSinkConnector',
+  'io.confluent.connect.jdbc.JdbcSinkConnector',
+  'io.debezium.connector.jdbc.JdbcSinkConnector',
+  'io.debezium.connector.postgresql.PostgresConnector',
 ];
 
 /**
@@ -58,6 +63,11 @@ export function findRegisteredConnector(
   const all = [...plugins, ...CONNECTORS];
   const found = all.find((item) => item.name === name || hasAlias(item, name));
   if (found !== undefined) return found;
+  if (CDC_CLASSES.some((className) => isAlias(name, className)))
+    return (
+      `"connector.class" is "${name}", which is in the package @moldau/cdc. Run \`npm install @moldau/cdc\`, ` +
+      'import cdcConnectors from it, and add the option `plugins: cdcConnectors`.'
+    );
   const names = all.map((item) => item.name);
   const suggestion = closestName(name, names);
   return (

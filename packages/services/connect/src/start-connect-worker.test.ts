@@ -1,6 +1,7 @@
 // Tier: ci, because it is slow.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { cdcConnectors } from '@moldau/cdc';
 import { connect, type ConsumerRecord, type Kafka } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { waitUntil } from '@moldau/runtime/test-support';
@@ -33,6 +34,7 @@ async function startWorker(
   const values: unknown[] = [];
   written.set(name, values);
   const plugins = [
+    ...cdcConnectors,
     defineSink({
       name: 'kept',
       doc: 'for the test',

@@ -12,7 +12,7 @@ export {
 } from '@moldau/schemas/test-support/data-samples';
 export { startDisconnectingProxy } from './disconnecting-proxy.ts';
 export { openConverter } from './open-converter.ts';
-export { openSink, sinkRecord, writeAndFlush } from './open-sink.ts';
+export { openSink, sinkRecord, type TestSink, writeAndFlush } from './open-sink.ts';
 export { type LoggedEvent, recordInto } from './recorded-log.ts';
 export { deliverAcrossRewinds, DELIVERED_ACROSS_REWINDS } from './rewound-log.ts';
 export { startTestRegistry, type TestRegistry } from './test-registry.ts';

@@ -1,6 +1,7 @@
 // Opens a sink from a raw config as the runtime does, and builds records for it. Lets tests exercise a sink
 // without a broker.
 
+import { cdcConnectors } from '@moldau/cdc';
 import type { TopicPartition } from '@moldau/client';
 import { createLogger, formatLogEvent } from '@moldau/client/logger';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
@@ -37,7 +38,7 @@ export async function openSink(
   partitionCount = 1,
 ): Promise<TestSink> {
   const connectors = { sink: { topics: 'clicks', ...config } };
-  const [planned] = await planConnectors(connectors, { directory: '.', access });
+  const [planned] = await planConnectors(connectors, { directory: '.', access, plugins: cdcConnectors });
   if (planned?.kind !== 'sink') throw new TypeError('The connector is not a sink.');
   const logged: string[] = [];
   const { definition, config: parsed } = planned;

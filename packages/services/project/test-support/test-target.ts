@@ -1,6 +1,7 @@
 // Starts a broker, a registry and a worker in this process, and applies project files to them.
 
 import type { TestContext } from 'node:test';
+import { cdcConnectors } from '@moldau/cdc';
 import { connect } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
 import { startConnectWorker } from '@moldau/connect';
@@ -22,6 +23,7 @@ export async function startTestTarget(t: TestContext) {
     const options = { kafka: { brokers: broker.brokers, logger }, listen, logger };
     const worker = await startConnectWorker({
       ...options,
+      plugins: cdcConnectors,
       environment: { OWN: 'own' },
       allow: { env: ['OWN'] },
     });

@@ -1,5 +1,6 @@
 // Gives Debezium and our source the same database and the same config, and compares their events.
 import assert from 'node:assert/strict';
+import { cdcConnectors } from '@moldau/cdc';
 import { parseJson, startConnectWorker } from '@moldau/connect';
 import { brief, type CaseTable, type Fixture, type Json, type RawRecord, WITH_SCHEMAS } from '../fixture.ts';
 import { debeziumConfig, startDebeziumWorker, startEmbeddedDebezium } from './debezium-programs.ts';
@@ -100,7 +101,13 @@ export const CASES: CaseTable = {
       states: `${f.name}-new-status`,
     };
     const listen = { host: '127.0.0.1', port: 0 };
-    await using worker = await startConnectWorker({ kafka: f.kafka, group: `${f.name}-new`, topics, listen });
+    await using worker = await startConnectWorker({
+      plugins: cdcConnectors,
+      kafka: f.kafka,
+      group: `${f.name}-new`,
+      topics,
+      listen,
+    });
     const request = {
       method: 'PUT',
       headers: { 'content-type': 'application/json' },

@@ -1,5 +1,6 @@
 // The copies that the generated migrations compare with their tables.
 import assert from 'node:assert/strict';
+import { cdcConnectors } from '@moldau/cdc';
 import { json } from '@moldau/client';
 import { type RawConfig, startConnectors } from '@moldau/connect';
 import { recordInto } from '@moldau/connect/test-support';
@@ -151,7 +152,12 @@ async function startSink(
   const topics = tables.map((table) => topicOf(f, table.name));
   const start = async () => {
     const connectors = { [name]: { ...config, ...converters, topics } };
-    const started = await startConnectors({ kafka: f.kafka, connectors, logger: recordInto([]) });
+    const started = await startConnectors({
+      plugins: cdcConnectors,
+      kafka: f.kafka,
+      connectors,
+      logger: recordInto([]),
+    });
     started.stopped.catch(() => {});
     return started;
   };

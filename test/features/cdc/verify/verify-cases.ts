@@ -3,8 +3,9 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
+import { cdcConnectors } from '@moldau/cdc';
 import { type RawConfig, startConnectors } from '@moldau/connect';
-import type { TableVerdict } from '@moldau/connect/cdc';
+import type { TableVerdict } from '@moldau/cdc/verify';
 import { COLUMN_TYPES, PREREQUISITES, quote } from '../column-types.ts';
 import { CLI } from '../command-cases.ts';
 import { type CaseTable, type Fixture, WITH_SCHEMAS } from '../fixture.ts';
@@ -79,7 +80,11 @@ export const CASES: CaseTable = {
   async "runs the guide's commands"(f) {
     const schema = 'create table orders (id int primary key)';
     await f.sql(`${schema}; insert into orders values (1)`);
-    const running = await startConnectors({ kafka: f.kafka, connectors: { [`cdc-${f.name}`]: f.config() } });
+    const running = await startConnectors({
+      plugins: cdcConnectors,
+      kafka: f.kafka,
+      connectors: { [`cdc-${f.name}`]: f.config() },
+    });
     f.cleanup.use(running);
     await f.events('orders', 1);
     await f.replicate(schema, ['orders'], NO_CONVERTERS);

@@ -9,6 +9,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { cdcConnectors } from '@moldau/cdc';
 import { connect, type Kafka } from '@moldau/client';
 import { type DataSchema, startConnectors } from '@moldau/connect';
 import { CONVERTERS, planConversion } from '@moldau/connect/test-support/internals';
@@ -300,7 +301,11 @@ async function runSink(
     };
     return [`${sink}-${topic}`, config] as const;
   });
-  await using running = await startConnectors({ kafka, connectors: Object.fromEntries(connectors) });
+  await using running = await startConnectors({
+    plugins: cdcConnectors,
+    kafka,
+    connectors: Object.fromEntries(connectors),
+  });
   running.stopped.catch(() => {});
   const unfinished = () =>
     running.status.connectors.filter(

@@ -1,5 +1,6 @@
 // Generates the input of the fuzz suite: valid records of random schemas, mutations of them, and known
 // attacks.
+import { cdcConnectors } from '@moldau/cdc';
 import {
   type Converter,
   type Data,
@@ -87,7 +88,7 @@ export class RecordGenerator {
       file: '-',
       ...converterConfig(input, registry),
     };
-    const [planned] = await planConnectors({ config }, { access: trustedAccess({}) });
+    const [planned] = await planConnectors({ config }, { access: trustedAccess({}), plugins: cdcConnectors });
     const converter = planned!.conversion(new NodeClock()).value!;
     return new RecordGenerator(input, converter, seed + INPUTS.indexOf(input), attacks(input, registry));
   }

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { cdcConnectors } from '@moldau/cdc';
 import type { Kafka } from '@moldau/client';
 import {
   defineSink,
@@ -203,7 +204,7 @@ export default {
         listen,
         topics,
         group: 'walk-workers',
-        plugins: [warehouse, database],
+        plugins: [warehouse, database, ...cdcConnectors],
       }),
     );
     const flags = [

@@ -1,6 +1,6 @@
 // `moldau cdc verify` and `moldau cdc types`: the commands that read a source's tables without running it.
 
-import type { TableVerdict, VerifyOptions } from '@moldau/connect/cdc';
+import type { TableVerdict, VerifyOptions } from '@moldau/cdc/verify';
 import { escapeControlChars } from '@moldau/primitives';
 import { type Command, Option } from 'commander';
 import {
@@ -107,7 +107,7 @@ async function runTypes(
   url: string,
 ): Promise<void> {
   const config = toSourceConfig(url, { ...options, snapshot: true }, process.env);
-  const { rowTypes } = await import('@moldau/connect/cdc');
+  const { rowTypes } = await import('@moldau/cdc/verify');
   const types = await rowTypes(config, options).catch(explainFailure);
   await context.output.show({ data: { types }, tables: [types.trimEnd()] });
 }
@@ -115,7 +115,7 @@ async function runTypes(
 async function runVerify(context: CommandContext, flags: VerifyFlags, url: string): Promise<ExitCode> {
   const config = toSourceConfig(url, { ...flags, snapshot: true }, process.env);
   const replica = toReplica(flags);
-  const { verifyTables } = await import('@moldau/connect/cdc');
+  const { verifyTables } = await import('@moldau/cdc/verify');
   const line = new StatusLine(context.terminal.errorInteractive);
   const verdicts = await verifyTables({
     config,

@@ -143,6 +143,7 @@ async function runCdc(context: CommandContext, options: CdcOptions, url: string)
   const config = toSourceConfig(url, options, process.env);
   const prefix = String(config['topic.prefix']);
   const connect = await import('@moldau/connect');
+  const { cdcConnectors } = await import('@moldau/cdc');
   const line = new StatusLine(context.terminal.errorInteractive);
   let hasSlot = true;
   const logger = createLogger((_, fields, message) => {
@@ -151,7 +152,7 @@ async function runCdc(context: CommandContext, options: CdcOptions, url: string)
     if (fields.event !== 'connector.failed')
       context.note(describeEvent(fields) ?? formatLogEvent({ ...fields, connector: undefined }, message));
   });
-  const run = { connectors: { [`cdc-${prefix}`]: config }, logger };
+  const run = { connectors: { [`cdc-${prefix}`]: config }, plugins: cdcConnectors, logger };
   const fail = (exitCode: ExitCode, problems: readonly string[]): ExitCode => {
     for (const problem of problems)
       context.reportError(new CommandFailure(exitCode, toCommandTerms(problem)));

@@ -105,6 +105,7 @@ export function addConnectServe(parent: Command): void {
     .action(
       commandAction<ServeOptions>(async (context, options) => {
         const { startConnectWorker, loadConnector, ConfigError } = await import('@moldau/connect');
+        const { cdcConnectors } = await import('@moldau/cdc');
         const plugins = await Promise.all(
           (options.plugin ?? []).map(async (file) => {
             const found = await loadConnector(resolve(file), process.cwd());
@@ -128,7 +129,7 @@ export function addConnectServe(parent: Command): void {
           ...(replicationFactor === undefined ? {} : { replicationFactor }),
           group: options.group,
           topics: { configs: `${topics}-configs`, offsets: `${topics}-offsets`, states: `${topics}-status` },
-          plugins,
+          plugins: [...plugins, ...cdcConnectors],
           version: VERSION,
           allowAnonymous: options.allowAnonymous === true,
           allowedHosts: options.allowHost ?? [],

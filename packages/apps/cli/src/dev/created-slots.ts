@@ -6,7 +6,7 @@
 // - Only its owner can read the file, because a config has the database's password.
 
 import { existsSync, readFileSync } from 'node:fs';
-import type { SlotIdentity } from '@moldau/connect/cdc';
+import type { SlotIdentity } from '@moldau/cdc/verify';
 import { writePrivateFile } from '../command/private-file.ts';
 import type { LogEntry } from './dev-broker.ts';
 

@@ -34,7 +34,7 @@ async function runReset(context: CommandContext, { keepSlots = false }: ResetOpt
   for (const slot of dropped) {
     try {
       if (slot.config === undefined) throw new Error('moldau.yaml did not have this connector.');
-      await (await import('@moldau/connect/cdc')).dropCreatedSlot(slot.config, slot);
+      await (await import('@moldau/cdc/verify')).dropCreatedSlot(slot.config, slot);
       slots.remove(slot);
       context.note(`Dropped ${describe(slot)}.`);
     } catch (error) {

@@ -34,7 +34,7 @@ export async function writeTypes(
   for (const { name, config } of project.connectors)
     if (POSTGRES_SOURCE.test(config['connector.class'] ?? ''))
       generators.set(toPath('tables', name), async () =>
-        (await import('@moldau/connect/cdc')).rowTypes(config, { longs: 'bigint' }),
+        (await import('@moldau/cdc/verify')).rowTypes(config, { longs: 'bigint' }),
       );
   for (const path of globSync('{schemas,tables}/*.ts', { cwd: directory }).map((file) =>
     join(directory, file),

@@ -39,6 +39,10 @@ export class MissingTopics {
 }
 
 export class MissingTopicError extends RetriableError {
+  static {
+    this.brand('MissingTopicError');
+  }
+
   readonly topic: string;
 
   constructor(topic: string) {

@@ -3,12 +3,12 @@
 // resends a whole transaction, and several changes share an LSN.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { parseOffset, StreamPosition } from '@moldau/cdc/test-support/internals';
 import type { Kafka } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
 import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import type { ConfigDef } from '../config/config-def.ts';
 import { defineSource, type SourceContext } from '../connector.ts';
-import { parseOffset, StreamPosition } from '../connectors/postgres-source/stream-position.ts';
 import { ConnectorOffsets } from '../rest/connector-offsets.ts';
 import { ConnectorViews } from '../rest/connector-views.ts';
 import { startConnectors } from '../start-connectors.ts';

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { cdcConnectors } from '@moldau/cdc';
 import type { RawConfig } from '../config/parse-config.ts';
 import { trustedAccess } from '../connector-access.ts';
 import { planConnectors, type PlannedSource } from '../connector-plan.ts';
@@ -22,7 +23,7 @@ const CONFIG = {
 async function plan(overrides: RawConfig): Promise<PlannedSource> {
   const [planned] = await planConnectors(
     { shop: { ...CONFIG, ...overrides } },
-    { access: trustedAccess({}) },
+    { access: trustedAccess({}), plugins: cdcConnectors },
   );
   return planned as PlannedSource;
 }

@@ -17,7 +17,7 @@ import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import { reserveDiskSpace } from '../allowed-files.ts';
 import type { DefaultRegistry } from '../config/parse-config.ts';
 import { builtInAccess } from '../connector-access.ts';
-import { protectClusterDatabases } from '../connectors/postgres/cluster-database.ts';
+import type { ConnectorDefinition } from '../connector.ts';
 import { Loggers } from '../rest/loggers.ts';
 import { createRestApp, createRestAuthenticator } from '../rest/rest-app.ts';
 import { createRoutes } from '../rest/routes.ts';
@@ -36,6 +36,8 @@ export interface BuiltInWorkerOptions {
   /** The only directory that connectors may use. Undefined allows none. */
   readonly directory: string | undefined;
   readonly registry: DefaultRegistry | undefined;
+  /** The connectors in addition to those of this package. */
+  readonly plugins: readonly ConnectorDefinition[];
   readonly logger: Logger;
 }
 
@@ -52,15 +54,20 @@ export interface BuiltInWorker {
 
 /** Requires a process of its own, which exits after the worker has closed. */
 export async function startBuiltInWorker(options: BuiltInWorkerOptions): Promise<BuiltInWorker> {
-  const { kafka, credentials, logger } = options;
+  const { kafka, credentials, plugins, logger } = options;
   const { clock } = kafka.cluster;
   const { group, configTopic: configs, statusTopic: states } = BUILT_IN_CONNECT;
   reserveDiskSpace();
-  protectClusterDatabases();
   const loggers = new Loggers();
   const access = builtInAccess(options.directory, options.registry);
   const worker = new ConnectWorker(
-    workerOptions({ kafka, logger, group, topics: { configs, states } }, kafka, options.id, loggers, access),
+    workerOptions(
+      { kafka, logger, plugins, group, topics: { configs, states } },
+      kafka,
+      options.id,
+      loggers,
+      access,
+    ),
   );
   const onError = (error: unknown): void =>
     logger.error({ event: 'connect.http_failed', reason: errorMessage(error) }, 'http request failed');

@@ -1,0 +1,92 @@
+// Tier: ci, because it needs PostgreSQL.
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { after, test } from 'node:test';
+import { testDatabase } from '@moldau/broker/test-support/database';
+import { RetriableError } from '@moldau/connect/toolkit';
+import { parseConnectionUrl } from './connection-url.ts';
+import { PostgresDatabase } from './postgres-database.ts';
+
+const testDb = await testDatabase('sink_database');
+after(() => testDb.drop());
+
+test(
+  'a connection that breaks between two statements of a transaction fails only the next statement',
+  { skip: testDb.missing },
+  async () => {
+    const database = await PostgresDatabase.open({
+      url: parseConnectionUrl(testDb.url.replace('postgres@', '')),
+      user: 'postgres',
+    });
+    const broken = database.use(async (query) => {
+      await query('begin');
+      const { rows } = await query<{ pid: number }>('select pg_backend_pid() as pid');
+      await database.use((other) => other('select pg_terminate_backend($1, 60000)', [rows[0]!.pid]));
+      await query('select');
+    });
+    await assert.rejects(broken, RetriableError);
+    await database.ping();
+    await database.close();
+  },
+);
+
+test('sends only the configured password, never PGPASSWORD of the process', async (t) => {
+  const { PGPASSWORD: original } = process.env;
+  process.env.PGPASSWORD = 'of-the-worker';
+  t.after(() => {
+    if (original === undefined) delete process.env.PGPASSWORD;
+    else process.env.PGPASSWORD = original;
+  });
+  // A hostile server responds to the startup message with AuthenticationCleartextPassword.
+  const received: string[] = [];
+  const server = createServer((socket) => {
+    t.after(() => socket.destroy());
+    socket.on('error', () => {});
+    socket.once('data', () => {
+      socket.write(Buffer.from('520000000800000003', 'hex'));
+      socket.once('data', (message: Buffer) => {
+        if (message.toString('latin1', 0, 1) === 'p') received.push(message.subarray(5, -1).toString());
+        socket.destroy();
+      });
+    });
+  }).listen(0, '127.0.0.1');
+  t.after(() => server.close());
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  const url = parseConnectionUrl(`jdbc:postgresql://127.0.0.1:${port}/shop?sslmode=disable`);
+  for (const password of [undefined, '', 'configured']) {
+    const database = await PostgresDatabase.open({ url, user: 'ann', password });
+    await assert.rejects(
+      database.ping(),
+      password === 'configured' ? RetriableError : /"connection.password"/,
+    );
+    await database.close();
+  }
+  assert.deepEqual(received, ['configured']);
+});
+
+test('sends no PG variable of the process in the startup message', async (t) => {
+  const { env } = process;
+  t.after(() => void (process.env = env));
+  const names = ['PGUSER', 'PGDATABASE', 'PGOPTIONS', 'PGAPPNAME', 'PGREPLICATION'];
+  process.env = { ...env, ...Object.fromEntries(names.map((name) => [name, `${name}-of-the-worker`])) };
+  const received: string[] = [];
+  const server = createServer((socket) =>
+    socket.once('data', (message: Buffer) => {
+      received.push(message.toString());
+      socket.destroy();
+    }),
+  ).listen(0, '127.0.0.1');
+  t.after(() => server.close());
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  for (const empty of ['', '&options=&application_name=']) {
+    const url = parseConnectionUrl(`postgres://127.0.0.1:${port}?sslmode=disable${empty}`);
+    const database = await PostgresDatabase.open({ url, user: undefined, password: undefined });
+    await assert.rejects(database.ping(), RetriableError);
+    await database.close();
+  }
+  assert.equal(received.length, 2);
+  assert.doesNotMatch(received.join(), /of-the-worker/);
+});

@@ -1,0 +1,320 @@
+// The `debezium-postgres` sink: the PostgreSQL sink with the configs, defaults and semantics of the Debezium
+// JDBC sink connector (https://debezium.io/documentation/reference/stable/connectors/jdbc.html).
+//
+// Unlike the `postgres` sink, it reads Debezium's change event envelope without a transform.
+
+import {
+  type AllowedPaths,
+  boolean,
+  ConnectorFailure,
+  defineSink,
+  important,
+  integer,
+  list,
+  nonEmptyString,
+  oneOf,
+  optional,
+  type ParsedConfig,
+  RecordError,
+  type SinkRecord,
+  TYPES_HEADER,
+} from '@moldau/connect/toolkit';
+import { getField, isPlainObject } from '@moldau/schemas/data/schema';
+import { type Change, type ChangeEvent, type ChangeRules, foldCase, tableFor, toChange } from './changes.ts';
+import { UTC } from './column-values.ts';
+import { COMMON_CONFIG_DEF, timeZoneConfig } from './common-configs.ts';
+import { parseConnectionUrl, urlWarnings, validateUrl } from '../database/connection-url.ts';
+import { resetStoredOffsets } from './offset-row.ts';
+import { PostgresDatabase } from '../database/postgres-database.ts';
+import { openPostgresSink } from './postgres-writer.ts';
+import { UnsentColumns } from './replica/unsent-columns.ts';
+
+const DEFAULT_TABLE_NAMING = 'io.debezium.sink.naming.DefaultCollectionNamingStrategy';
+const DEFAULT_COLUMN_NAMING = 'io.debezium.connector.jdbc.naming.DefaultColumnNamingStrategy';
+const TABLE_NAMING = optional(
+  oneOf('how tables are named', [
+    DEFAULT_TABLE_NAMING,
+    'io.debezium.connector.jdbc.naming.DefaultTableNamingStrategy',
+  ]),
+);
+
+const CONFIG_DEF = {
+  ...COMMON_CONFIG_DEF,
+  'connection.username': important(optional(nonEmptyString('the user'))),
+  'connection.pool.max_size': integer('maximum number of connections', { default: 32, min: 1 }),
+  'connection.pool.timeout': integer('seconds after which an idle connection is closed', {
+    default: 1800,
+    max: 2_000_000,
+  }),
+  'insert.mode': oneOf('the statement that writes a row', ['insert', 'upsert', 'update'], {
+    default: 'insert',
+  }),
+  'delete.enabled': boolean(
+    'whether delete events and null values delete the row; otherwise they are skipped',
+    {
+      default: false,
+    },
+  ),
+  'truncate.enabled': boolean('whether truncate events delete all rows; otherwise they are skipped', {
+    default: false,
+  }),
+  'primary.key.mode': oneOf(
+    "the source of the primary key: `none`, `kafka` (the record's topic, partition and offset), " +
+      '`record_key` or `record_value`',
+    ['none', 'kafka', 'record_key', 'record_value'],
+    { default: 'none' },
+  ),
+  'primary.key.fields': optional(
+    list('the primary key fields; by default all fields of the key or the value'),
+  ),
+  'collection.name.format': optional(
+    nonEmptyString(
+      'the table name; ${topic}, the default, is the topic with _ for dots, and ${source.table} is a field of the event source',
+    ),
+  ),
+  'table.name.format': optional(nonEmptyString('the former name of collection.name.format')),
+  'collection.naming.strategy': TABLE_NAMING,
+  'table.naming.strategy': TABLE_NAMING,
+  'column.naming.strategy': optional(oneOf('how columns are named', [DEFAULT_COLUMN_NAMING])),
+  'schema.evolution': oneOf(
+    'with `basic`, the sink creates missing tables and columns. With `full`, it also renames, retypes and ' +
+      'drops the columns and constraints of a replica, which every writer of the topic can then cause',
+    ['none', 'basic', 'full'],
+    {
+      default: 'none',
+    },
+  ),
+  'replica.mode': boolean(
+    'whether the tables are replicas, whose foreign keys and triggers the sink disables for its own ' +
+      'writes. Default if connector.class is debezium-postgres and insert.mode is upsert: true',
+    { default: false },
+  ),
+  'quote.identifiers': boolean('with `false`, table and column names are folded to lower case', {
+    default: false,
+  }),
+  'field.include.list': optional(list('the fields of the value that are written, as field or topic:field')),
+  'field.exclude.list': optional(
+    list('the fields of the value that are not written, as field or topic:field'),
+  ),
+  'use.time.zone': timeZoneConfig(
+    'the time zone of timestamp columns and of times without a zone; UTC by default',
+  ),
+  'database.time_zone': timeZoneConfig('the former name of use.time.zone'),
+  'batch.size': integer('maximum number of records in one transaction', { default: 500, min: 1 }),
+  'flush.max.retries': optional(
+    integer(
+      'maximum number of retries after a database failure, before the task fails; unlimited by default',
+    ),
+  ),
+  'flush.retry.delay.ms': integer('delay before the first retry', { default: 1000 }),
+};
+
+type DebeziumConfig = ParsedConfig<typeof CONFIG_DEF>;
+
+const PLACEHOLDER = /\$\{(?:topic|source\.(\w+))\}/g;
+
+export const debeziumPostgres = defineSink({
+  name: 'debezium-postgres',
+  storesOffsets: true,
+  doc: 'applies Debezium change events to PostgreSQL tables, exactly once',
+  aliases: ['io.debezium.connector.jdbc.JdbcSinkConnector'],
+  configDef: CONFIG_DEF,
+  defaults: (raw) =>
+    raw['connector.class'] === 'debezium-postgres' && /^upsert$/i.test(String(raw['insert.mode']))
+      ? { 'replica.mode': 'true' }
+      : {},
+  ignoredConfigs: {
+    'connection.provider': 'the sink has its own connection pool',
+    'connection.pool.min_size': 'connections are opened on demand',
+    'connection.pool.acquire_increment': 'connections are opened on demand',
+    'connection.restart.on.errors': 'a broken connection is always replaced',
+    'use.reduction.buffer': 'the sink always collapses changes to the same row within a statement',
+    'hibernate.dialect': 'the sink writes to PostgreSQL only',
+    'dialect.sqlserver.identity.insert': 'it applies to SQL Server only',
+  },
+  unsupported: {
+    'dialect.postgres.postgis.schema': 'PostGIS is not supported',
+    'hibernate.default_schema': 'add currentSchema to "connection.url"',
+  },
+  batchSize: (config) => config['batch.size'],
+  retryPolicy: (config) => ({
+    maxRetries: config['flush.max.retries'],
+    initialBackoff: config['flush.retry.delay.ms'],
+  }),
+  check(config) {
+    const { 'primary.key.mode': keyMode, 'insert.mode': mode } = config;
+    const errors = [...validateUrl(config['connection.url'])];
+    if (mode !== 'insert' && keyMode === 'none')
+      errors.push(`"insert.mode" is ${mode}, which needs a primary key. Set "primary.key.mode".`);
+    if (config['delete.enabled'] && keyMode !== 'record_key')
+      errors.push('"delete.enabled" needs "primary.key.mode" to be record_key.');
+    if (config['schema.evolution'] === 'full' && !config['replica.mode'])
+      errors.push('"schema.evolution" is full, which needs "replica.mode".');
+    if (config['field.include.list'] !== undefined && config['field.exclude.list'] !== undefined)
+      errors.push('"field.include.list" and "field.exclude.list" are mutually exclusive. Remove one.');
+    if (tableFormat(config).replaceAll(PLACEHOLDER, '').includes('${'))
+      errors.push('"collection.name.format" supports only the placeholders ${topic} and ${source.FIELD}.');
+    return errors;
+  },
+  warnings: (config) => [
+    ...urlWarnings(config['connection.url']),
+    ...(keyNames(config) === undefined && config['primary.key.fields'] !== undefined
+      ? [`"primary.key.fields" has no effect: "primary.key.mode" is ${config['primary.key.mode']}.`]
+      : []),
+  ],
+  async resetOffsets({ name, config, allowedPaths }, partitions) {
+    const database = await openDatabase(config, allowedPaths);
+    try {
+      await resetStoredOffsets(database, config['offsets.table'], name, partitions);
+    } finally {
+      await database.close();
+    }
+  },
+  supportsDryRun: true,
+  async open({ name, config, logger, dryRun, allowedPaths, clock, countPartitions }) {
+    const rules = changeRules(config);
+    const followsSource = config['schema.evolution'] === 'full';
+    const evolves = config['schema.evolution'] !== 'none';
+    const hint = evolves ? undefined : 'Create it, or set "schema.evolution" to basic.';
+    return openPostgresSink(
+      {
+        connector: name,
+        database: await openDatabase(config, allowedPaths),
+        offsetsTable: config['offsets.table'],
+        mode: config['insert.mode'],
+        deletes: rules.deletes,
+        isReplica: config['replica.mode'],
+        followsSource,
+        toChange: (record) => eventToChange(record, rules, config),
+        async checkTruncate({ topic, originalTopic = topic }) {
+          if ((await countPartitions(originalTopic)) > 1)
+            throw new ConnectorFailure(
+              `The topic ${originalTopic} has several partitions, so its truncate event could delete later rows and keep earlier ones. Use a topic with one partition, or set "truncate.enabled" to false and remove the rows yourself.`,
+            );
+        },
+        zone: config['use.time.zone'] ?? config['database.time_zone'] ?? UTC,
+        instants: 'timestamp',
+        creationHint: hint,
+        evolutionHint: hint,
+        unsentColumns: followsSource
+          ? undefined
+          : new UnsentColumns({
+              connector: name,
+              offsetsTable: config['offsets.table'],
+              includes: rules.includes,
+            }),
+      },
+      { logger, dryRun, clock, countPartitions },
+    );
+  },
+});
+
+function openDatabase(config: DebeziumConfig, allowedPaths: AllowedPaths): Promise<PostgresDatabase> {
+  return PostgresDatabase.open({
+    allowedPaths,
+    url: parseConnectionUrl(config['connection.url']),
+    user: config['connection.username'],
+    password: config['connection.password'],
+    maxConnections: config['connection.pool.max_size'],
+    idleTimeoutMs: config['connection.pool.timeout'] * 1000,
+  });
+}
+
+function tableFormat(config: DebeziumConfig): string {
+  return config['collection.name.format'] ?? config['table.name.format'] ?? '${topic}';
+}
+
+function keyNames(config: DebeziumConfig): readonly string[] | undefined {
+  return config['primary.key.mode'].startsWith('record') ? config['primary.key.fields'] : undefined;
+}
+
+function changeRules(config: DebeziumConfig): ChangeRules {
+  const included = config['field.include.list'];
+  const listed = new Set(included ?? config['field.exclude.list']);
+  return {
+    tableName: ({ topic, value }) =>
+      tableFormat(config).replaceAll(PLACEHOLDER, (placeholder, field: string | undefined) => {
+        if (field === undefined) return topic.replaceAll('.', '_');
+        const source = isPlainObject(value) ? getField(value, 'source') : undefined;
+        const name = isPlainObject(source) ? getField(source, field) : undefined;
+        if (typeof name === 'string') return name;
+        throw new RecordError(`The record has no value for ${placeholder} in "collection.name.format".`);
+      }),
+    keyMode: config['primary.key.mode'],
+    keyNames: keyNames(config) ?? [],
+    keyNamesConfig: 'primary.key.fields',
+    includes: (field, topic) =>
+      (listed.has(field) || listed.has(`${topic}:${field}`)) === (included !== undefined),
+    deletes: config['delete.enabled'],
+    overwrites: config['insert.mode'] !== 'insert',
+    foldsCase: !config['quote.identifiers'],
+    replacesNull: false,
+  };
+}
+
+/**
+ * Converts a Debezium change event to a row change. Returns undefined for an event that the configuration
+ * skips.
+ */
+function eventToChange(record: SinkRecord, rules: ChangeRules, config: DebeziumConfig): Change | undefined {
+  const { value, valueSchema, deleteEvent } = record;
+  const restored = deleteEvent && { ...record, value: deleteEvent.value, valueSchema: deleteEvent.schema };
+  if (value === null && restored !== undefined && isEnvelope(restored))
+    return eventToChange(restored, rules, config);
+  // Skip a tombstone if the table name depends on the `source` field, which a tombstone lacks. The preceding
+  // delete event has already deleted the row.
+  if (value === null)
+    return rules.deletes && !tableFormat(config).includes('${source.') ? toChange(record, rules) : undefined;
+  if (valueSchema?.name?.endsWith('SchemaChangeValue') === true)
+    throw new RecordError('The record is a schema change event. Exclude its topic from "topics".');
+  if (!isEnvelope(record)) return toChange(record, rules);
+  const table = tableFor(record, rules);
+  const tableRules = { ...rules, tableName: () => table };
+  const operation = getField(value as object, 'op');
+  if (operation === 't')
+    return config['truncate.enabled']
+      ? { table, action: 'truncate', key: new Map(), fields: new Map() }
+      : undefined;
+  const withEvent = (change: Change): Change =>
+    config['replica.mode'] && rules.keyMode === 'record_key'
+      ? { ...change, event: describeEvent(record, change, rules) }
+      : change;
+  if (operation === 'd')
+    return rules.deletes ? withEvent(toChange({ ...record, value: null }, tableRules, operation)) : undefined;
+  const after = getField(value as object, 'after');
+  if (!isPlainObject(after)) throw new RecordError('The change event has no row in its field "after".');
+  const schema = valueSchema?.fields?.find(({ field }) => field === 'after');
+  return withEvent(toChange({ ...record, value: after, valueSchema: schema }, tableRules, operation));
+}
+
+/** Returns undefined unless the event is from PostgreSQL, and has the types of its fields. */
+function describeEvent(
+  { value, valueSchema, headers, topic }: SinkRecord,
+  { key }: Change,
+  rules: ChangeRules,
+): ChangeEvent | undefined {
+  const { source, after, op, ts_ms: sentAtMs } = value as Readonly<Record<string, unknown>>;
+  if (valueSchema === undefined && !headers.has(TYPES_HEADER)) return undefined;
+  if (!isPlainObject(source) || source.connector !== 'postgresql') return undefined;
+  const lsn = Number(source.lsn);
+  // A snapshot's events are between two transactions.
+  const order =
+    op === 'r' || source.snapshot === 'incremental'
+      ? { previousLsn: lsn, lsn: 0 }
+      : { previousLsn: Number(/^\["(\d+)"/.exec(String(source.sequence))?.[1] ?? 0), lsn };
+  const declared = valueSchema?.fields?.find(({ field }) => field === 'after')?.fields;
+  return {
+    source: [source.name, source.schema, source.table].map(String).join('.'),
+    position: { ...order, sentAtMs: Number(sentAtMs) },
+    columns: (declared?.map(({ field }) => field) ?? Object.keys(after ?? {}))
+      .filter((name) => rules.includes(name, topic) || key.has(foldCase(name, rules)))
+      .map((name) => foldCase(name, rules)),
+    isCopy: op === 'r',
+  };
+}
+
+function isEnvelope({ value, valueSchema }: SinkRecord): boolean {
+  if (!isPlainObject(value)) return false;
+  if (valueSchema?.name !== undefined) return valueSchema.name.endsWith('Envelope');
+  return typeof getField(value, 'op') === 'string' && isPlainObject(getField(value, 'source'));
+}

@@ -1,0 +1,116 @@
+// A partition's row in the offsets table of the PostgreSQL sinks: its next offset, and its history.
+//
+// Invariants:
+// - The row is updated only if it still has the values that this writer has read or written.
+// - An offset is never stored without its history. After a rewind, it would make the sink skip new records.
+
+import type { TopicPartition } from '@moldau/client';
+import { ConnectorFailure, RewindError } from '@moldau/connect/toolkit';
+import type { PostgresDatabase, Query } from '../database/postgres-database.ts';
+import { quoteTable, runDdl, tableExists } from './table-definition.ts';
+
+export interface StoredOffset {
+  readonly next: number;
+  readonly history: string | undefined;
+}
+
+export const WHERE_PARTITION = 'where connector = $1 and topic = $2 and "partition" = $3';
+
+export class OffsetRow {
+  readonly #table: string;
+  readonly #id: readonly [connector: string, topic: string, partition: number];
+  #stored: StoredOffset = { next: 0, history: undefined };
+
+  constructor(table: string, connector: string, { topic, partition }: TopicPartition) {
+    this.#table = quoteTable(table);
+    this.#id = [connector, topic, partition];
+  }
+
+  get stored(): StoredOffset {
+    return this.#stored;
+  }
+
+  /** Reads the row. Creates the row, the table and its column `history` if they are missing. */
+  async open(query: Query): Promise<void> {
+    const table = this.#table;
+    if (!(await tableExists(query, table)))
+      await runDdl(
+        query,
+        `create table if not exists ${table} (connector text, topic text, "partition" int, next bigint not null, history text, primary key (connector, topic, "partition"))`,
+      );
+    const { rows } = await query<{ next: string; history?: string | null }>(
+      `insert into ${table} as t (connector, topic, "partition", next) values ($1, $2, $3, 0) on conflict (connector, topic, "partition") do update set next = t.next returning t.*`,
+      this.#id,
+    );
+    const { next, history } = rows[0]!;
+    this.#stored = { next: Number(next), history: history ?? undefined };
+    if (history !== undefined) return;
+    await checkHistoryColumn(query, table);
+    await runDdl(query, addHistoryColumn(table));
+  }
+
+  /**
+   * Updates the row within the transaction, and returns true. If an earlier attempt was committed but its
+   * response was lost, rolls back and returns false.
+   *
+   * @throws RewindError if another worker has changed the row
+   */
+  async advance(query: Query, to: StoredOffset): Promise<boolean> {
+    const from = this.#stored;
+    const { rowCount } = await query(
+      `update ${this.#table} set next = $4, history = $6 ${WHERE_PARTITION} and next = $5 and history is not distinct from $7`,
+      [...this.#id, to.next, from.next, to.history ?? null, from.history ?? null],
+    );
+    if (rowCount !== 0) return true;
+    const { rows } = await query<{ next: string; history?: string | null }>(
+      `select * from ${this.#table} ${WHERE_PARTITION}`,
+      this.#id,
+    );
+    await query('rollback');
+    const hasSameHistory = (rows[0]?.history ?? undefined) === to.history;
+    if (Number(rows[0]?.next) === to.next && hasSameHistory) return false;
+    throw new RewindError('Another worker has written records of this partition.');
+  }
+
+  onCommitted(stored: StoredOffset): void {
+    this.#stored = stored;
+  }
+}
+
+/** @throws ConnectorFailure if the offsets table lacks the column `history`, and the user may not add it */
+export async function checkHistoryColumn(query: Query, quotedTable: string): Promise<void> {
+  const { rowCount } = await query(
+    `select from pg_class c where oid = to_regclass($1) and not pg_has_role(relowner, 'usage')
+       and not exists (select from pg_attribute where attrelid = c.oid and attname = 'history')`,
+    [quotedTable],
+  );
+  if (rowCount === 0) return;
+  throw new ConnectorFailure(
+    `The offsets table ${quotedTable} lacks the column "history", and the user may not add it. Without it, ` +
+      'the sink would skip records after a failover or a restore. Run this as the owner of the table, and ' +
+      `restart the task: ${addHistoryColumn(quotedTable)}`,
+  );
+}
+
+const addHistoryColumn = (quotedTable: string): string =>
+  `alter table ${quotedTable} add column if not exists history text`;
+
+/**
+ * Sets the connector's stored offsets to 0, for `partitions` or else for all. The histories stay, so that a
+ * record that is written again gets the same unique offset.
+ */
+export async function resetStoredOffsets(
+  database: PostgresDatabase,
+  table: string,
+  connector: string,
+  partitions: readonly TopicPartition[] | undefined,
+): Promise<void> {
+  const quoted = quoteTable(table);
+  await database.use(async (query) => {
+    if (!(await tableExists(query, quoted))) return;
+    await query(
+      `update ${quoted} set next = 0 where connector = $1 and ($2::json is null or (topic, "partition") in (select topic, "partition" from json_populate_recordset(null::${quoted}, $2)))`,
+      [connector, partitions === undefined ? null : JSON.stringify(partitions)],
+    );
+  });
+}

@@ -1,0 +1,593 @@
+// The partition writer of the `postgres` and `debezium-postgres` sinks.
+//
+// The writer writes the records of one partition exactly once. The transaction that writes the rows also
+// advances the partition's offset in the offsets table.
+//
+//     read tables ─> encode ─> DDL ─> read tables ─> encode ─> begin ─> offset 5000 -> 8000 ─> rows ─> commit
+//                        └──────── no DDL needed ──────────────┘          ^ only if it is still 5000
+//
+// Invariants:
+// - Rows, their offset and its history become visible together. If two workers briefly own the same
+//   partition, only one of them can commit.
+// - Rows are encoded for the table definition in the catalog. The transaction commits only if that definition
+//   is unchanged.
+// - Every attempt encodes the rows again from the pending records.
+// - A record is rejected at most once, and is never written afterwards.
+
+import {
+  bisectBatch,
+  type BufferingSinkWriter,
+  ConnectorFailure,
+  COPY_HEADER,
+  type DryRun,
+  INSERT_HEADER,
+  InsertJournal,
+  type LostRecords,
+  type PartitionWriter,
+  probeDestination,
+  RecordError,
+  type RejectRecord,
+  RequestLimit,
+  RetriableError,
+  type SinkContext,
+  type SinkRecord,
+  type UndoneInserts,
+  type WriterStart,
+} from '@moldau/connect/toolkit';
+import { sqlState } from '@moldau/postgres';
+import { isDeepStrictEqual } from 'node:util';
+import type { Logger, TopicPartition } from '@moldau/client';
+import { DataError } from '@moldau/schemas/data/data-error';
+import type { Change } from './changes.ts';
+import { DEFAULT_OFFSETS_TABLE } from './common-configs.ts';
+import {
+  findAddedRows,
+  hasCascadingDeletes,
+  InsertsTable,
+  toDelete,
+  toInsertedRow,
+} from './inserts-table.ts';
+import { checkHistoryColumn, OffsetRow, type StoredOffset } from './offset-row.ts';
+import {
+  rethrowAsConnectorFailure,
+  type PostgresDatabase,
+  type Query,
+  writeInParts,
+} from '../database/postgres-database.ts';
+import { enterReplicaMode, findOrderedTables, type TableWrite, waitForOtherRow } from './replica-mode.ts';
+import { FollowedTables } from './replica/followed-tables.ts';
+import type { UnsentColumns } from './replica/unsent-columns.ts';
+import { findViolatedConstraint } from './replica/violated-constraint.ts';
+import {
+  ddlStatement,
+  groupRows,
+  type InsertMode,
+  type Row,
+  type RowOptions,
+  TablePlan,
+  writeStatement,
+} from './rows.ts';
+import { quoteTable, readTable, runDdl, tableExists } from './table-definition.ts';
+
+export interface WriterOptions extends RowOptions {
+  readonly connector: string;
+  readonly database: Pick<PostgresDatabase, 'use'>;
+  readonly offsetsTable: string;
+  readonly mode: InsertMode;
+  /** Whether records can delete rows by their key. */
+  readonly deletes: boolean;
+  /**
+   * Converts a record to a row change. Returns undefined for a record that is skipped.
+   *
+   * @throws RecordError or DataError
+   */
+  readonly toChange: (record: SinkRecord) => Change | undefined;
+  /** Rejects if the truncate of this record cannot be applied. */
+  readonly checkTruncate?: (record: SinkRecord) => Promise<void>;
+  /** Returns the table of a topic's records. Undefined if the table can depend on their content. */
+  readonly tableOf?: (topic: string) => string;
+  /**
+   * Advice that is appended to the error for a missing table. It explains how to enable table creation.
+   * Undefined if table creation is enabled.
+   */
+  readonly creationHint: string | undefined;
+  readonly unsentColumns?: UnsentColumns | undefined;
+}
+
+type WriterContext = Pick<SinkContext<never>, 'clock' | 'countPartitions' | 'logger'>;
+
+interface Pending {
+  readonly record: SinkRecord;
+  readonly change: Change;
+}
+
+/** The pending changes, encoded for the current table definitions. */
+interface Batch {
+  readonly plans: ReadonlyMap<string, TablePlan>;
+  readonly rows: readonly { readonly pending: Pending; readonly row: Row }[];
+  readonly rejected: Map<Pending, unknown>;
+}
+
+/**
+ * SQLSTATEs which mean that a table or column was dropped, or a column's type was changed, after the table
+ * definition was read.
+ */
+const DEFINITION_CHANGED = new Set(['42P01', '42703', '42804']);
+/**
+ * Maximum number of DDL rounds per batch. One round creates the table. If another session created the table
+ * first, the next round adds the missing columns. Further rounds cover other writers.
+ */
+const MAX_DDL_ROUNDS = 4;
+/** The header of a delete event whose row continues to exist under another key. */
+const NEW_KEY_HEADER = '__debezium.newkey';
+
+/** Opens the sink. The sink takes ownership of `options.database` and closes it. */
+export async function openPostgresSink(
+  options: WriterOptions & { readonly database: PostgresDatabase },
+  context: WriterContext & Pick<SinkContext<never>, 'dryRun'>,
+): Promise<BufferingSinkWriter> {
+  const { database } = options;
+  try {
+    await probeDestination(() => database.ping(), context);
+    if (context.dryRun !== undefined)
+      await new PostgresWriter(options, { topic: '', partition: 0 }, context).verify(context.dryRun);
+  } catch (error) {
+    await database.close();
+    throw error;
+  }
+  return {
+    openPartition: (partition) => new PostgresWriter(options, partition, context).open(),
+    undoesInserts: undoesInserts(options),
+    findWarning: () => options.unsentColumns?.warning,
+    close: () => database.close(),
+  };
+}
+
+class PostgresWriter implements PartitionWriter {
+  readonly #options: WriterOptions;
+  readonly #topic: string;
+  readonly #offset: OffsetRow;
+  readonly #inserts: InsertsTable;
+  readonly #followed: FollowedTables;
+  /** A record can name its table. The sink builds SQL from the rows of these, so no record may write them. */
+  readonly #ownTables: ReadonlySet<string>;
+  readonly #logger: Logger;
+  readonly #journal: InsertJournal;
+  readonly #countPartitions: () => Promise<number>;
+  readonly #limit = new RequestLimit();
+  #start: WriterStart | undefined;
+  #position = 0;
+  #next = 0;
+  #pending: readonly Pending[] = [];
+  #dirty = false;
+  #reject: RejectRecord = () => {};
+  #flushDeadLetters: () => Promise<void> = () => Promise.resolve();
+
+  constructor(
+    options: WriterOptions,
+    partition: TopicPartition,
+    { clock, countPartitions, logger }: WriterContext,
+  ) {
+    this.#options = options;
+    this.#topic = partition.topic;
+    this.#offset = new OffsetRow(options.offsetsTable, options.connector, partition);
+    this.#inserts = new InsertsTable(options.offsetsTable, options.connector, partition);
+    this.#followed = new FollowedTables({ ...options, logger });
+    this.#ownTables = new Set(
+      [unqualified(options.offsetsTable), DEFAULT_OFFSETS_TABLE].flatMap((name) => [
+        name,
+        `${name}_inserts`,
+        `${name}_shapes`,
+      ]),
+    );
+    this.#logger = logger;
+    this.#countPartitions = () => countPartitions(partition.topic);
+    this.#journal = new InsertJournal({ clock, countPartitions: this.#countPartitions });
+  }
+
+  async open(): Promise<this> {
+    await this.#options.database
+      .use(async (query) => {
+        await this.#offset.open(query);
+        await this.#options.unsentColumns?.load(query, this.#topic);
+      })
+      .catch(rethrowAsConnectorFailure);
+    this.#position = this.#offset.stored.next;
+    return this;
+  }
+
+  get position(): number {
+    return this.#position;
+  }
+
+  get history(): string | undefined {
+    return this.#offset.stored.history;
+  }
+
+  start(start: WriterStart): void {
+    this.#start = start;
+    this.#position = start.position;
+  }
+
+  async undoInserts(lost: LostRecords): Promise<UndoneInserts | undefined> {
+    const { generation, history } = this.#start!;
+    const stored = { next: this.#position, history: history() };
+    const undo = async (query: Query): Promise<UndoneInserts | undefined> => {
+      if (!(await this.#inserts.exists(query))) return undefined;
+      await query('begin; set constraints all immediate');
+      if (!(await this.#offset.advance(query, stored)))
+        throw new RetriableError('Another worker has deleted the rows of the lost records.');
+      const undone = await this.#journal.undo(this.#inserts.store(query), {
+        ...lost,
+        generation,
+        deleteRows: (rows) => this.#deleteRows(query, rows.map(toDelete)),
+      });
+      await query('commit');
+      this.#offset.onCommitted(stored);
+      return undone;
+    };
+    return await this.#options.database.use(undo).catch(rethrowAsConnectorFailure);
+  }
+
+  /** Returns the number of rows that it could not delete. */
+  async #deleteRows(query: Query, deletes: readonly Row[]): Promise<number> {
+    let keptRows = 0;
+    for (const [table, rows] of Map.groupBy(deletes, (row) => row.table)) {
+      const existing = await readTable(query, table);
+      if (existing === undefined) continue;
+      const hasKeys = rows.every(({ columns }) => columns.every((name) => existing.columns.has(name)));
+      if (!hasKeys || (await hasCascadingDeletes(query, table))) {
+        keptRows += rows.length;
+        continue;
+      }
+      const plans = new Map([[table, new TablePlan(existing, this.#options)]]);
+      await bisectBatch(
+        rows.toReversed(),
+        (part) => this.#write(query, groupRows(part, new Set()), plans),
+        () => keptRows++,
+      );
+    }
+    return keptRows;
+  }
+
+  async put(
+    records: readonly SinkRecord[],
+    next: number,
+    reject: RejectRecord,
+    flushDeadLetters: () => Promise<void>,
+  ): Promise<void> {
+    this.#reject = reject;
+    this.#flushDeadLetters = flushDeadLetters;
+    this.#next = next;
+    this.#dirty = records.length > 0;
+    this.#pending = records.flatMap((record) => {
+      try {
+        const change = this.#options.toChange(record);
+        if (change === undefined) return [];
+        if (this.#ownTables.has(unqualified(change.table)))
+          throw new RecordError(`The table ${change.table} holds the sink's own state. Use another table.`);
+        return [{ record, change }];
+      } catch (error) {
+        reject(record, requireRecordError(error));
+        return [];
+      }
+    });
+    const truncate = this.#pending.find(({ change }) => change.action === 'truncate');
+    if (truncate !== undefined) await this.#options.checkTruncate?.(truncate.record);
+  }
+
+  async flush(_force: boolean, onProgress?: (written: number) => void): Promise<number> {
+    if (this.#dirty) {
+      const stored = { next: this.#next, history: this.#start?.history() };
+      await this.#options.database
+        .use(async (query) => this.#commit(query, await this.#prepare(query), stored, onProgress))
+        .catch(rethrowAsConnectorFailure);
+      this.#offset.onCommitted(stored);
+      this.#position = this.#next;
+      await this.discard();
+    }
+    return Math.max(this.#next, this.#position);
+  }
+
+  discard(): Promise<void> {
+    this.#pending = [];
+    this.#dirty = false;
+    return Promise.resolve();
+  }
+
+  /**
+   * Checks the tables and the user's privileges, and encodes the sample records. Changes nothing.
+   *
+   * @throws ConnectorFailure
+   */
+  async verify({ topics, records, reject }: DryRun): Promise<void> {
+    const { database, offsetsTable, tableOf, creationHint, mode } = this.#options;
+    await this.put(records, 0, reject, () => Promise.resolve());
+    await database.use(async (query) => {
+      await requirePrivileges(query, offsetsTable, ['select', 'insert', 'update'], undefined);
+      await checkHistoryColumn(query, quoteTable(offsetsTable));
+      const { plans, rejected } = await this.#encode(query, this.#pending);
+      for (const [{ record }, reason] of rejected) reject(record, reason);
+      const needed = mode === 'upsert' ? ['insert', 'update'] : [mode];
+      for (const table of new Set([...plans.keys(), ...(tableOf === undefined ? [] : topics.map(tableOf))]))
+        await requirePrivileges(query, table, needed, creationHint);
+    });
+  }
+
+  /**
+   * Creates missing tables and columns outside of a transaction, and repeats until the catalog has all of
+   * them. Returns the encoded batch.
+   */
+  async #prepare(query: Query): Promise<Batch> {
+    if (this.#options.followsSource)
+      await this.#followed.follow(
+        query,
+        this.#pending.map(({ change }) => change),
+      );
+    const ddlErrors = new Map<Pending, unknown>();
+    for (let round = 0; ; round++) {
+      const batch = await this.#encode(
+        query,
+        this.#pending.filter((item) => !ddlErrors.has(item)),
+      );
+      for (const [pending, error] of ddlErrors) batch.rejected.set(pending, error);
+      const incomplete = [...batch.plans].find(([table, plan]) => ddlStatement(table, plan) !== undefined);
+      if (incomplete === undefined) return batch;
+      if (round === MAX_DDL_ROUNDS)
+        throw new ConnectorFailure(
+          `The table ${incomplete[0]} or some of its columns are still missing after they were created. Check for event triggers, and check the search path.`,
+        );
+      // A single record can make a DDL statement exceed a limit, for example if its key has more than 32
+      // fields. Bisect the batch to find and reject that record.
+      await bisectBatch(
+        batch.rows.map(({ pending }) => pending),
+        async (part) => {
+          const { plans } = part.length === batch.rows.length ? batch : await this.#encode(query, part);
+          for (const [table, plan] of plans) {
+            const ddl = ddlStatement(table, plan);
+            if (ddl !== undefined) await this.#alter(query, ddl);
+          }
+        },
+        (pending, error) => ddlErrors.set(pending, error),
+      );
+    }
+  }
+
+  async #alter(query: Query, ddl: string): Promise<void> {
+    await query('begin');
+    await this.#followed.lock(query);
+    try {
+      await runDdl(query, ddl);
+    } finally {
+      // After an error, the commit is a rollback.
+      await query('commit');
+    }
+  }
+
+  /** @throws RetriableError or RewindError if a constraint has rejected a row that the source has */
+  async #checkConstraints(query: Query, { rejected }: Batch): Promise<void> {
+    const mayAlter = this.#options.followsSource;
+    for (const [{ change }, error] of rejected) {
+      const violated = change.event && (await findViolatedConstraint(query, change.table, error));
+      if (violated === undefined || !(mayAlter || violated.dependsOnOrder)) continue;
+      const { name: constraint, removal } = violated;
+      if (!mayAlter) throw waitForOtherRow(error, `set "schema.evolution" to full, or run: ${removal}`);
+      // Another writer can have removed it before this one has the lock.
+      await query(`rollback; begin; lock table ${quoteTable(change.table)}`);
+      await query(`${(await findViolatedConstraint(query, change.table, error))?.removal ?? ''} commit`);
+      this.#logger.warn(
+        { event: 'sink.constraint_dropped', table: change.table, constraint },
+        'dropped a constraint that rejected a row of the source',
+      );
+      throw definitionChangedError(change.table);
+    }
+  }
+
+  async #describeWrites({ rows, plans }: Batch): Promise<TableWrite[]> {
+    const writes: TableWrite[] = [];
+    for (const [table, { existing }] of plans) {
+      if (!this.#options.isReplica || existing?.hasSideEffects !== true) continue;
+      const deletes = rows.filter(
+        ({ row }) => row.table === table && (row.action === 'delete' || row.action === 'truncate'),
+      );
+      if (deletes.length === 0) writes.push({ table, deletes: 'none' });
+      else {
+        const changesKeys = deletes.some(({ pending }) => pending.record.headers.has(NEW_KEY_HEADER));
+        const isOrdered = !changesKeys && (await this.#countPartitions()) === 1;
+        writes.push({ table, deletes: isOrdered ? 'ordered' : 'unordered' });
+      }
+    }
+    return writes;
+  }
+
+  async #encode(query: Query, changes: readonly Pending[]): Promise<Batch> {
+    const { creationHint } = this.#options;
+    const plans = new Map<string, TablePlan>();
+    const rows: Batch['rows'][number][] = [];
+    const rejected = new Map<Pending, unknown>();
+    for (const pending of changes) {
+      const change = this.#followed.fit(pending.change);
+      if (change === undefined) continue;
+      const { table, action } = change;
+      let plan = plans.get(table);
+      if (plan === undefined) {
+        plan = new TablePlan(await readTable(query, table), this.#options);
+        if (plan.existing === undefined && creationHint !== undefined)
+          throw new ConnectorFailure(`The table ${table} does not exist. ${creationHint}`);
+        plans.set(table, plan);
+      }
+      // Skip a delete or truncate if the table does not exist. There are no rows to remove, and the change
+      // lacks the columns needed to create the table.
+      if (action !== 'write' && plan.existing === undefined) continue;
+      try {
+        rows.push({ pending, row: plan.encode(change) });
+      } catch (error) {
+        rejected.set(pending, requireRecordError(error));
+      }
+    }
+    return { plans, rows, rejected };
+  }
+
+  async #commit(
+    query: Query,
+    batch: Batch,
+    stored: StoredOffset,
+    onProgress?: (written: number) => void,
+  ): Promise<void> {
+    const inserts = undoesInserts(this.#options) ? await findInserts(query, batch) : [];
+    if (inserts.length > 0) await this.#inserts.create(query);
+    const writes = await this.#describeWrites(batch);
+    // A deferred constraint would fail at commit, where the record that violates it cannot be identified.
+    await query('begin; set constraints all immediate');
+    if (!(await this.#offset.advance(query, stored))) return;
+    await this.#followed.lock(query);
+    await this.#followed.deleteStaleRows(
+      query,
+      this.#pending.map(({ change }) => change),
+    );
+    const findBlocker = await enterReplicaMode(query, writes);
+    const orderedTables = await findOrderedTables(query, batch.plans);
+    const writeRows = (rows: Batch['rows']): Promise<void> =>
+      bisectBatch(
+        rows,
+        (part) =>
+          this.#write(
+            query,
+            groupRows(
+              part.map(({ row }) => row),
+              orderedTables,
+            ),
+            batch.plans,
+          ),
+        ({ pending }, error) => {
+          const blocker = findBlocker(error);
+          if (blocker !== undefined) throw blocker;
+          batch.rejected.set(pending, error);
+        },
+      );
+    await writeInParts(batch.rows, this.#limit, writeRows, onProgress);
+    await this.#checkConstraints(query, batch);
+    // An operator has deleted the offset, so the journal can be from another log.
+    if (undoesInserts(this.#options) && this.history === undefined) await this.#inserts.clear(query);
+    await this.#journal.add(
+      this.#inserts.store(query),
+      this.#start?.generation ?? 0,
+      inserts
+        .filter(({ pending }) => !batch.rejected.has(pending))
+        .map(({ pending, row }) => toInsertedRow(pending.record.offset, row)),
+    );
+    // The writes now hold table locks, so a table definition that is unchanged here cannot change before the
+    // commit.
+    for (const [table, { existing }] of batch.plans)
+      if (!isDeepStrictEqual(await readTable(query, table), existing)) throw definitionChangedError(table);
+    await this.#followed.finishKeyChanges(query);
+    for (const pending of this.#pending)
+      if (batch.rejected.has(pending)) this.#reject(pending.record, batch.rejected.get(pending));
+    this.#pending = this.#pending.filter((pending) => !batch.rejected.has(pending));
+    await this.#flushDeadLetters();
+    const onCommitted = await this.#options.unsentColumns?.observe(
+      query,
+      this.#topic,
+      this.#pending,
+      batch.plans,
+    );
+    await query('commit');
+    onCommitted?.();
+  }
+
+  /**
+   * Writes the groups of rows under a savepoint.
+   *
+   * @throws RecordError if PostgreSQL rejects a row. The transaction is first rolled back to the savepoint.
+   */
+  async #write(query: Query, groups: readonly (readonly Row[])[], plans: Batch['plans']): Promise<void> {
+    await query('savepoint part');
+    for (const group of groups) {
+      const { table } = group[0]!;
+      const { existing } = plans.get(table)!;
+      const statement = writeStatement(group, this.#options.mode, existing!);
+      if (statement === undefined) continue;
+      try {
+        await query(statement.text, statement.values);
+      } catch (error) {
+        const stale = DEFINITION_CHANGED.has(sqlState((error as Error).cause) ?? '');
+        if (!stale && !(error instanceof RecordError)) throw error;
+        await query('rollback to part; release part');
+        // A faulty trigger can also raise the SQLSTATEs in DEFINITION_CHANGED. Retry only if the table
+        // definition really changed.
+        if (stale && !isDeepStrictEqual(await readTable(query, table), existing))
+          throw definitionChangedError(table);
+        throw error;
+      }
+    }
+    await query('release part');
+  }
+}
+
+/** With the mode `update`, no later record would insert a deleted row again. */
+function undoesInserts({ deletes, mode }: WriterOptions): boolean {
+  return deletes && mode !== 'update';
+}
+
+/** Returns the marked inserts, and the copies that add a row. Call it outside of a transaction. */
+async function findInserts(query: Query, { rows, plans }: Batch): Promise<Batch['rows']> {
+  const isCopy = ({ pending }: Batch['rows'][number]): boolean => pending.record.headers.has(COPY_HEADER);
+  const writes = rows.filter(({ row }) => row.action === 'write' && row.keyCount > 0);
+  // Only the first write of a key can add its row.
+  const copies = writes.some(isCopy)
+    ? Map.groupBy(writes, ({ row }) => row.identity)
+        .values()
+        .map(([first]) => first!)
+        .filter(isCopy)
+        .map(({ row }) => row)
+    : [];
+  const added = await findAddedRows(query, copies, (table) => plans.get(table)!.existing!);
+  return writes.filter(({ pending, row }) => added.has(row) || pending.record.headers.has(INSERT_HEADER));
+}
+
+/**
+ * Checks that the user has the privileges on a table, or may create the table if it is missing.
+ *
+ * @param creationHint the advice for a missing table, or undefined if the sink creates it
+ */
+async function requirePrivileges(
+  query: Query,
+  table: string,
+  privileges: readonly string[],
+  creationHint: string | undefined,
+): Promise<void> {
+  const quoted = quoteTable(table);
+  if (await tableExists(query, quoted)) {
+    const { rows } = await query<{ name: string }>(
+      'select name from unnest($2::text[]) as name where not has_any_column_privilege($1::text, name)',
+      [quoted, privileges],
+    );
+    if (rows.length === 0) return;
+    const missing = rows.map(({ name }) => name.toUpperCase()).join(', ');
+    throw new ConnectorFailure(`The user lacks ${missing} on the table ${table}. Grant the privilege.`);
+  }
+  if (creationHint !== undefined)
+    throw new ConnectorFailure(`The table ${table} does not exist. ${creationHint}`);
+  const { rows } = await query<{ allowed: boolean | null }>(
+    "select has_schema_privilege(coalesce($1, current_schema()), 'create') as allowed",
+    [table.split('.').at(-2) ?? null],
+  );
+  if (rows[0]!.allowed !== true)
+    throw new ConnectorFailure(
+      `The table ${table} does not exist, and the user may not create it. Grant CREATE on its schema.`,
+    );
+}
+
+function definitionChangedError(table: string): RetriableError {
+  return new RetriableError(`The table ${table} was altered while a batch was being written.`);
+}
+
+/** Returns `error` if a record caused it, and rethrows it otherwise. */
+function requireRecordError(error: unknown): Error {
+  if (error instanceof RecordError || error instanceof DataError) return error;
+  throw error;
+}
+
+function unqualified(table: string): string {
+  return table.slice(table.lastIndexOf('.') + 1);
+}

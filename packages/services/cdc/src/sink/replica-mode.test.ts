@@ -1,0 +1,349 @@
+// Tier: ci, because it needs PostgreSQL.
+// Applies change events to replicas on a real server, as a user who is not a superuser.
+import assert from 'node:assert/strict';
+import { after, before, describe, test, type TestContext } from 'node:test';
+import { testDatabase } from '@moldau/broker/test-support/database';
+import { openSink, sinkRecord, writeAndFlush } from '@moldau/connect/test-support';
+import { type RawConfig, TYPES_HEADER } from '@moldau/connect/toolkit';
+import { Client } from 'pg';
+import { FORMER_KEY_HEADER } from '@moldau/client/service';
+
+type Row = Readonly<Record<string, unknown>>;
+type Event = readonly [
+  op: 'c' | 'r' | 'u' | 'd',
+  row: Row,
+  headers?: Readonly<Record<string, string>>,
+  source?: Row,
+];
+
+const testDb = await testDatabase('replica');
+const USER = `replica_${process.pid}`;
+const GRANT = `GRANT SET ON PARAMETER session_replication_role TO ${USER};`;
+const EVOLVING = { 'schema.evolution': 'full' };
+after(() => testDb.drop());
+
+async function sql(text: string, user = USER): Promise<unknown[]> {
+  const client = new Client(testDb.url.replace('postgres@', `${user}@`));
+  await client.connect();
+  try {
+    return (await client.query({ text, rowMode: 'array' })).rows;
+  } finally {
+    await client.end();
+  }
+}
+
+async function grant(t: TestContext): Promise<void> {
+  await sql(GRANT, 'postgres');
+  t.after(() => sql(`revoke set on parameter session_replication_role from ${USER}`, 'postgres'));
+}
+
+/** Applies one batch, whose keys are the first fields of the rows. Returns the rejections. */
+async function apply(
+  table: string,
+  events: readonly Event[],
+  config: RawConfig = {},
+): Promise<readonly string[]> {
+  const sink = await openSink({
+    'connector.class': 'debezium-postgres',
+    'connection.url': testDb.url.replace('postgres@', `${USER}@`),
+    'collection.name.format': table,
+    'insert.mode': 'upsert',
+    'primary.key.mode': 'record_key',
+    'delete.enabled': true,
+    ...config,
+  });
+  try {
+    const writer = await sink.openPartition({ topic: table, partition: 0 }, new AbortController().signal);
+    const records = events.map(([op, row, headers = {}, source = {}], index) => {
+      const key = Object.fromEntries(Object.entries(row).slice(0, 1));
+      const value = { op, source, ts_ms: 0, after: op === 'd' ? null : row };
+      return {
+        ...sinkRecord(writer.position + index, TYPES_HEADER in headers ? JSON.stringify(key) : key, value),
+        headers: { has: (name: string) => name in headers, text: (name: string) => headers[name] } as never,
+      };
+    });
+    return await writeAndFlush(writer, records);
+  } finally {
+    await sink.close?.();
+  }
+}
+
+/** An event of our source, at a position of its WAL. */
+function at(lsn: number, op: Event[0], row: Row, headers: Event[2] = {}): Event {
+  return [
+    op,
+    row,
+    { [TYPES_HEADER]: '{}', ...headers },
+    { connector: 'postgresql', lsn, sequence: `["${lsn}"]` },
+  ];
+}
+
+/** Applies each event as a batch, as if from its own partition. Returns the rows afterwards. */
+async function follow(table: string, ...events: readonly Event[]): Promise<unknown[]> {
+  for (const event of events) assert.deepEqual(await apply(table, [event], EVOLVING), []);
+  return (await sql(`select to_jsonb(t) from ${table} t order by t`)).flat();
+}
+
+const needsGrant = (name: string, reason: string) => ({ name, message: new RegExp(`${reason}.*${GRANT}$`) });
+
+describe('a replica', { skip: testDb.missing }, () => {
+  before(() =>
+    sql(
+      `create role ${USER} login; grant all on schema public to ${USER}; create extension citext`,
+      'postgres',
+    ),
+  );
+  after(() => sql(`drop owned by ${USER} cascade; drop role ${USER}`, 'postgres'));
+
+  void test("rejects a record that names one of the sink's own tables", async () => {
+    await follow('shaped', at(1, 'c', { id: 1 }));
+    const config = { ...EVOLVING, 'collection.name.format': '${source.table}' };
+    for (const table of ['moldau_offsets_shapes', 'public.MOLDAU_offsets', 'moldau_offsets_inserts']) {
+      const forged: Event = ['u', { name: 'shaped', content: '{}' }, {}, { table }];
+      assert.match((await apply('forged', [forged], config)).join(), /the sink's own state/);
+    }
+  });
+
+  void test('drops no column and no constraint with basic evolution', async () => {
+    await sql('create table kept (id int primary key, n int check (n > 0), note text)');
+    for (const name of ['io.debezium.connector.jdbc.JdbcSinkConnector', 'debezium-postgres']) {
+      const config = { 'schema.evolution': 'basic', 'connector.class': name };
+      await apply('kept', [at(1, 'c', { id: 1, n: 1, note: 'a', added: true })], config);
+      assert.match((await apply('kept', [at(2, 'r', { id: 2, n: 0 })], config)).join(), /kept_n_check/);
+      assert.deepEqual(await sql('table kept'), [[1, 1, 'a', true]]);
+    }
+  });
+
+  void test('keeps the constraint of another table that a trigger writes to', async (t) => {
+    await grant(t);
+    await sql(`create table paid (id int primary key); create table ledger (id int check (id > 0));
+      create function book() returns trigger language plpgsql as 'begin insert into ledger values (new.id); return new; end';
+      create trigger book after insert on paid for each row execute function book();
+      alter table paid enable always trigger book`);
+    assert.match((await apply('paid', [at(1, 'c', { id: 0 })], EVOLVING)).join(), /ledger_id_check/);
+  });
+
+  void test('creates columns with the types from the header, and decodes bytes in keys and values', async () => {
+    const types = { [TYPES_HEADER]: '{"id":"bytes","b":"bytes","day":"time.Date"}' };
+    const events: Event[] = [
+      ['c', { id: 'AA==', b: 'YWI=', day: 'infinity' }, types],
+      ['c', { id: 'AQ==', b: null, day: '2026-01-02' }, types],
+    ];
+    await apply('typed', events, EVOLVING);
+    await apply('typed', [['d', { id: 'AQ==' }, types]]);
+    assert.deepEqual(await sql('select id, b, isfinite(day) from typed'), [
+      [Buffer.of(0), Buffer.from('ab'), false],
+    ]);
+  });
+
+  void test('rejects bytes whose encoding is unknown, and an invalid header', async () => {
+    await sql('create table untyped (id int primary key, b bytea)');
+    const rejected = await apply('untyped', [
+      ['c', { id: 1 }, { [TYPES_HEADER]: '{"b":"blob"}' }],
+      ['c', { id: 2, b: 'YWI=' }],
+    ]);
+    assert.match(rejected.join('\n'), /^0: .*schema type.*\n1: .*how its bytes are encoded/);
+  });
+
+  void test('keeps a subtree that moves before its former parent is deleted', async () => {
+    await sql(`create table tree (id int primary key, parent int references tree on delete cascade);
+      insert into tree values (1, null), (2, null), (3, 2), (4, 3), (5, null)`);
+    await apply('tree', [
+      ['d', { id: 1 }],
+      ['u', { id: 3, parent: 5 }],
+      ['d', { id: 2 }],
+    ]);
+    assert.deepEqual(await sql('select id from tree order by id'), [[3], [4], [5]]);
+    await assert.rejects(
+      apply('tree', [['d', { id: 5 }, { '__debezium.newkey': '{"id":6}' }]]),
+      needsGrant('ConnectorFailure', 'tree_parent_fkey'),
+    );
+  });
+
+  void test('joins alternating inserts and deletes, unless a foreign key or a trigger is active', async (t) => {
+    await sql('create table mixed (id int primary key, parent int references mixed)');
+    const countStatements = async (): Promise<number> => {
+      await sql('truncate mixed');
+      await apply(
+        'mixed',
+        [1, 2, 3].flatMap((id): Event[] => [
+          ['c', { id }],
+          ['d', { id: -id }],
+        ]),
+      );
+      return (await sql('select distinct cmin::text from mixed')).length;
+    };
+    assert.equal(await countStatements(), 3);
+    await grant(t);
+    assert.equal(await countStatements(), 1);
+    await sql(`create trigger same before update on mixed for each row execute function suppress_redundant_updates_trigger();
+      alter table mixed enable always trigger same`);
+    assert.equal(await countStatements(), 3);
+  });
+
+  void test('keeps a row whose key changes to an equal text', async () => {
+    await sql("create collation nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false)");
+    for (const [index, type] of ['citext', 'text collate nocase'].entries()) {
+      await sql(`create table mail${index} (email ${type} primary key)`);
+      await apply(`mail${index}`, [
+        ['c', { email: 'A' }],
+        ['d', { email: 'A' }],
+        ['c', { email: 'a' }],
+      ]);
+      assert.deepEqual(await sql(`select email from mail${index}`), [['a']]);
+    }
+  });
+
+  void test('keeps the values of an identity key, and computes generated columns', async () => {
+    await sql(
+      'create table made (id int generated always as identity primary key, twice int generated always as (id * 2) stored)',
+    );
+    assert.deepEqual(await apply('made', [['c', { id: 7, twice: 14 }]]), []);
+    assert.deepEqual(await sql('table made'), [[7, 14]]);
+  });
+
+  void test('waits for a referenced row, unless the user may disable foreign keys', async (t) => {
+    await sql(
+      'create table users (id int primary key); create table posts (id int primary key, owner int references users)',
+    );
+    const post: Event[] = [['c', { id: 1, owner: 1 }]];
+    await assert.rejects(apply('posts', post), needsGrant('RewindError', 'posts_owner_fkey'));
+    await grant(t);
+    assert.deepEqual(await apply('posts', post), []);
+    assert.deepEqual(await sql('table posts'), [[1, 1]]);
+    assert.match(
+      (await apply('posts', [['c', { id: 2, owner: 2 }]], { 'replica.mode': false })).join(),
+      /violates foreign key/,
+    );
+  });
+
+  void test('never cascades a delete to another table', async (t) => {
+    await sql(`create table carts (id int primary key); create table items (cart int references carts on delete cascade);
+      insert into carts values (1); insert into items values (1)`);
+    await assert.rejects(
+      apply('carts', [['d', { id: 1 }]]),
+      needsGrant('ConnectorFailure', 'items_cart_fkey'),
+    );
+    await grant(t);
+    await apply('carts', [['d', { id: 1 }]]);
+    assert.deepEqual([await sql('table carts'), await sql('table items')], [[], [[1]]]);
+  });
+
+  void test('never runs the trigger of a partition', async (t) => {
+    await sql(`create table notes (id int primary key, n int) partition by list (id);
+      create table all_notes partition of notes default;
+      create function touch() returns trigger language plpgsql as 'begin new.n = 0; return new; end';
+      create trigger touch before insert on all_notes for each row execute function touch()`);
+    const note: Event[] = [['c', { id: 1, n: 5 }]];
+    await assert.rejects(apply('notes', note), needsGrant('ConnectorFailure', 'trigger touch'));
+    await grant(t);
+    await apply('notes', note);
+    assert.deepEqual(await sql('table notes'), [[1, 5]]);
+  });
+
+  void test('widens only the columns that cannot hold a value', async () => {
+    await sql('create table wide (id int primary key, name varchar(2), price numeric(5,1), n int)');
+    const row = { id: 3_000_000_000, name: 'abc', price: 1.25, n: 1 };
+    assert.equal((await apply('wide', [['c', row]])).length, 1);
+    assert.deepEqual(await apply('wide', [['c', row]], EVOLVING), []);
+    assert.deepEqual(await sql('table wide'), [['3000000000', 'abc', '1.25', 1]]);
+  });
+
+  void test('continues after the source has renamed a required column, or made one optional', async () => {
+    await sql('create table people (id int primary key, name text not null, age int not null)');
+    assert.deepEqual(await apply('people', [['c', { id: 1, full_name: 'Ann', age: null }]], EVOLVING), []);
+    assert.deepEqual(await sql('select full_name, age from people'), [['Ann', null]]);
+  });
+
+  void test('renames a column with its values, also for an earlier event that arrives later', async () => {
+    const rows = await follow(
+      'renamed',
+      at(1, 'c', { id: 1, a: 1, z: 0 }),
+      at(3, 'c', { id: 3, b: 3, z: 0 }),
+      at(2, 'c', { id: 2, a: 2, z: 0 }),
+    );
+    assert.deepEqual(
+      rows,
+      [1, 2, 3].map((id) => ({ id, b: id, z: 0 })),
+    );
+  });
+
+  void test("drops a column when the source copies the table, and keeps the replica's own", async () => {
+    await sql('create table dropped (id int primary key, secret int, own int default 7)');
+    const [first] = await follow('dropped', at(1, 'c', { id: 1, secret: 1 }), at(3, 'c', { id: 2, b: 2 }));
+    assert.deepEqual(first, { id: 1, secret: 1, b: null, own: 7 });
+    assert.deepEqual(await follow('dropped', at(4, 'r', { id: 2, b: 2 }), at(2, 'u', { id: 1, secret: 5 })), [
+      { id: 1, b: null, own: 7 },
+      { id: 2, b: 2, own: 7 },
+    ]);
+  });
+
+  void test('drops nothing from a table that has several sources', async () => {
+    const [op, row, headers, source] = at(2, 'r', { id: 2 });
+    const [first] = await follow('merged', at(1, 'r', { id: 1, a: 1 }), [
+      op,
+      row,
+      headers!,
+      { ...source, table: 'other' },
+    ]);
+    assert.deepEqual(first, { id: 1, a: 1 });
+  });
+
+  void test('changes a type although a later null has arrived first', async () => {
+    const rows = await follow(
+      'retyped',
+      at(1, 'c', { id: 1, a: 1 }),
+      at(5, 'r', { id: 2, a: null }),
+      at(4, 'r', { id: 1, a: 'x' }),
+    );
+    assert.deepEqual(rows, [
+      { id: 1, a: 'x' },
+      { id: 2, a: null },
+    ]);
+  });
+
+  void test('keeps its rows while the key changes, and ignores the late changes of a former key', async () => {
+    const former = (id: number, kind: string): Event => at(6, 'd', { id }, { [FORMER_KEY_HEADER]: kind });
+    const copying = await follow(
+      'keyed',
+      at(1, 'c', { id: 1, n: 0 }),
+      at(2, 'c', { id: 2, n: 0 }),
+      at(5, 'r', { id: '1', n: 2 }),
+    );
+    assert.equal(copying.length, 2);
+    const rows = await follow(
+      'keyed',
+      at(3, 'u', { id: 1, n: 1 }),
+      former(1, 'replaced'),
+      former(2, 'unmatched'),
+    );
+    assert.deepEqual(rows, [{ id: '1', n: 2 }]);
+    await assert.rejects(sql("insert into keyed values ('1')"), /keyed_pkey/);
+  });
+
+  void test('never rejects a row for a unique value that another row has given up', async () => {
+    await sql(
+      "create table mails (id int primary key, email text unique); insert into mails values (1, 'a')",
+    );
+    const taken = at(2, 'c', { id: 2, email: 'a' });
+    await assert.rejects(apply('mails', [taken]), {
+      name: 'RewindError',
+      message: /DROP CONSTRAINT mails_email_key/,
+    });
+    await assert.rejects(follow('mails', taken), { name: 'RetriableError', message: /was altered/ });
+    assert.deepEqual(await follow('mails', taken, at(1, 'd', { id: 1 })), [{ id: 2, email: 'a' }]);
+    assert.deepEqual(
+      await sql("select indisunique from pg_index where indexrelid = 'mails_email_key'::regclass"),
+      [[false]],
+    );
+  });
+
+  void test('adds an enum label, and drops a check that the source no longer has', async () => {
+    await sql(
+      "create type mood as enum ('a'); create table moods (id int primary key check (id > 0), m mood[])",
+    );
+    const row = { id: 0, m: ["it's \\"] };
+    await assert.rejects(follow('moods', at(1, 'c', row)), { name: 'RetriableError' });
+    assert.deepEqual(await follow('moods', at(1, 'c', row)), [row]);
+  });
+});

@@ -1,0 +1,183 @@
+// Makes replicas follow the migrations of their sources. The shape of each source is a row in a table beside
+// the offsets, which the writers of all partitions share.
+//
+//     follow    lock the shape ─> advance it ─> alter the replica ─> commit
+//     write     lock the shape, if it is unchanged ─> delete stale rows ─> write the fitted changes ─> commit
+//
+// Invariants:
+// - A shape and its migration commit together.
+// - A change is written only while the shape that it was fitted to is the stored one.
+// - A table that receives the rows of several source tables follows none of them.
+
+import type { Logger } from '@moldau/client';
+import { RetriableError } from '@moldau/connect/toolkit';
+import type { Change } from '../changes.ts';
+import type { TimeZone } from '../column-values.ts';
+import type { Query } from '../../database/postgres-database.ts';
+import { enterReplicaMode } from '../replica-mode.ts';
+import { quoteTable, readTable, runDdl, tableExists } from '../table-definition.ts';
+import { applyMigration } from './apply-migration.ts';
+import {
+  advanceShape,
+  createSourceShape,
+  describeShape,
+  fitToShape,
+  type SourceShape,
+} from './source-shape.ts';
+import { FORMER_KEY_COLUMN, type FormerKeyColumns, StaleRows } from './stale-rows.ts';
+
+export interface FollowedTablesOptions {
+  readonly offsetsTable: string;
+  readonly zone: TimeZone;
+  readonly logger: Logger;
+}
+
+interface Following {
+  readonly state: 'following';
+  readonly source: string;
+  readonly shape: SourceShape;
+  /** Empty unless the table has stale rows. */
+  formerKeys: readonly FormerKeyColumns[];
+}
+
+type StoredTable = Following | { readonly state: 'several-sources' } | { readonly state: 'new' };
+
+/** Belongs to one partition's writer. */
+export class FollowedTables {
+  readonly #options: FollowedTablesOptions;
+  readonly #shapes: string;
+  /** The tables of the current batch, sorted so that all writers lock them in the same order. */
+  readonly #tables = new Map<string, Following>();
+  #isKnownToExist = false;
+
+  constructor(options: FollowedTablesOptions) {
+    this.#options = options;
+    this.#shapes = quoteTable(`${options.offsetsTable}_shapes`);
+  }
+
+  /** Starts a batch, and applies the migrations that it reveals. Call it outside of a transaction. */
+  async follow(query: Query, changes: readonly Change[]): Promise<void> {
+    this.#tables.clear();
+    if (!(this.#isKnownToExist ||= await tableExists(query, this.#shapes))) {
+      if (changes.every(({ event }) => event === undefined)) return;
+      await runDdl(
+        query,
+        `create table if not exists ${this.#shapes} (name text primary key, content json not null)`,
+      );
+    }
+    const byTable = Map.groupBy(changes, ({ table }) => table);
+    for (const table of [...byTable.keys()].sort()) {
+      // The commit of the rows makes this one durable too.
+      await query('begin; set constraints all immediate; set local synchronous_commit = off');
+      const { rows } = await query<{ content: StoredTable }>(
+        `insert into ${this.#shapes} as t values ($1, '{"state":"new"}') on conflict (name) do update set content = t.content returning content`,
+        [table],
+      );
+      const stored = await this.#advance(query, table, rows[0]!.content, byTable.get(table)!);
+      await this.#store(query, table, stored);
+      await query('commit');
+      if (stored.state === 'following') this.#tables.set(table, stored);
+    }
+  }
+
+  /** Returns the change to write in place of one of the batch, if any. */
+  fit(change: Change): Change | undefined {
+    const followed = this.#tables.get(change.table);
+    // The write under the new key replaces the same row, and can have been first.
+    if (followed === undefined)
+      return change.formerKey === 'reencoded' || change.formerKey === 'replaced' ? undefined : change;
+    const fitted = fitToShape(followed.shape, change);
+    if (fitted?.cleared === undefined || followed.formerKeys.length === 0) return fitted;
+    return { ...fitted, cleared: [...fitted.cleared, FORMER_KEY_COLUMN] };
+  }
+
+  /**
+   * Keeps other writers from migrating the batch's tables until the transaction ends.
+   *
+   * @throws RetriableError if one has done so since `follow`
+   */
+  async lock(query: Query): Promise<void> {
+    for (const [table, followed] of this.#tables) {
+      const { rows } = await query<{ content: StoredTable }>(
+        `select content from ${this.#shapes} where name = $1 for ${followed.formerKeys.length > 0 ? 'update' : 'share'}`,
+        [table],
+      );
+      const stored = rows[0]?.content;
+      if (stored?.state !== 'following' || describe(stored) !== describe(followed))
+        throw new RetriableError(`Another partition has migrated the table ${table}.`);
+      this.#tables.set(table, stored);
+    }
+  }
+
+  /** Call it after `lock` and before the writes, with the batch's original changes. */
+  async deleteStaleRows(query: Query, changes: readonly Change[]): Promise<void> {
+    for (const [table, { formerKeys }] of this.#tables) {
+      if (formerKeys.length === 0) continue;
+      const replacing = changes.filter(
+        (change) =>
+          change.table === table && (change.action === 'delete' || this.fit(change)?.action === 'write'),
+      );
+      await enterReplicaMode(query, [{ table, deletes: 'unordered' }]);
+      await new StaleRows(query, table).delete(formerKeys, replacing, this.#options.zone);
+    }
+  }
+
+  /** Call it after the writes. */
+  async finishKeyChanges(query: Query): Promise<void> {
+    for (const [table, followed] of this.#tables)
+      if (followed.formerKeys.length > 0 && (await new StaleRows(query, table).tryFinish(followed.shape.key)))
+        await this.#store(query, table, { ...followed, formerKeys: [] });
+  }
+
+  async #advance(
+    query: Query,
+    table: string,
+    initial: StoredTable,
+    changes: readonly Change[],
+  ): Promise<StoredTable> {
+    const { logger } = this.#options;
+    let stored = initial;
+    if (stored.state === 'several-sources') return stored;
+    // An operator can have recreated the table.
+    if (stored.state === 'following' && stored.formerKeys.length > 0)
+      if ((await readTable(query, table))?.columns.has(FORMER_KEY_COLUMN) !== true) stored.formerKeys = [];
+    for (const change of changes) {
+      const { event } = change;
+      if (event === undefined || change.formerKey !== undefined) continue;
+      if (stored.state === 'new')
+        stored = {
+          state: 'following',
+          source: event.source,
+          shape: createSourceShape(change, event),
+          formerKeys: [],
+        };
+      if (stored.source !== event.source) {
+        logger.warn(
+          { event: 'sink.several_sources', table, sources: [stored.source, event.source] },
+          'a table has several sources, so it only gains columns from now on',
+        );
+        return { state: 'several-sources' };
+      }
+      const migration = advanceShape(stored.shape, change, event);
+      if (migration === undefined) continue;
+      const { renamed, retyped, dropped, formerKey } = migration;
+      const fields = {
+        renamed: [...renamed.keys()],
+        retyped: retyped.map(({ name }) => name),
+        dropped,
+        formerKey,
+      };
+      logger.info({ event: 'sink.table_migrated', table, ...fields }, 'following a migration of the source');
+      stored.formerKeys = await applyMigration(query, change, migration, stored.formerKeys);
+    }
+    return stored;
+  }
+
+  async #store(query: Query, table: string, stored: StoredTable): Promise<void> {
+    await query(`update ${this.#shapes} set content = $2 where name = $1`, [table, JSON.stringify(stored)]);
+  }
+}
+
+function describe({ shape, formerKeys }: Following): string {
+  return `${formerKeys.length} ${describeShape(shape)}`;
+}

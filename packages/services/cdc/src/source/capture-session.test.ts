@@ -1,0 +1,194 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { overrideLimits } from '@moldau/primitives';
+import { checkTopics, MESSAGE_TOPIC, readEvents } from '../../test-support/check-topics.ts';
+import type { ModelTable } from '../../test-support/postgres-model.ts';
+import { parseSourceConfigs, SimulatedSource } from '../../test-support/simulated-source.ts';
+
+interface Scenario {
+  /** Runs without faults. Default: the source copies the table. */
+  readonly prepare?: (source: SimulatedSource, orders: ModelTable) => Promise<void> | void;
+  /** Starts the work that is interrupted. */
+  readonly act: (source: SimulatedSource, orders: ModelTable) => void;
+  /** Runs after each step. */
+  readonly interfere?: (source: SimulatedSource, step: string) => void;
+  /** A step that shows that the scenario does what its name says. */
+  readonly reaches: string;
+  readonly splits?: boolean;
+  readonly routedTopic?: string;
+}
+
+const SMALL_LIMIT = 3;
+/** A crash after one of these leaves the same state as a crash after the step before it. */
+const LOOKUPS = new Set([
+  'begin',
+  'describe a relation',
+  'describe the topics',
+  'identify the system',
+  'inspect the publication',
+  'list the transactions',
+  'read the definitions',
+  'read the inclusion',
+  'read the visibility',
+]);
+const config = await parseSourceConfigs({ 'outbox.topics': MESSAGE_TOPIC });
+
+const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  'the stream': {
+    act: ({ writers }) => (writers.remaining = 10),
+    reaches: 'receive',
+  },
+  'a split transaction': {
+    async prepare(source) {
+      source.model.createTable('items', 'keyed');
+      await copy(source);
+    },
+    act: ({ writers, model }) => writers.fill(model.tables[1]!, 24),
+    reaches: 'receive',
+    splits: true,
+  },
+  'the initial snapshot': {
+    prepare: ({ writers, model }) => writers.fill(model.createTable('log', 'keyless'), 4),
+    act(source) {
+      source.writers.remaining = 8;
+      source.start();
+    },
+    reaches: 'fetch',
+  },
+  'a resumed snapshot': {
+    prepare: (source, orders) =>
+      new Promise((resolve) => {
+        source.onStep = () => {
+          if (readEvents(source.kafka, orders).length === 0) return undefined;
+          resolve();
+          return 'crash';
+        };
+        source.start();
+      }),
+    act: ({ writers }) => (writers.remaining = 5),
+    reaches: 'emit a watermark',
+  },
+  'an incremental snapshot beside writers': {
+    act(source) {
+      const items = source.model.createTable('items', 'keyed');
+      source.writers.fill(items, 4);
+      // The stream lacks this change, so the snapshot must wait for it.
+      source.writers.upsert(items, '1', 22);
+      source.start();
+    },
+    interfere({ writers, model }, step) {
+      if (step === 'begin' || step === 'read a chunk') writers.upsert(model.tables[1]!, '0');
+    },
+    reaches: 'emit a watermark',
+  },
+  'a repair after a migration': {
+    act(source, orders) {
+      source.model.migrate(orders, 'rewrite-keys');
+      source.writers.remaining = 2;
+      source.start();
+    },
+    reaches: 'read keys',
+  },
+  'the outbox': {
+    act(source) {
+      source.writers.fill(source.model.createTable('outbox', 'outbox'), 3);
+      source.writers.sendsMessages = true;
+      source.writers.remaining = 5;
+      source.start();
+    },
+    reaches: 'read the copy',
+    routedTopic: 'shop.public.outbox',
+  },
+};
+
+for (const [name, scenario] of Object.entries(SCENARIOS))
+  test(`the topics equal the tables after a crash at each step of ${name}`, async () => {
+    using _limits = overrideLimits((limit) =>
+      limit.name === (scenario.splits === true ? 'connect.atomic-changes' : 'connect.snapshot-chunk-rows')
+        ? SMALL_LIMIT
+        : limit.usual,
+    );
+    const steps = await run(scenario);
+    assert(steps.includes(scenario.reaches), `the steps are ${steps.join(', ')}`);
+    for (const [index, step] of steps.entries()) {
+      if (LOOKUPS.has(step)) continue;
+      const crashed = await run(scenario, index).catch((cause: unknown) => {
+        throw new Error(`A crash after step ${index} (${step}) has broken the source.`, { cause });
+      });
+      assert.deepEqual(
+        crashed.slice(0, index + 1),
+        steps.slice(0, index + 1),
+        'the run is not deterministic',
+      );
+    }
+  });
+
+test('a source that crashes while it replaces an invalidated slot still repairs its topics', async () => {
+  const source = new SimulatedSource({
+    seed: 1,
+    config,
+    partitions: 3,
+    routedTopic: undefined,
+    maxLatencyMs: 0,
+  });
+  const orders = source.model.createTable('orders', 'keyed');
+  await source.run(async () => {
+    await copy(source);
+    source.writers.fill(orders, 2);
+    source.model.slot!.isInvalidated = true;
+    source.onStep = (name) => (name === 'drop the slot' ? 'crash' : undefined);
+    await copy(source);
+  });
+  checkTopics(source.model, source.kafka, { maySplit: false });
+  assert.match((await source.findProblem())!, /Outbox events may be lost/);
+});
+
+test('the first snapshot of an outbox has small transactions while its events are sent singly', async () => {
+  const routedTopic = 'shop.public.outbox';
+  for (const isResumed of [false, true]) {
+    const source = new SimulatedSource({ seed: 1, config, partitions: 1, routedTopic, maxLatencyMs: 0 });
+    source.writers.fill(source.model.createTable('outbox', 'outbox'), 100);
+    source.kafka.sendsSingly = !isResumed;
+    source.onStep = (name) => {
+      if (name !== 'send' || source.kafka.sendsSingly) return undefined;
+      source.kafka.sendsSingly = true;
+      return 'error';
+    };
+    await source.run(() => copy(source));
+    const transactions = Map.groupBy(source.kafka.read(routedTopic), ({ transaction }) => transaction);
+    assert.deepEqual(
+      Array.from(transactions.values(), ({ length }) => length),
+      [16, 20, 20, 20, 20, 4],
+    );
+  }
+});
+
+/** Returns the names of the steps. */
+async function run(
+  { prepare = copy, act, interfere, splits = false, routedTopic }: Scenario,
+  crashIndex?: number,
+): Promise<string[]> {
+  const source = new SimulatedSource({ seed: 1, config, partitions: 3, routedTopic, maxLatencyMs: 0 });
+  const orders = source.model.createTable('orders', 'keyed');
+  source.writers.fill(orders, 4);
+  const steps: string[] = [];
+  await source.run(async () => {
+    await prepare(source, orders);
+    source.onStep = (name) => {
+      interfere?.(source, name);
+      return steps.push(name) - 1 === crashIndex ? 'crash' : undefined;
+    };
+    act(source, orders);
+    await source.settle();
+  });
+  checkTopics(source.model, source.kafka, { maySplit: splits });
+  if (splits && crashIndex === undefined)
+    assert.throws(() => checkTopics(source.model, source.kafka, { maySplit: false }), /is split/);
+  assert.equal(await source.findProblem(), undefined);
+  return steps;
+}
+
+function copy(source: SimulatedSource): Promise<void> {
+  source.start();
+  return source.settle();
+}

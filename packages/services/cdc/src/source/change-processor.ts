@@ -1,0 +1,321 @@
+// Applies the messages of the replication stream: it tracks the position, and adds the events of each change.
+//
+// It returns a promise only if it must look up a table's definition, a TOAST value or a schema id.
+//
+// Invariants:
+// - Every change is counted before it is filtered, so a position stays valid when the config changes.
+// - A change that was published before the restart adds no event.
+
+import { lacksId, OUTBOX_PREFIX, parseOutboxMessage, toPublishedRecord } from '@moldau/client/outbox-message';
+import { ConnectorFailure, RetriableError } from '@moldau/connect/toolkit';
+import { getField, isPlainObject } from '@moldau/schemas/data/schema';
+import { MAX_MESSAGE_BYTES } from '../database/bounded-client.ts';
+import { matches, qualify } from './capture-config.ts';
+import { type Origin, toEventTime, wallClockEventTime } from './events/event-writer.ts';
+import type { TableFormat } from './events/table-format.ts';
+import type { NewOutboxes } from './outbox/new-outboxes.ts';
+import type { OutboxSchemas } from './outbox/outbox-schemas.ts';
+import type { RawEvent } from './outbox/rejected-events.ts';
+import { compilePatterns } from './postgres-source-configs.ts';
+import type { Table } from './server/catalog.ts';
+import { WATERMARK_PREFIX } from './server/database.ts';
+import type {
+  Change,
+  LogicalMessage,
+  Message,
+  OversizedChange,
+  Relation,
+  RowChange,
+} from './server/pgoutput.ts';
+import type { IncrementalSnapshot } from './snapshot/incremental-snapshot.ts';
+import type { SnapshotContext } from './snapshot/snapshot-context.ts';
+import { TableFailure } from './table-failure.ts';
+import { ToastReader } from './toast-reader.ts';
+
+const MAX_TABLES = 50_000;
+const MAX_SIGNAL_CHARS = 10_000;
+const TOO_LARGE = `exceeds the limit of ${MAX_MESSAGE_BYTES / 2 ** 20} MiB`;
+/** A signal's pattern has at most two wildcards. Any other repetition could take exponential time. */
+const SIGNAL_PATTERN = /^[^*+?{|]*(?:(?<=\.)\*[^*+?{|]*){0,2}$/;
+
+type StreamedTable =
+  | { readonly role: 'data'; readonly format: TableFormat; readonly observe: (change: RowChange) => void }
+  | { readonly role: 'outbox' | 'signal' | undefined; readonly relation: Relation };
+
+type Transaction = Origin & { readonly xid: number };
+
+export class ChangeProcessor {
+  /** The number of changes of the current database transaction so far. */
+  changes = 0;
+  readonly #context: SnapshotContext;
+  readonly #snapshot: IncrementalSnapshot;
+  readonly #toast: ToastReader;
+  readonly #outboxSchemas: OutboxSchemas;
+  readonly #newOutboxes: NewOutboxes;
+  /** The OIDs of the outbox tables that have had no change since their relation message. */
+  readonly #unobserved = new Set<number>();
+  readonly #tables = new Map<number, StreamedTable>();
+  #transaction: Transaction | undefined;
+  /** The OID of the latest relation message, until the next change. */
+  #describedOid: number | undefined;
+
+  constructor(
+    context: SnapshotContext,
+    snapshot: IncrementalSnapshot,
+    outbox: { readonly schemas: OutboxSchemas; readonly newTables: NewOutboxes },
+  ) {
+    this.#outboxSchemas = outbox.schemas;
+    this.#newOutboxes = outbox.newTables;
+    this.#context = context;
+    this.#snapshot = snapshot;
+    this.#toast = new ToastReader(context.database, context.clock);
+  }
+
+  /** @throws ConnectorFailure or RetriableError */
+  apply(message: Message): Promise<void> | void {
+    const { position, events, config } = this.#context;
+    switch (message.kind) {
+      case 'relation':
+        return this.#describe(message.relation);
+      case 'begin': {
+        const { xid, commitMicros } = message;
+        const counts = config.configs['provide.transaction.metadata'] && {
+          counts: new Map<string, number>(),
+        };
+        this.#transaction = { xid, time: toEventTime(commitMicros), previousLsn: position.lsn, ...counts };
+        this.changes = 0;
+        return position.begin(xid);
+      }
+      case 'origin':
+        return void (this.#requireTransaction().replication = message);
+      case 'commit':
+        events.addCommit(this.#requireTransaction(), message.lsn);
+        // A replicated transaction has the time of its origin, which can be any number.
+        if (this.#transaction!.replication === undefined) position.commitMicros = this.#transaction!.time.us;
+        this.#transaction = undefined;
+        position.commit(message.lsn);
+        return this.#snapshot.onPosition();
+      case 'keepalive':
+        position.advance(message.lsn);
+        return position.isInTransaction ? undefined : this.#snapshot.onPosition();
+      default:
+        if (message.kind !== 'message' || message.isTransactional) return this.#applyChange(message);
+        // A message outside a transaction never needs a schema id, because the outbox rejects it.
+        void this.#addMessage(message, {
+          xid: null,
+          time: wallClockEventTime(this.#context.clock.now()),
+          previousLsn: position.lsn,
+        });
+        return position.advance(message.lsn);
+    }
+  }
+
+  #requireTransaction(): Transaction {
+    if (this.#transaction !== undefined) return this.#transaction;
+    throw new ConnectorFailure('The replication stream has a change outside a transaction.');
+  }
+
+  async #describe(relation: Relation): Promise<void> {
+    const { config, plan, catalog, createFormat } = this.#context;
+    // The stream does not report dropped tables. A new session frees them.
+    if (this.#tables.size >= MAX_TABLES && !this.#tables.has(relation.oid))
+      throw new RetriableError(`The session has seen ${MAX_TABLES} tables, and starts again.`);
+    this.#describedOid = relation.oid;
+    plan.observeName(relation.oid, qualify(relation));
+    const selected = plan.getSuspension(relation.oid) === 'skips-all' ? undefined : config.roleOf(relation);
+    // A publication FOR ALL TABLES also sends Moldau's own tables.
+    const role = selected === 'data' && (await catalog.isMoldauTable(relation)) ? undefined : selected;
+    if (role !== 'data') return void this.#tables.set(relation.oid, { role, relation });
+    if (this.#context.repairs.hasEvents(relation)) this.#unobserved.add(relation.oid);
+    const previous = this.#tables.get(relation.oid);
+    const previousKey =
+      previous?.role === 'data' ? keyNamesOf(previous.format.table) : plan.getKey(relation.oid);
+    const table = await catalog.describeRelation(relation, previousKey);
+    const format = createFormat(table);
+    this.#tables.set(relation.oid, { role, format, observe: this.#context.migrations.watchChanges(format) });
+  }
+
+  #applyChange(change: Change): Promise<void> | void {
+    const { position, events } = this.#context;
+    const transaction = this.#requireTransaction();
+    this.changes++;
+    if (this.#describedOid !== undefined) this.#observePartition(change, this.#describedOid);
+    if (position.admit(change.lsn)) return this.#addEvents(change, transaction, true);
+    // The transaction's metadata still counts the events.
+    if (transaction.counts === undefined) return;
+    const { length } = events.records;
+    void this.#addEvents(change, transaction, false);
+    events.records.length = length;
+  }
+
+  /** Before a partition's first change, PostgreSQL describes its table and then the partition. */
+  #observePartition(change: Change, describedOid: number): void {
+    this.#describedOid = undefined;
+    if (change.kind === 'message' || change.kind === 'truncate' || change.oid === describedOid) return;
+    const table = this.#getTable(change.oid);
+    if (table.role === 'data') this.#context.migrations.observePartition(table.format.table, describedOid);
+  }
+
+  #addEvents(change: Change, transaction: Transaction, isNew: boolean): Promise<void> | void {
+    const { events, plan, config } = this.#context;
+    const { xid } = transaction;
+    if (change.kind === 'message') return this.#addMessage(change, transaction, isNew);
+    if (change.kind === 'oversized') return isNew ? this.#rejectOversized(change, transaction) : undefined;
+    if (change.kind === 'truncate') {
+      for (const table of change.oids.map((oid) => this.#getTable(oid))) {
+        if (table.role !== 'data' || plan.isCopied(table.format.table.oid, xid)) continue;
+        this.#snapshot.beforeChange(table.format, xid);
+        if (config.skippedOperations.includes('t')) continue;
+        if (this.#context.repairs.replacesTruncate(table.format.table, 'truncate'))
+          plan.requestAfterTruncate(table.format.table);
+        else events.addTruncate(table.format, transaction, change.lsn);
+      }
+      return;
+    }
+    const table = this.#getTable(change.oid);
+    if (table.role !== 'data') return isNew ? this.#applyCommand(table, change) : undefined;
+    if (plan.isCopied(change.oid, xid)) return;
+    const { format } = table;
+    if (isNew && this.#unobserved.delete(change.oid))
+      return this.#newOutboxes.observe(format.table).then(() => this.#addEvents(change, transaction, isNew));
+    if (this.#newOutboxes.has(format.table)) return;
+    const { old } = change;
+    checkWidth(format.table, change);
+    if (plan.isSuspended(change.oid)) return this.#addOnlyDelete(format, change, transaction);
+    table.observe(change);
+    if (isNew) this.#snapshot.beforeChange(format, xid, change);
+    const isCopying = plan.pending.some(({ oid }) => oid === change.oid);
+    if (change.row?.includes(undefined) !== true)
+      return events.addChange(format, change, transaction, isCopying);
+    const row = change.row.map((text, index) => (text === undefined ? (old?.[index] ?? undefined) : text));
+    // Compaction removes the earlier event that has the value.
+    const needsAll =
+      (old !== undefined && !format.hasSameKey(old, row)) ||
+      isCopying ||
+      this.#context.repairs.isCompacted(format.table);
+    const missing = isNew ? format.findMissing(row, needsAll || change.kind === 'insert') : [];
+    if (missing.length === 0) return events.addChange(format, { ...change, row }, transaction, isCopying);
+    return this.#toast
+      .complete(format.table, row, missing, xid)
+      .then((completed) => events.addChange(format, { ...change, row: completed }, transaction, isCopying));
+  }
+
+  /** Adds the delete of a row that a change removes, or moves to another key. */
+  #addOnlyDelete(format: TableFormat, change: RowChange, transaction: Transaction): void {
+    const { old, row } = change;
+    if (old === undefined) return;
+    const completed = row?.map((text, index) => (text === undefined ? old[index] : text));
+    if (completed !== undefined && format.hasSameKey(old, completed)) return;
+    this.#context.events.addChange(format, { ...change, kind: 'delete', row: undefined }, transaction, true);
+  }
+
+  /** Only the change of a captured table is a failure, because its event would be missing. */
+  #rejectOversized({ oid, lsn }: OversizedChange, transaction: Transaction): void {
+    const table = this.#getTable(oid);
+    if (table.role !== 'outbox' && table.role !== 'data') return;
+    const { events, plan, repairs } = this.#context;
+    const relation = table.role === 'data' ? table.format.table : table.relation;
+    const name = qualify(relation);
+    if (repairs.hasEvents(relation))
+      events.addRejected(
+        { lsn, origin: name, content: new Uint8Array() },
+        `The row ${TOO_LARGE}, so its values are not kept.`,
+      );
+    else if (!plan.isSuspended(oid) && !plan.isCopied(oid, transaction.xid))
+      throw new TableFailure(
+        relation,
+        `A change of ${name} ${TOO_LARGE}. Skip it with "table.exclude.list".`,
+      );
+  }
+
+  #getTable(oid: number): StreamedTable {
+    const table = this.#tables.get(oid);
+    if (table !== undefined) return table;
+    throw new ConnectorFailure(`The replication stream has a change of the unknown table ${oid}.`);
+  }
+
+  /** Applies a row that was inserted into the outbox table or the signal table. */
+  #applyCommand(
+    { role, relation }: Exclude<StreamedTable, { role: 'data' }>,
+    change: RowChange,
+  ): Promise<void> | void {
+    if (role === undefined || change.kind !== 'insert') return;
+    const column = (name: string): string =>
+      change.row![relation.columns.findIndex((each) => each.name === name)] ?? '';
+    if (role === 'signal') return this.#applySignal(column('type'), column('data'));
+    const message = column('message');
+    const event = { lsn: change.lsn, origin: qualify(relation), content: Buffer.from(message) };
+    if (message.isWellFormed()) return this.#addOutboxRecord(event);
+    this.#context.events.addRejected(event, 'The message is not valid UTF-8.');
+  }
+
+  #applySignal(type: string, data: string): void {
+    const patterns = type === 'execute-snapshot' ? parseSnapshotSignal(data) : undefined;
+    if (patterns !== undefined)
+      return this.#context.plan.request((table) => matches(patterns, qualify(table)));
+    const reason = `Only execute-snapshot with simple "data-collections" and without conditions is supported, but the signal is ${JSON.stringify(`${type} ${data}`.slice(0, 200))}.`;
+    this.#context.logger.warn({ event: 'postgres.signal_ignored', reason }, 'signal was ignored');
+  }
+
+  #addMessage(message: LogicalMessage, origin: Origin, isNew = true): Promise<void> | void {
+    const { config, events } = this.#context;
+    const { lsn, prefix, content } = message;
+    const isOutbox = prefix === OUTBOX_PREFIX && config.hasOutboxMessages;
+    if (!isOutbox && (prefix === WATERMARK_PREFIX || !config.capturesMessage(prefix))) return;
+    if (!isOutbox && !message.isCut) return events.addMessage(message, origin);
+    if (!isNew) return;
+    const event = { lsn, origin: prefix, content };
+    if (message.isCut) {
+      const reason = `The message ${TOO_LARGE}, so only its start is kept.`;
+      return isOutbox ? events.addRejected(event, reason) : events.addUntransformed(event, reason);
+    }
+    if (!message.isTransactional) return events.addRejected(event, 'The message is not transactional.');
+    return this.#addOutboxRecord(event);
+  }
+
+  #addOutboxRecord(event: RawEvent): Promise<void> | void {
+    const { config, events } = this.#context;
+    const transaction = this.#requireTransaction();
+    const record = parseOutboxMessage(event.content);
+    if (record === undefined)
+      return events.addRejected(
+        event,
+        `The message of ${event.content.length} bytes is malformed or too large.`,
+      );
+    if (!config.allowsOutboxTopic(record.topic))
+      return events.addRejected(event, `"outbox.topics" does not allow the topic ${record.topic}.`);
+    const { key, value } = record;
+    if (!lacksId(key) && !lacksId(value))
+      return events.addOutboxRecord(toPublishedRecord({ ...record, key, value }), event, transaction);
+    return this.#outboxSchemas
+      .complete(record)
+      .then((completed) =>
+        completed.ok
+          ? events.addOutboxRecord(toPublishedRecord(completed.record), event, transaction)
+          : events.addRejected(event, completed.reason),
+      );
+  }
+}
+
+function keyNamesOf({ key, columns }: Table): string[] {
+  return key.map((index) => columns[index]!.name);
+}
+
+function checkWidth({ schema, name, columns }: Table, { old, row }: RowChange): void {
+  if ((old ?? columns).length !== columns.length || (row ?? columns).length !== columns.length)
+    throw new ConnectorFailure(`A change of ${schema}.${name} does not have its ${columns.length} columns.`);
+}
+
+/** Returns the tables of Debezium's signal, or undefined if it is malformed or has conditions. */
+function parseSnapshotSignal(data: string): readonly RegExp[] | undefined {
+  if (data.length > MAX_SIGNAL_CHARS) return undefined;
+  try {
+    const signal: unknown = JSON.parse(data);
+    if (!isPlainObject(signal) || Object.keys(signal).some((name) => name.startsWith('additional-condition')))
+      return undefined;
+    const names = (getField(signal, 'data-collections') as string[]).map((name) => name.replaceAll('"', ''));
+    return names.every((name) => SIGNAL_PATTERN.test(name)) ? compilePatterns(names) : undefined;
+  } catch {
+    return undefined;
+  }
+}

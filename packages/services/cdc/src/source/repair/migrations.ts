@@ -1,0 +1,272 @@
+// Responds to the migrations that change rows without streaming them. It does no I/O. It stores each table's
+// last definition in the same transaction as the plan, so it also notices a migration after a stop.
+//
+// Invariants:
+// - A table that differs from its topic is in the plan, or has a warning until a repair is requested.
+// - Events are never copied, and neither is a table that the config does not copy.
+
+import type { Logger } from '@moldau/client';
+import { isDeepStrictEqual } from 'node:util';
+import { ConnectorFailure, type SourceOffset, type SourceTopics } from '@moldau/connect/toolkit';
+import { type CaptureConfig, qualify, type TableName } from '../capture-config.ts';
+import type { TableFormat } from '../events/table-format.ts';
+import type { RowChange } from '../server/pgoutput.ts';
+import type { CapturedTable } from '../server/publication.ts';
+import type { DefinedTable, TableDefinition } from '../server/table-definitions.ts';
+import type { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
+import { toPages } from '../stored-states.ts';
+import { listElements } from '../values/array-literal.ts';
+import { compareStreaming, type Divergence, findDivergence, widest } from './find-divergence.ts';
+import { compareLabel, compareShape, type PublishedShape } from './published-shape.ts';
+
+/** A migration can drop a table, and create it again later. */
+const MAX_FORMER_TABLES = 100;
+const MAX_WARNINGS = 10;
+/** A table that has this many other shapes between two updates counts as changed. */
+const MAX_SHAPES = 20;
+const MANY_SHAPES: Divergence = {
+  extent: 'keys',
+  reason: 'It was altered too often to compare each version.',
+};
+/** The values of an enum column that need no second check. Only arrays can reach this. */
+const MAX_CHECKED_VALUES = 1000;
+const MAX_CHECKED_CHARS = 100;
+const UNCAPTURED = 'It was recreated, was renamed, or was not captured for a while.';
+
+/** A definition, and what events have had since that does not fit it. The next definition decides. */
+interface ObservedDefinition extends TableDefinition {
+  readonly shapes?: readonly PublishedShape[];
+  readonly labels?: readonly (readonly [column: string, label: string])[];
+}
+
+export interface MigrationsOptions {
+  readonly config: CaptureConfig;
+  readonly plan: SnapshotPlan;
+  readonly topics: Pick<SourceTopics, 'findTransformEffect'>;
+  readonly logger: Logger;
+}
+
+export class Migrations {
+  /** True until the next call of `toOffsets`. */
+  isChanged = false;
+  /** The columns and the rows that the topics lack, whatever is copied. */
+  omissions: readonly string[] = [];
+  readonly #options: MigrationsOptions;
+  /** By the table's name, which identifies its topic. */
+  #definitions: Map<string, ObservedDefinition>;
+  /** This session's last response for each table. It covers the changes before its LSN. */
+  readonly #responses = new Map<string, Divergence & { readonly lsn: number }>();
+
+  /** @throws ConnectorFailure if the stored pages are malformed */
+  constructor(options: MigrationsOptions, pages: readonly SourceOffset[]) {
+    this.#options = options;
+    const entries = pages.flatMap(({ tables }) => tables);
+    if (!entries.every((entry) => isStoredEntry(entry)))
+      throw new ConnectorFailure('The stored definitions of the tables are malformed. Reset the offsets.');
+    this.#definitions = new Map(entries);
+  }
+
+  get warnings(): string[] {
+    const { divergences } = this.#options.plan;
+    const texts = [...divergences].map(([name, divergence]) => describeDivergence(name, divergence));
+    texts.push(...this.omissions);
+    if (texts.length <= MAX_WARNINGS) return texts;
+    return [...texts.slice(0, MAX_WARNINGS), `The log has ${texts.length - MAX_WARNINGS} more warnings.`];
+  }
+
+  /**
+   * Call it directly after the plan's `update`.
+   *
+   * @param tables must have been read before the snapshot of a table's first copy
+   * @param replaced the result of that update
+   * @returns the outbox tables whose events the stream can have lacked for a while
+   */
+  update(tables: readonly DefinedTable[], replaced: readonly CapturedTable[]): CapturedTable[] {
+    const { config, topics } = this.#options;
+    const replacedOids = new Set(replaced.map(({ oid }) => oid));
+    const { states = [], outboxes = [] } = Object.groupBy(tables, ({ table }) =>
+      config.roleOf(table) === 'outbox' ||
+      topics.findTransformEffect(config.topicOf(table)) === 'makes-events'
+        ? 'outboxes'
+        : 'states',
+    );
+    const interrupted = outboxes.filter(({ table, definition }) => {
+      const before = this.#definitions.get(qualify(table));
+      return before?.oid === table.oid && [...compareStreaming(before, definition)].length > 0;
+    });
+    for (const current of states) {
+      const before = this.#definitions.get(qualify(current.table));
+      const divergence = widest([
+        before && findDivergence(before, current.definition),
+        before && compareObserved(before, current.definition),
+        replacedOids.has(current.table.oid)
+          ? { extent: before === undefined ? 'all' : 'rows', reason: UNCAPTURED }
+          : undefined,
+      ]);
+      if (divergence !== undefined) this.#respond(current, divergence);
+    }
+    this.omissions = states.flatMap((current) => describeOmissions(current, config));
+    const definitions = new Map(tables.map(({ table, definition }) => [qualify(table), definition]));
+    const former = [...this.#definitions].filter(([name]) => !definitions.has(name));
+    for (const [name] of former) this.#responses.delete(name);
+    const entries = [...former.slice(-MAX_FORMER_TABLES), ...definitions];
+    this.isChanged ||= JSON.stringify(entries) !== JSON.stringify([...this.#definitions]);
+    this.#definitions = new Map(entries);
+    return interrupted.map(({ table }) => table);
+  }
+
+  /** Notes a partition that the stream has changes of. It can be dropped before the next update. */
+  observePartition(table: TableName, oid: number): void {
+    const definition = this.#definitions.get(qualify(table));
+    if (definition === undefined) return;
+    const { partitions, streamedPartitions = [] } = definition;
+    if (partitions.some((each) => each.oid === oid) || streamedPartitions.includes(oid)) return;
+    this.#definitions.set(qualify(table), {
+      ...definition,
+      streamedPartitions: [...streamedPartitions, oid],
+    });
+    this.isChanged = true;
+  }
+
+  /** Notes that a snapshot publishes rows in this format. */
+  observeCopy(format: TableFormat): void {
+    this.#observeShape(qualify(format.table), toShape(format), Infinity);
+  }
+
+  /** Returns the function that notes each change that the stream publishes in this format. */
+  watchChanges(format: TableFormat): (change: RowChange) => void {
+    const { columns, hasFullIdentity } = format.table;
+    const name = qualify(format.table);
+    const identity = columns.filter(({ isIdentity }) => isIdentity).map((column) => column.name);
+    const shape = { ...toShape(format), width: columns.length, ...(!hasFullIdentity && { identity }) };
+    const enums = format.publishedColumns
+      .filter(({ type }) => (type.element ?? type).labels !== undefined)
+      .map((column) => ({ column, index: columns.indexOf(column), checked: new Set<string>() }));
+    let isFirst = true;
+    return ({ row, lsn }) => {
+      if (isFirst) this.#observeShape(name, shape, lsn);
+      isFirst = false;
+      for (const { column, index, checked } of enums) {
+        const text = row?.[index];
+        if (typeof text !== 'string' || checked.has(text)) continue;
+        if (checked.size < MAX_CHECKED_VALUES && text.length <= MAX_CHECKED_CHARS) checked.add(text);
+        for (const label of column.type.element === undefined ? [text] : listElements(text))
+          this.#observeLabel(name, [column.name, label], lsn);
+      }
+    };
+  }
+
+  /** Called before the first update after pg_upgrade, which writes all catalog rows again. */
+  onNewCluster(): void {
+    for (const [name, definition] of this.#definitions)
+      this.#definitions.set(name, {
+        ...definition,
+        membership: [],
+        columns: definition.columns.map((column) => ({ ...column, labelXids: null })),
+        partitions: definition.partitions.map((partition) => ({ ...partition, xid: null })),
+      });
+  }
+
+  /** Returns the pages by the name of their state, if they have changed. */
+  toOffsets(): { readonly definitions?: readonly SourceOffset[] } {
+    if (!this.isChanged) return {};
+    this.isChanged = false;
+    return { definitions: toPages(this.#definitions).map((tables) => ({ tables })) };
+  }
+
+  #observeShape(name: string, shape: PublishedShape, lsn: number): void {
+    const definition = this.#definitions.get(name);
+    if (definition === undefined || !this.#needsResponse(name, compareShape(shape, definition), lsn)) return;
+    const { shapes = [] } = definition;
+    if (shapes.length >= MAX_SHAPES || shapes.some((each) => isDeepStrictEqual(each, shape))) return;
+    this.#definitions.set(name, { ...definition, shapes: [...shapes, shape] });
+    this.isChanged = true;
+  }
+
+  #observeLabel(name: string, label: readonly [column: string, label: string], lsn: number): void {
+    const definition = this.#definitions.get(name);
+    if (definition === undefined || !this.#needsResponse(name, compareLabel(label, definition), lsn)) return;
+    const { labels = [] } = definition;
+    if (labels.some((each) => isDeepStrictEqual(each, label))) return;
+    this.#definitions.set(name, { ...definition, labels: [...labels, label] });
+    this.isChanged = true;
+  }
+
+  /** The stream is behind the catalog, so it still delivers changes from before a known migration. */
+  #needsResponse(name: string, found: Divergence | undefined, lsn: number): boolean {
+    if (found === undefined) return false;
+    const response = this.#responses.get(name);
+    return response === undefined || lsn >= response.lsn || widest([response, found]) !== response;
+  }
+
+  #respond({ table, estimatedRows, lsn }: DefinedTable, found: Divergence): void {
+    const { config, plan, logger } = this.#options;
+    const name = qualify(table);
+    const divergence = widest([plan.divergences.get(name), found])!;
+    this.#responses.set(name, { ...divergence, lsn });
+    const maxRows = config.configs['migration.copy.max.rows'];
+    const isAllowed = config.includesInSnapshot(table) && maxRows > 0 && estimatedRows <= maxRows;
+    if (isAllowed || plan.isRepairDue(table.oid)) {
+      plan.requestAfterMigration(table, divergence);
+      logger.info(
+        { event: 'postgres.table_migrated', table: name, reason: found.reason },
+        'a migration has changed rows without events, copying the table again',
+      );
+    } else {
+      plan.addDivergence(name, divergence);
+      logger.warn(
+        { event: 'postgres.repair_incomplete', table: name, reason: describeDivergence(name, found) },
+        'copies of a table can differ from it',
+      );
+    }
+  }
+}
+
+function compareObserved(
+  { shapes = [], labels = [] }: ObservedDefinition,
+  current: TableDefinition,
+): Divergence | undefined {
+  return widest([
+    ...shapes.map((shape) => compareShape(shape, current)),
+    ...labels.map((label) => compareLabel(label, current)),
+    shapes.length >= MAX_SHAPES ? MANY_SHAPES : undefined,
+  ]);
+}
+
+function toShape({ table, keyNames, publishedColumns }: TableFormat): PublishedShape {
+  const columns = publishedColumns.map(({ name, typeOid, modifier }) => ({ name, typeOid, modifier }));
+  return { oid: table.oid, key: keyNames, columns };
+}
+
+function isStoredEntry(entry: unknown): entry is [string, TableDefinition] {
+  if (!Array.isArray(entry)) return false;
+  const { key, columns, partitions } = (entry[1] ?? {}) as Partial<TableDefinition>;
+  return [key, columns, partitions].every((list) => Array.isArray(list));
+}
+
+function describeDivergence(name: string, { reason }: Divergence): string {
+  return (
+    `The table ${name} can differ from its topic. ${reason} To repair it, restart moldau cdc with ` +
+    `--copy ${name}, or set snapshot.request.tables=${name} with a new snapshot.request.id.`
+  );
+}
+
+function describeOmissions(
+  { table, omittedColumns, omittedChildren }: DefinedTable,
+  { publication }: CaptureConfig,
+): string[] {
+  const texts: string[] = [];
+  if (omittedColumns.length > 0)
+    texts.push(
+      `The topic of ${qualify(table)} lacks the generated columns ${omittedColumns.join(', ')}. Add them to ` +
+        `"column.exclude.list" to accept that. PostgreSQL 18 sends the stored ones after: ` +
+        `ALTER PUBLICATION "${publication}" SET (publish_generated_columns = stored);`,
+    );
+  if (omittedChildren.length > 0)
+    texts.push(
+      `The topic of ${qualify(table)} lacks the rows of ${omittedChildren[0]!}` +
+        `${omittedChildren.length > 1 ? ` and ${omittedChildren.length - 1} more` : ''}. ` +
+        'A table that inherits from it has its own topic, so capture that table too.',
+    );
+  return texts;
+}

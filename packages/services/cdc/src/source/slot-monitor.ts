@@ -1,0 +1,68 @@
+// Checks the server once per second, and then confirms a committed position to the replication slot.
+//
+// It runs beside the stream, also while Kafka is unavailable. A server that shuts down ends this connection
+// first, and then waits for its replication clients. The monitor ends the stream, so that wait is short.
+//
+// Invariant: a position is confirmed only after a check that the source is not a synchronous standby.
+
+import { ConnectorFailure } from '@moldau/connect/toolkit';
+import { sleep } from '@moldau/primitives';
+import type { Clock } from '@moldau/runtime';
+import type { Catalog, ChangeStream } from './server/database.ts';
+import { findStandbyProblem } from './server/server-state.ts';
+import type { SlotUsage } from './wal-retention.ts';
+
+const INTERVAL_MS = 1000;
+
+export class SlotMonitor implements Disposable {
+  readonly #catalog: Catalog;
+  readonly #status: { retainedBytes: number | undefined };
+  readonly #findConfirmable: (usage: SlotUsage) => number;
+  readonly #stopping = new AbortController();
+  #stream: ChangeStream | undefined;
+  #maxRetainedBytes: number | null = null;
+  #failure: Error | undefined;
+
+  constructor(
+    catalog: Catalog,
+    clock: Clock,
+    status: { retainedBytes: number | undefined },
+    findConfirmable: (usage: SlotUsage) => number,
+  ) {
+    this.#catalog = catalog;
+    this.#status = status;
+    this.#findConfirmable = findConfirmable;
+    const run = async (): Promise<void> => {
+      const { signal } = this.#stopping;
+      while (!signal.aborted) {
+        await this.check();
+        await sleep(clock, INTERVAL_MS, signal);
+      }
+    };
+    run().catch((error: Error) => {
+      this.#failure = error;
+      this.#stream?.fail(error);
+    });
+  }
+
+  /** Starts to confirm positions. The stream fails when a check does. */
+  watch(stream: ChangeStream): void {
+    this.#stream = stream;
+    if (this.#failure !== undefined) stream.fail(this.#failure);
+  }
+
+  async check(): Promise<void> {
+    const retainedBytes = this.#status.retainedBytes ?? 0;
+    const lsn = this.#findConfirmable({ retainedBytes, maxRetainedBytes: this.#maxRetainedBytes });
+    const server = await this.#catalog.readServerState();
+    this.#maxRetainedBytes = server.maxRetainedBytes;
+    const problem = findStandbyProblem(server);
+    if (problem !== undefined) throw new ConnectorFailure(problem);
+    this.#stream?.confirm(lsn);
+    this.#status.retainedBytes = (await this.#catalog.readSlot())?.retainedBytes;
+  }
+
+  [Symbol.dispose](): void {
+    this.#stopping.abort();
+  }
+}

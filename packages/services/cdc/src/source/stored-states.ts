@@ -1,0 +1,108 @@
+// The source's offsets: its position, and the larger states that only some transactions change.
+//
+// The offsets are in different partitions, so a failover without a consistent point can keep only some of a
+// transaction's offsets. Each state therefore has a version. A state that can exceed a record has several
+// pages. The first page has their number, and each has the version.
+//
+// Invariant: a position lists the versions that the states had when it was committed.
+
+import type {
+  SourceOffset,
+  SourcePartition,
+  SourceTransaction,
+  SourceTransactions,
+} from '@moldau/connect/toolkit';
+
+/** The order is part of the stored format. */
+const STATE_NAMES = ['snapshots', 'tables', 'repairs', 'partitions', 'excluded', 'definitions'] as const;
+/** Enough for millions of partitions. It only guards against an edited offset. */
+const MAX_PAGES = 10_000;
+/** The size of one offset. It is less than the default of `max.message.bytes`, also with escaped quotes. */
+export const MAX_PAGE_BYTES = 512 * 1024;
+
+export type StateName = (typeof STATE_NAMES)[number];
+
+export class StoredStates {
+  readonly #committed: Pick<SourceTransactions, 'get'>;
+  readonly #server: string;
+
+  constructor(committed: Pick<SourceTransactions, 'get'>, topicPrefix: string) {
+    this.#committed = committed;
+    this.#server = topicPrefix;
+  }
+
+  get position(): SourceOffset | undefined {
+    return this.#committed.get({ server: this.#server });
+  }
+
+  get(state: StateName): SourceOffset | undefined {
+    return this.#committed.get({ server: this.#server, state });
+  }
+
+  /** Returns the pages that exist. */
+  getPages(state: StateName): SourceOffset[] {
+    return this.#readPages(state).filter((page) => page !== undefined);
+  }
+
+  /** Returns the states that are older or newer than the position. */
+  findMismatched(): StateName[] {
+    const listed = this.position?.['moldau_versions'];
+    if (typeof listed !== 'string') return [];
+    const versions = listed.split(',').map(Number);
+    return STATE_NAMES.filter((state, index) =>
+      this.#readPages(state).some((page) => versionOf(page) !== (versions[index] ?? 0)),
+    );
+  }
+
+  store(
+    tx: Pick<SourceTransaction, 'setOffset'>,
+    position: SourceOffset,
+    changed: Readonly<Partial<Record<StateName, SourceOffset | readonly SourceOffset[] | undefined>>>,
+  ): void {
+    const server = this.#server;
+    const versions = STATE_NAMES.map((state) => versionOf(this.get(state)) + (changed[state] ? 1 : 0));
+    tx.setOffset({ server }, { ...position, moldau_versions: versions.join() });
+    for (const [index, state] of STATE_NAMES.entries()) {
+      if (changed[state] === undefined) continue;
+      const pages = [changed[state]].flat();
+      const fields = { version: versions[index], ...(pages.length > 1 && { pages: pages.length }) };
+      const count = Math.max(pages.length, this.#readPages(state).length);
+      for (let page = 0; page < count; page++)
+        tx.setOffset(this.#keyOf(state, page), page < pages.length ? { ...pages[page], ...fields } : null);
+    }
+  }
+
+  /** Adds fields to the stored position, until the next call of `store`. */
+  amendPosition(tx: Pick<SourceTransaction, 'setOffset'>, fields: SourceOffset): void {
+    tx.setOffset({ server: this.#server }, { ...this.position, ...fields });
+  }
+
+  #readPages(state: StateName): (SourceOffset | undefined)[] {
+    const length = Math.max(1, Math.min(Number(this.get(state)?.pages) || 1, MAX_PAGES));
+    return Array.from({ length }, (_, page) => this.#committed.get(this.#keyOf(state, page)));
+  }
+
+  #keyOf(state: StateName, page: number): SourcePartition {
+    return { server: this.#server, state, ...(page > 0 && { page }) };
+  }
+}
+
+/** Splits the entries of a state into at least one page. Only a single entry can exceed MAX_PAGE_BYTES. */
+export function toPages<Entry>(entries: Iterable<Entry>): Entry[][] {
+  const pages: Entry[][] = [[]];
+  let bytes = 0;
+  for (const entry of entries) {
+    const size = Buffer.byteLength(JSON.stringify(entry)) + 1;
+    if (bytes > 0 && bytes + size > MAX_PAGE_BYTES) {
+      pages.push([]);
+      bytes = 0;
+    }
+    pages.at(-1)!.push(entry);
+    bytes += size;
+  }
+  return pages;
+}
+
+function versionOf(page: SourceOffset | undefined): number {
+  return Number(page?.version) || 0;
+}

@@ -1,0 +1,27 @@
+// Describes the state of each captured table for the status of the source. It does no I/O.
+
+import type { SourceTable } from '@moldau/connect/toolkit';
+import { qualify } from './capture-config.ts';
+import type { SnapshotPlan } from './snapshot/snapshot-plan.ts';
+
+interface Session {
+  readonly plan: Pick<SnapshotPlan, 'tables' | 'pending' | 'next' | 'divergences' | 'isSuspended'>;
+  readonly repairs: { findWarning(table: string): string | undefined };
+}
+
+export function tableStates(
+  { plan, repairs }: Session,
+  setAside: { findProblem(oid: number): string | undefined },
+): SourceTable[] {
+  const { divergences, next } = plan;
+  const pending = new Set(plan.pending.map(({ oid }) => oid));
+  return plan.tables.map((table) => {
+    const { oid } = table;
+    const name = qualify(table);
+    if (plan.isSuspended(oid)) return { name, state: 'set-aside', reason: setAside.findProblem(oid) };
+    if (oid === next?.oid) return { name, state: next.repair === undefined ? 'copying' : 'repairing' };
+    if (pending.has(oid)) return { name, state: 'waiting' };
+    const reason = divergences.get(name)?.reason ?? repairs.findWarning(name);
+    return reason === undefined ? { name, state: 'streaming' } : { name, state: 'diverged', reason };
+  });
+}

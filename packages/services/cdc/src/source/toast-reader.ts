@@ -1,0 +1,64 @@
+// Reads the unchanged TOAST values of an updated row from its table, where a placeholder would lose them: if
+// the row's key has changed, if the type has no placeholder, if the row may not have been copied yet, or if
+// the topic is compacted.
+//
+// Invariant: the result is at least as new as the update. If it is newer, the event of that change follows.
+
+import { RetriableError } from '@moldau/connect/toolkit';
+import { sleep } from '@moldau/primitives';
+import type { Clock } from '@moldau/runtime';
+import type { CurrentTable, Table } from './server/catalog.ts';
+import { type Database, type RowReader, TableChangedError } from './server/database.ts';
+import type { Tuple } from './server/pgoutput.ts';
+import type { Visibility } from './server/visibility.ts';
+
+/** The stream must wait for a locked table. The timeout makes the status report that. */
+const LOCK_TIMEOUT_MS = 10_000;
+const POLL_MS = 10;
+const MAX_POLLS = 2000;
+
+export class ToastReader {
+  readonly #database: Database;
+  readonly #clock: Clock;
+  readonly #tables = new WeakMap<Table, CurrentTable | undefined>();
+  #reader: RowReader | undefined;
+  #visibility: Visibility | undefined;
+
+  constructor(database: Database, clock: Clock) {
+    this.#database = database;
+    this.#clock = clock;
+  }
+
+  /** Returns the tuple with those of the missing columns that the table still has for its key. */
+  async complete(table: Table, tuple: Tuple, missing: readonly number[], xid: number): Promise<Tuple> {
+    const reader = (this.#reader ??= await this.#database.openReader(LOCK_TIMEOUT_MS));
+    for (let polls = 0; this.#visibility?.includes(xid) !== true; polls++) {
+      if (polls === MAX_POLLS)
+        throw new RetriableError(`The commit of transaction ${xid} is still waiting for a standby.`);
+      if (polls > 0) await sleep(this.#clock, POLL_MS);
+      this.#visibility = await reader.readVisibility();
+    }
+    const isCached = this.#tables.has(table);
+    if (!isCached) this.#tables.set(table, await reader.describeTable(table.oid));
+    const current = this.#tables.get(table);
+    const isSame = (index: number, other: Table['columns'][number] | undefined): boolean =>
+      other?.name === table.columns[index]!.name && other.typeOid === table.columns[index]!.typeOid;
+    const hasKey = table.key.length > 0 && table.key.length === current?.key.length;
+    if (!hasKey || !table.key.every((index, at) => isSame(index, current.columns[current.key[at]!])))
+      return tuple;
+    const readable = missing.filter((index) => current.columns.some((column) => isSame(index, column)));
+    const names = readable.map((index) => table.columns[index]!.name);
+    try {
+      const key = table.key.map((index) => tuple[index]);
+      const row = await reader.readRow(current, key, names);
+      // A value that is null now has been changed since.
+      return tuple.map((text, index) =>
+        readable.includes(index) ? (row?.[readable.indexOf(index)] ?? undefined) : text,
+      );
+    } catch (error) {
+      if (!(error instanceof TableChangedError) || !isCached) throw error;
+      this.#tables.delete(table);
+      return await this.complete(table, tuple, missing, xid);
+    }
+  }
+}

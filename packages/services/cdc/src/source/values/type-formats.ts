@@ -1,0 +1,286 @@
+// Maps each PostgreSQL type to the schema and the values that Debezium gives it. A type without a mapping
+// keeps its text. docs/guides/connect/postgres-source.md lists the intended differences.
+//
+// Invariant: a value can be restored from its event, or it is rejected. Only `decimal.handling.mode=double`
+// rounds, because that is what it asks for.
+
+import { toDecimalSize } from '@moldau/connect/toolkit';
+import { mapItems } from '@moldau/schemas/data/conform';
+import { DataError, describeValue } from '@moldau/schemas/data/data-error';
+import {
+  bigIntToBytes,
+  ExactNumber,
+  fromBigInt,
+  fromUnscaled,
+  shortestFloat32,
+} from '@moldau/schemas/data/exact-number';
+import { MAX_DIGITS } from '@moldau/schemas/data/limits';
+import { type DataSchema, decimalSchema } from '@moldau/schemas/data/schema';
+import type { PostgresType } from '../server/catalog.ts';
+import { parseArrayLiteral, parseHstore } from './array-literal.ts';
+import { GEOMETRIC_FORMATS } from './geometric-formats.ts';
+import {
+  dateFormat,
+  intervalFormat,
+  timeFormat,
+  timestampFormat,
+  zonedTimeFormat,
+  zonedTimestampFormat,
+} from './temporal-formats.ts';
+import {
+  debeziumSchema,
+  encodeBinary,
+  type FormatOptions,
+  textFormat,
+  type ValueFormat,
+} from './value-format.ts';
+
+const NO_BYTES = new Uint8Array(0);
+/** The types that Debezium writes as plain strings. */
+const TEXT_TYPES =
+  /^(?:text|varchar|bpchar|char|name|citext|inet|cidr|macaddr8?|(?:int[48]|num|ts|tstz|date)range|is[bms]n(?:13)?|ean13|upc)$/;
+const NON_FINITE: Readonly<Record<string, string>> = {
+  NaN: 'NAN',
+  Infinity: 'POSITIVE_INFINITY',
+  '-Infinity': 'NEGATIVE_INFINITY',
+};
+const VARIABLE_SCALE_DECIMAL = debeziumSchema('struct', 'data.VariableScaleDecimal', {
+  doc: 'Variable scaled decimal',
+  fields: [
+    { type: 'int32', field: 'scale' },
+    { type: 'bytes', field: 'value' },
+  ],
+});
+const SPARSE_VECTOR = debeziumSchema('struct', 'data.SparseDoubleVector', {
+  doc: 'Sparse double vector',
+  fields: [
+    { type: 'int16', field: 'dimensions' },
+    { type: 'map', keys: { type: 'int16' }, values: { type: 'double' }, field: 'vector' },
+  ],
+});
+/** The type modifier of numeric includes the size of a varlena header. */
+const MODIFIER_OFFSET = 4;
+
+/** @param isKey true if the value must have exactly Debezium's bytes, which choose the partition */
+export function formatOfType(type: PostgresType, options: FormatOptions, isKey = false): ValueFormat {
+  const { element, labels } = type;
+  if (labels !== undefined)
+    return textFormat(debeziumSchema('string', 'data.Enum', { parameters: { allowed: labels.join(',') } }));
+  if (element !== undefined) return arrayFormat(formatOfType(element, options, isKey), element.delimiter);
+  const known =
+    type.origin === 'built-in'
+      ? builtInFormat(type, options, isKey)
+      : type.origin === 'extension'
+        ? extensionFormat(type, options)
+        : undefined;
+  if (known !== undefined) return known;
+  const isText = type.origin !== 'user' && TEXT_TYPES.test(type.name);
+  return isText || !options['include.unknown.datatypes']
+    ? textFormat()
+    : binaryFormat(options, (text) => Buffer.from(text));
+}
+
+function builtInFormat(
+  { name, modifier }: PostgresType,
+  options: FormatOptions,
+  isKey: boolean,
+): ValueFormat | undefined {
+  const timeMode = options['time.precision.mode'];
+  switch (name) {
+    case 'bool':
+      return { schema: { type: 'boolean' }, parse: (text) => text.startsWith('t'), zero: false };
+    case 'int2':
+    case 'int4':
+      return { schema: { type: name === 'int2' ? 'int16' : 'int32' }, parse: Number, zero: 0 };
+    case 'int8':
+    case 'oid':
+      return {
+        schema: { type: 'int64' },
+        parse: (text) => (text.length < 16 ? Number(text) : fromBigInt(BigInt(text))),
+        zero: 0,
+      };
+    case 'float4':
+      return { schema: { type: 'float' }, parse: parseFloat32, zero: 0 };
+    case 'float8':
+      return { schema: { type: 'double' }, parse: Number, zero: 0 };
+    case 'numeric':
+      return numericFormat(modifier, options, isKey);
+    case 'money': {
+      const format = decimalFormat(decimalSchema(options.moneyScale), options);
+      return { ...format, parse: (text) => format.parse(parseMoney(text, options.moneyScale)) };
+    }
+    case 'bytea':
+      return binaryFormat(options, (text) => Buffer.from(text.slice(2), 'hex'));
+    case 'bit':
+    case 'varbit':
+      return bitFormat(modifier, name === 'varbit');
+    case 'date':
+      return dateFormat(timeMode);
+    case 'time':
+      return timeFormat(timeMode, modifier);
+    case 'timetz':
+      return zonedTimeFormat();
+    case 'timestamp':
+      return timestampFormat(timeMode, modifier);
+    case 'timestamptz':
+      return zonedTimestampFormat(modifier);
+    case 'interval':
+      return intervalFormat(options['interval.handling.mode']);
+    case 'uuid':
+      return textFormat(debeziumSchema('string', 'data.Uuid'), '00000000-0000-0000-0000-000000000000');
+    case 'json':
+    case 'jsonb':
+      return textFormat(debeziumSchema('string', 'data.Json'), '{}');
+    case 'xml':
+      return textFormat(debeziumSchema('string', 'data.Xml'));
+    case 'tsvector':
+      return textFormat(debeziumSchema('string', 'data.Tsvector'));
+    default:
+      return GEOMETRIC_FORMATS[name];
+  }
+}
+
+function extensionFormat({ name }: PostgresType, options: FormatOptions): ValueFormat | undefined {
+  switch (name) {
+    case 'ltree':
+      return textFormat(debeziumSchema('string', 'data.Ltree'));
+    case 'hstore':
+      return hstoreFormat(options['hstore.handling.mode']);
+    case 'vector':
+      return vectorFormat('data.DoubleVector', 'double', Number);
+    case 'halfvec':
+      return vectorFormat('data.FloatVector', 'float', parseFloat32);
+    case 'sparsevec':
+      return { schema: SPARSE_VECTOR, parse: parseSparseVector, zero: { dimensions: 0, vector: new Map() } };
+    default:
+      return undefined;
+  }
+}
+
+function arrayFormat({ schema, parse, decimal }: ValueFormat, delimiter: string): ValueFormat {
+  return {
+    decimal,
+    schema: { type: 'array', items: { ...schema, optional: true } },
+    parse: (text) =>
+      mapItems(parseArrayLiteral(text, delimiter), (item) => (item === null ? null : parse(item as string))),
+    zero: [],
+  };
+}
+
+function numericFormat(modifier: number, options: FormatOptions, isKey: boolean): ValueFormat {
+  if (modifier >= 0) {
+    // The scale is an 11-bit signed integer.
+    const scale = (((modifier - MODIFIER_OFFSET) & 0x7ff) ^ 1024) - 1024;
+    const format = decimalFormat(decimalSchema(scale, (modifier - MODIFIER_OFFSET) >> 16), options);
+    const isPadded = options['decimal.handling.mode'] === 'string' && scale > 0;
+    return { ...format, scale, ...(isPadded && { oldZero: `0.${'0'.repeat(scale)}` }) };
+  }
+  if (options['decimal.handling.mode'] !== 'precise') return decimalFormat(VARIABLE_SCALE_DECIMAL, options);
+  const stripZeros = (text: string): string => (text.includes('.') ? text.replace(/\.?(?<!0)0+$/, '') : text);
+  return {
+    schema: VARIABLE_SCALE_DECIMAL,
+    parse: (text) => parseVariableScale(isKey ? stripZeros(text) : text),
+    zero: parseVariableScale('0'),
+  };
+}
+
+function decimalFormat(schema: DataSchema, { 'decimal.handling.mode': mode }: FormatOptions): ValueFormat {
+  if (mode === 'double') return { schema: { type: 'double' }, parse: Number, zero: 0 };
+  if (mode === 'string')
+    return {
+      schema: { type: 'string' },
+      parse: (text) => (isFiniteText(text) ? text : NON_FINITE[text]!),
+      zero: '0',
+      decimal: toDecimalSize(schema),
+    };
+  return { schema, parse: (text) => new ExactNumber(requireDecimal(text)), zero: new ExactNumber('0') };
+}
+
+function isFiniteText(text: string): boolean {
+  return !text.endsWith('y') && text !== 'NaN';
+}
+
+function requireDecimal(text: string): string {
+  if (
+    isFiniteText(text) &&
+    (text.length <= MAX_DIGITS || text.replace(/^-?0?/, '').replace('.', '').length <= MAX_DIGITS)
+  )
+    return text;
+  throw new DataError(`A decimal cannot hold ${describeValue(text)}. Set "decimal.handling.mode" to string.`);
+}
+
+function parseVariableScale(text: string): unknown {
+  const [integer, fraction = ''] = requireDecimal(text).split('.');
+  return { scale: fraction.length, value: bigIntToBytes(BigInt(`${integer}${fraction}`)) };
+}
+
+/** The server's lc_monetary decides on the symbols, and on where the sign is. */
+function parseMoney(text: string, scale: number): string {
+  const digits = BigInt(text.replaceAll(/\D/g, ''));
+  return fromUnscaled(/[-(−]/.test(text) ? -digits : digits, scale).digits;
+}
+
+function binaryFormat(
+  { 'binary.handling.mode': mode }: FormatOptions,
+  decode: (text: string) => Buffer,
+): ValueFormat {
+  if (mode === 'bytes') return { schema: { type: 'bytes' }, parse: decode, zero: NO_BYTES };
+  return { schema: { type: 'string' }, parse: (text) => encodeBinary(decode(text), mode), zero: '' };
+}
+
+/** The bytes are those of the bits as a little-endian integer. */
+function bitFormat(length: number, isVarying: boolean): ValueFormat {
+  const check = (text: string): string => {
+    if (length === 1 ? text !== '' : (!isVarying && length > 0) || !text.startsWith('0')) return text;
+    throw new DataError(`The event cannot record the length of the bit string ${describeValue(text)}.`);
+  };
+  if (length === 1) return { schema: { type: 'boolean' }, parse: (text) => check(text) === '1', zero: false };
+  const parameters = { length: String(length < 0 ? 2 ** 31 - 1 : length) };
+  const parse = (text: string): Uint8Array => {
+    const hex = BigInt(`0b0${check(text)}`)
+      .toString(16)
+      .replace(/^0$/, '');
+    return Buffer.from(hex.padStart(hex.length + (hex.length % 2), '0'), 'hex').reverse();
+  };
+  return { schema: debeziumSchema('bytes', 'data.Bits', { parameters }), parse, zero: NO_BYTES };
+}
+
+function hstoreFormat(mode: FormatOptions['hstore.handling.mode']): ValueFormat {
+  const toObject = (text: string): object => Object.fromEntries(parseHstore(text));
+  if (mode === 'json')
+    return {
+      schema: debeziumSchema('string', 'data.Json'),
+      parse: (text) => JSON.stringify(toObject(text)),
+      zero: '{}',
+    };
+  return {
+    schema: { type: 'map', keys: { type: 'string' }, values: { type: 'string', optional: true } },
+    parse: toObject,
+    zero: {},
+  };
+}
+
+function vectorFormat(name: string, type: 'float' | 'double', parse: (text: string) => number): ValueFormat {
+  return {
+    schema: debeziumSchema('array', name, { items: { type } }),
+    parse: (text) =>
+      text
+        .slice(1, -1)
+        .split(',')
+        .map((item) => parse(item)),
+    zero: [],
+  };
+}
+
+function parseSparseVector(text: string): unknown {
+  const [, elements = '', size] = /^\{(.*)\}\/(\d+)$/.exec(text) ?? [];
+  const dimensions = Number(size);
+  if (!(dimensions < 2 ** 15))
+    throw new DataError(`The vector has ${size} dimensions, but its schema allows 32,767.`);
+  const entries = elements === '' ? [] : elements.split(',').map((entry) => entry.split(':').map(Number));
+  return { dimensions, vector: new Map(entries as [number, number][]) };
+}
+
+function parseFloat32(text: string): number {
+  return shortestFloat32(Number(text));
+}

@@ -1,0 +1,97 @@
+// Decides how much of the committed WAL the source confirms to its slot. It does no I/O.
+//
+// The slot resends only WAL that was not confirmed. The source therefore confirms a position once the
+// cluster's standbys and its backup have that commit, and resumes exactly after a failover or a restore.
+//
+// Invariants:
+// - The result is never after the committed position. Without a standby or a backup, it is that position.
+// - A copy that lacks more WAL than the limit holds nothing back, and a warning says so.
+
+import type { RecoveryPoint } from '@moldau/connect/toolkit';
+import { invariant } from '@moldau/primitives';
+
+const MIB = 1024 * 1024;
+const MAX_HELD_BYTES = 1024 * MIB;
+const MAX_SAMPLES = 1024;
+/** After a restart or a switch, a broker knows its standby only once that has connected. */
+const STANDBY_GRACE_MS = 5 * 60 * 1000;
+
+/** A position that was committed at or before a monotonic time. */
+interface Sample {
+  readonly lsn: number;
+  readonly timeMs: number;
+}
+
+interface Copy {
+  readonly kind: RecoveryPoint['kind'];
+  /** The copy has the commit of this position. */
+  readonly lsn: number;
+}
+
+export interface SlotUsage {
+  readonly retainedBytes: number;
+  /** `max_slot_wal_keep_size`, at which PostgreSQL invalidates the slot. */
+  readonly maxRetainedBytes: number | null;
+}
+
+export class WalRetention {
+  /** Names a copy that lacked too much WAL at the last call of `advance`. */
+  warning: string | undefined;
+  /** Oldest first. The first one can be confirmed. */
+  #samples: Sample[];
+  #copies: readonly Copy[];
+  #standbyMissingSinceMs: number | undefined;
+
+  /** @param hadStandby `hasStandby` of the previous session */
+  constructor(confirmedLsn: number, hadStandby: boolean) {
+    this.#samples = [{ lsn: confirmedLsn, timeMs: -Infinity }];
+    this.#copies = hadStandby ? [{ kind: 'standby', lsn: confirmedLsn }] : [];
+  }
+
+  get hasStandby(): boolean {
+    return this.#copies.some(({ kind }) => kind === 'standby');
+  }
+
+  /** Applies what the cluster reports. A point without a known time keeps all unconfirmed WAL. */
+  update(points: readonly RecoveryPoint[], nowMs: number): void {
+    const copies = points.map(({ kind, timeMs = -Infinity }) => ({ kind, lsn: this.#findLsn(timeMs) }));
+    if (copies.some(({ kind }) => kind === 'standby')) this.#standbyMissingSinceMs = undefined;
+    else {
+      this.#standbyMissingSinceMs ??= nowMs;
+      if (nowMs - this.#standbyMissingSinceMs < STANDBY_GRACE_MS)
+        copies.push(...this.#copies.filter(({ kind }) => kind === 'standby'));
+    }
+    this.#copies = copies;
+  }
+
+  /** Returns the position to confirm. */
+  advance(committedLsn: number, nowMs: number, usage: SlotUsage): number {
+    if (committedLsn > this.#samples.at(-1)!.lsn) this.#samples.push({ lsn: committedLsn, timeMs: nowMs });
+    this.#dropSamples(Math.min(committedLsn, ...this.#copies.map(({ lsn }) => lsn)));
+    const maxRetainedBytes = usage.maxRetainedBytes ?? Infinity;
+    const limit = Math.min(MAX_HELD_BYTES, maxRetainedBytes / 4);
+    // The slot also retains the WAL of open transactions, and what the source has not committed yet.
+    const isSlotAtRisk = usage.retainedBytes > maxRetainedBytes / 2;
+    const isHeld = ({ lsn }: Copy): boolean => committedLsn - lsn <= (isSlotAtRisk ? 0 : limit);
+    const behind = this.#copies.find((copy) => !isHeld(copy));
+    this.warning =
+      behind &&
+      `The source no longer keeps the WAL that the ${behind.kind} lacks, because the slot would retain more ` +
+        `than ${Math.floor(limit / MIB)} MiB. Until the ${behind.kind} catches up, a recovery from it needs a ` +
+        'repair of the tables, and can lose outbox events.';
+    return Math.min(committedLsn, ...this.#copies.filter(isHeld).map(({ lsn }) => lsn));
+  }
+
+  #findLsn(timeMs: number): number {
+    return (this.#samples.findLast((sample) => sample.timeMs < timeMs) ?? this.#samples[0]!).lsn;
+  }
+
+  /** Fewer samples only delay a confirmation. */
+  #dropSamples(neededLsn: number): void {
+    const first = this.#samples.findLastIndex(({ lsn }) => lsn <= neededLsn);
+    this.#samples = this.#samples.slice(Math.max(0, first));
+    if (this.#samples.length > MAX_SAMPLES)
+      this.#samples = this.#samples.filter((_, index) => index % 2 === 0);
+    invariant(this.#samples.length <= MAX_SAMPLES, 'too many samples of the committed position');
+  }
+}

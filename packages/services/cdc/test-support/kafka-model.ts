@@ -1,0 +1,151 @@
+// The committed records and offsets of one source, in memory. source-producer.test.ts checks that the real
+// producer and broker give the same guarantee.
+//
+// Invariant: the records and the offsets of a transaction appear together, or not at all.
+
+import assert from 'node:assert/strict';
+import { partitionForKey } from '@moldau/client/service';
+import type {
+  SourceOffset,
+  SourcePartition,
+  SourceRecord,
+  SourceTopics,
+  SourceTransaction,
+  SourceTransactions,
+} from '@moldau/connect/toolkit';
+import type { SourceProcess } from './model-database.ts';
+
+const PRODUCER_ID = 1;
+const KEYS_PER_FETCH = 10;
+
+export interface CommittedRecord {
+  readonly topic: string;
+  readonly partition: number;
+  /** The key as JSON. */
+  readonly key: string | undefined;
+  readonly value: unknown;
+  /** The number of its Kafka transaction. */
+  readonly transaction: number;
+}
+
+export interface KafkaModelOptions {
+  readonly partitions: number;
+  /** The topic whose records a transform would turn into the events of an outbox. */
+  readonly routedTopic: string | undefined;
+}
+
+export class KafkaModel {
+  sendsSingly = false;
+  readonly #options: KafkaModelOptions;
+  readonly #topics = new Map<string, CommittedRecord[]>();
+  readonly #offsets = new Map<string, SourceOffset | null>();
+  #transactions = 0;
+
+  constructor(options: KafkaModelOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the records of all partitions, in the order in which they were sent. */
+  read(topic: string): readonly CommittedRecord[] {
+    return this.#topics.get(topic) ?? [];
+  }
+
+  get(partition: SourcePartition): SourceOffset | undefined {
+    return this.#offsets.get(Object.values(partition).join()) ?? undefined;
+  }
+
+  connect(process: SourceProcess): SourceTransactions {
+    return {
+      get: (partition) => this.get(partition),
+      getLatest: (partition) => this.get(partition),
+      createTopic: (topic) => Promise.resolve(void this.#openTopic(topic)),
+      run: (body) => this.#run(process, body),
+      findRecoveryPoints: () => Promise.resolve([]),
+      topics: this.#connectTopics(process),
+      producerId: PRODUCER_ID,
+      sendsSingly: () => this.sendsSingly,
+      hidesFields: false,
+      hidesEventFields: false,
+      hasEventRouter: this.#options.routedTopic !== undefined,
+      lastFailoverMs: undefined,
+      findClusterRegistry: () => assert.fail('the model has no registry'),
+      registries: [],
+    };
+  }
+
+  async #run<T>(
+    { step }: SourceProcess,
+    body: (transaction: SourceTransaction) => Promise<T> | T,
+  ): Promise<T> {
+    const transaction = ++this.#transactions;
+    const sent: CommittedRecord[] = [];
+    const offsets = new Map<string, string>();
+    const result = await body({
+      send: async (records) => {
+        if (records.length > 0)
+          await step('send', () => sent.push(...records.map((record) => this.#convert(record, transaction))));
+      },
+      // The model loses no committed record, so the source has none to check.
+      flush: () => Promise.resolve([]),
+      setOffset: (partition, offset) => offsets.set(Object.values(partition).join(), JSON.stringify(offset)),
+    });
+    await step('commit', () => {
+      assert.equal(transaction, this.#transactions, 'two Kafka transactions overlap');
+      for (const record of sent) this.#openTopic(record.topic).push(record);
+      for (const [key, text] of offsets) this.#offsets.set(key, JSON.parse(text) as SourceOffset | null);
+    });
+    return result;
+  }
+
+  #openTopic(topic: string): CommittedRecord[] {
+    if (!this.#topics.has(topic)) this.#topics.set(topic, []);
+    return this.#topics.get(topic)!;
+  }
+
+  #convert(record: SourceRecord, transaction: number): CommittedRecord {
+    const key =
+      record.keyBytes === undefined
+        ? (JSON.stringify(record.key) as string | undefined)
+        : Buffer.from(record.keyBytes).toString();
+    const partition = record.partition ?? partitionForKey(Buffer.from(key!), this.#options.partitions);
+    return { topic: record.topic!, partition, key, value: record.value, transaction };
+  }
+
+  #connectTopics({ step }: SourceProcess): SourceTopics {
+    const { partitions, routedTopic } = this.#options;
+    const read = this.read.bind(this);
+    return {
+      encodeKey: (_topic, _schema, key) => Promise.resolve(Buffer.from(JSON.stringify(key))),
+      editValue: () => assert.fail('the model reads no values'),
+      setLayout: () => {},
+      findDestination: (topic) => topic,
+      findTransformEffect: (topic) => (topic === routedTopic ? 'makes-events' : 'keeps-keys'),
+      findOrigin: () => undefined,
+      describe: (topics) =>
+        step('describe the topics', () => ({
+          clusterId: 'cluster',
+          topics: new Map(
+            topics
+              .filter((topic) => this.#topics.has(topic))
+              .map((id) => [id, { id, partitions, startOffset: 0, endOffset: read(id).length }]),
+          ),
+        })),
+      async *readKeys(topic) {
+        for (let partition = 0; partition < partitions; partition++) {
+          const keys = read(topic)
+            .filter((record) => record.partition === partition)
+            .map(({ key, value }) => ({
+              partition,
+              key: JSON.parse(key ?? 'null') as unknown,
+              bytes: key === undefined ? null : Buffer.from(key),
+              types: null,
+              isTombstone: value === null,
+            }));
+          while (keys.length > 0) yield await step('read keys', () => keys.splice(0, KEYS_PER_FETCH));
+        }
+      },
+      checkRecords: () => Promise.resolve([]),
+      findCommitted: () => assert.fail('the model never fails over'),
+    };
+  }
+}

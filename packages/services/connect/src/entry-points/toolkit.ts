@@ -1,0 +1,103 @@
+// What the connectors of @moldau/cdc are built from. It is not part of the public API. The published
+// @moldau/cdc bundles a copy, so nothing here may keep state in a module, and `instanceof` must recognize the
+// errors of another copy.
+
+export { type AllowedPaths, readAllowedFile } from '../allowed-files.ts';
+export {
+  boolean,
+  type ConfigDef,
+  type ConfigKey,
+  important,
+  integer,
+  list,
+  nonEmptyString,
+  oneOf,
+  optional,
+  type ParsedConfig,
+  readablePath,
+  secret,
+} from '../config/config-def.ts';
+export { type RawConfig, toConfigString } from '../config/parse-config.ts';
+export {
+  type ConnectorContext,
+  ConnectorFailure,
+  defineSink,
+  defineSource,
+  type DryRun,
+  RecordError,
+  RetriableError,
+  RewindError,
+  type SinkContext,
+  type SourceContext,
+  type SourceDefinition,
+  type SourceProgress,
+  type SourceTable,
+  type ConnectorDefinition,
+} from '../connector.ts';
+export { type FormerKeyKind, readFormerKeyKind } from '../connectors/former-key-header.ts';
+export { RETRY_CONFIG_DEF, retryPolicy } from '../connectors/retry-config.ts';
+export {
+  DEFAULT_PLACEHOLDER,
+  findUnavailableFields,
+  isPlaceholder,
+  toPlaceholder,
+  toUuid,
+  UNAVAILABLE_HEADER,
+} from '../connectors/unavailable-values.ts';
+export { type Conversion, type ConversionConfig, findConverter } from '../conversion.ts';
+export type { Converter } from '../converters/converter.ts';
+export {
+  DECIMALS_HEADER,
+  type DecimalSize,
+  formatFieldTypes,
+  readFieldTypes,
+  restoreType,
+  toDecimalSize,
+  TYPES_HEADER,
+} from '../converters/field-types.ts';
+export { bisectBatch } from '../sink/bisect-batch.ts';
+export {
+  COPY_HEADER,
+  INSERT_HEADER,
+  type InsertedRow,
+  InsertJournal,
+  type JournalStore,
+} from '../sink/insert-journal.ts';
+export { RequestLimit } from '../sink/request-limit.ts';
+export { asSentence, errorMessage, probeDestination } from '../sink/retry.ts';
+export {
+  type BufferingSinkWriter,
+  type LostRecords,
+  type PartitionWriter,
+  type RejectRecord,
+  type SinkRecord,
+  type UndoneInserts,
+  uniqueOffset,
+  type WriterStart,
+} from '../sink/writer-api.ts';
+export { LOOPBACK_HOST } from '../source/cluster-registry.ts';
+export { MissingTopicError } from '../source/missing-topics.ts';
+export { allowsFallback } from '../source/rejecting-topics.ts';
+export type {
+  CommittedRange,
+  RecordCheck,
+  RecoveryPoint,
+  SourceOffset,
+  SourceOffsets,
+  SourcePartition,
+  SourceRecord,
+  SourceTopics,
+  SourceTransaction,
+  SourceTransactions,
+  StoredKey,
+  TopicExtent,
+  TopicExtents,
+  TopicLayout,
+  TransformEffect,
+  WrittenRecord,
+} from '../source/source-api.ts';
+export { classifyRecordError } from '../source/source-record.ts';
+export { SourceSessions } from '../source/source-sessions.ts';
+export { anchored, javaPattern } from '../transforms/java-pattern.ts';
+export type { TransformChain } from '../transforms/transform-chain.ts';
+export type { DataRecord } from '../transforms/transform.ts';
