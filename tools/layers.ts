@@ -70,6 +70,25 @@ const modules: Record<string, readonly string[]> = {
     'serde',
     'errors',
   ],
+  connect: [
+    'index.ts',
+    'entry-points',
+    'process',
+    'rest',
+    'worker',
+    'lifecycle', // opens, verifies and closes one connector
+    'plan',
+    'connectors',
+    'archive',
+    'sink',
+    'source',
+    'runtime', // what the tasks of sinks and sources share
+    'transforms',
+    'converters',
+    'toolkit', // what connectors are built from
+    'api',
+    'config',
+  ],
   mirror: [
     'mirror-service.ts',
     'mirror-metrics.ts',

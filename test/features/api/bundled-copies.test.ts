@@ -15,7 +15,12 @@ void it('recognizes the errors that another package has created', async () => {
     'core/client/src/errors/kafka-error.ts': ['KafkaError'],
     'core/client/src/errors/permanent-error.ts': ['PermanentError'],
     'core/client/src/serde/serde.ts': ['SerdeNotReadyError'],
-    'services/connect/src/connector.ts': ['RetriableError', 'RecordError', 'ConnectorFailure', 'RewindError'],
+    'services/connect/src/api/connector.ts': [
+      'RetriableError',
+      'RecordError',
+      'ConnectorFailure',
+      'RewindError',
+    ],
     'services/connect/src/config/parse-config.ts': ['ConfigError'],
     'services/connect/src/source/missing-topics.ts': ['MissingTopicError'],
     'base/schemas/src/client/registry-connection.ts': ['RegistryError'],

@@ -16,8 +16,8 @@ export {
   type RunningConnectors,
   type ConnectorsOptions,
   verifySources,
-} from './start-connectors.ts';
-export type { ConnectorStatus } from './running-connector.ts';
+} from './process/start-connectors.ts';
+export type { ConnectorStatus } from './lifecycle/running-connector.ts';
 export {
   ConnectorFailure,
   defineSink,
@@ -36,7 +36,7 @@ export {
   type SourceDefinition,
   type SourceProgress,
   type SourceTable,
-} from './connector.ts';
+} from './api/connector.ts';
 export {
   type BufferingSinkWriter,
   type PartitionWriter,
@@ -51,7 +51,7 @@ export {
   uniqueOffset,
   type WriteContext,
   type WriterStart,
-} from './sink/writer-api.ts';
+} from './api/writer-api.ts';
 export type {
   SourceOffset,
   SourceOffsets,
@@ -68,7 +68,7 @@ export type {
   TopicExtents,
   TransformEffect,
   WrittenRecord,
-} from './source/source-api.ts';
+} from './api/source-api.ts';
 export { conform } from '@moldau/schemas/data/conform';
 export { DataError } from '@moldau/schemas/data/data-error';
 export { ExactNumber } from '@moldau/schemas/data/exact-number';
@@ -94,14 +94,14 @@ export {
   type FieldSchema,
 } from '@moldau/schemas/data/schema';
 export { valueKey } from '@moldau/schemas/data/value-key';
-export { openAllowedFile, readAllowedFile } from './allowed-files.ts';
-export type { Allowlists } from './connector-access.ts';
-export { loadConnector } from './connector-registry.ts';
+export { openAllowedFile, readAllowedFile } from './toolkit/allowed-files.ts';
+export type { Allowlists } from './plan/connector-access.ts';
+export { loadConnector } from './plan/connector-registry.ts';
 export {
   startConnectWorker,
   type RunningConnectWorker,
   type ConnectWorkerOptions,
-} from './start-connect-worker.ts';
+} from './process/start-connect-worker.ts';
 export { ConfigError, type RawConfig } from './config/parse-config.ts';
 export {
   string,

@@ -1,10 +1,10 @@
 // Internals that only the suites, the benchmarks, the tools and the tests of other packages need.
 
 export { parseConfigSection } from '../src/config/parse-config.ts';
-export { trustedAccess, workerAccess } from '../src/connector-access.ts';
-export { planConnectors } from '../src/connector-plan.ts';
-export { CONNECTORS } from '../src/connector-registry.ts';
-export { planConversion } from '../src/conversion.ts';
+export { trustedAccess, workerAccess } from '../src/plan/connector-access.ts';
+export { planConnectors } from '../src/plan/connector-plan.ts';
+export { CONNECTORS } from '../src/plan/connector-registry.ts';
+export { planConversion } from '../src/runtime/conversion.ts';
 export { CONVERTERS } from '../src/converters/built-in-converters.ts';
 export type { Converter } from '../src/converters/converter.ts';
 export { envelopeSchemaText } from '../src/converters/json-converter.ts';

@@ -1,6 +1,6 @@
 // A sink whose destination is an object of the test.
 
-import { defineSink, type SinkDefinition } from '../src/connector.ts';
+import { defineSink, type SinkDefinition } from '../src/api/connector.ts';
 
 /** Stores the values by connector name, and throws the error that `errors` has for that name. */
 export function memorySink(

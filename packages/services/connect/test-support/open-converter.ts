@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import type { Converter } from '../src/converters/converter.ts';
-import { planConversion } from '../src/conversion.ts';
+import { planConversion } from '../src/runtime/conversion.ts';
 
 /**
  * Opens a value converter.

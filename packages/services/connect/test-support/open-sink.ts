@@ -5,15 +5,15 @@ import { cdcConnectors } from '@moldau/cdc';
 import type { TopicPartition } from '@moldau/client';
 import { createLogger, formatLogEvent } from '@moldau/client/logger';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
-import type { DryRun } from '../src/connector.ts';
+import type { DryRun } from '../src/api/connector.ts';
 import type {
   BufferingSinkWriter,
   PartitionWriter,
   RejectRecord,
   SinkRecord,
-} from '../src/sink/writer-api.ts';
-import { trustedAccess } from '../src/connector-access.ts';
-import { planConnectors } from '../src/connector-plan.ts';
+} from '../src/api/writer-api.ts';
+import { trustedAccess } from '../src/plan/connector-access.ts';
+import { planConnectors } from '../src/plan/connector-plan.ts';
 import { toBufferingWriter } from '../src/sink/direct-writer.ts';
 import type { RawConfig } from '../src/config/parse-config.ts';
 

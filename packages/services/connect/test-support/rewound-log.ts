@@ -7,7 +7,7 @@ import { createLogger } from '@moldau/client/logger';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
 import type { RawConfig } from '../src/config/parse-config.ts';
-import { startConnectors } from '../src/start-connectors.ts';
+import { startConnectors } from '../src/process/start-connectors.ts';
 
 /** The field `n` of the records in each log. A new log can be longer or shorter than the previous one. */
 const LOGS = [

@@ -2,8 +2,8 @@
 
 import { connect, type Kafka } from '@moldau/client';
 import { backUpDataDirectory, SimulatedCluster } from '@moldau/broker/test-support';
-import { workerAccess } from '../src/connector-access.ts';
-import type { ConnectorDefinition } from '../src/connector.ts';
+import { workerAccess } from '../src/plan/connector-access.ts';
+import type { ConnectorDefinition } from '../src/api/connector.ts';
 import { ConnectWorker, type WorkerOptions } from '../src/worker/worker.ts';
 import { type LoggedEvent, recordInto } from './recorded-log.ts';
 

@@ -17,8 +17,8 @@
 // - A link that is read from the FileStore is untrusted, because anything that can write into the archive can
 //   forge one. A link is rejected if one of its paths could point outside the archive.
 import type { TopicPartition } from '@moldau/client';
-import { ConnectorFailure, RewindError, type SinkInput } from '../connector.ts';
-import { uniqueOffset } from '../sink/writer-api.ts';
+import { ConnectorFailure, RewindError, type SinkInput } from '../api/connector.ts';
+import { uniqueOffset } from '../api/writer-api.ts';
 import type { FileStore } from './file-store.ts';
 
 /** An uploaded file and its final path. */

@@ -13,14 +13,14 @@
 import type { TopicPartition } from '@moldau/client';
 import { type Clock, type Disk, DiskError } from '@moldau/runtime';
 import { DataError, describeValue } from '@moldau/schemas/data/data-error';
-import { RewindError } from '../connector.ts';
+import { RewindError } from '../api/connector.ts';
 import {
   type PartitionWriter,
   type RejectRecord,
   type SinkRecord,
   uniqueOffset,
   type WriterStart,
-} from '../sink/writer-api.ts';
+} from '../api/writer-api.ts';
 import { ArchiveChain, type Draft, type FileContents } from './archive-chain.ts';
 import type { FileFormat } from './file-format.ts';
 import { classify, type FileStore, IncompleteFile, rethrowClassified } from './file-store.ts';

@@ -13,7 +13,7 @@
 
 import type { TopicPartition } from '@moldau/client';
 import { type Disk, DiskError, type DiskLock } from '@moldau/runtime';
-import type { BufferingSinkWriter } from '../sink/writer-api.ts';
+import type { BufferingSinkWriter } from '../api/writer-api.ts';
 import { type ArchiveOptions, ArchiveWriter } from './archive-writer.ts';
 import { type FileStore, rethrowClassified } from './file-store.ts';
 

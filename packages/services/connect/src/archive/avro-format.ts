@@ -11,7 +11,7 @@ import { bigIntToBytes } from '@moldau/schemas/data/exact-number';
 import { type DataSchema, getField } from '@moldau/schemas/data/schema';
 import { ByteWriter } from 'hyparquet-writer';
 import { snappyCompress } from 'hyparquet-writer/src/snappy.js';
-import type { SinkRecord } from '../sink/writer-api.ts';
+import type { SinkRecord } from '../api/writer-api.ts';
 import { identifier, type Table } from './columns.ts';
 import type { DrainMode, FileEncoder, FileFormat } from './file-format.ts';
 import { type StorageType, storageType } from './storage-type.ts';

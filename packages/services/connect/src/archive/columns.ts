@@ -28,7 +28,7 @@ import {
   TIME,
   TIMESTAMP,
 } from '@moldau/schemas/data/schema';
-import type { SinkRecord } from '../sink/writer-api.ts';
+import type { SinkRecord } from '../api/writer-api.ts';
 
 /** The schema of a file, and how a record becomes a value of that schema. */
 export interface Table {

@@ -11,7 +11,7 @@ import { SeededRandom, SimulatedClock, SimulatedDisk, SimulatedObjectStore } fro
 import avsc from 'avsc';
 import { parquetReadObjects } from 'hyparquet';
 import { sinkRecord } from '../../test-support/open-sink.ts';
-import { RewindError } from '../connector.ts';
+import { RewindError } from '../api/connector.ts';
 import { BucketStore } from '../connectors/s3.ts';
 import type { DeadLetters } from '../sink/dead-letters.ts';
 import { DestinationHistory } from '../sink/destination-history.ts';

@@ -3,7 +3,7 @@
 // Invariants: a bad record can make only `add` fail, never `drain`. An encoder is discarded after `drain` has
 // failed.
 
-import type { SinkRecord } from '../sink/writer-api.ts';
+import type { SinkRecord } from '../api/writer-api.ts';
 
 export interface FileFormat {
   /** The file name extension, including the leading dot. */

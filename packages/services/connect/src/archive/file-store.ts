@@ -9,7 +9,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { type Disk, DiskError, makeDurableDirectory, ObjectStoreError } from '@moldau/runtime';
-import { ConnectorFailure, RetriableError } from '../connector.ts';
+import { ConnectorFailure, RetriableError } from '../api/connector.ts';
 
 export interface FileStore {
   /** Copies or moves a complete local file to `to`, and verifies that `bytes` bytes have arrived. */

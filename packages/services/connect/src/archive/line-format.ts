@@ -7,7 +7,7 @@ import { csvField } from '@moldau/primitives/csv';
 import { DataError, mismatch } from '@moldau/schemas/data/data-error';
 import { type PayloadStyle, READABLE, stringifyJson, toPayload } from '@moldau/schemas/data/payload';
 import { getField } from '@moldau/schemas/data/schema';
-import type { SinkRecord } from '../sink/writer-api.ts';
+import type { SinkRecord } from '../api/writer-api.ts';
 import { asStruct, type Table } from './columns.ts';
 import type { DrainMode, FileEncoder, FileFormat } from './file-format.ts';
 import { wellFormed } from './storage-type.ts';

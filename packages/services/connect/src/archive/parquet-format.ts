@@ -5,7 +5,7 @@
 import { brotliCompressSync, constants, gzipSync, zstdCompressSync } from 'node:zlib';
 import { getField } from '@moldau/schemas/data/schema';
 import { ByteWriter, ParquetWriter, type SchemaElement } from 'hyparquet-writer';
-import type { SinkRecord } from '../sink/writer-api.ts';
+import type { SinkRecord } from '../api/writer-api.ts';
 import { asStruct, type Table } from './columns.ts';
 import type { DrainMode, FileEncoder, FileFormat } from './file-format.ts';
 import { type StorageType, storageType } from './storage-type.ts';

@@ -15,7 +15,7 @@ import { floorDiv, MILLIS_PER_DAY, parseTimestamp } from '@moldau/schemas/data/i
 import { validateDateFormat, JavaDateFormat } from '@moldau/schemas/data/java-date-format';
 import { temporalCount, getTemporalType } from '@moldau/schemas/data/logical-type';
 import { READABLE, toPayload } from '@moldau/schemas/data/payload';
-import type { SinkRecord } from '../sink/writer-api.ts';
+import type { SinkRecord } from '../api/writer-api.ts';
 import { isoTimestamp, selectField } from './columns.ts';
 import { wellFormed } from './storage-type.ts';
 

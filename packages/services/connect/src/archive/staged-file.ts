@@ -9,8 +9,8 @@
 
 import { crc32 } from 'node:zlib';
 import { type Disk, DiskError, type DiskFile } from '@moldau/runtime';
-import { RetriableError, RewindError } from '../connector.ts';
-import type { SinkRecord } from '../sink/writer-api.ts';
+import { RetriableError, RewindError } from '../api/connector.ts';
+import type { SinkRecord } from '../api/writer-api.ts';
 import type { DrainMode, FileEncoder, FileFormat } from './file-format.ts';
 import { classify } from './file-store.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
-import { workerAccess } from '../connector-access.ts';
-import { defineSink, RetriableError } from '../connector.ts';
+import { workerAccess } from '../plan/connector-access.ts';
+import { defineSink, RetriableError } from '../api/connector.ts';
 import { configRecord } from '../worker/config-store.ts';
 import { nonEmptyString, oneOf } from './config-def.ts';
 import { createValueMask } from './resolved-values.ts';

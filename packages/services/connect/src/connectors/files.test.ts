@@ -11,7 +11,7 @@ import { parquetReadObjects } from 'hyparquet';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { openSink } from '../../test-support/open-sink.ts';
 import { deliverAcrossRewinds, DELIVERED_ACROSS_REWINDS } from '../../test-support/rewound-log.ts';
-import { startConnectors, type RunningConnectors } from '../start-connectors.ts';
+import { startConnectors, type RunningConnectors } from '../process/start-connectors.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<{ n: number }>() });
 

@@ -3,12 +3,12 @@
 import { access, constants } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { randomUUID } from 'node:crypto';
-import { createArchiveDisk } from '../allowed-files.ts';
+import { createArchiveDisk } from '../toolkit/allowed-files.ts';
 import { Archive } from '../archive/archive.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
 import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
 import { DirectoryStore } from '../archive/file-store.ts';
-import { ConnectorFailure, defineSink } from '../connector.ts';
+import { ConnectorFailure, defineSink } from '../api/connector.ts';
 import { nonEmptyString, writablePath } from '../config/config-def.ts';
 
 export const files = defineSink({

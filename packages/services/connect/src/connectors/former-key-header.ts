@@ -2,7 +2,7 @@
 // can belong to another partition, so a sink can receive this record before or after the row.
 
 import { FORMER_KEY_HEADER } from '@moldau/client/service';
-import type { SinkRecord } from '../sink/writer-api.ts';
+import type { SinkRecord } from '../api/writer-api.ts';
 
 /**
  * - `reencoded`: a row has the same key in other bytes, for example with another schema id.

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { buffer } from 'node:stream/consumers';
 import { freePort } from '@moldau/runtime/test-support';
-import { createArchiveDisk } from '../allowed-files.ts';
+import { createArchiveDisk } from '../toolkit/allowed-files.ts';
 import { WebHdfsStore } from './hdfs.ts';
 
 /** Starts a fake WebHDFS server, and returns its files by absolute path. */

@@ -11,7 +11,7 @@ import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { DiskError } from '@moldau/runtime';
-import { type ArchiveDisk, createArchiveDisk, DEFAULT_STAGING_DIRECTORY } from '../allowed-files.ts';
+import { type ArchiveDisk, createArchiveDisk, DEFAULT_STAGING_DIRECTORY } from '../toolkit/allowed-files.ts';
 import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
 import { Archive } from '../archive/archive.ts';
@@ -25,15 +25,15 @@ import {
   url,
   writablePath,
 } from '../config/config-def.ts';
-import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
-import { probeDestination } from '../sink/retry.ts';
+import { ConnectorFailure, defineSink, RetriableError } from '../api/connector.ts';
+import { probeDestination } from '../toolkit/retry.ts';
 import {
   basicAuthHeader,
   type HttpEndpoint,
   request,
   throwIfUnauthorized,
   unreachableError,
-} from './http-client.ts';
+} from '../toolkit/http-client.ts';
 
 /**
  * Matches the exceptions that a retry cannot fix. The status code is not enough, because WebHDFS also returns

@@ -24,8 +24,8 @@ import type { Clock } from '@moldau/runtime';
 import { parseJsonBytes } from '@moldau/schemas/data/json';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { integer, list, nonEmptyString, optional } from '../config/config-def.ts';
-import { ConnectorFailure, defineSource } from '../connector.ts';
-import { errorMessage } from '../sink/retry.ts';
+import { ConnectorFailure, defineSource } from '../api/connector.ts';
+import { errorMessage } from '../toolkit/retry.ts';
 import { classifyRecordError } from '../source/source-record.ts';
 
 /**

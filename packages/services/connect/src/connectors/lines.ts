@@ -8,10 +8,15 @@ import { Mutex } from '@moldau/primitives';
 import { canonicalPath } from '@moldau/primitives/config';
 import { syncDirectoryIfPossible } from '@moldau/runtime';
 import { DataError } from '@moldau/schemas/data/data-error';
-import { type AllowedPaths, checkDiskSpace, createArchiveDisk, openAllowedFile } from '../allowed-files.ts';
+import {
+  type AllowedPaths,
+  checkDiskSpace,
+  createArchiveDisk,
+  openAllowedFile,
+} from '../toolkit/allowed-files.ts';
 import { rethrowClassified } from '../archive/file-store.ts';
 import { textLine } from '../archive/line-format.ts';
-import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
+import { ConnectorFailure, defineSink, RetriableError } from '../api/connector.ts';
 import { nonEmptyString, writablePath } from '../config/config-def.ts';
 
 export const lines = defineSink({

@@ -13,7 +13,7 @@ import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { openBucket } from '@moldau/runtime/node/s3';
 import { testBucket, waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
-import { startConnectors } from '../start-connectors.ts';
+import { startConnectors } from '../process/start-connectors.ts';
 import { writeAndFlush, openSink, sinkRecord } from '../../test-support/open-sink.ts';
 import { deliverAcrossRewinds, DELIVERED_ACROSS_REWINDS } from '../../test-support/rewound-log.ts';
 

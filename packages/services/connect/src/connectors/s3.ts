@@ -14,7 +14,7 @@ import {
   ObjectStoreError,
   probeObjectStore,
 } from '@moldau/runtime';
-import { createArchiveDisk, DEFAULT_STAGING_DIRECTORY } from '../allowed-files.ts';
+import { createArchiveDisk, DEFAULT_STAGING_DIRECTORY } from '../toolkit/allowed-files.ts';
 import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
 import { Archive } from '../archive/archive.ts';
@@ -30,8 +30,8 @@ import {
   url,
   writablePath,
 } from '../config/config-def.ts';
-import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
-import { asSentence, probeDestination } from '../sink/retry.ts';
+import { ConnectorFailure, defineSink, RetriableError } from '../api/connector.ts';
+import { asSentence, probeDestination } from '../toolkit/retry.ts';
 
 const CONFIG_HINT = 'Check "s3.bucket.name", "store.url", "aws.access.key.id" and "aws.secret.access.key".';
 /** A topic's commit files are in `_moldau/TOPIC`, and no topic has this name. */

@@ -14,8 +14,8 @@ import type { Data } from '@moldau/schemas/data/schema';
 import type { DefaultRegistry } from '../config/parse-config.ts';
 import type { ConfigDef, ParsedConfig } from '../config/config-def.ts';
 import type { ConfigSection } from '../config/parse-config.ts';
-import { RetriableError } from '../connector.ts';
-import type { ConverterRegistry } from './converter-registry.ts';
+import { RetriableError } from '../api/connector.ts';
+import type { ConverterRegistry } from '../api/converter-registry.ts';
 
 /**
  * Deserializes and serializes keys or values. Both methods return a promise only when they need to call a

@@ -29,7 +29,7 @@ import {
   isPlainObject,
   memoizeBySchema,
 } from '@moldau/schemas/data/schema';
-import type { SinkRecord } from '../sink/writer-api.ts';
+import type { SinkRecord } from '../api/writer-api.ts';
 import { envelopeSchemaText, readEnvelopeSchema } from './json-converter.ts';
 
 export const TYPES_HEADER = '__moldau.types';

@@ -1,7 +1,7 @@
 // Lets `moldau cdc verify` read the config and the offsets of a connector without running it. It is not part
 // of the public API.
 
-export { CompactedTopic, OFFSETS_TOPIC } from '../compacted-topic.ts';
-export { trustedAccess } from '../connector-access.ts';
-export { planConnectors } from '../connector-plan.ts';
+export { CompactedTopic, OFFSETS_TOPIC } from '../runtime/compacted-topic.ts';
+export { trustedAccess } from '../plan/connector-access.ts';
+export { planConnectors } from '../plan/connector-plan.ts';
 export { SourceOffsetStore } from '../source/source-offsets.ts';

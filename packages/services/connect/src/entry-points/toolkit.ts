@@ -2,7 +2,7 @@
 // @moldau/cdc bundles a copy, so nothing here may keep state in a module, and `instanceof` must recognize the
 // errors of another copy.
 
-export { type AllowedPaths, readAllowedFile } from '../allowed-files.ts';
+export { type AllowedPaths, readAllowedFile } from '../toolkit/allowed-files.ts';
 export {
   boolean,
   type ConfigDef,
@@ -33,9 +33,9 @@ export {
   type SourceProgress,
   type SourceTable,
   type ConnectorDefinition,
-} from '../connector.ts';
+} from '../api/connector.ts';
 export { type FormerKeyKind, readFormerKeyKind } from '../connectors/former-key-header.ts';
-export { RETRY_CONFIG_DEF, retryPolicy } from '../connectors/retry-config.ts';
+export { RETRY_CONFIG_DEF, retryPolicy } from '../toolkit/retry-config.ts';
 export {
   DEFAULT_PLACEHOLDER,
   findUnavailableFields,
@@ -44,7 +44,7 @@ export {
   toUuid,
   UNAVAILABLE_HEADER,
 } from '../connectors/unavailable-values.ts';
-export { type Conversion, type ConversionConfig, findConverter } from '../conversion.ts';
+export { type Conversion, type ConversionConfig, findConverter } from '../runtime/conversion.ts';
 export type { Converter } from '../converters/converter.ts';
 export {
   DECIMALS_HEADER,
@@ -55,16 +55,16 @@ export {
   toDecimalSize,
   TYPES_HEADER,
 } from '../converters/field-types.ts';
-export { bisectBatch } from '../sink/bisect-batch.ts';
+export { bisectBatch } from '../toolkit/bisect-batch.ts';
 export {
   COPY_HEADER,
   INSERT_HEADER,
   type InsertedRow,
   InsertJournal,
   type JournalStore,
-} from '../sink/insert-journal.ts';
-export { RequestLimit } from '../sink/request-limit.ts';
-export { asSentence, errorMessage, probeDestination } from '../sink/retry.ts';
+} from '../toolkit/insert-journal.ts';
+export { RequestLimit } from '../toolkit/request-limit.ts';
+export { asSentence, errorMessage, probeDestination } from '../toolkit/retry.ts';
 export {
   type BufferingSinkWriter,
   type LostRecords,
@@ -74,7 +74,7 @@ export {
   type UndoneInserts,
   uniqueOffset,
   type WriterStart,
-} from '../sink/writer-api.ts';
+} from '../api/writer-api.ts';
 export { LOOPBACK_HOST } from '../source/cluster-registry.ts';
 export { MissingTopicError } from '../source/missing-topics.ts';
 export { allowsFallback } from '../source/rejecting-topics.ts';
@@ -95,9 +95,9 @@ export type {
   TopicLayout,
   TransformEffect,
   WrittenRecord,
-} from '../source/source-api.ts';
+} from '../api/source-api.ts';
 export { classifyRecordError } from '../source/source-record.ts';
-export { SourceSessions } from '../source/source-sessions.ts';
+export { SourceSessions } from '../toolkit/source-sessions.ts';
 export { anchored, javaPattern } from '../transforms/java-pattern.ts';
 export type { TransformChain } from '../transforms/transform-chain.ts';
 export type { DataRecord } from '../transforms/transform.ts';

@@ -7,10 +7,10 @@
 
 import { toDisplayText } from '@moldau/schemas/data/json';
 import { type RawConfig, toConfigString } from '../config/parse-config.ts';
-import type { PlannedSource } from '../connector-plan.ts';
-import { maskConnectorConfig } from '../secrets.ts';
-import { errorMessage } from '../sink/retry.ts';
-import { releaseSource } from '../source/source-calls.ts';
+import type { PlannedSource } from '../plan/connector-plan.ts';
+import { maskConnectorConfig } from '../plan/secrets.ts';
+import { errorMessage } from '../toolkit/retry.ts';
+import { releaseSource } from '../lifecycle/source-calls.ts';
 import {
   configRecord,
   type ConnectorConfig,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
-import { defineSink } from '../connector.ts';
+import { defineSink } from '../api/connector.ts';
 import { configRecord, targetRecord, tasksRecord } from '../worker/config-store.ts';
 import { ConnectorOffsets } from './connector-offsets.ts';
 import { ConnectorViews } from './connector-views.ts';

@@ -7,12 +7,12 @@
 import { KafkaError, type TopicPartition } from '@moldau/client';
 import { withFields } from '@moldau/client/logger';
 import { isObject, toDisplayText } from '@moldau/schemas/data/json';
-import type { SinkDefinition } from '../connector.ts';
-import { findRegisteredConnector } from '../connector-registry.ts';
-import { errorMessage } from '../sink/retry.ts';
+import type { SinkDefinition } from '../api/connector.ts';
+import { findRegisteredConnector } from '../plan/connector-registry.ts';
+import { errorMessage } from '../toolkit/retry.ts';
 import type { StoredOffset } from '../source/source-offsets.ts';
-import { TaskScope } from '../task-scope.ts';
-import type { TopicEntry } from '../compacted-topic.ts';
+import { TaskScope } from '../runtime/task-scope.ts';
+import type { TopicEntry } from '../runtime/compacted-topic.ts';
 import type { StoredConnector } from '../worker/config-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import type { ConnectorViews } from './connector-views.ts';

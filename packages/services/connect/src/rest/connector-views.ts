@@ -2,8 +2,8 @@
 // masked.
 
 import { CONNECT_API_VERSION } from '@moldau/protocol';
-import { findRegisteredConnector } from '../connector-registry.ts';
-import { maskConnectorConfig } from '../secrets.ts';
+import { findRegisteredConnector } from '../plan/connector-registry.ts';
+import { maskConnectorConfig } from '../plan/secrets.ts';
 import type { ConnectorConfig, RestartRequest, StoredConnector } from '../worker/config-store.ts';
 import type { StoredState } from '../worker/status-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';

@@ -7,7 +7,7 @@ import { request } from 'node:https';
 import { test } from 'node:test';
 import { createCa, issueCertificate } from '@moldau/broker/certificates';
 import { startBroker } from '@moldau/testing';
-import { startConnectWorker } from '../start-connect-worker.ts';
+import { startConnectWorker } from '../process/start-connect-worker.ts';
 
 const listen = { host: '127.0.0.1', port: 0 };
 const credentials = { user: 'ann', password: 'a:b' };

@@ -5,13 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { startBroker, type TestBroker } from '@moldau/testing';
-import { defineSink } from '../connector.ts';
-import { checkConnectors } from '../start-connectors.ts';
+import { defineSink } from '../api/connector.ts';
+import { checkConnectors } from '../process/start-connectors.ts';
 import {
   type RunningConnectWorker,
   startConnectWorker,
   type ConnectWorkerOptions,
-} from '../start-connect-worker.ts';
+} from '../process/start-connect-worker.ts';
 import { optional, secret, nonEmptyString } from '../config/config-def.ts';
 
 void describe('the REST API of a worker', () => {

@@ -4,7 +4,7 @@
 
 import { MASKED_CONFIGS, maskedConfigNames, SECRET_MASK } from '@moldau/primitives/config';
 import type { RawConfig } from '../config/parse-config.ts';
-import { changedDestination } from '../secrets.ts';
+import { changedDestination } from '../plan/secrets.ts';
 import type { ConnectorConfig } from '../worker/config-store.ts';
 import { RestError } from './rest-error.ts';
 

@@ -13,8 +13,14 @@ import {
   type RawRecord,
   sendDeadLetter,
 } from '@moldau/client/service';
-import { ConnectorFailure, RetriableError } from '../connector.ts';
-import { isRetriableKafkaError, errorMessage, type RetryOptions, asSentence, retry } from './retry.ts';
+import { ConnectorFailure, RetriableError } from '../api/connector.ts';
+import {
+  isRetriableKafkaError,
+  errorMessage,
+  type RetryOptions,
+  asSentence,
+  retry,
+} from '../toolkit/retry.ts';
 import type { SinkConfig } from './sink-config.ts';
 
 /** The stage that rejected a record, with Kafka Connect's names. */

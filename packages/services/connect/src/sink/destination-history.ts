@@ -18,8 +18,8 @@ import {
   type LogReader,
   parsePosition,
 } from '@moldau/client/service';
-import { ConnectorFailure } from '../connector.ts';
-import type { PartitionWriter, SinkRecord } from './writer-api.ts';
+import { ConnectorFailure } from '../api/connector.ts';
+import type { PartitionWriter, SinkRecord } from '../api/writer-api.ts';
 
 /** The log no longer has the records that the sink has received from `offset` up to `previousOffset`. */
 export interface LogRewind {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sinkRecord } from '../../test-support/open-sink.ts';
-import { RetriableError } from '../connector.ts';
+import { RetriableError } from '../api/connector.ts';
 import { toBufferingWriter } from './direct-writer.ts';
-import { OverloadError } from './request-limit.ts';
+import { OverloadError } from '../toolkit/request-limit.ts';
 
 /** Writes one batch, and rejects its first record. `findError` gets the size and the number of a request. */
 async function deliver(length: number, findError: (size: number, request: number) => Error | undefined) {

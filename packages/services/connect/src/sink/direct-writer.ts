@@ -13,9 +13,9 @@ import {
   type UndoneInserts,
   uniqueOffset,
   type WriterStart,
-} from './writer-api.ts';
-import { bisectBatch } from './bisect-batch.ts';
-import { OverloadError, RequestLimit } from './request-limit.ts';
+} from '../api/writer-api.ts';
+import { bisectBatch } from '../toolkit/bisect-batch.ts';
+import { OverloadError, RequestLimit } from '../toolkit/request-limit.ts';
 
 export function toBufferingWriter(writer: SinkWriter | BufferingSinkWriter): BufferingSinkWriter {
   if ('openPartition' in writer) return writer;

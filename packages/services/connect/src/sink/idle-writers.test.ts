@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
-import { defineSink } from '../connector.ts';
-import { startConnectors } from '../start-connectors.ts';
-import type { PartitionWriter } from './writer-api.ts';
+import { defineSink } from '../api/connector.ts';
+import { startConnectors } from '../process/start-connectors.ts';
+import type { PartitionWriter } from '../api/writer-api.ts';
 
 test('flushes a writer until its records are durable, and keeps its offset while it is idle', () =>
   SimulatedConnect.run(async (simulation) => {

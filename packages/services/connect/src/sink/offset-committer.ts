@@ -8,10 +8,10 @@ import type { Consumer, TopicPartition } from '@moldau/client';
 import { EXTERNAL_OFFSETS_METADATA, toCommitMetadata } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
-import { ConnectorFailure } from '../connector.ts';
-import { STALL_AFTER_MS } from '../task-scope.ts';
+import { ConnectorFailure } from '../api/connector.ts';
+import { STALL_AFTER_MS } from '../runtime/task-scope.ts';
 import type { PartitionPipeline } from './partition-pipeline.ts';
-import { errorMessage } from './retry.ts';
+import { errorMessage } from '../toolkit/retry.ts';
 import type { SinkConfig } from './sink-config.ts';
 
 export interface OffsetCommitterOptions {

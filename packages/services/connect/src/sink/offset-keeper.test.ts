@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { memorySink } from '../../test-support/memory-sink.ts';
 import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
-import { ConnectorFailure, RetriableError } from '../connector.ts';
+import { ConnectorFailure, RetriableError } from '../api/connector.ts';
 import { ConnectorOffsets } from '../rest/connector-offsets.ts';
 import { ConnectorViews } from '../rest/connector-views.ts';
-import { startConnectors } from '../start-connectors.ts';
+import { startConnectors } from '../process/start-connectors.ts';
 import { configRecord, restartRecord, targetRecord } from '../worker/config-store.ts';
 
 const CONFIG = { 'connector.class': 'memory', topics: 'payments' };

@@ -11,7 +11,7 @@
 import { type Kafka, KafkaError, type Logger } from '@moldau/client';
 import { createMembership, type GroupMetadata } from '@moldau/client/service';
 import type { Timer } from '@moldau/runtime';
-import { errorMessage, isRejection } from './retry.ts';
+import { errorMessage, isRejection } from '../toolkit/retry.ts';
 
 export interface OffsetKeeperOptions {
   readonly kafka: Kafka;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LogReader } from '@moldau/client/service';
-import { RewindError } from '../connector.ts';
-import type { PartitionWriter } from './writer-api.ts';
+import { RewindError } from '../api/connector.ts';
+import type { PartitionWriter } from '../api/writer-api.ts';
 import type { DeadLetters } from './dead-letters.ts';
 import { DestinationHistory } from './destination-history.ts';
 import { PartitionPipeline } from './partition-pipeline.ts';
-import type { RetryOptions } from './retry.ts';
+import type { RetryOptions } from '../toolkit/retry.ts';
 
 /** Returns a pipeline at offset 0, whose destination already has the offsets before 100. */
 function catchUp() {

@@ -15,11 +15,11 @@
 import type { OwnedPartition } from '@moldau/client';
 import type { LogHistory, LogPosition } from '@moldau/client/service';
 import { Mutex } from '@moldau/primitives';
-import { RewindError, RetriableError } from '../connector.ts';
-import type { PartitionWriter, RejectRecord, SinkRecord } from './writer-api.ts';
+import { RewindError, RetriableError } from '../api/connector.ts';
+import type { PartitionWriter, RejectRecord, SinkRecord } from '../api/writer-api.ts';
 import type { DeadLetters, RejectedRecord } from './dead-letters.ts';
 import type { DestinationHistory } from './destination-history.ts';
-import { createRetryLoop, type RetryOptions, retry } from './retry.ts';
+import { createRetryLoop, type RetryOptions, retry } from '../toolkit/retry.ts';
 
 export interface PartitionPipelineOptions {
   readonly partition: OwnedPartition;

@@ -8,9 +8,9 @@
 
 import { type Consumer, KafkaError, type TopicPartition } from '@moldau/client';
 import { Mutex, partitionKey } from '@moldau/primitives';
-import { RetriableError, RewindError } from '../connector.ts';
+import { RetriableError, RewindError } from '../api/connector.ts';
 import type { PartitionPipeline } from './partition-pipeline.ts';
-import { errorMessage, retry, type RetryOptions } from './retry.ts';
+import { errorMessage, retry, type RetryOptions } from '../toolkit/retry.ts';
 import type { CheckedWriter, RewoundLogs } from './rewound-logs.ts';
 
 export interface RewindFollowerOptions {

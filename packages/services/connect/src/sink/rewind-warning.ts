@@ -2,7 +2,7 @@
 //
 // Invariant: the warning says that all lost rows are deleted only if that holds for every partition.
 
-import type { UndoneInserts } from './writer-api.ts';
+import type { UndoneInserts } from '../api/writer-api.ts';
 import type { LogRewind } from './destination-history.ts';
 
 export interface RewindReport {

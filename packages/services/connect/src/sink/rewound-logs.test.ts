@@ -3,9 +3,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
-import { defineSink, type SinkDefinition } from '../connector.ts';
-import { type PartitionWriter, type SinkWriter, type UndoneInserts, uniqueOffset } from './writer-api.ts';
-import { startConnectors, type RunningConnectors } from '../start-connectors.ts';
+import { defineSink, type SinkDefinition } from '../api/connector.ts';
+import {
+  type PartitionWriter,
+  type SinkWriter,
+  type UndoneInserts,
+  uniqueOffset,
+} from '../api/writer-api.ts';
+import { startConnectors, type RunningConnectors } from '../process/start-connectors.ts';
 
 /** A destination that stores its offset and history with the records, which are `value@uniqueOffset`. */
 class Destination {

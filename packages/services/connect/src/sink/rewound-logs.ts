@@ -9,13 +9,13 @@
 import type { Kafka, Logger, TopicPartition } from '@moldau/client';
 import { checkPosition, type LogPosition, openLogReader } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
-import { rejectDrill } from '../cluster-recovery.ts';
-import { ConnectorFailure, RetriableError } from '../connector.ts';
-import type { BufferingSinkWriter, UndoneInserts } from './writer-api.ts';
+import { rejectDrill } from '../runtime/cluster-recovery.ts';
+import { ConnectorFailure, RetriableError } from '../api/connector.ts';
+import type { BufferingSinkWriter, UndoneInserts } from '../api/writer-api.ts';
 import { findAbortedTail } from './aborted-tail.ts';
 import { DestinationHistory, type LogRewind } from './destination-history.ts';
 import type { OpenedWriter } from './partition-pipeline.ts';
-import { errorMessage, isRetriableKafkaError } from './retry.ts';
+import { errorMessage, isRetriableKafkaError } from '../toolkit/retry.ts';
 import type { RewindReport } from './rewind-warning.ts';
 
 export interface RewoundLogsOptions {

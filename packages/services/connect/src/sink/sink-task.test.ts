@@ -4,9 +4,9 @@ import { test } from 'node:test';
 import { connect, type Kafka } from '@moldau/client';
 import { startBroker } from '@moldau/testing';
 import { waitUntil } from '@moldau/runtime/test-support';
-import { defineSink, RewindError, RecordError, RetriableError } from '../connector.ts';
-import type { BufferingSinkWriter, PartitionWriter, SinkWriter } from './writer-api.ts';
-import { startConnectors, type RunningConnectors } from '../start-connectors.ts';
+import { defineSink, RewindError, RecordError, RetriableError } from '../api/connector.ts';
+import type { BufferingSinkWriter, PartitionWriter, SinkWriter } from '../api/writer-api.ts';
+import { startConnectors, type RunningConnectors } from '../process/start-connectors.ts';
 
 const TOLERANT = { 'errors.tolerance': 'all', 'errors.deadletterqueue.topic.name': 'letters' };
 

@@ -19,13 +19,13 @@ import type { OffsetResetMessage as OffsetReset } from '@moldau/client/diagnosti
 import { canMissTombstones, hasMoved, type SupervisedLoop } from '@moldau/client/service';
 import { partitionKey, sleep } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
-import { RewindError, RetriableError, type RetryPolicy } from '../connector.ts';
-import type { BufferingSinkWriter, SinkRecord } from './writer-api.ts';
-import type { Conversion } from '../conversion.ts';
+import { RewindError, RetriableError, type RetryPolicy } from '../api/connector.ts';
+import type { BufferingSinkWriter, SinkRecord } from '../api/writer-api.ts';
+import type { Conversion } from '../runtime/conversion.ts';
 import { DeadLetters, type DeadLettersOptions, type RejectedRecord } from './dead-letters.ts';
 import { OffsetCommitter, type TaskOffsetBackup } from './offset-committer.ts';
 import { PartitionPipeline } from './partition-pipeline.ts';
-import { createRetryLoop, errorMessage, retry, type RetryOptions } from './retry.ts';
+import { createRetryLoop, errorMessage, retry, type RetryOptions } from '../toolkit/retry.ts';
 import { RewindFollower } from './rewind-follower.ts';
 import type { RewindReport } from './rewind-warning.ts';
 import { RewoundLogs } from './rewound-logs.ts';

@@ -16,7 +16,7 @@ import {
 import { RegistryConnection } from '@moldau/schemas/client/registry-connection';
 import { isPlainObject } from '@moldau/schemas/data/schema';
 import type { DefaultRegistry } from '../config/parse-config.ts';
-import { isRejection } from '../sink/retry.ts';
+import { isRejection } from '../toolkit/retry.ts';
 
 const CONFIG = 'moldau.schema.registry.advertised.urls';
 /** For a source that may not read the broker's configs. */

@@ -7,8 +7,8 @@
 
 import type { StoredRecord } from '@moldau/client';
 import { isObject } from '@moldau/schemas/data/json';
-import { RetriableError } from '../connector.ts';
-import type { SourceOffset, SourcePartition } from './source-api.ts';
+import { RetriableError } from '../api/connector.ts';
+import type { SourceOffset, SourcePartition } from '../api/source-api.ts';
 import { canonicalJson, type OffsetsTopic } from './source-offsets.ts';
 
 export class CommittedOffsets {

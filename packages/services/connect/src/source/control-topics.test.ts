@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedConnect } from '../../test-support/simulated-connect.ts';
-import { defineSource, type SourceContext } from '../connector.ts';
-import { startConnectors } from '../start-connectors.ts';
+import { defineSource, type SourceContext } from '../api/connector.ts';
+import { startConnectors } from '../process/start-connectors.ts';
 
 test('a source cannot route a record to a topic that controls a worker, a registry or a project', () =>
   SimulatedConnect.run(async ({ kafka }) => {

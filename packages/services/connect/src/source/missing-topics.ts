@@ -4,7 +4,7 @@
 // Invariant: only a topic's first check waits, so repeated attempts always make progress.
 
 import { type Kafka, KafkaError } from '@moldau/client';
-import { RetriableError } from '../connector.ts';
+import { RetriableError } from '../api/connector.ts';
 
 /** Apache Kafka reports a topic as unknown while it creates it. */
 const CREATION_MS = 10_000;

@@ -7,8 +7,8 @@
 // Invariant: a source partition always maps to the same key, regardless of the order of its fields.
 
 import { isObject } from '@moldau/schemas/data/json';
-import type { CompactedTopic, TopicEntry } from '../compacted-topic.ts';
-import type { SourceOffsets, SourcePartition } from './source-api.ts';
+import type { CompactedTopic, TopicEntry } from '../runtime/compacted-topic.ts';
+import type { SourceOffsets, SourcePartition } from '../api/source-api.ts';
 
 /** A source partition and its offset, as Kafka Connect's REST API represents them. */
 export interface StoredOffset {

@@ -8,12 +8,12 @@ import type { Kafka } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
 import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import type { ConfigDef } from '../config/config-def.ts';
-import { defineSource, type SourceContext } from '../connector.ts';
+import { defineSource, type SourceContext } from '../api/connector.ts';
 import { ConnectorOffsets } from '../rest/connector-offsets.ts';
 import { ConnectorViews } from '../rest/connector-views.ts';
-import { startConnectors } from '../start-connectors.ts';
+import { startConnectors } from '../process/start-connectors.ts';
 import { configRecord, targetRecord, tasksRecord } from '../worker/config-store.ts';
-import { SourceSessions } from './source-sessions.ts';
+import { SourceSessions } from '../toolkit/source-sessions.ts';
 
 const FETCH = 1;
 const CHANGES = 600;

@@ -23,8 +23,8 @@ import { partitionKey } from '@moldau/primitives';
 import { SCHEDULE_TOPIC_CONFIGS, scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import { DataError } from '@moldau/schemas/data/data-error';
 import type { DefaultRegistry } from '../config/parse-config.ts';
-import { toTopicRecord } from '../compacted-topic.ts';
-import { RetriableError } from '../connector.ts';
+import { toTopicRecord } from '../runtime/compacted-topic.ts';
+import { RetriableError } from '../api/connector.ts';
 import { rejectControlTopic } from './control-topics.ts';
 import type {
   SourceOffset,
@@ -35,13 +35,13 @@ import type {
   SourceTransactions,
   TopicLayout,
   WrittenRecord,
-} from './source-api.ts';
-import type { Conversion } from '../conversion.ts';
-import { errorMessage, isRejection } from '../sink/retry.ts';
-import type { TaskScope } from '../task-scope.ts';
+} from '../api/source-api.ts';
+import type { Conversion } from '../runtime/conversion.ts';
+import { errorMessage, isRejection } from '../toolkit/retry.ts';
+import type { TaskScope } from '../runtime/task-scope.ts';
 import { ClusterRegistry } from './cluster-registry.ts';
 import { CommittedOffsets } from './committed-offsets.ts';
-import { findLastFailover, findRecoveryPoints, rejectDrill } from '../cluster-recovery.ts';
+import { findLastFailover, findRecoveryPoints, rejectDrill } from '../runtime/cluster-recovery.ts';
 import { MissingTopics } from './missing-topics.ts';
 import { allowsFallback, RejectingTopics } from './rejecting-topics.ts';
 import type { SourceConfig } from './source-config.ts';

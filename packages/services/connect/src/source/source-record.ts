@@ -14,8 +14,8 @@ import { parseJsonBytes } from '@moldau/schemas/data/json';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import { type Data, type DataSchema, isPlainObject } from '@moldau/schemas/data/schema';
 import { encodeUtf8 } from '@moldau/schemas/data/value-text';
-import type { SourceRecord } from './source-api.ts';
-import type { Conversion } from '../conversion.ts';
+import type { SourceRecord } from '../api/source-api.ts';
+import type { Conversion } from '../runtime/conversion.ts';
 import type { Converter } from '../converters/converter.ts';
 
 type Bytes = Uint8Array | null;

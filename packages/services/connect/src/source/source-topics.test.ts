@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
-import type { WrittenRecord } from './source-api.ts';
+import type { WrittenRecord } from '../api/source-api.ts';
 import { checkRecords, findCommitted } from './source-topics.ts';
 
 const AUTHORIZER = [

@@ -20,7 +20,7 @@ import {
 } from '@moldau/protocol/records';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { parseJsonBytes } from '@moldau/schemas/data/json';
-import { RetriableError } from '../connector.ts';
+import { RetriableError } from '../api/connector.ts';
 import type {
   CommittedRange,
   RecordCheck,
@@ -28,7 +28,7 @@ import type {
   TopicExtent,
   TopicExtents,
   WrittenRecord,
-} from './source-api.ts';
+} from '../api/source-api.ts';
 import type { Converter } from '../converters/converter.ts';
 import { TYPES_HEADER } from '../converters/field-types.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createLogger } from '@moldau/client/logger';
 import { SimulatedScheduler } from '@moldau/runtime/simulated';
-import { STALL_AFTER_MS, TaskScope } from '../task-scope.ts';
+import { STALL_AFTER_MS, TaskScope } from '../runtime/task-scope.ts';
 import { SourceWrites } from './source-writes.ts';
 
 test('is stalled while a write gets no result, and close() waits for that write', async () => {

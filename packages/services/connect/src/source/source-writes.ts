@@ -3,9 +3,9 @@
 // Invariant: a source that has stopped writes nothing, even if it ignores its signal. Otherwise it could
 // overwrite the offsets of the task's next owner.
 
-import { ConnectorFailure, RetriableError } from '../connector.ts';
-import { errorMessage, isRetriableKafkaError } from '../sink/retry.ts';
-import { STALL_AFTER_MS, type TaskScope } from '../task-scope.ts';
+import { ConnectorFailure, RetriableError } from '../api/connector.ts';
+import { errorMessage, isRetriableKafkaError } from '../toolkit/retry.ts';
+import { STALL_AFTER_MS, type TaskScope } from '../runtime/task-scope.ts';
 
 export class SourceWrites {
   readonly #scope: TaskScope;

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { cdcConnectors } from '@moldau/cdc';
 import type { RawConfig } from '../config/parse-config.ts';
-import { trustedAccess } from '../connector-access.ts';
-import { planConnectors, type PlannedSource } from '../connector-plan.ts';
+import { trustedAccess } from '../plan/connector-access.ts';
+import { planConnectors, type PlannedSource } from '../plan/connector-plan.ts';
 import { specifyTopic } from './topic-creation.ts';
 
 const CONFIG = {

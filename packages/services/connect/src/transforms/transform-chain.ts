@@ -17,7 +17,7 @@ import {
   type ParsedConfig,
 } from '../config/config-def.ts';
 import { parseConfigSection, type RawConfig, type ValidationOptions } from '../config/parse-config.ts';
-import type { TransformEffect } from '../source/source-api.ts';
+import type { TransformEffect } from '../api/source-api.ts';
 import { cast } from './cast.ts';
 import { extractNewDocumentState, extractNewRecordState, unwrapFromEnvelope } from './debezium.ts';
 import {

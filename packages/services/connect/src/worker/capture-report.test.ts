@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { SourceTable } from '../connector.ts';
+import type { SourceTable } from '../api/connector.ts';
 import { captureReport } from './capture-report.ts';
 
 test('keeps a table that needs attention when it shortens the list', () => {

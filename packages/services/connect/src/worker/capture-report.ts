@@ -4,8 +4,8 @@
 // - A report fits into one record. The tables that need attention are listed first.
 // - A small change of the retained WAL does not change the report, because each change writes a record.
 
-import type { SourceTable } from '../connector.ts';
-import type { ConnectorStatus } from '../running-connector.ts';
+import type { SourceTable } from '../api/connector.ts';
+import type { ConnectorStatus } from '../lifecycle/running-connector.ts';
 
 const MAX_TABLES_BYTES = 128 * 1024;
 const MAX_REASON_CHARS = 1000;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { TopicEntry } from '../compacted-topic.ts';
+import type { TopicEntry } from '../runtime/compacted-topic.ts';
 import {
   configRecord,
   type RestartRequest,

@@ -14,7 +14,7 @@
 // Invariant: the same records in the same order give the same state on every worker. This module does no I/O.
 
 import { isObject } from '@moldau/schemas/data/json';
-import type { TopicEntry } from '../compacted-topic.ts';
+import type { TopicEntry } from '../runtime/compacted-topic.ts';
 
 export type TargetState = 'STARTED' | 'PAUSED' | 'STOPPED';
 export type ConnectorConfig = Readonly<Record<string, string>>;

@@ -10,7 +10,7 @@
 //     status-reset-NAME                            { id }, which changes when a sink's offsets are reset
 
 import { isObject } from '@moldau/schemas/data/json';
-import type { TopicEntry } from '../compacted-topic.ts';
+import type { TopicEntry } from '../runtime/compacted-topic.ts';
 import type { CaptureReport } from './capture-report.ts';
 
 export type State = 'RUNNING' | 'PAUSED' | 'STOPPED' | 'FAILED' | 'UNASSIGNED' | 'RESTARTING';

@@ -13,7 +13,7 @@
 // - The functions that compute the leader's records are pure. Once the records that they return are stored,
 //   the next call returns no records.
 
-import type { TopicEntry } from '../compacted-topic.ts';
+import type { TopicEntry } from '../runtime/compacted-topic.ts';
 import { leaderRecord, type StoredConnector, type StoredConnectors, tasksRecord } from './config-store.ts';
 import {
   connectorFromTopicKey,

@@ -5,9 +5,9 @@
 //
 // Invariant: a task starts only after the previous instance of that task has stopped.
 
-import type { ConnectorStatus, RunningConnector } from '../running-connector.ts';
-import { errorMessage } from '../sink/retry.ts';
-import type { TaskScope } from '../task-scope.ts';
+import type { ConnectorStatus, RunningConnector } from '../lifecycle/running-connector.ts';
+import { errorMessage } from '../toolkit/retry.ts';
+import type { TaskScope } from '../runtime/task-scope.ts';
 import type { ConnectorConfig, RestartRequest } from './config-store.ts';
 import type { TaskCondition } from './status-store.ts';
 

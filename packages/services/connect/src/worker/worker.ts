@@ -18,20 +18,29 @@ import { resolvePlaceholders } from '@moldau/primitives/config';
 import type { Timer } from '@moldau/runtime';
 import { SECRET_MASK } from '@moldau/primitives/config';
 import { type RawConfig, toConfigString } from '../config/parse-config.ts';
-import type { ConnectorAccess } from '../connector-access.ts';
-import { getConfigDef, planConnectors, type PlannedSink } from '../connector-plan.ts';
-import { findRegisteredConnector } from '../connector-registry.ts';
-import { type ConnectorDefinition, ConnectorFailure } from '../connector.ts';
-import { type ConnectorStatus, openConnector, type RunningConnector } from '../running-connector.ts';
-import { changedDestination, maskConnectorConfig } from '../secrets.ts';
-import { errorMessage } from '../sink/retry.ts';
+import type { ConnectorAccess } from '../plan/connector-access.ts';
+import { getConfigDef, planConnectors, type PlannedSink } from '../plan/connector-plan.ts';
+import { findRegisteredConnector } from '../plan/connector-registry.ts';
+import { type ConnectorDefinition, ConnectorFailure } from '../api/connector.ts';
+import {
+  type ConnectorStatus,
+  openConnector,
+  type RunningConnector,
+} from '../lifecycle/running-connector.ts';
+import { changedDestination, maskConnectorConfig } from '../plan/secrets.ts';
+import { errorMessage } from '../toolkit/retry.ts';
 import { resolveConfigAliases, sinkGroupId } from '../sink/sink-config.ts';
 import { type OffsetsTopic, SourceOffsetStore } from '../source/source-offsets.ts';
 import { fenceSource, toTransactionalId } from '../source/source-producer.ts';
-import { TaskScope } from '../task-scope.ts';
-import { CompactedTopic, OFFSETS_TOPIC, type RecordHandler, type TopicEntry } from '../compacted-topic.ts';
+import { TaskScope } from '../runtime/task-scope.ts';
+import {
+  CompactedTopic,
+  OFFSETS_TOPIC,
+  type RecordHandler,
+  type TopicEntry,
+} from '../runtime/compacted-topic.ts';
 import { type StoredConnector, StoredConnectors } from './config-store.ts';
-import { OffsetBackup, type SinkGroup } from './offset-backup.ts';
+import { OffsetBackup, type SinkGroup } from '../lifecycle/offset-backup.ts';
 import {
   offsetsKey,
   resetKey,

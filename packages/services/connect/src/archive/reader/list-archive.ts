@@ -7,10 +7,10 @@
 import { existsSync, globSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import type { LogPosition } from '@moldau/client/service';
-import { createArchiveDisk } from '../../allowed-files.ts';
-import { ConnectorFailure } from '../../connector.ts';
+import { createArchiveDisk } from '../../toolkit/allowed-files.ts';
+import { ConnectorFailure } from '../../api/connector.ts';
 import { parseHistory } from '../../sink/destination-history.ts';
-import { uniqueOffset } from '../../sink/writer-api.ts';
+import { uniqueOffset } from '../../api/writer-api.ts';
 import { ArchiveChain, type FileContents, type Link } from '../archive-chain.ts';
 import { DirectoryStore } from '../file-store.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
-import type { SinkRecord } from '../../sink/writer-api.ts';
+import { ConnectorFailure, RecordError, RetriableError } from '../../api/connector.ts';
+import type { SinkRecord } from '../../api/writer-api.ts';
 import { sinkRecord } from '../../../test-support/open-sink.ts';
 import {
   type BulkOptions,

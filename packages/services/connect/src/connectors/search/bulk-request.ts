@@ -16,9 +16,9 @@ import { crc32 } from 'node:zlib';
 import { isNumeric } from '@moldau/schemas/data/exact-number';
 import { quoteJson, READABLE, toPayload } from '@moldau/schemas/data/payload';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
-import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
-import { OverloadError } from '../../sink/request-limit.ts';
-import { type SinkRecord, uniqueOffset } from '../../sink/writer-api.ts';
+import { ConnectorFailure, RecordError, RetriableError } from '../../api/connector.ts';
+import { OverloadError } from '../../toolkit/request-limit.ts';
+import { type SinkRecord, uniqueOffset } from '../../api/writer-api.ts';
 import { readFormerKeyKind } from '../former-key-header.ts';
 import { findUnavailableFields } from '../unavailable-values.ts';
 

@@ -6,9 +6,9 @@
 // - If the history cannot be read or stored, the task fails before it writes a document.
 
 import type { TopicPartition } from '@moldau/client';
-import { ConnectorFailure } from '../../connector.ts';
-import type { HistoryStore, StoredHistory } from '../../sink/writer-api.ts';
-import type { HttpResponse } from '../http-client.ts';
+import { ConnectorFailure } from '../../api/connector.ts';
+import type { HistoryStore, StoredHistory } from '../../api/writer-api.ts';
+import type { HttpResponse } from '../../toolkit/http-client.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';
 
 export interface HistoryIndexOptions {

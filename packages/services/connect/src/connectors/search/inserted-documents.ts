@@ -5,13 +5,8 @@
 
 import type { TopicPartition } from '@moldau/client';
 import { DataError } from '@moldau/schemas/data/data-error';
-import { RecordError } from '../../connector.ts';
-import {
-  type InsertTracker,
-  type LostRecords,
-  type SinkRecord,
-  uniqueOffset,
-} from '../../sink/writer-api.ts';
+import { RecordError } from '../../api/connector.ts';
+import { type InsertTracker, type LostRecords, type SinkRecord, uniqueOffset } from '../../api/writer-api.ts';
 import {
   COPY_HEADER,
   HEAD_PAGE,
@@ -19,7 +14,7 @@ import {
   type InsertedRow,
   type InsertJournal,
   type JournalStore,
-} from '../../sink/insert-journal.ts';
+} from '../../toolkit/insert-journal.ts';
 import { type BulkOptions, formatItem, readResponse, toAction, toVersion } from './bulk-request.ts';
 import type { HistoryIndex } from './history-index.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { sinkRecord } from '../../../test-support/open-sink.ts';
 import { toBufferingWriter } from '../../sink/direct-writer.ts';
-import type { HistoryStore } from '../../sink/writer-api.ts';
+import type { HistoryStore } from '../../api/writer-api.ts';
 import { LateEvents } from './late-events.ts';
 import { SearchWriter } from './search-writer.ts';
 

@@ -7,7 +7,7 @@
 // written. So concurrent writes cannot both miss each other.
 
 import { KEY_VERSION_HEADER } from '@moldau/client/service';
-import type { HistoryStore, SinkRecord } from '../../sink/writer-api.ts';
+import type { HistoryStore, SinkRecord } from '../../api/writer-api.ts';
 import type { IndexIdentity } from './widen-index.ts';
 
 export interface LateEventsOptions {

@@ -18,9 +18,9 @@ import {
   isPlainObject,
   setField,
 } from '@moldau/schemas/data/schema';
-import { ConnectorFailure, RecordError } from '../../connector.ts';
+import { ConnectorFailure, RecordError } from '../../api/connector.ts';
 import { readFieldTypes, restoreType } from '../../converters/field-types.ts';
-import type { SinkRecord } from '../../sink/writer-api.ts';
+import type { SinkRecord } from '../../api/writer-api.ts';
 import { findUnavailableFields } from '../unavailable-values.ts';
 import {
   type BulkAction,

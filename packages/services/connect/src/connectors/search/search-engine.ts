@@ -7,9 +7,14 @@
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
-import { OverloadError } from '../../sink/request-limit.ts';
-import { exchange, type HttpEndpoint, type HttpResponse, HttpTimeoutError } from '../http-client.ts';
+import { ConnectorFailure, RecordError, RetriableError } from '../../api/connector.ts';
+import { OverloadError } from '../../toolkit/request-limit.ts';
+import {
+  exchange,
+  type HttpEndpoint,
+  type HttpResponse,
+  HttpTimeoutError,
+} from '../../toolkit/http-client.ts';
 import type { MappingNode } from './index-mapping.ts';
 
 export interface SearchRequest {

@@ -8,15 +8,15 @@
 
 import type { TopicPartition } from '@moldau/client';
 import { DataError } from '@moldau/schemas/data/data-error';
-import { RecordError } from '../../connector.ts';
+import { RecordError } from '../../api/connector.ts';
 import type {
   HistoryStore,
   RejectRecord,
   SinkRecord,
   SinkWriter,
   WriteContext,
-} from '../../sink/writer-api.ts';
-import { bisectBatch } from '../../sink/bisect-batch.ts';
+} from '../../api/writer-api.ts';
+import { bisectBatch } from '../../toolkit/bisect-batch.ts';
 import {
   BULK_PATH,
   type BulkAction,

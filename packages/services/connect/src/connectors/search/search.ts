@@ -2,7 +2,7 @@
 // semantics are those of Confluent's Elasticsearch sink and Aiven's OpenSearch sink.
 
 import type { Logger } from '@moldau/client';
-import { type AllowedPaths, readAllowedFile } from '../../allowed-files.ts';
+import { type AllowedPaths, readAllowedFile } from '../../toolkit/allowed-files.ts';
 import {
   boolean,
   important,
@@ -16,12 +16,12 @@ import {
   secret,
   urls,
 } from '../../config/config-def.ts';
-import { ConnectorFailure, defineSink } from '../../connector.ts';
-import { InsertJournal } from '../../sink/insert-journal.ts';
-import { errorMessage, probeDestination } from '../../sink/retry.ts';
+import { ConnectorFailure, defineSink } from '../../api/connector.ts';
+import { InsertJournal } from '../../toolkit/insert-journal.ts';
+import { errorMessage, probeDestination } from '../../toolkit/retry.ts';
 import type { SinkConfig } from '../../sink/sink-config.ts';
-import { basicAuthHeader, PROXY_UNSUPPORTED, TLS_UNSUPPORTED } from '../http-client.ts';
-import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-config.ts';
+import { basicAuthHeader, PROXY_UNSUPPORTED, TLS_UNSUPPORTED } from '../../toolkit/http-client.ts';
+import { RETRY_CONFIG_DEF, retryPolicy } from '../../toolkit/retry-config.ts';
 import { type BulkOptions, indexName } from './bulk-request.ts';
 import { HistoryIndex } from './history-index.ts';
 import { InsertedDocuments } from './inserted-documents.ts';

@@ -2,7 +2,7 @@
 
 import { type Numeric, toBigInt } from '@moldau/schemas/data/exact-number';
 import { parseJson } from '@moldau/schemas/data/json';
-import { ConnectorFailure, RetriableError } from '../../connector.ts';
+import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
 import { type BulkItem, formatItem, readResponse } from './bulk-request.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';
 

@@ -13,7 +13,7 @@
 
 import { hash } from 'node:crypto';
 import type { TopicPartition } from '@moldau/client';
-import { ConnectorFailure, RetriableError } from '../../connector.ts';
+import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
 import type { HistoryIndex } from './history-index.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';
 

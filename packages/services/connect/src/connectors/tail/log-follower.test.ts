@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createLogger, formatLogEvent } from '@moldau/client/logger';
 import { SimulatedClock, SimulatedDisk } from '@moldau/runtime/simulated';
-import { RetriableError } from '../../connector.ts';
-import type { SourceOffset, SourceTransactions } from '../../source/source-api.ts';
+import { RetriableError } from '../../api/connector.ts';
+import type { SourceOffset, SourceTransactions } from '../../api/source-api.ts';
 import { LogFollower, type LogState } from './log-follower.ts';
 
 const LOG = '/logs/access.log';

@@ -30,9 +30,9 @@ import { createHash } from 'node:crypto';
 import type { Logger } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
-import { ConnectorFailure, RetriableError } from '../../connector.ts';
-import type { SourceTransactions } from '../../source/source-api.ts';
-import { errorMessage } from '../../sink/retry.ts';
+import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
+import type { SourceTransactions } from '../../api/source-api.ts';
+import { errorMessage } from '../../toolkit/retry.ts';
 import { findFiles, type LogFile, type LogFiles } from './log-files.ts';
 
 export interface LogPosition {

@@ -13,7 +13,7 @@ import { DataError } from '@moldau/schemas/data/data-error';
 import { JavaDateFormat } from '@moldau/schemas/data/java-date-format';
 import { parseJson } from '@moldau/schemas/data/json';
 import type { DataSchema } from '@moldau/schemas/data/schema';
-import type { SourceRecord } from '../../source/source-api.ts';
+import type { SourceRecord } from '../../api/source-api.ts';
 
 export const LOG_FORMATS = ['text', 'json', 'common', 'combined'] as const;
 export type LogFormat = (typeof LOG_FORMATS)[number];

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { connect } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
-import { startConnectors, type RunningConnectors } from '../../start-connectors.ts';
+import { startConnectors, type RunningConnectors } from '../../process/start-connectors.ts';
 
 function logFile(t: TestContext): string {
   const directory = mkdtempSync(join(tmpdir(), 'moldau-tail-'));

@@ -6,11 +6,11 @@
 import { dirname, resolve } from 'node:path';
 import { canonicalPath } from '@moldau/primitives/config';
 import { boolean, integer, list, oneOf, readablePath } from '../../config/config-def.ts';
-import { ConnectorFailure, defineSource, type SourceContext } from '../../connector.ts';
-import type { SourceRecord, SourceTransactions } from '../../source/source-api.ts';
-import { asSentence, errorMessage } from '../../sink/retry.ts';
+import { ConnectorFailure, defineSource, type SourceContext } from '../../api/connector.ts';
+import type { SourceRecord, SourceTransactions } from '../../api/source-api.ts';
+import { asSentence, errorMessage } from '../../toolkit/retry.ts';
 import { classifyRecordError } from '../../source/source-record.ts';
-import { SourceSessions } from '../../source/source-sessions.ts';
+import { SourceSessions } from '../../toolkit/source-sessions.ts';
 import { nodeLogFiles, patternRoot } from './log-files.ts';
 import { LogFollower, type LogReader, type LogState } from './log-follower.ts';
 import { LOG_FORMATS, parseLine } from './log-formats.ts';

@@ -12,8 +12,8 @@
 // - No error message contains a token or a secret.
 
 import { createHmac } from 'node:crypto';
-import { ConnectorFailure, RetriableError } from '../../connector.ts';
-import { basicAuthHeader, exchange, type Transport } from '../http-client.ts';
+import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
+import { basicAuthHeader, exchange, type Transport } from '../../toolkit/http-client.ts';
 
 export interface OAuthOptions {
   readonly tokenUrl: string;

@@ -23,8 +23,8 @@ import {
 } from '../../config/config-def.ts';
 import { type RawConfig, toConfigString } from '../../config/parse-config.ts';
 import { javaPattern } from '../../transforms/java-pattern.ts';
-import { basicAuthHeader, transportConfigDef, validateTransportConfig } from '../http-client.ts';
-import { RETRY_CONFIG_DEF } from '../retry-config.ts';
+import { basicAuthHeader, transportConfigDef, validateTransportConfig } from '../../toolkit/http-client.ts';
+import { RETRY_CONFIG_DEF } from '../../toolkit/retry-config.ts';
 import { signingKey } from './webhook-auth.ts';
 
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;

@@ -17,11 +17,11 @@ import type { Clock } from '@moldau/runtime';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { READABLE, stringifyJson, toPayload } from '@moldau/schemas/data/payload';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
-import { ConnectorFailure, RecordError, RetriableError, type SinkContext } from '../../connector.ts';
-import type { SinkRecord, SinkWriter, WriteContext } from '../../sink/writer-api.ts';
-import { bisectBatch } from '../../sink/bisect-batch.ts';
+import { ConnectorFailure, RecordError, RetriableError, type SinkContext } from '../../api/connector.ts';
+import type { SinkRecord, SinkWriter, WriteContext } from '../../api/writer-api.ts';
+import { bisectBatch } from '../../toolkit/bisect-batch.ts';
 import { javaReplace } from '../../transforms/java-pattern.ts';
-import { exchange, type HttpEndpoint, type HttpResponse } from '../http-client.ts';
+import { exchange, type HttpEndpoint, type HttpResponse } from '../../toolkit/http-client.ts';
 import { type OAuthClient, signatureHeaders } from './webhook-auth.ts';
 import { batchSize, replacements, type WebhookConfig } from './webhook-config.ts';
 

@@ -1,8 +1,8 @@
 // The `webhook` sink: sends records to an HTTP endpoint, at least once.
 
-import { defineSink } from '../../connector.ts';
-import { probeDestination } from '../../sink/retry.ts';
-import { createTransport, exchange, type HttpEndpoint } from '../http-client.ts';
+import { defineSink } from '../../api/connector.ts';
+import { probeDestination } from '../../toolkit/retry.ts';
+import { createTransport, exchange, type HttpEndpoint } from '../../toolkit/http-client.ts';
 import { OAuthClient } from './webhook-auth.ts';
 import {
   authType,

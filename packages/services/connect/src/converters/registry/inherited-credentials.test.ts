@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { connect } from '@moldau/client';
 import { startBroker } from '@moldau/testing';
-import { defineSource } from '../../connector.ts';
-import { workerAccess } from '../../connector-access.ts';
-import { planConnectors } from '../../connector-plan.ts';
-import { startConnectors } from '../../start-connectors.ts';
+import { defineSource } from '../../api/connector.ts';
+import { workerAccess } from '../../plan/connector-access.ts';
+import { planConnectors } from '../../plan/connector-plan.ts';
+import { startConnectors } from '../../process/start-connectors.ts';
 
 const source = defineSource({
   name: 'one-record',

@@ -33,9 +33,9 @@ import type { Codec, SchemaFormat } from '@moldau/schemas/codec/codec';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { type Data, type DataSchema, memoizeBySchema } from '@moldau/schemas/data/schema';
 import type { SchemaType } from '@moldau/schemas/language';
-import { ConnectorFailure } from '../../connector.ts';
+import { ConnectorFailure } from '../../api/connector.ts';
 import { type Converter, RegistryUnavailableError } from '../converter.ts';
-import type { ConverterRegistry } from '../converter-registry.ts';
+import type { ConverterRegistry } from '../../api/converter-registry.ts';
 import { registerExternalSchema } from './register-external-schema.ts';
 
 export interface RegistryOptions {

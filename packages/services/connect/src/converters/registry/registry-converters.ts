@@ -17,11 +17,7 @@ import {
   secret,
   urls,
 } from '../../config/config-def.ts';
-import {
-  createTransport,
-  transportConfigDef,
-  validateTransportConfig,
-} from '../../connectors/http-client.ts';
+import { createTransport, transportConfigDef, validateTransportConfig } from '../../toolkit/http-client.ts';
 import {
   type Converter,
   type ConverterContext,

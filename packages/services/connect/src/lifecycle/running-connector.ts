@@ -1,0 +1,412 @@
+// Runs one connector in this process: either the tasks of a sink, or a source.
+//
+// Invariants:
+// - A connector that fails does not stop other connectors. Its code runs only in its TaskScope.
+// - close() flushes buffered records to the destination, within a time limit.
+
+import { type Kafka, KafkaError, type Logger, type Producer, type Status } from '@moldau/client';
+import { rejectDrill } from '../runtime/cluster-recovery.ts';
+import { ConnectorFailure, RetriableError, type SourceProgress, type SourceTable } from '../api/connector.ts';
+import type { BufferingSinkWriter, PartitionWriter } from '../api/writer-api.ts';
+import type { PlannedSink, PlannedSource } from '../plan/connector-plan.ts';
+import { whenAborted } from '../sink/partition-pipeline.ts';
+import { toBufferingWriter } from '../sink/direct-writer.ts';
+import { isRetriableKafkaError, errorMessage, asSentence } from '../toolkit/retry.ts';
+import { sinkGroupId } from '../sink/sink-config.ts';
+import { rewindWarning } from '../sink/rewind-warning.ts';
+import { SinkTask } from '../sink/sink-task.ts';
+import type { SourceRecord } from '../api/source-api.ts';
+import type { OffsetsTopic } from '../source/source-offsets.ts';
+import { SourceProducer, toTransactionalId } from '../source/source-producer.ts';
+import { rejectControlTopic } from '../source/control-topics.ts';
+import { serializeRecords } from '../source/source-record.ts';
+import { SourceWrites } from '../source/source-writes.ts';
+import type { TaskScope } from '../runtime/task-scope.ts';
+import type { OffsetBackup } from './offset-backup.ts';
+
+/**
+ * `stalled` means that the connector retries a failing destination or input, or waits for Kafka or for a call
+ * that does not return.
+ */
+export type ConnectorStatus = Status & ConnectorProgress;
+
+interface ConnectorProgress {
+  readonly name: string;
+  readonly kind: 'sink' | 'source';
+  /** How the output differs from the input, for example after a log was rewound. */
+  readonly warning?: string;
+  /** Number of records written (sink) or produced (source) since the connector started. */
+  readonly records: number;
+  /** Number of records that a sink skipped because they were rejected. */
+  readonly skipped: number;
+  /** Number of skipped records that were written to the dead-letter topic. */
+  readonly deadLetters: number;
+  /** Estimated number of records in a sink's topics that are not yet durable in the destination. */
+  readonly lag: number;
+  /** The address that a source listens on, if any. */
+  readonly address?: string;
+  /** The progress of a source's snapshot, while it takes one. */
+  readonly progress?: SourceProgress;
+  /** The bytes of its log that a source's database retains for it. */
+  readonly retainedBytes?: number;
+  /** The name of a source's replication slot. */
+  readonly slot?: string;
+  /** The tables that a source captures. */
+  readonly tables?: readonly SourceTable[];
+}
+
+export interface RunningConnector {
+  readonly status: () => ConnectorStatus;
+  /** Returns the topics that the connector has read or written since the previous call. */
+  readonly drainActiveTopics: () => readonly string[];
+  readonly close: () => Promise<void>;
+  /** Resolves when the connector has stopped, after a failure or after close(). */
+  readonly ended: Promise<void>;
+}
+
+export interface ConnectorDeps {
+  readonly kafka: Kafka;
+  /** Returns the producer that all connectors in the process share. */
+  readonly producer: () => Producer;
+  readonly offsets: () => Promise<OffsetsTopic>;
+  /** The start of a source's transactional id. As in Kafka Connect, a worker passes its group id. */
+  readonly transactionalIdPrefix: string;
+  /** The topics that decide what runs and where it resumes. A source cannot send records to them. */
+  readonly internalTopics: readonly string[];
+  readonly offsetBackup: OffsetBackup;
+  readonly scope: TaskScope;
+  /** The id of the connector's first task. Default: 0. */
+  readonly firstTask?: number;
+  /** The session timeout of a sink's consumers. See SinkTaskOptions. */
+  readonly sessionTimeout?: number;
+  /** Returns SinkTaskOptions.topicsWithLostOffsets. Only a worker knows which topics a sink has consumed. */
+  readonly findLostOffsets?: (sink: PlannedSink) => Promise<ReadonlySet<string> | undefined>;
+}
+
+/**
+ * Starts a connector. If the connector throws while it is being opened, the promise rejects with that error.
+ */
+export async function openConnector(
+  planned: PlannedSink | PlannedSource,
+  deps: ConnectorDeps,
+): Promise<RunningConnector> {
+  const { scope } = deps;
+  logConfigWarnings(planned.warnings, scope.logger);
+  try {
+    return await (planned.kind === 'sink' ? openSink(planned, deps) : openSource(planned, deps));
+  } catch (error) {
+    scope.end();
+    throw error;
+  }
+}
+
+export function logConfigWarnings(warnings: readonly string[], logger: Logger): void {
+  for (const reason of warnings) logger.warn({ event: 'connector.config_warning', reason }, 'config warning');
+}
+
+/** Calls a connector's open(). If the call is abandoned and completes later, closes its result. */
+function openInScope<T extends { close?(): unknown }>(
+  scope: TaskScope,
+  open: () => T | Promise<T>,
+): Promise<T> {
+  return scope.call('Opening the connector', async () => {
+    const opened = await open();
+    if (scope.isOver) await opened.close?.();
+    return opened;
+  });
+}
+
+/** @param stallReason why the connector makes no progress, apart from a call that does not return */
+function describeState(
+  scope: TaskScope,
+  maskValues: (message: string) => string,
+  stallReason: string | undefined,
+): Status {
+  if (scope.failure !== undefined) return { state: 'failed', reason: maskValues(scope.failure) };
+  if (scope.isOver) return { state: 'closed' };
+  const reason = stallReason ?? scope.stallReason;
+  if (reason !== undefined) return { state: 'stalled', reason: maskValues(reason) };
+  return { state: scope.signal.aborted ? 'closing' : 'running' };
+}
+
+async function openSink(
+  planned: PlannedSink,
+  { kafka, producer, offsetBackup, scope, firstTask = 0, sessionTimeout, findLostOffsets }: ConnectorDeps,
+): Promise<RunningConnector> {
+  const { name, definition, common, config, conversion, allowedPaths, maskValues } = planned;
+  const { clock, random } = kafka.cluster;
+  const { logger } = scope;
+  const pipeline = conversion(clock, kafka.cluster.credentials());
+  const batchSize = definition.batchSize?.(config) ?? 1000;
+  const retryPolicy = definition.retryPolicy?.(config);
+  const opened = await openInScope(scope, () =>
+    definition.open({
+      name,
+      config,
+      clock: scope.clock,
+      random,
+      logger,
+      allowedPaths,
+      input: {
+        valueConverter: common['value.converter'],
+        hasTransforms: pipeline.transform !== undefined,
+        skipsRecords: common['errors.tolerance'] === 'all',
+      },
+      async countPartitions(topic) {
+        try {
+          return (await scope.callRuntime(() => kafka.admin.topics.describe(topic))).partitions.length;
+        } catch (cause) {
+          throw new RetriableError(`Cannot describe the topic ${topic}: ${errorMessage(cause)}`, { cause });
+        }
+      },
+      async produce(topic, record) {
+        try {
+          await scope.callRuntime(() => producer().send(topic, { key: null, ...record }));
+        } catch (cause) {
+          const Failure = isRetriableKafkaError(cause) ? RetriableError : ConnectorFailure;
+          throw new Failure(`Cannot produce to the topic ${topic}: ${errorMessage(cause)}`, { cause });
+        }
+      },
+    }),
+  );
+  const writer = confineWriter(toBufferingWriter(opened), scope);
+  const sink = { connector: name, group: sinkGroupId(name, common['group.id']), topics: common.topics ?? [] };
+  let tasks: readonly SinkTask[] = [];
+  let restoreError: string | undefined;
+  const fail = (error: unknown): void => scope.fail(describeFailure(error));
+  const stopped = whenAborted(scope.signal).then(() => {
+    for (const task of tasks) task.close();
+    return undefined;
+  });
+  const run = async (): Promise<void> => {
+    const restored = offsetBackup.restore(sink, scope.signal, (reason) => (restoreError = reason));
+    const topicsWithLostOffsets = await Promise.race([
+      restored.then(() => findLostOffsets?.(planned)),
+      stopped,
+    ]);
+    restoreError = undefined;
+    if (scope.signal.aborted) return;
+    const backup = offsetBackup.forTasks(sink);
+    tasks = Array.from(
+      { length: common['tasks.max'] },
+      (_, index) =>
+        new SinkTask({
+          name,
+          task: firstTask + index,
+          kafka,
+          config: common,
+          conversion: pipeline,
+          batchSize,
+          retryPolicy,
+          writer,
+          storesOffsets: definition.storesOffsets,
+          sessionTimeout,
+          topicsWithLostOffsets,
+          backup,
+          maskValues,
+          logger,
+        }),
+    );
+    await Promise.all(tasks.map((task) => task.run().catch(fail)));
+    offsetBackup.onTasksEnded(sink);
+  };
+  const finished = run().catch((error: unknown) => (scope.signal.aborted ? undefined : fail(error)));
+  const ended = finished.then(async () => {
+    scope.stop();
+    await scope.close(() => opened.close?.());
+    scope.end();
+  });
+  const sum = (getValue: (task: SinkTask) => number): number =>
+    tasks.reduce((total, task) => total + getValue(task), 0);
+  return {
+    ended,
+    close: () => (scope.stop(), ended),
+    drainActiveTopics: () => tasks.flatMap((task) => task.drainActiveTopics()),
+    status: () => ({
+      name,
+      kind: 'sink',
+      ...describeState(
+        scope,
+        maskValues,
+        tasks.find((task) => task.lastError !== undefined)?.lastError ??
+          restoreError ??
+          tasks.find((task) => task.stallReason !== undefined)?.stallReason,
+      ),
+      ...describeWarning(tasks, writer),
+      records: sum((task) => task.counts.records),
+      skipped: sum((task) => task.counts.skipped),
+      deadLetters: sum((task) => task.counts.deadLetters),
+      lag: sum((task) => task.lag),
+    }),
+  };
+}
+
+function describeWarning(
+  tasks: readonly SinkTask[],
+  writer: BufferingSinkWriter,
+): Pick<ConnectorStatus, 'warning'> {
+  const rewinds = rewindWarning(tasks.flatMap((task) => task.logRewinds));
+  const [missedDeletes] = tasks.flatMap((task) => task.missedDeletes ?? []);
+  const warnings = [rewinds, missedDeletes, writer.findWarning?.()].filter((text) => text !== undefined);
+  return warnings.length === 0 ? {} : { warning: warnings.join(' ') };
+}
+
+/** Makes each call of a sink's writers run in `scope`. */
+function confineWriter(writer: BufferingSinkWriter, scope: TaskScope): BufferingSinkWriter {
+  return {
+    undoesInserts: writer.undoesInserts,
+    findWarning: () => writer.findWarning?.(),
+    async openPartition(partition, signal): Promise<PartitionWriter> {
+      const writing = `Writing ${partition.topic}-${partition.partition} to the destination`;
+      const opened = await scope.call(writing, () => writer.openPartition(partition, scope.bind(signal)));
+      return {
+        get position() {
+          return opened.position;
+        },
+        history: opened.history,
+        ...(opened.start && { start: (start) => opened.start!(start) }),
+        undoInserts: (lost) => scope.call(writing, () => opened.undoInserts?.(lost)),
+        put: (records, nextOffset, reject, flushDeadLetters) =>
+          scope.call(writing, () =>
+            opened.put(records, nextOffset, reject, () => scope.callRuntime(flushDeadLetters)),
+          ),
+        flush: (force, onProgress) =>
+          scope.call(writing, (onCallProgress) =>
+            opened.flush(force, (written) => {
+              onCallProgress();
+              onProgress?.(written);
+            }),
+          ),
+        discard: () => scope.call(writing, () => opened.discard()),
+      };
+    },
+  };
+}
+
+/**
+ * Describes the error that failed a connector. An error other than ConnectorFailure or KafkaError is probably
+ * a bug, so its description includes the stack trace.
+ */
+function describeFailure(error: unknown): string {
+  if (error instanceof ConnectorFailure || error instanceof KafkaError) return errorMessage(error);
+  const stack = error instanceof Error ? `\n${error.stack}` : '';
+  return `Unexpected error in the connector: ${asSentence(errorMessage(error))} Only a RetriableError is retried.${stack}`;
+}
+
+async function openSource(
+  { name, definition, common, config, conversion, allowedPaths, maskValues, registry }: PlannedSource,
+  { kafka, producer, offsets, transactionalIdPrefix, internalTopics, scope }: ConnectorDeps,
+): Promise<RunningConnector> {
+  const { clock, random } = kafka.cluster;
+  const pipeline = conversion(clock, kafka.cluster.credentials());
+  const writes = new SourceWrites(scope);
+  const topics = new Set<string>();
+  let records = 0;
+  const count = (topic: string, added: number): void => {
+    records += added;
+    topics.add(topic);
+  };
+  const transactional = new SourceProducer({
+    kafka,
+    connector: name,
+    transactionalId: toTransactionalId(transactionalIdPrefix, name),
+    registry,
+    internalTopics,
+    config: common,
+    conversion: pipeline,
+    scope,
+    writes,
+    offsets,
+    onCommitted: (counts) => counts.forEach((added, topic) => count(topic, added)),
+  });
+  // A source acknowledges what it has sent, so the original of a drill would never get those records.
+  let drillCheck: Promise<void> | undefined;
+  const checkDrill = (): Promise<void> =>
+    (drillCheck ??= rejectDrill(kafka, {}).catch((error: unknown) => {
+      drillCheck = undefined;
+      throw error;
+    }));
+  const produce = async (batch: readonly SourceRecord[]) => {
+    await checkDrill();
+    const outputs = await serializeRecords(batch, common.topic, pipeline);
+    for (const { topic } of outputs) rejectControlTopic(topic, internalTopics);
+    const results = await Promise.allSettled(
+      outputs.map(({ topic, record }) => producer().send(topic, record)),
+    );
+    for (const [index, { status }] of results.entries())
+      if (status === 'fulfilled') count(outputs[index]!.topic, 1);
+    return results.map((result) => {
+      if (result.status === 'rejected') throw result.reason;
+      return result.value;
+    });
+  };
+  const source = await openInScope(scope, () =>
+    definition.open({
+      name,
+      config,
+      clock: scope.clock,
+      random,
+      allowedPaths,
+      signal: scope.signal,
+      logger: scope.logger,
+      offsets: () =>
+        scope.callRuntime(async () => {
+          const { topic, store } = await offsets();
+          // Read the offsets that the previous owner of the task stored.
+          await topic.readToEnd();
+          return store.forConnector(name, (entry) => writes.run(() => topic.write(entry)));
+        }),
+      transactions: () => transactional.open(),
+      send: async (record) => (await writes.run(() => produce([record])))[0],
+      sendMany: async (batch) => void (await writes.run(() => produce(batch))),
+    }),
+  );
+  source.ended?.then(
+    () => scope.stop(),
+    // An abandoned source rejects at its next write. The task may be running again by then.
+    (error: unknown) =>
+      scope.isOver ? scope.logStopError(errorMessage(error)) : scope.fail(errorMessage(error)),
+  );
+  const ended = whenAborted(scope.signal).then(async () => {
+    await scope.close(() => source.close());
+    await scope.close(() => writes.close());
+    await scope.callRuntime(() => transactional.close());
+    scope.end();
+  });
+  return {
+    ended,
+    close: () => (scope.stop(), ended),
+    drainActiveTopics: () => {
+      const drained = [...topics];
+      topics.clear();
+      return drained;
+    },
+    status: () => ({
+      name,
+      kind: 'source',
+      ...describeState(scope, maskValues, source.lastError ?? writes.stallReason),
+      records,
+      skipped: 0,
+      deadLetters: 0,
+      lag: 0,
+      ...(source.warning === undefined ? {} : { warning: maskValues(source.warning) }),
+      ...(source.address === undefined ? {} : { address: source.address }),
+      ...(source.progress === undefined ? {} : { progress: source.progress }),
+      ...(source.retainedBytes === undefined ? {} : { retainedBytes: source.retainedBytes }),
+      ...(source.slot === undefined ? {} : { slot: maskValues(source.slot) }),
+      ...describeTables(source.tables, maskValues),
+    }),
+  };
+}
+
+function describeTables(
+  tables: readonly SourceTable[] | undefined,
+  maskValues: (message: string) => string,
+): Pick<ConnectorStatus, 'tables'> {
+  if (tables === undefined) return {};
+  return {
+    tables: tables.map((table) =>
+      table.reason === undefined ? table : { ...table, reason: maskValues(table.reason) },
+    ),
+  };
+}

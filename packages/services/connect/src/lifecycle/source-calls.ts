@@ -1,0 +1,74 @@
+// Calls a source while it is not running: to check its external system, and to delete what it keeps there.
+//
+// Invariant: a source's offsets are deleted only after its resources. If that fails, it can still resume.
+
+import type { Kafka, Logger } from '@moldau/client';
+import { withFields } from '@moldau/client/logger';
+import type { Clock, Random } from '@moldau/runtime';
+import { rejectDrill } from '../runtime/cluster-recovery.ts';
+import type { ConfigDef } from '../config/config-def.ts';
+import { type ConnectorContext, RetriableError } from '../api/connector.ts';
+import type { SourcePartition } from '../api/source-api.ts';
+import type { PlannedSource } from '../plan/connector-plan.ts';
+import { errorMessage } from '../toolkit/retry.ts';
+import { TaskScope } from '../runtime/task-scope.ts';
+import type { OffsetsTopic } from '../source/source-offsets.ts';
+
+const TIMEOUT_MS = 60_000;
+
+interface Runtime {
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** Returns one message for each problem that would stop the source. */
+export function verifySource(
+  planned: PlannedSource,
+  runtime: Runtime,
+  logger: Logger,
+): Promise<readonly string[]> {
+  return callSource(
+    planned,
+    runtime,
+    logger,
+    async (context) => (await planned.definition.verify?.(context)) ?? [],
+  ).catch((error: unknown) => [errorMessage(error)]);
+}
+
+/** @throws the source's error, RetriableError on a drill, or KafkaError */
+export async function releaseSource(
+  planned: PlannedSource,
+  kafka: Kafka,
+  { topic, store }: OffsetsTopic,
+  logger: Logger,
+): Promise<void> {
+  await rejectDrill(kafka, { topic: topic.topic });
+  await topic.readToEnd();
+  const hasOffsets = store.all(planned.name).length > 0;
+  await callSource(planned, kafka.cluster, logger, async (context) =>
+    planned.definition.resources?.release(context, hasOffsets),
+  );
+  await topic.readToEnd();
+  for (const { partition } of store.all(planned.name))
+    await topic.write(store.entry(planned.name, partition as SourcePartition, null));
+}
+
+async function callSource<T>(
+  { name, config, allowedPaths }: PlannedSource,
+  { clock, random }: Runtime,
+  logger: Logger,
+  call: (context: ConnectorContext<ConfigDef>) => Promise<T>,
+): Promise<T> {
+  const scope = new TaskScope(clock, withFields(logger, { connector: name }));
+  const context = { name, config, clock: scope.clock, random, logger: scope.logger, allowedPaths };
+  const { promise: timedOut, reject } = Promise.withResolvers<never>();
+  const timer = clock.setTimer(TIMEOUT_MS, () =>
+    reject(new RetriableError(`The source did not respond within ${TIMEOUT_MS / 1000} s.`)),
+  );
+  try {
+    return await Promise.race([scope.call('Calling the source', () => call(context)), timedOut]);
+  } finally {
+    timer.cancel();
+    scope.end();
+  }
+}

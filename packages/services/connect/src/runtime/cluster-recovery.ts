@@ -1,0 +1,58 @@
+// Asks a Moldau cluster whether it is a drill (docs/decisions/drills.md), when it has failed over, and how
+// recent a state its standbys and its backup hold. Apache Kafka gets no request.
+
+import type { Kafka } from '@moldau/client';
+import {
+  describeMirrorsRequest,
+  type DescribeMirrorsResponse,
+  describeMirrorsResponse,
+  newDescribeMirrorsRequest,
+  newDescribeMirrorsResponse,
+} from '@moldau/protocol/messages/describe-mirrors';
+import { RetriableError } from '../api/connector.ts';
+import type { RecoveryPoint } from '../api/source-api.ts';
+
+const API = { request: describeMirrorsRequest, response: describeMirrorsResponse };
+
+interface RecoveryQuery {
+  /** A topic that must not be a mirror's copy. */
+  readonly topic?: string;
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Call it before a connector changes its external system, which belongs to the original of a drill.
+ *
+ * @throws RetriableError if the cluster is a drill, or KafkaError
+ */
+export async function rejectDrill(kafka: Kafka, query: RecoveryQuery): Promise<void> {
+  const { drillReason } = await describeRecovery(kafka, query);
+  if (drillReason !== null)
+    throw new RetriableError(`The connector leaves its external system unchanged. ${drillReason}`);
+}
+
+/** @throws KafkaError */
+export async function findLastFailover(kafka: Kafka, signal: AbortSignal): Promise<number | undefined> {
+  const { lastFailoverMs } = await describeRecovery(kafka, { signal });
+  return lastFailoverMs === 0 ? undefined : lastFailoverMs;
+}
+
+/** @throws KafkaError */
+export async function findRecoveryPoints(kafka: Kafka, signal: AbortSignal): Promise<RecoveryPoint[]> {
+  // The broker measures the ages later than this, so a point is never older than its result.
+  const sentAtMs = kafka.cluster.clock.monotonic();
+  const { recoveryPoints } = await describeRecovery(kafka, { signal });
+  return recoveryPoints.map(({ isBackup, ageMs }) => ({
+    kind: isBackup ? 'backup' : 'standby',
+    timeMs: ageMs < 0 ? undefined : sentAtMs - ageMs,
+  }));
+}
+
+async function describeRecovery(
+  { cluster }: Kafka,
+  { topic = '', ...call }: RecoveryQuery,
+): Promise<DescribeMirrorsResponse> {
+  if ((await cluster.version('any', API, call)) === undefined) return newDescribeMirrorsResponse();
+  const request = newDescribeMirrorsRequest({ onlyRecoveryPoints: true, connectorTopic: topic });
+  return (await cluster.request('any', API, request, call)).message;
+}
