@@ -1,19 +1,14 @@
-// Describes and resets applications, and reads their stores, for the CLI and SQL. Not a public API.
+// Describes and resets applications, for the CLI. Not a public API.
 //
 // Invariant: a reset deletes the metadata topic last, so an interrupted reset can be repeated.
 
 import type { Kafka } from '@moldau/client';
 import type { GroupDescription } from '@moldau/client/admin';
+import type { Description, StateInput } from '@moldau/store-format/description';
 import { codeOf, describeTopics } from './runtime/environment.ts';
 import { listInternalTopics } from './runtime/internal-topics.ts';
-import type { StateInput } from './topology/dependents.ts';
 import { MetadataTopic, parseOffsetMetadata } from './runtime/metadata-topic.ts';
 import type { WatermarkReport } from './time/survey.ts';
-import type { Description } from './topology/description.ts';
-
-export { DESCRIPTION_KEY, DESCRIPTION_PARTITION, METADATA_SUFFIX } from './runtime/metadata-topic.ts';
-export { createStoreFormat, type StoreFormat, type StoreRow } from './dsl/store-format.ts';
-export { type Description, parseDescription } from './topology/description.ts';
 
 export interface ApplicationDescription {
   readonly id: string;

@@ -1,7 +1,7 @@
 // Records that attack their readers. A query reads them in its own process, but completion and the
 // timeline read them in the console's.
 import assert from 'node:assert/strict';
-import { DESCRIPTION_KEY, METADATA_SUFFIX } from '@moldau/streams/admin';
+import { DESCRIPTION_KEY, METADATA_SUFFIX } from '@moldau/store-format/description';
 import type { SecuredConsole } from './secured-console.ts';
 
 const NAMES = [

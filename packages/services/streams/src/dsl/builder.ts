@@ -1,6 +1,7 @@
 // The methods with which a topology begins. The application and the test driver inherit them.
 
 import { type AnyTopic, bytes, json, nullable, type Topic } from '@moldau/client';
+import { PROCESSOR_STORE_KIND } from '@moldau/store-format/description';
 import type { CdcOptions, Expiring, Named, SourceOptions, Versioned } from '../api/options.ts';
 import type { KeyValueStore } from '../api/processor.ts';
 import type { GlobalTable, StoredTable, Stream, TopologyBuilder } from '../api/streams-and-tables.ts';
@@ -12,7 +13,7 @@ import type { RowMapping } from '../state/omitted-fields.ts';
 import { inputFormat } from '../state/value-format.ts';
 import { backdateByHeader, backdateTimeZero } from '../time/backdating.ts';
 import { toMermaid } from '../topology/mermaid.ts';
-import { type Node, PROCESSOR_STORE_KIND, type Source } from '../topology/node.ts';
+import type { Node, Source } from '../topology/node.ts';
 import { isAmbiguousFormat } from '../topology/topology.ts';
 import { withExactIntegers } from './change-event-json.ts';
 import {

@@ -15,8 +15,8 @@
 
 import { days } from '@moldau/client';
 import { FORMER_KEY_HEADER, KEY_VERSION_HEADER } from '@moldau/client/service';
+import { decodeValue, encodeValue } from '@moldau/store-format/encoding';
 import type { TableNode } from '../operators/tables.ts';
-import { decodeValue, encodeValue } from '../state/encoding.ts';
 import type { Forward, StoreDefinition, TaskContext } from '../topology/node.ts';
 
 export const KEY_VERSIONS_KIND = 'the key versions of a table';

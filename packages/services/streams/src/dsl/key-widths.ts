@@ -14,8 +14,8 @@
 // - When a migration moves a row, its former partition deletes every width except the current one.
 
 import { SerdeNotReadyError } from '@moldau/client';
+import { AFTER_ALL, decodeKey, decodeValue, encodeValue, SEPARATOR } from '@moldau/store-format/encoding';
 import type { Combine, TableNode } from '../operators/tables.ts';
-import { AFTER_ALL, decodeKey, decodeValue, encodeValue, SEPARATOR } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
 import { readHeader } from '../time/backdating.ts';
 import type { Forward, TaskContext } from '../topology/node.ts';

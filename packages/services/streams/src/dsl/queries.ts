@@ -4,6 +4,18 @@
 // missing, unless the caller has asked for the local ones.
 
 import { invariant } from '@moldau/primitives';
+import {
+  AFTER_ALL,
+  type ArrayOrder,
+  decodeKey,
+  decodeTime,
+  encodeKey,
+  encodeTime,
+  TIME_LENGTH,
+  toKeyRange,
+} from '@moldau/store-format/encoding';
+import type { Session } from '@moldau/store-format/store-rows';
+import type { WindowLayout } from '@moldau/store-format/window-layouts';
 import type {
   KeyLocation,
   QueryableSessions,
@@ -15,24 +27,8 @@ import type {
   WindowRow,
 } from '../api/queries.ts';
 import { checkOptions, invalidArgument } from '../arguments.ts';
-import {
-  closedSessionsPrefix,
-  openSessionsKey,
-  type Session,
-  sessionsFormat,
-} from '../operators/session-windows.ts';
+import { closedSessionsPrefix, openSessionsKey, sessionsFormat } from '../operators/session-windows.ts';
 import { TIME_WINDOW_PREFIXES } from '../operators/time-windows.ts';
-import type { WindowLayout } from '../operators/window-layouts.ts';
-import {
-  AFTER_ALL,
-  type ArrayOrder,
-  decodeKey,
-  decodeTime,
-  encodeKey,
-  encodeTime,
-  TIME_LENGTH,
-  toKeyRange,
-} from '../state/encoding.ts';
 import type { Page, PageRequest } from '../state/pages.ts';
 import type { Row } from '../state/state-database.ts';
 import type { Store } from '../state/store.ts';

@@ -5,6 +5,8 @@
 
 import type { AnyTopic } from '@moldau/client';
 import { invariant } from '@moldau/primitives';
+import { PROCESSOR_STORE_KIND } from '@moldau/store-format/description';
+import { encodeKey } from '@moldau/store-format/encoding';
 import type {
   AsyncOptions,
   Expiring,
@@ -47,13 +49,11 @@ import {
 } from '../operators/tables.ts';
 import { timeWindowNode } from '../operators/time-windows.ts';
 import { discard, passThrough, routerNode, sinkNode } from '../operators/topics.ts';
-import { encodeKey } from '../state/encoding.ts';
 import {
   ASYNC_STORE_KIND,
   EXPIRY_STORE_KIND,
   type Forward,
   type Node,
-  PROCESSOR_STORE_KIND,
   type TaskContext,
 } from '../topology/node.ts';
 import { repartitionTopic } from '../topology/topology.ts';

@@ -1,8 +1,9 @@
 // Validates the options `version` and `migrate` of the stores whose values the application computes.
 
+import { FIRST_VERSION } from '@moldau/store-format/value-marks';
 import type { Versioned } from '../api/options.ts';
 import { checkFunction, checkInteger, checkName, invalidArgument } from '../arguments.ts';
-import { FIRST_VERSION, type ValueFormat, versionedFormat } from '../state/value-format.ts';
+import { type ValueFormat, versionedFormat } from '../state/value-format.ts';
 
 export const VERSION_RULES = { version: true, migrate: true } as const;
 

@@ -1,6 +1,12 @@
 // Validates the options of windows and windowed joins, and applies their defaults.
 
 import { type AnyTopic, days } from '@moldau/client';
+import {
+  calendarWindows,
+  DAYS_PER_UNIT,
+  fixedWindows,
+  type WindowLayout,
+} from '@moldau/store-format/window-layouts';
 import type {
   CalendarUnit,
   LatenessOptions,
@@ -13,12 +19,6 @@ import { checkInteger, checkOptions, checkTopic, invalidArgument } from '../argu
 import type { SessionConfig } from '../operators/session-windows.ts';
 import type { StreamJoinConfig } from '../operators/stream-join.ts';
 import type { TimeWindowConfig, WindowConfig } from '../operators/time-windows.ts';
-import {
-  calendarWindows,
-  DAYS_PER_UNIT,
-  fixedWindows,
-  type WindowLayout,
-} from '../operators/window-layouts.ts';
 
 /** Each record updates this many windows at most. */
 const MAX_OVERLAPPING_WINDOWS = 10_000;

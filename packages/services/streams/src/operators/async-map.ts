@@ -10,9 +10,10 @@
 
 import { messageOf } from '@moldau/client/service';
 import { Fifo, InternalLimit, KeyedMutex, sleep } from '@moldau/primitives';
-import { decodeValue, type Encoded, encodeKey, encodeTime, encodeValue } from '../state/encoding.ts';
+import { decodeValue, type Encoded, encodeKey, encodeTime, encodeValue } from '@moldau/store-format/encoding';
+import { decodeAsStored } from '@moldau/store-format/value-marks';
 import type { Store } from '../state/store.ts';
-import { decodeAsStored, ValueFormat } from '../state/value-format.ts';
+import { ValueFormat } from '../state/value-format.ts';
 import { StreamsError } from '../streams-error.ts';
 import { capAtOrder, formatTimes, parseTimes, type Times, UNLIMITED_TIMES } from '../topology/times.ts';
 import {

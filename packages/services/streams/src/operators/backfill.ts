@@ -6,7 +6,7 @@
 //
 // Invariant: the operator receives each row once as an insertion, and then every later change of it.
 
-import { AFTER_ALL, decodeKey, SEPARATOR } from '../state/encoding.ts';
+import { AFTER_ALL, decodeKey, SEPARATOR } from '@moldau/store-format/encoding';
 import type { Store, Undoable } from '../state/store.ts';
 import { StreamsError } from '../streams-error.ts';
 import { withBackdating } from '../time/backdating.ts';

@@ -16,7 +16,7 @@
 // - If a stream joins the result, the responses are sorted, and each is joined with the left row of its time.
 // - Every subscription gets a response, so a result never outlives its rows.
 
-import { decodeKey, decodeValue, encodeKey, encodeValue, SEPARATOR } from '../state/encoding.ts';
+import { decodeKey, decodeValue, encodeKey, encodeValue, SEPARATOR } from '@moldau/store-format/encoding';
 import { forwardNotBefore, readBackdating, withBackdating } from '../time/backdating.ts';
 import type { Backdating, Forward, Node, StoreDefinition } from '../topology/node.ts';
 import { withBackfill } from './backfill.ts';

@@ -3,7 +3,7 @@
 // Invariant: a record whose key belongs to another partition never reaches a store or a join.
 
 import { SerdeNotReadyError } from '@moldau/client';
-import { AFTER_ALL, decodeKey } from '../state/encoding.ts';
+import { AFTER_ALL, decodeKey } from '@moldau/store-format/encoding';
 import type { Store } from '../state/store.ts';
 import { shapeOf } from '../state/value-format.ts';
 import { StreamsError } from '../streams-error.ts';

@@ -7,8 +7,8 @@
 // - Counts never decrease, so only the member of the current record can enter a top list.
 // - A tie is decided by the order of the members, and never by the order of the records.
 
+import { SEPARATOR } from '@moldau/store-format/encoding';
 import type { TopEntry } from '../api/streams-and-tables.ts';
-import { SEPARATOR } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
 import type { StoreDefinition } from '../topology/node.ts';
 import type { Aggregator } from './tables.ts';

@@ -8,8 +8,8 @@
 // - The event-time timers that are due at a record's time fire before that record.
 
 import { InternalLimit, MoldauError } from '@moldau/primitives';
+import { decodeKey, encodeKey, toKeyRange } from '@moldau/store-format/encoding';
 import type { ProcessorContext, Processor, StateStore, Timer } from '../api/processor.ts';
-import { decodeKey, encodeKey, toKeyRange } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
 import { readBackdating } from '../time/backdating.ts';
 import { holdAt } from '../topology/times.ts';

@@ -10,7 +10,7 @@
 //
 // Invariant: a row has at most one entry in `x`.
 
-import { decodeKey } from '../state/encoding.ts';
+import { decodeKey } from '@moldau/store-format/encoding';
 import type { Forward, Node, OperatorClock, StoreDefinition } from '../topology/node.ts';
 import { NO_TIME } from '../topology/times.ts';
 import { withBackfill } from './backfill.ts';

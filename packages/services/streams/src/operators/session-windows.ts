@@ -12,7 +12,8 @@
 // Invariant: a key with open sessions has exactly one entry in `t`. Extending a session does not move that
 // entry, so most records change only one entry.
 
-import { decodeKey, encodeKey, encodeTime, SEPARATOR } from '../state/encoding.ts';
+import { decodeKey, encodeKey, encodeTime, SEPARATOR } from '@moldau/store-format/encoding';
+import type { Session } from '@moldau/store-format/store-rows';
 import type { ValueFormat } from '../state/value-format.ts';
 import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
@@ -26,8 +27,6 @@ import { discard, writeTo } from './topics.ts';
 export interface SessionConfig extends WindowConfig {
   readonly gap: number;
 }
-
-export type Session = [start: number, end: number, aggregate: unknown];
 
 /** The keys of a closed session are longer. Its timer must not be the first to notice a record's size. */
 const CLOSING_GROWTH = 32;

@@ -11,8 +11,8 @@
 // - `progress.sequence - progress.head` records are waiting.
 
 import assert from 'node:assert/strict';
-import { decodeValue, type Encoded, encodeTime, encodeValue } from '../state/encoding.ts';
-import type { Entry } from '../state/state-database.ts';
+import type { Entry } from '@moldau/store-format/changelog';
+import { decodeValue, type Encoded, encodeTime, encodeValue } from '@moldau/store-format/encoding';
 import type { Store } from '../state/store.ts';
 import { ValueFormat } from '../state/value-format.ts';
 import { readBackdating } from '../time/backdating.ts';

@@ -12,7 +12,7 @@
 
 import type { AnyTopic } from '@moldau/client';
 import { InternalLimit } from '@moldau/primitives';
-import { decodeKey, encodeKey, encodeTime, SEPARATOR, TIME_LENGTH } from '../state/encoding.ts';
+import { decodeKey, encodeKey, encodeTime, SEPARATOR, TIME_LENGTH } from '@moldau/store-format/encoding';
 import { ValueFormat } from '../state/value-format.ts';
 import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';

@@ -16,9 +16,9 @@
 // - A version is kept until the horizon of every reader has reached the time at which it was replaced.
 
 import { invariant } from '@moldau/primitives';
-import { AFTER_ALL, decodeTime, type Encoded, encodeTime, SEPARATOR } from '../state/encoding.ts';
-import type { Entry } from '../state/state-database.ts';
-import type { Progress, Store } from '../state/store.ts';
+import type { Entry, Progress } from '@moldau/store-format/changelog';
+import { AFTER_ALL, decodeTime, type Encoded, encodeTime, SEPARATOR } from '@moldau/store-format/encoding';
+import type { Store } from '../state/store.ts';
 import { notBefore, readBackdating } from '../time/backdating.ts';
 import { QuietTimeout } from '../time/quiet-timeout.ts';
 import type { Backdating, Flow, Node, TaskContext } from '../topology/node.ts';

@@ -8,9 +8,9 @@
 // - One call of `drain()` visits a bounded number of entries.
 
 import { InternalLimit } from '@moldau/primitives';
-import { AFTER_ALL, decodeTime, type Encoded, encodeTime, TIME_LENGTH } from '../state/encoding.ts';
+import type { Entry } from '@moldau/store-format/changelog';
+import { AFTER_ALL, decodeTime, type Encoded, encodeTime, TIME_LENGTH } from '@moldau/store-format/encoding';
 import { lowerBound } from '../state/sorted-keys.ts';
-import type { Entry } from '../state/state-database.ts';
 import type { Store } from '../state/store.ts';
 import type { TaskContext } from '../topology/node.ts';
 

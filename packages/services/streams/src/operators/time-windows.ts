@@ -11,8 +11,9 @@
 // Invariant: each final result is emitted exactly once, because it leaves `o` in the same transaction.
 
 import type { AnyTopic } from '@moldau/client';
-import { decodeKey, TIME_LENGTH } from '../state/encoding.ts';
-import type { Entry } from '../state/state-database.ts';
+import type { Entry } from '@moldau/store-format/changelog';
+import { decodeKey, TIME_LENGTH } from '@moldau/store-format/encoding';
+import type { WindowLayout } from '@moldau/store-format/window-layouts';
 import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
 import { copy } from './copies.ts';
@@ -21,7 +22,6 @@ import { checkStoredKeys } from './key-placement.ts';
 import type { Aggregator } from './tables.ts';
 import { TimeQueue } from './time-queue.ts';
 import { discard, writeTo } from './topics.ts';
-import type { WindowLayout } from './window-layouts.ts';
 
 /** The options that all windows have. Durations are in ms. */
 export interface WindowConfig {

@@ -4,8 +4,8 @@
 // headers of the input record.
 
 import { type AnyTopic, type Serde, string } from '@moldau/client';
+import { decodeKey, encodeKey } from '@moldau/store-format/encoding';
 import { checkTopic } from '../arguments.ts';
-import { decodeKey, encodeKey } from '../state/encoding.ts';
 import { ValueFormat } from '../state/value-format.ts';
 import type { Forward, Node, Operator, Output, Source, TaskContext } from '../topology/node.ts';
 

@@ -13,8 +13,8 @@
 
 import type { TopicPartition } from '@moldau/client';
 import { invariant } from '@moldau/primitives';
+import { FIRST_VERSION } from '@moldau/store-format/value-marks';
 import { storeId } from '../state/local-state.ts';
-import { FIRST_VERSION } from '../state/value-format.ts';
 import { dependentsOf } from '../topology/dependents.ts';
 import type { Subtopology, Topology } from '../topology/topology.ts';
 

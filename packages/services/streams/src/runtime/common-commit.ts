@@ -9,7 +9,7 @@
 // - A store is taken back with ordinary changes, which the task's first transaction commits.
 // - The earlier state is used only if it matches its own header, so compaction cannot falsify it.
 
-import { HEADER_KEY } from '../state/changelog.ts';
+import { HEADER_KEY } from '@moldau/store-format/changelog';
 import type { Store, UndoLog } from '../state/store.ts';
 import type { Environment } from './environment.ts';
 import { type CommittedInput, parseCommittedInput } from './metadata-topic.ts';

@@ -9,9 +9,9 @@
 // - The backfill of a store runs once for each task, whichever topologies run in between. Only that of an
 //   index runs again after a gap.
 
+import type { Description } from '@moldau/store-format/description';
 import { StreamsError } from '../streams-error.ts';
 import { type Dependents, dependentsOf } from '../topology/dependents.ts';
-import type { Description } from '../topology/description.ts';
 import { type BackfillState, EXPIRY_STORE_KIND, type Source } from '../topology/node.ts';
 import type { Environment } from './environment.ts';
 import type { CommittedInput, InputCoverage } from './metadata-topic.ts';

@@ -15,8 +15,8 @@ import type { CustomAssignor, Status } from '@moldau/client';
 import type { OffsetResetMessage } from '@moldau/client/diagnostics';
 import { messageOf, type RawRecord, SupervisedLoop } from '@moldau/client/service';
 import { invariant, sleep } from '@moldau/primitives';
+import type { Description } from '@moldau/store-format/description';
 import type { StreamsProgress } from '../api/application.ts';
-import type { Description } from '../topology/description.ts';
 import type { InputConsumer } from './assigned-task.ts';
 import {
   type Assignment,

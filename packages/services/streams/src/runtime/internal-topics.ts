@@ -7,15 +7,12 @@
 import { days, hours } from '@moldau/client';
 import { describeCleanup } from '@moldau/client/service';
 import { sleep } from '@moldau/primitives';
+import { changelogTopic } from '@moldau/store-format/changelog';
+import type { Description } from '@moldau/store-format/description';
 import { StreamsError } from '../streams-error.ts';
 import { toRecordLimits } from '../task/record-limits.ts';
-import { describeTopology, type Description } from '../topology/description.ts';
-import {
-  changelogTopic,
-  isInternalTopic,
-  type PartitionCounts,
-  type Topology,
-} from '../topology/topology.ts';
+import { describeTopology } from '../topology/description.ts';
+import { isInternalTopic, type PartitionCounts, type Topology } from '../topology/topology.ts';
 import { rejectAbandonedRecords } from './abandoned-records.ts';
 import { describeTopics, type Environment, reportDeniedConfigs, type TopicInfo } from './environment.ts';
 import { METADATA_PARTITIONS, type MetadataTopic } from './metadata-topic.ts';

@@ -4,6 +4,7 @@
 
 import { SerdeNotReadyError } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
+import { PROCESSOR_STORE_KIND } from '@moldau/store-format/description';
 import type { KeyLocation, ScanOptions } from '../api/queries.ts';
 import { checkInteger, invalidArgument } from '../arguments.ts';
 import type { StateReader } from '../dsl/queries.ts';
@@ -11,7 +12,6 @@ import { checkSimilarKeys } from '../operators/key-placement.ts';
 import { type Page, type PageRequest, readPages } from '../state/pages.ts';
 import type { Store } from '../state/store.ts';
 import { StreamsError } from '../streams-error.ts';
-import { PROCESSOR_STORE_KIND } from '../topology/node.ts';
 import type { Environment } from './environment.ts';
 import type { Instance } from './instance.ts';
 import { askInstance, type Attempt, type RemoteQuery } from './remote-queries.ts';

@@ -10,9 +10,15 @@
 import type { Kafka } from '@moldau/client';
 import { recordsOf, StaleStateError, StateReader, withAbort } from '@moldau/client/service';
 import { InternalLimit, partitionKey } from '@moldau/primitives';
+import {
+  type Description,
+  DESCRIPTION_KEY,
+  DESCRIPTION_PARTITION,
+  METADATA_SUFFIX,
+  parseDescription,
+} from '@moldau/store-format/description';
 import { StreamsError } from '../streams-error.ts';
 import { type InputProgress, isValidProgress } from '../time/survey.ts';
-import { type Description, parseDescription } from '../topology/description.ts';
 import type { BackfillState } from '../topology/node.ts';
 
 /** Which stores have seen the records of an input (see coverage.ts). Older commits lack it. */
@@ -48,10 +54,7 @@ export interface CommittedInput extends OffsetMetadata {
 }
 
 export const METADATA_PARTITIONS = 2;
-export const METADATA_SUFFIX = '.streams.internal';
-export const DESCRIPTION_PARTITION = 0;
 const OFFSETS_PARTITION = 1;
-export const DESCRIPTION_KEY = 'topology';
 /** The default of `offset.metadata.max.bytes`. */
 const MAX_METADATA_BYTES = new InternalLimit('streams.metadata-bytes', 4096);
 

@@ -24,9 +24,9 @@ import {
   parsePosition,
 } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
+import type { Description } from '@moldau/store-format/description';
 import { StreamsError } from '../streams-error.ts';
 import type { InputProgress } from '../time/survey.ts';
-import type { Description } from '../topology/description.ts';
 import { isTransient, type Source } from '../topology/node.ts';
 import { hasState, returnToCommonCommit, type StoreState, toStoreStates } from './common-commit.ts';
 import { Coverage, reportGap } from './coverage.ts';

@@ -7,7 +7,8 @@
 
 import { type ConsumerRecord, nullable, string } from '@moldau/client';
 import { InternalLimit, partitionKey } from '@moldau/primitives';
-import { applyChangelogRecord, HEADER_KEY } from '../state/changelog.ts';
+import { HEADER_KEY } from '@moldau/store-format/changelog';
+import { applyChangelogRecord } from '../state/changelog.ts';
 import type { Store } from '../state/store.ts';
 import type { Environment } from './environment.ts';
 import { Feed } from './feed.ts';

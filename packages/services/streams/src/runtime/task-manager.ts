@@ -11,13 +11,15 @@
 import type { FetchedRecords, TopicPartition } from '@moldau/client';
 import { type GroupMetadata, type RawRecord, RetryPolicy } from '@moldau/client/service';
 import { InternalLimit, partitionKey } from '@moldau/primitives';
+import { changelogTopic } from '@moldau/store-format/changelog';
+import type { Description } from '@moldau/store-format/description';
 import type { TaskStatus } from '../api/application.ts';
 import type { Store } from '../state/store.ts';
 import { Partitioning } from '../task/partitioning.ts';
 import { Task, type TaskHost } from '../task/task.ts';
 import { findLinks, type Links } from '../topology/links.ts';
-import { type Description, describeTopology } from '../topology/description.ts';
-import { changelogTopic, type Subtopology } from '../topology/topology.ts';
+import { describeTopology } from '../topology/description.ts';
+import type { Subtopology } from '../topology/topology.ts';
 import { reportAbandonedRecords } from './abandoned-records.ts';
 import { AssignedTask, type InputConsumer, type TaskCommit } from './assigned-task.ts';
 import { type Assignment, taskId } from './assignor.ts';

@@ -1,19 +1,14 @@
-// The records of a store's changelog topic. They are text, so any consumer can show them.
-//
-//   key          value
-//   STORE KEY    TIMESTAMP SPACE ENCODED-VALUE      an entry
-//   STORE KEY    null                               a deletion
-//   !            JSON                               the header, which ends each transaction
-//
-// The topic is compacted and has no retention time. Expired windows are deleted with tombstones, so no state
-// is lost while an application is idle.
+// Writes the changes of a store to its changelog, and restores the store from it.
 
-import type { Entry } from './state-database.ts';
-import type { Header, SealedChanges, Store } from './store.ts';
+import {
+  formatEntry,
+  type Header,
+  HEADER_KEY,
+  parseEntry,
+  parseHeader,
+} from '@moldau/store-format/changelog';
+import type { SealedChanges, Store } from './store.ts';
 import type { ValueFormat } from './value-format.ts';
-
-/** No store key has this text. */
-export const HEADER_KEY = '!';
 
 interface ChangelogRecord {
   readonly partition: number;
@@ -29,7 +24,7 @@ export function* toChangelogRecords(
   const { slots, entries, header } = changes;
   for (let index = 0; index < slots.length; index++) {
     const entry = entries[index];
-    const value = entry === undefined ? null : `${entry.timestamp} ${entry.value}`;
+    const value = entry === undefined ? null : formatEntry(entry);
     yield { partition, key: slots[index]!.key, value };
   }
   yield { partition, key: HEADER_KEY, value: JSON.stringify({ ...header, inputs }) };
@@ -44,13 +39,6 @@ export function applyChangelogRecord(store: Store, key: string, value: string | 
   store.restore(key, value === null ? undefined : parseEntry(value));
 }
 
-export function parseEntry(value: string): Entry {
-  const space = value.indexOf(' ');
-  const text = value.slice(space + 1);
-  const isNumber = text[0] === '-' || (text[0]! >= '0' && text[0]! <= '9');
-  return { value: isNumber ? Number(text) : text, timestamp: Number(value.slice(0, space)) || 0 };
-}
-
 /**
  * A global table has no changelog. Its own topic restores it.
  *
@@ -63,18 +51,4 @@ export function applyGlobalRecord(
 ): void {
   if (key !== null)
     store.restore(store.keyOf(key), value === null ? undefined : { value: values.encode(value), timestamp });
-}
-
-export function parseHeader(text: string | null): Header | undefined {
-  try {
-    const { version, entries, checksum, observed, time, sequence, head, inputs, arrayOrder } = JSON.parse(
-      text!,
-    ) as Header;
-    const header = { version, entries, checksum, observed, time, sequence, head };
-    return Object.values(header).every(Number.isSafeInteger)
-      ? { ...header, arrayOrder: arrayOrder === 'elements' ? arrayOrder : 'text', ...(inputs && { inputs }) }
-      : undefined;
-  } catch {
-    return undefined;
-  }
 }

@@ -2,7 +2,7 @@
 // another instance can do the reading.
 
 import { InternalLimit } from '@moldau/primitives';
-import { type ArrayOrder, SEPARATOR } from './encoding.ts';
+import { type ArrayOrder, SEPARATOR } from '@moldau/store-format/encoding';
 import type { Row } from './state-database.ts';
 import type { Store } from './store.ts';
 

@@ -15,14 +15,9 @@ import { join } from 'node:path';
 import { DatabaseSync, type SQLInputValue, type StatementSync } from 'node:sqlite';
 import { messageOf } from '@moldau/client/service';
 import { InternalLimit } from '@moldau/primitives';
+import type { Entry } from '@moldau/store-format/changelog';
+import type { Encoded } from '@moldau/store-format/encoding';
 import { StreamsError } from '../streams-error.ts';
-import type { Encoded } from './encoding.ts';
-
-export interface Entry {
-  readonly value: Encoded;
-  /** Milliseconds since the Unix epoch. */
-  readonly timestamp: number;
-}
 
 export type Row = readonly [key: string, entry: Entry];
 

@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { overrideLimits } from '@moldau/primitives';
 import fc from 'fast-check';
+import type { Entry } from '@moldau/store-format/changelog';
+import { AFTER_ALL } from '@moldau/store-format/encoding';
 import { applyChangelogRecord, toChangelogRecords } from './changelog.ts';
-import { AFTER_ALL } from './encoding.ts';
-import { type Entry, StateDatabase } from './state-database.ts';
+import { StateDatabase } from './state-database.ts';
 import { type SealedChanges, Store } from './store.ts';
 
 const NO_UNDO = { remember() {} };

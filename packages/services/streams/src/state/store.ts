@@ -15,37 +15,10 @@
 
 import type { LogHistory } from '@moldau/client/service';
 import { InternalLimit, invariant } from '@moldau/primitives';
-import { type ArrayOrder, encodeRowKey, SEPARATOR } from './encoding.ts';
+import type { Digest, Entry, Header, Progress } from '@moldau/store-format/changelog';
+import { type ArrayOrder, encodeRowKey, SEPARATOR } from '@moldau/store-format/encoding';
 import { SortedKeys } from './sorted-keys.ts';
-import { type Entry, type Row, sizeOfRow, sizeOfValue, type StateDatabase } from './state-database.ts';
-
-/** A summary of entries that detects missing, surplus and outdated ones. */
-export interface Digest {
-  readonly entries: number;
-  readonly checksum: number;
-}
-
-/** The state of the operator that owns the store, apart from its entries. */
-export interface Progress {
-  /** The highest timestamp of the operator's records, or -1. */
-  readonly observed: number;
-  /** The event time at which the operator closes windows, or -1. */
-  readonly time: number;
-  /** The next unused sequence number. */
-  readonly sequence: number;
-  /** For a queue, the sequence number of its first entry. */
-  readonly head: number;
-}
-
-/** The last changelog record of each transaction. */
-export interface Header extends Digest, Progress {
-  /** The number of transactions that have changed the store. */
-  readonly version: number;
-  /** Never changes, because a key would then have two entries. Default: `text`. */
-  readonly arrayOrder?: ArrayOrder;
-  /** What the transaction has committed for each input topic. Only a restored header has it. */
-  readonly inputs?: Readonly<Record<string, unknown>> | undefined;
-}
+import { type Row, sizeOfRow, sizeOfValue, type StateDatabase } from './state-database.ts';
 
 /** Where the committed state is in the topic from which the store is restored. */
 export interface Position {

@@ -1,18 +1,22 @@
 // Reads the values that an earlier version of the application has written to a store or a repartition topic.
 //
-//   VALUE                 version 1, in the encoding of encoding.ts
-//   ^VERSION VALUE        a later version
-//   #SCHEMA VALUE         the value of an input, and a hash of the schema that has decoded it
-//   #SCHEMA:RECORD VALUE  with the record in Base64, if the value omits fields (see omitted-fields.ts)
-//
 // Each value has its own version, and is migrated when it is read. A deployment therefore rewrites nothing.
 //
 // Invariant: an operator never receives a value of another version than its own.
 
 import { createHash } from 'node:crypto';
 import { type Serde, SerdeNotReadyError } from '@moldau/client';
+import { type Encoded, encodeValue } from '@moldau/store-format/encoding';
+import {
+  decodeAsStored,
+  FIRST_VERSION,
+  hasSchemaMark,
+  markSchema,
+  markVersion,
+  readRecord,
+  readVersion,
+} from '@moldau/store-format/value-marks';
 import { quoteFailure, StreamsError } from '../streams-error.ts';
-import { decodeValue, type Encoded, encodeValue } from './encoding.ts';
 import {
   addOmittedFields,
   getSourceRecord,
@@ -37,9 +41,6 @@ interface InputSchema {
   readonly onStored: () => void;
 }
 
-export const FIRST_VERSION = 1;
-const VERSION_MARK = '^';
-const SCHEMA_MARK = '#';
 const HASH_LENGTH = 8;
 const WHOLE_VALUES: RowMapping = { select: (value) => value, wrap: (row) => row };
 /** Also ends a cycle. */
@@ -73,12 +74,8 @@ export class ValueFormat {
    */
   encode(value: unknown, received = value): Encoded {
     const encoded = encodeValue(value);
-    if (this.version > FIRST_VERSION) return `${VERSION_MARK}${this.version} ${encoded}`;
-    if (this.#schema === undefined) return encoded;
-    const { hash } = this.#schema;
-    const record = getSourceRecord(received);
-    if (record !== undefined) return `${SCHEMA_MARK}${hash ?? ''}:${record} ${encoded}`;
-    return hash === undefined ? encoded : `${SCHEMA_MARK}${hash} ${encoded}`;
+    if (this.version > FIRST_VERSION || this.#schema === undefined) return markVersion(encoded, this.version);
+    return markSchema(encoded, this.#schema.hash, getSourceRecord(received));
   }
 
   /**
@@ -89,7 +86,7 @@ export class ValueFormat {
   encodeAggregate(value: unknown): Encoded {
     const encoded = this.encode(value);
     // JSON has no NaN.
-    const isJson = typeof encoded === 'number' || (encoded[0] !== '~' && encoded[0] !== VERSION_MARK);
+    const isJson = typeof encoded === 'number' || (encoded[0] !== '~' && this.version === FIRST_VERSION);
     if (isJson || !containsNaN(value, new Set())) return encoded;
     throw new TypeError(
       `the new value of ${this.#owner} contains NaN. If its older values lack a field, give it a \`version\` ` +
@@ -103,10 +100,10 @@ export class ValueFormat {
    * @throws StreamsError INCOMPATIBLE_CHANGE, or SerdeNotReadyError
    */
   decode(encoded: Encoded): unknown {
-    if (typeof encoded === 'string' && encoded[0] === SCHEMA_MARK) {
+    if (hasSchemaMark(encoded)) {
       const value = decodeAsStored(encoded);
       const hash = this.#schema?.hash;
-      const isCurrent = hash !== undefined && encoded.startsWith(hash, SCHEMA_MARK.length);
+      const isCurrent = hash !== undefined && hasSchemaMark(encoded, hash);
       return isCurrent ? value : this.#toCurrent(value, FIRST_VERSION, readRecord(encoded));
     }
     const version = readVersion(encoded);
@@ -230,18 +227,6 @@ export function versionedFormat(
   });
 }
 
-/** Returns a value of any format without a conversion. */
-export function decodeAsStored(encoded: Encoded): unknown {
-  const hasMark = typeof encoded === 'string' && (encoded[0] === VERSION_MARK || encoded[0] === SCHEMA_MARK);
-  return decodeValue(hasMark ? encoded.slice(encoded.indexOf(' ') + 1) : encoded);
-}
-
-/** Returns the version with which a value was written. */
-export function readVersion(encoded: Encoded): number {
-  const hasMark = typeof encoded === 'string' && encoded[0] === VERSION_MARK;
-  return hasMark ? Number(encoded.slice(1, encoded.indexOf(' '))) : FIRST_VERSION;
-}
-
 /** Explains why an application cannot read the values of a later version, and how to roll back. */
 export function describeNewerVersion(owner: string, stored: number, own: number): string {
   return (
@@ -259,13 +244,6 @@ export function shapeOf(value: unknown, depth = 0): string {
   if (type !== 'Object' || depth === MAX_SHAPE_DEPTH) return type;
   const fields = Object.entries(value).map(([name, field]) => `${name}:${shapeOf(field, depth + 1)}`);
   return `{${fields.sort().join()}}`;
-}
-
-function readRecord(encoded: Encoded): string | undefined {
-  if (typeof encoded === 'number' || encoded[0] !== SCHEMA_MARK) return undefined;
-  const mark = encoded.slice(0, encoded.indexOf(' '));
-  const colon = mark.indexOf(':');
-  return colon < 0 ? undefined : mark.slice(colon + 1);
 }
 
 function containsNaN(value: unknown, visited: Set<object>): boolean {

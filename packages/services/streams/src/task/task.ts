@@ -13,10 +13,11 @@
 
 import { type OnFailure, SerdeNotReadyError } from '@moldau/client';
 import { draftDeadLetter, NO_HEADERS, type RawRecord } from '@moldau/client/service';
+import { changelogTopic } from '@moldau/store-format/changelog';
+import { type Encoded, encodeValue } from '@moldau/store-format/encoding';
 import { toTimestamp } from '../operators/callbacks.ts';
 import { fanOut } from '../operators/copies.ts';
 import { MisplacedKey, misplacedKeyError } from '../operators/key-placement.ts';
-import { type Encoded, encodeValue } from '../state/encoding.ts';
 import type { Store, Undoable } from '../state/store.ts';
 import { quoteFailure, StreamsError } from '../streams-error.ts';
 import { hasChosenTimestamps, type Links, upstreamOf } from '../topology/links.ts';
@@ -37,7 +38,7 @@ import {
   type Source,
   type TaskContext,
 } from '../topology/node.ts';
-import { changelogTopic, type Subtopology, type Topology } from '../topology/topology.ts';
+import type { Subtopology, Topology } from '../topology/topology.ts';
 import type { CountedBy, Counters } from './counters.ts';
 import { type Input, LinkInput, PlainInput } from './input.ts';
 import type { Partitioning } from './partitioning.ts';

@@ -1,5 +1,6 @@
 // Finds the state that depends on each input, also across repartition topics.
 
+import type { StateInput } from '@moldau/store-format/description';
 import { reach } from './ancestors.ts';
 import { isTransient, type Node, type Source } from './node.ts';
 import type { Topology } from './topology.ts';
@@ -9,13 +10,6 @@ export interface Dependents {
   readonly stores: readonly string[];
   /** The ids of the backfills from the tables that the input's own task keeps. */
   readonly backfills: readonly string[];
-}
-
-/** An input topic from which stores are computed. */
-export interface StateInput {
-  readonly topic: string;
-  /** `rows` if the latest record of each key suffices to compute them again. */
-  readonly needs: 'rows' | 'history';
 }
 
 export function dependentsOf(topology: Topology, source: Source): Dependents {

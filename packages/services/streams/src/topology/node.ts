@@ -3,7 +3,7 @@
 // A node is the definition of an operator. Each task creates its own operator from it, for one partition.
 
 import type { Headers, Serde } from '@moldau/client';
-import type { Encoded } from '../state/encoding.ts';
+import type { Encoded } from '@moldau/store-format/encoding';
 import type { Store, UndoLog } from '../state/store.ts';
 import type { ValueFormat } from '../state/value-format.ts';
 import type { Times } from './times.ts';
@@ -143,7 +143,6 @@ export class CallFailure extends Error {
 
 export const ASYNC_STORE_KIND = 'the records that wait for mapAsync()';
 export const EXPIRY_STORE_KIND = 'the expiries of rows';
-export const PROCESSOR_STORE_KIND = "a processor's entries";
 export const SORT_STORE_KIND = 'the records that wait for their turn';
 
 export interface StoreDefinition {

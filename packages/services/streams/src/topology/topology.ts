@@ -9,6 +9,7 @@
 // Invariant: a node comes after its parents, its lookups and the writer of its repartition topic.
 
 import { invariant } from '@moldau/primitives';
+import { changelogTopic } from '@moldau/store-format/changelog';
 import { invalidArgument } from '../arguments.ts';
 import { StreamsError } from '../streams-error.ts';
 import { ancestorsOf, reach } from './ancestors.ts';
@@ -155,7 +156,6 @@ export function keyFormat(input: Source | undefined): string {
 /** Whether equal keys can differ in their bytes: in spacing, property order or the id of their schema. */
 export const isAmbiguousFormat = (format: string): boolean => /json|avro|protobuf/i.test(format);
 
-export const changelogTopic = (id: string, store: string): string => `${id}.${store}-changelog`;
 export const repartitionTopic = (id: string, name: string): string => `${id}.${name}-repartition`;
 
 /** Whether the name is one that `changelogTopic()` or `repartitionTopic()` can return for the application. */

@@ -5,14 +5,13 @@
 import { CompressionError } from '@moldau/protocol/compression';
 import { openBatch, RecordError } from '@moldau/protocol/records';
 import {
-  createStoreFormat,
   type Description,
   DESCRIPTION_KEY,
   DESCRIPTION_PARTITION,
   METADATA_SUFFIX,
   parseDescription,
-  type StoreFormat,
-} from '@moldau/streams/admin';
+} from '@moldau/store-format/description';
+import { createStoreFormat, type StoreFormat } from '@moldau/store-format/store-rows';
 import { QueryError } from '../../query-error.ts';
 import type { TopicSource } from '../../source/topic-source.ts';
 import { StateTopic } from './state-topic.ts';

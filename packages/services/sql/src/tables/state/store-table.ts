@@ -7,7 +7,7 @@
 import { checkDepth } from '@moldau/schemas/data/limits';
 import { stringifyJson, toBase64 } from '@moldau/schemas/data/payload';
 import { isPlainObject } from '@moldau/schemas/data/schema';
-import type { StoreFormat, StoreRow } from '@moldau/streams/admin';
+import type { StoreFormat, StoreRow } from '@moldau/store-format/store-rows';
 import { ChunkBuilder, type MetadataColumn } from '../../columns/chunk-builder.ts';
 import type { NoticeLog, Position, Problem } from '../../columns/notice-log.ts';
 import { TypeInference } from '../../columns/type-inference.ts';

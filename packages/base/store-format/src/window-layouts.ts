@@ -4,9 +4,9 @@
 // - No window starts before 0, and every later time is in a window.
 // - A window that starts later also ends later.
 
-import { days } from '@moldau/client';
 import { invariant } from '@moldau/primitives';
-import type { CalendarUnit } from '../api/options.ts';
+
+export type CalendarUnit = 'day' | 'week' | 'month' | 'year';
 
 /** Times are in ms since the Unix epoch. */
 export interface WindowLayout {
@@ -31,7 +31,7 @@ export const DAYS_PER_UNIT: Readonly<Record<CalendarUnit, number>> = {
   month: 31,
   year: 366,
 };
-const DAY_MS = days(1);
+const DAY_MS = 86_400_000;
 /** The largest change of an offset for daylight saving time. */
 const MAX_CLOCK_CHANGE_MS = 2 * 3_600_000;
 /** After every valid timestamp, and within the range of a Date. */
@@ -66,7 +66,7 @@ export function calendarWindows(unit: CalendarUnit, timeZone: string): WindowLay
   const endOf = (start: number): number => (start >= END_OF_CALENDAR ? Infinity : periodAt(start).end);
   return {
     description: `each ${unit} in ${timeZone}`,
-    maxSize: days(DAYS_PER_UNIT[unit]) + MAX_CLOCK_CHANGE_MS,
+    maxSize: DAYS_PER_UNIT[unit] * DAY_MS + MAX_CLOCK_CHANGE_MS,
     overlaps: false,
     firstStart: (time) => (time >= END_OF_CALENDAR ? time : periodAt(Math.max(0, time)).start),
     nextStart: endOf,

@@ -3,16 +3,11 @@
 //
 // Invariant: the rows are those of the application's own queries, except that no value is migrated.
 
-import type { CalendarUnit } from '../api/options.ts';
-import type { Session } from '../operators/session-windows.ts';
-import { calendarWindows, fixedWindows, type WindowLayout } from '../operators/window-layouts.ts';
-import { HEADER_KEY, parseEntry, parseHeader } from '../state/changelog.ts';
-import { decodeKey, decodeTime, SEPARATOR, TIME_LENGTH } from '../state/encoding.ts';
-import type { Entry } from '../state/state-database.ts';
-import { decodeAsStored, FIRST_VERSION, readVersion } from '../state/value-format.ts';
-import type { Description } from '../topology/description.ts';
-import { PROCESSOR_STORE_KIND } from '../topology/node.ts';
-import { changelogTopic } from '../topology/topology.ts';
+import { changelogTopic, type Entry, HEADER_KEY, parseEntry, parseHeader } from './changelog.ts';
+import { PROCESSOR_STORE_KIND, type StoreDescription } from './description.ts';
+import { decodeKey, decodeTime, SEPARATOR, TIME_LENGTH } from './encoding.ts';
+import { decodeAsStored, FIRST_VERSION, readVersion } from './value-marks.ts';
+import { type CalendarUnit, calendarWindows, fixedWindows, type WindowLayout } from './window-layouts.ts';
 
 export interface StoreFormat {
   readonly changelog: string;
@@ -41,12 +36,14 @@ export interface StoreRow {
   readonly window?: { readonly start: number; readonly end: number };
 }
 
+export type Session = [start: number, end: number, aggregate: unknown];
+
 type RowReader = (key: string, entry: Entry) => StoreRow[];
 
 /** Returns undefined for a store that has only an operator's internal state. */
 export function createStoreFormat(
   applicationId: string,
-  { name, kind, version = FIRST_VERSION }: Description['stores'][number],
+  { name, kind, version = FIRST_VERSION }: StoreDescription,
 ): StoreFormat | undefined {
   const read = findRowReader(kind);
   if (read === undefined) return undefined;
@@ -87,7 +84,7 @@ function createWindowReader(createLayout: () => WindowLayout): RowReader {
   };
 }
 
-/** See session-windows.ts for the layout. */
+/** See session-windows.ts in @moldau/streams for the layout. */
 function readSessions(storeKey: string, entry: Entry): StoreRow[] {
   if (storeKey[0] !== 'o' && storeKey[0] !== 'c') return [];
   const [id, closedStart] = storeKey.slice(1).split(SEPARATOR);

@@ -1,0 +1,81 @@
+// The description of an application and its stores: a JSON record in the application's metadata topic.
+
+import { FIRST_VERSION } from './value-marks.ts';
+
+export interface StoreDescription {
+  readonly name: string;
+  readonly kind: string;
+  readonly inputs: readonly string[];
+  readonly partitions: number;
+  readonly keyFormat: string;
+  /** The version of the values. Omitted for the first. */
+  readonly version?: number;
+  /** The fields of the initial aggregate. Older descriptions lack it. */
+  readonly shape?: string;
+}
+
+/** An input topic from which stores are computed. */
+export interface StateInput {
+  readonly topic: string;
+  /** `rows` if the latest record of each key suffices to compute them again. */
+  readonly needs: 'rows' | 'history';
+}
+
+export interface Description {
+  /** 2 once the state has marks or backfills, so that an older @moldau/streams refuses to start. */
+  readonly format: 1 | 2;
+  /** Increases with each change of the topology. */
+  readonly revision: number;
+  /** The input topics of all topologies so far. */
+  readonly inputs: readonly string[];
+  /** The number of partitions that each input had when the application first read it. */
+  readonly initialPartitions: readonly (readonly [topic: string, count: number])[];
+  readonly outputs: readonly string[];
+  /** The repartition topics of the latest topology. Records can wait in them. */
+  readonly queues: readonly string[];
+  readonly repartitionTopics: readonly string[];
+  readonly stores: readonly StoreDescription[];
+  readonly mermaid: string;
+  /** The operators that were added to existing tables. Older descriptions lack it, and the next three. */
+  readonly backfills?: readonly string[];
+  /** The ids that the `to()` of each table in the latest topology has for its backfill. */
+  readonly tableOutputs?: readonly string[];
+  /** The inputs from which the latest topology computes its stores. */
+  readonly stateInputs?: readonly StateInput[];
+  /** Where the latest topology starts to read a new stream. */
+  readonly from?: 'earliest' | 'latest';
+  /** The time of the first start, or of the first after a reset. Older descriptions lack it. */
+  readonly startedAtMs?: number | undefined;
+}
+
+/** The metadata topic's name is the application's id with this suffix. */
+export const METADATA_SUFFIX = '.streams.internal';
+export const DESCRIPTION_PARTITION = 0;
+export const DESCRIPTION_KEY = 'topology';
+export const PROCESSOR_STORE_KIND = "a processor's entries";
+
+/** Returns undefined if the text is not a description in a format that this version knows. */
+export function parseDescription(text: string): Description | undefined {
+  const areStrings = (list: readonly unknown[]): boolean => list.every((each) => typeof each === 'string');
+  try {
+    const parsed = JSON.parse(text) as Description;
+    const { format, revision, inputs, outputs, repartitionTopics, stores, mermaid } = parsed;
+    const isValid =
+      (format === 1 || format === 2) &&
+      areStrings([
+        ...(parsed.backfills ?? []),
+        ...(parsed.tableOutputs ?? []),
+        ...(parsed.stateInputs ?? []).map(({ topic }) => topic),
+      ]) &&
+      Number.isSafeInteger(revision) &&
+      [inputs, outputs, parsed.queues, repartitionTopics, [mermaid]].every(areStrings) &&
+      parsed.initialPartitions.every(([, count]) => Number.isSafeInteger(count)) &&
+      stores.every((store) =>
+        areStrings([store.name, store.kind, store.keyFormat, store.shape ?? '', ...store.inputs]),
+      ) &&
+      stores.every(({ version = FIRST_VERSION }) => Number.isSafeInteger(version));
+    return isValid ? parsed : undefined;
+  } catch {
+    return undefined;
+  }
+}
