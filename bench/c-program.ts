@@ -3,10 +3,11 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rename } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { cacheDirectory } from '../test/harness/install-cache.ts';
 import { run } from './child.ts';
 
-/** Holds everything that the benchmarks build. */
-export const CACHE = join(import.meta.dirname, '..', '.cache', 'bench');
+/** Holds the C programs and libraries that the benchmarks build. */
+export const CACHE = join(cacheDirectory, 'bench');
 const BUILD_TIMEOUT_MS = 120_000;
 
 /**

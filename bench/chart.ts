@@ -8,23 +8,9 @@ import { BarChart } from 'echarts/charts';
 import { GridComponent, LegendComponent, MarkLineComponent, TitleComponent } from 'echarts/components';
 import { init, use } from 'echarts/core';
 import { SVGRenderer } from 'echarts/renderers';
-import { METRICS, timesBetter, type Metric, type SummaryRow } from './measurement.ts';
-import type { SystemName } from './systems/system.ts';
 
 use([BarChart, GridComponent, LegendComponent, MarkLineComponent, TitleComponent, SVGRenderer]);
 
-/** The metrics in the chart. The table shows all metrics. */
-const CHARTED: ReadonlySet<Metric> = new Set([
-  'recordsPerSecond',
-  'cpuSecondsPerGb',
-  'endToEndP50',
-  'endToEndP99',
-  'startMs',
-  'idleMegabytes',
-  'peakMegabytes',
-]);
-
-const COLORS = ['#2f6fb3', '#e08a2c'];
 const WIDTH = 1_000;
 const ROW_HEIGHT = 38;
 const HEADER_HEIGHT = 120;
@@ -42,28 +28,6 @@ export function formatRatio(value: number): string {
   if (value >= 100) return `${Math.round(value)}×`;
   if (value >= 1) return `${Number(value.toPrecision(2))}×`;
   return `${Number(value.toFixed(2))}×`;
-}
-
-export interface ChartInput {
-  readonly title: string;
-  readonly subtitle: string;
-  readonly rows: readonly SummaryRow[];
-  readonly subject: SystemName;
-  readonly bases: readonly { readonly name: SystemName; readonly title: string }[];
-}
-
-/** Returns the chart as an SVG document, or undefined if there is nothing to compare. */
-export function drawChart({ title, subtitle, rows, subject, bases }: ChartInput): string | undefined {
-  const drawn = rows.filter(
-    (row) => isCharted(row) && bases.some(({ name }) => timesBetter(row, subject, name)),
-  );
-  if (drawn.length === 0) return undefined;
-  const series = bases.map((base, index) => ({
-    name: base.title,
-    color: COLORS[index % COLORS.length]!,
-    values: drawn.map((row) => timesBetter(row, subject, base.name)),
-  }));
-  return drawBars({ title, subtitle, labels: drawn.map(label), series });
 }
 
 export interface Bars {
@@ -147,21 +111,8 @@ export function drawBars({ title, subtitle, labels, series }: Bars): string {
         : {}),
     })),
   });
-  return finishChart(chart);
-}
-
-/** Disposes of the chart and returns its SVG, without the hover effects that an image cannot show. */
-export function finishChart(chart: { renderToSVGString(): string; dispose(): void }): string {
   const svg = chart.renderToSVGString();
   chart.dispose();
+  // An image cannot show the hover effects.
   return svg.replaceAll(/ (?:class|pointer-events|ecmeta_\w+)="[^"]*"|<style.*<\/style>\n/gs, '');
-}
-
-/** CPU is charted only for the durable load. The other rows show the same at a lower rate. */
-function isCharted({ group, metric }: SummaryRow): boolean {
-  return CHARTED.has(metric) && (metric !== 'cpuSecondsPerGb' || group === 'durable');
-}
-
-function label({ row, metric }: SummaryRow): string {
-  return metric === 'recordsPerSecond' ? row : `${row}: ${METRICS[metric].title}`;
 }

@@ -1,7 +1,7 @@
 // Describes the machine of a run, checks its disk and measures its background load. Nothing in the results
 // identifies the machine.
 //
-// The background load is measured just before each scenario, while no benchmark process is running. On two
+// The background load is measured just before a benchmark, while no benchmark process is running. On two
 // cores, any other program takes CPU time from the server or the load generator and invalidates the result.
 import { readFileSync, statfsSync, statSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
@@ -53,13 +53,13 @@ export function checkDataDir(dir: string): void {
   const name = filesystem(dir);
   if (IN_MEMORY.has(name)) {
     throw new UnsuitableDisk(
-      `${dir} is on ${name}, an in-memory file system where fsync is free. Choose a real disk with --data.`,
+      `${dir} is on ${name}, an in-memory file system where fsync is free. Move the checkout to a real disk.`,
     );
   }
   const { bavail, bsize } = statfsSync(dir);
   if (bavail * bsize < MIN_FREE_BYTES) {
     throw new UnsuitableDisk(
-      `less than ${MIN_FREE_BYTES / 1e9} GB is free on the disk of ${dir}. Choose another with --data.`,
+      `less than ${MIN_FREE_BYTES / 1e9} GB is free on the disk of ${dir}. Free some space.`,
     );
   }
 }

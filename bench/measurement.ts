@@ -1,26 +1,5 @@
-// The benchmark's metrics and how they are aggregated.
-//
-//   sample     one value of one system in one round: (row, metric, system, round) -> value
-//   summary    the median over the rounds, per system
-//   ratio      one system's median divided by another's; results of different runs are never compared
+// The benchmarks' metrics. A sample is one value of one metric, for one row, system and round.
 import type { SystemName } from './systems/system.ts';
-
-/** The values of `--only`. */
-export const GROUPS = [
-  'produce',
-  'consume',
-  'durable',
-  'partitions',
-  'latency',
-  'transactions',
-  'compacted',
-  'groups',
-  'jobs',
-  'tls',
-  'start',
-] as const;
-/** The samples of `npm run bench -- targets` have their own group. */
-export type Group = (typeof GROUPS)[number] | 'targets';
 
 interface MetricInfo {
   readonly title: string;
@@ -32,7 +11,6 @@ interface MetricInfo {
 /** All metrics, in table order. The keys are stored in the result files. */
 export const METRICS = {
   recordsPerSecond: { title: 'throughput', unit: 'records/s', better: 'higher', digits: 0 },
-  megabytesPerSecond: { title: 'throughput', unit: 'MB/s', better: 'higher', digits: 1 },
   cpuSecondsPerGb: { title: 'server CPU', unit: 's per GB', better: 'lower', digits: 2 },
   cpuMicrosPerRecord: { title: 'server CPU', unit: 'µs per record', better: 'lower', digits: 1 },
   cpuMicrosPerBatch: { title: 'server CPU', unit: 'µs per batch', better: 'lower', digits: 2 },
@@ -42,32 +20,13 @@ export const METRICS = {
   busyCores: { title: 'server busy', unit: 'cores', better: 'lower', digits: 2 },
   endToEndP50: { title: 'end to end p50', unit: 'ms', better: 'lower', digits: 2 },
   endToEndP99: { title: 'end to end p99', unit: 'ms', better: 'lower', digits: 2 },
-  endToEndP999: { title: 'end to end p99.9', unit: 'ms', better: 'lower', digits: 2 },
   acknowledgedP50: { title: 'acknowledged p50', unit: 'ms', better: 'lower', digits: 2 },
   acknowledgedP99: { title: 'acknowledged p99', unit: 'ms', better: 'lower', digits: 2 },
-  acknowledgedP999: { title: 'acknowledged p99.9', unit: 'ms', better: 'lower', digits: 2 },
   transactionsPerSecond: { title: 'transactions', unit: 'per second', better: 'higher', digits: 0 },
-  commitP50: { title: 'commit p50', unit: 'ms', better: 'lower', digits: 2 },
-  commitP99: { title: 'commit p99', unit: 'ms', better: 'lower', digits: 2 },
-  commitP999: { title: 'commit p99.9', unit: 'ms', better: 'lower', digits: 2 },
-  stableMs: { title: 'until stable', unit: 'ms', better: 'lower', digits: 0 },
-  keptPauseMs: { title: 'longest pause of an unmoved partition', unit: 'ms', better: 'lower', digits: 0 },
-  jobsPerSecond: { title: 'jobs', unit: 'per second', better: 'higher', digits: 0 },
-  connectionsPerSecond: { title: 'new connections', unit: 'per second', better: 'higher', digits: 0 },
-  cpuMsPerConnection: { title: 'server CPU', unit: 'ms per connection', better: 'lower', digits: 2 },
-  diskMegabytes: { title: 'on disk at the end', unit: 'MB', better: 'lower', digits: 0 },
   takeOverMs: { title: 'write outage', unit: 'ms', better: 'lower', digits: 0 },
   dollarsPerTb: { title: 'request cost', unit: '$ per TB', better: 'lower', digits: 2 },
   putsPerGb: { title: 'objects written', unit: 'per GB', better: 'lower', digits: 0 },
-  rowsPerGb: { title: 'rows stored', unit: 'per GB', better: 'lower', digits: 0 },
-  graceMegabytesPerGb: {
-    title: 'retained for the grace period',
-    unit: 'MB per GB',
-    better: 'lower',
-    digits: 0,
-  },
   walMegabytesPerGb: { title: 'PostgreSQL WAL', unit: 'MB per GB', better: 'lower', digits: 0 },
-  startMs: { title: 'start', unit: 'ms', better: 'lower', digits: 0 },
   idleMegabytes: { title: 'memory idle', unit: 'MB', better: 'lower', digits: 0 },
   residentMegabytes: { title: 'memory', unit: 'MB', better: 'lower', digits: 0 },
   peakMegabytes: { title: 'memory peak', unit: 'MB', better: 'lower', digits: 0 },
@@ -100,16 +59,11 @@ export type Metric = keyof typeof METRICS;
 /** The values that one load measured. */
 export type Values = Readonly<Partial<Record<Metric, number>>>;
 
-/** One measured value, without its system and round. */
-export interface Measurement {
-  readonly group: Group;
-  /** Describes the workload, such as `Java, 1 KB, 12 partitions: produce`. Stored in the result files. */
+export interface Sample {
+  /** The id of the workload, such as `java-1`. */
   readonly row: string;
   readonly metric: Metric;
   readonly value: number;
-}
-
-export interface Sample extends Measurement {
   readonly system: SystemName;
   readonly round: number;
 }
@@ -120,14 +74,6 @@ export interface Failure {
   readonly system: SystemName;
   readonly round: number;
   readonly reason: string;
-}
-
-export interface SummaryRow {
-  readonly group: Group;
-  readonly row: string;
-  readonly metric: Metric;
-  /** The median over the rounds, by system. Systems without a value are absent. */
-  readonly medians: ReadonlyMap<SystemName, number>;
 }
 
 export function median(values: readonly number[]): number {
@@ -141,33 +87,4 @@ export function median(values: readonly number[]): number {
 /** @param fraction 0.99 for the 99th percentile */
 export function percentile(values: readonly number[], fraction: number): number {
   return values.toSorted((a, b) => a - b)[Math.floor((values.length - 1) * fraction)]!;
-}
-
-/** Groups the samples by row and metric, in order of first appearance. */
-export function summarize(samples: readonly Sample[]): SummaryRow[] {
-  const rows = Map.groupBy(samples, ({ row, metric }) => `${row}\n${metric}`);
-  return [...rows.values()].map((members) => {
-    const [first] = members as [Sample, ...Sample[]];
-    const bySystem = Map.groupBy(members, ({ system }) => system);
-    const medians = new Map(
-      [...bySystem].map(([name, systemSamples]) => [name, median(systemSamples.map(({ value }) => value))]),
-    );
-    return { group: first.group, row: first.row, metric: first.metric, medians };
-  });
-}
-
-/** Returns `subject` divided by `base`, or undefined if either has no value or the base is zero. */
-export function ratio(row: SummaryRow, subject: SystemName, base: SystemName): number | undefined {
-  const numerator = row.medians.get(subject);
-  const denominator = row.medians.get(base);
-  return numerator === undefined || denominator === undefined || denominator === 0
-    ? undefined
-    : numerator / denominator;
-}
-
-/** Returns how many times better the subject is. Above 1 is better for every metric. */
-export function timesBetter(row: SummaryRow, subject: SystemName, base: SystemName): number | undefined {
-  const plain = ratio(row, subject, base);
-  if (plain === undefined || plain === 0) return undefined;
-  return METRICS[row.metric].better === 'higher' ? plain : 1 / plain;
 }

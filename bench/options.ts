@@ -59,7 +59,7 @@ export function comparisonFlags({ name, rounds, systems }: Defaults) {
   return {
     systems: flag.choices('the systems', SYSTEMS, systems),
     before: flag.text('also measure the Moldau in this checkout, as moldau-before', 'DIR'),
-    quick: flag.boolean('a smoke test: one round at a quarter of the size'),
+    quick: flag.boolean('one round at a quarter of the size'),
     rounds: flag.integer(`the number of rounds, whose median is reported (default: ${rounds})`, undefined),
     scale: flag.number('multiplies the sizes and durations of the loads (default: 1)', undefined),
     name: flag.text(`the file name after the date (default: ${name})`, 'NAME'),

@@ -6,15 +6,14 @@ import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { flag, type FlagValues } from '../test/harness/flags.ts';
 import { root } from '../test/harness/install-cache.ts';
-import { cleanUpAtExit } from './child.ts';
+import { cpuSeconds } from '../test/harness/process-tree.ts';
 import { summarizeProfile, type CpuProfile, type SelfTime } from './cpu-profile.ts';
 import { findKafka } from './systems/kafka.ts';
 import { JavaLoad } from './load/java.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
-import { checkDataDir } from './machine.ts';
 import { readOptions } from './options.ts';
-import { number } from './report.ts';
-import { withCpu, withNewServer } from './scenarios/scenario.ts';
+import { number, writeReport } from './report.ts';
+import { withNewServer } from './systems/with-server.ts';
 import { moldau } from './systems/moldau.ts';
 import type { Server } from './systems/system.ts';
 
@@ -28,6 +27,31 @@ const FLAGS = {
 };
 
 const TOPIC = 'profile';
+
+/** Returns the path of the report. */
+export async function profile(args: readonly string[], dataDir: string): Promise<string> {
+  const options = readOptions('npm run bench -- profile [FLAG...]', FLAGS, args);
+  const { load, records, size, partitions, top, out } = options;
+  const stamp = new Date().toISOString().replaceAll(/[:.]/g, '-');
+  const profiles = resolve(out ?? join(root, '.cache', 'profiles'), `${stamp}-${load}`);
+  mkdirSync(profiles, { recursive: true });
+  const java = new JavaLoad(await findKafka(root, dataDir));
+  const librdkafka = await librdkafkaLoad();
+  const system = moldau(root, ['--cpu-prof', `--cpu-prof-dir=${profiles}`]);
+  const { result, cpu } = await withNewServer(system, dataDir, async (server) => {
+    const before = cpuSeconds(server.pids());
+    const result = await drive(options, server, java, librdkafka);
+    return { result, cpu: cpuSeconds(server.pids()) - before };
+  });
+  const file = largestProfile(profiles);
+  const summary = summarizeProfile(JSON.parse(readFileSync(file, 'utf8')) as CpuProfile, root);
+  const md =
+    `${load}, ${number(records, 0)} records of ${size} B, ${partitions} partitions: ${result}\n` +
+    `server CPU ${number(cpu, 1)} s in all threads; the main thread was busy for ${number(summary.busySeconds, 1)} s ` +
+    `and idle for ${number(summary.idleSeconds, 1)} s. Self time, of the busy part:\n` +
+    `${lines(summary.functions, summary.busySeconds, top)}\n${file}\n`;
+  return writeReport(profiles, 'summary', { md });
+}
 
 /** Runs the load and returns its summary. The consume load produces first, and the profile includes that. */
 async function drive(
@@ -80,36 +104,4 @@ function largestProfile(dir: string): string {
     throw new Error('the server wrote no profile; it must exit cleanly on SIGTERM and may have been killed');
   }
   return largest.path;
-}
-
-async function main(): Promise<void> {
-  const options = readOptions('node tools/run.mjs bench/profile.ts [FLAG...]', FLAGS);
-  const { load, records, size, partitions, top, out } = options;
-  const dataDir = join(root, '.cache', 'bench-data', `profile-${process.pid}`);
-  const stamp = new Date().toISOString().replaceAll(/[:.]/g, '-');
-  const profiles = resolve(out ?? join(root, '.cache', 'profiles'), `${stamp}-${load}`);
-  cleanUpAtExit(dataDir);
-  for (const dir of [dataDir, profiles]) mkdirSync(dir, { recursive: true });
-  checkDataDir(dataDir);
-  const java = new JavaLoad(await findKafka(root, dataDir));
-  const librdkafka = await librdkafkaLoad();
-  const system = moldau(root, ['--cpu-prof', `--cpu-prof-dir=${profiles}`]);
-  const { result, cpu } = await withNewServer(system, dataDir, (server) =>
-    withCpu(server, () => drive(options, server, java, librdkafka)),
-  );
-  const file = largestProfile(profiles);
-  const summary = summarizeProfile(JSON.parse(readFileSync(file, 'utf8')) as CpuProfile, root);
-  process.stdout.write(
-    `${load}, ${number(records, 0)} records of ${size} B, ${partitions} partitions: ${result}\n` +
-      `server CPU ${number(cpu, 1)} s in all threads; the main thread was busy for ${number(summary.busySeconds, 1)} s ` +
-      `and idle for ${number(summary.idleSeconds, 1)} s. Self time, of the busy part:\n` +
-      `${lines(summary.functions, summary.busySeconds, top)}\n${file}\n`,
-  );
-}
-
-try {
-  await main();
-} catch (error) {
-  process.stderr.write(`profile: ${(error as Error).message}\n`);
-  process.exitCode = 2;
 }

@@ -1,84 +1,9 @@
-// Prints the progress and writes the reports of all benchmarks. The report of the scenarios has the systems,
-// the goals, all measurements with their ratios, and the method.
+// Prints the progress and writes the reports of all benchmarks.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { type Machine, NOISY_CORES } from './machine.ts';
-import {
-  type Failure,
-  median,
-  type Metric,
-  METRICS,
-  ratio,
-  type Sample,
-  summarize,
-  type SummaryRow,
-} from './measurement.ts';
+import { type Failure, median, type Metric, METRICS, type Sample } from './measurement.ts';
 import type { SystemName } from './systems/system.ts';
-
-interface Goal {
-  readonly name: string;
-  readonly row: RegExp;
-  readonly metric: Metric;
-  readonly target: { readonly atLeast: number } | { readonly atMost: number };
-}
-
-/** Moldau's performance goals, as ratios to Kafka with default configs in the same run. */
-const GOALS: readonly Goal[] = [
-  {
-    name: 'durable produce, librdkafka, 1 KB',
-    row: /^librdkafka, 1 KB, 1 partition: produce$/,
-    metric: 'recordsPerSecond',
-    target: { atLeast: 1.5 },
-  },
-  {
-    name: 'CPU per GB of durable produce',
-    row: /^librdkafka, 1 KB, 1 partition: produce$/,
-    metric: 'cpuSecondsPerGb',
-    target: { atMost: 0.6 },
-  },
-  {
-    name: "produce, Java's default producer",
-    row: /^Java, .* (1|12) partitions?(, TLS)?: produce$/,
-    metric: 'recordsPerSecond',
-    target: { atLeast: 1 },
-  },
-  {
-    name: 'produce, 1,000 partitions',
-    row: /^Java, .* 1,000 partitions: produce$/,
-    metric: 'recordsPerSecond',
-    target: { atLeast: 2 },
-  },
-  { name: 'consume', row: /: consume$/, metric: 'recordsPerSecond', target: { atLeast: 1 } },
-  { name: 'end to end p99', row: /records\/s of/, metric: 'endToEndP99', target: { atMost: 0.5 } },
-  { name: 'start', row: /^server$/, metric: 'startMs', target: { atMost: 0.1 } },
-  { name: 'memory idle', row: /^server$/, metric: 'idleMegabytes', target: { atMost: 0.25 } },
-  { name: 'memory peak', row: /^librdkafka/, metric: 'peakMegabytes', target: { atMost: 0.25 } },
-];
-
-export interface GoalResult {
-  readonly name: string;
-  readonly row: string;
-  readonly target: string;
-  readonly measured: number;
-  readonly met: boolean;
-}
-
-/** Evaluates each goal against every measured row that it matches. */
-export function evaluateGoals(rows: readonly SummaryRow[]): GoalResult[] {
-  return GOALS.flatMap(({ name, row: pattern, metric, target }) =>
-    rows
-      .filter((row) => row.metric === metric && pattern.test(row.row))
-      .flatMap((row) => {
-        const measured = ratio(row, 'moldau', 'kafka');
-        if (measured === undefined) return [];
-        const [text, met] =
-          'atLeast' in target
-            ? [`at least ${target.atLeast}`, measured >= target.atLeast]
-            : [`at most ${target.atMost}`, measured <= target.atMost];
-        return [{ name, row: row.row, target: text, measured, met }];
-      }),
-  );
-}
 
 /** The result of a run, as stored in its .json file. */
 export interface RunResult {
@@ -95,29 +20,8 @@ export interface RunResult {
   readonly otherWork: readonly number[];
 }
 
-const METHOD =
-  'Each scenario starts a server with an empty data directory, warms it up and measures it. ' +
-  'Every round runs each scenario on all systems before it starts the next scenario. Values are ' +
-  'medians of the rounds. All server processes are pinned to one core and the load to another, ' +
-  "and all systems use the same disk.\n\n- Java rows: Kafka's ProducerPerformance and " +
-  "ConsumerPerformance with their defaults (acks=all, idempotent). Rates exclude the producer's " +
-  "warm-up and the consumer's group join.\n- librdkafka rows: rdkafka_performance with acks=all " +
-  'and linger.ms=5.\n- Latency: a librdkafka producer and consumer in one process at a fixed ' +
-  "rate with linger.ms=0, measured from each record's scheduled send time.\n- CPU: the server's " +
-  'user and system time per GB of record values.\n- Server busy: cores in use during the load. A ' +
-  'value well below 1 means that the load generator was the bottleneck.\n- Transactions: ' +
-  'librdkafka with linger.ms=0. A commit is timed from the last produce.\n- Compacted: 16 MB ' +
-  'segments, a dirty ratio of 1 percent and otherwise default cleaner configs. The size is taken ' +
-  '90 s after the load.\n- Memory: resident size, when idle 25 s after startup and at its ' +
-  'peak.\n- Start: time from spawn to the first ApiVersions response, with an existing data ' +
-  'directory.\n\n1 KB is 1,024 bytes. MB and GB are powers of ten.';
-
 export function number(value: number, digits: number): string {
   return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });
-}
-
-function ratioText(value: number | undefined): string {
-  return value === undefined ? '' : number(value, value < 0.1 ? 3 : 2);
 }
 
 export type Cells = readonly (string | number)[];
@@ -133,53 +37,6 @@ export function table(header: Cells, rows: readonly Cells[]): string {
 /** Joins the blocks of a Markdown page, and omits the empty ones. */
 export function page(...blocks: readonly string[]): string {
   return `${blocks.filter((block) => block !== '').join('\n\n')}\n`;
-}
-
-/** Returns the subject system and the baselines that it is compared with. */
-export function comparison(result: RunResult): { subject: SystemName; bases: RunResult['systems'] } {
-  const subject = result.systems.find(({ name }) => name === 'moldau') ?? result.systems.at(-1);
-  if (subject === undefined) throw new Error('cannot report a run without systems');
-  return { subject: subject.name, bases: result.systems.filter(({ name }) => name !== subject.name) };
-}
-
-function measurementsTable(result: RunResult, rows: readonly SummaryRow[]): string {
-  const { subject, bases } = comparison(result);
-  const header = [
-    'workload',
-    'metric',
-    ...result.systems.map(({ name }) => name),
-    ...bases.map(({ name }) => `${subject} / ${name}`),
-  ];
-  return table(
-    header,
-    rows.map((row) => {
-      const { title, unit, digits } = METRICS[row.metric];
-      const absolute = result.systems.map(({ name }) => {
-        const value = row.medians.get(name);
-        return value === undefined ? '' : number(value, digits);
-      });
-      return [
-        row.row,
-        `${title}, ${unit}`,
-        ...absolute,
-        ...bases.map(({ name }) => ratioText(ratio(row, subject, name))),
-      ];
-    }),
-  );
-}
-
-function goalsSection(rows: readonly SummaryRow[]): string {
-  const list = evaluateGoals(rows);
-  if (list.length === 0) return '';
-  const lines = list.map((goal) => [
-    goal.name,
-    goal.row,
-    goal.target,
-    ratioText(goal.measured),
-    goal.met ? 'yes' : '**no**',
-  ]);
-  const header = ['goal', 'row', 'ratio to Kafka with default configs', 'measured', 'met'];
-  return `## Goals\n\n${table(header, lines)}\n`;
 }
 
 function backgroundLoadNote(otherWork: readonly number[]): string {
@@ -214,19 +71,6 @@ export function failuresSection({ failures }: RunResult): string {
     ({ scenario, system, round, reason }) => `- ${scenario}, ${system}, round ${round}: ${reason}`,
   );
   return lines.length === 0 ? '' : `## Failures\n\n${lines.join('\n')}`;
-}
-
-export function markdown(result: RunResult, note: string, chartFile: string | undefined): string {
-  const rows = summarize(result.samples);
-  return page(
-    introduction(result),
-    chartFile === undefined ? '' : `![How many times better](${chartFile})`,
-    note.trim(),
-    goalsSection(rows),
-    `## All measurements\n\n${measurementsTable(result, rows)}`,
-    failuresSection(result),
-    `## Method\n\n${METHOD}`,
-  );
 }
 
 /**

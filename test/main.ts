@@ -386,6 +386,12 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ['nightly', 1200, ''],
     ],
   },
+  bench: {
+    program: '../bench/smoke.ts',
+    description: 'Each benchmark runs to its end with a tiny load',
+    needs: `${JAVA}, Go, a C compiler, micromamba, Debian, root`,
+    runs: [['ci', 300, '']],
+  },
   fuzz: {
     program: 'robustness/fuzz/main.ts',
     description: 'Sends malformed requests to a running broker',

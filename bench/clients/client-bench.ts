@@ -6,16 +6,15 @@
 //
 // The broker is pinned to one core and the library's process to another. All libraries consume the same
 // records.
-import { mkdirSync } from 'node:fs';
 import { flag, type FlagValues } from '../../test/harness/flags.ts';
 import { root } from '../../test/harness/install-cache.ts';
 import { startChild } from '../child.ts';
 import { JavaLoad } from '../load/java.ts';
-import { checkDataDir, coresInUse, machine } from '../machine.ts';
+import { coresInUse, machine } from '../machine.ts';
 import { NOTE_FLAG, OUT_FLAG, readOptions } from '../options.ts';
 import { cpuSeconds } from '../../test/harness/process-tree.ts';
 import { log, noiseWarning, number, readNote, today, writeReport } from '../report.ts';
-import { withNewServer } from '../scenarios/scenario.ts';
+import { withNewServer } from '../systems/with-server.ts';
 import { findKafka, kafka } from '../systems/kafka.ts';
 import { moldau } from '../systems/moldau.ts';
 import { onLoadCore, type Server } from '../systems/system.ts';
@@ -57,10 +56,7 @@ const WARMUP_FRACTION = 0.2;
  * few thousand requests on a new topic.
  */
 const AWAITED_WARMUP = 3000;
-/**
- * Warm-up records for each broker, regardless of scale. Otherwise JIT compilation takes half of the core
- * during the first library's run.
- */
+/** Without a warm-up of the broker, JIT compilation takes half of the core during the first library's run. */
 const BROKER_WARMUP = 1_500_000;
 /** Size of the discarded run before each cell, as a fraction of the load. */
 const DISCARDED_RUN_FRACTION = 0.5;
@@ -70,8 +66,6 @@ export async function clientBench(args: readonly string[], dataDir: string): Pro
   const plan = readOptions('npm run bench -- client [FLAG...]', FLAGS, args);
   const { name = 'clients', rounds, scale } = plan;
   const note = readNote(plan.note);
-  mkdirSync(dataDir, { recursive: true });
-  checkDataDir(dataDir);
   const script = await prepareWorkspace(root);
   const run: ClientRun = {
     date: today(),
@@ -232,7 +226,7 @@ async function measure(
           await java.produce(server.address, {
             topic: 'warmup',
             recordSize: 1_024,
-            records: BROKER_WARMUP,
+            records: Math.ceil(BROKER_WARMUP * Math.min(1, plan.scale)),
             warmupRecords: 0,
           });
           for (const load of plan.loads) {

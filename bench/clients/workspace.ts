@@ -7,11 +7,11 @@
 //
 // Invariants: no library is charged for overhead that its users do not have. Running TypeScript directly
 // would add about 40 MB of memory to each process.
-import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { basename, join } from 'node:path';
+import { installNpmPackages } from '../../test/harness/install-cache.ts';
 import { buildPackages } from '../../tools/build-packages.ts';
-import { run } from '../child.ts';
 import { log } from '../report.ts';
 
 const SCRIPTS = [
@@ -28,14 +28,7 @@ const THIRD_PARTY_PACKAGES = ['kafkajs', '@platformatic'];
 /** Recreates the directory and returns the path of the worker script in it. */
 export async function prepareWorkspace(root: string): Promise<string> {
   const installed = join(import.meta.dirname, 'node_modules');
-  if (!existsSync(join(installed, 'kafkajs'))) {
-    log('installing the other clients');
-    // Installs the clients that need no compiler, at the lock file's versions.
-    await run(['npm', 'ci', '--no-audit', '--no-fund', '--loglevel=error'], {
-      cwd: import.meta.dirname,
-      timeoutMs: 300_000,
-    });
-  }
+  await installNpmPackages('bench-clients', import.meta.dirname);
   log("building Moldau's client");
   const directory = join(root, '.cache', 'bench-clients');
   rmSync(directory, { recursive: true, force: true });

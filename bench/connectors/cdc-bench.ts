@@ -2,7 +2,6 @@
 //
 // Invariant: both workers get the same connector config, database and broker. Each runs alone on one core.
 // PostgreSQL, the broker and the consumer share the other core.
-import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type ConsumerRecord, type Kafka } from '@moldau/client';
 import { freePort, waitUntil } from '@moldau/runtime/test-support';
@@ -51,7 +50,6 @@ interface Services {
 export async function cdcBench(args: readonly string[], dataDir: string): Promise<string> {
   const { rounds, rows, out } = readOptions('npm run bench -- cdc [FLAG...]', FLAGS, args);
   await using cleanup = new AsyncDisposableStack();
-  mkdirSync(dataDir, { recursive: true });
   const broker = await moldau(root).start(join(dataDir, 'broker'));
   cleanup.defer(() => broker.stop());
   const port = await freePort();
@@ -195,8 +193,9 @@ async function measure(
       '-',
       postgres.url(name),
     ];
-    await run(['sh', '-c', 'printf %s "$0" | "$@"', script, ...pgbench], TIMEOUT);
-    await waitUntil(() => latencies.length > LATENCY_SECONDS * 800, TIMEOUT);
+    const summary = await run(['sh', '-c', 'printf %s "$0" | "$@"', script, ...pgbench], TIMEOUT);
+    const updates = Number(/actually processed: (\d+)/.exec(summary)![1]);
+    await waitUntil(() => latencies.length >= updates, TIMEOUT);
     for (const percent of [50, 99])
       result[`Commit to consumer at 1,000 changes/s, p${percent} (ms)`] = percentile(
         latencies,

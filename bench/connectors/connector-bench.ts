@@ -3,7 +3,6 @@
 //
 // The broker is pinned to one core and the topic is filled once. Each worker then runs on the other core
 // until it has committed the whole topic.
-import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { connect, type Kafka } from '@moldau/client';
 import { freePort } from '@moldau/runtime/test-support';
@@ -14,12 +13,12 @@ import { installNpmPackages, root } from '../../test/harness/install-cache.ts';
 import { KillableService } from '../../test/harness/killable-service.ts';
 import { type Child, startChild } from '../child.ts';
 import { JVM_OPTIONS } from '../load/java.ts';
-import { checkDataDir, coresInUse, type Machine, machine } from '../machine.ts';
+import { coresInUse, type Machine, machine } from '../machine.ts';
 import { median } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
 import { cpuSeconds, memory, processTree } from '../../test/harness/process-tree.ts';
 import { log, noiseWarning, number, page, table, today, writeReport } from '../report.ts';
-import { withNewServer } from '../scenarios/scenario.ts';
+import { withNewServer } from '../systems/with-server.ts';
 import { moldau } from '../systems/moldau.ts';
 import { onLoadCore } from '../systems/system.ts';
 import {
@@ -72,8 +71,6 @@ export async function connectorBench(args: readonly string[], dataDir: string): 
     FLAGS,
     args,
   );
-  mkdirSync(dataDir, { recursive: true });
-  checkDataDir(dataDir);
   const host = machine(dataDir);
   const usesSearch = only.some((name) => name.startsWith('search'));
   const search = usesSearch ? await KillableService.start('opensearch') : undefined;

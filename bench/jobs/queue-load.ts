@@ -11,7 +11,6 @@ const CONCURRENCIES = [1, 16, 256];
 const JOB_BYTES = 200;
 const BULK_JOBS = 1000;
 const PICKUP_INTERVAL_MS = 10;
-const WARM_UP_MS = 1000;
 
 const [driver, port, seconds] = process.argv.slice(2);
 const durationMs = Number(seconds) * 1000;
@@ -110,7 +109,7 @@ async function pickUp(queue: QueueDriver): Promise<number[]> {
   return latencies;
 }
 
-await withQueue((queue) => addAndWork(queue, 64, WARM_UP_MS));
+await withQueue((queue) => addAndWork(queue, 64, durationMs));
 const results: Record<string, number> = {};
 for (const count of CONCURRENCIES)
   results[`Backlog, concurrency ${count} (jobs/s)`] = await withQueue((queue) => workOff(queue, count));
@@ -118,7 +117,7 @@ for (const count of CONCURRENCIES)
   results[`Add and work, ${count} at a time (jobs/s)`] = await withQueue((queue) =>
     addAndWork(queue, count, durationMs),
   );
-await withQueue((queue) => addAndWork(queue, 64, WARM_UP_MS, randomUUID));
+await withQueue((queue) => addAndWork(queue, 64, durationMs, randomUUID));
 for (const count of CONCURRENCIES)
   results[`Add and work with ids, ${count} at a time (jobs/s)`] = await withQueue((queue) =>
     addAndWork(queue, count, durationMs, randomUUID),

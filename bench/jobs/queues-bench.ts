@@ -1,11 +1,12 @@
 // `npm run bench -- queues`: compares Moldau as a job queue with BullMQ and pg-boss.
 //
 // Invariant: every server runs on the same core and disk, and its producer and worker share another core.
-import { existsSync, mkdirSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort, poll } from '@moldau/runtime/test-support';
 import { flag } from '../../test/harness/flags.ts';
-import { root } from '../../test/harness/install-cache.ts';
+import { installNpmPackages, root } from '../../test/harness/install-cache.ts';
+import { debianCommand } from '../../test/harness/missing-tool.ts';
 import { pin, processTree } from '../../test/harness/process-tree.ts';
 import { Services } from '../../test/harness/services.ts';
 import { run, startChild } from '../child.ts';
@@ -18,9 +19,10 @@ import type { DRIVERS } from './queue-drivers.ts';
 
 const FLAGS = {
   rounds: flag.integer('the number of rounds', 3),
-  seconds: flag.integer('the length of each measurement', 1),
+  seconds: flag.number('the length of each measurement', 1),
   out: OUT_FLAG,
 };
+const START_TIMEOUT_MS = 60_000;
 const LOAD_TIMEOUT_MS = 600_000;
 
 interface QueueSystem {
@@ -43,9 +45,11 @@ const SYSTEMS: readonly QueueSystem[] = [
 /** Returns the path of the report. */
 export async function queuesBench(args: readonly string[], dataDir: string): Promise<string> {
   const { rounds, seconds, out } = readOptions('npm run bench -- queues [FLAG...]', FLAGS, args);
-  const redis = /v=(\S+)/.exec(await run(['redis-server', '--version'], { timeoutMs: 10_000 }))?.[1];
-  if (!existsSync(join(import.meta.dirname, 'node_modules')))
-    await run(['npm', 'ci', '--ignore-scripts'], { cwd: import.meta.dirname, timeoutMs: 300_000 });
+  await debianCommand('redis-server');
+  const redis = /v=(\S+)/.exec(
+    await run(['redis-server', '--version'], { timeoutMs: START_TIMEOUT_MS }),
+  )?.[1];
+  await installNpmPackages('bench-queues', import.meta.dirname);
   const samples = new Map(SYSTEMS.map((system) => [system, [] as Record<string, number>[]]));
   for (let round = 1; round <= rounds; round++) {
     for (const system of round % 2 === 1 ? SYSTEMS : SYSTEMS.toReversed()) {
@@ -85,7 +89,7 @@ export async function queuesBench(args: readonly string[], dataDir: string): Pro
   const md = page(
     `# Job queues (${today()})`,
     `No-op jobs of 200 bytes. Medians of ${rounds} rounds. Redis ${redis} as shipped does not sync a job to disk.\n` +
-      'See [the method](../README.md#job-queues-and-schedules).',
+      'See [the method](../README.md#job-queues).',
     table(header, rows),
   );
   return writeReport(out, `${today()}-queues`, { md });
@@ -95,7 +99,10 @@ async function startRedis(dir: string, flags: readonly string[]): ReturnType<Que
   const port = await freePort();
   const command = ['redis-server', '--bind', '127.0.0.1', '--port', String(port), '--dir', dir, ...flags];
   const child = startChild(['taskset', '-c', SERVER_CORE, ...command]);
-  if ((await poll(() => child.tail().includes('Ready to accept'), { timeoutMs: 10_000 })) === undefined)
+  if (
+    (await poll(() => child.tail().includes('Ready to accept'), { timeoutMs: START_TIMEOUT_MS })) ===
+    undefined
+  )
     throw new Error(`Redis did not start. The end of its output:\n${child.tail()}`);
   return { port, stop: () => child.stop(0) };
 }

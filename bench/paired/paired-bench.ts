@@ -7,7 +7,7 @@
 // This is repeated for several rounds, because V8 compiles slightly differently in each process.
 import { join, resolve } from 'node:path';
 import { connect } from '@moldau/client';
-import { flag } from '../../test/harness/flags.ts';
+import { flag, type FlagValues } from '../../test/harness/flags.ts';
 import { root } from '../../test/harness/install-cache.ts';
 import { run } from '../child.ts';
 import { type LibrdkafkaLoad, librdkafkaLoad } from '../load/librdkafka.ts';
@@ -15,7 +15,7 @@ import { median, type Metric, METRICS } from '../measurement.ts';
 import { OUT_FLAG, readOptions, rejectOptions } from '../options.ts';
 import { threadSeconds } from '../../test/harness/process-tree.ts';
 import { log, number, page, table, today, writeReport } from '../report.ts';
-import { withDataDir, withServer } from '../scenarios/scenario.ts';
+import { withDataDir, withServer } from '../systems/with-server.ts';
 import { moldau } from '../systems/moldau.ts';
 import type { Server } from '../systems/system.ts';
 import { inTurns, pairedRatio } from './paired-ratio.ts';
@@ -24,7 +24,7 @@ interface Burst {
   readonly row: string;
   readonly topic: string;
   readonly metric: Metric;
-  run(load: LibrdkafkaLoad, address: string): Promise<number>;
+  run(load: LibrdkafkaLoad, address: string, scale: number): Promise<number>;
 }
 
 /** Mimics the default requests of the Java producer. */
@@ -50,13 +50,15 @@ const BURSTS: readonly Burst[] = [
         row: `${title}: produce`,
         topic,
         metric,
-        run: (load, address) => load.produce(address, topic, bytes, records, configs),
+        run: (load, address, scale) =>
+          load.produce(address, topic, bytes, Math.ceil(records * scale), configs),
       },
       {
         row: `${title}: consume`,
         topic,
         metric,
-        run: (load, address) => load.consume(address, topic, WARMUP_BURSTS * records),
+        run: (load, address, scale) =>
+          load.consume(address, topic, WARMUP_BURSTS * Math.ceil(records * scale)),
       },
     ];
   }),
@@ -71,11 +73,12 @@ const BURSTS: readonly Burst[] = [
 const FLAGS = {
   before: flag.text('the checkout to compare with (required)', 'DIR'),
   rounds: flag.integer('the starts of both brokers; a round takes four minutes', 3),
+  pairs: flag.integer('the pairs of bursts for each load in a round', 12),
+  scale: flag.number('multiplies the sizes of the bursts', 1),
   out: OUT_FLAG,
 };
 
 const SYNC_TIMEOUT_MS = 120_000;
-const PAIRS_PER_ROUND = 12;
 
 interface Both<T> {
   readonly now: T;
@@ -86,7 +89,8 @@ type Measured = Readonly<Record<'value' | 'cpu', number>>;
 
 /** Runs the benchmark and returns the path of its report. */
 export async function pairedBench(args: readonly string[], dataDir: string): Promise<string> {
-  const { before: checkout, rounds, out } = readOptions('npm run bench -- paired FLAG...', FLAGS, args);
+  const options = readOptions('npm run bench -- paired FLAG...', FLAGS, args);
+  const { before: checkout, rounds, out } = options;
   if (checkout === undefined) rejectOptions('--before DIR is required');
   const load = await librdkafkaLoad();
   const found = new Map(BURSTS.map((burst) => [burst, [] as Both<Measured>[]]));
@@ -97,13 +101,13 @@ export async function pairedBench(args: readonly string[], dataDir: string): Pro
         withServer(moldau(resolve(checkout)), join(dataDir, 'before'), async (before) => {
           for (const server of [now, before]) await createTopics(server);
           for (const [burst, pairs] of found)
-            pairs.push(...(await runPairs(burst, load, { now, before }, round)));
+            pairs.push(...(await runPairs(burst, load, { now, before }, round, options)));
         }),
       ),
     );
   }
   const name = `${today()}-paired`;
-  return writeReport(out, name, { md: renderReport(name, rounds, found) });
+  return writeReport(out, name, { md: renderReport(name, options, found) });
 }
 
 async function createTopics({ address }: Server): Promise<void> {
@@ -117,24 +121,25 @@ async function runPairs(
   load: LibrdkafkaLoad,
   servers: Both<Server>,
   round: number,
+  { pairs: count, scale }: FlagValues<typeof FLAGS>,
 ): Promise<Both<Measured>[]> {
   const measure = async (server: Server): Promise<Measured> => {
     // Flush the previous burst's data, so that it is not written during this one.
     await run(['sync'], { timeoutMs: SYNC_TIMEOUT_MS });
     const pids = server.pids();
     const used = threadSeconds(pids);
-    const value = await burst.run(load, server.address);
+    const value = await burst.run(load, server.address, scale);
     return { value, cpu: threadSeconds(pids) - used };
   };
   const pairs: Both<Measured>[] = [];
-  while (pairs.length < WARMUP_BURSTS + PAIRS_PER_ROUND)
+  while (pairs.length < WARMUP_BURSTS + count)
     pairs.push(await inTurns(pairs.length + round, ['now', 'before'], (side) => measure(servers[side])));
   return pairs.slice(WARMUP_BURSTS);
 }
 
 function renderReport(
   name: string,
-  rounds: number,
+  { rounds, pairs: count }: FlagValues<typeof FLAGS>,
   found: ReadonlyMap<Burst, readonly Both<Measured>[]>,
 ): string {
   const lines = Array.from(found, ([{ row, metric }, pairs]) => {
@@ -149,7 +154,7 @@ function renderReport(
   });
   return page(
     `# ${name}`,
-    `${rounds * PAIRS_PER_ROUND} pairs of bursts per row, over ${rounds} starts of both brokers. Ratios are ` +
+    `${rounds * count} pairs of bursts per row, over ${rounds} starts of both brokers. Ratios are ` +
       'medians of the pairs, with their 95% confidence interval.',
     table(['workload', 'metric', 'now', 'before', 'now / before', 'server CPU, now / before'], lines),
   );

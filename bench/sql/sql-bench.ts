@@ -13,13 +13,12 @@ import { flag } from '../../test/harness/flags.ts';
 import { root } from '../../test/harness/install-cache.ts';
 import { debianCommand } from '../../test/harness/missing-tool.ts';
 import { cpuSeconds, memory, processTree, reapedSeconds } from '../../test/harness/process-tree.ts';
-import { checkErrors, produceBatch } from '../../test/harness/requests.ts';
+import { checkErrors, createTopics, produceBatch } from '../../test/harness/requests.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
 import { startChild } from '../child.ts';
 import { median } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
 import { log, page, table, today, writeReport } from '../report.ts';
-import { createTopics, range } from '../scale/populate.ts';
 import { startMoldauServer } from '../systems/moldau.ts';
 
 interface Cost {
@@ -58,7 +57,7 @@ export async function sqlBench(args: readonly string[], dataDir: string): Promis
     const { address } = server;
     const sql = (from: string): string[] => [...CLI, 'sql', '-b', address, '-o', 'json', groupBy(from)];
     using client = await WireClient.open(server.port);
-    await createTopics(client, ['clicks', 'small'], PARTITIONS);
+    checkErrors('CreateTopics', await createTopics(client, ['clicks', 'small'], PARTITIONS));
     const totals = await produceClicks(client, 'clicks', records, Date.now() - DAY_MS);
     const scans = await measureInTurn(rounds, {
       '`moldau sql`': () => runQuery(sql('clicks'), totals),
@@ -88,7 +87,8 @@ async function produceClicks(
 ): Promise<Totals> {
   const totals: Totals = new Map();
   for (let from = 0; from < count; from += RECORDS_PER_BATCH) {
-    const records = range(Math.min(RECORDS_PER_BATCH, count - from), from).map((id) => {
+    const records = Array.from({ length: Math.min(RECORDS_PER_BATCH, count - from) }, (_, index) => {
+      const id = from + index;
       const click = {
         id,
         visitor: `visitor-${(id * 7919) % 100_003}`,

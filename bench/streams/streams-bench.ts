@@ -5,7 +5,7 @@
 // Invariants:
 // - Each application runs on one core. The broker runs on another core.
 // - A measurement covers whole windows, so it includes the work of closing them.
-import { mkdirSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { connect, type Kafka } from '@moldau/client';
@@ -95,7 +95,6 @@ export async function streamsBench(args: readonly string[], dataDir: string): Pr
       keys,
     })),
   );
-  mkdirSync(dataDir, { recursive: true });
   // The timestamps of the input are older than the default retention.
   const server = await moldau(root).start(join(dataDir, 'broker'), () => ['log.retention.ms=-1']);
   const kafka = connect({ brokers: [server.address] });

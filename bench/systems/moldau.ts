@@ -5,7 +5,6 @@ import { openPostgres } from '@moldau/broker/postgres';
 import { NodeClock } from '@moldau/runtime/node';
 import { poll } from '@moldau/runtime/test-support';
 import { buildPackages } from '../../tools/build-packages.ts';
-import { CACHE } from '../c-program.ts';
 import { requestCost, storeCounts } from './latency-proxy.ts';
 import { type ClusterStorage, type Server, startServer, type StorageUsage, type System } from './system.ts';
 import { configFlags, NODE_FLAGS, serveCommand } from '../../test/harness/serve-command.ts';
@@ -64,23 +63,10 @@ export function moldauThroughNpm(root: string): System {
 
 /** Builds the published CLI package and returns the path of its entry point. */
 export async function installedCommand(): Promise<string> {
-  const packages = join(CACHE, 'installed');
+  // The bundle finds its dependencies in the checkout's node_modules.
+  const packages = join(import.meta.dirname, '..', '..', '.cache', 'bench-installed');
   await buildPackages(packages, ['cli']);
   return join(packages, 'cli', 'dist', 'main.js');
-}
-
-export async function moldauInstalled(root: string): Promise<System> {
-  const program = await installedCommand();
-  return {
-    name: 'moldau',
-    title: 'Moldau as an installed package',
-    start: (dir) =>
-      startServer('the installed command', {
-        command: (port) => [process.execPath, program, 'serve', ...flags(port, dir)],
-        cwd: root,
-        timeoutMs: START_TIMEOUT_MS,
-      }),
-  };
 }
 
 export interface ClusterOptions {

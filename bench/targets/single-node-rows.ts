@@ -5,7 +5,7 @@ import { startChild } from '../child.ts';
 import { deviceBytesWritten } from '../machine.ts';
 import type { Values } from '../measurement.ts';
 import { memory } from '../../test/harness/process-tree.ts';
-import { withNewServer } from '../scenarios/scenario.ts';
+import { withNewServer } from '../systems/with-server.ts';
 import { isKafka, type Server } from '../systems/system.ts';
 import { deviceLimit, pacedSyncs, RECORD_BYTES } from './limits.ts';
 import { READ_ROWS, WIDE_ROWS } from './read-rows.ts';

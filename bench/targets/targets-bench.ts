@@ -15,7 +15,7 @@ import { JavaLoad } from '../load/java.ts';
 import { jsonEvents } from '../load/json-events.ts';
 import { librdkafkaLoad } from '../load/librdkafka.ts';
 import { LoadJvm } from '../load/load-jvm.ts';
-import { checkDataDir, coresInUse, machine } from '../machine.ts';
+import { coresInUse, machine } from '../machine.ts';
 import type { Metric } from '../measurement.ts';
 import { applyDefaults, comparisonFlags, type ComparisonOptions, readOptions, SYSTEMS } from '../options.ts';
 import { pin } from '../../test/harness/process-tree.ts';
@@ -59,8 +59,6 @@ export async function targetsBench(args: readonly string[], dataDir: string): Pr
     const wanted = options.rows.length > 0 ? options.rows : byDefault;
     return (isCluster(name) ? CLUSTER_ROWS : SINGLE_NODE_ROWS).filter(({ id }) => wanted.includes(id));
   };
-  mkdirSync(dataDir, { recursive: true });
-  checkDataDir(dataDir);
   const home = await findKafka(root, dataDir);
   // Kafka comes first, because its long warm-up also warms up the load JVM.
   const systems = selectSystems(root, home, options)
@@ -195,7 +193,7 @@ class TargetsRun {
     };
     session.onValues = (values, round) => {
       const samples = (Object.entries(values) as [Metric, number][]).map(
-        ([metric, value]) => ({ group: 'targets', row: row.id, metric, value, system, round }) as const,
+        ([metric, value]) => ({ row: row.id, metric, value, system, round }) as const,
       );
       log(`    ${system}: ${samples.map(({ metric, value }) => describeValue(metric, value)).join(', ')}`);
       this.result = { ...this.result, samples: [...this.result.samples, ...samples] };

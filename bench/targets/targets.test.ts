@@ -4,7 +4,7 @@ import type { Metric, Sample } from '../measurement.ts';
 import { evaluateTargets } from './targets.ts';
 
 const rounds = (system: Sample['system'], row: string, metric: Metric, ...values: number[]): Sample[] =>
-  values.map((value, index) => ({ group: 'targets', system, row, metric, value, round: index + 1 }));
+  values.map((value, index) => ({ system, row, metric, value, round: index + 1 }));
 
 const outcomes = (...samples: Sample[][]): string[] =>
   evaluateTargets(samples.flat()).map(({ outcome }) => outcome);

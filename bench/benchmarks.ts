@@ -1,0 +1,62 @@
+// The table of all benchmarks. CI runs each one with its `smoke` flags, so that none breaks unnoticed.
+
+export interface Benchmark {
+  readonly description: string;
+  /** The flags of a run that takes seconds. Its figures mean nothing. */
+  readonly smoke: string;
+  /**
+   * Returns the path of the report. A benchmark that continues after a failure sets the exit code.
+   * @param dataDir an empty directory, which is deleted at exit
+   */
+  run(args: readonly string[], dataDir: string): Promise<string>;
+}
+
+export const BENCHMARKS = {
+  targets: {
+    description: 'the broker, beside Apache Kafka',
+    smoke: '--systems moldau,kafka --rows awaiting-1,java,durable,replay --rounds 1 --scale 0.02',
+    run: async (...args) => (await import('./targets/targets-bench.ts')).targetsBench(...args),
+  },
+  paired: {
+    description: 'the broker, beside another checkout',
+    smoke: '--before . --rounds 1 --pairs 1 --scale 0.01',
+    run: async (...args) => (await import('./paired/paired-bench.ts')).pairedBench(...args),
+  },
+  profile: {
+    description: "the broker's CPU time by function",
+    smoke: '--records 10000',
+    run: async (...args) => (await import('./profile.ts')).profile(...args),
+  },
+  client: {
+    description: 'the client, beside KafkaJS and @platformatic/kafka',
+    smoke:
+      '--libraries moldau,kafkajs,platformatic --systems moldau --loads batches,consume --sizes 1024 ' +
+      '--rounds 1 --scale 0.002',
+    run: async (...args) => (await import('./clients/client-bench.ts')).clientBench(...args),
+  },
+  queues: {
+    description: 'job queues, beside BullMQ and pg-boss',
+    smoke: '--rounds 1 --seconds 0.02',
+    run: async (...args) => (await import('./jobs/queues-bench.ts')).queuesBench(...args),
+  },
+  streams: {
+    description: 'stream processing, beside Kafka Streams and Quix Streams',
+    smoke: '--only count --keys 1000 --systems moldau --windows 3 --seconds 1',
+    run: async (...args) => (await import('./streams/streams-bench.ts')).streamsBench(...args),
+  },
+  connect: {
+    description: 'connectors, beside Kafka Connect and KafkaJS',
+    smoke: '--only files,http --records 1000 --rounds 1',
+    run: async (...args) => (await import('./connectors/connector-bench.ts')).connectorBench(...args),
+  },
+  cdc: {
+    description: 'change data capture, beside Debezium',
+    smoke: '--rows 1000 --rounds 1',
+    run: async (...args) => (await import('./connectors/cdc-bench.ts')).cdcBench(...args),
+  },
+  sql: {
+    description: 'SQL over topics, beside kcat piped into DuckDB',
+    smoke: '--records 5000 --rounds 1',
+    run: async (...args) => (await import('./sql/sql-bench.ts')).sqlBench(...args),
+  },
+} as const satisfies Record<string, Benchmark>;
