@@ -4,7 +4,7 @@
 //   packages/*/*/src/index.ts ──(TypeDoc)──> site/.cache/api ──> .cache/site/api/reference
 //
 // The tools have their own lock file in site/ and are installed on first use. See
-// docs/decisions/documentation-site.md.
+// docs/decisions/libraries.md.
 //
 // Invariants:
 // - A dead link in a page or a doc comment fails the build.

@@ -1,5 +1,5 @@
 // Tier: ci, because it needs PostgreSQL.
-// Crosses the timers of docs/internals/timers.md that the tests of their own modules do not cross.
+// Crosses the timers of Connect that the tests of their own modules do not cross.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';

@@ -2,7 +2,7 @@
 //
 // OpenSSL generates the P-256 keys, random numbers and signatures. This module only builds the fixed X.509
 // structure around them (RFC 5280), and OpenSSL parses every certificate before it is returned. See
-// docs/decisions/certificates.md for why no library is used.
+// docs/decisions/libraries.md for why no library is used.
 //
 // A DER value consists of a tag, a length and the content. A length below 128 takes one byte. A larger length
 // starts with a byte that holds 0x80 plus the number of length bytes, followed by the length bytes.
