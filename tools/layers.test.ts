@@ -1,12 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import {
-  findImportCycles,
-  findLayerViolations,
-  findOversizedDirectories,
-  type ImportGraph,
-  parseImports,
-} from './layers.ts';
+import { type ImportGraph, parseImports } from './import-graph.ts';
+import { findImportCycles, findLayerViolations, findOversizedDirectories } from './layers.ts';
 import { findPackage } from './packages.ts';
 
 function toGraph(sources: Record<string, string>): ImportGraph {

@@ -7,13 +7,9 @@
 // - Product code never imports tests or `test-support/`.
 // - There are no import cycles between files or between packages. Type-only and dynamic imports count.
 // - A directory has at most MAX_FILES_PER_DIRECTORY source files, not counting tests and generated code.
-import { readFileSync } from 'node:fs';
-import { dirname, join, posix, relative, sep } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { findFiles } from './find-files.ts';
+import { posix } from 'node:path';
+import type { Import, ImportGraph } from './import-graph.ts';
 import { findPackage, GROUPS } from './packages.ts';
-
-const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
 const MAX_FILES_PER_DIRECTORY = 25;
 
@@ -134,42 +130,6 @@ const modules: Record<string, readonly string[]> = {
     'streams-error.ts',
   ],
 };
-
-export interface Import {
-  readonly specifier: string;
-  /** The imported file, relative to the repository root. Undefined for Node.js and third-party modules. */
-  readonly target: string | undefined;
-}
-
-/** The imports of each source file, keyed by its path relative to the repository root. */
-export type ImportGraph = ReadonlyMap<string, readonly Import[]>;
-
-/** Reads the imports of all TypeScript files in packages/, test/, bench/ and tools/. */
-export function readImportGraph(): ImportGraph {
-  const files = findFiles(root, '{packages,test,bench,tools}/**/*.{ts,tsx}');
-  return new Map(files.map((file) => [file, parseImports(file, readFileSync(join(root, file), 'utf8'))]));
-}
-
-/** Returns the static, type-only and dynamic imports and the re-exports in the text of `file`. */
-export function parseImports(file: string, text: string): Import[] {
-  const statements = text.matchAll(/^(?:import|export)\s(?:[^'";]*?from\s*)?['"]([^'"]+)['"]/gm);
-  const dynamic = text.matchAll(/\bimport\(\s*['"]([^'"]+)['"]/g);
-  return [...statements, ...dynamic].map(([, specifier = '']) => ({
-    specifier,
-    target: resolveImport(file, specifier),
-  }));
-}
-
-function resolveImport(file: string, specifier: string): string | undefined {
-  if (specifier.startsWith('.')) return posix.join(posix.dirname(file), specifier);
-  if (!specifier.startsWith('@moldau/')) return undefined;
-  try {
-    return relative(root, fileURLToPath(import.meta.resolve(specifier))).replaceAll(sep, '/');
-  } catch {
-    // The package does not export this path. The type check reports that.
-    return undefined;
-  }
-}
 
 const isTestCode = (file: string): boolean => file.endsWith('.test.ts') || file.includes('/test-support/');
 

@@ -11,6 +11,8 @@ import { dirname, join, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { SuiteReport } from '../test/harness/suite.ts';
+import { findAffectedFiles } from './changes/affected-files.ts';
+import { readImportGraph } from './import-graph.ts';
 import { findFiles } from './find-files.ts';
 import { runTestFiles } from './test-runner/test-files.ts';
 
@@ -19,9 +21,11 @@ const FILE_TIMEOUT_MS = 15 * 60_000;
 const POLL_TIMEOUT_MS = 5 * 60_000;
 
 const USAGE = `usage: npm test -- [--tier quick|ci] [PATTERN...]
+       npm test -- --affected-by FILE...
 
-  --tier TIER  runs the test files of exactly this tier (default: quick, or any tier with a pattern)
-  PATTERN      runs the test files whose path contains this text
+  --tier TIER    runs the test files of exactly this tier (default: quick, or any tier with a pattern)
+  PATTERN        runs the test files whose path contains this text
+  --affected-by  runs the test files that a change of the given files can affect
 `;
 
 function exitWithUsage(message: string): never {
@@ -31,7 +35,11 @@ function exitWithUsage(message: string): never {
 
 function parseCommandLine() {
   try {
-    const options = { tier: { type: 'string' }, help: { type: 'boolean' } } as const;
+    const options = {
+      tier: { type: 'string' },
+      'affected-by': { type: 'boolean' },
+      help: { type: 'boolean' },
+    } as const;
     return parseArgs({ options, allowPositionals: true });
   } catch (error) {
     return exitWithUsage((error as Error).message);
@@ -45,20 +53,25 @@ if (values.help === true) {
   process.stdout.write(USAGE);
   process.exit(0);
 }
+const read = (file: string): string => readFileSync(join(root, file), 'utf8');
+const tierOf = (file: string): string => (/^\/\/ Tier: ci\b/.test(read(file)) ? 'ci' : 'quick');
+
+function selectFiles(): string[] {
+  const all = findFiles(root, '{packages,tools,bench,test,examples}/**/*.test.ts');
+  if (patterns.length === 0) return all;
+  if (values['affected-by'] === true) {
+    const affected = findAffectedFiles(patterns, readImportGraph(), read);
+    return all.filter((file) => affected.has(file));
+  }
+  const unmatched = patterns.find((pattern) => !all.some((file) => file.includes(pattern)));
+  if (unmatched !== undefined) exitWithUsage(`No test file matches "${unmatched}".`);
+  return all.filter((file) => patterns.some((pattern) => file.includes(pattern)));
+}
+
+if (values['affected-by'] === true && patterns.length === 0) exitWithUsage('--affected-by needs a file.');
 const tier = values.tier ?? (patterns.length === 0 ? 'quick' : undefined);
-const tierOf = (file: string): string =>
-  /^\/\/ Tier: (ci)\b/.exec(readFileSync(join(root, file), 'utf8'))?.[1] ?? 'quick';
-const all = findFiles(
-  root,
-  'packages/*/*/{src,gen,test-support}/**/*.test.ts',
-  '{tools,bench,test,examples}/**/*.test.ts',
-);
-const files = all
-  .filter((file) => patterns.length === 0 || patterns.some((pattern) => file.includes(pattern)))
-  .filter((file) => tier === undefined || tierOf(file) === tier);
-const unmatched = patterns.find((pattern) => !all.some((file) => file.includes(pattern)));
-if (files.length === 0 || unmatched !== undefined)
-  exitWithUsage(`No test file matches "${unmatched ?? process.argv.slice(2).join(' ')}".`);
+const files = selectFiles().filter((file) => tier === undefined || tierOf(file) === tier);
+if (files.length === 0) exitWithUsage(`No test file matches "${process.argv.slice(2).join(' ')}".`);
 
 // On macOS, the temporary directory is behind a symbolic link, and some tests compare paths.
 const scratch = mkdtempSync(join(realpathSync(tmpdir()), 'moldau-tests-'));
