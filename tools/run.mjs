@@ -64,11 +64,11 @@ const SCOPE_DESCRIPTIONS = { cli: "the CLI's dependencies", sql: 'DuckDB', all: 
  */
 const CLI_PROGRAMS = [
   ['packages/apps/cli/src/main.ts', 'serve', '--help'],
-  ['packages/apps/cli/src/serve/local-brokers.ts'],
-  ['packages/apps/cli/src/console/console-supervisor.ts'],
-  ['packages/apps/cli/src/console-process.ts'],
-  ['packages/apps/cli/src/serve/connect/worker-process.ts'],
-  ['packages/apps/cli/src/connect-process.ts'],
+  ['packages/apps/server/src/brokers/local-brokers.ts'],
+  ['packages/apps/server/src/console/console-relay.ts'],
+  ['packages/apps/server/src/console-process.ts'],
+  ['packages/apps/server/src/connect/worker-process.ts'],
+  ['packages/apps/server/src/connect-process.ts'],
   ['packages/apps/console/gen/main.ts'],
 ];
 

@@ -15,7 +15,7 @@ export const COMMANDS: CommandTable = {
   },
   serve: {
     summary: 'run the broker in the foreground',
-    add: async (parent) => (await import('./serve.ts')).addServe(parent),
+    add: async (parent) => (await import('./serve/serve.ts')).addServe(parent),
   },
   apply: {
     summary: 'make a cluster match a project file',

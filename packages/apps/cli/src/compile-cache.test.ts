@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { ensurePrivateDirectory } from './compile-cache.ts';
+import { ensurePrivateDirectory } from '../../../base/runtime/src/node/compile-cache.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'moldau-compile-cache-test-'));
 after(() => rmSync(root, { recursive: true }));

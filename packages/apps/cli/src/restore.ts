@@ -17,7 +17,7 @@ import {
   openBackupLocation,
   parseBackupLocation,
   readKeyFile,
-} from './serve/backup-location.ts';
+} from '../../server/src/brokers/backup-location.ts';
 
 interface RestoreCommandOptions {
   readonly data: string;

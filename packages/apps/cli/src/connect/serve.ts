@@ -16,7 +16,7 @@ import {
   integerInRange,
   parseAddress,
 } from '../command/option-values.ts';
-import { VERSION } from '../version.ts';
+import { VERSION } from '../../../server/src/version.ts';
 
 interface ServeOptions {
   readonly listen: Address;

@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import type { Logger } from '@moldau/broker/logger';
 import type { Address } from '@moldau/runtime';
-import type { BrokerHost } from '../serve/broker-host.ts';
+import type { BrokerHost } from '../../../server/src/brokers/broker-host.ts';
 import {
   DEFAULT_PORT,
   defaultAdvertisedHost,

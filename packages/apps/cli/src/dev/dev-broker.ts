@@ -10,7 +10,7 @@ import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { formatForTerminal } from '@moldau/broker/logger';
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
-import { programPath } from '../program-path.ts';
+import { programPath } from '../../../server/src/program-path.ts';
 import { CommandFailure } from '../command/command-failure.ts';
 import { createProcessSource } from '../command/connection-options.ts';
 import { EXIT } from '../command/exit-code.ts';

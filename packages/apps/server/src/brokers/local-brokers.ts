@@ -1,0 +1,167 @@
+// Runs brokers in this process. Both `moldau serve` and its child processes use this module.
+//
+// Invariant: the cluster engine, and the code for HTTP authentication, schema validation, the scheduler,
+// mirrors, the backup and the console, are loaded only if they are used.
+import { ensureUser, type RunningBrokers, startBrokers } from '@moldau/broker';
+import type { BrokerConfig } from '@moldau/broker/config';
+import { canUseConnectors, describeConnectAccess, describeConnectState } from '@moldau/broker/connect-access';
+import type { ConsoleAccess } from '@moldau/broker/console-access';
+import { NodeNetwork, NodeRandom } from '@moldau/runtime/node';
+import { NodeDisk, openFileLimit, readUrl } from '@moldau/runtime/node/files';
+import { describeVersion, VERSION } from '../version.ts';
+import { openBackupLocation } from './backup-location.ts';
+import type { AclSnapshot, BackupSpec, BrokerHost, BrokerSpec, HostDeps } from './broker-host.ts';
+import { scheduleStartupGc, tuneGarbageCollection } from './garbage-collection.ts';
+import { startMetrics } from './process-metrics.ts';
+
+export interface LocalBrokers extends BrokerHost {
+  readonly running: RunningBrokers;
+}
+
+/** Loads the storage engine, and returns a function that starts the brokers. */
+export async function prepareLocalBrokers(
+  spec: BrokerSpec,
+  { clock, logger }: HostDeps,
+): Promise<(config: BrokerConfig) => Promise<LocalBrokers>> {
+  const { cluster, backup, data, ...options } = spec;
+  const storage =
+    cluster &&
+    (await import('@moldau/broker/cluster-engine')).clusterStorageEngine({
+      ...cluster,
+      program: describeVersion(),
+    });
+  const startBackup = backup && (await prepareBackup(backup));
+  return async (config) => {
+    const engine = cluster === undefined ? 'local' : 'cluster';
+    tuneGarbageCollection(engine);
+    let started: RunningBrokers | undefined = undefined;
+    const random = new NodeRandom();
+    const running = await startBrokers({
+      ...options,
+      runtime: {
+        clock,
+        random,
+        disk: new NodeDisk(),
+        network: new NodeNetwork(),
+        readUrl,
+        openFiles: openFileLimit(),
+      },
+      dir: data,
+      storage,
+      startBackup,
+      version: VERSION,
+      processSecret: Buffer.from(random.bytes(32)).toString('hex'),
+      config,
+      logger,
+      async loadSchemaValidator(workerThreads) {
+        const { internalClientOptions } = await import('@moldau/broker/internal-client');
+        const { createSchemaValidator } = await import('@moldau/registry/validation');
+        // A batch can arrive before `startBrokers` resolves. The client then retries its connection.
+        const connection = internalClientOptions(() => {
+          if (started === undefined) throw new Error('the brokers are still starting');
+          return started;
+        });
+        return createSchemaValidator({
+          connection,
+          topic: config.schemaRegistry.topic,
+          workerThreads,
+          logger,
+        });
+      },
+      async loadScheduler(brokers) {
+        const { internalClientOptions } = await import('@moldau/broker/internal-client');
+        const { Scheduler } = await import('@moldau/scheduler');
+        const connection = internalClientOptions(brokers);
+        // In a cluster, the brokers' clock follows PostgreSQL's.
+        return new Scheduler({ connection, clock: brokers.brokers[0]!.context.clock, logger });
+      },
+      async loadMirrors(brokers, target) {
+        const { internalClientOptions } = await import('@moldau/broker/internal-client');
+        const { MirrorService } = await import('@moldau/mirror');
+        const { clock: brokerClock, random } = brokers.brokers[0]!.context;
+        const connection = internalClientOptions(brokers);
+        return new MirrorService({ target, connection, clock: brokerClock, random, logger });
+      },
+      onFatal: (reason) => {
+        logger.fatal(
+          { event: 'broker.fatal_error', err: reason },
+          'broker cannot store data durably, exiting',
+        );
+        process.exit(1);
+      },
+    });
+    started = running;
+    await startMetrics(running, { engine, clock, logger });
+    scheduleStartupGc();
+    return await createHost(running);
+  };
+}
+
+async function prepareBackup(spec: BackupSpec): Promise<Parameters<typeof startBrokers>[0]['startBackup']> {
+  const { Backup } = await import('@moldau/broker/backup');
+  return (sources) => {
+    const { clock, random, disk } = sources;
+    return new Backup(
+      { ...spec, openStore: () => openBackupLocation(spec, { clock, random, disk }) },
+      sources,
+    );
+  };
+}
+
+async function createHost(running: RunningBrokers): Promise<LocalBrokers> {
+  const first = running.brokers[0]!;
+  const loadSecurity = () => import('@moldau/broker/http-security');
+  const usesSasl = first.context.config.listeners.some(({ sasl }) => sasl !== undefined);
+  const security = usesSasl ? (await loadSecurity()).createHttpSecurity(first, readUrl) : undefined;
+  let consoleAccess: Promise<ConsoleAccess> | undefined;
+  const loadConsoleAccess = (): Promise<ConsoleAccess> =>
+    (consoleAccess ??= import('@moldau/broker/console-access').then(
+      ({ ConsoleAccess }) => new ConsoleAccess(running),
+    ));
+  const loadInternalClient = () => import('@moldau/broker/internal-client');
+  const { metadata, audit } = first.context;
+  let aclSnapshot: AclSnapshot | undefined;
+  return {
+    running,
+    addresses: running.addresses,
+    get config() {
+      return first.context.config;
+    },
+    get notReadyReason() {
+      return running.health.notReadyReason;
+    },
+    watchServices: (describe) => running.health.watchServices(describe),
+    ensureUser: (name, password, replace) => ensureUser(first, name, password, replace),
+    recordIdentity: () => running.recordIdentity(),
+    authenticate: async (credentials, address) => security?.authenticate(credentials, address),
+    canDescribeCluster: async (user, address) =>
+      (await loadSecurity()).canDescribeCluster(first, user, address),
+    reportHealth: (maxWaitMs) => running.health.report(maxWaitMs),
+    collectMetrics: () => running.metrics.collect(),
+    recordHistory: async () => running.recordHistory(),
+    describeConsoleAccess: async () => (await loadConsoleAccess()).describe(),
+    describeConsoleUser: async (user) => (await loadConsoleAccess()).describeUser(user),
+    logOutOfConsole: async (user, session) => (await loadConsoleAccess()).logOut(user, session),
+    hostRestrictedUsers: async () => (await loadConsoleAccess()).hostRestrictedUsers(),
+    describeConnectState: async () => describeConnectState(first.context),
+    describeConnectAccess: () => describeConnectAccess(running),
+    canUseConnectors: async (client, operation) => canUseConnectors(first.context, client, operation),
+    describeMemberAccess: async () => (await loadInternalClient()).describeMemberAccess(running),
+    async describeAcls(knownVersion) {
+      const { acls } = metadata.image;
+      if (aclSnapshot?.acls !== acls) aclSnapshot = { version: crypto.randomUUID(), acls };
+      return aclSnapshot.version === knownVersion ? undefined : { ...aclSnapshot, acls: new Map(acls) };
+    },
+    writeAudit: async (call) =>
+      call.method === 'record' ? audit.record(...call.args) : audit.denied(...call.args),
+    openRegistryAccess: async () => ({
+      connection: (await loadInternalClient()).internalClientOptions(running),
+      acls: () => metadata.image.acls,
+      audit,
+      isFormerPrimary: () => first.context.fence.isFormerPrimary,
+    }),
+    addMetrics: (collect) =>
+      void running.metrics.register((out) => collect().forEach((each) => out.addFamily(each))),
+    stop: () => running.stop(),
+  };
+}

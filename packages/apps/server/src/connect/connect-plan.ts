@@ -1,0 +1,161 @@
+// The flags of the built-in Connect worker, and the rules for when it is on and which directory it gets.
+//
+// Invariants:
+// - By default, no client on another machine can create a connector without authentication.
+// - The connectors' directory contains none of the broker's data, configs, keys or code.
+import { join, resolve } from 'node:path';
+import type { BrokerConfig } from '@moldau/broker/config';
+import { isAllowedPath } from '@moldau/primitives/config';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { availableMemoryBytes } from '../brokers/broker-host.ts';
+
+const MIB = 2 ** 20;
+const MIN_MEMORY_MIB = 256;
+const DEFAULT_MEMORY = { fraction: 1 / 3, min: 384 * MIB, max: 4096 * MIB };
+
+export interface ConnectFlags {
+  readonly connect?: 'auto' | 'on' | 'off';
+  readonly connectDir?: string;
+  readonly connectMemory?: number;
+  /** The paths of the flags whose parsed value is the content of a file. */
+  readonly secretFiles?: readonly string[];
+}
+
+/** The other flags of `moldau serve` that matter here. */
+interface BrokerFlags {
+  readonly cluster?: string;
+  readonly http?: unknown;
+  readonly config?: string;
+  readonly backup?: string;
+  readonly httpTlsKey?: string;
+}
+
+export interface ConnectPlan {
+  readonly mode: 'auto' | 'on' | 'off';
+  readonly isCluster: boolean;
+  /** Undefined if connectors may use no local files. */
+  readonly directory: string | undefined;
+  readonly temporaryDirectory: string;
+  readonly memoryBytes: number;
+}
+
+export function addConnectOptions(command: Command): void {
+  for (const flag of ['admin-password-file', 'backup-key-file'])
+    command.on(`option:${flag}`, (path: string) =>
+      command.setOptionValue('secretFiles', [...(command.opts<ConnectFlags>().secretFiles ?? []), path]),
+    );
+  command
+    .addOption(
+      new Option(
+        '--connect <mode>',
+        'run connectors in a child process; auto: unless other machines can connect without authentication',
+      )
+        .choices(['auto', 'on', 'off'])
+        .default('auto')
+        .env('MOLDAU_CONNECT'),
+    )
+    .addOption(
+      new Option(
+        '--connect-dir <dir>',
+        'the only directory that connectors may use, and the base of their relative paths (default: ' +
+          '"connect" in the data directory, and none in cluster mode)',
+      ).env('MOLDAU_CONNECT_DIR'),
+    )
+    .addOption(
+      new Option(
+        '--connect-memory <MiB>',
+        'the memory limit of all connectors together (default: a third of the memory, from 384 to 4096)',
+      )
+        .env('MOLDAU_CONNECT_MEMORY')
+        .argParser((text) => {
+          if (/^\d{1,7}$/.test(text) && Number(text) >= MIN_MEMORY_MIB) return Number(text);
+          throw new InvalidArgumentError(`It must be an integer of at least ${MIN_MEMORY_MIB}.`);
+        }),
+    );
+}
+
+/**
+ * @param data the data directory
+ * @throws Error if the flags conflict, or if --connect-dir would expose the broker's files
+ */
+export function planConnect(
+  flags: ConnectFlags & BrokerFlags,
+  config: BrokerConfig,
+  data: string,
+): ConnectPlan {
+  const { connect: mode = 'auto', connectDir, connectMemory } = flags;
+  if (mode === 'on' && flags.http === 'off') throw new Error('--connect on cannot be used with --http off');
+  const isCluster = flags.cluster !== undefined;
+  const standard = join(data, 'connect');
+  if (connectDir) {
+    const stores = config.listeners.flatMap(({ tls }) => [
+      tls?.keys.location,
+      tls?.keys.keyLocation,
+      tls?.trusted.location,
+    ]);
+    const secrets = [flags.httpTlsKey, ...stores, ...(flags.secretFiles ?? [])];
+    const exposed = [data, flags.config, flags.backup, ...secrets, import.meta.filename]
+      .filter((path) => typeof path === 'string')
+      .find(
+        (path) =>
+          isAllowedPath(path, [resolve(connectDir)]) ||
+          (isAllowedPath(resolve(connectDir), [path]) && !isAllowedPath(resolve(connectDir), [standard])),
+      );
+    if (exposed !== undefined)
+      throw new Error(`--connect-dir would give connectors access to ${exposed}. Use a separate directory`);
+  }
+  const { fraction, min, max } = DEFAULT_MEMORY;
+  return {
+    mode,
+    isCluster,
+    // The data directory of a cluster's broker is disposable, and a task can move to another machine.
+    directory: connectDir ? resolve(connectDir) : isCluster ? undefined : standard,
+    temporaryDirectory: join(data, 'connect-tmp'),
+    memoryBytes:
+      connectMemory === undefined
+        ? Math.min(Math.max(availableMemoryBytes() * fraction, min), max)
+        : connectMemory * MIB,
+  };
+}
+
+/**
+ * Returns why the worker is off, or undefined if it is on.
+ *
+ * @param isExposed true if other machines can reach the HTTP listener or a Kafka listener. Either is enough,
+ *   because a record in the config topic creates a connector.
+ */
+export function explainConnectOff(
+  mode: ConnectPlan['mode'],
+  { listeners, authorizerEnabled, allowEveryoneIfNoAclFound, superUsers }: BrokerConfig,
+  isExposed: boolean,
+): string | undefined {
+  if (mode === 'off') return 'The built-in Connect worker is turned off (--connect off).';
+  const admitsAnonymous =
+    listeners.length === 0 ||
+    listeners.some(({ sasl, tls }) => sasl === undefined && tls?.clientAuth !== 'required');
+  const deniesAnonymous =
+    authorizerEnabled && !allowEveryoneIfNoAclFound && !superUsers.has('User:ANONYMOUS');
+  if (mode === 'on' || !isExposed || !admitsAnonymous || deniesAnonymous) return undefined;
+  return (
+    'The built-in Connect worker is off, because other machines can reach the broker without ' +
+    'authentication. Start the broker with --secure, or with --connect on (MOLDAU_CONNECT=on) to let ' +
+    'everyone who can reach it create connectors.'
+  );
+}
+
+/**
+ * Returns why the brokers must reject connectors, services and authentication configs, or undefined if they
+ * accept them. A later start with --secure would apply what a stranger has stored.
+ */
+export function explainExposureLock(
+  { connect }: ConnectFlags,
+  config: BrokerConfig,
+  isExposed: boolean,
+): string | undefined {
+  if (connect === 'on' || explainConnectOff('auto', config, isExposed) === undefined) return undefined;
+  return (
+    'Other machines can reach the broker without authentication, so it stores no connectors, services or ' +
+    'authentication configs. Start it with --secure, or with --connect on (MOLDAU_CONNECT=on) to trust ' +
+    'everyone who can reach it.'
+  );
+}

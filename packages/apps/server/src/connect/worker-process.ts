@@ -1,0 +1,197 @@
+// One child process of the built-in Connect worker, whose program is connect-process.ts.
+//
+// Invariants:
+// - The child inherits only INHERITED_VARIABLES, and finds no credentials in a home directory.
+// - Secrets reach the child through IPC, never through its command line or environment.
+import { type ChildProcess, fork } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { mkdir } from 'node:fs/promises';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { getCompileCacheDir } from 'node:module';
+import { devNull } from 'node:os';
+import { dirname } from 'node:path';
+import type { ConnectAccess } from '@moldau/broker/connect-access';
+import type { BuiltInWorkerOptions } from '@moldau/connect/built-in';
+import { HttpError } from '@moldau/http';
+import type { MetricFamily } from '@moldau/metrics';
+import { killIfOrphaned, lowerPriority, sendToChild } from '@moldau/runtime/node/child-program';
+import { programPath } from '../program-path.ts';
+import type { HostDeps } from '../brokers/broker-host.ts';
+import { relayRequest } from '../supervisor/relay-request.ts';
+
+const INHERITED_VARIABLES = ['TZ', 'NODE_EXTRA_CA_CERTS', 'NODE_USE_SYSTEM_CA'];
+/** The broker gets about three quarters of a core that both want. */
+const NICENESS = 5;
+/** Leaves the broker more than half of its shutdown timeout. */
+const STOP_TIMEOUT_MS = 8000;
+/** The rest of the memory limit is for buffers and code. */
+const HEAP_FRACTION = 1 / 2;
+
+export interface WorkerSetup extends Pick<BuiltInWorkerOptions, 'clusterId' | 'directory' | 'registry'> {
+  /** The base of relative paths. */
+  readonly workingDirectory: string;
+}
+
+export interface WorkerReport {
+  readonly connectors: number;
+  /** Why the worker cannot join its group. */
+  readonly stallReason: string | undefined;
+  readonly residentBytes: number;
+  readonly metrics: readonly MetricFamily[];
+}
+
+export type SupervisorMessage =
+  | { readonly type: 'start'; readonly setup: WorkerSetup; readonly password: string }
+  | { readonly type: 'access'; readonly access?: ConnectAccess; readonly error?: string }
+  | { readonly type: 'hold'; readonly reason: string }
+  | { readonly type: 'load' | 'join' | 'probe' | 'stop' };
+
+export type ChildMessage =
+  | { readonly type: 'access' | 'loaded' }
+  | { readonly type: 'listening'; readonly port: number }
+  | { readonly type: 'report'; readonly report: WorkerReport }
+  | { readonly type: 'failed'; readonly reason: string }
+  | {
+      readonly type: 'log';
+      readonly level: 'info' | 'warn' | 'error';
+      readonly fields: { readonly event: string };
+      readonly message: string;
+    };
+
+export interface WorkerEvents {
+  readonly onReport: (report: WorkerReport) => void;
+  /** Called once. @param output the end of the child's stderr */
+  readonly onExit: (reason: string, output: string) => void;
+}
+
+interface WorkerProcessOptions extends HostDeps, WorkerEvents {
+  readonly setup: () => Promise<Omit<WorkerSetup, 'workingDirectory'>>;
+  readonly describeAccess: () => Promise<ConnectAccess>;
+  /** The directory for the files that sinks stage. */
+  readonly temporaryDirectory: string;
+  readonly memoryBytes: number;
+}
+
+export class WorkerProcess {
+  readonly #options: WorkerProcessOptions;
+  readonly #child: ChildProcess;
+  readonly #password = randomBytes(32).toString('hex');
+  readonly #port = Promise.withResolvers<number>();
+  readonly #loaded = Promise.withResolvers<void>();
+  readonly #exited = Promise.withResolvers<string>();
+  #isLoading = false;
+  #failure: string | undefined;
+
+  constructor(options: WorkerProcessOptions) {
+    this.#options = options;
+    const compileCache = getCompileCacheDir();
+    const child = (this.#child = fork(programPath('connect-process'), {
+      execArgv: [`--max-old-space-size=${Math.round((options.memoryBytes * HEAP_FRACTION) / 2 ** 20)}`],
+      env: {
+        ...Object.fromEntries(INHERITED_VARIABLES.map((name) => [name, process.env[name]])),
+        NODE_COMPILE_CACHE: compileCache && dirname(compileCache),
+        HOME: devNull,
+        TMPDIR: options.temporaryDirectory,
+      },
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+      serialization: 'advanced',
+    }));
+    lowerPriority(child, NICENESS);
+    killIfOrphaned(child);
+    let output = '';
+    child.stderr?.setEncoding('utf8').on('data', (text: string) => (output = (output + text).slice(-4000)));
+    child.on('error', (error) => this.#exited.resolve(error.message));
+    child.once('close', (code, signal) =>
+      this.#exited.resolve(this.#failure ?? signal ?? `exit code ${code}`),
+    );
+    child.on('message', (message: ChildMessage) => this.#onMessage(message));
+    void this.#exited.promise.then((reason) => {
+      for (const pending of [this.#port, this.#loaded]) {
+        pending.promise.catch(() => {});
+        pending.reject(new HttpError(503, `The Connect worker has exited: ${reason}`));
+      }
+      options.onExit(reason, output);
+    });
+    this.#start().catch((error: Error) => this.kill(error.message));
+    options.logger.info({ event: 'connect.started', workerPid: child.pid }, 'connect worker started');
+  }
+
+  /**
+   * Resolves when the worker has read the connectors.
+   *
+   * @throws HttpError 503 if the child exits first
+   */
+  async load(): Promise<void> {
+    await this.#port.promise;
+    if (!this.#isLoading) this.send({ type: 'load' });
+    this.#isLoading = true;
+    await this.#loaded.promise;
+  }
+
+  /** @throws HttpError 503 if the child fails before it responds */
+  async forward(
+    request: IncomingMessage,
+    response: ServerResponse,
+    target: { readonly path: string; readonly prefix: string },
+  ): Promise<void> {
+    const port = await this.#port.promise;
+    const headers = {
+      authorization: `Basic ${btoa(`supervisor:${this.#password}`)}`,
+      'content-type': request.headers['content-type'] ?? '',
+    };
+    const unavailable = (): HttpError =>
+      new HttpError(503, 'The Connect worker has exited. Retry in a moment.');
+    if (!request.socket.destroyed)
+      await relayRequest(request, response, { ...target, port, headers, agent: false, unavailable });
+  }
+
+  send(message: SupervisorMessage): void {
+    sendToChild(this.#child, message);
+  }
+
+  kill(reason: string): void {
+    this.#failure ??= reason;
+    this.#child.kill('SIGKILL');
+  }
+
+  /** Lets the connectors flush and commit, and resolves when the child has exited. */
+  async stop(): Promise<void> {
+    const { clock, logger } = this.#options;
+    this.send({ type: 'stop' });
+    const timer = clock.setTimer(STOP_TIMEOUT_MS, () => {
+      logger.warn({ event: 'connect.stop_timed_out' }, 'connect worker did not stop in time, killing it');
+      this.kill('it did not stop in time');
+    });
+    await this.#exited.promise;
+    timer.cancel();
+  }
+
+  async #start(): Promise<void> {
+    const { temporaryDirectory } = this.#options;
+    const setup = await this.#options.setup();
+    const workingDirectory = setup.directory ?? temporaryDirectory;
+    for (const directory of [temporaryDirectory, workingDirectory])
+      await mkdir(directory, { recursive: true });
+    this.send({ type: 'start', setup: { ...setup, workingDirectory }, password: this.#password });
+  }
+
+  #onMessage(message: ChildMessage): void {
+    switch (message.type) {
+      case 'listening':
+        return this.#port.resolve(message.port);
+      case 'loaded':
+        return this.#loaded.resolve();
+      case 'report':
+        return this.#options.onReport(message.report);
+      case 'failed':
+        return this.kill(message.reason);
+      case 'log':
+        return this.#options.logger[message.level](message.fields, message.message);
+      case 'access':
+        return void this.#options.describeAccess().then(
+          (access) => this.send({ type: 'access', access }),
+          (error: Error) => this.send({ type: 'access', error: error.message }),
+        );
+    }
+  }
+}

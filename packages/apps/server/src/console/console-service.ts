@@ -1,0 +1,169 @@
+// Serves the web console on the HTTP listener of `moldau serve`.
+//
+// Invariants:
+// - The broker's process never loads the console or the client. It loads the supervisor at the first request.
+// - Unless users log in, the console is served only on loopback or with `--console-allow anonymous`.
+import { type BrokerConfig, chooseConsoleListener } from '@moldau/broker/config';
+import type { HttpListener, NodeHandler } from '@moldau/http';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { collectList } from '../../../cli/src/command/option-values.ts';
+import { connectUrlOption } from '../../../cli/src/console/connect-url-option.ts';
+import type { ConsoleSetup, ConsoleSupervisor } from './console-relay.ts';
+import { availableMemoryBytes, type BrokerHost, type HostDeps } from '../brokers/broker-host.ts';
+
+const MAX_HEAP_MEGABYTES = 1024;
+const MIN_HEAP_MEGABYTES = 96;
+/** The fraction of the machine's or container's memory that the console's heap may use. */
+const HEAP_FRACTION = 1 / 6;
+const ALLOWANCES = ['anonymous', 'host-acls'];
+
+export interface ConsoleFlags {
+  readonly console: 'on' | 'read-only' | 'off';
+  readonly consoleAllow?: readonly string[];
+  readonly connectUrl?: string;
+}
+
+export function addConsoleOptions(command: Command): void {
+  command
+    .addOption(
+      new Option('--console <mode>', 'the web console and the HTTP API')
+        .choices(['on', 'read-only', 'off'])
+        .default('on')
+        .env('MOLDAU_CONSOLE'),
+    )
+    .addOption(
+      new Option(
+        '--console-allow <access>',
+        'anonymous: serve the console to other machines without a login; host-acls: admit users whose ACLs ' +
+          'name a host; may be repeated',
+      )
+        .env('MOLDAU_CONSOLE_ALLOW')
+        .argParser((text, previous?: readonly string[]) => {
+          const values = collectList(text, previous);
+          if (values.every((value) => ALLOWANCES.includes(value))) return values;
+          throw new InvalidArgumentError(`Allowed choices are ${ALLOWANCES.join(', ')}.`);
+        }),
+    )
+    .addOption(connectUrlOption());
+}
+
+export interface ConsoleService {
+  /** Undefined if the console is not served. */
+  readonly url: string | undefined;
+  close(): void;
+}
+
+const NO_CONSOLE: ConsoleService = { url: undefined, close: () => {} };
+
+interface ConsoleDeps extends HostDeps {
+  /** Resolves to a URL at which the console's process reaches the built-in schema registry. */
+  readonly openRegistry: () => Promise<string>;
+  /** The same for the built-in Connect worker. Resolves to undefined if it is off. */
+  readonly openConnect: () => Promise<string | undefined>;
+}
+
+/** @throws Error if single sign-on is configured but cannot work */
+export function mountConsole(
+  listener: HttpListener,
+  running: BrokerHost,
+  flags: ConsoleFlags,
+  { clock, logger, openRegistry, openConnect }: ConsoleDeps,
+): ConsoleService {
+  if (flags.console === 'off') return NO_CONSOLE;
+  const config = running.config.console;
+  const consoleListener = chooseConsoleListener(running.config);
+  const issuer = consoleListener?.sasl?.oauth?.expectedIssuer;
+  if (config.oidc.clientId !== undefined && !URL.canParse(issuer ?? ''))
+    throw new Error(
+      'moldau.console.oidc.client.id requires OAUTHBEARER on the first SASL listener, and a URL in ' +
+        'sasl.oauthbearer.expected.issuer.',
+    );
+  const rejection = findRejection(listener, consoleListener, flags);
+  if (rejection !== undefined) {
+    listener.mount('/', () => Promise.resolve(respondUnavailable(rejection)), { ownAuthentication: true });
+    return NO_CONSOLE;
+  }
+  let supervisor: ConsoleSupervisor | undefined;
+  const load = async (): Promise<NodeHandler> => {
+    const { ConsoleSupervisor } = await import('./console-relay.ts');
+    const checksHosts = flags.consoleAllow?.includes('host-acls') !== true;
+    const noUsers: readonly string[] = [];
+    const started = (supervisor = new ConsoleSupervisor({
+      setup: async () => ({
+        access: await running.describeConsoleAccess(),
+        options: {
+          readOnly: flags.console === 'read-only',
+          sql: config.sql,
+          schemaRegistry: await chooseRegistry(running.config, openRegistry),
+          connectUrl: flags.connectUrl ?? (await openConnect()),
+          isConnectBuiltIn: flags.connectUrl === undefined,
+        },
+      }),
+      reloadAccess: consoleListener?.tls && (() => running.describeConsoleAccess()),
+      hostRestrictedUsers: () => (checksHosts ? running.hostRestrictedUsers() : noUsers),
+      sessions: {
+        describe: (user) => running.describeConsoleUser(user),
+        logOut: (user, session) => running.logOutOfConsole(user, session),
+      },
+      tls: listener.tls,
+      heapMegabytes: heapMegabytes(),
+      niceness: config.niceness,
+      clock,
+      logger,
+    }));
+    return (request, response, clientAddress) => started.forward(request, response, clientAddress);
+  };
+  // The console limits a body after authentication. The broker must not buffer one for an anonymous client.
+  listener.mount('/', load, { ownAuthentication: true, maxBodyBytes: Infinity });
+  return { url: listener.url, close: () => supervisor?.close() };
+}
+
+async function chooseRegistry(
+  config: BrokerConfig,
+  openRegistry: ConsoleDeps['openRegistry'],
+): Promise<ConsoleSetup['options']['schemaRegistry']> {
+  const url = config.console.schemaRegistryUrl;
+  if (url !== undefined) return { url };
+  return config.schemaRegistry.enabled ? { url: await openRegistry(), isBuiltIn: true } : undefined;
+}
+
+function heapMegabytes(): number {
+  const megabytes = availableMemoryBytes() / 2 ** 20;
+  return Math.round(Math.min(Math.max(megabytes * HEAP_FRACTION, MIN_HEAP_MEGABYTES), MAX_HEAP_MEGABYTES));
+}
+
+/** Returns why the console is not served, or undefined if it is. */
+function findRejection(
+  listener: HttpListener,
+  consoleListener: ReturnType<typeof chooseConsoleListener>,
+  flags: ConsoleFlags,
+): string | undefined {
+  if (consoleListener === undefined)
+    return (
+      'The broker authenticates clients by certificate, and the console has none. Add a SASL listener ' +
+      'that requires none, or run "moldau console --tls-cert FILE --tls-key FILE".'
+    );
+  const isAllowed =
+    !listener.exposed || consoleListener.sasl !== undefined || flags.consoleAllow?.includes('anonymous');
+  if (isAllowed === true) return undefined;
+  return (
+    'Other machines can reach this address, and the broker has no users who could log in. Start the broker ' +
+    'with --secure, or with --console-allow anonymous (MOLDAU_CONSOLE_ALLOW=anonymous) to give full access ' +
+    'to everyone who can reach it.'
+  );
+}
+
+/** @param message must be safe to include in HTML */
+function respondUnavailable(message: string): NodeHandler {
+  const page =
+    '<!doctype html><html lang="en"><meta name="viewport" content="width=device-width">' +
+    '<meta name="color-scheme" content="light dark"><title>Moldau</title>' +
+    '<body style="font: 16px/1.6 system-ui; max-width: 36em; margin: 20vh auto; padding: 0 1em">' +
+    `<h1>The console is not available</h1><p>${message}</p>`;
+  return (request, response) => {
+    const isBrowser = request.headers.accept?.includes('text/html') === true;
+    response.writeHead(403, { 'content-type': isBrowser ? 'text/html; charset=utf-8' : 'application/json' });
+    response.end(isBrowser ? page : JSON.stringify({ code: 'CONSOLE_UNAVAILABLE', message }));
+    return Promise.resolve();
+  };
+}

@@ -1,0 +1,255 @@
+// The HTTP listener of `moldau serve`: its flags, and the apps that are mounted on it. The schema registry's
+// own listener has the same TLS and authentication. Child processes use further listeners on loopback.
+//
+// Invariants:
+// - The listener is bound before recovery starts, so that the probes get a response during a long recovery.
+// - If any listener of the broker requires SASL or requests client certificates, only the probes and apps
+//   with their own authentication are served without credentials.
+// - If the SASL listener also requires a client certificate, every request but a probe needs one too.
+// - Every app is imported lazily, at its first request.
+import type { BrokerConfig } from '@moldau/broker/config';
+import type { Logger } from '@moldau/broker/logger';
+import { type Authenticator, HttpError, HttpListener, type MountOptions } from '@moldau/http';
+import type { Address, Clock } from '@moldau/runtime';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { collectHostNames, tryParseAddress } from '../../../cli/src/command/option-values.ts';
+import type { BrokerHost } from '../brokers/broker-host.ts';
+import { addConnectOptions, type ConnectFlags, type ConnectPlan } from '../connect/connect-plan.ts';
+import { CONNECT_PREFIX, type ConnectService, startConnectService } from '../connect/connect-service.ts';
+import { LoopbackListeners } from './loopback-listeners.ts';
+import { loadMetricsApp } from '../brokers/process-metrics.ts';
+import {
+  addHttpTlsOptions,
+  findClientAuthTls,
+  type HttpTlsOptions,
+  openHttpCertificates,
+} from './http-tls.ts';
+import {
+  addConsoleOptions,
+  type ConsoleFlags,
+  type ConsoleService,
+  mountConsole,
+} from '../console/console-service.ts';
+import {
+  addRegistryOptions,
+  maxRegistryConnections,
+  mountRegistry,
+  registryAddress,
+  type RegistryFlags,
+  type RegistryService,
+  toAdvertisedConfig,
+} from '../registry/registry-service.ts';
+
+const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
+
+export interface HttpOptions extends HttpTlsOptions, ConsoleFlags, RegistryFlags, ConnectFlags {
+  readonly http?: Address | 'off';
+  readonly httpAllowHost?: readonly string[];
+}
+
+export interface HttpService {
+  /** The `key=value` defaults of the broker configs that depend on the bound addresses. */
+  readonly brokerDefaults: readonly string[];
+  /** Undefined until `onStarted()`, and if the console is not served. */
+  readonly consoleUrl: string | undefined;
+  /** Undefined until `onStarted()`, and if the schema registry is not served. */
+  readonly registryUrl: string | undefined;
+  /** Mounts the apps. Call it once the brokers are running. */
+  onStarted(running: BrokerHost, connectPlan: ConnectPlan): Promise<void>;
+  /** Call it before the brokers stop and before `drain()`, so that the connectors can flush and commit. */
+  stopConnectors(): Promise<void>;
+  /** Makes /readyz fail, ends streaming responses and closes the schema registry. */
+  drain(): Promise<void>;
+  close(): Promise<void>;
+}
+
+/**
+ * Binds the HTTP listener and the schema registry's listener. Returns undefined if there is neither.
+ *
+ * @throws Error if the address cannot be bound or the certificate cannot be loaded
+ */
+export async function startHttpService(
+  options: HttpOptions,
+  config: BrokerConfig,
+  { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+): Promise<HttpService | undefined> {
+  const [address, ownAddress] = [httpAddress(options), registryAddress(options)];
+  if (address === undefined && ownAddress === undefined) return undefined;
+  let registry: RegistryService | undefined;
+  let connect: ConnectService | undefined;
+  let brokers: BrokerHost | undefined;
+  let webConsole: ConsoleService | undefined;
+  const sasl = config.listeners.find((listener) => listener.sasl !== undefined)?.sasl;
+  const clientAuth = findClientAuthTls(config);
+  const saslAuthenticator = sasl && createAuthenticator(sasl.oauth !== undefined, () => brokers);
+  const authenticator =
+    saslAuthenticator ?? (clientAuth && (await createCertificateAuthenticator(clientAuth)));
+  const currentConfig = (): BrokerConfig => brokers?.config ?? config;
+  const certificates = await openHttpCertificates(options, currentConfig, { clock, logger });
+  const common = {
+    allowedHosts: options.httpAllowHost ?? [],
+    allowHostFlag: '--http-allow-host',
+    secureContext: certificates && (() => certificates.context),
+    authenticator,
+    requiresClientCertificate: sasl !== undefined && clientAuth !== undefined,
+    notReadyReason: () => (brokers === undefined ? 'recovering' : brokers.notReadyReason),
+    clock,
+    onError: (err: unknown) => logger.error({ event: 'http.request_failed', err }, 'http request failed'),
+  };
+  const listener =
+    address &&
+    (await HttpListener.listen({ ...common, address, fallBackToFreePort: options.http === undefined }).catch(
+      explainListenError('the HTTP listener', '--http'),
+    ));
+  if (listener !== undefined)
+    logger.info({ event: 'http.listening', url: listener.url }, 'http listener started');
+  const own =
+    ownAddress &&
+    (await HttpListener.listen({
+      ...common,
+      address: ownAddress,
+      maxConnections: maxRegistryConnections(),
+    }).catch(explainListenError("the schema registry's listener", '--schema-registry')));
+  const loopbacks = new LoopbackListeners(common);
+  // The console has only its users' passwords and tokens. The other listeners may require a client
+  // certificate, or have a certificate that the console cannot verify.
+  const openRegistry = loopbacks.forUsers(saslAuthenticator, (opened) => {
+    if (config.schemaRegistry.enabled) registry!.mountAt(opened);
+    connect!.mountAt(opened);
+  });
+  const openConnect = async () =>
+    connect!.isEnabled ? `${await openRegistry()}${CONNECT_PREFIX}` : undefined;
+  const openWorkerRegistry = loopbacks.forWorker((opened) => registry!.mountAt(opened));
+  return {
+    brokerDefaults: config.schemaRegistry.enabled ? [toAdvertisedConfig({ shared: listener, own })] : [],
+    get consoleUrl() {
+      return webConsole?.url;
+    },
+    get registryUrl() {
+      return registry?.url;
+    },
+    async onStarted(running, connectPlan) {
+      running.watchServices(() => ({
+        httpValidUntilMs: certificates?.validUntilMs,
+        registryError: registry?.findProblem(),
+        connectError: connect?.findProblem(),
+      }));
+      registry = mountRegistry({ shared: listener, own }, running, { clock, logger });
+      if (listener !== undefined) {
+        mountMonitoring(listener, running, clock);
+        connect = await startConnectService(listener, running, connectPlan, {
+          clock,
+          logger,
+          openRegistry: async () => (config.schemaRegistry.enabled ? openWorkerRegistry() : undefined),
+        });
+        webConsole = mountConsole(listener, running, options, { clock, logger, openRegistry, openConnect });
+      }
+      brokers = running;
+      if (webConsole?.url !== undefined) await running.recordHistory();
+    },
+    stopConnectors: async () => connect?.close(),
+    async drain() {
+      listener?.drain();
+      own?.drain();
+      webConsole?.close();
+      await registry?.close();
+    },
+    async close() {
+      certificates?.close();
+      await Promise.all([listener?.close(), own?.close(), loopbacks.close()]);
+    },
+  };
+}
+
+export function addHttpOptions(command: Command): void {
+  command
+    .addOption(
+      new Option(
+        '--http <host:port>',
+        'address for the console, the schema registry, connectors, health checks and metrics, or "off" ' +
+          '(default: 127.0.0.1:9080, or a free port if that port is in use)',
+      )
+        .env('MOLDAU_HTTP')
+        .argParser(parseHttpAddress),
+    )
+    .addOption(
+      new Option('--http-allow-host <name>', 'a host name that HTTP clients use; may be repeated')
+        .env('MOLDAU_HTTP_ALLOW_HOST')
+        .argParser(collectHostNames),
+    );
+  addHttpTlsOptions(command);
+  addConsoleOptions(command);
+  addRegistryOptions(command);
+  addConnectOptions(command);
+}
+
+/** Returns the address that the listener binds first, or undefined for `--http off`. */
+export function httpAddress({ http = DEFAULT_ADDRESS }: HttpOptions): Address | undefined {
+  return http === 'off' ? undefined : http;
+}
+
+function explainListenError(listener: string, flag: string): (error: Error) => never {
+  return (error) => {
+    throw new Error(
+      `${listener} failed: ${error.message}. Choose another address with ${flag}, or use ${flag} off.`,
+    );
+  };
+}
+
+function mountMonitoring(listener: HttpListener, running: BrokerHost, clock: Clock): void {
+  const options = monitoringOptions(running);
+  listener.mount('/health', async () => (await import('./health-app.ts')).createHealthApp(running), options);
+  const metrics = { collect: () => running.collectMetrics() };
+  listener.mount('/metrics', () => loadMetricsApp(metrics, clock), options);
+}
+
+function parseHttpAddress(text: string): Address | 'off' {
+  const address = text === 'off' ? text : tryParseAddress(text);
+  if (address === undefined)
+    throw new InvalidArgumentError('Expected host:port, such as 127.0.0.1:9080 or 0.0.0.0:9080, or "off".');
+  return address;
+}
+
+/** @param brokers returns undefined until recovery has loaded the users */
+function createAuthenticator(acceptsTokens: boolean, brokers: () => BrokerHost | undefined): Authenticator {
+  return {
+    challenges: [
+      'Basic realm="moldau", charset="UTF-8"',
+      ...(acceptsTokens ? ['Bearer realm="moldau"'] : []),
+    ],
+    async authenticate(credentials, address) {
+      const current = brokers();
+      if (current === undefined) throw new HttpError(503, 'The server is not ready: recovering.');
+      return current.authenticate(credentials, address);
+    },
+  };
+}
+
+async function createCertificateAuthenticator({
+  principalMappingRules,
+}: NonNullable<ReturnType<typeof findClientAuthTls>>): Promise<Authenticator> {
+  const { createCertificateMapper } = await import('@moldau/broker/http-security');
+  const toPrincipal = createCertificateMapper(principalMappingRules);
+  return {
+    challenges: [],
+    authenticate: async () => undefined,
+    toUser(certificate) {
+      try {
+        return toPrincipal(certificate);
+      } catch (error) {
+        throw new HttpError(403, `The client certificate has no principal: ${(error as Error).message}`);
+      }
+    },
+  };
+}
+
+/** The mount options of /health and /metrics, which reveal the names of topics and groups. */
+function monitoringOptions(brokers: BrokerHost): MountOptions {
+  return {
+    service: true,
+    authorize: async (user, address) =>
+      (await brokers.canDescribeCluster(user, address))
+        ? undefined
+        : `The user "${user}" needs the DESCRIBE permission on the cluster.`,
+  };
+}

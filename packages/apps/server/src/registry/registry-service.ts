@@ -1,0 +1,150 @@
+// Serves the schema registry of `moldau serve`: under /schema-registry on the HTTP listener, and at the root
+// of its own listener with --schema-registry.
+//
+// Invariants:
+// - The registry and the client are loaded at the first request that passes authentication.
+// - Without authentication, the HTTP listener serves the registry to other machines only if the broker
+//   serves them too. An operator can expose that listener for metrics alone.
+import type { BrokerConfig } from '@moldau/broker/config';
+import { HttpError, type HttpListener, isLoopback, type MountOptions } from '@moldau/http';
+import { BUILT_IN_CONNECT } from '@moldau/protocol';
+import type { RegistryServer } from '@moldau/registry/server';
+import type { Address } from '@moldau/runtime';
+import { openFileLimit } from '@moldau/runtime/node/files';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { tryParseAddress } from '../../../cli/src/command/option-values.ts';
+import type { BrokerHost, HostDeps } from '../brokers/broker-host.ts';
+
+const PREFIX = '/schema-registry';
+/** Each instance of an application keeps a connection to the registry. */
+const MAX_CONNECTIONS = 4096;
+/** The registry's listener must leave most file descriptors to the broker. */
+const MAX_DESCRIPTOR_FRACTION = 1 / 8;
+
+export const REGISTRY_MOUNT: MountOptions = { service: true, credentialCacheMs: 1000 };
+
+interface RegistryListeners {
+  readonly shared: HttpListener | undefined;
+  readonly own: HttpListener | undefined;
+}
+
+export interface RegistryFlags {
+  readonly schemaRegistry?: Address | 'on' | 'off';
+}
+
+export function addRegistryOptions(command: Command): void {
+  command.addOption(
+    new Option(
+      '--schema-registry <host:port>',
+      `also serve the schema registry at the root of this address, or "off" (default: only under ${PREFIX} ` +
+        'on the HTTP listener)',
+    )
+      .env('MOLDAU_SCHEMA_REGISTRY')
+      .argParser((text): RegistryFlags['schemaRegistry'] => {
+        // Compose passes an undefined ${VARIABLE} as an empty value.
+        const value = text === 'off' ? text : text === '' || text === 'on' ? 'on' : tryParseAddress(text);
+        if (value !== undefined) return value;
+        throw new InvalidArgumentError(
+          'Expected host:port, such as 127.0.0.1:8081 or 0.0.0.0:8081, or "off".',
+        );
+      }),
+  );
+}
+
+/** Returns the address of the registry's own listener, if it has one. */
+export function registryAddress({ schemaRegistry }: RegistryFlags): Address | undefined {
+  return typeof schemaRegistry === 'object' ? schemaRegistry : undefined;
+}
+
+/** Converts --schema-registry to `key=value` broker configs. */
+export function toRegistryConfigs({ schemaRegistry = 'on' }: RegistryFlags): string[] {
+  return schemaRegistry === 'on' ? [] : [`moldau.schema.registry.enable=${schemaRegistry !== 'off'}`];
+}
+
+/** Returns the `key=value` default of the config from which connectors learn the registry's addresses. */
+export function toAdvertisedConfig({ shared, own }: RegistryListeners): string {
+  const urls = [own?.url, shared && `${shared.url}${PREFIX}`].filter((url) => url !== undefined);
+  return `moldau.schema.registry.advertised.urls=${urls.join()}`;
+}
+
+/** Returns the connection limit of a listener that serves only the registry. */
+export function maxRegistryConnections(): number {
+  return Math.min(MAX_CONNECTIONS, Math.ceil((openFileLimit() ?? Infinity) * MAX_DESCRIPTOR_FRACTION));
+}
+
+export interface RegistryService {
+  /** Undefined if the registry is not served. */
+  readonly url: string | undefined;
+  /** Also serves the registry at the root of this listener. */
+  mountAt(listener: HttpListener): void;
+  /** Returns undefined if the registry works, or has not been used. */
+  findProblem(): string | undefined;
+  close(): Promise<void>;
+}
+
+export function mountRegistry(
+  listeners: RegistryListeners,
+  running: BrokerHost,
+  { clock, logger }: HostDeps,
+): RegistryService {
+  let server: Promise<RegistryServer> | undefined;
+  let opened: RegistryServer | undefined;
+  const open = async (): Promise<RegistryServer> => {
+    const { RegistryServer } = await import('@moldau/registry/server');
+    const { config } = running;
+    const { connection, acls, audit, isFormerPrimary } = await running.openRegistryAccess();
+    const superUsers = new Set([...config.superUsers, `User:${BUILT_IN_CONNECT.user}`]);
+    opened = new RegistryServer({
+      connection,
+      isFormerPrimary,
+      topic: config.schemaRegistry.topic,
+      // As in the broker, changes are audited only if there is an authorizer.
+      ...(config.authorizerEnabled && { authorization: { ...config, superUsers, acls }, audit }),
+      receiptSecret: config.tokens.secretKey ?? undefined,
+      clock,
+      logger,
+    });
+    running.addMetrics(() => opened!.collectMetrics());
+    return opened;
+  };
+  const mount = (listener: HttpListener, prefix: string): string => {
+    const load = async () => {
+      server ??= open().catch((error: unknown) => {
+        server = undefined;
+        throw error;
+      });
+      return (await server).handler(prefix);
+    };
+    listener.mount(prefix, load, REGISTRY_MOUNT);
+    return `${listener.url}${prefix}`;
+  };
+  const { shared, own } = listeners;
+  const rejection = shared && findRejection(shared, running);
+  if (rejection !== undefined)
+    shared?.mount(PREFIX, async () => () => Promise.reject(rejection), REGISTRY_MOUNT);
+  const sharedUrl = shared !== undefined && rejection === undefined ? mount(shared, PREFIX) : undefined;
+  return {
+    url: own === undefined ? sharedUrl : mount(own, ''),
+    mountAt: (listener) => void mount(listener, ''),
+    findProblem: () => opened?.findProblem(),
+    close: async () => (await server?.catch(() => undefined))?.close(),
+  };
+}
+
+/** Returns the response for all requests if the HTTP listener does not serve the registry. */
+function findRejection(listener: HttpListener, { config, addresses }: BrokerHost): HttpError | undefined {
+  if (!config.schemaRegistry.enabled)
+    return new HttpError(404, 'The schema registry is turned off (moldau.schema.registry.enable=false).');
+  if (!listener.exposed || listener.authenticates || isBrokerExposed(config, addresses)) return undefined;
+  return new HttpError(
+    403,
+    'Other machines can reach this address, but not the broker, and there are no users who could log in. ' +
+      'Start the broker with --secure, or give the registry an address with --schema-registry HOST:PORT.',
+  );
+}
+
+/** @param addresses the bound addresses of the first listener */
+export function isBrokerExposed({ listeners }: BrokerConfig, addresses: readonly Address[]): boolean {
+  const others = listeners.slice(1).flatMap(({ address }) => address ?? []);
+  return [...addresses, ...others].some(({ host }) => host !== 'localhost' && !isLoopback(host));
+}

@@ -1,0 +1,260 @@
+// `moldau serve --secure`: derives the broker's security configs from its security directory, creates the
+// admin user and renews the broker certificate before it expires.
+//
+// The broker gets TLS with its own certificate, SCRAM authentication, deny-by-default ACLs and the super user
+// "admin".
+//
+// Invariant: configs that the user sets override these defaults. The exceptions are `listeners` and
+// `advertised.listeners`, which the user must not set with --secure.
+import type { BrokerConfig } from '@moldau/broker/config';
+import type { Logger } from '@moldau/broker/logger';
+import { type Address, type Clock, formatAddress } from '@moldau/runtime';
+import { type Profile, type ProfileFile, readProfiles, writeProfiles } from '../../../cli/src/profile/profile-store.ts';
+import type { BrokerHost } from '../brokers/broker-host.ts';
+import { ADMIN, getLocalHosts, isDiskFull, SecurityDirectory, SHARED_FILES } from './security-directory.ts';
+
+const MECHANISM = 'SCRAM-SHA-512';
+
+const PROTOCOL = 'SASL_SSL';
+/** How often to check whether the certificate is near expiry. */
+const RENEWAL_CHECK_INTERVAL_MS = 12 * 3_600_000;
+
+export interface SecureMode {
+  /** The path of the security directory. */
+  readonly directory: string;
+  /** `key=value` defaults that the user's configs override. */
+  readonly config: readonly string[];
+  /**
+   * Creates the admin user unless it exists or was removed, writes the client configs and schedules
+   * certificate renewal. Call it once the brokers are running.
+   * @param resetAdmin if true, the admin gets the password of the security directory in any case
+   * @throws Error if the admin user already exists and its password was not in the security directory at
+   *   startup, or if the cluster has another CA
+   */
+  onStarted(running: BrokerHost, resetAdmin?: boolean): Promise<void>;
+  /** Removes a CA and a password that were created for this startup and never used. */
+  onStartupFailed(): void;
+  /** Adds the URL of the schema registry to the admin's profile. Call it after onStarted(). */
+  onRegistryStarted(url: string): void;
+}
+
+export function createSecureMode(options: {
+  readonly data: string;
+  readonly listen: Address;
+  readonly advertise: Address | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}): SecureMode {
+  const { data, listen, advertise, clock, logger } = options;
+  const directory = new SecurityDirectory(data);
+  const hosts = getLocalHosts(listen.host, advertise?.host);
+  const hadPassword = directory.hasPassword;
+  const isNewCa = directory.prepare(hosts, clock.now());
+  let isInUse = false;
+  // The broker must start on a full disk, because only a running broker can free space.
+  const writeIfSpace = (write: () => void): void => {
+    try {
+      write();
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+      logger.warn(
+        { event: 'tls.client_configs_outdated', err: error },
+        'disk is full, client configs not updated',
+      );
+    }
+  };
+  return {
+    directory: directory.path,
+    config: [
+      `listeners=${PROTOCOL}://${formatAddress(listen)}`,
+      ...(advertise === undefined ? [] : [`advertised.listeners=${PROTOCOL}://${formatAddress(advertise)}`]),
+      'ssl.keystore.type=PEM',
+      `ssl.keystore.location=${directory.file('broker.pem')}`,
+      'ssl.truststore.type=PEM',
+      `ssl.truststore.location=${directory.file('ca.pem')}`,
+      'sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256',
+      'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      `super.users=User:${ADMIN}`,
+      `delegation.token.secret.key=${directory.tokenKey}`,
+    ],
+    async onStarted(running, resetAdmin) {
+      // If the call fails, it may still have stored the password.
+      isInUse = true;
+      const { password } = directory;
+      // A failed write can leave the file empty, and the super user must never get an empty password.
+      const outcome = password === '' ? undefined : await running.ensureUser(ADMIN, password, resetAdmin);
+      isInUse = outcome === 'created' || outcome === 'reset' || hadPassword;
+      if (!isInUse && outcome === 'exists') throw new Error(missingAdminPasswordMessage(directory));
+      await running.recordIdentity();
+      isInUse = true;
+      if (outcome === undefined || (outcome === 'exists' && !(await isAdminPassword(running, password))))
+        logger.warn(
+          { event: 'auth.admin_password_mismatch', file: directory.file('admin.password') },
+          'file does not have the admin password, correct it or start once with --reset-admin',
+        );
+      const brokerAddress = formatAddress(advertise ?? toConnectableAddress(running.addresses[0] ?? listen));
+      writeIfSpace(() => {
+        directory.saveTokenKey();
+        writeClientConfigs(directory, brokerAddress);
+      });
+      if (isNewCa) process.stderr.write(formatConnectInstructions(directory, brokerAddress));
+      scheduleRenewal(directory, hosts, clock, logger);
+    },
+    onStartupFailed() {
+      if (isInUse) return;
+      if (!hadPassword) directory.remove('admin.password');
+      if (isNewCa) directory.remove('broker.pem', 'ca.pem', 'ca.key');
+    },
+    onRegistryStarted(address) {
+      const url = new URL(address.replace(/\/\/(?:0\.0\.0\.0|\[::\]):/, '//localhost:'));
+      const path = directory.file('profiles.json');
+      const admin = readProfiles(path).profiles[ADMIN];
+      // The admin's password must not be sent without TLS.
+      if (admin !== undefined && url.protocol === 'https:')
+        writeIfSpace(() => writeProfile(path, { ...admin, registry: { url: url.href, auth: 'kafka' } }));
+    },
+  };
+}
+
+const isAdminPassword = async (running: BrokerHost, password: string): Promise<boolean> =>
+  (await running.authenticate({ scheme: 'basic', user: ADMIN, password }, '127.0.0.1')) !== undefined;
+
+const missingAdminPasswordMessage = ({ path }: SecurityDirectory): string =>
+  `the user "${ADMIN}" already exists, but its password is not in ${path}. ` +
+  `After a restore or a migration, or in a cluster, copy ${SHARED_FILES} there from your backup or from another broker. ` +
+  `Otherwise, write the password to ${path}/admin.password. Then restart the broker.`;
+
+/**
+ * Writes ready-to-use client configs for a secured broker. Files that contain the password are readable only
+ * by their owner.
+ */
+export function writeClientConfigs(directory: SecurityDirectory, brokerAddress: string): void {
+  const { password } = directory;
+  const ca = directory.file('ca.pem');
+  writeProfile(directory.file('profiles.json'), {
+    brokers: [brokerAddress],
+    tls: { ca },
+    sasl: { mechanism: MECHANISM, user: ADMIN, passwordFile: directory.file('admin.password') },
+  });
+  directory.write(
+    'java.properties',
+    [
+      `bootstrap.servers=${brokerAddress}`,
+      'security.protocol=SASL_SSL',
+      'ssl.truststore.type=PEM',
+      `ssl.truststore.location=${ca.replaceAll('\\', '\\\\')}`,
+      `sasl.mechanism=${MECHANISM}`,
+      `sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="${ADMIN}" password="${password}";`,
+      '',
+    ].join('\n'),
+  );
+  directory.write(
+    'librdkafka.conf',
+    [
+      `bootstrap.servers=${brokerAddress}`,
+      'security.protocol=SASL_SSL',
+      `ssl.ca.location=${ca}`,
+      `sasl.mechanism=${MECHANISM}`,
+      `sasl.username=${ADMIN}`,
+      `sasl.password=${password}`,
+      '',
+    ].join('\n'),
+  );
+  directory.write(
+    'client.mjs',
+    [
+      "// import { connect } from '@moldau/client'; import { options } from './client.mjs'; const kafka = connect(options);",
+      "import { readFileSync } from 'node:fs';",
+      '',
+      "const here = (name) => readFileSync(new URL(name, import.meta.url), 'utf8').trim();",
+      '',
+      'export const options = {',
+      `  brokers: ${JSON.stringify([brokerAddress])},`,
+      "  tls: { ca: here('ca.pem') },",
+      `  sasl: { mechanism: '${MECHANISM}', username: '${ADMIN}', password: here('admin.password') },`,
+      '};',
+      '',
+    ].join('\n'),
+  );
+}
+
+/**
+ * Adds the admin profile to the profiles file. Other profiles are preserved, because a user can point
+ * MOLDAU_CONFIG at this file and add more.
+ */
+function writeProfile(path: string, admin: Profile): void {
+  let existing: ProfileFile = { profiles: {} };
+  try {
+    existing = readProfiles(path);
+  } catch {
+    // An invalid profiles file must not prevent the broker from starting.
+  }
+  writeProfiles({ use: existing.use ?? ADMIN, profiles: { ...existing.profiles, [ADMIN]: admin } }, path);
+}
+
+/**
+ * Returns the instructions that are printed once, when the CA is created. They contain no password, because
+ * terminal output is often saved.
+ */
+export function formatConnectInstructions(directory: SecurityDirectory, brokerAddress: string): string {
+  return `
+${brokerAddress} requires TLS and SASL authentication, and denies everything that no ACL allows.
+The user "${ADMIN}" is a super user. Client configs for it are in ${directory.path}:
+
+  moldau            export MOLDAU_CONFIG='${directory.file('profiles.json')}'
+                    moldau topics list
+  Kafka's scripts   kafka-topics.sh --bootstrap-server ${brokerAddress} --command-config '${directory.file('java.properties')}' --list
+  kcat, librdkafka  kcat -F '${directory.file('librdkafka.conf')}' -L
+  @moldau/client    import { options } from '${directory.file('client.mjs')}'; connect(options)
+  Web console       Log in as ${ADMIN}, with the password in '${directory.file('admin.password')}'
+
+"moldau apply" creates the users and ACLs of the services in moldau.yaml. To create them by hand:
+
+  moldau users set billing --generate
+  moldau acls add billing may read,write topic 'invoices*'
+  moldau acls add billing may read group billing
+
+Back up ${SHARED_FILES}. No backup of a cluster's database or bucket has them.
+Clients on other machines need only ca.pem. See docs/operations/security.md. This message is shown once.
+`;
+}
+
+/** Returns an error message if the configs conflict with --secure. */
+export function findSecureModeConflict({ originals }: BrokerConfig): string | undefined {
+  const conflicting = ['listeners', 'advertised.listeners'].find((name) => originals.has(name));
+  return conflicting === undefined
+    ? undefined
+    : `--secure defines the listener. Remove the config ${conflicting} and use --listen and --advertise instead.`;
+}
+
+/**
+ * Periodically renews the broker certificate if it is near expiry. The broker reloads the certificate when
+ * broker.pem changes.
+ */
+function scheduleRenewal(
+  directory: SecurityDirectory,
+  hosts: readonly string[],
+  clock: Clock,
+  logger: Logger,
+): void {
+  clock.setTimer(RENEWAL_CHECK_INTERVAL_MS, () => {
+    try {
+      if (directory.renew(hosts, clock.now()))
+        logger.info(
+          { event: 'tls.certificate_renewed', validUntil: directory.certificate.validToDate.toISOString() },
+          'broker certificate was near expiry and has been renewed',
+        );
+    } catch (error) {
+      logger.error(
+        { event: 'tls.certificate_renewal_failed', err: error },
+        'broker certificate renewal failed',
+      );
+    }
+    scheduleRenewal(directory, hosts, clock, logger);
+  });
+}
+
+/** Maps a wildcard listen address to localhost. */
+function toConnectableAddress({ host, port }: Address): Address {
+  return { host: ['0.0.0.0', '::', ''].includes(host) ? 'localhost' : host, port };
+}

@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict';
+import { readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { createTempDirectory } from '../../../../apps/cli/test-support/serve-process.ts';
+import { writePrivateFile } from './private-file.ts';
+
+test(
+  'does not write through a symbolic link at its temporary path',
+  { skip: process.platform === 'win32' },
+  (t) => {
+    const directory = createTempDirectory(t);
+    const [path, victim] = [join(directory, 'ca.key'), join(directory, 'victim')];
+    writeFileSync(victim, 'original');
+    symlinkSync(victim, `${path}.${process.pid}.new`);
+    writePrivateFile(path, 'secret');
+    assert.deepEqual([readFileSync(path, 'utf8'), readFileSync(victim, 'utf8')], ['secret', 'original']);
+    assert.equal(statSync(path).mode & 0o777, 0o600);
+  },
+);
