@@ -171,7 +171,7 @@ async function buildLibrary(
       ? { direct: {}, optional: {} }
       : findThirdPartyDependencies(root, name);
   const external = Object.keys({ ...direct, ...optional });
-  const inputs = await bundlePackage(root, name, ['index'], modules, external);
+  const inputs = await bundlePackage(root, name, 'index', modules, external);
   writeFileSync(join(modules, 'package.json'), json({ type: 'module' }));
   writeCommonJs(modules, join(dist, 'commonjs'));
   const versionCheck = nodeVersionCheck(manifest);
@@ -248,16 +248,7 @@ async function buildCli(directory: string): Promise<object> {
   );
   const peers = findDuckDbPackages(root);
   const external = Object.keys({ ...dependencies, ...optional, ...peers });
-  writeLicenses(directory, [
-    ...(await bundlePackage(
-      root,
-      'cli',
-      ['main', 'broker-process', 'connect-process', 'console-process'],
-      dist,
-      external,
-    )),
-    ...webInputs,
-  ]);
+  writeLicenses(directory, [...(await bundlePackage(root, 'cli', 'main', dist, external)), ...webInputs]);
   const file = join(dist, 'main.js');
   const code = readFileSync(file, 'utf8');
   writeFileSync(file, code.startsWith('#!') ? code : SHEBANG + code);

@@ -15,7 +15,7 @@ const { direct, inherited, optional } = findThirdPartyDependencies(root, 'cli');
 const needed = { ...direct, ...inherited, ...optional, ...findDuckDbPackages(root) };
 
 before(async () => {
-  await bundlePackage(root, 'cli', ['main'], directory, Object.keys(needed));
+  await bundlePackage(root, 'cli', 'main', directory, Object.keys(needed));
 });
 
 after(() => rmSync(directory, { recursive: true, force: true }));

@@ -28,15 +28,20 @@ const WORKER_PROGRAMS: Readonly<Record<string, string>> = {
   'packages/services/sql/src/engine/execute-query.ts': 'packages/services/sql/src/engine/duckdb-worker.ts',
 };
 
+/** The programs of the server's child processes. They share their chunks with the entry point. */
+const SERVER_PROGRAMS = ['broker', 'connect', 'console'].map(
+  (name) => `packages/apps/server/src/${name}-process.ts`,
+);
+
 /**
- * Bundles `entries` (paths under src/, without extension) into `directory` as ES modules.
+ * Bundles `entry` (a file in src/, without extension) into `directory` as ES modules.
  * @param external packages that are not bundled
  * @returns the bundled source files, relative to `root`
  */
 export async function bundlePackage(
   root: string,
   name: string,
-  entries: readonly string[],
+  entry: string,
   directory: string,
   external: readonly string[],
 ): Promise<readonly string[]> {
@@ -57,8 +62,9 @@ export async function bundlePackage(
     metafile: true,
     logLevel: 'error',
   } satisfies BuildOptions;
-  const entryPoints = entries.map((entry) => join(sources, `${entry}.ts`));
-  const { metafile } = await esbuild({ ...options, entryPoints, outbase: sources, splitting: true });
+  const programs = name === 'cli' || name === 'server' ? SERVER_PROGRAMS : [];
+  const entryPoints = [join(sources, `${entry}.ts`), ...programs];
+  const { metafile } = await esbuild({ ...options, entryPoints, entryNames: '[name]', splitting: true });
   const inputs = new Set(Object.keys(metafile.inputs));
   // Each worker is bundled separately. Shared chunks would add files to the startup of every broker.
   for (const [starter, program] of Object.entries(WORKER_PROGRAMS)) {

@@ -99,6 +99,25 @@ const modules: Record<string, readonly string[]> = {
     'admin.ts',
     'finding.ts',
   ],
+  server: [
+    'index.ts',
+    'broker-process.ts', // the programs of the child processes
+    'connect-process.ts',
+    'console-process.ts',
+    'start-server.ts',
+    'server-plan.ts',
+    'secure',
+    'http', // the listener, which mounts the three services below
+    'console',
+    'connect',
+    'registry',
+    'processes', // brokers in child processes
+    'server-options.ts',
+    'brokers', // brokers in this process
+    'supervisor',
+    'program-path.ts',
+    'version.ts',
+  ],
   sql: [
     'index.ts',
     'result-format.ts',

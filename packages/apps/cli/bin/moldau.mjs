@@ -16,7 +16,7 @@ if (Number.parseInt(process.versions.node, 10) < MIN_NODE_VERSION) {
   process.exit(2);
 }
 
-// Node's default directory is not private. See ../src/compile-cache.ts.
+// Node's default directory is not private. See compile-cache.ts in @moldau/runtime.
 module.enableCompileCache(
   fileURLToPath(new URL('../../../../node_modules/.cache/moldau-compile', import.meta.url)),
 );

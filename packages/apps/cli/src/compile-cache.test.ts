@@ -1,26 +1,15 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { ensurePrivateDirectory } from '../../../base/runtime/src/node/compile-cache.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'moldau-compile-cache-test-'));
 after(() => rmSync(root, { recursive: true }));
 const uid = process.geteuid?.() ?? 0;
 const posixOnly = { skip: process.platform === 'win32' };
-
-test('rejects a symbolic link, and a directory that another user owns or can write', posixOnly, () => {
-  const [path, link] = [join(root, 'cache'), join(root, 'link')];
-  assert.equal(ensurePrivateDirectory(path, uid), true);
-  assert.equal(ensurePrivateDirectory(path, uid + 1), false);
-  symlinkSync(path, link);
-  assert.equal(ensurePrivateDirectory(link, uid), false);
-  chmodSync(path, 0o777);
-  assert.equal(ensurePrivateDirectory(path, uid), false);
-});
 
 test("the command caches code in its private directory, and not in Node's shared one", posixOnly, () => {
   const shared = mkdtempSync(join(root, 'tmp-'));

@@ -14,7 +14,7 @@ if (Number.parseInt(process.versions.node, 10) < MIN_NODE_VERSION) {
   process.exit(2);
 }
 
-(await import('../../../base/runtime/src/node/compile-cache.ts')).enablePrivateCompileCache();
+(await import('@moldau/runtime/node/compile-cache')).enablePrivateCompileCache();
 
 // This hook resolves the imports between Moldau's own modules without Node's resolver. Its file system calls
 // would take about 10% of the installed CLI's startup time, and 30% in a checkout.
@@ -45,5 +45,5 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
 
 const { runProgram } = await import('./command/program.ts');
 const { COMMANDS } = await import('./commands.ts');
-const { describeVersion } = await import('../../server/src/version.ts');
+const { describeVersion } = await import('@moldau/server/version');
 await runProgram(COMMANDS, process.argv.slice(2), describeVersion);

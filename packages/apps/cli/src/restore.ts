@@ -12,12 +12,8 @@ import { collectList, TIME_FORMATS, tryParseTime } from './command/option-values
 import { formatByteSize, pluralize } from './output/format.ts';
 import type { View } from './output/output.ts';
 import { Progress } from './output/progress.ts';
-import {
-  isBucketUrl,
-  openBackupLocation,
-  parseBackupLocation,
-  readKeyFile,
-} from '../../server/src/brokers/backup-location.ts';
+import { isBucketUrl, openBackupLocation } from '@moldau/server/backup-location';
+import { parseBackupLocation, readKeyFile } from './command/backup-options.ts';
 
 interface RestoreCommandOptions {
   readonly data: string;

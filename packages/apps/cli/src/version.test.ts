@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { VERSION } from '../../server/src/version.ts';
+import { VERSION } from '@moldau/server/version';
 
 const root = join(import.meta.dirname, '..', '..', '..', '..');
 const printVersion = (env: NodeJS.ProcessEnv): string =>

@@ -1,4 +1,4 @@
-// The program of a child process of `moldau serve --processes`. See serve/processes/child-process.ts for the
+// The program of a child process of `moldau serve --processes`. See processes/broker-child.ts for the
 // supervisor's side.
 //
 // Invariants:
@@ -8,7 +8,7 @@
 import { flushCompileCache } from 'node:module';
 import { setTimeout as delay } from 'node:timers/promises';
 import { ignoreStopSignals, sendToParent } from '@moldau/runtime/node/child-program';
-import { enablePrivateCompileCache } from '../../../base/runtime/src/node/compile-cache.ts';
+import { enablePrivateCompileCache } from '@moldau/runtime/node/compile-cache';
 import { describeStartupError } from './brokers/broker-host.ts';
 import type { LocalBrokers } from './brokers/local-brokers.ts';
 import type { ChildMessage, ProcessStatus, SupervisorMessage } from './processes/broker-child.ts';
@@ -41,7 +41,12 @@ async function start({ index, spec, source, logLevel }: ProcessPlan, version: st
   // The supervisor has validated the configs, but a file that a placeholder names can have changed since.
   const { config, errors } = parseBrokerConfig(source.file, source.assignments, process.env);
   if (errors.length > 0) throw new Error(errors.join(' '));
-  const startBrokers = await prepareLocalBrokers(spec, { clock, logger });
+  const startBrokers = await prepareLocalBrokers(spec, {
+    clock,
+    logger,
+    onFatal: () => process.exit(1),
+    tuneGarbageCollector: true,
+  });
   // Node.js would otherwise write the cache only at exit, too late for the processes that start next.
   flushCompileCache();
   brokers = await startBrokers(config);

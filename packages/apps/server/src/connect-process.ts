@@ -1,4 +1,4 @@
-// The program of the child process in which a broker runs connectors. See serve/connect/worker-process.ts.
+// The program of the child process in which a broker runs connectors. See connect/worker-process.ts.
 //
 // Invariants:
 // - It stops its connectors and exits when the IPC channel closes, which also happens when the broker is

@@ -1,10 +1,10 @@
-// The CLI's version and commit.
+// Moldau's version and commit.
 //
 // Invariant: loading this module reads only package.json. git runs only for `describeVersion`, in a checkout.
 
 import { existsSync, readFileSync } from 'node:fs';
 
-const manifest = JSON.parse(readFileSync(new URL('../../cli/package.json', import.meta.url), 'utf8')) as {
+const manifest = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8')) as {
   readonly version: string;
   /** The commit of a release. `npm run release` writes this field. */
   readonly gitHead?: string;

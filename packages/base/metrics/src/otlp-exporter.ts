@@ -4,7 +4,7 @@
 // Invariants:
 // - At most one request is in flight, so an unavailable receiver causes no backlog.
 // - Counters and histograms are cumulative, so a failed export loses no counts.
-import type { Clock } from '@moldau/runtime';
+import type { Clock, Timer } from '@moldau/runtime';
 import { ValueType } from '@opentelemetry/api';
 import { ExportResultCode, millisToHrTime } from '@opentelemetry/core';
 import { OTLPMetricExporter } from '@opentelemetry/exporter-metrics-otlp-proto';
@@ -34,6 +34,8 @@ export class OtlpExporter {
   readonly #exporter: OTLPMetricExporter;
   readonly #resource: Resource;
   readonly #startMs: number;
+  #timer: Timer | undefined;
+  #isClosed = false;
 
   constructor(source: MetricSource, options: OtlpOptions) {
     this.#source = source;
@@ -43,14 +45,20 @@ export class OtlpExporter {
     this.#startMs = options.clock.now();
   }
 
-  /** Exports after each interval until the process exits. The timer does not keep the process alive. */
+  /** Exports after each interval until `close()`. The timer does not keep the process alive. */
   start(): void {
     const { clock, intervalMs, onError } = this.#options;
-    clock.setTimer(intervalMs, () => {
+    if (this.#isClosed) return;
+    this.#timer = clock.setTimer(intervalMs, () => {
       void this.#export()
         .catch(onError)
         .then(() => this.start());
     });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
   }
 
   async #export(): Promise<void> {

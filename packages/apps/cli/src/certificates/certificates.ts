@@ -7,9 +7,9 @@ import type { Command } from 'commander';
 import { getCommonName, issueCertificate } from '@moldau/broker/certificates';
 import { notFound, usageFailure } from '../command/command-failure.ts';
 import { localCommand, commandAction } from '../command/client-command.ts';
-import { getCertificateHosts, normalizeHost, SecurityDirectory } from '../../../server/src/secure/security-directory.ts';
+import { getCertificateHosts, normalizeHost, SecurityDirectory } from '@moldau/server/security-directory';
 import { integerInRange, collectList } from '../command/option-values.ts';
-import { writePrivateFile } from '../../../../base/runtime/src/node/private-file.ts';
+import { writePrivateFile } from '@moldau/runtime/node/private-file';
 
 export interface DirectoryOptions {
   readonly data: string;

@@ -22,7 +22,7 @@ import { withIdentityTables } from '../cluster/identity.ts';
 import { commandAction } from '../command/client-command.ts';
 import { CommandFailure, usageFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
-import type { SecurityDirectory } from '../../../server/src/secure/security-directory.ts';
+import type { SecurityDirectory } from '@moldau/server/security-directory';
 import { certificatesCommand, type DirectoryOptions, openSecurityDirectory } from './certificates.ts';
 
 /** A broker reloads its files within 10 seconds, and reports them within another 5. */

@@ -11,7 +11,7 @@ import type { MetadataImage } from '@moldau/broker/metadata';
 import { addYesOption, commandAction, localCommand } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
 import type { View } from '../output/output.ts';
-import { ADMIN, SecurityDirectory, SHARED_FILES } from '../../../server/src/secure/security-directory.ts';
+import { ADMIN, SecurityDirectory, SHARED_FILES } from '@moldau/server/security-directory';
 import { clusterOption, withClusterDatabase } from './connection.ts';
 
 const RESETS = {

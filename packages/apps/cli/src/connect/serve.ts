@@ -16,7 +16,7 @@ import {
   integerInRange,
   parseAddress,
 } from '../command/option-values.ts';
-import { VERSION } from '../../../server/src/version.ts';
+import { VERSION } from '@moldau/server/version';
 
 interface ServeOptions {
   readonly listen: Address;

@@ -28,7 +28,7 @@ import {
   parseDuration,
   parseSize,
 } from '../command/option-values.ts';
-import { VERSION } from '../../../server/src/version.ts';
+import { VERSION } from '@moldau/server/version';
 import { connectUrlOption, httpUrlParser } from './connect-url-option.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };

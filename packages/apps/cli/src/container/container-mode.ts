@@ -3,8 +3,8 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import type { Logger } from '@moldau/broker/logger';
-import type { Address } from '@moldau/runtime';
-import type { BrokerHost } from '../../../server/src/brokers/broker-host.ts';
+import type { StartupUser } from '@moldau/server';
+import type { ServeFlags } from '../serve/serve-flags.ts';
 import {
   DEFAULT_PORT,
   defaultAdvertisedHost,
@@ -13,24 +13,19 @@ import {
   toAssignments,
 } from './environment-config.ts';
 
-interface ContainerOptions {
-  readonly config?: string;
-  readonly set?: readonly string[];
-  readonly listen?: Address;
-  readonly advertise?: Address;
-  readonly secure?: boolean;
-  readonly cluster?: string;
-  readonly brokers: number;
-}
+type ContainerOptions = Pick<
+  ServeFlags,
+  'config' | 'set' | 'listen' | 'advertise' | 'secure' | 'cluster' | 'brokers'
+>;
 
 export interface ContainerMode<Options> {
   /** The options with the environment's configs in `set`. */
   readonly options: Options;
   /**
-   * Stores the SCRAM users that the environment lists. Like Bitnami's image, this sets their passwords at
-   * every start with ZooKeeper. Otherwise each user is stored only once, so that a revocation lasts.
+   * The SCRAM users that the environment lists. As in Bitnami's image, their passwords are set at every
+   * start with ZooKeeper. Otherwise each user is stored only once, so that a revocation lasts.
    */
-  onStarted(running: BrokerHost): Promise<void>;
+  readonly users: readonly StartupUser[];
 }
 
 /** Reads the environment. Prints the errors and returns undefined if it is invalid. */
@@ -71,12 +66,10 @@ export function createContainerMode<Options extends ContainerOptions>(
       : {};
   // The config parser reports a malformed --set.
   const malformed = set.filter((assignment) => assignment.indexOf('=') <= 0);
+  const replace = configs.has('zookeeper.connect') && 'unless-overridden';
   return {
     options: { ...options, ...addresses, set: [...toAssignments(configs), ...malformed] },
-    async onStarted(running) {
-      const replace = configs.has('zookeeper.connect') && 'unless-overridden';
-      for (const [name, password] of users) await running.ensureUser(name, password, replace);
-    },
+    users: [...users].map(([name, password]) => ({ name, password, replace })),
   };
 }
 

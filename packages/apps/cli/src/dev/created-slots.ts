@@ -7,7 +7,7 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import type { SlotIdentity } from '@moldau/cdc/verify';
-import { writePrivateFile } from '../../../../base/runtime/src/node/private-file.ts';
+import { writePrivateFile } from '@moldau/runtime/node/private-file';
 import type { LogEntry } from './dev-broker.ts';
 
 type Config = Readonly<Record<string, string>>;

@@ -10,7 +10,7 @@ import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { formatForTerminal } from '@moldau/broker/logger';
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
-import { programPath } from '../../../server/src/program-path.ts';
+import { MAIN_PROGRAM } from '../main-program.ts';
 import { CommandFailure } from '../command/command-failure.ts';
 import { createProcessSource } from '../command/connection-options.ts';
 import { EXIT } from '../command/exit-code.ts';
@@ -45,7 +45,7 @@ export class DevBroker implements AsyncDisposable {
 
   constructor(options: DevOptions, onLog: (entry: LogEntry) => void) {
     this.#confirmsRisks = options.yes === true;
-    this.#child = spawn(process.execPath, [programPath('main'), 'serve', ...toServeArguments(options)], {
+    this.#child = spawn(process.execPath, [MAIN_PROGRAM, 'serve', ...toServeArguments(options)], {
       env: this.#environment,
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });
@@ -79,7 +79,7 @@ export class DevBroker implements AsyncDisposable {
 
   /** Returns whether the cluster matches the file. The command prints its plan, questions and errors. */
   async apply(signal: AbortSignal): Promise<boolean> {
-    const args = [programPath('main'), 'apply', '--env-dir', DEV_PATHS.services];
+    const args = [MAIN_PROGRAM, 'apply', '--env-dir', DEV_PATHS.services];
     if (this.#confirmsRisks) args.push('--yes');
     const child = spawn(process.execPath, args, { env: this.#environment, stdio: 'inherit', signal });
     return (await once(child, 'exit'))[0] === EXIT.ok;

@@ -9,7 +9,7 @@ import { clientCommand, commandAction, type CommandContext } from '../command/cl
 import { toConnectOptions } from '../command/client-options.ts';
 import { usageFailure } from '../command/command-failure.ts';
 import { parseAddress } from '../command/option-values.ts';
-import { VERSION } from '../../../server/src/version.ts';
+import { VERSION } from '@moldau/server/version';
 
 const MAX_METRIC_SERIES = 100_000;
 
@@ -50,7 +50,7 @@ async function runScheduler(
     const { HttpListener } = await import('@moldau/http');
     const { MetricRegistry, PROCESS_METRICS } = await import('@moldau/metrics');
     const { monitorProcess } = await import('@moldau/metrics/process');
-    const { loadMetricsApp } = await import('../../../server/src/brokers/process-metrics.ts');
+    const { loadMetricsApp } = await import('@moldau/server/metrics-app');
     const listener = await HttpListener.listen({
       address: http,
       allowedHosts: [],

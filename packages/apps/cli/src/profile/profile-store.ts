@@ -17,7 +17,7 @@ import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { RegistryAuth, SaslMechanism } from '@moldau/runtime/node/connection-variables';
 import { usageFailure } from '../command/command-failure.ts';
-import { writePrivateFile } from '../../../../base/runtime/src/node/private-file.ts';
+import { writePrivateFile } from '@moldau/runtime/node/private-file';
 
 export interface Profile {
   readonly brokers: readonly string[];

@@ -9,7 +9,7 @@ import type { CommandContext } from '../command/client-command.ts';
 import { toConnectOptions } from '../command/client-options.ts';
 import { CommandFailure, usageFailure } from '../command/command-failure.ts';
 import { createProcessSource } from '../command/connection-options.ts';
-import { syncDirectory, writePrivateFile } from '../../../../base/runtime/src/node/private-file.ts';
+import { syncDirectory, writePrivateFile } from '@moldau/runtime/node/private-file';
 import { type RegistryOptions, resolveRegistryConfig } from '../command/registry-options.ts';
 import { readProfiles } from '../profile/profile-store.ts';
 

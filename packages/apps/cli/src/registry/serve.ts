@@ -14,7 +14,7 @@ import {
   loadCertificate,
 } from '../command/https-certificate.ts';
 import { collect, collectHostNames, parseAddress, readPasswordFile } from '../command/option-values.ts';
-import { VERSION } from '../../../server/src/version.ts';
+import { VERSION } from '@moldau/server/version';
 import type { SecurityFlags } from './registry-security.ts';
 
 /** The registry has a few series for each route. */
@@ -81,8 +81,8 @@ async function serveRegistry(context: CommandContext, options: Options): Promise
   const { monitorProcess } = await import('@moldau/metrics/process');
   const { RegistryServer } = await import('@moldau/registry/server');
   const { NodeClock } = await import('@moldau/runtime/node');
-  const { loadMetricsApp } = await import('../../../server/src/brokers/process-metrics.ts');
-  const { maxRegistryConnections, REGISTRY_MOUNT } = await import('../../../server/src/registry/registry-service.ts');
+  const { loadMetricsApp } = await import('@moldau/server/metrics-app');
+  const { maxRegistryConnections, REGISTRY_MOUNT } = await import('@moldau/server/registry-service');
   const { openSecurity } = await import('./registry-security.ts');
 
   const clock = new NodeClock();

@@ -45,6 +45,16 @@ test('--admin-password-file rejects an empty file', async (t) => {
   assert.match(broker.output, /The file is empty/);
 });
 
+for (const flag of ['--admin-password-file', '--backup-key-file'])
+  test(`rejects a --connect-dir that contains the file of ${flag}`, async (t) => {
+    const directory = createTempDirectory(t);
+    const file = join(directory, 'secret');
+    writeFileSync(file, 'a'.repeat(32));
+    const broker = new ServeProcess(t, createTempDirectory(t), flag, file, '--connect-dir', directory);
+    assert.equal(await broker.exited, 'ended with status 2');
+    assert.ok(broker.output.includes(`access to ${file}`), broker.output);
+  });
+
 test('--processes is rejected without --cluster', async (t) => {
   const broker = new ServeProcess(t, createTempDirectory(t), '--processes', '2');
   assert.equal(await broker.exited, 'ended with status 2');

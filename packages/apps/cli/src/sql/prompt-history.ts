@@ -4,7 +4,7 @@
 
 import { mkdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { writePrivateFile } from '../../../../base/runtime/src/node/private-file.ts';
+import { writePrivateFile } from '@moldau/runtime/node/private-file';
 import { profilesPath } from '../profile/profile-store.ts';
 import { joinLines } from './statements.ts';
 

@@ -5,7 +5,7 @@
 import { appendFileSync, chmodSync, mkdtempSync, realpathSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { usageFailure } from '../command/command-failure.ts';
-import { syncDirectory } from '../../../../base/runtime/src/node/private-file.ts';
+import { syncDirectory } from '@moldau/runtime/node/private-file';
 
 export class ResultFile implements Disposable {
   readonly temporaryPath: string;

@@ -1,10 +1,7 @@
-// The location and the key of a continuous backup, which `moldau serve` and `moldau restore` both take.
-import { readFileSync } from 'node:fs';
-import { resolve } from 'node:path';
+// Opens the location of a continuous backup, for the server and for `moldau restore`.
 import type { Clock, Disk, ObjectStore, Random } from '@moldau/runtime';
-import { InvalidArgumentError } from 'commander';
 
-const MIN_KEY_LENGTH = 32;
+export const MIN_BACKUP_KEY_LENGTH = 32;
 
 export interface BackupLocation {
   /** A bucket URL or an absolute path. */
@@ -29,25 +26,7 @@ export async function openBackupLocation(
 
 export const isBucketUrl = (location: string): boolean => location.startsWith('s3://');
 
-/** @throws InvalidArgumentError */
-export function parseBackupLocation(text: string): string {
-  if (isBucketUrl(text)) return text;
-  if (text === '' || /^[\w+-]+:\//.test(text))
-    throw new InvalidArgumentError('Expected s3://name/prefix or a directory.');
-  return resolve(text);
-}
-
-/** @throws InvalidArgumentError */
-export function readKeyFile(path: string): string {
-  let secret: string;
-  try {
-    secret = readFileSync(path, 'latin1').trim();
-  } catch (error) {
-    throw new InvalidArgumentError((error as Error).message);
-  }
-  if (secret.length < MIN_KEY_LENGTH)
-    throw new InvalidArgumentError(
-      `The key must have at least ${MIN_KEY_LENGTH} characters. Create one with "openssl rand -hex 32".`,
-    );
-  return secret;
+/** Returns false for a URL other than a bucket's, which would otherwise become the name of a directory. */
+export function isBackupLocation(text: string): boolean {
+  return isBucketUrl(text) || (text !== '' && !/^[\w+-]+:\//.test(text));
 }

@@ -1,4 +1,4 @@
-// The interface between `moldau serve` and its brokers. They run in its own process (local-brokers.ts) or in
+// The interface between the server and its brokers. They run in its own process (local-brokers.ts) or in
 // child processes (processes/supervised-brokers.ts).
 //
 // Invariant: a BrokerSpec, and the arguments and results of BrokerOperations, are plain data, because they
@@ -45,8 +45,16 @@ export interface BrokerSpec {
 
 export interface BackupSpec extends BackupLocation {
   readonly retentionMs: number;
-  /** The content of --backup-key-file. */
+  /** The key that encrypts the password configs. */
   readonly secret: string | undefined;
+}
+
+/** What the brokers need from the owner of their process. */
+export interface BrokerDeps extends HostDeps {
+  /** Called if the brokers cannot go on. It has been logged. */
+  readonly onFatal: (reason: Error) => void;
+  /** If true, V8's garbage collector is tuned for a broker, which affects the whole process. */
+  readonly tuneGarbageCollector: boolean;
 }
 
 export interface HostDeps {

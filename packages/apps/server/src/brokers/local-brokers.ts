@@ -1,4 +1,4 @@
-// Runs brokers in this process. Both `moldau serve` and its child processes use this module.
+// Runs brokers in this process. Both the server and its child processes use this module.
 //
 // Invariant: the cluster engine, and the code for HTTP authentication, schema validation, the scheduler,
 // mirrors, the backup and the console, are loaded only if they are used.
@@ -10,9 +10,9 @@ import { NodeNetwork, NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk, openFileLimit, readUrl } from '@moldau/runtime/node/files';
 import { describeVersion, VERSION } from '../version.ts';
 import { openBackupLocation } from './backup-location.ts';
-import type { AclSnapshot, BackupSpec, BrokerHost, BrokerSpec, HostDeps } from './broker-host.ts';
+import type { AclSnapshot, BackupSpec, BrokerDeps, BrokerHost, BrokerSpec } from './broker-host.ts';
 import { scheduleStartupGc, tuneGarbageCollection } from './garbage-collection.ts';
-import { startMetrics } from './process-metrics.ts';
+import { startProcessMetrics } from './process-metrics.ts';
 
 export interface LocalBrokers extends BrokerHost {
   readonly running: RunningBrokers;
@@ -21,7 +21,7 @@ export interface LocalBrokers extends BrokerHost {
 /** Loads the storage engine, and returns a function that starts the brokers. */
 export async function prepareLocalBrokers(
   spec: BrokerSpec,
-  { clock, logger }: HostDeps,
+  { clock, logger, onFatal, tuneGarbageCollector }: BrokerDeps,
 ): Promise<(config: BrokerConfig) => Promise<LocalBrokers>> {
   const { cluster, backup, data, ...options } = spec;
   const storage =
@@ -33,7 +33,7 @@ export async function prepareLocalBrokers(
   const startBackup = backup && (await prepareBackup(backup));
   return async (config) => {
     const engine = cluster === undefined ? 'local' : 'cluster';
-    tuneGarbageCollection(engine);
+    if (tuneGarbageCollector) tuneGarbageCollection(engine);
     let started: RunningBrokers | undefined = undefined;
     const random = new NodeRandom();
     const running = await startBrokers({
@@ -87,13 +87,13 @@ export async function prepareLocalBrokers(
           { event: 'broker.fatal_error', err: reason },
           'broker cannot store data durably, exiting',
         );
-        process.exit(1);
+        onFatal(reason);
       },
     });
     started = running;
-    await startMetrics(running, { engine, clock, logger });
-    scheduleStartupGc();
-    return await createHost(running);
+    const metrics = await startProcessMetrics(running, { engine, clock, logger });
+    if (tuneGarbageCollector) scheduleStartupGc();
+    return await createHost(running, () => running.stop().finally(() => metrics.close()));
   };
 }
 
@@ -108,7 +108,7 @@ async function prepareBackup(spec: BackupSpec): Promise<Parameters<typeof startB
   };
 }
 
-async function createHost(running: RunningBrokers): Promise<LocalBrokers> {
+async function createHost(running: RunningBrokers, stop: () => Promise<void>): Promise<LocalBrokers> {
   const first = running.brokers[0]!;
   const loadSecurity = () => import('@moldau/broker/http-security');
   const usesSasl = first.context.config.listeners.some(({ sasl }) => sasl !== undefined);
@@ -162,6 +162,6 @@ async function createHost(running: RunningBrokers): Promise<LocalBrokers> {
     }),
     addMetrics: (collect) =>
       void running.metrics.register((out) => collect().forEach((each) => out.addFamily(each))),
-    stop: () => running.stop(),
+    stop,
   };
 }

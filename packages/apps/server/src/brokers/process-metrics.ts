@@ -1,12 +1,10 @@
-// The metrics of `moldau serve`: the process's own metrics, the /metrics app and the OTLP export.
+// The metrics of a broker's process, and their OTLP export.
 //
-// Invariant: the Prometheus and OpenTelemetry libraries are loaded only when they are first needed.
+// Invariant: the OpenTelemetry library is loaded only if the export is configured.
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import type { RunningBrokers } from '@moldau/broker';
 import type { Logger } from '@moldau/broker/logger';
-import { HttpError, type NodeHandler } from '@moldau/http';
-import type { MetricSource } from '@moldau/metrics';
 import { monitorProcess } from '@moldau/metrics/process';
 import type { Clock } from '@moldau/runtime';
 import { VERSION } from '../version.ts';
@@ -18,10 +16,10 @@ interface MetricsOptions {
 }
 
 /** Registers the metrics of the process, and starts the OTLP export if it is configured. */
-export async function startMetrics(
+export async function startProcessMetrics(
   running: RunningBrokers,
   { engine, clock, logger }: MetricsOptions,
-): Promise<void> {
+): Promise<{ close(): void }> {
   const { metrics } = running;
   const eventLoop = monitorProcess(metrics, { clock, version: VERSION, engine });
   metrics.register((out) => {
@@ -34,7 +32,7 @@ export async function startMetrics(
   });
   const { staticConfig, metadata, brokerId } = running.brokers[0]!.context;
   const { otlpEndpoint, otlpHeaders, otlpIntervalMs } = staticConfig;
-  if (otlpEndpoint === undefined) return;
+  if (otlpEndpoint === undefined) return eventLoop;
   const { OtlpExporter } = await import('@moldau/metrics/otlp');
   const exporter = new OtlpExporter(metrics, {
     url: otlpEndpoint,
@@ -50,6 +48,12 @@ export async function startMetrics(
     onError: (err) => logger.warn({ event: 'metrics.export_failed', err }, 'otlp export failed, will retry'),
   });
   exporter.start();
+  return {
+    close() {
+      exporter.close();
+      eventLoop.close();
+    },
+  };
 }
 
 /** Returns the bytes that the process has read from and written to disk, or undefined if they are unknown. */
@@ -61,19 +65,4 @@ function readDiskBytes(): { readonly read: number; readonly written: number } | 
     // Only Linux has this file, and some sandboxes hide it.
     return undefined;
   }
-}
-
-/** Creates the handler of GET /metrics. */
-export async function loadMetricsApp(metrics: MetricSource, clock: Clock): Promise<NodeHandler> {
-  const { PrometheusEndpoint } = await import('@moldau/metrics/prometheus');
-  const endpoint = new PrometheusEndpoint(metrics, clock);
-  return async (request, response) => {
-    if (request.method !== 'GET' && request.method !== 'HEAD')
-      throw new HttpError(405, 'HTTP 405 Method Not Allowed');
-    const { headers, chunks } = await endpoint.scrape(request.headers['accept-encoding']);
-    response.writeHead(200, headers);
-    // The chunks are already in memory and shared with other scrapes, so backpressure would save nothing.
-    for (const chunk of chunks) response.write(chunk);
-    response.end();
-  };
 }

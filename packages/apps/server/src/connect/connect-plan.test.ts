@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseBrokerConfig } from '@moldau/broker/config';
-import { Command } from 'commander';
-import { addConnectOptions, explainConnectOff, planConnect } from './connect-plan.ts';
+import { explainConnectOff, planConnect } from './connect-plan.ts';
 
 const toConfig = (...entries: string[]) => parseBrokerConfig('', entries, {}).config;
 const ACLS = 'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer';
@@ -22,7 +21,7 @@ test('an exposed broker runs connectors only if anonymous clients cannot create 
 
 test("rejects a directory that exposes the broker's files, and has none by default in a cluster", () => {
   const plan = (flags: object) =>
-    planConnect({ config: '/etc/moldau/server.properties', ...flags }, toConfig(), '/srv/data').directory;
+    planConnect({ configFile: '/etc/moldau/server.properties', ...flags }, toConfig(), '/srv/data').directory;
   for (const connectDir of ['/srv', '/srv/data', '/srv/data/security', '/etc/moldau', import.meta.dirname])
     assert.throws(() => plan({ connectDir }), /separate directory/);
   for (const connectDir of ['/srv/data/connect', '/srv/database'])
@@ -30,13 +29,9 @@ test("rejects a directory that exposes the broker's files, and has none by defau
   assert.equal(plan({ cluster: 'postgres://db' }), undefined);
 });
 
-test('rejects a directory with a password file, a backup key or a truststore', () => {
-  for (const flag of ['--admin-password-file', '--backup-key-file']) {
-    const command = new Command().option(`${flag} <file>`, '', () => 'the content');
-    addConnectOptions(command);
-    const flags = command.parse([flag, '/mnt/secret', '--connect-dir', '/mnt'], { from: 'user' }).opts();
-    assert.throws(() => planConnect(flags, toConfig(), '/srv/data'), /access to \/mnt\/secret/);
-  }
+test('rejects a directory with a secret file or a truststore', () => {
+  const options = { connectDir: '/mnt', secretFiles: ['/mnt/secret'] };
+  assert.throws(() => planConnect(options, toConfig(), '/srv/data'), /access to \/mnt\/secret/);
   const config = toConfig(
     'listeners=SSL://:1',
     'ssl.keystore.location=/a',

@@ -1,4 +1,4 @@
-// The flags of the built-in Connect worker, and the rules for when it is on and which directory it gets.
+// The rules for when the built-in Connect worker is on, and for which directory it gets.
 //
 // Invariants:
 // - By default, no client on another machine can create a connector without authentication.
@@ -6,29 +6,11 @@
 import { join, resolve } from 'node:path';
 import type { BrokerConfig } from '@moldau/broker/config';
 import { isAllowedPath } from '@moldau/primitives/config';
-import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { ServerOptions } from '../server-options.ts';
 import { availableMemoryBytes } from '../brokers/broker-host.ts';
 
 const MIB = 2 ** 20;
-const MIN_MEMORY_MIB = 256;
 const DEFAULT_MEMORY = { fraction: 1 / 3, min: 384 * MIB, max: 4096 * MIB };
-
-export interface ConnectFlags {
-  readonly connect?: 'auto' | 'on' | 'off';
-  readonly connectDir?: string;
-  readonly connectMemory?: number;
-  /** The paths of the flags whose parsed value is the content of a file. */
-  readonly secretFiles?: readonly string[];
-}
-
-/** The other flags of `moldau serve` that matter here. */
-interface BrokerFlags {
-  readonly cluster?: string;
-  readonly http?: unknown;
-  readonly config?: string;
-  readonly backup?: string;
-  readonly httpTlsKey?: string;
-}
 
 export interface ConnectPlan {
   readonly mode: 'auto' | 'on' | 'off';
@@ -39,53 +21,13 @@ export interface ConnectPlan {
   readonly memoryBytes: number;
 }
 
-export function addConnectOptions(command: Command): void {
-  for (const flag of ['admin-password-file', 'backup-key-file'])
-    command.on(`option:${flag}`, (path: string) =>
-      command.setOptionValue('secretFiles', [...(command.opts<ConnectFlags>().secretFiles ?? []), path]),
-    );
-  command
-    .addOption(
-      new Option(
-        '--connect <mode>',
-        'run connectors in a child process; auto: unless other machines can connect without authentication',
-      )
-        .choices(['auto', 'on', 'off'])
-        .default('auto')
-        .env('MOLDAU_CONNECT'),
-    )
-    .addOption(
-      new Option(
-        '--connect-dir <dir>',
-        'the only directory that connectors may use, and the base of their relative paths (default: ' +
-          '"connect" in the data directory, and none in cluster mode)',
-      ).env('MOLDAU_CONNECT_DIR'),
-    )
-    .addOption(
-      new Option(
-        '--connect-memory <MiB>',
-        'the memory limit of all connectors together (default: a third of the memory, from 384 to 4096)',
-      )
-        .env('MOLDAU_CONNECT_MEMORY')
-        .argParser((text) => {
-          if (/^\d{1,7}$/.test(text) && Number(text) >= MIN_MEMORY_MIB) return Number(text);
-          throw new InvalidArgumentError(`It must be an integer of at least ${MIN_MEMORY_MIB}.`);
-        }),
-    );
-}
-
 /**
  * @param data the data directory
- * @throws Error if the flags conflict, or if --connect-dir would expose the broker's files
+ * @throws Error if --connect-dir would expose the broker's files
  */
-export function planConnect(
-  flags: ConnectFlags & BrokerFlags,
-  config: BrokerConfig,
-  data: string,
-): ConnectPlan {
-  const { connect: mode = 'auto', connectDir, connectMemory } = flags;
-  if (mode === 'on' && flags.http === 'off') throw new Error('--connect on cannot be used with --http off');
-  const isCluster = flags.cluster !== undefined;
+export function planConnect(options: ServerOptions, config: BrokerConfig, data: string): ConnectPlan {
+  const { connect: mode = 'auto', connectDir, connectMemory } = options;
+  const isCluster = options.cluster !== undefined;
   const standard = join(data, 'connect');
   if (connectDir) {
     const stores = config.listeners.flatMap(({ tls }) => [
@@ -93,8 +35,8 @@ export function planConnect(
       tls?.keys.keyLocation,
       tls?.trusted.location,
     ]);
-    const secrets = [flags.httpTlsKey, ...stores, ...(flags.secretFiles ?? [])];
-    const exposed = [data, flags.config, flags.backup, ...secrets, import.meta.filename]
+    const secrets = [options.httpTlsKey, ...stores, ...(options.secretFiles ?? [])];
+    const exposed = [data, options.configFile, options.backup, ...secrets, import.meta.filename]
       .filter((path) => typeof path === 'string')
       .find(
         (path) =>
@@ -148,7 +90,7 @@ export function explainConnectOff(
  * accept them. A later start with --secure would apply what a stranger has stored.
  */
 export function explainExposureLock(
-  { connect }: ConnectFlags,
+  { connect }: ServerOptions,
   config: BrokerConfig,
   isExposed: boolean,
 ): string | undefined {

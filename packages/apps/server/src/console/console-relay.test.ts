@@ -7,12 +7,7 @@ import type { Logger } from '@moldau/broker/logger';
 import { HttpListener } from '@moldau/http';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { waitUntil } from '@moldau/runtime/test-support';
-import {
-  ConsoleSupervisor,
-  HANG_TIMEOUT_MS,
-  IDLE_TIMEOUT_MS,
-  RESTART_DELAY_MS,
-} from './console-relay.ts';
+import { ConsoleSupervisor, HANG_TIMEOUT_MS, IDLE_TIMEOUT_MS, RESTART_DELAY_MS } from './console-relay.ts';
 
 function isRunning(pid: number): boolean {
   try {

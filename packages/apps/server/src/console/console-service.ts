@@ -1,13 +1,11 @@
-// Serves the web console on the HTTP listener of `moldau serve`.
+// Serves the web console on the HTTP listener of the server.
 //
 // Invariants:
 // - The broker's process never loads the console or the client. It loads the supervisor at the first request.
 // - Unless users log in, the console is served only on loopback or with `--console-allow anonymous`.
 import { type BrokerConfig, chooseConsoleListener } from '@moldau/broker/config';
 import type { HttpListener, NodeHandler } from '@moldau/http';
-import { type Command, InvalidArgumentError, Option } from 'commander';
-import { collectList } from '../../../cli/src/command/option-values.ts';
-import { connectUrlOption } from '../../../cli/src/console/connect-url-option.ts';
+import type { ServerOptions } from '../server-options.ts';
 import type { ConsoleSetup, ConsoleSupervisor } from './console-relay.ts';
 import { availableMemoryBytes, type BrokerHost, type HostDeps } from '../brokers/broker-host.ts';
 
@@ -15,37 +13,6 @@ const MAX_HEAP_MEGABYTES = 1024;
 const MIN_HEAP_MEGABYTES = 96;
 /** The fraction of the machine's or container's memory that the console's heap may use. */
 const HEAP_FRACTION = 1 / 6;
-const ALLOWANCES = ['anonymous', 'host-acls'];
-
-export interface ConsoleFlags {
-  readonly console: 'on' | 'read-only' | 'off';
-  readonly consoleAllow?: readonly string[];
-  readonly connectUrl?: string;
-}
-
-export function addConsoleOptions(command: Command): void {
-  command
-    .addOption(
-      new Option('--console <mode>', 'the web console and the HTTP API')
-        .choices(['on', 'read-only', 'off'])
-        .default('on')
-        .env('MOLDAU_CONSOLE'),
-    )
-    .addOption(
-      new Option(
-        '--console-allow <access>',
-        'anonymous: serve the console to other machines without a login; host-acls: admit users whose ACLs ' +
-          'name a host; may be repeated',
-      )
-        .env('MOLDAU_CONSOLE_ALLOW')
-        .argParser((text, previous?: readonly string[]) => {
-          const values = collectList(text, previous);
-          if (values.every((value) => ALLOWANCES.includes(value))) return values;
-          throw new InvalidArgumentError(`Allowed choices are ${ALLOWANCES.join(', ')}.`);
-        }),
-    )
-    .addOption(connectUrlOption());
-}
 
 export interface ConsoleService {
   /** Undefined if the console is not served. */
@@ -66,10 +33,10 @@ interface ConsoleDeps extends HostDeps {
 export function mountConsole(
   listener: HttpListener,
   running: BrokerHost,
-  flags: ConsoleFlags,
+  options: ServerOptions,
   { clock, logger, openRegistry, openConnect }: ConsoleDeps,
 ): ConsoleService {
-  if (flags.console === 'off') return NO_CONSOLE;
+  if (options.console === 'off') return NO_CONSOLE;
   const config = running.config.console;
   const consoleListener = chooseConsoleListener(running.config);
   const issuer = consoleListener?.sasl?.oauth?.expectedIssuer;
@@ -78,7 +45,7 @@ export function mountConsole(
       'moldau.console.oidc.client.id requires OAUTHBEARER on the first SASL listener, and a URL in ' +
         'sasl.oauthbearer.expected.issuer.',
     );
-  const rejection = findRejection(listener, consoleListener, flags);
+  const rejection = findRejection(listener, consoleListener, options);
   if (rejection !== undefined) {
     listener.mount('/', () => Promise.resolve(respondUnavailable(rejection)), { ownAuthentication: true });
     return NO_CONSOLE;
@@ -86,17 +53,17 @@ export function mountConsole(
   let supervisor: ConsoleSupervisor | undefined;
   const load = async (): Promise<NodeHandler> => {
     const { ConsoleSupervisor } = await import('./console-relay.ts');
-    const checksHosts = flags.consoleAllow?.includes('host-acls') !== true;
+    const checksHosts = options.consoleAllow?.includes('host-acls') !== true;
     const noUsers: readonly string[] = [];
     const started = (supervisor = new ConsoleSupervisor({
       setup: async () => ({
         access: await running.describeConsoleAccess(),
         options: {
-          readOnly: flags.console === 'read-only',
+          readOnly: options.console === 'read-only',
           sql: config.sql,
           schemaRegistry: await chooseRegistry(running.config, openRegistry),
-          connectUrl: flags.connectUrl ?? (await openConnect()),
-          isConnectBuiltIn: flags.connectUrl === undefined,
+          connectUrl: options.connectUrl ?? (await openConnect()),
+          isConnectBuiltIn: options.connectUrl === undefined,
         },
       }),
       reloadAccess: consoleListener?.tls && (() => running.describeConsoleAccess()),
@@ -136,7 +103,7 @@ function heapMegabytes(): number {
 function findRejection(
   listener: HttpListener,
   consoleListener: ReturnType<typeof chooseConsoleListener>,
-  flags: ConsoleFlags,
+  options: ServerOptions,
 ): string | undefined {
   if (consoleListener === undefined)
     return (
@@ -144,7 +111,7 @@ function findRejection(
       'that requires none, or run "moldau console --tls-cert FILE --tls-key FILE".'
     );
   const isAllowed =
-    !listener.exposed || consoleListener.sasl !== undefined || flags.consoleAllow?.includes('anonymous');
+    !listener.exposed || consoleListener.sasl !== undefined || options.consoleAllow?.includes('anonymous');
   if (isAllowed === true) return undefined;
   return (
     'Other machines can reach this address, and the broker has no users who could log in. Start the broker ' +

@@ -1,5 +1,5 @@
-// The HTTP listener of `moldau serve`: its flags, and the apps that are mounted on it. The schema registry's
-// own listener has the same TLS and authentication. Child processes use further listeners on loopback.
+// The HTTP listener of the server, and the apps that are mounted on it. The schema registry's own listener
+// has the same TLS and authentication. Child processes use further listeners on loopback.
 //
 // Invariants:
 // - The listener is bound before recovery starts, so that the probes get a response during a long recovery.
@@ -11,43 +11,27 @@ import type { BrokerConfig } from '@moldau/broker/config';
 import type { Logger } from '@moldau/broker/logger';
 import { type Authenticator, HttpError, HttpListener, type MountOptions } from '@moldau/http';
 import type { Address, Clock } from '@moldau/runtime';
-import { type Command, InvalidArgumentError, Option } from 'commander';
-import { collectHostNames, tryParseAddress } from '../../../cli/src/command/option-values.ts';
+import type { ServerOptions } from '../server-options.ts';
 import type { BrokerHost } from '../brokers/broker-host.ts';
-import { addConnectOptions, type ConnectFlags, type ConnectPlan } from '../connect/connect-plan.ts';
+import type { ConnectPlan } from '../connect/connect-plan.ts';
 import { CONNECT_PREFIX, type ConnectService, startConnectService } from '../connect/connect-service.ts';
 import { LoopbackListeners } from './loopback-listeners.ts';
-import { loadMetricsApp } from '../brokers/process-metrics.ts';
+import { loadMetricsApp } from './metrics-app.ts';
+import { findClientAuthTls, openHttpCertificates } from './http-tls.ts';
+import { type ConsoleService, mountConsole } from '../console/console-service.ts';
 import {
-  addHttpTlsOptions,
-  findClientAuthTls,
-  type HttpTlsOptions,
-  openHttpCertificates,
-} from './http-tls.ts';
-import {
-  addConsoleOptions,
-  type ConsoleFlags,
-  type ConsoleService,
-  mountConsole,
-} from '../console/console-service.ts';
-import {
-  addRegistryOptions,
   maxRegistryConnections,
   mountRegistry,
   registryAddress,
-  type RegistryFlags,
   type RegistryService,
   toAdvertisedConfig,
 } from '../registry/registry-service.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
 
-export interface HttpOptions extends HttpTlsOptions, ConsoleFlags, RegistryFlags, ConnectFlags {
-  readonly http?: Address | 'off';
-  readonly httpAllowHost?: readonly string[];
-}
-
 export interface HttpService {
+  /** Undefined if only the schema registry has a listener. */
+  readonly url: string | undefined;
   /** The `key=value` defaults of the broker configs that depend on the bound addresses. */
   readonly brokerDefaults: readonly string[];
   /** Undefined until `onStarted()`, and if the console is not served. */
@@ -69,7 +53,7 @@ export interface HttpService {
  * @throws Error if the address cannot be bound or the certificate cannot be loaded
  */
 export async function startHttpService(
-  options: HttpOptions,
+  options: ServerOptions,
   config: BrokerConfig,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<HttpService | undefined> {
@@ -96,11 +80,15 @@ export async function startHttpService(
     clock,
     onError: (err: unknown) => logger.error({ event: 'http.request_failed', err }, 'http request failed'),
   };
+  // If a later step fails, the caller has nothing that it could close.
+  await using opened = new AsyncDisposableStack();
+  opened.defer(() => certificates?.close());
   const listener =
     address &&
     (await HttpListener.listen({ ...common, address, fallBackToFreePort: options.http === undefined }).catch(
       explainListenError('the HTTP listener', '--http'),
     ));
+  opened.defer(() => listener?.close());
   if (listener !== undefined)
     logger.info({ event: 'http.listening', url: listener.url }, 'http listener started');
   const own =
@@ -110,17 +98,21 @@ export async function startHttpService(
       address: ownAddress,
       maxConnections: maxRegistryConnections(),
     }).catch(explainListenError("the schema registry's listener", '--schema-registry')));
+  opened.defer(() => own?.close());
   const loopbacks = new LoopbackListeners(common);
+  opened.defer(() => loopbacks.close());
   // The console has only its users' passwords and tokens. The other listeners may require a client
   // certificate, or have a certificate that the console cannot verify.
-  const openRegistry = loopbacks.forUsers(saslAuthenticator, (opened) => {
-    if (config.schemaRegistry.enabled) registry!.mountAt(opened);
-    connect!.mountAt(opened);
+  const openRegistry = loopbacks.forUsers(saslAuthenticator, (loopback) => {
+    if (config.schemaRegistry.enabled) registry!.mountAt(loopback);
+    connect!.mountAt(loopback);
   });
   const openConnect = async () =>
     connect!.isEnabled ? `${await openRegistry()}${CONNECT_PREFIX}` : undefined;
-  const openWorkerRegistry = loopbacks.forWorker((opened) => registry!.mountAt(opened));
+  const openWorkerRegistry = loopbacks.forWorker((loopback) => registry!.mountAt(loopback));
+  const listeners = opened.move();
   return {
+    url: listener?.url,
     brokerDefaults: config.schemaRegistry.enabled ? [toAdvertisedConfig({ shared: listener, own })] : [],
     get consoleUrl() {
       return webConsole?.url;
@@ -144,8 +136,8 @@ export async function startHttpService(
         });
         webConsole = mountConsole(listener, running, options, { clock, logger, openRegistry, openConnect });
       }
-      brokers = running;
       if (webConsole?.url !== undefined) await running.recordHistory();
+      brokers = running;
     },
     stopConnectors: async () => connect?.close(),
     async drain() {
@@ -154,37 +146,12 @@ export async function startHttpService(
       webConsole?.close();
       await registry?.close();
     },
-    async close() {
-      certificates?.close();
-      await Promise.all([listener?.close(), own?.close(), loopbacks.close()]);
-    },
+    close: () => listeners.disposeAsync(),
   };
 }
 
-export function addHttpOptions(command: Command): void {
-  command
-    .addOption(
-      new Option(
-        '--http <host:port>',
-        'address for the console, the schema registry, connectors, health checks and metrics, or "off" ' +
-          '(default: 127.0.0.1:9080, or a free port if that port is in use)',
-      )
-        .env('MOLDAU_HTTP')
-        .argParser(parseHttpAddress),
-    )
-    .addOption(
-      new Option('--http-allow-host <name>', 'a host name that HTTP clients use; may be repeated')
-        .env('MOLDAU_HTTP_ALLOW_HOST')
-        .argParser(collectHostNames),
-    );
-  addHttpTlsOptions(command);
-  addConsoleOptions(command);
-  addRegistryOptions(command);
-  addConnectOptions(command);
-}
-
 /** Returns the address that the listener binds first, or undefined for `--http off`. */
-export function httpAddress({ http = DEFAULT_ADDRESS }: HttpOptions): Address | undefined {
+export function httpAddress({ http = DEFAULT_ADDRESS }: ServerOptions): Address | undefined {
   return http === 'off' ? undefined : http;
 }
 
@@ -201,13 +168,6 @@ function mountMonitoring(listener: HttpListener, running: BrokerHost, clock: Clo
   listener.mount('/health', async () => (await import('./health-app.ts')).createHealthApp(running), options);
   const metrics = { collect: () => running.collectMetrics() };
   listener.mount('/metrics', () => loadMetricsApp(metrics, clock), options);
-}
-
-function parseHttpAddress(text: string): Address | 'off' {
-  const address = text === 'off' ? text : tryParseAddress(text);
-  if (address === undefined)
-    throw new InvalidArgumentError('Expected host:port, such as 127.0.0.1:9080 or 0.0.0.0:9080, or "off".');
-  return address;
 }
 
 /** @param brokers returns undefined until recovery has loaded the users */

@@ -9,39 +9,7 @@ import type { ListenerCertificates } from '@moldau/broker/http-security';
 import type { Logger } from '@moldau/broker/logger';
 import type { Clock } from '@moldau/runtime';
 import { NodeDisk } from '@moldau/runtime/node/files';
-import { type Command, Option } from 'commander';
-
-export interface HttpTlsOptions {
-  readonly httpTls: 'auto' | 'off';
-  readonly httpTlsCert?: string;
-  readonly httpTlsKey?: string;
-}
-
-export function addHttpTlsOptions(command: Command): void {
-  command
-    .addOption(
-      new Option('--http-tls <mode>', "auto: serve HTTPS if the broker's first listener uses TLS")
-        .choices(['auto', 'off'])
-        .default('auto')
-        .env('MOLDAU_HTTP_TLS'),
-    )
-    .addOption(
-      new Option('--http-tls-cert <file>', 'serve HTTPS with this certificate chain (PEM)').env(
-        'MOLDAU_HTTP_TLS_CERT',
-      ),
-    )
-    .addOption(
-      new Option('--http-tls-key <file>', 'private key for --http-tls-cert (PEM)').env('MOLDAU_HTTP_TLS_KEY'),
-    )
-    // A usage error exits with status 2, after which a service manager does not restart the broker.
-    .hook('preAction', () => {
-      const { httpTls, httpTlsCert, httpTlsKey } = command.opts<HttpTlsOptions>();
-      if ((httpTlsCert === undefined) !== (httpTlsKey === undefined))
-        command.error('--http-tls-cert and --http-tls-key must be used together.');
-      if (httpTlsCert !== undefined && httpTls === 'off')
-        command.error('--http-tls-cert cannot be used with --http-tls off.');
-    });
-}
+import type { ServerOptions } from '../server-options.ts';
 
 /**
  * Returns undefined if the listener does not use TLS.
@@ -50,7 +18,7 @@ export function addHttpTlsOptions(command: Command): void {
  * @throws Error if the certificate cannot be loaded
  */
 export async function openHttpCertificates(
-  options: HttpTlsOptions,
+  options: ServerOptions,
   brokerConfig: () => BrokerConfig,
   deps: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<ListenerCertificates | undefined> {
@@ -81,7 +49,7 @@ export function findClientAuthTls({ listeners }: BrokerConfig): BrokerConfig['li
 }
 
 /** Expresses the certificate flags as the config of a TLS listener, which provides the other TLS defaults. */
-function toFlagConfig({ httpTlsCert, httpTlsKey }: HttpTlsOptions): BrokerConfig | undefined {
+function toFlagConfig({ httpTlsCert, httpTlsKey }: ServerOptions): BrokerConfig | undefined {
   if (httpTlsCert === undefined || httpTlsKey === undefined) return undefined;
   const entries = [
     'listeners=SSL://:0',

@@ -22,7 +22,13 @@ import { monitorProcess } from '@moldau/metrics/process';
 import type { Address } from '@moldau/runtime';
 import { NodeRandom } from '@moldau/runtime/node';
 import { VERSION } from '../version.ts';
-import type { BrokerHost, BrokerOperations, HostDeps, RegistryAccess } from '../brokers/broker-host.ts';
+import type {
+  BrokerDeps,
+  BrokerHost,
+  BrokerOperations,
+  HostDeps,
+  RegistryAccess,
+} from '../brokers/broker-host.ts';
 import { BrokerChild } from './broker-child.ts';
 import type { ProcessPlan } from './process-plan.ts';
 import { type SlotStatus, Supervisor } from './supervisor.ts';
@@ -193,7 +199,7 @@ export class SupervisedBrokers implements BrokerHost {
 export async function startSupervisedBrokers(
   plans: readonly ProcessPlan[],
   config: BrokerConfig,
-  { clock, logger }: HostDeps,
+  { clock, logger, onFatal }: BrokerDeps,
 ): Promise<BrokerHost> {
   const log = openLogStream(process.stderr.isTTY);
   const describeServices = (): ServiceFacts => host.describeServices();
@@ -208,7 +214,7 @@ export async function startSupervisedBrokers(
     },
     onAllFailed: (reason) => {
       logger.fatal({ event: 'supervisor.all_failed', reason }, 'no broker process could restart, exiting');
-      process.exit(1);
+      onFatal(new Error(`No broker process could restart: ${reason}`));
     },
     clock,
     random: new NodeRandom(),
@@ -219,9 +225,10 @@ export async function startSupervisedBrokers(
     maxSeries: () => Infinity,
     onError: (err) => logger.error({ event: 'metrics.collector_failed', err }, 'metrics collector failed'),
   });
-  monitorProcess(ownMetrics, { clock, version: VERSION, engine: 'cluster' });
+  const eventLoop = monitorProcess(ownMetrics, { clock, version: VERSION, engine: 'cluster' });
   const host: SupervisedBrokers = new SupervisedBrokers(supervisor, config, ownMetrics, { clock, logger });
   logger.info({ event: 'supervisor.starting', processes: plans.length }, 'starting broker processes');
+  supervisor.stopped.catch(() => {}).finally(() => eventLoop.close());
   await supervisor.start();
   return host;
 }

@@ -106,6 +106,11 @@ export class Supervisor<Process extends SupervisedProcess> {
     return this.#slots;
   }
 
+  /** Settles once no process is left, after a shutdown or a failed startup. */
+  get stopped(): Promise<void> {
+    return this.#stopped.promise;
+  }
+
   /** Resolves when all processes are ready. Rejects with the first failure, once no process is left. */
   start(): Promise<void> {
     this.#launch(this.#slots[0]!);

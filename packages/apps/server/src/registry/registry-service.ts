@@ -1,4 +1,4 @@
-// Serves the schema registry of `moldau serve`: under /schema-registry on the HTTP listener, and at the root
+// Serves the schema registry of the server: under /schema-registry on the HTTP listener, and at the root
 // of its own listener with --schema-registry.
 //
 // Invariants:
@@ -11,8 +11,7 @@ import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import type { RegistryServer } from '@moldau/registry/server';
 import type { Address } from '@moldau/runtime';
 import { openFileLimit } from '@moldau/runtime/node/files';
-import { type Command, InvalidArgumentError, Option } from 'commander';
-import { tryParseAddress } from '../../../cli/src/command/option-values.ts';
+import type { ServerOptions } from '../server-options.ts';
 import type { BrokerHost, HostDeps } from '../brokers/broker-host.ts';
 
 const PREFIX = '/schema-registry';
@@ -28,36 +27,13 @@ interface RegistryListeners {
   readonly own: HttpListener | undefined;
 }
 
-export interface RegistryFlags {
-  readonly schemaRegistry?: Address | 'on' | 'off';
-}
-
-export function addRegistryOptions(command: Command): void {
-  command.addOption(
-    new Option(
-      '--schema-registry <host:port>',
-      `also serve the schema registry at the root of this address, or "off" (default: only under ${PREFIX} ` +
-        'on the HTTP listener)',
-    )
-      .env('MOLDAU_SCHEMA_REGISTRY')
-      .argParser((text): RegistryFlags['schemaRegistry'] => {
-        // Compose passes an undefined ${VARIABLE} as an empty value.
-        const value = text === 'off' ? text : text === '' || text === 'on' ? 'on' : tryParseAddress(text);
-        if (value !== undefined) return value;
-        throw new InvalidArgumentError(
-          'Expected host:port, such as 127.0.0.1:8081 or 0.0.0.0:8081, or "off".',
-        );
-      }),
-  );
-}
-
 /** Returns the address of the registry's own listener, if it has one. */
-export function registryAddress({ schemaRegistry }: RegistryFlags): Address | undefined {
+export function registryAddress({ schemaRegistry }: ServerOptions): Address | undefined {
   return typeof schemaRegistry === 'object' ? schemaRegistry : undefined;
 }
 
 /** Converts --schema-registry to `key=value` broker configs. */
-export function toRegistryConfigs({ schemaRegistry = 'on' }: RegistryFlags): string[] {
+export function toRegistryConfigs({ schemaRegistry = 'on' }: ServerOptions): string[] {
   return schemaRegistry === 'on' ? [] : [`moldau.schema.registry.enable=${schemaRegistry !== 'off'}`];
 }
 

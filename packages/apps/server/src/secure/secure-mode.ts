@@ -1,4 +1,4 @@
-// `moldau serve --secure`: derives the broker's security configs from its security directory, creates the
+// The option `secure`: derives the broker's security configs from its security directory, creates the
 // admin user and renews the broker certificate before it expires.
 //
 // The broker gets TLS with its own certificate, SCRAM authentication, deny-by-default ACLs and the super user
@@ -8,12 +8,17 @@
 // `advertised.listeners`, which the user must not set with --secure.
 import type { BrokerConfig } from '@moldau/broker/config';
 import type { Logger } from '@moldau/broker/logger';
-import { type Address, type Clock, formatAddress } from '@moldau/runtime';
-import { type Profile, type ProfileFile, readProfiles, writeProfiles } from '../../../cli/src/profile/profile-store.ts';
+import { type Address, type Clock, formatAddress, type Timer } from '@moldau/runtime';
+import type { ServerSecurity } from '../server-options.ts';
 import type { BrokerHost } from '../brokers/broker-host.ts';
-import { ADMIN, getLocalHosts, isDiskFull, SecurityDirectory, SHARED_FILES } from './security-directory.ts';
-
-const MECHANISM = 'SCRAM-SHA-512';
+import {
+  ADMIN,
+  ADMIN_MECHANISM,
+  getLocalHosts,
+  SecurityDirectory,
+  SHARED_FILES,
+  writeIfSpace,
+} from './security-directory.ts';
 
 const PROTOCOL = 'SASL_SSL';
 /** How often to check whether the certificate is near expiry. */
@@ -31,11 +36,10 @@ export interface SecureMode {
    * @throws Error if the admin user already exists and its password was not in the security directory at
    *   startup, or if the cluster has another CA
    */
-  onStarted(running: BrokerHost, resetAdmin?: boolean): Promise<void>;
+  onStarted(running: BrokerHost, resetAdmin?: boolean): Promise<ServerSecurity>;
   /** Removes a CA and a password that were created for this startup and never used. */
   onStartupFailed(): void;
-  /** Adds the URL of the schema registry to the admin's profile. Call it after onStarted(). */
-  onRegistryStarted(url: string): void;
+  close(): void;
 }
 
 export function createSecureMode(options: {
@@ -51,17 +55,12 @@ export function createSecureMode(options: {
   const hadPassword = directory.hasPassword;
   const isNewCa = directory.prepare(hosts, clock.now());
   let isInUse = false;
-  // The broker must start on a full disk, because only a running broker can free space.
-  const writeIfSpace = (write: () => void): void => {
-    try {
-      write();
-    } catch (error) {
-      if (!isDiskFull(error)) throw error;
-      logger.warn(
-        { event: 'tls.client_configs_outdated', err: error },
-        'disk is full, client configs not updated',
-      );
-    }
+  let renewalTimer: Timer | undefined;
+  const scheduleRenewal = (): void => {
+    renewalTimer = clock.setTimer(RENEWAL_CHECK_INTERVAL_MS, () => {
+      renewCertificate(directory, hosts, clock.now(), logger);
+      scheduleRenewal();
+    });
   };
   return {
     directory: directory.path,
@@ -93,26 +92,19 @@ export function createSecureMode(options: {
           'file does not have the admin password, correct it or start once with --reset-admin',
         );
       const brokerAddress = formatAddress(advertise ?? toConnectableAddress(running.addresses[0] ?? listen));
-      writeIfSpace(() => {
+      writeIfSpace(logger, () => {
         directory.saveTokenKey();
         writeClientConfigs(directory, brokerAddress);
       });
-      if (isNewCa) process.stderr.write(formatConnectInstructions(directory, brokerAddress));
-      scheduleRenewal(directory, hosts, clock, logger);
+      scheduleRenewal();
+      return { directory: directory.path, broker: brokerAddress, isNewCa };
     },
     onStartupFailed() {
       if (isInUse) return;
       if (!hadPassword) directory.remove('admin.password');
       if (isNewCa) directory.remove('broker.pem', 'ca.pem', 'ca.key');
     },
-    onRegistryStarted(address) {
-      const url = new URL(address.replace(/\/\/(?:0\.0\.0\.0|\[::\]):/, '//localhost:'));
-      const path = directory.file('profiles.json');
-      const admin = readProfiles(path).profiles[ADMIN];
-      // The admin's password must not be sent without TLS.
-      if (admin !== undefined && url.protocol === 'https:')
-        writeIfSpace(() => writeProfile(path, { ...admin, registry: { url: url.href, auth: 'kafka' } }));
-    },
+    close: () => renewalTimer?.cancel(),
   };
 }
 
@@ -131,11 +123,6 @@ const missingAdminPasswordMessage = ({ path }: SecurityDirectory): string =>
 export function writeClientConfigs(directory: SecurityDirectory, brokerAddress: string): void {
   const { password } = directory;
   const ca = directory.file('ca.pem');
-  writeProfile(directory.file('profiles.json'), {
-    brokers: [brokerAddress],
-    tls: { ca },
-    sasl: { mechanism: MECHANISM, user: ADMIN, passwordFile: directory.file('admin.password') },
-  });
   directory.write(
     'java.properties',
     [
@@ -143,7 +130,7 @@ export function writeClientConfigs(directory: SecurityDirectory, brokerAddress: 
       'security.protocol=SASL_SSL',
       'ssl.truststore.type=PEM',
       `ssl.truststore.location=${ca.replaceAll('\\', '\\\\')}`,
-      `sasl.mechanism=${MECHANISM}`,
+      `sasl.mechanism=${ADMIN_MECHANISM}`,
       `sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="${ADMIN}" password="${password}";`,
       '',
     ].join('\n'),
@@ -154,7 +141,7 @@ export function writeClientConfigs(directory: SecurityDirectory, brokerAddress: 
       `bootstrap.servers=${brokerAddress}`,
       'security.protocol=SASL_SSL',
       `ssl.ca.location=${ca}`,
-      `sasl.mechanism=${MECHANISM}`,
+      `sasl.mechanism=${ADMIN_MECHANISM}`,
       `sasl.username=${ADMIN}`,
       `sasl.password=${password}`,
       '',
@@ -171,52 +158,11 @@ export function writeClientConfigs(directory: SecurityDirectory, brokerAddress: 
       'export const options = {',
       `  brokers: ${JSON.stringify([brokerAddress])},`,
       "  tls: { ca: here('ca.pem') },",
-      `  sasl: { mechanism: '${MECHANISM}', username: '${ADMIN}', password: here('admin.password') },`,
+      `  sasl: { mechanism: '${ADMIN_MECHANISM}', username: '${ADMIN}', password: here('admin.password') },`,
       '};',
       '',
     ].join('\n'),
   );
-}
-
-/**
- * Adds the admin profile to the profiles file. Other profiles are preserved, because a user can point
- * MOLDAU_CONFIG at this file and add more.
- */
-function writeProfile(path: string, admin: Profile): void {
-  let existing: ProfileFile = { profiles: {} };
-  try {
-    existing = readProfiles(path);
-  } catch {
-    // An invalid profiles file must not prevent the broker from starting.
-  }
-  writeProfiles({ use: existing.use ?? ADMIN, profiles: { ...existing.profiles, [ADMIN]: admin } }, path);
-}
-
-/**
- * Returns the instructions that are printed once, when the CA is created. They contain no password, because
- * terminal output is often saved.
- */
-export function formatConnectInstructions(directory: SecurityDirectory, brokerAddress: string): string {
-  return `
-${brokerAddress} requires TLS and SASL authentication, and denies everything that no ACL allows.
-The user "${ADMIN}" is a super user. Client configs for it are in ${directory.path}:
-
-  moldau            export MOLDAU_CONFIG='${directory.file('profiles.json')}'
-                    moldau topics list
-  Kafka's scripts   kafka-topics.sh --bootstrap-server ${brokerAddress} --command-config '${directory.file('java.properties')}' --list
-  kcat, librdkafka  kcat -F '${directory.file('librdkafka.conf')}' -L
-  @moldau/client    import { options } from '${directory.file('client.mjs')}'; connect(options)
-  Web console       Log in as ${ADMIN}, with the password in '${directory.file('admin.password')}'
-
-"moldau apply" creates the users and ACLs of the services in moldau.yaml. To create them by hand:
-
-  moldau users set billing --generate
-  moldau acls add billing may read,write topic 'invoices*'
-  moldau acls add billing may read group billing
-
-Back up ${SHARED_FILES}. No backup of a cluster's database or bucket has them.
-Clients on other machines need only ca.pem. See docs/operations/security.md. This message is shown once.
-`;
 }
 
 /** Returns an error message if the configs conflict with --secure. */
@@ -227,31 +173,25 @@ export function findSecureModeConflict({ originals }: BrokerConfig): string | un
     : `--secure defines the listener. Remove the config ${conflicting} and use --listen and --advertise instead.`;
 }
 
-/**
- * Periodically renews the broker certificate if it is near expiry. The broker reloads the certificate when
- * broker.pem changes.
- */
-function scheduleRenewal(
+/** Renews the broker certificate if it is near expiry. The broker reloads it when broker.pem changes. */
+function renewCertificate(
   directory: SecurityDirectory,
   hosts: readonly string[],
-  clock: Clock,
+  nowMs: number,
   logger: Logger,
 ): void {
-  clock.setTimer(RENEWAL_CHECK_INTERVAL_MS, () => {
-    try {
-      if (directory.renew(hosts, clock.now()))
-        logger.info(
-          { event: 'tls.certificate_renewed', validUntil: directory.certificate.validToDate.toISOString() },
-          'broker certificate was near expiry and has been renewed',
-        );
-    } catch (error) {
-      logger.error(
-        { event: 'tls.certificate_renewal_failed', err: error },
-        'broker certificate renewal failed',
+  try {
+    if (directory.renew(hosts, nowMs))
+      logger.info(
+        { event: 'tls.certificate_renewed', validUntil: directory.certificate.validToDate.toISOString() },
+        'broker certificate was near expiry and has been renewed',
       );
-    }
-    scheduleRenewal(directory, hosts, clock, logger);
-  });
+  } catch (error) {
+    logger.error(
+      { event: 'tls.certificate_renewal_failed', err: error },
+      'broker certificate renewal failed',
+    );
+  }
 }
 
 /** Maps a wildcard listen address to localhost. */

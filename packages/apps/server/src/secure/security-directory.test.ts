@@ -14,9 +14,8 @@ import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type { Logger } from '@moldau/broker/logger';
 import { SimulatedClock } from '@moldau/runtime/simulated';
-import { readProfiles, writeProfiles } from '../../../cli/src/profile/profile-store.ts';
 import type { BrokerHost } from '../brokers/broker-host.ts';
-import { createSecureMode, formatConnectInstructions, writeClientConfigs } from './secure-mode.ts';
+import { createSecureMode, writeClientConfigs } from './secure-mode.ts';
 import {
   BROKER_CERT_VALIDITY_DAYS,
   getCertificateHosts,
@@ -183,31 +182,6 @@ test('lists local hosts without duplicates or wildcard addresses', () => {
   assert.ok(['localhost', '127.0.0.1', '::1', 'kafka.example'].every((host) => hosts.includes(host)));
   assert.ok(!hosts.includes('0.0.0.0'));
   assert.equal(new Set(hosts).size, hosts.length);
-});
-
-test('keeps user-added profiles across a restart', (t) => {
-  const directory = prepareDirectory(t);
-  const path = directory.file('profiles.json');
-  writeClientConfigs(directory, 'localhost:9092');
-  const { use, profiles } = readProfiles(path);
-  assert.equal(use, 'admin');
-  writeProfiles({ use: 'shop', profiles: { ...profiles, shop: { brokers: ['localhost:9092'] } } }, path);
-  writeClientConfigs(directory, 'localhost:9093');
-  const after = readProfiles(path);
-  assert.equal(after.use, 'shop');
-  assert.deepEqual(after.profiles.shop?.brokers, ['localhost:9092']);
-  assert.deepEqual(after.profiles.admin?.brokers, ['localhost:9093']);
-  writeFileSync(path, '{');
-  writeClientConfigs(directory, 'localhost:9092');
-  assert.deepEqual(Object.keys(readProfiles(path).profiles), ['admin']);
-});
-
-test('the connection instructions name the password file, not the password', (t) => {
-  const directory = prepareDirectory(t);
-  assert.ok(!formatConnectInstructions(directory, 'localhost:9092').includes(directory.password));
-  assert.ok(
-    formatConnectInstructions(directory, 'localhost:9092').includes(directory.file('admin.password')),
-  );
 });
 
 test('syncs the directory after its last new file, and syncs its parent', (t) => {

@@ -20,10 +20,13 @@ import { isIP } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { createCa, issueCertificate, type CertificateWithKey } from '@moldau/broker/certificates';
+import type { Logger } from '@moldau/broker/logger';
 import { splitCertificates } from '@moldau/runtime';
-import { syncDirectory, writePrivateFile } from '../../../../base/runtime/src/node/private-file.ts';
+import { syncDirectory, writePrivateFile } from '@moldau/runtime/node/private-file';
 
 export const ADMIN = 'admin';
+/** The SASL mechanism in the admin's client configs. */
+export const ADMIN_MECHANISM = 'SCRAM-SHA-512';
 /** The files that all brokers of a cluster have in common, and that a new machine needs. */
 export const SHARED_FILES = 'ca.pem, ca.key, token.key and admin.password';
 const CA_VALIDITY_DAYS = 3650;
@@ -217,7 +220,20 @@ export class SecurityDirectory {
   }
 }
 
-export function isDiskFull(error: unknown): boolean {
+/** Writes client configs, unless the disk is full. Only a running broker can free space, so it must start. */
+export function writeIfSpace(logger: Logger, write: () => void): void {
+  try {
+    write();
+  } catch (error) {
+    if (!isDiskFull(error)) throw error;
+    logger.warn(
+      { event: 'tls.client_configs_outdated', err: error },
+      'disk is full, client configs not updated',
+    );
+  }
+}
+
+function isDiskFull(error: unknown): boolean {
   return ['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '');
 }
 

@@ -1,15 +1,16 @@
 import assert from 'node:assert/strict';
-import { readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { createTempDirectory } from '../../../../apps/cli/test-support/serve-process.ts';
 import { writePrivateFile } from './private-file.ts';
 
 test(
   'does not write through a symbolic link at its temporary path',
   { skip: process.platform === 'win32' },
   (t) => {
-    const directory = createTempDirectory(t);
+    const directory = mkdtempSync(join(tmpdir(), 'moldau-private-file-'));
+    t.after(() => rmSync(directory, { recursive: true }));
     const [path, victim] = [join(directory, 'ca.key'), join(directory, 'victim')];
     writeFileSync(victim, 'original');
     symlinkSync(victim, `${path}.${process.pid}.new`);

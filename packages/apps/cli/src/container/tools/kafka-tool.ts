@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util';
 import type { Command } from 'commander';
 import { explainError, usageFailure } from '../../command/command-failure.ts';
 import { type CommandTable, runProgram } from '../../command/program.ts';
-import { describeVersion } from '../../../../server/src/version.ts';
+import { describeVersion } from '@moldau/server/version';
 import { KAFKA_ACLS } from './kafka-acls.ts';
 import { KAFKA_CONFIGS } from './kafka-configs.ts';
 import { declareOptions, type Invocation, type Translation } from './translation.ts';

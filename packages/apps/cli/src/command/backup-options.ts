@@ -1,0 +1,28 @@
+// Parses the location and the key of a continuous backup, which `moldau serve` and `moldau restore` both
+// take.
+import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { isBackupLocation, isBucketUrl, MIN_BACKUP_KEY_LENGTH } from '@moldau/server/backup-location';
+import { InvalidArgumentError } from 'commander';
+
+/** @throws InvalidArgumentError */
+export function parseBackupLocation(text: string): string {
+  if (isBucketUrl(text)) return text;
+  if (!isBackupLocation(text)) throw new InvalidArgumentError('Expected s3://name/prefix or a directory.');
+  return resolve(text);
+}
+
+/** @throws InvalidArgumentError */
+export function readKeyFile(path: string): string {
+  let secret: string;
+  try {
+    secret = readFileSync(path, 'latin1').trim();
+  } catch (error) {
+    throw new InvalidArgumentError((error as Error).message);
+  }
+  if (secret.length < MIN_BACKUP_KEY_LENGTH)
+    throw new InvalidArgumentError(
+      `The key must have at least ${MIN_BACKUP_KEY_LENGTH} characters. Create one with "openssl rand -hex 32".`,
+    );
+  return secret;
+}

@@ -1,0 +1,168 @@
+// Turns the server's options into a plan: the configs, the directories, and where the brokers run.
+//
+// Invariants:
+// - Planning binds no port and opens no storage. It writes only the security directory of `secure`.
+// - With several processes, this process never loads the broker's code.
+import { readFileSync } from 'node:fs';
+import { resolve, sep } from 'node:path';
+import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config';
+import type { LogLevel } from '@moldau/broker/log-level';
+import { type Address, formatAddress } from '@moldau/runtime';
+import { isBucketUrl } from './brokers/backup-location.ts';
+import type { BrokerDeps, BrokerHost, BrokerSpec, ConfigSource, HostDeps } from './brokers/broker-host.ts';
+import { type ConnectPlan, explainExposureLock, planConnect } from './connect/connect-plan.ts';
+import { httpAddress } from './http/http-service.ts';
+import { isBrokerExposed, registryAddress, toRegistryConfigs } from './registry/registry-service.ts';
+import type { SecureMode } from './secure/secure-mode.ts';
+import { DEFAULTS, type ServerOptions } from './server-options.ts';
+
+const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9092 };
+const WILDCARD_ADDRESS = '0.0.0.0';
+const DEFAULT_DATA = './data';
+
+export interface ServerPlan {
+  /** The absolute path of the data directory. */
+  readonly data: string;
+  readonly config: BrokerConfig;
+  readonly secureMode: SecureMode | undefined;
+  readonly connect: ConnectPlan;
+  /** Starts the brokers, in this process or in child processes. It takes further `key=value` defaults. */
+  readonly startBrokers: (defaults: readonly string[]) => Promise<BrokerHost>;
+}
+
+interface LoadedConfig {
+  readonly config: BrokerConfig;
+  readonly source: ConfigSource;
+}
+
+interface PlanDeps extends BrokerDeps {
+  /** The level of `logger`, for the loggers of child processes. */
+  readonly logLevel: LogLevel;
+}
+
+/**
+ * @throws Error if a config is invalid or conflicts with the options, or if the security directory is
+ *   unusable. The message has one line for each problem.
+ */
+export async function planServer(options: ServerOptions, deps: PlanDeps): Promise<ServerPlan> {
+  const userConfig = readConfig(options, deps);
+  const location = resolveLocation(options, userConfig.config);
+  let secureMode: SecureMode | undefined;
+  if (options.secure === true) {
+    const { findSecureModeConflict, createSecureMode } = await import('./secure/secure-mode.ts');
+    const conflict = findSecureModeConflict(userConfig.config);
+    if (conflict !== undefined) throw new Error(conflict);
+    secureMode = createSecureMode({ ...location, ...deps, advertise: options.advertise });
+  }
+  const loaded = secureMode === undefined ? userConfig : readConfig(options, deps, secureMode.config);
+  const { config } = loaded;
+  const connect = planConnect(options, config, location.data);
+  const isExposed = isBrokerExposed(config, [location.listen, httpAddress(options) ?? location.listen]);
+  const spec: BrokerSpec = {
+    ...location,
+    securityDirectory: secureMode?.directory,
+    brokers: options.brokers ?? 1,
+    durability: options.durability ?? 'fsync',
+    backup: toBackupSpec(options, location.data),
+    exposureLockReason: explainExposureLock(options, config, isExposed),
+    cluster: toClusterOptions(options),
+  };
+  const startBrokers = await prepareBrokers(options, spec, loaded, deps);
+  return { data: location.data, config, secureMode, connect, startBrokers };
+}
+
+async function prepareBrokers(
+  options: ServerOptions,
+  spec: BrokerSpec,
+  { config, source }: LoadedConfig,
+  deps: PlanDeps,
+): Promise<ServerPlan['startBrokers']> {
+  const { processes = 1 } = options;
+  const withDefaults = (defaults: readonly string[]): ConfigSource => ({
+    ...source,
+    file: [...defaults, source.file].join('\n'),
+  });
+  if (processes !== 1) {
+    const { describeMachine, planProcesses } = await import('./processes/process-plan.ts');
+    const addresses = { http: httpAddress(options), registry: registryAddress(options) };
+    const request = { processes, spec, config, source, logLevel: deps.logLevel, ...addresses };
+    const machine = describeMachine();
+    if (planProcesses(request, machine).length > 1)
+      return async (defaults) => {
+        const { startSupervisedBrokers } = await import('./processes/supervised-brokers.ts');
+        const plans = planProcesses({ ...request, source: withDefaults(defaults) }, machine);
+        return await startSupervisedBrokers(plans, config, deps);
+      };
+  }
+  const { prepareLocalBrokers } = await import('./brokers/local-brokers.ts');
+  const start = await prepareLocalBrokers(spec, deps);
+  return (defaults) =>
+    start(parseBrokerConfig(withDefaults(defaults).file, source.assignments, process.env).config);
+}
+
+/** @param defaults `key=value` entries that the user's configs override */
+function readConfig(
+  options: ServerOptions,
+  { logger }: HostDeps,
+  defaults: readonly string[] = [],
+): LoadedConfig {
+  let file = '';
+  try {
+    if (options.configFile !== undefined) file = readFileSync(options.configFile, 'utf8');
+  } catch (error) {
+    throw new Error(`cannot read the config file: ${(error as Error).message}`, { cause: error });
+  }
+  const source = {
+    file: `${defaults.join('\n').replaceAll('\\', '\\\\')}\n${file}`,
+    assignments: [...toAssignments(options), ...toDeploymentConfigs(options), ...toRegistryConfigs(options)],
+  };
+  const { config, errors, warnings } = parseBrokerConfig(source.file, source.assignments, process.env);
+  for (const reason of warnings) logger.warn({ event: 'config.ignored', reason }, 'config ignored');
+  if (errors.length > 0) throw new Error(errors.join('\n'));
+  return { config, source };
+}
+
+function toAssignments({ config = [] }: ServerOptions): readonly string[] {
+  return Array.isArray(config) ? config : Object.entries(config).map(([key, value]) => `${key}=${value}`);
+}
+
+/** Converts `advertise` and `rack` to `key=value` broker configs. */
+function toDeploymentConfigs({ advertise, rack, secure }: ServerOptions): string[] {
+  return [
+    // With `secure`, the listener is named SASL_SSL, and secure-mode.ts sets `advertised.listeners`.
+    ...(advertise === undefined || secure === true
+      ? []
+      : [`advertised.listeners=PLAINTEXT://${formatAddress(advertise)}`]),
+    // Kubernetes passes an empty rack on a node that has no zone label.
+    ...(rack === undefined || rack === '' ? [] : [`broker.rack=${rack}`]),
+  ];
+}
+
+/** Options override configs, and configs override defaults. */
+function resolveLocation(options: ServerOptions, config: BrokerConfig): Pick<BrokerSpec, 'listen' | 'data'> {
+  const address = config.listeners[0]?.address;
+  const configured =
+    address === undefined
+      ? DEFAULT_ADDRESS
+      : { ...address, host: address.host === '' ? WILDCARD_ADDRESS : address.host };
+  return {
+    listen: options.listen ?? configured,
+    data: resolve(options.data ?? config.logDir ?? DEFAULT_DATA),
+  };
+}
+
+function toBackupSpec(options: ServerOptions, data: string): BrokerSpec['backup'] {
+  const { backup, backupRetention = DEFAULTS.backupRetentionMs } = options;
+  if (backup === undefined) return undefined;
+  const location = isBucketUrl(backup) ? backup : resolve(backup);
+  if (`${location}${sep}`.startsWith(`${data}${sep}`))
+    throw new Error(`--backup must be outside the data directory ${data}`);
+  return { location, endpoint: options.s3Endpoint, secret: options.backupKey, retentionMs: backupRetention };
+}
+
+/** Returns undefined for the local engine. */
+function toClusterOptions(options: ServerOptions): BrokerSpec['cluster'] {
+  const { cluster, bucket, s3Endpoint, lease = DEFAULTS.leaseMs, readOnly } = options;
+  if (cluster === undefined || bucket === undefined) return undefined;
+  return { postgres: cluster, bucket, endpoint: s3Endpoint, leaseMs: lease, readOnly };
+}
