@@ -9,7 +9,7 @@
 // Import this module lazily (`await import`). The AWS libraries take 100 ms and 15 MB to load.
 
 import { buffer } from 'node:stream/consumers';
-import { MissingBucketError, type ObjectStore, ObjectStoreError } from '../object-store.ts';
+import { MissingBucketError, type ObjectStore, ObjectStoreError } from '../../object-store.ts';
 import { loadS3Config, S3Client, type S3Options } from './s3-client.ts';
 import { S3Error } from './s3-error.ts';
 import { type S3Location, S3ObjectStore } from './s3-object-store.ts';

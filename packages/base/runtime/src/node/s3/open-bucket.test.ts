@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, beforeEach, describe, it } from 'node:test';
 
-import type { ObjectStore } from '../object-store.ts';
-import { s3Error, ScriptedS3 } from '../../test-support/scripted-s3.ts';
-import { testBucket } from '../../test-support/test-bucket.ts';
-import { NodeClock } from './node-clock.ts';
-import { NodeRandom } from './node-random.ts';
+import type { ObjectStore } from '../../object-store.ts';
+import { s3Error, ScriptedS3 } from '../../../test-support/scripted-s3.ts';
+import { testBucket } from '../../../test-support/test-bucket.ts';
+import { NodeClock } from '../node-clock.ts';
+import { NodeRandom } from '../node-random.ts';
 import { type BucketOptions, openBucket } from './open-bucket.ts';
 
 /** The long timeout allows for a heavily loaded machine. */

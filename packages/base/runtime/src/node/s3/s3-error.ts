@@ -1,7 +1,7 @@
 // Parses S3 XML responses and maps S3 errors to ObjectStoreError codes. The XML parser is minimal: it
 // supports only elements without attributes.
 
-import { ObjectStoreError, type ObjectStoreErrorCode } from '../object-store.ts';
+import { ObjectStoreError, type ObjectStoreErrorCode } from '../../object-store.ts';
 
 const ENTITIES: Readonly<Record<string, string>> = { lt: '<', gt: '>', amp: '&', quot: '"', apos: "'" };
 

@@ -5,10 +5,10 @@ import { afterEach, beforeEach, describe, it } from 'node:test';
 import { inspect } from 'node:util';
 import { crc32 } from 'node:zlib';
 
-import type { Clock, Timer } from '../clock.ts';
-import { SeededRandom } from '../simulated/seeded-random.ts';
-import { SimulatedClock } from '../simulated/simulated-clock.ts';
-import { s3Error, type ScriptedResponse, ScriptedS3 } from '../../test-support/scripted-s3.ts';
+import type { Clock, Timer } from '../../clock.ts';
+import { SeededRandom } from '../../simulated/seeded-random.ts';
+import { SimulatedClock } from '../../simulated/simulated-clock.ts';
+import { s3Error, type ScriptedResponse, ScriptedS3 } from '../../../test-support/scripted-s3.ts';
 import { S3ObjectStore } from './s3-object-store.ts';
 import { S3Client } from './s3-client.ts';
 

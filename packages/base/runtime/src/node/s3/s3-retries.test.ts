@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { ObjectStoreError, type ObjectStoreErrorCode } from '../object-store.ts';
-import { SimulatedScheduler } from '../simulated/simulated-scheduler.ts';
+import { ObjectStoreError, type ObjectStoreErrorCode } from '../../object-store.ts';
+import { SimulatedScheduler } from '../../simulated/simulated-scheduler.ts';
 import { withRetries } from './s3-client.ts';
 
 const failure = (code: ObjectStoreErrorCode, message = 'request failed'): Promise<never> =>

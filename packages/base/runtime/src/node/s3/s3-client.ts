@@ -33,12 +33,12 @@ import { Sha256 } from '@smithy/core/checksum';
 import { loadConfig } from '@smithy/core/config';
 import { SignatureV4 } from '@smithy/signature-v4';
 import { backoff, sleep } from '@moldau/primitives';
-import type { Clock } from '../clock.ts';
-import { ObjectStoreError } from '../object-store.ts';
-import type { Random } from '../random.ts';
-import { DirectReads } from './direct-reads.ts';
-import { NodeNetwork } from './node-network.ts';
-import { NodeTlsNetwork } from './node-tls-network.ts';
+import type { Clock } from '../../clock.ts';
+import { ObjectStoreError } from '../../object-store.ts';
+import type { Random } from '../../random.ts';
+import { DirectReads } from '../direct-reads.ts';
+import { NodeNetwork } from '../node-network.ts';
+import { NodeTlsNetwork } from '../node-tls-network.ts';
 import { S3Error } from './s3-error.ts';
 
 // An ESM import of node:http would evaluate its lazy getters, which loads Node's fetch implementation.

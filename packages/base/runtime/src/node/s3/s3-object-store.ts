@@ -17,7 +17,7 @@ import {
   type PutOptions,
   type RequestOptions,
   type StoredObject,
-} from '../object-store.ts';
+} from '../../object-store.ts';
 import type { S3Client } from './s3-client.ts';
 import { escapeXml, findElements, findText, S3Error } from './s3-error.ts';
 
