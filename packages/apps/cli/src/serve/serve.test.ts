@@ -50,7 +50,8 @@ for (const flag of ['--admin-password-file', '--backup-key-file'])
     const directory = createTempDirectory(t);
     const file = join(directory, 'secret');
     writeFileSync(file, 'a'.repeat(32));
-    const broker = new ServeProcess(t, createTempDirectory(t), flag, file, '--connect-dir', directory);
+    const flags = [flag, file, '--connect-dir', directory, '--backup', createTempDirectory(t)];
+    const broker = new ServeProcess(t, createTempDirectory(t), ...flags);
     assert.equal(await broker.exited, 'ended with status 2');
     assert.ok(broker.output.includes(`access to ${file}`), broker.output);
   });
