@@ -1,7 +1,8 @@
 // Reads what repeating jobs have added to a topic.
 
 import type { Kafka } from '@moldau/client';
-import { nextOccurrence, recordsOf, StateReader } from '@moldau/client/service';
+import { nextOccurrence } from '@moldau/client/queue-admin';
+import { recordsOf, StateReader } from '@moldau/client/service';
 
 interface Occurrence {
   readonly value: unknown;

@@ -4,7 +4,7 @@
 // Invariant: the records and the offsets of a transaction appear together, or not at all.
 
 import assert from 'node:assert/strict';
-import { partitionForKey } from '@moldau/client/service';
+import { partitionForKey } from '@moldau/client/records';
 import type {
   SourceOffset,
   SourcePartition,

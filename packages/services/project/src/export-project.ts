@@ -5,13 +5,7 @@
 // - A secret is written as `********`, which keeps the stored value.
 // - The topics that a broker, a worker, a queue or a stream application creates for itself are left out.
 
-import {
-  hasQueueExtensions,
-  readRateLimit,
-  RETENTION_GROUP,
-  jobTopicConfigs,
-  jobTopicsOf,
-} from '@moldau/client/service';
+import { hasQueueExtensions, jobTopicConfigs, jobTopicsOf, readRateLimit, RETENTION_GROUP } from '@moldau/client/queue-admin';
 import {
   CONTAINS_CREDENTIALS,
   hasPlaceholder,

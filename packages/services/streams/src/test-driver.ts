@@ -12,14 +12,8 @@ import {
   SerdeNotReadyError,
   type Topic,
 } from '@moldau/client';
-import {
-  LazyHeaders,
-  partitionForKey,
-  type RawRecord,
-  RETRY_RULES,
-  RetryPolicy,
-  serializeHeaders,
-} from '@moldau/client/service';
+import { LazyHeaders, partitionForKey, type RawRecord, serializeHeaders } from '@moldau/client/records';
+import { RETRY_RULES, RetryPolicy } from '@moldau/client/service';
 import type { StreamsCounters, StreamsOptions } from './api/application.ts';
 import type { Row } from './api/queries.ts';
 import type { TopologyBuilder } from './api/streams-and-tables.ts';

@@ -9,7 +9,7 @@
 
 import { DatabaseSync } from 'node:sqlite';
 import { json, string, topic } from '@moldau/client';
-import { partitionForKey } from '@moldau/client/service';
+import { partitionForKey } from '@moldau/client/records';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { type ChangeHistory, toChangeEvents } from './change-histories.ts';
 import { type Stream, type Table, testDriver, type TopologyBuilder } from '../src/index.ts';

@@ -1,8 +1,9 @@
-// Cluster connections without the producer, consumer or admin client, for the CLI, the console and mirrors.
-// Not a public API.
+// Cluster connections without the producer, consumer or admin client, for the CLI, the console and the
+// services. Not a public API.
 
 export { waitAtMost } from '../cluster/close-options.ts';
 export type { ApiCodecs, BrokerInfo, Target, TopicInfo } from '../cluster/cluster.ts';
+export { ensureTopic } from '../cluster/ensure-topic.ts';
 export { FETCH, FETCH_BY_NAME_VERSION, fetchPartition } from '../cluster/fetch-partition.ts';
 export { openCluster, type OpenCluster } from '../cluster/open-cluster.ts';
 export { freeResponse } from '../connection/framing.ts';
@@ -13,3 +14,4 @@ export {
   isSessionError,
   type PartitionToFetch,
 } from '../consumer/fetch/fetch-session.ts';
+export { withAbort } from '../errors/with-abort.ts';

@@ -14,6 +14,7 @@ import { unreachableError, waitFor } from '../cluster/wait.ts';
 import { sendChannel } from '../diagnostics/channels.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { abortedError, clientError, KafkaError } from '../errors/kafka-error.ts';
+import { withAbort } from '../errors/with-abort.ts';
 import type { StoredRecord } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
 import { BufferPool } from './batch/buffer-pool.ts';
@@ -56,7 +57,7 @@ import {
 } from './record-serialization.ts';
 import { awaitSerde, releaseSerialized } from './deferred-records.ts';
 import { resolveSchedule, resolveScheduleId, type ScheduleRequest } from './scheduled-records.ts';
-import { type RecordSink, recordStream, sendAll, withAbort, withConnectionError } from './send-many.ts';
+import { type RecordSink, recordStream, sendAll, withConnectionError } from './send-many.ts';
 import { ClusterTransport } from './sender/cluster-transport.ts';
 import { Sender } from './sender/sender.ts';
 

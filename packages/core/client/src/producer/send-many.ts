@@ -13,6 +13,7 @@
 import type { Clock } from '@moldau/runtime';
 import { messageWithoutHint } from '../connection/connection-errors.ts';
 import { abortedError, clientError, KafkaError } from '../errors/kafka-error.ts';
+import { withAbort } from '../errors/with-abort.ts';
 import type { AnyTopic } from '../topic.ts';
 import type { RecordGroup } from './batch/record-group.ts';
 import type { AnyRecord } from './record-serialization.ts';
@@ -71,31 +72,6 @@ export async function sendAll(
     await withAbort(group.settled(), signal, 'sendMany');
   }
   if (group.failure !== undefined) throw group.failure;
-}
-
-/**
- * Settles like `promise`, or rejects with ABORTED when `signal` is aborted. The abort listener is removed
- * afterwards. Aborting does not cancel the send, so the records might still be stored.
- */
-export function withAbort<T>(
-  promise: Promise<T>,
-  signal: AbortSignal | undefined,
-  operation: string,
-): Promise<T> {
-  if (signal === undefined) return promise;
-  return new Promise((resolve, reject) => {
-    const onAbort = (): void => reject(abortedError(signal, operation));
-    const finish = (settle: () => void): void => {
-      signal.removeEventListener('abort', onAbort);
-      settle();
-    };
-    promise.then(
-      (value) => finish(() => resolve(value)),
-      (error: unknown) => finish(() => reject(error)),
-    );
-    if (signal.aborted) onAbort();
-    else signal.addEventListener('abort', onAbort, { once: true });
-  });
 }
 
 /**

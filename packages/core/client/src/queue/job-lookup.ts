@@ -6,7 +6,7 @@ import { cancellableSleep } from '../cluster/wait.ts';
 import { defaultDeadLetterTopic } from '../consumer/retry-topic.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
-import { withAbort } from '../producer/send-many.ts';
+import { withAbort } from '../errors/with-abort.ts';
 import { recordsOf } from '../service/partition-cursor.ts';
 import { StateReader } from '../service/state-reader.ts';
 import { type JobRecord, type Priority, priorityOf } from './job-record.ts';

@@ -24,8 +24,8 @@ import { type Run, startRun } from '../consumer/run/run.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import { PermanentError } from '../errors/permanent-error.ts';
 import { PostponedError } from '../errors/postponed-error.ts';
+import { withAbort } from '../errors/with-abort.ts';
 import type { Kafka } from '../kafka.ts';
-import { withAbort } from '../producer/send-many.ts';
 import { SupervisedLoop } from '../service/supervised-loop.ts';
 import {
   type Job,

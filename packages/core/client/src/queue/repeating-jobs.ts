@@ -35,7 +35,7 @@ import {
 } from '../producer/record-serialization.ts';
 import { resolveSchedule } from '../producer/scheduled-records.ts';
 import type { Transaction } from '../producer/transaction/transactional-producer.ts';
-import { nextOccurrence } from '../service/next-occurrence.ts';
+import { nextOccurrence } from './next-occurrence.ts';
 import { recordsOf, StaleStateError, type StateBatch } from '../service/partition-cursor.ts';
 import { StateReader } from '../service/state-reader.ts';
 import type { AnyTopic } from '../topic.ts';

@@ -20,7 +20,7 @@ import { acquireConnectionKey } from '../cluster/connection-keys.ts';
 import { FETCH, FETCH_BY_NAME_VERSION } from '../cluster/fetch-partition.ts';
 import { openLogReader } from '../consumer/position/log-reader.ts';
 import { brokerError, KafkaError } from '../errors/kafka-error.ts';
-import { withAbort } from '../producer/send-many.ts';
+import { withAbort } from '../errors/with-abort.ts';
 import {
   type CursorFetch,
   type PartitionCursor,

@@ -8,7 +8,7 @@
 
 import type { Consumer, Kafka } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
-import type { RawRecord } from '@moldau/client/service';
+import type { RawRecord } from '@moldau/client/records';
 import { ConnectorFailure, RetriableError } from '../api/connector.ts';
 import type { SinkRecord } from '../api/writer-api.ts';
 import type { PlannedSink } from '../plan/connector-plan.ts';

@@ -13,8 +13,9 @@ import {
   type Producer,
   type Status,
 } from '@moldau/client';
+import { waitAtMost } from '@moldau/client/cluster';
 import { createWarningLogger, withFields } from '@moldau/client/logger';
-import { BaseService, checkLogger, mostSevereStatus, waitAtMost } from '@moldau/client/service';
+import { BaseService, checkLogger, mostSevereStatus } from '@moldau/client/service';
 import { checkOptions, MoldauError, type OptionRules } from '@moldau/primitives';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { type ConnectorDefinition, ConnectorFailure } from '../api/connector.ts';

@@ -4,7 +4,7 @@
 // failed.
 
 import type { ConsumerRecord, Headers, HeaderValue } from '@moldau/client';
-import type { RawRecord } from '@moldau/client/service';
+import type { RawRecord } from '@moldau/client/records';
 import { DELETE_HEADER } from '@moldau/client/service';
 import type { Data } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RetriableError } from '../api/connector.ts';

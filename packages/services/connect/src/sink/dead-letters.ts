@@ -6,13 +6,8 @@
 // Invariant: a rejected record is considered handled only after its dead letter has been acknowledged.
 
 import { type Kafka, KafkaError, type Logger, type Producer } from '@moldau/client';
-import {
-  createTopicIfMissing,
-  DeadLetterDraft,
-  type FailureDescription,
-  type RawRecord,
-  sendDeadLetter,
-} from '@moldau/client/service';
+import type { RawRecord } from '@moldau/client/records';
+import { createTopicIfMissing, DeadLetterDraft, type FailureDescription, sendDeadLetter } from '@moldau/client/service';
 import { ConnectorFailure, RetriableError } from '../api/connector.ts';
 import {
   isRetriableKafkaError,

@@ -18,7 +18,8 @@ import {
   type Transaction,
   type TransactionalProducer,
 } from '@moldau/client';
-import { createTopicIfMissing, partitionForKey } from '@moldau/client/service';
+import { partitionForKey } from '@moldau/client/records';
+import { createTopicIfMissing } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import { SCHEDULE_TOPIC_CONFIGS, scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import { DataError } from '@moldau/schemas/data/data-error';

@@ -12,7 +12,7 @@
 // topics with the running tasks, and acts only on the difference.
 
 import type { Kafka, Logger, Producer, Status } from '@moldau/client';
-import { waitAtMost } from '@moldau/client/service';
+import { waitAtMost } from '@moldau/client/cluster';
 import { withFields } from '@moldau/client/logger';
 import { resolvePlaceholders } from '@moldau/primitives/config';
 import type { Timer } from '@moldau/runtime';

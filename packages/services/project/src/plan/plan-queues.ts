@@ -2,16 +2,8 @@
 // change in them.
 
 import { queue, type RateLimit } from '@moldau/client';
-import {
-  defaultDeadLetterTopic,
-  hasQueueExtensions,
-  idsTopic,
-  jobTopicsOf,
-  QueueTopics,
-  readRateLimit,
-  RETENTION_GROUP,
-  retryTopic,
-} from '@moldau/client/service';
+import { hasQueueExtensions, idsTopic, jobTopicsOf, QueueTopics, readRateLimit, RETENTION_GROUP } from '@moldau/client/queue-admin';
+import { defaultDeadLetterTopic, retryTopic } from '@moldau/client/service';
 import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
 import type { Project } from '../file/project.ts';
 import { mergePlans, type SectionPlan, type Target } from './change.ts';

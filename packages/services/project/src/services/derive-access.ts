@@ -7,7 +7,8 @@
 // - A schema reference never gives access to the records of a topic.
 
 import type { Acl, AclOperation } from '@moldau/client/admin';
-import { defaultDeadLetterTopic, idsTopic, jobTopicsOf, retryTopic } from '@moldau/client/service';
+import { idsTopic, jobTopicsOf } from '@moldau/client/queue-admin';
+import { defaultDeadLetterTopic, retryTopic } from '@moldau/client/service';
 import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
 import type { Project } from '../file/project.ts';
 

@@ -1,14 +1,8 @@
 // Plans the topics and group configs that a client sets up by itself if it may. A service may not.
 
-import {
-  ensureTopic,
-  FAILURE_TOPIC_CONFIGS,
-  idsTopic,
-  isWorkerGroupSetUp,
-  QueueTopics,
-  retryTopic,
-  setUpWorkerGroup,
-} from '@moldau/client/service';
+import { ensureTopic } from '@moldau/client/cluster';
+import { idsTopic, isWorkerGroupSetUp, QueueTopics, setUpWorkerGroup } from '@moldau/client/queue-admin';
+import { FAILURE_TOPIC_CONFIGS, retryTopic } from '@moldau/client/service';
 import { SCHEDULE_TOPIC_CONFIGS, scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import type { Project } from '../file/project.ts';
 import type { Change, Target } from '../plan/change.ts';

@@ -9,7 +9,7 @@
 // - A service gets the rights of an existing user only if the file has the password of that user.
 // - Local files are not part of the plan, so a fresh checkout shows no drift.
 
-import { hasQueueExtensions } from '@moldau/client/service';
+import { hasQueueExtensions } from '@moldau/client/queue-admin';
 import { topicPrefixOf } from '../file/captured-topics.ts';
 import type { Problem, Project } from '../file/project.ts';
 import type { Change, Planner, SectionPlan, Target } from '../plan/change.ts';

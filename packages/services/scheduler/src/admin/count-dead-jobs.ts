@@ -4,15 +4,9 @@
 // Invariant: a count reads little, because the console repeats it.
 
 import { type Kafka, KafkaError } from '@moldau/client';
-import {
-  defaultDeadLetterTopic,
-  findOrigin,
-  findRetriedJobs,
-  LazyHeaders,
-  type RecordContent,
-  restoreRetry,
-  retryTopic,
-} from '@moldau/client/service';
+import { findRetriedJobs } from '@moldau/client/queue-admin';
+import { LazyHeaders } from '@moldau/client/records';
+import { defaultDeadLetterTopic, findOrigin, type RecordContent, restoreRetry, retryTopic } from '@moldau/client/service';
 import { type JobClaim, readJobClaim } from '@moldau/protocol/records/job';
 import { scanTopic, toContent } from './scan-topic.ts';
 import type { CallOptions } from './schedules.ts';

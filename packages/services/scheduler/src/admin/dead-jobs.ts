@@ -13,21 +13,11 @@
 // - A worker can forge dead-letter headers and its subscription, so neither chooses a destination.
 
 import { type Kafka, KafkaError, type TopicPartition, type Transaction } from '@moldau/client';
-import {
-  JOB_TOKEN_HEADER,
-  JobQueue,
-  LazyHeaders,
-  type OperatedQueue,
-  type RecordContent,
-  recordsOf,
-  redrive,
-  restoreRetry,
-  retryHeaders,
-  retryTopic,
-  StateReader,
-} from '@moldau/client/service';
+import { JobQueue, type OperatedQueue } from '@moldau/client/queue-admin';
+import { LazyHeaders } from '@moldau/client/records';
+import { type RecordContent, recordsOf, redrive, restoreRetry, retryHeaders, retryTopic, StateReader } from '@moldau/client/service';
 import { invariant, KeyedMutex } from '@moldau/primitives';
-import { readJobClaim } from '@moldau/protocol/records/job';
+import { JOB_TOKEN_HEADER, readJobClaim } from '@moldau/protocol/records/job';
 import { hasIdOrKey } from './find-jobs.ts';
 import { findQueue } from './queues.ts';
 import { RedriveProgress } from './redrive-progress.ts';

@@ -6,17 +6,10 @@
 // Invariant: memory is bounded, however many jobs match.
 
 import { type JobInfo, type Kafka, KafkaError, type TopicPartition } from '@moldau/client';
-import {
-  findOrigin,
-  findRetriedJobs,
-  JOB_ID_HEADER,
-  JobQueue,
-  LazyHeaders,
-  type RecordContent,
-  restoreRetry,
-  retryTopic,
-} from '@moldau/client/service';
-import { type JobClaim, MAX_JOB_ID_BYTES } from '@moldau/protocol/records/job';
+import { findRetriedJobs, JobQueue } from '@moldau/client/queue-admin';
+import { LazyHeaders } from '@moldau/client/records';
+import { findOrigin, type RecordContent, restoreRetry, retryTopic } from '@moldau/client/service';
+import { JOB_ID_HEADER, type JobClaim, MAX_JOB_ID_BYTES } from '@moldau/protocol/records/job';
 import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
 import { toText } from '../log/schedule-counter.ts';
 import { decodeStored, viewSchedule } from '../log/schedule-window.ts';

@@ -4,7 +4,7 @@
 // Invariant: an action on a name that does not exist fails, and creates nothing.
 
 import { type Kafka, KafkaError } from '@moldau/client';
-import { hasQueueExtensions, JobQueue, PAUSED } from '@moldau/client/service';
+import { hasQueueExtensions, JobQueue, PAUSED } from '@moldau/client/queue-admin';
 import { countDeadJobs } from './count-dead-jobs.ts';
 import { redriveDeadJobs, type RedriveResult } from './dead-jobs.ts';
 import { listDeadJobs } from './find-jobs.ts';

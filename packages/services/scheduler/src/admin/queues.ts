@@ -11,15 +11,8 @@
 
 import { type Kafka, KafkaError } from '@moldau/client';
 import type { GroupDescription } from '@moldau/client/admin';
-import {
-  countObsoleteJobs,
-  defaultDeadLetterTopic,
-  jobTopic,
-  jobTopicsOf,
-  PAUSED,
-  PRIORITIES,
-  retryTopic,
-} from '@moldau/client/service';
+import { countObsoleteJobs, jobTopic, jobTopicsOf, PAUSED, PRIORITIES } from '@moldau/client/queue-admin';
+import { defaultDeadLetterTopic, retryTopic } from '@moldau/client/service';
 import { forEachConcurrent } from '@moldau/primitives';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import { countDeadJobs } from './count-dead-jobs.ts';

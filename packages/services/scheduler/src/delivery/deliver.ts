@@ -16,7 +16,7 @@
 //   that is canceled, replaced or early.
 
 import { KafkaError, type StoredRecord, type Transaction, type TransactionalProducer } from '@moldau/client';
-import { partitionForKey } from '@moldau/client/service';
+import { partitionForKey } from '@moldau/client/records';
 import { invariant } from '@moldau/primitives';
 import { MAX_RECORD_HEADERS, type RecordHeader } from '@moldau/protocol/records';
 import {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KafkaError } from '@moldau/client';
-import { partitionForKey } from '@moldau/client/service';
+import { partitionForKey } from '@moldau/client/records';
 import { overrideLimits } from '@moldau/primitives';
 import { MemoryCluster, TARGET, TOPIC } from '../../test-support/memory-cluster.ts';
 import { listSchedules } from '../admin/schedules.ts';

@@ -9,7 +9,7 @@
 // - A process evaluates one cron expression per turn of its event loop.
 // - The repeats of a topic have a limited byte rate, because no client's quota applies to them.
 
-import { nextOccurrence } from '@moldau/client/service';
+import { nextOccurrence } from '@moldau/client/queue-admin';
 import type { Mutex } from '@moldau/primitives';
 import type { ScheduleRecord } from '@moldau/protocol/records/schedule';
 import type { Clock } from '@moldau/runtime';

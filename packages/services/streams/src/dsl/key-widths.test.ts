@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { deserialize, serialize } from 'node:v8';
 import { custom, string, topic } from '@moldau/client';
-import { partitionForKey } from '@moldau/client/service';
+import { partitionForKey } from '@moldau/client/records';
 import { StateDatabase } from '../state/state-database.ts';
 import { Store } from '../state/store.ts';
 import { testDriver } from '../test-driver.ts';

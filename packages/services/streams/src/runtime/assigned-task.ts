@@ -6,8 +6,9 @@
 // coordinator rejects those offsets from a former owner, which aborts the transaction.
 
 import type { Consumer, ConsumerRecord, FetchedRecords, OwnedPartition } from '@moldau/client';
+import type { RawRecord } from '@moldau/client/records';
 import { InternalLimit, invariant } from '@moldau/primitives';
-import { formatShortPosition, type LogHistory, type RawRecord } from '@moldau/client/service';
+import { formatShortPosition, type LogHistory } from '@moldau/client/service';
 import type { SealedChanges } from '../state/store.ts';
 import { type Input, LinkInput } from '../task/input.ts';
 import type { Task } from '../task/task.ts';

@@ -13,7 +13,8 @@
 
 import type { CustomAssignor, Status } from '@moldau/client';
 import type { OffsetResetMessage } from '@moldau/client/diagnostics';
-import { messageOf, type RawRecord, SupervisedLoop } from '@moldau/client/service';
+import type { RawRecord } from '@moldau/client/records';
+import { messageOf, SupervisedLoop } from '@moldau/client/service';
 import { invariant, sleep } from '@moldau/primitives';
 import type { Description } from '@moldau/store-format/description';
 import type { StreamsProgress } from '../api/application.ts';

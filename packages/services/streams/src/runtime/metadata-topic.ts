@@ -8,7 +8,8 @@
 // continue where it stopped, instead of processing records twice or skipping them.
 
 import type { Kafka } from '@moldau/client';
-import { recordsOf, StaleStateError, StateReader, withAbort } from '@moldau/client/service';
+import { withAbort } from '@moldau/client/cluster';
+import { recordsOf, StaleStateError, StateReader } from '@moldau/client/service';
 import { InternalLimit, partitionKey } from '@moldau/primitives';
 import {
   type Description,

@@ -9,7 +9,8 @@
 // - A task that is being restored never delays the others.
 
 import type { FetchedRecords, TopicPartition } from '@moldau/client';
-import { type GroupMetadata, type RawRecord, RetryPolicy } from '@moldau/client/service';
+import type { RawRecord } from '@moldau/client/records';
+import { type GroupMetadata, RetryPolicy } from '@moldau/client/service';
 import { InternalLimit, partitionKey } from '@moldau/primitives';
 import { changelogTopic } from '@moldau/store-format/changelog';
 import type { Description } from '@moldau/store-format/description';

@@ -10,7 +10,7 @@
 // - An empty input lets a record of another input pass only if it was confirmed as empty at about the time
 //   when that record was first seen. An unreachable broker therefore stops the task.
 
-import type { RawRecord } from '@moldau/client/service';
+import type { RawRecord } from '@moldau/client/records';
 import { Fifo, InternalLimit, invariant } from '@moldau/primitives';
 import type { Link } from '../topology/links.ts';
 import { PackedRecord } from '../time/packed-record.ts';

@@ -2,7 +2,7 @@
 //
 // Invariant: equal keys have the same partition, whatever the order of their properties.
 
-import { partitionForKey } from '@moldau/client/service';
+import { partitionForKey } from '@moldau/client/records';
 import { encodeKey, sortProperties } from '@moldau/store-format/encoding';
 import type { Source } from '../topology/node.ts';
 import type { PartitionCounts, Subtopology, Topology } from '../topology/topology.ts';

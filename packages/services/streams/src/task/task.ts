@@ -12,7 +12,8 @@
 //   would otherwise get ahead of them.
 
 import { type OnFailure, SerdeNotReadyError } from '@moldau/client';
-import { draftDeadLetter, NO_HEADERS, type RawRecord } from '@moldau/client/service';
+import { NO_HEADERS, type RawRecord } from '@moldau/client/records';
+import { draftDeadLetter } from '@moldau/client/service';
 import { changelogTopic } from '@moldau/store-format/changelog';
 import { type Encoded, encodeValue } from '@moldau/store-format/encoding';
 import { toTimestamp } from '../operators/callbacks.ts';

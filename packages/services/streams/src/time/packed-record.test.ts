@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NO_HEADERS, type RawRecord } from '@moldau/client/service';
+import { NO_HEADERS, type RawRecord } from '@moldau/client/records';
 import { PackedRecord } from './packed-record.ts';
 
 const BATCH = Uint8Array.of(1, 2, 3, 4, 5, 6);

@@ -3,7 +3,9 @@
 //
 // Invariant: the state is `unknown` unless a position, a retry or a dead letter shows another.
 import type { TopicPartition } from '@moldau/client';
-import { idsTopic, JobQueue, retryTopic, withAbort } from '@moldau/client/service';
+import { withAbort } from '@moldau/client/cluster';
+import { idsTopic, JobQueue } from '@moldau/client/queue-admin';
+import { retryTopic } from '@moldau/client/service';
 import { forEachConcurrent } from '@moldau/primitives';
 import type { GroupActivity } from '../../activity/activity-contract.ts';
 import { partitionName } from '../../activity/activity-source.ts';

@@ -2,13 +2,9 @@
 //
 // Invariant: a record that might match but cannot be examined leaves a gap.
 import { type RecordBytes, tryDecodeUtf8 } from '@moldau/client/record-lines';
-import {
-  findOrigin,
-  JOB_ID_HEADER,
-  LazyHeaders,
-  restoreRetry,
-  RETRY_TOPIC_PREFIX,
-} from '@moldau/client/service';
+import { LazyHeaders } from '@moldau/client/records';
+import { findOrigin, restoreRetry, RETRY_TOPIC_PREFIX } from '@moldau/client/service';
+import { JOB_ID_HEADER } from '@moldau/protocol/records/job';
 import { CONTROL_CHARACTER, MAX_PARSED_BYTES, type PayloadDecoder } from '../records/payload-decoder.ts';
 import type { Findings } from './findings.ts';
 import { KeyMatcher, parsePayload } from './key-matcher.ts';

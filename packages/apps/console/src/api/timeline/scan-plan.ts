@@ -4,7 +4,8 @@
 // - Only topics that the caller may describe are named.
 // - A range does not stop at the end of the period, because timestamps need not ascend.
 // - A schedule topic is read from its start, because an older schedule can still be pending.
-import { jobTopic, PRIORITIES, RETRY_TOPIC_PREFIX } from '@moldau/client/service';
+import { jobTopic, PRIORITIES } from '@moldau/client/queue-admin';
+import { RETRY_TOPIC_PREFIX } from '@moldau/client/service';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import type { ApiEnv } from '../endpoint.ts';
 import type { Isolation } from '../records/record-contract.ts';

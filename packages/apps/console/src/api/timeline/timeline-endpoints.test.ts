@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { queue } from '@moldau/client';
-import { DeadLetterDraft, NO_HEADERS } from '@moldau/client/service';
+import { NO_HEADERS } from '@moldau/client/records';
+import { DeadLetterDraft } from '@moldau/client/service';
 import { NodeClock } from '@moldau/runtime/node';
 import { eventually } from '@moldau/runtime/test-support';
 import { encodeWithSchema } from '@moldau/schemas/client/record-decoder';

@@ -5,7 +5,7 @@
 // keys that a migration has replaced are deleted during and after the copy.
 
 import { KafkaError } from '@moldau/client';
-import { partitionForKey } from '@moldau/client/service';
+import { partitionForKey } from '@moldau/client/records';
 import type { StoredKey } from '@moldau/connect/toolkit';
 import { isPlainObject } from '@moldau/schemas/data/schema';
 import { qualify } from '../capture-config.ts';

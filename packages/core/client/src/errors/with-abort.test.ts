@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
+import { withAbort } from './with-abort.ts';
 
-import { withAbort } from './send-many.ts';
 
 test('settles with whichever comes first and removes its abort listener', async () => {
   const abort = new AbortController();

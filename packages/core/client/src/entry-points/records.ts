@@ -1,0 +1,6 @@
+// Records as bytes, with the producer's partitioning, for the services and the console. Not a public API.
+
+export { LazyHeaders, NO_HEADERS } from '../consumer/fetch/fetched-record.ts';
+export type { RawRecord } from '../consumer/record-source.ts';
+export { partitionForKey } from '../producer/partitioner.ts';
+export { serializeHeaders } from '../producer/record-serialization.ts';
