@@ -1,5 +1,6 @@
 // General-purpose mechanisms that the other packages share.
 export { backoff, type BackoffPolicy, fixedJitter, type JitterSource } from './backoff.ts';
+export { binarySearch } from './binary-search.ts';
 export { sleep } from './sleep.ts';
 export { forEachConcurrent, KeyedMutex, Mutex } from './concurrency.ts';
 export { CooperativeScheduler } from './cooperative-scheduler.ts';

@@ -4,7 +4,7 @@
 // - No window starts before 0, and every later time is in a window.
 // - A window that starts later also ends later.
 
-import { invariant } from '@moldau/primitives';
+import { binarySearch, invariant } from '@moldau/primitives';
 
 export type CalendarUnit = 'day' | 'week' | 'month' | 'year';
 
@@ -98,16 +98,11 @@ function startOfUnit(local: Date, unit: CalendarUnit, units: number): number {
 /** Returns when the local clock first reaches `midnight`, which a change of the offset can skip or repeat. */
 function firstInstant(format: Intl.DateTimeFormat, midnight: number): number {
   const candidates = [-DAY_MS, DAY_MS].map((distance) => midnight - offsetAt(format, midnight + distance));
-  let low = Math.min(...candidates);
-  let high = Math.max(...candidates);
-  const hasReached = (time: number): boolean => time + offsetAt(format, time) >= midnight;
-  if (hasReached(low)) return low;
-  while (high - low > 1) {
-    const middle = low + Math.floor((high - low) / 2);
-    if (hasReached(middle)) high = middle;
-    else low = middle;
-  }
-  return high;
+  const isBeforeMidnight = (time: number): boolean => time + offsetAt(format, time) < midnight;
+  const earliest = Math.min(...candidates);
+  // If midnight is repeated, the clock goes back after the first one, and a search could find the second.
+  if (!isBeforeMidnight(earliest)) return earliest;
+  return binarySearch(earliest, Math.max(...candidates), isBeforeMidnight);
 }
 
 /** Returns the zone's offset from UTC, in ms. */

@@ -5,7 +5,13 @@
 // - A secret is written as `********`, which keeps the stored value.
 // - The topics that a broker, a worker, a queue or a stream application creates for itself are left out.
 
-import { hasQueueExtensions, jobTopicConfigs, jobTopicsOf, readRateLimit, RETENTION_GROUP } from '@moldau/client/queue-admin';
+import {
+  hasQueueExtensions,
+  jobTopicConfigs,
+  jobTopicsOf,
+  readRateLimit,
+  RETENTION_GROUP,
+} from '@moldau/client/queue-admin';
 import {
   CONTAINS_CREDENTIALS,
   hasPlaceholder,

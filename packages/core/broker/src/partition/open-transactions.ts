@@ -13,6 +13,7 @@
 // - When the log discards a batch, the batch's effect is undone completely. A transaction whose first batch
 //   is discarded is removed.
 import assert from 'node:assert';
+import { binarySearch } from '@moldau/primitives';
 
 interface Transaction {
   readonly producerId: number;
@@ -147,14 +148,11 @@ export class OpenTransactions {
 
   /** The index of the first transaction that began at `firstOffset` or later. */
   #indexOf(firstOffset: number): number {
-    let low = this.#head;
-    let high = this.#entries.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#entries[middle] as Transaction).firstOffset < firstOffset) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return binarySearch(
+      this.#head,
+      this.#entries.length,
+      (index) => this.#entries[index]!.firstOffset < firstOffset,
+    );
   }
 
   #compact(): void {

@@ -8,7 +8,7 @@
 // - One call reads at most MAX_READS times. It counts the remaining offsets as records, and says so. The next
 //   call gets further.
 import assert from 'node:assert';
-import { Mutex } from '@moldau/primitives';
+import { binarySearch, Mutex } from '@moldau/primitives';
 import type { OffsetRange } from './delivery.ts';
 import { rangeLength } from './span-list.ts';
 
@@ -118,12 +118,5 @@ function addOverlap(total: RecordCount, batch: CountedBatch, range: OffsetRange)
 
 /** Returns the index of the range that contains the offset, or of the first range after it. */
 function indexAt(ranges: readonly OffsetRange[], offset: number): number {
-  let low = 0;
-  let high = ranges.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (ranges[middle]!.lastOffset < offset) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(0, ranges.length, (index) => ranges[index]!.lastOffset < offset);
 }

@@ -1,5 +1,6 @@
 // A span is a range of adjacent records with the same delivery state. A span list is sorted, has no gaps, and
 // merges equal neighbours.
+import { binarySearch } from '@moldau/primitives';
 import type { ArchivedRange, OffsetRange } from './delivery.ts';
 
 export type SettledState = 'available' | 'done' | ArchivedRange['reason'];
@@ -107,14 +108,7 @@ export class SpanList {
 
   /** Returns the index of the span that contains the offset, or of the first span after it. */
   #indexOf(offset: number): number {
-    let low = 0;
-    let high = this.#spans.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if ((this.#spans[middle] as Span).lastOffset < offset) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return binarySearch(0, this.#spans.length, (index) => this.#spans[index]!.lastOffset < offset);
   }
 }
 

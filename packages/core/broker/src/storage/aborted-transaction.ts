@@ -1,5 +1,7 @@
 // Aborted transactions, which the log tracks for read_committed consumers.
 
+import { binarySearch } from '@moldau/primitives';
+
 /**
  * One entry of the aborted-transaction index (Kafka's `.txnindex`). The transaction's records are in the
  * offset range [firstOffset, lastOffset), interleaved with other records.
@@ -44,13 +46,7 @@ export class AbortedTransactionSearch {
    * be sorted by marker offset.
    */
   visitAll(entries: readonly AbortedTransaction[]): void {
-    let low = 0;
-    let high = entries.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (entries[middle]!.lastOffset < this.fromOffset) low = middle + 1;
-      else high = middle;
-    }
-    for (let i = low; i < entries.length && !this.complete; i++) this.visit(entries[i]!);
+    const first = binarySearch(0, entries.length, (index) => entries[index]!.lastOffset < this.fromOffset);
+    for (let i = first; i < entries.length && !this.complete; i++) this.visit(entries[i]!);
   }
 }

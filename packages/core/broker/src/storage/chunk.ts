@@ -6,6 +6,7 @@
 // - An engine verifies a chunk before it inserts the chunk into the cache.
 // - Prefetched chunks use at most half the size of the read cache.
 // - The buffer of a dropped chunk is released.
+import { binarySearch } from '@moldau/primitives';
 import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records';
 import type { PoolAllocation } from './buffer-pool.ts';
 import type { LogSlice, ReadLimits } from './partition-log.ts';
@@ -34,12 +35,12 @@ export function sliceChunk(
   limits: ReadLimits,
 ): { slice: LogSlice; complete: boolean } {
   const { bytes, starts } = chunk;
-  const first = firstMatch(0, starts.length, (i) => batchLastOffset(bytes, starts[i]!) >= offset);
+  const first = binarySearch(0, starts.length, (i) => batchLastOffset(bytes, starts[i]!) < offset);
   const from = starts[first] ?? chunk.byteLength;
-  const next = firstMatch(first, starts.length, (i) => {
-    if (batchBaseOffset(bytes, starts[i]!) >= limits.upToOffset) return true;
-    if (i === first && limits.atLeastOneBatch) return false;
-    return (starts[i + 1] ?? chunk.byteLength) - from > limits.maxBytes;
+  const next = binarySearch(first, starts.length, (i) => {
+    if (batchBaseOffset(bytes, starts[i]!) >= limits.upToOffset) return false;
+    if (i === first && limits.atLeastOneBatch) return true;
+    return (starts[i + 1] ?? chunk.byteLength) - from <= limits.maxBytes;
   });
   if (next === first) return { slice: EMPTY_SLICE, complete: false };
   const end = starts[next] ?? chunk.byteLength;
@@ -49,17 +50,6 @@ export function sliceChunk(
     slice: { buffers: [chunk.bytes.subarray(from, end)], byteLength: end - from, memory },
     complete: next === starts.length,
   };
-}
-
-/** Returns the first index in [from, to) that matches, or `to`. All indexes after a match must match too. */
-function firstMatch(from: number, to: number, matches: (index: number) => boolean): number {
-  let low = from;
-  for (let high = to; low < high;) {
-    const middle = (low + high) >>> 1;
-    if (matches(middle)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
 }
 
 const NO_CHUNKS: readonly never[] = [];

@@ -15,6 +15,7 @@
 // - evicted <= written <= durable <= taken <= end
 // - Only batches below `durable` are read.
 import assert from 'node:assert/strict';
+import { binarySearch } from '@moldau/primitives';
 import type { PooledBuffer } from './buffer-pool.ts';
 import type { AppendedBatch, LogSlice, ReadLimits } from './partition-log.ts';
 
@@ -59,14 +60,7 @@ export class Tail {
     if (this.evicted === this.end || this.at(this.evicted).baseOffset > offset) {
       return undefined;
     }
-    let low = this.evicted;
-    let high = this.end;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.at(middle).lastOffset < offset) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return binarySearch(this.evicted, this.end, (index) => this.at(index).lastOffset < offset);
   }
 
   /** Returns the bytes in memory, and how many of them have not been written to a segment. */

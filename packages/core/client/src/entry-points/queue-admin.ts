@@ -1,5 +1,5 @@
-// The topics, groups and schedules behind a job queue, for the scheduler, project files and the console. Not a
-// public API.
+// The topics, groups and schedules behind a job queue, for the scheduler, project files and the console. Not
+// a public API.
 
 export { idsTopic, jobTopic, jobTopicsOf, PRIORITIES } from '../queue/job-record.ts';
 export { nextOccurrence } from '../queue/next-occurrence.ts';

@@ -3,7 +3,6 @@ import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
 import { withAbort } from './with-abort.ts';
 
-
 test('settles with whichever comes first and removes its abort listener', async () => {
   const abort = new AbortController();
   assert.equal(await withAbort(Promise.resolve(7), abort.signal, 'send'), 7);

@@ -7,7 +7,12 @@
 
 import { type Kafka, KafkaError, type Logger, type Producer } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/records';
-import { createTopicIfMissing, DeadLetterDraft, type FailureDescription, sendDeadLetter } from '@moldau/client/service';
+import {
+  createTopicIfMissing,
+  DeadLetterDraft,
+  type FailureDescription,
+  sendDeadLetter,
+} from '@moldau/client/service';
 import { ConnectorFailure, RetriableError } from '../api/connector.ts';
 import {
   isRetriableKafkaError,

@@ -2,7 +2,14 @@
 // change in them.
 
 import { queue, type RateLimit } from '@moldau/client';
-import { hasQueueExtensions, idsTopic, jobTopicsOf, QueueTopics, readRateLimit, RETENTION_GROUP } from '@moldau/client/queue-admin';
+import {
+  hasQueueExtensions,
+  idsTopic,
+  jobTopicsOf,
+  QueueTopics,
+  readRateLimit,
+  RETENTION_GROUP,
+} from '@moldau/client/queue-admin';
 import { defaultDeadLetterTopic, retryTopic } from '@moldau/client/service';
 import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
 import type { Project } from '../file/project.ts';

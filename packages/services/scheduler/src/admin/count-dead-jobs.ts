@@ -6,7 +6,13 @@
 import { type Kafka, KafkaError } from '@moldau/client';
 import { findRetriedJobs } from '@moldau/client/queue-admin';
 import { LazyHeaders } from '@moldau/client/records';
-import { defaultDeadLetterTopic, findOrigin, type RecordContent, restoreRetry, retryTopic } from '@moldau/client/service';
+import {
+  defaultDeadLetterTopic,
+  findOrigin,
+  type RecordContent,
+  restoreRetry,
+  retryTopic,
+} from '@moldau/client/service';
 import { type JobClaim, readJobClaim } from '@moldau/protocol/records/job';
 import { scanTopic, toContent } from './scan-topic.ts';
 import type { CallOptions } from './schedules.ts';

@@ -15,7 +15,15 @@
 import { type Kafka, KafkaError, type TopicPartition, type Transaction } from '@moldau/client';
 import { JobQueue, type OperatedQueue } from '@moldau/client/queue-admin';
 import { LazyHeaders } from '@moldau/client/records';
-import { type RecordContent, recordsOf, redrive, restoreRetry, retryHeaders, retryTopic, StateReader } from '@moldau/client/service';
+import {
+  type RecordContent,
+  recordsOf,
+  redrive,
+  restoreRetry,
+  retryHeaders,
+  retryTopic,
+  StateReader,
+} from '@moldau/client/service';
 import { invariant, KeyedMutex } from '@moldau/primitives';
 import { JOB_TOKEN_HEADER, readJobClaim } from '@moldau/protocol/records/job';
 import { hasIdOrKey } from './find-jobs.ts';

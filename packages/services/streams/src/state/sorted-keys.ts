@@ -3,7 +3,7 @@
 //
 // Invariant: no chunk is empty, and each chunk's keys sort before those of the next.
 
-import { InternalLimit, invariant } from '@moldau/primitives';
+import { binarySearch, InternalLimit, invariant } from '@moldau/primitives';
 
 const MAX_CHUNK_KEYS = new InternalLimit('streams.chunk-keys', 256, [2, 4]);
 
@@ -48,25 +48,19 @@ export class SortedKeys {
 
   /** Returns the index of the last chunk that starts at or before `key`, or 0. */
   #findChunk(key: string): number {
-    let low = 0;
-    let high = this.#chunks.length - 1;
-    while (low < high) {
-      const middle = (low + high + 1) >>> 1;
-      if (this.#chunks[middle]![0]! <= key) low = middle;
-      else high = middle - 1;
-    }
-    return low;
+    return binarySearch(1, this.#chunks.length, startsAtOrBefore, this.#chunks, key) - 1;
   }
 }
 
 /** Returns the index of the first of the sorted `keys` that is not before `key`. */
 export function lowerBound(keys: readonly string[], key: string): number {
-  let low = 0;
-  let high = keys.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (keys[middle]! < key) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(0, keys.length, isBefore, keys, key);
+}
+
+function isBefore(index: number, keys: readonly string[], key: string): boolean {
+  return keys[index]! < key;
+}
+
+function startsAtOrBefore(index: number, chunks: readonly (readonly string[])[], key: string): boolean {
+  return chunks[index]![0]! <= key;
 }

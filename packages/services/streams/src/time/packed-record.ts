@@ -3,7 +3,6 @@
 //
 // Invariant: a packed record has the same fields as the fetched one, apart from its headers.
 
-
 import { NO_HEADERS, type RawRecord } from '@moldau/client/records';
 
 const NULL_LENGTH = -1;

@@ -13,6 +13,7 @@ import {
   listArchive,
   readRows,
 } from '@moldau/connect/archive-reader';
+import { binarySearch } from '@moldau/primitives';
 import type { Position } from '../../columns/notice-log.ts';
 import type { Notice } from '../../query.ts';
 import { QueryError } from '../../query-error.ts';
@@ -73,14 +74,8 @@ export class ArchivedRows {
   /** Returns whether a record of the topic is read from a file instead. */
   replaces({ partition, offset }: Position): boolean {
     const ranges = this.#replaced.get(partition) ?? [];
-    let low = 0;
-    let high = ranges.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (ranges[middle]!.end <= offset) low = middle + 1;
-      else high = middle;
-    }
-    return low < ranges.length && ranges[low]!.start <= offset;
+    const at = binarySearch(0, ranges.length, endsBefore, ranges, offset);
+    return at < ranges.length && ranges[at]!.start <= offset;
   }
 
   /** Yields groups of at least one row, each from one file. */
@@ -207,4 +202,8 @@ function withoutRecords(source: TopicSource): TopicSource {
     checkPositions: async () => ({ commonEnds: [], canBeCompacted: false }),
     readRegistry: (path) => source.readRegistry(path),
   };
+}
+
+function endsBefore(index: number, ranges: readonly OffsetRange[], offset: number): boolean {
+  return ranges[index]!.end <= offset;
 }

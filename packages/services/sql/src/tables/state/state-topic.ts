@@ -8,6 +8,7 @@
 // Invariant: a selected record is either read, or has a notice.
 
 import { crc32 } from 'node:zlib';
+import { binarySearch } from '@moldau/primitives';
 import { FORMER_KEY_HEADER } from '@moldau/protocol/records/change-headers';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { NoticeLog, type Position, type Problem } from '../../columns/notice-log.ts';
@@ -153,11 +154,5 @@ export function toKeyVersion(
 }
 
 function countBefore(offsets: readonly number[], offset: number): number {
-  let low = 0;
-  for (let high = offsets.length; low < high;) {
-    const middle = (low + high) >>> 1;
-    if (offsets[middle]! < offset) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(0, offsets.length, (index) => offsets[index]! < offset);
 }

@@ -7,6 +7,8 @@
 //   #text   ordersparcelspayments     the names, sorted and concatenated
 //   #ends         6      13      21   the position in #text at which each name ends
 
+import { binarySearch } from '@moldau/primitives';
+
 /** The size of one entry of `#ends`, in bytes. */
 const END_ENTRY_BYTES = 8;
 
@@ -27,15 +29,9 @@ export class PackedNames {
   }
 
   has(name: string): boolean {
-    let [low, high] = [0, this.#ends.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const found = this.#nameAt(middle);
-      if (found === name) return true;
-      if (found < name) low = middle + 1;
-      else high = middle;
-    }
-    return false;
+    const count = this.#ends.length;
+    const at = binarySearch(0, count, (index) => this.#nameAt(index) < name);
+    return at < count && this.#nameAt(at) === name;
   }
 
   *[Symbol.iterator](): Generator<string> {

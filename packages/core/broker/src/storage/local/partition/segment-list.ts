@@ -6,7 +6,7 @@
 // - A segment that this list has rolled gets no further batches, even if the next batch is discarded.
 // - A segment file that a crash has left behind is removed before a later segment is created.
 // - No scan runs after `detach`.
-import { forEachConcurrent } from '@moldau/primitives';
+import { binarySearch, forEachConcurrent } from '@moldau/primitives';
 import { LogError } from '../../partition-log.ts';
 import type { PartitionCheckpoint } from '../checkpoint-file.ts';
 import { finishSwaps } from '../compaction/swap-record.ts';
@@ -102,16 +102,9 @@ export class SegmentList {
     return found.reverse();
   }
 
-  /** Counts the segments that start at or before `offset`, by binary search. */
+  /** Counts the segments that start at or before `offset`. */
   #countUpTo(offset: number): number {
-    let low = 0;
-    let high = this.#segments.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#segments[middle]!.baseOffset <= offset) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return binarySearch(0, this.#segments.length, (index) => this.#segments[index]!.baseOffset <= offset);
   }
 
   /** Replaces consecutive segments with their compacted version. */

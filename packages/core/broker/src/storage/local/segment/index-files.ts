@@ -15,6 +15,8 @@
 // - In each index, both columns increase.
 // - The last time index entry of a finished segment holds the segment's largest timestamp.
 
+import { binarySearch } from '@moldau/primitives';
+
 export const OFFSET_INDEX_ENTRY_BYTES = 8;
 const INITIAL_CAPACITY = 16;
 // Empty indexes share these arrays, because even an empty typed array takes 200 bytes.
@@ -53,14 +55,8 @@ export class OffsetIndex {
    * batch that contains that offset.
    */
   lookup(relativeOffset: number): IndexEntry | undefined {
-    let low = 0;
-    let high = this.#count;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#entries[middle * 2]! <= relativeOffset) low = middle + 1;
-      else high = middle;
-    }
-    return this.#entry(low - 1);
+    const next = binarySearch(0, this.#count, (index) => this.#entries[index * 2]! <= relativeOffset);
+    return this.#entry(next - 1);
   }
 
   get last(): IndexEntry | undefined {
@@ -155,14 +151,8 @@ export class TimeIndex {
    * the segment. All batches before that entry are older than `timestamp`.
    */
   lookup(timestamp: number): TimeEntry | undefined {
-    let low = 0;
-    let high = this.#count;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#timestamps[middle]! < timestamp) low = middle + 1;
-      else high = middle;
-    }
-    return this.#entry(low - 1);
+    const next = binarySearch(0, this.#count, (index) => this.#timestamps[index]! < timestamp);
+    return this.#entry(next - 1);
   }
 
   /** Encodes the entries from index `from` on. */
