@@ -28,8 +28,8 @@ test('accepts words that only contain a term', () => {
 test('accepts stored names only in the allowed form and place', () => {
   assert.deepEqual(checkText('a.ts', "state = 'doomed'; // The `folder` column."), []);
   assert.equal(checkText('a.ts', 'const doomedObjects = [];').length, 1);
-  assert.deepEqual(checkText('packages/core/broker/src/metadata/postgres/a.ts', 'select folder'), []);
-  assert.equal(checkText('packages/core/broker/src/metadata/a.ts', 'select folder').length, 1);
+  assert.deepEqual(checkText('test/compatibility/oracle/acls/a.ts', 'somebody'), []);
+  assert.equal(checkText('test/compatibility/oracle/a.ts', 'somebody').length, 1);
 });
 
 test('reports comments and Markdown prose above 110 columns', () => {

@@ -44,8 +44,6 @@ const ALLOWED: readonly { readonly paths: RegExp; readonly text: RegExp }[] = [
   { paths: /./, text: /`[\w-]+`|['`:=]nobody\b/g },
   // The value of objects.state, and SQL names derived from it.
   { paths: /./, text: /'doomed'|'log_doomed'|(?:with|from) doomed/g },
-  // A column of `sessions` and `broker_ids`, and a key in cluster.json.
-  { paths: /^packages\/core\/broker\/src\/(?:metadata|storage)\/postgres\//, text: /\bfolder\b/g },
   // Names in the recorded responses of Apache Kafka.
   {
     paths: /^test\/compatibility\/oracle\/(?:acls|authentication|tokens)\/.*\.ts$/,

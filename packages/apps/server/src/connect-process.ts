@@ -66,7 +66,6 @@ async function start({ workingDirectory, ...setup }: WorkerSetup, password: stri
     // The broker proves that it knows the secret, and the proof is bound to the TLS connection.
     (tls) => (tls === undefined ? network : new NodeTlsNetwork({ ...tls, rejectUnauthorized: false })),
     new NodeRandom(),
-    new NodeClock(),
   );
   protectClusterDatabases();
   running = await startBuiltInWorker({

@@ -17,7 +17,7 @@ export { ProducerStateManager } from '../src/partition/producer-state-manager.ts
 export { defaultMemoryLimit, maxResidentBytes } from '../src/resources/memory-budget.ts';
 export { readSubject } from '../src/security/tls/distinguished-name.ts';
 export { compilePrincipalMapping } from '../src/security/tls/principal-mapping.ts';
-export { bindToObject, BOUND_SUFFIX } from '../src/storage/cluster/bound-checksum.ts';
+export { bindToObject } from '../src/storage/cluster/bound-checksum.ts';
 export { ClusterLogStore } from '../src/storage/cluster/cluster-log-store.ts';
 export { DEFAULT_CLUSTER_LOG_CONFIG, READ_LIMITS } from '../src/storage/cluster/config.ts';
 export { OutageTracker } from '../src/storage/cluster/outage-tracker.ts';

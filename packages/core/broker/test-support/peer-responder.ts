@@ -11,13 +11,8 @@ export async function authenticateToResponder(
   found: string,
 ): Promise<string | undefined> {
   const random = new SeededRandom(1);
-  const responder = { findSecret: async () => ({ secret: found, isLegacy: false }) };
-  const exchange = peerExchange(
-    responder,
-    () => ({ runs: 0 }),
-    random,
-    () => NO_BINDING,
-  );
+  const responder = { findSecret: async () => found };
+  const exchange = peerExchange(responder, random, () => NO_BINDING);
   let kind: string | undefined;
   const send = async (_request: unknown, _response: unknown, message: unknown): Promise<never> => {
     const { authBytes } = message as { authBytes?: Uint8Array };

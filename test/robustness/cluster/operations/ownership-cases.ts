@@ -20,7 +20,7 @@ export const OWNERSHIP_CASES: readonly OperationsCase[] = [
   { name: 'failover-without-witness', short: false, dedicatedPostgres: true, run: failoverWithoutWitness },
   { name: 'failover-synchronous', short: false, dedicatedPostgres: true, run: failoverSynchronous },
   { name: 'logical-reader', short: false, dedicatedPostgres: true, run: logicalReader },
-  { name: 'read-only-old-schema', short: false, run: readOnlyOldSchema },
+  { name: 'read-only-original', short: false, run: readOnlyOriginal },
   { name: 'planned-move', short: false, run: plannedMove },
 ];
 
@@ -208,18 +208,14 @@ async function logicalReader(deployment: Deployment): Promise<void> {
   }
 }
 
-/** A broker with --read-only changes no database but a copy, even if the schema is older than its own. */
-async function readOnlyOldSchema(deployment: Deployment): Promise<void> {
+/** A broker with --read-only changes no database but a copy. */
+async function readOnlyOriginal(deployment: Deployment): Promise<void> {
   const original = await deployment.startBroker('a');
   await writeOrders(deployment, original);
   await original.stop();
-  await deployment.sql(`
-    drop table identity, rejected_brokers; alter table sessions drop loaded_cas;
-    delete from migrations where version = 13`);
   const flags = ['--read-only'];
   const url = await restore(deployment, await dump(deployment), 'copy');
   assert.match(await deployment.failedStart('mistake', { flags }), /owns the bucket/);
-  assert.equal(await deployment.sql(`select to_regclass('identity')`), '');
   const empty = await deployment.createDatabase(`${deployment.database}_empty`);
   await deployment.failedStart('empty', { url: empty, flags });
   assert.equal(await deployment.sql(`select to_regnamespace('moldau')`, empty), '');

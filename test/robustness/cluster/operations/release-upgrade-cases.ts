@@ -5,17 +5,14 @@
 // - Each acknowledged record is stored once and in order, and no aborted record is visible.
 // - A transaction that is open during the whole upgrade can commit afterwards.
 // - Configs, SCRAM users, quotas and committed offsets are unchanged.
-// - The previous release never runs after a change of a user, because it would accept the user's password in
-//   `sasl.jaas.config` again.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type Kafka, string, topic } from '@moldau/client';
 import { freePort } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../../harness/broker-process.ts';
-import { root } from '../../../harness/install-cache.ts';
 import { type Deployment, type OperationsCase, until } from './deployment.ts';
-import { installPreviousRelease } from './previous-release.ts';
+import { CURRENT_CLI, installPreviousRelease } from './previous-release.ts';
 import { UPLOAD_LARGE_BATCHES } from '../../../harness/services.ts';
 
 const PARTITIONS = 2;
@@ -51,7 +48,7 @@ class UpgradableBroker implements AsyncDisposable {
       'offsets.topic.num.partitions=4',
       'transaction.state.log.num.partitions=4',
     ].flatMap((config) => ['--set', config]);
-    const create = (cli: readonly string[], versionFlags: readonly string[] = []): BrokerProcess => {
+    const create = (cli: readonly string[]): BrokerProcess => {
       const words = [
         ...cli,
         'serve',
@@ -61,7 +58,7 @@ class UpgradableBroker implements AsyncDisposable {
         '{data}',
         ...configs,
         ...flags,
-        ...versionFlags,
+        ...UPLOAD_LARGE_BATCHES,
       ];
       return new BrokerProcess(join(deployment.directory, name), port, [], {
         command: words,
@@ -69,11 +66,7 @@ class UpgradableBroker implements AsyncDisposable {
         logFile: join(deployment.directory, `${name}.log`),
       });
     };
-    const current = [process.execPath, join(root, 'packages', 'apps', 'cli', 'bin', 'moldau.mjs')];
-    const broker = new UpgradableBroker(
-      create(await installPreviousRelease()),
-      create(current, UPLOAD_LARGE_BATCHES),
-    );
+    const broker = new UpgradableBroker(create(await installPreviousRelease()), create(CURRENT_CLI));
     await broker.restartAs('previous');
     return broker;
   }
@@ -239,21 +232,6 @@ async function upgradeUnderLoad(
     assert.deepEqual(await readTopic(deployment, addresses[0]!, name), partitions, name);
 }
 
-async function removeUser({ address }: UpgradableBroker): Promise<void> {
-  await using kafka = connect({ brokers: [address] });
-  await kafka.admin.users.delete({ user: 'alice' });
-}
-
-/** Writes more than `moldau.metadata.snapshot.after.bytes`. */
-async function growMetadata({ address }: UpgradableBroker): Promise<void> {
-  await using kafka = connect({ brokers: [address] });
-  for (let rate = 1; rate <= 300; rate++)
-    await kafka.admin.quotas.alter({
-      entity: { user: 'u'.repeat(4000) },
-      set: { producer_byte_rate: rate },
-    });
-}
-
 async function upgradeCluster(deployment: Deployment): Promise<void> {
   await using a = await UpgradableBroker.start(deployment, 'a', deployment.clusterFlags());
   await using b = await UpgradableBroker.start(deployment, 'b', deployment.clusterFlags());
@@ -263,8 +241,6 @@ async function upgradeCluster(deployment: Deployment): Promise<void> {
       return (await deployment.cli('cluster', 'status', '--cluster', deployment.url)).status === 0;
     });
   };
-  const { stderr } = await deployment.cli('users', 'set', 'bob', '--generate', '-b', a.address);
-  assert.match(stderr, /that password stays valid/);
   await upgradeUnderLoad(
     deployment,
     [a, b],
@@ -273,13 +249,9 @@ async function upgradeCluster(deployment: Deployment): Promise<void> {
       // A rollback. The old version must start on the migrated schema, and read what the new one wrote.
       restart(a, 'previous'),
       restart(a, 'current'),
-      // The controller handles the request. That is `a`, because it has the lowest id.
-      () => assert.rejects(removeUser(a), /Complete the upgrade first/),
       restart(b, 'current'),
     ],
   );
-  await removeUser(a);
-  await assert.rejects(b.restartAs('previous'), /supports only 10/);
 }
 
 async function upgradeSingleProcess(deployment: Deployment): Promise<void> {
@@ -287,12 +259,6 @@ async function upgradeSingleProcess(deployment: Deployment): Promise<void> {
   // The second restart reads what the new version has written to the old directory.
   const restart = (): Promise<void> => broker.restartAs('current');
   await upgradeUnderLoad(deployment, [broker], [restart, restart]);
-  await removeUser(broker);
-  await assert.rejects(broker.restartAs('previous'), /static-passwords-overridden/);
-  // A snapshot replaces the change, and must also keep the previous release from starting.
-  await restart();
-  await growMetadata(broker);
-  await assert.rejects(broker.restartAs('previous'), /format version 2/);
 }
 
 export const RELEASE_UPGRADE_CASES: readonly OperationsCase[] = [

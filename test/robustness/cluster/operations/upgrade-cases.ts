@@ -1,80 +1,83 @@
-// A rolling upgrade from the last commit before bound checksums. It needs that commit in the Git history.
+// A deployment whose data has an unsupported version. Every program must explain that, and change nothing.
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
-import { mkdir, readdir, symlink } from 'node:fs/promises';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { BOUND_SUFFIX } from '@moldau/broker/test-support/internals';
 import { freePort } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../../harness/broker-process.ts';
-import { root } from '../../../harness/install-cache.ts';
-import { numberedValues, type Deployment, type OperationsCase } from './deployment.ts';
+import { type Deployment, numberedValues, type OperationsCase } from './deployment.ts';
 
-const OLD_COMMIT = '55f13e19';
 /** Above the limit for batches that are stored in PostgreSQL. */
 const OBJECT_BYTES = 600_000;
 
-/** Checks out the old packages, with the current third-party dependencies. Returns the path of the CLI. */
-async function checkOutOld(directory: string): Promise<string> {
-  const modules = join(directory, 'node_modules');
-  await mkdir(join(modules, '@moldau'), { recursive: true });
-  const archive = join(directory, 'old.tar');
-  await promisify(execFile)('git', [
-    '-C',
-    root,
-    'archive',
-    '-o',
-    archive,
-    OLD_COMMIT,
-    'packages',
-    'package.json',
-  ]);
-  await promisify(execFile)('tar', ['-xf', archive, '-C', directory]);
-  for (const name of await readdir(join(root, 'node_modules')))
-    if (name !== '@moldau') await symlink(join(root, 'node_modules', name), join(modules, name));
-  for (const name of await readdir(join(directory, 'packages')))
-    await symlink(join(directory, 'packages', name), join(modules, '@moldau', name));
-  return join(directory, 'packages', 'cli', 'src', 'main.ts');
+export const UPGRADE_CASES: readonly OperationsCase[] = [
+  { name: 'older-schema', short: true, run: olderSchema },
+  { name: 'older-data-directory', short: true, run: olderDataDirectory },
+];
+
+async function olderSchema(deployment: Deployment): Promise<void> {
+  const broker = await deployment.startBroker('a');
+  await deployment.createTopic(broker, 't');
+  await deployment.produce(broker, 't', numberedValues(0, 1, OBJECT_BYTES));
+  await broker.stop();
+  await deployment.sql('delete from migrations; insert into migrations values (14, 14, 6)');
+  const before = await readCluster(deployment);
+
+  const message = /has version 14, but this Moldau requires at least version \d+\. Nothing was changed/;
+  assert.match(await deployment.failedStart('a'), message);
+  assert.match(await deployment.failedStart('drill', { flags: ['--read-only'] }), message);
+  for (const command of [
+    ['status', '--cluster', deployment.url],
+    ['takeover', ...deployment.clusterFlags()],
+  ]) {
+    const { status, stderr } = await deployment.cli('cluster', ...command);
+    assert.notEqual(status, 0);
+    assert.match(stderr, message);
+  }
+  assert.deepEqual(await readCluster(deployment), before);
 }
 
-async function rollingUpgrade(deployment: Deployment): Promise<void> {
-  const cli = await checkOutOld(join(deployment.directory, 'old'));
-  const flags = deployment.clusterFlags();
-  const old = new BrokerProcess(join(deployment.directory, 'a'), await freePort(), [], {
-    command: [process.execPath, cli, 'serve', '--listen', '127.0.0.1:{port}', '--data', '{data}', ...flags],
-    env: deployment.shared.credentials,
-  });
-  const values = numberedValues(0, 3, OBJECT_BYTES);
-  const boundObjects = (): Promise<string> =>
-    deployment.sql(`select count(*) from objects where state = 'used' and id::text like '%${BOUND_SUFFIX}'`);
+async function olderDataDirectory(deployment: Deployment): Promise<void> {
+  const data = join(deployment.directory, 'single');
+  const broker = new BrokerProcess(data, await freePort(), []);
   try {
-    await old.start();
-    await deployment.createTopic(old, 't');
-    await deployment.produce(old, 't', values.slice(0, 1));
+    await broker.start();
+    await deployment.createTopic(broker, 't');
+    await deployment.produce(broker, 't', numberedValues(0, 3));
+    // The crash leaves a write-ahead log, which a recovery would replay.
+    await broker.kill();
+    await writeFile(join(data, 'moldau.json'), '{"format":1}\n');
+    const before = await readTree(data);
 
-    // The new version writes while the old one is still a member, and the old one reads that.
-    const newer = await deployment.startBroker('b');
-    const move = ['topics', 'reassign', 't:0', '--to', '1', '--yes', '-b', newer.bootstrap];
-    assert.equal((await deployment.cli(...move)).status, 0);
-    await deployment.produce(newer, 't', values.slice(1, 2));
-    await newer.stop();
-    assert.equal(await boundObjects(), '0');
-    assert.deepEqual(await deployment.consume(old, 't'), values.slice(0, 2));
-
-    await old.stop();
-    const upgraded = await deployment.startBroker('a');
-    await deployment.produce(upgraded, 't', values.slice(2));
-    assert.notEqual(await boundObjects(), '0');
-    await upgraded.stop();
-    await upgraded.start();
-    assert.deepEqual(await deployment.consume(upgraded, 't'), values);
-    await upgraded.stop();
-    await assert.rejects(old.start(), /takes a program that knows version/);
+    const message = /has format 1, but this release supports format \d+\. Nothing was changed/;
+    await assert.rejects(broker.start(), message);
+    assert.match((await deployment.cli('doctor', '--data', data, '--repair')).stderr, message);
+    assert.deepEqual(await readTree(data), before);
   } finally {
-    await old.kill();
+    await broker.kill();
   }
 }
 
-export const UPGRADE_CASES: readonly OperationsCase[] = [
-  { name: 'rolling-upgrade', short: false, run: rollingUpgrade },
-];
+/** Returns the definition and the rows of every table, and the content of every object. */
+async function readCluster(deployment: Deployment): Promise<unknown> {
+  const tables = await deployment.sql(`select schema_to_xml_and_xmlschema('moldau', true, false, '')`);
+  const bucket = await deployment.openBucket();
+  try {
+    const listed = await bucket.list('');
+    return {
+      tables,
+      objects: await Promise.all(listed.map(async ({ key }) => [key, await bucket.get(key)])),
+    };
+  } finally {
+    bucket.close();
+  }
+}
+
+/** Returns the content of each file, and null for each directory. */
+async function readTree(directory: string): Promise<Map<string, Buffer | null>> {
+  const tree = new Map<string, Buffer | null>();
+  for (const entry of await readdir(directory, { recursive: true, withFileTypes: true })) {
+    const path = join(entry.parentPath, entry.name);
+    tree.set(path, entry.isFile() ? await readFile(path) : null);
+  }
+  return tree;
+}

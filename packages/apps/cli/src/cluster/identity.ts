@@ -26,7 +26,7 @@ const RESETS = {
       'The next broker that starts decides the token key. Another key invalidates all delegation tokens.',
   },
   'config-key': {
-    fields: { configKey: null },
+    fields: { configKey: undefined },
     effect:
       'The next broker that starts creates a key if the bucket has none. Stored password configs are then lost.',
   },
@@ -110,12 +110,7 @@ export function withIdentityTables<Result>(
   work: (tables: IdentityTables) => Promise<Result>,
 ): Promise<Result> {
   return withClusterDatabase(url, async ({ database }) => {
-    const { IdentityTables, hasTable } = await loadStorage();
-    if (!(await hasTable(database, 'identity')))
-      throw usageFailure(
-        'The cluster runs an older release, which records no identity.',
-        'Upgrade it first.',
-      );
+    const { IdentityTables } = await loadStorage();
     return await work(new IdentityTables(database));
   });
 }

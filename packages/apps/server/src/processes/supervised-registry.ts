@@ -25,7 +25,7 @@ export async function openSupervisedAccess(
     });
   const dialer = await openPeerDialer(() => host.config, deps);
   return {
-    connection: supervisorClientOptions(() => host.describeMemberAccess(), dialer, new NodeRandom(), clock),
+    connection: supervisorClientOptions(() => host.describeMemberAccess(), dialer, new NodeRandom()),
     acls: cacheAcls(loadAcls, clock, ACL_MAX_AGE_MS),
     audit: {
       record: (...args) => void forward({ method: 'record', args }),

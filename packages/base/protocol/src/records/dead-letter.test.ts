@@ -120,7 +120,7 @@ test('does not decode the headers of a record that has too many', () => {
   assert.deepEqual(draft.build().headers, [['moldau.dlt.dropped', 'value,headers']]);
 });
 
-test('recognizes the incomplete dead letters of earlier versions and of Kafka', () => {
+test('recognizes each mark of an incomplete dead letter', () => {
   for (const letter of [
     { key: null, value: null, headers: storedHeaders('__dlq.errors.') },
     { ...CONTENT, headers: storedHeaders('__connect.errors.', { truncated: 'value: kept 1 of 9 bytes' }) },

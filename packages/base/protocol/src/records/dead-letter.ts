@@ -90,7 +90,7 @@ const FORMATS = {
 const FORMATS_BY_FIRST_HEADER = new Map(Object.values(FORMATS).map((each) => [`${each.prefix}topic`, each]));
 
 const DROPPED_HEADER = 'moldau.dlt.dropped';
-/** Earlier versions of consumers and connectors wrote the other two. */
+/** Nothing writes the other two. Dead letters have no version, so these names prevent a wrong redrive. */
 const INCOMPLETE_HEADERS = new Set([
   DROPPED_HEADER,
   'moldau.dlt.dropped.headers',

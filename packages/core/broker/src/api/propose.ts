@@ -11,7 +11,7 @@ export type ProposalResult<Result> =
   | { readonly result: Result; readonly failure: undefined }
   /**
    * The change could not be stored, so the metadata is unchanged. The error is retriable unless the metadata
-   * store has reached its size limit, or an upgrade is incomplete.
+   * store has reached its size limit.
    */
   | { readonly result: undefined; readonly failure: Outcome };
 
@@ -35,7 +35,7 @@ export async function propose<Result>(
     return { result: response, failure: undefined };
   } catch (error) {
     if (!(error instanceof MetadataError)) throw error;
-    if (error.code === 'FULL' || error.code === 'UPGRADE_INCOMPLETE')
+    if (error.code === 'FULL')
       return { result: undefined, failure: errorOutcome(ErrorCode.POLICY_VIOLATION, error.message) };
     broker.logger.error({ event: 'metadata.write_failed', err: error }, 'failed to store a metadata change');
     return { result: undefined, failure: errorOutcome(ErrorCode.KAFKA_STORAGE_ERROR, error.message) };

@@ -39,6 +39,29 @@ async function rollAndCompact(node: SimulatedCluster): Promise<void> {
   assert((await findPartition(node, 't').log.compact(node.now())).compacted);
 }
 
+for (const format of [1, 3])
+  test(`neither continues nor restores a backup in format ${format}, and leaves it unchanged`, () =>
+    simulateBackup({}, async (fixture, client) => {
+      const { primary, store } = fixture;
+      await createTopic(client, 't');
+      await put(primary, 't', 'stored');
+      await primary.sleep(POINT_MS);
+      await primary.stop();
+      for (const [key, content] of store.objects) {
+        if (!key.includes('/manifests/')) continue;
+        const text = Buffer.from(content).toString();
+        store.objects.set(key, Buffer.from(text.replace(/^moldau-backup \d+/, `moldau-backup ${format}`)));
+      }
+      const before = new Map(store.objects);
+      const message = new RegExp(`has format ${format}, but this release supports format 2`);
+      await assert.rejects(fixture.restore(), { code: 'UNSUPPORTED_FORMAT', message });
+      await primary.start();
+      await put(primary, 't', 'not stored');
+      await primary.sleep(2 * TAKEOVER_MS + MAX_RETRY_DELAY_MS);
+      assert.match((await backupProblem(primary)) ?? '', message);
+      assert.deepEqual(new Map(store.objects), before);
+    }));
+
 describe('uploads', () => {
   test('uploads only the new batches, also after a restart and beyond a checkpoint', () =>
     simulateBackup({ limits: { intervalMs: 100 } }, async (fixture, client) => {

@@ -159,13 +159,13 @@ export class GenerationWriter {
     const { log } = point.partition;
     const key = partitionIdKey(log.id);
     const { copy, cleanedAtStart } = (await this.#findContinuableCopy(point)) ?? {
-      copy: { key, since: round.sequence, startOffset, endOffset: startOffset, lastCrc: 0 },
+      copy: { key, since: round.sequence, startOffset, endOffset: startOffset, lastCrc: 0, lastEpoch: 0 },
       cleanedAtStart: log.cleanedTo ?? 0,
     };
     if (this.#copies.get(key)?.log !== log) this.#context.holds.attach(log);
     if (copy.since === round.sequence) this.#started.set(log, cleanedAtStart);
     let endOffset = Math.max(copy.endOffset, startOffset);
-    let { lastCrc, lastEpoch }: PartitionCopy = copy;
+    let { lastCrc, lastEpoch } = copy;
     const readBytes = Math.min(READ_BYTES, this.#context.objectBytes);
     while (endOffset < point.endOffset) {
       if (round.uploads.bytes >= this.#context.roundBytes) {
@@ -277,7 +277,7 @@ async function hasLastBatch(
   const slice = await log.read(endOffset - 1, { maxBytes: 1, atLeastOneBatch: true, upToOffset: endOffset });
   const last = describeLastBatch(slice);
   release(slice);
-  return last?.endOffset === endOffset && last.crc === lastCrc && last.epoch === (lastEpoch ?? last.epoch);
+  return last?.endOffset === endOffset && last.crc === lastCrc && last.epoch === lastEpoch;
 }
 
 function describeLastBatch({

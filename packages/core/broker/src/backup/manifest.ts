@@ -1,7 +1,7 @@
 // The format of a backup. A generation is a full copy and the increments after it. It is a sequence of
 // manifests, each of which lists the data objects that one upload round has added.
 //
-//   generations/000001/manifests/0000000/042       moldau-backup 1 <CRC-32C of the rest, 8 hex digits>\n JSON
+//   generations/000001/manifests/0000000/042       moldau-backup 2 <CRC-32C of the rest, 8 hex digits>\n JSON
 //   generations/000001/data/0000000/042-<name>     record batches in wire format, or a metadata snapshot
 //
 // Invariants:
@@ -19,7 +19,7 @@ export const MAX_OBJECT_BYTES = 256 * 1024 * 1024;
 const MAX_OFFSET = 2 ** 48;
 /** The highest time that a Date can hold. */
 const MAX_TIME_MS = 8.64e15;
-const FORMAT = 1;
+const FORMAT = 2;
 const FIRST_LINE = /^moldau-backup (\d{1,9}) ([0-9a-f]{8})$/;
 const FIRST_LINE_MAX_BYTES = 40;
 
@@ -58,8 +58,8 @@ export interface PartitionCopy {
   readonly endOffset: number;
   /** The CRC of the last batch, by which a restarted broker checks that its log continues the copy. */
   readonly lastCrc: number;
-  /** The leader epoch of that batch, which the CRC does not cover. Older manifests lack it. */
-  readonly lastEpoch?: number | undefined;
+  /** The leader epoch of that batch, which the CRC does not cover. */
+  readonly lastEpoch: number;
 }
 
 export interface DataObject {
@@ -86,7 +86,7 @@ export interface Chunk {
 /**
  * Why a backup cannot be written or restored:
  * - `DAMAGED`: an object is missing or invalid.
- * - `UNSUPPORTED_FORMAT`: a newer release wrote the backup.
+ * - `UNSUPPORTED_FORMAT`: an older or a newer release wrote the backup.
  * - `NOT_OWNER`: another data directory writes the backup.
  * - `TOO_LARGE`: an object would exceed the size that a restore accepts.
  * - `NO_POINT`: there is no consistent point, or none at the requested time.
@@ -149,7 +149,7 @@ export function decodeManifest(content: Uint8Array, generation: number, sequence
     throw new BackupError(
       'UNSUPPORTED_FORMAT',
       `The object ${key} has format ${format}, but this release supports format ${FORMAT}. Use the Moldau ` +
-        'release that wrote the backup.',
+        'release that wrote the backup, or another location. Nothing was changed.',
     );
   let manifest: Manifest;
   try {
@@ -191,7 +191,7 @@ function isCopy(copy: PartitionCopy, maxSequence: number): boolean {
     isInteger(copy.endOffset, MAX_OFFSET) &&
     isInteger(copy.startOffset, copy.endOffset) &&
     isInteger(copy.lastCrc) &&
-    Number.isInteger(copy.lastEpoch ?? 0)
+    Number.isInteger(copy.lastEpoch)
   );
 }
 

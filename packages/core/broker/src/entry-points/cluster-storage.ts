@@ -40,12 +40,11 @@ export {
   checkStoreIdentity,
   hasMarker,
   hasStore,
-  hasTable,
   otherClusters,
   readStoreId,
 } from '../storage/cluster/store-identity.ts';
 export { fetchVerifiedRow, verifyRow } from '../storage/cluster/read/row-verification.ts';
 export { type Database, DatabaseError, type Queries, type Statement } from '../storage/postgres/database.ts';
-export { migrate } from '../storage/postgres/migrate.ts';
+export { checkSchema, migrate } from '../storage/postgres/migrate.ts';
 export { HAS_SYNCHRONOUS_STANDBY } from '../storage/postgres/synchronous-standby.ts';
 export { partitionIdKey } from '../storage/partition-log.ts';

@@ -62,10 +62,7 @@ export type MetadataChange =
       /** Names to add to the image's `startupUsers`. */
       readonly startupUsers?: readonly string[];
     }
-  /**
-   * Sets entries of the image's `staticOverrides`. It is a kind of its own, because Moldau 0.1.0 would ignore
-   * a new field and accept the overridden passwords.
-   */
+  /** Sets entries of the image's `staticOverrides`. */
   | {
       readonly kind: 'static-passwords-overridden';
       readonly overrides: readonly (readonly [user: string, override: StaticOverride])[];

@@ -21,10 +21,9 @@ export interface ScramCredential {
   readonly serverKey: string;
   /**
    * The metadata image version at which the credential was created. A password change does not alter this
-   * value, so a different value means that the credential was deleted and created again. Absent in
-   * credentials created by earlier releases.
+   * value, so a different value means that the credential was deleted and created again.
    */
-  readonly createdVersion?: number | undefined;
+  readonly createdVersion: number;
 }
 
 /** Returns the key of a credential. A user has at most one credential per mechanism. */

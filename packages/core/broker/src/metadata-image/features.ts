@@ -20,8 +20,8 @@ export const GROUP_VERSION = 'group.version';
 
 /**
  * Level 1 enables share groups (KIP-932). In Kafka, dead-letter queues (KIP-1191) require level 2. In Moldau,
- * level 1 is enough for them, as it was in earlier Moldau releases. Requiring level 2 would make an upgraded
- * cluster silently stop writing to its dead-letter queues.
+ * level 1 is enough for them, so that a cluster that was adopted from Kafka 4.3 does not silently drop its
+ * dead letters.
  */
 export const SHARE_VERSION = 'share.version';
 
@@ -47,10 +47,7 @@ export const SUPPORTED_FEATURES: ReadonlyMap<string, SupportedFeature> = new Map
   [KRAFT_VERSION, { minVersion: 0, maxVersion: 1 }],
 ]);
 
-/**
- * The feature levels of a new cluster. They also apply to a cluster whose metadata was written before feature
- * levels were stored.
- */
+/** The feature levels of a new cluster. */
 export const DEFAULT_FEATURES: ReadonlyMap<string, number> = new Map([
   [METADATA_VERSION, METADATA_VERSION_4_4],
   [TRANSACTION_VERSION, 2],

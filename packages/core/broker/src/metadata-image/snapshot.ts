@@ -21,7 +21,6 @@ import {
   scramKey,
   type StaticOverride,
 } from './credentials.ts';
-import { DEFAULT_FEATURES } from './features.ts';
 import type {
   BrokerImage,
   ConfigOverrides,
@@ -63,31 +62,28 @@ interface SnapshotDocument {
     readonly topic: ConfigRows;
     readonly broker: ConfigRows;
     readonly group: ConfigRows;
-    /** The client metrics subscriptions. Absent in older snapshots. */
-    readonly clientMetrics?: ConfigRows;
+    /** The client metrics subscriptions. */
+    readonly clientMetrics: ConfigRows;
   };
-  /** The finalized feature levels. Absent in older snapshots, for which the default levels apply. */
-  readonly features?: Readonly<Record<string, number>>;
-  /**
-   * The number of times that the set of live brokers has been replaced. This field and the following ones are
-   * absent in older snapshots.
-   */
-  readonly runs?: number;
-  readonly clientQuotas?: readonly QuotaRow[];
-  readonly acls?: readonly AclBinding[];
-  readonly scramCredentials?: readonly ScramCredential[];
-  readonly startupUsers?: readonly string[];
-  readonly staticOverrides?: readonly (readonly [user: string, override: StaticOverride])[];
-  readonly delegationTokens?: readonly DelegationToken[];
-  readonly logouts?: readonly Logouts[];
-  readonly mirrors?: readonly Mirror[];
-  readonly mirroredTopics?: readonly (readonly [name: string, topic: MirroredTopic])[];
-  readonly mirroredEntries?: readonly (readonly [key: string, mirror: string])[];
-  readonly standbys?: readonly (readonly [id: string, standby: StandbyImage])[];
-  readonly sharedProducerIdsBelow?: number;
-  readonly lastFailoverMs?: number;
-  readonly deletedTopicIds?: readonly string[];
-  readonly deletedTopicEpochs?: readonly (readonly [name: string, leaderEpoch: number])[];
+  /** The finalized feature levels. */
+  readonly features: Readonly<Record<string, number>>;
+  /** The number of times that the set of live brokers has been replaced. */
+  readonly runs: number;
+  readonly clientQuotas: readonly QuotaRow[];
+  readonly acls: readonly AclBinding[];
+  readonly scramCredentials: readonly ScramCredential[];
+  readonly startupUsers: readonly string[];
+  readonly staticOverrides: readonly (readonly [user: string, override: StaticOverride])[];
+  readonly delegationTokens: readonly DelegationToken[];
+  readonly logouts: readonly Logouts[];
+  readonly mirrors: readonly Mirror[];
+  readonly mirroredTopics: readonly (readonly [name: string, topic: MirroredTopic])[];
+  readonly mirroredEntries: readonly (readonly [key: string, mirror: string])[];
+  readonly standbys: readonly (readonly [id: string, standby: StandbyImage])[];
+  readonly sharedProducerIdsBelow: number;
+  readonly lastFailoverMs: number;
+  readonly deletedTopicIds: readonly string[];
+  readonly deletedTopicEpochs: readonly (readonly [name: string, leaderEpoch: number])[];
 }
 
 export function encodeSnapshot(image: MetadataImage): Uint8Array {
@@ -174,30 +170,30 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
     topicConfigs: decodeConfigs(document.configs.topic),
     brokerConfigs: decodeConfigs(document.configs.broker),
     groupConfigs: decodeConfigs(document.configs.group),
-    clientMetricsConfigs: decodeConfigs(document.configs.clientMetrics ?? {}),
-    runs: document.runs ?? 0,
-    features: document.features === undefined ? DEFAULT_FEATURES : new Map(Object.entries(document.features)),
+    clientMetricsConfigs: decodeConfigs(document.configs.clientMetrics),
+    runs: document.runs,
+    features: new Map(Object.entries(document.features)),
     scramCredentials: new Map(
-      (document.scramCredentials ?? []).map((credential) => [
+      document.scramCredentials.map((credential) => [
         scramKey(credential.user, credential.mechanism),
         credential,
       ]),
     ),
     startupUsers: new Set(document.startupUsers),
     staticOverrides: new Map(document.staticOverrides),
-    delegationTokens: new Map((document.delegationTokens ?? []).map((token) => [token.id, token])),
-    logouts: new Map((document.logouts ?? []).map((logouts) => [logouts.user, logouts])),
-    mirrors: new Map((document.mirrors ?? []).map((mirror) => [mirror.name, mirror])),
+    delegationTokens: new Map(document.delegationTokens.map((token) => [token.id, token])),
+    logouts: new Map(document.logouts.map((logouts) => [logouts.user, logouts])),
+    mirrors: new Map(document.mirrors.map((mirror) => [mirror.name, mirror])),
     mirroredTopics: new Map(document.mirroredTopics),
     mirroredEntries: new Map(document.mirroredEntries),
     standbys: new Map(document.standbys),
-    sharedProducerIdsBelow: document.sharedProducerIdsBelow ?? 0,
-    lastFailoverMs: document.lastFailoverMs ?? 0,
-    deletedTopicIds: document.deletedTopicIds ?? [],
+    sharedProducerIdsBelow: document.sharedProducerIdsBelow,
+    lastFailoverMs: document.lastFailoverMs,
+    deletedTopicIds: document.deletedTopicIds,
     deletedTopicEpochs: new Map(document.deletedTopicEpochs),
-    acls: new Map((document.acls ?? []).map((acl) => [aclKey(acl), acl])),
+    acls: new Map(document.acls.map((acl) => [aclKey(acl), acl])),
     clientQuotas: new Map(
-      (document.clientQuotas ?? []).map(({ entity, values }): [string, EntityQuotas] => [
+      document.clientQuotas.map(({ entity, values }): [string, EntityQuotas] => [
         quotaEntityKey(entity),
         { entity, values: new Map(Object.entries(values)) },
       ]),

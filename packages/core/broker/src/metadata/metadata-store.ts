@@ -38,7 +38,6 @@ export interface MetadataStore {
 /**
  * Why a metadata operation failed:
  * - `FULL`: the size limit is reached. Removals are still possible.
- * - `UPGRADE_INCOMPLETE`: a process of an older release is in the cluster, and cannot apply the change.
  * - `UNAVAILABLE`: the change was not confirmed as stored. It may be retried.
  * - `CORRUPT`: the stored metadata is unreadable. The message gives the location, and nothing was changed.
  * - `MIGRATION_INCOMPLETE`: a migration is incomplete and must finish before a broker can start.
@@ -47,7 +46,6 @@ export interface MetadataStore {
  */
 export type MetadataErrorCode =
   | 'FULL'
-  | 'UPGRADE_INCOMPLETE'
   | 'UNAVAILABLE'
   | 'CORRUPT'
   | 'MIGRATION_INCOMPLETE'

@@ -196,7 +196,7 @@ async function searchBatch(
     });
   } catch (error) {
     if (!(error instanceof RecordError || error instanceof CompressionError)) throw error;
-    // The records are unreadable, which is possible because earlier Moldau releases stored batches without
+    // The records are unreadable, which is possible because imported batches are stored without
     // validating their records. Fall back to the batch header.
     found.offset = Math.max(start, batchBaseOffset(batch, 0));
     found.timestamp = batchMaxTimestamp(batch, 0);

@@ -4,28 +4,17 @@
 // Invariant: the client gets the connection only after both sides have proved their membership.
 import { type Codec, Reader, responseHeaderVersion } from '@moldau/protocol';
 import { encodeRequestFrame } from '@moldau/protocol/request-frame';
-import type { Clock, ConnectionHandler, Dialer, Random } from '@moldau/runtime';
-import {
-  authenticateToPeer,
-  closeAfterUpgrade,
-  type MemberCredentials,
-  ResponseReader,
-} from './peer-connection.ts';
+import type { ConnectionHandler, Dialer, Random } from '@moldau/runtime';
+import { authenticateToPeer, type MemberCredentials, ResponseReader } from './peer-connection.ts';
 
 /** Returns a dialer whose connections have the brokers' principal. The caller's signal limits the wait. */
-export function createMemberDialer(
-  dialer: Dialer,
-  credentials: MemberCredentials,
-  random: Random,
-  clock: Clock,
-): Dialer {
+export function createMemberDialer(dialer: Dialer, credentials: MemberCredentials, random: Random): Dialer {
   return {
     async connect(address, open, signal) {
       // oxlint-disable-next-line prefer-const -- the handler reads it before it is assigned
       let client: ConnectionHandler | undefined;
       let pending: PromiseWithResolvers<Uint8Array> | undefined;
       let failure: Error | undefined;
-      let stopUpgradeCheck: (() => void) | undefined;
       const responses = new ResponseReader((_, response) => pending?.resolve(response));
       const connection = await dialer.connect(
         address,
@@ -42,7 +31,6 @@ export function createMemberDialer(
           closed(error) {
             failure = error ?? new Error('the broker closed the connection during peer authentication');
             pending?.reject(failure);
-            stopUpgradeCheck?.();
             client?.closed(error);
           },
         }),
@@ -66,9 +54,8 @@ export function createMemberDialer(
       try {
         signal?.throwIfAborted();
         const binding = connection.tlsPeer?.channelBinding() ?? Buffer.alloc(0);
-        const isLegacy = await authenticateToPeer(send, credentials, random, binding);
+        await authenticateToPeer(send, credentials, random, binding);
         if (failure !== undefined) throw failure;
-        if (isLegacy) stopUpgradeCheck = closeAfterUpgrade(connection, credentials, clock);
       } catch (error) {
         connection.destroy();
         throw error;

@@ -2,16 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { authenticateToResponder as authenticate } from '../../test-support/peer-responder.ts';
 
-const MEMBER = { id: 'a', secret: 'derived', findLegacySecret: async () => undefined };
+const MEMBER = { id: 'a', secret: 'derived' };
 
 test('a member authenticates with its derived secret', async () => {
   assert.equal(await authenticate(MEMBER, 'derived'), 'accepted');
-});
-
-test('a member authenticates to an older broker, which takes the stored value for the secret', async () => {
-  const duringUpgrade = { ...MEMBER, findLegacySecret: async () => 'stored' };
-  assert.equal(await authenticate(duringUpgrade, 'stored'), 'accepted');
-  await assert.rejects(authenticate(duringUpgrade, 'guess'), /did not prove/);
 });
 
 test('authentication fails if either side has another secret', async () => {

@@ -35,8 +35,6 @@ import { type InProcessConnections, PeerError, type PeerErrorCode } from './peer
 const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;
 /** Maximum number of pending requests. Further requests are rejected as UNREACHABLE. */
 const MAX_PENDING_REQUESTS = 1_000;
-/** How often `closeAfterUpgrade` checks whether the upgrade is complete. */
-export const UPGRADE_CHECK_INTERVAL_MS = 1000;
 const LENGTH_SIZE = 4;
 const CORRELATION_ID_SIZE = 4;
 
@@ -76,7 +74,6 @@ export class PeerConnection {
   /** The open connection. Undefined until authentication has completed. */
   #connection: Connection | undefined;
   #authenticating: Connection | undefined;
-  #stopUpgradeCheck: (() => void) | undefined;
   #connecting = false;
   #correlationId = 0;
   #failures = 0;
@@ -218,18 +215,12 @@ export class PeerConnection {
   }
 
   async #authenticate(connection: Connection): Promise<void> {
-    const { clock, membership, random } = this.#options;
+    const { membership, random } = this.#options;
     if (membership !== undefined) {
       this.#authenticating = connection;
       const binding = connection.tlsPeer?.channelBinding() ?? Buffer.alloc(0);
-      let isLegacy: boolean;
       try {
-        isLegacy = await authenticateToPeer(
-          (...args) => this.request(...args, connection),
-          membership,
-          random,
-          binding,
-        );
+        await authenticateToPeer((...args) => this.request(...args, connection), membership, random, binding);
       } catch (error) {
         if (this.#authenticating !== connection) return;
         this.#onConnectFailure(error as Error);
@@ -237,7 +228,6 @@ export class PeerConnection {
       }
       if (this.#authenticating !== connection) return;
       this.#authenticating = undefined;
-      if (isLegacy) this.#stopUpgradeCheck = closeAfterUpgrade(connection, membership, clock);
     }
     this.#failures = 0;
     this.#connection = connection;
@@ -276,8 +266,6 @@ export class PeerConnection {
     const connection = this.#connection ?? this.#authenticating;
     this.#connection = undefined;
     this.#authenticating = undefined;
-    this.#stopUpgradeCheck?.();
-    this.#stopUpgradeCheck = undefined;
     this.#unsent = [];
     connection?.destroy();
     const pending = [...this.#pending.values()];
@@ -351,15 +339,13 @@ type SendRequest = <Request, Response>(
 /**
  * Runs the client side of mutual authentication. Rejects if either side cannot prove that it belongs to the
  * cluster.
- *
- * @returns true if the responder has proved only the legacy secret. Call `closeAfterUpgrade` in that case.
  */
 export async function authenticateToPeer(
   send: SendRequest,
-  { id, secret, findLegacySecret }: MemberCredentials,
+  { id, secret }: MemberCredentials,
   random: Random,
   binding: Uint8Array,
-): Promise<boolean> {
+): Promise<void> {
   const handshake = newSaslHandshakeRequest({ mechanism: PEER_MECHANISM });
   const { errorCode } = await send(saslHandshakeRequest, saslHandshakeResponse, handshake);
   if (errorCode !== 0)
@@ -374,36 +360,7 @@ export async function authenticateToPeer(
   const nonce = newNonce(random);
   const [peerNonce = '', proof = ''] = (await exchange(`${id} ${nonce}`)).split(' ');
   const transcript = { nonces: [nonce, peerNonce] as const, binding };
-  const isProven = (candidate: string): boolean => verifyPeerProof(proof, 'asked', candidate, transcript);
-  const proven = isProven(secret) ? secret : await findLegacySecret();
-  if (proven === undefined || !isProven(proven))
+  if (!verifyPeerProof(proof, 'asked', secret, transcript))
     throw new Error('peer authentication failed: the peer did not prove that it belongs to this cluster');
-  await exchange(computePeerProof('asks', proven, transcript));
-  return proven !== secret;
-}
-
-/**
- * Closes the connection once no process of Moldau 0.1.0 runs, or if that cannot be checked. Its responder may
- * be a reader of the database.
- *
- * @returns a function that stops checking
- */
-export function closeAfterUpgrade(
-  connection: Pick<Connection, 'destroy'>,
-  { findLegacySecret }: MemberCredentials,
-  clock: Clock,
-): () => void {
-  let isStopped = false;
-  const check = async (): Promise<void> => {
-    const secret = await findLegacySecret().catch(() => undefined);
-    if (isStopped) return;
-    if (secret === undefined) connection.destroy();
-    else timer = schedule();
-  };
-  const schedule = (): Timer => clock.setTimer(UPGRADE_CHECK_INTERVAL_MS, () => void check());
-  let timer = schedule();
-  return () => {
-    isStopped = true;
-    timer.cancel();
-  };
+  await exchange(computePeerProof('asks', secret, transcript));
 }

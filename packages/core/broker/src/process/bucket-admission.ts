@@ -8,7 +8,7 @@ import { BucketOwnership } from '../storage/cluster/ownership/bucket-ownership.t
 import { Generations } from '../storage/cluster/ownership/generations.ts';
 import { OwnershipError } from '../storage/cluster/ownership/ownership-error.ts';
 import { PostgresOwnership } from '../storage/cluster/ownership/postgres-ownership.ts';
-import { checkStoreIdentity, hasStore, hasTable } from '../storage/cluster/store-identity.ts';
+import { checkStoreIdentity, hasStore } from '../storage/cluster/store-identity.ts';
 import { LogError } from '../storage/partition-log.ts';
 import { ClusterError } from '../metadata/postgres/cluster.ts';
 import type { Logger } from '../instrumentation/logger.ts';
@@ -46,12 +46,6 @@ export async function admitToBucket(options: AdmissionOptions): Promise<BucketOw
   const generations = new Generations(objects, storeId);
   const ownership = new BucketOwnership({ ...options, tables, generations, databaseName: database.name });
   if (readOnly) {
-    // A schema from before bucket ownership is a copy only if a newer database has since claimed the bucket.
-    if (!(await hasTable(database, 'ownership'))) {
-      if ((await waitForService(options, () => generations.head())) === undefined)
-        throw new OwnershipError('owner', database.name, objects.name);
-      await migrate(database);
-    }
     await waitForService(options, () => ownership.admitReadOnly());
     await migrate(database);
     logger.warn({ event: 'cluster.read_only' }, 'broker runs in read-only mode on a copy of the database');

@@ -7,7 +7,7 @@ import { admitToBucket, isDataLoss } from './bucket-admission.ts';
 import { openDataDirectory } from './data-directory.ts';
 import { checkPostgresConnections, openPostgres } from '../storage/postgres/postgres-database.ts';
 import { PostgresMetrics } from '../storage/postgres/postgres-metrics.ts';
-import { migrate } from '../storage/postgres/migrate.ts';
+import { checkSchema, migrate } from '../storage/postgres/migrate.ts';
 import { DynamicBrokerConfig } from '../config/dynamic-broker-config.ts';
 import { openClusterLogStore } from '../storage/cluster/cluster-log-store.ts';
 import { MeasuredObjectStore } from '../storage/cluster/measured-object-store.ts';
@@ -73,7 +73,7 @@ async function openClusterStorage(
     const { clock } = monitor;
     const { bucket, endpoint, leaseMs, readOnly = false } = clusterOptions;
     // In read-only mode, `admitToBucket` migrates the schema once it knows that the database is a copy.
-    if (!readOnly) await migrate(database);
+    await (readOnly ? checkSchema(database) : migrate(database));
     const mustExist = await hasStore(database);
     const bucketStore = await waitForService(options, () =>
       openBucket({ bucket, endpoint, clock, random, mustExist }),

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { readFileIfExists } from '@moldau/runtime';
 import { SeededRandom, SimulatedDisk } from '@moldau/runtime/simulated';
 import { openDataDirectory, type DataDirectoryError } from './data-directory.ts';
 
@@ -24,7 +25,7 @@ test('only one process can open the directory at a time', async () => {
 });
 
 test('rejects an unsupported or unreadable format version without changing anything', async () => {
-  for (const content of ['{ "format": 2 }', '{ "format": "1" }', 'no json', '', 'null']) {
+  for (const content of ['{ "format": 1 }', '{ "format": 3 }', '{ "format": "2" }', 'no json', '', 'null']) {
     const disk = new SimulatedDisk();
     await disk.makeDirectory('/data');
     const file = await disk.open('/data/moldau.json', { mode: 'create' });
@@ -34,8 +35,9 @@ test('rejects an unsupported or unreadable format version without changing anyth
       (error: DataDirectoryError) =>
         error.code === 'UNSUPPORTED_FORMAT' && /Nothing was changed/.test(error.message),
     );
-    assert.equal(await file.size(), content.length);
-    // The lock was released.
+    assert.deepEqual(await disk.list('/data'), [{ name: 'moldau.json', kind: 'file' }]);
+    assert.equal(Buffer.from((await readFileIfExists(disk, '/data/moldau.json'))!).toString(), content);
+    // No lock is held.
     await (await disk.lock('/data/.lock')).release();
   }
 });

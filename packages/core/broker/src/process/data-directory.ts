@@ -1,7 +1,7 @@
 // Locks the data directory and checks its format version and storage engine.
 //
 //   <data>/.lock        held while a broker runs
-//   <data>/moldau.json  { "format": 1 }, written on first use
+//   <data>/moldau.json  { "format": 2 }, written on first use
 //   <data>/clock.json   the wall clock at the last checkpoint (time/local-clock.ts)
 //   <data>/mirror.key   encrypts the credentials of mirrors (mirror-target.ts)
 //   <data>/*.point      the consistent point of a standby (point-files.ts)
@@ -10,8 +10,9 @@
 //   <data>/logs/        the partitions and the write-ahead log
 //   <data>/adopting/    staging area of `moldau adopt`; leftovers are removed on open
 //   <data>/restoring/   staging area of `moldau restore`; the directory cannot be opened while it exists
-//
-// Invariants: no data is read or written before the lock is held and the version has been checked.
+// Invariants:
+// - No data is read or written before the lock is held and the version has been checked.
+// - A directory in another format stays as it is. It does not even get a lock file.
 import { shellQuote } from '@moldau/primitives/shell-quote';
 import {
   type Disk,
@@ -22,8 +23,9 @@ import {
 } from '@moldau/runtime';
 
 /** The format version of the data directory. Increase it for changes that older releases cannot read. */
-const DATA_FORMAT = 1;
+const DATA_FORMAT = 2;
 
+const VERSION_FILE = 'moldau.json';
 const MAX_VERSION_FILE_BYTES = 4096;
 
 export const RESTORE_DIRECTORY = 'restoring';
@@ -49,10 +51,12 @@ export async function openDataDirectory(
   // This also syncs the parent directories. Otherwise a crash could lose the new directory, and with it all
   // acknowledged data.
   await makeDurableDirectory(disk, directory);
+  await checkVersion(disk, directory);
   const lock = await acquireLock(disk, directory);
   try {
     await checkNoRestore(disk, directory);
-    await checkVersion(disk, directory);
+    // Another process can have used the directory between the first check and the lock.
+    if ((await checkVersion(disk, directory)) === 'new') await writeVersion(disk, directory);
     await checkEngine(disk, directory, isCluster);
     await disk.removeTree(`${directory}/adopting`);
     return { metadata: `${directory}/metadata`, logs: `${directory}/logs`, release: () => lock.release() };
@@ -103,8 +107,8 @@ async function checkNoRestore(disk: Disk, directory: string): Promise<void> {
   );
 }
 
-async function checkVersion(disk: Disk, directory: string): Promise<void> {
-  const path = `${directory}/moldau.json`;
+async function checkVersion(disk: Disk, directory: string): Promise<'new' | 'supported'> {
+  const path = `${directory}/${VERSION_FILE}`;
   if (!(await disk.exists(path))) {
     if (await disk.exists(`${directory}/meta.properties`)) {
       throw new DataDirectoryError(
@@ -114,11 +118,10 @@ async function checkVersion(disk: Disk, directory: string): Promise<void> {
           `--from ${shellQuote(directory)} --data <dir>", or use another directory.`,
       );
     }
-    await writeVersion(disk, directory, path);
-    return;
+    return 'new';
   }
   const found = await readVersion(disk, path);
-  if (found === DATA_FORMAT) return;
+  if (found === DATA_FORMAT) return 'supported';
   const detail =
     found === undefined
       ? 'cannot be read'
@@ -165,7 +168,8 @@ async function readVersion(disk: Disk, path: string): Promise<number | undefined
   }
 }
 
-async function writeVersion(disk: Disk, directory: string, path: string): Promise<void> {
+async function writeVersion(disk: Disk, directory: string): Promise<void> {
+  const path = `${directory}/${VERSION_FILE}`;
   await replaceFileAtomically(disk, path, Buffer.from(`${JSON.stringify({ format: DATA_FORMAT })}\n`));
   await disk.syncDirectory(directory);
 }

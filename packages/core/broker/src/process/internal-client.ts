@@ -5,7 +5,7 @@
 //   broker in another process   mutual authentication with the secret of a cluster member
 //
 // Invariant: there is no user or password with which an outside client could get this identity.
-import { type Address, type Clock, type Dialer, formatAddress, type Random } from '@moldau/runtime';
+import { type Address, type Dialer, formatAddress, type Random } from '@moldau/runtime';
 import { createMemberDialer } from '../peers/authenticated-dial.ts';
 import { findPeerAddress } from './broker-addresses.ts';
 import type { ConnectAccess } from './children/connect-access.ts';
@@ -25,8 +25,6 @@ export interface MemberAccess {
   readonly address: Address;
   readonly id: string;
   readonly secret: string;
-  /** The result of `Membership.findLegacySecret`. */
-  readonly legacySecret: string | undefined;
 }
 
 const toOptions = (connect: Dialer['connect']): InternalClientOptions => ({
@@ -41,7 +39,7 @@ export function internalClientOptions(
   return toOptions(async (address, open, signal) => {
     const { brokers, peerNetwork } = typeof source === 'function' ? source() : source;
     const { peerDialer, inProcessConnections, localAddresses } = peerNetwork;
-    const { metadata, staticConfig, membership, random, clock } = brokers[0]!.context;
+    const { metadata, staticConfig, membership, random } = brokers[0]!.context;
     const own = brokers.find(({ id }) => {
       const advertised = findPeerAddress(metadata.image, id, staticConfig);
       return (
@@ -52,7 +50,7 @@ export function internalClientOptions(
     if (own === undefined) {
       if (membership === undefined)
         throw new Error(`${formatAddress(address)} is not a broker of this process`);
-      return await createMemberDialer(peerDialer, membership, random, clock).connect(address, open, signal);
+      return await createMemberDialer(peerDialer, membership, random).connect(address, open, signal);
     }
     return await peerDialer.connect(
       localAddresses.get(own.id)!,
@@ -74,11 +72,10 @@ export function internalClientOptions(
 }
 
 /** Describes the access for the supervisor of this process. The brokers must use the cluster engine. */
-export async function describeMemberAccess({ brokers, peerNetwork }: RunningBrokers): Promise<MemberAccess> {
+export function describeMemberAccess({ brokers, peerNetwork }: RunningBrokers): MemberAccess {
   const { membership, brokerId } = brokers[0]!.context;
-  const legacySecret = await membership!.findLegacySecret();
   const { id, secret } = membership!;
-  return { address: peerNetwork.localAddresses.get(brokerId)!, id, secret, legacySecret };
+  return { address: peerNetwork.localAddresses.get(brokerId)!, id, secret };
 }
 
 /**
@@ -91,13 +88,11 @@ export function supervisorClientOptions(
   describe: () => Promise<MemberAccess>,
   dialer: Dialer,
   random: Random,
-  clock: Clock,
 ): InternalClientOptions {
   return toOptions(async (address, open, signal) => {
     const member = await describe();
     const target = address.host === BOOTSTRAP.host ? member.address : address;
-    const credentials = { ...member, findLegacySecret: async () => (await describe()).legacySecret };
-    return await createMemberDialer(dialer, credentials, random, clock).connect(target, open, signal);
+    return await createMemberDialer(dialer, member, random).connect(target, open, signal);
   });
 }
 
@@ -110,7 +105,6 @@ export function workerClientOptions(
   describe: () => Promise<ConnectAccess>,
   createDialer: (tls: ConnectAccess['tls']) => Dialer,
   random: Random,
-  clock: Clock,
 ): InternalClientOptions {
   return toOptions(async (address, open, signal) => {
     const { localBrokers, tls, id, secret } = await describe();
@@ -118,8 +112,7 @@ export function workerClientOptions(
       ({ advertised }) =>
         address.host === BOOTSTRAP.host || formatAddress(advertised) === formatAddress(address),
     );
-    const credentials = { id, secret, findLegacySecret: async () => undefined };
-    const dialer = createMemberDialer(createDialer(tls), credentials, random, clock);
+    const dialer = createMemberDialer(createDialer(tls), { id, secret }, random);
     return await dialer.connect(own?.bound ?? address, open, signal);
   });
 }

@@ -1,8 +1,9 @@
 // Decides whether the credential that a connection authenticated with has been revoked.
 //
-// SCRAM credentials (also when used for PLAIN), passwords in `sasl.jaas.config`, delegation tokens and the
-// secrets of older brokers can be revoked. Kafka checks credentials only during authentication. This broker
-// keeps checking them for as long as the connection is open.
+// SCRAM credentials (also when used for PLAIN), passwords in `sasl.jaas.config` and delegation tokens can be
+// revoked. Kafka checks credentials only during authentication. This broker keeps checking them for as long
+// as the connection is open.
+//
 // Invariants:
 // - The result depends only on the current metadata image, so a broker that skips intermediate images still
 //   sees a revocation. Deleting and recreating a user revokes the old user's connections.
@@ -15,17 +16,8 @@ interface StaticPassword {
   readonly staticUser: string;
 }
 
-/**
- * The secret of a Moldau 0.1.0 process, which any reader of the database knows. It is valid until the image's
- * `runs` changes, as it does whenever a process leaves the cluster. A process that is still a member
- * reconnects.
- */
-interface LegacyPeerSecret {
-  readonly runs: number;
-}
-
 /** A credential as it was stored in the metadata or the config at the time the client authenticated. */
-export type StoredCredential = ScramCredential | DelegationToken | StaticPassword | LegacyPeerSecret;
+export type StoredCredential = ScramCredential | DelegationToken | StaticPassword;
 
 const isToken = (credential: StoredCredential): credential is DelegationToken => 'owner' in credential;
 
@@ -35,7 +27,6 @@ const isToken = (credential: StoredCredential): credential is DelegationToken =>
  */
 export function validUntilMs(image: MetadataImage, credential: StoredCredential): number {
   if (isToken(credential)) return image.delegationTokens.get(credential.id)?.expiresMs ?? -Infinity;
-  if ('runs' in credential) return credential.runs === image.runs ? Infinity : -Infinity;
   if ('staticUser' in credential)
     return image.staticOverrides.get(credential.staticUser) === 'removed' ? -Infinity : Infinity;
   const current = image.scramCredentials.get(scramKey(credential.user, credential.mechanism));
@@ -48,7 +39,7 @@ export function validUntilMs(image: MetadataImage, credential: StoredCredential)
  */
 export function canAuthenticate(image: MetadataImage, credential: StoredCredential, nowMs: number): boolean {
   if (validUntilMs(image, credential) <= nowMs) return false;
-  if (isToken(credential) || 'runs' in credential) return true;
+  if (isToken(credential)) return true;
   if ('staticUser' in credential) return !image.staticOverrides.has(credential.staticUser);
   const current = image.scramCredentials.get(scramKey(credential.user, credential.mechanism));
   return current?.storedKey === credential.storedKey;

@@ -134,11 +134,7 @@ export function alterCredentials(
     if (previous === undefined) count += 1;
     if (upsertion.overridesStatic === true && !image.staticOverrides.has(upsertion.name))
       staticOverrides.push([upsertion.name, 'changed']);
-    const createdVersion = previous === undefined ? image.version : previous.createdVersion;
-    added.push({
-      ...deriveCredential(upsertion),
-      ...(createdVersion === undefined ? {} : { createdVersion }),
-    });
+    added.push({ ...deriveCredential(upsertion), createdVersion: previous?.createdVersion ?? image.version });
   }
   const changes: MetadataChange[] = [];
   if (added.length + removed.length > 0) changes.push({ kind: 'scram-credentials-changed', added, removed });

@@ -40,8 +40,6 @@ import {
 } from '../storage/cluster/simulated-sequencer.ts';
 import { LEASE_MS, type MetadataMember, SimulatedMetadata } from './simulated-metadata.ts';
 
-/** The machines take this member for a process of Moldau 0.1.0. */
-export const LEGACY_MEMBER_ID = 'legacy';
 const PORT = 9092;
 const CHECKS_PER_LEASE = 10;
 /** The default of `moldau serve --lease`. */
@@ -203,8 +201,7 @@ export class SimulatedMachines implements SimulatedBrokers {
         membership: {
           id: this.#host(machine),
           secret: machineSecret(this.#host(machine)),
-          findSecret: async (id) => ({ secret: machineSecret(id), isLegacy: id === LEGACY_MEMBER_ID }),
-          findLegacySecret: async () => undefined,
+          findSecret: async (id) => machineSecret(id),
         },
         clusterSecret: `secret of ${this.metadata.image.clusterId}`,
         brokerIds: [machine],

@@ -68,8 +68,6 @@ export class SimulatedSessions {
 export class SimulatedProcess {
   readonly name: string;
   readonly heartbeat: Heartbeat;
-  /** False for an older release. */
-  takesLock = true;
   /** How the network to PostgreSQL treats new statements. */
   network: 'up' | 'refuses' | 'drops' = 'up';
   readonly #table: SimulatedSessions;
@@ -151,7 +149,7 @@ export class SimulatedProcess {
             row.renewals += 1;
             row.leaseEnd = table.now + leaseMs;
             row.reconnectMs = reconnectMs;
-            if (this.takesLock) row.lock = this.#backend;
+            row.lock = this.#backend;
           }
           const othersOver = rows.values().some(({ leaseEnd }) => leaseEnd < table.now);
           return { version: 0, id: '', renewals: row?.renewals ?? null, othersOver };

@@ -120,7 +120,7 @@ describe('recovery commands', { skip: server.missing }, () => {
     // After an operator has accepted the loss, the report names the configs to set again.
     const tables = new IdentityTables(context.database);
     const { configKey } = await tables.read();
-    await tables.update(() => ({ configKey: null }));
+    await tables.update(() => ({}));
     assert.match(await problemsWith(undefined), /default\/plugin\.secret.*keys\/broker-configs/);
     assert.match(await problemsWith(context.random.bytes(32)), /default\/plugin\.secret/);
     await tables.update(() => ({ configKey }));

@@ -196,7 +196,7 @@ function* intactBatches({
   row,
   bytes,
 }: UnreadableRow): Generator<{ at: number; batch: Uint8Array }> {
-  const seed = maskSeed(row.object, partition);
+  const seed = row.object === undefined ? undefined : maskSeed(row.object, partition);
   let next = row.baseOffset;
   for (let at = 0; at < bytes.length;) {
     const size = plausibleBatchSize(bytes, at, next) ?? Infinity;

@@ -7,18 +7,19 @@ import {
   batchProducerId,
   batchRecordCount,
 } from '@moldau/protocol/records';
-import { BOUND_SUFFIX, bindToObject } from '@moldau/broker/test-support/internals';
+import { bindToObject } from '@moldau/broker/test-support/internals';
 import { verifyRow } from '@moldau/broker/cluster-storage';
 import { batchAt } from '@moldau/broker/test-support/storage';
 import { salvageRow, type UnreadableRow } from './repair-cluster-partition.ts';
 
-const BOUND = `00000000-0000-0000-0000-00${BOUND_SUFFIX}`;
-const UNBOUND = '00000000-0000-0000-0000-000000000001';
+const OBJECT = '00000000-0000-0000-0000-000000000001';
 
 /** Three batches of 200 bytes with offsets 10-12, 13-15 and 16-18. */
-function storedRow(object: string): UnreadableRow {
+function storedRow(object: string | undefined): UnreadableRow {
   const buffers = [10, 13, 16].map((offset) => batchAt(offset, { records: 3 }).bytes);
-  const bytes = Buffer.concat(bindToObject(object, [{ partition: 1, buffers }]));
+  const bytes = Buffer.concat(
+    object === undefined ? buffers : bindToObject(object, [{ partition: 1, buffers }]),
+  );
   const row = { baseOffset: 10, nextOffset: 19, maxTimestamp: 5, length: 600, level: 1, object } as const;
   return { partition: 1, row, bytes, leaderEpoch: 0, aborted: [] };
 }
@@ -42,22 +43,22 @@ function salvage(unreadable: UnreadableRow): { layout: string[]; lost: number[][
 describe('salvageRow', () => {
   it('loses only the corrupt batch, wherever the flipped bit is', () => {
     for (let at = 200; at < 400; at++) {
-      const unreadable = storedRow(BOUND);
+      const unreadable = storedRow(OBJECT);
       unreadable.bytes[at]! ^= 1;
       const expected = { layout: ['10-12 data', '13-15 empty', '16-18 data'], lost: [[13, 15]] };
       assert.deepEqual(salvage(unreadable), expected, `byte ${at}`);
     }
   });
 
-  it('keeps only the intact prefix of an object without bound checksums', () => {
-    const unreadable = storedRow(UNBOUND);
+  it('keeps only the intact prefix of a row that is stored inline', () => {
+    const unreadable = storedRow(undefined);
     unreadable.bytes[300]! ^= 1;
     assert.deepEqual(salvage(unreadable), { layout: ['10-12 data', '13-18 empty'], lost: [[13, 18]] });
   });
 
   it('recreates the abort markers of a missing object', () => {
     const aborted = [{ producerId: 7, firstOffset: 2, lastOffset: 14, lastStableOffset: 15 }];
-    assert.deepEqual(salvage({ ...storedRow(BOUND), bytes: new Uint8Array(), aborted }), {
+    assert.deepEqual(salvage({ ...storedRow(OBJECT), bytes: new Uint8Array(), aborted }), {
       layout: ['10-13 empty', '14-14 marker of 7', '15-18 empty'],
       lost: [[10, 18]],
     });

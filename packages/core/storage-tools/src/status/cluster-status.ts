@@ -5,6 +5,7 @@
 import type { MetadataImage } from '@moldau/broker/metadata';
 import {
   type BlockReason,
+  checkSchema,
   type Database,
   DatabaseError,
   describeRejection,
@@ -22,7 +23,7 @@ export interface ProcessStatus {
   readonly host: string;
   /** The version of Moldau. */
   readonly program: string;
-  /** The abbreviated commit. Null if the process runs a release that does not report it. */
+  /** The abbreviated commit. Null if the build has none. */
   readonly commit: string | null;
   readonly brokerIds: readonly number[];
   /** The time until the lease expires. Negative if it has expired. */
@@ -34,7 +35,7 @@ export interface ProcessStatus {
   readonly behind: number | null;
   /**
    * The number of partitions that the process led but had not opened at its last lease renewal, because a
-   * failover was in progress or failing. Null if the process does not report this.
+   * failover was in progress or failing. Null if it has not reported yet.
    */
   readonly unopened: number | null;
   /** The names of some of the unopened partitions. */
@@ -105,10 +106,8 @@ const HAS_CLUSTER: Statement = {
 
 const DURABILITY: Statement = {
   name: '',
-  text: `select ${HAS_SYNCHRONOUS_STANDBY} as "synchronousStandby",
-    to_regclass('ownership') is not null as "hasOwnership"`,
+  text: `select ${HAS_SYNCHRONOUS_STANDBY} as "synchronousStandby", blocked from ownership`,
 };
-const BLOCKED: Statement = { name: '', text: 'select blocked from ownership' };
 
 const PROCESSES: Statement = {
   name: '',
@@ -117,9 +116,7 @@ const PROCESSES: Statement = {
       broker_ids as "brokerIds",
       (extract(epoch from lease_end - clock_timestamp()) * 1000)::bigint as "leaseMs",
       (select version from metadata) - seen_version as behind,
-      -- An older schema may lack these columns.
-      (to_jsonb(sessions) ->> 'unopened')::integer as unopened,
-      array(select jsonb_array_elements_text(nullif(to_jsonb(sessions) -> 'unopened_names', 'null'))) as "unopenedNames"
+      unopened, coalesce(unopened_names, '{}') as "unopenedNames"
     from sessions order by broker_ids`,
 };
 
@@ -174,18 +171,19 @@ type Durability = Pick<ClusterStatus, 'synchronousStandby' | 'blocked'>;
 
 /**
  * Returns true if the database has a cluster's tables.
- * @throws DatabaseError
+ * @throws DatabaseError, also if the schema is too old or too new
  */
 export async function hasCluster(database: Database): Promise<boolean> {
+  await checkSchema(database);
   const [found] = await database.query<{ there: boolean }>(HAS_CLUSTER);
   return found?.there === true;
 }
 
 async function readDurability(database: Database): Promise<Durability> {
-  const [server] = await database.query<{ synchronousStandby: boolean; hasOwnership: boolean }>(DURABILITY);
-  // An older schema has no ownership table.
-  const [row] = server!.hasOwnership ? await database.query<{ blocked: BlockReason | null }>(BLOCKED) : [];
-  const reason = row?.blocked ?? null;
+  const [server] = await database.query<{ synchronousStandby: boolean; blocked: BlockReason | null }>(
+    DURABILITY,
+  );
+  const reason = server!.blocked;
   return {
     synchronousStandby: server!.synchronousStandby,
     blocked: reason === null ? null : explainOwnership(reason),
@@ -214,9 +212,6 @@ function summarizeImage(
     leaderless: partitions - brokers.reduce((sum, broker) => sum + broker.leads, 0),
   };
 }
-
-/** PostgreSQL's SQLSTATE for a column that does not exist. */
-const UNDEFINED_COLUMN = '42703';
 
 /**
  * Returns the problems that are visible in PostgreSQL's tables, as messages for the user. `moldau cluster
@@ -258,9 +253,7 @@ export async function probeProblems(database: Database, clock: Clock): Promise<s
     );
   } catch (error) {
     if (!(error instanceof DatabaseError)) throw error;
-    const cause =
-      error.sqlState === UNDEFINED_COLUMN ? 'the brokers run an older version of Moldau' : error.message;
-    return [`The storage check could not run (--no-probe skips it): ${cause}`];
+    return [`The storage check could not run (--no-probe skips it): ${error.message}`];
   }
 }
 

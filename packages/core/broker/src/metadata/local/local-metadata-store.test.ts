@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { readFileIfExists } from '@moldau/runtime';
 import { SeededRandom, SimulatedDisk } from '@moldau/runtime/simulated';
 import {
   createTopic,
@@ -215,41 +216,20 @@ describe('recovery of the local metadata store', () => {
     }
   });
 
-  const logouts = { user: 'app', revoked: [], revokedThroughMs: 1 };
-  for (const [change, version] of [
-    [{ kind: 'producer-ids-allocated', next: 1000 }, 1],
-    [{ kind: 'static-passwords-overridden', overrides: [['app', 'removed']] }, 2],
-    [{ kind: 'logouts-changed', added: [logouts], removed: [] }, 2],
-  ] as const)
-    it(`writes a snapshot in format version ${version} after the change ${change.kind}`, async () => {
+  for (const version of [1, 2, 4])
+    it(`rejects format version ${version}, and leaves the file unchanged`, async () => {
       const disk = await newDisk();
-      const store = await open(disk, { snapshotAfterBytes: 1 });
-      await store.propose(() => ({ changes: [change], response: undefined }));
-      for (let i = 0; i < 10; i += 1) await createTopic(store, `t${i}`);
-      await store.close();
-      const newest = (await disk.list(DIRECTORY))
-        .map(({ name }) => name)
-        .toSorted()
-        .at(-1);
+      await (await open(disk)).close();
+      const file = await disk.open(await onlyFile(disk), { mode: 'write' });
       const header = Buffer.alloc(32);
-      await (await disk.open(`${DIRECTORY}/${newest}`, { mode: 'read' })).read(header, 0);
-      assert.equal(header.readUInt32BE(8), version);
-      assert.deepEqual((await open(disk)).image, store.image);
+      await file.read(header, 0);
+      const { crc32c } = await import('@moldau/protocol/records');
+      header.writeUInt32BE(version, 8);
+      header.writeUInt32BE(crc32c(Buffer.concat([header.subarray(0, 12), header.subarray(16)])), 12);
+      await file.write([header], 0);
+      const before = await readFileIfExists(disk, file.path);
+      const message = new RegExp(`has format version ${version}, but this release reads version 3`);
+      await assert.rejects(open(disk), { code: 'CORRUPT', message });
+      assert.deepEqual(await readFileIfExists(disk, await onlyFile(disk)), before);
     });
-
-  it('rejects a newer format version', async () => {
-    const disk = await newDisk();
-    await (await open(disk)).close();
-    const file = await disk.open(await onlyFile(disk), { mode: 'write' });
-    const header = Buffer.alloc(32);
-    await file.read(header, 0);
-    const { crc32c } = await import('@moldau/protocol/records');
-    header.writeUInt32BE(3, 8);
-    header.writeUInt32BE(crc32c(Buffer.concat([header.subarray(0, 12), header.subarray(16)])), 12);
-    await file.write([header], 0);
-    await assert.rejects(
-      open(disk),
-      (error) => isCorrupt(error) && /format version 3/.test((error as Error).message),
-    );
-  });
 });

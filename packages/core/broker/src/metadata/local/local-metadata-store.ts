@@ -84,10 +84,6 @@ export async function openLocalMetadataStore(options: LocalMetadataStoreOptions)
     const { file, end } = await createMetadataFile(disk, directory, image);
     return new LocalMetadataStore(options, file, { image, end, snapshotEnd: end });
   }
-  // Make the older fallback files readable only by their owner. An earlier release may have made them
-  // readable by all users.
-  for (const name of files.slice(1))
-    await (await disk.open(`${directory}/${name}`, { mode: 'read', ownerOnly: true })).close();
   const file = await disk.open(`${directory}/${newest}`, { mode: 'write', ownerOnly: true });
   try {
     const recovered = await recoverMetadataFile(file);

@@ -6,28 +6,23 @@ import test from 'node:test';
 import { NodeDisk } from '@moldau/runtime/node/files';
 import { openLocalMetadataStore } from './local-metadata-store.ts';
 
-test(
-  'metadata files are mode 0600, including those from an earlier release',
-  { skip: process.platform === 'win32' },
-  async (t) => {
-    const directory = mkdtempSync(join(tmpdir(), 'moldau-modes-'));
-    t.after(() => rmSync(directory, { recursive: true }));
-    chmodSync(directory, 0o755);
-    const files = (): string[] => readdirSync(directory).map((name) => join(directory, name));
-    const modesAfterStart = async (): Promise<number[]> => {
-      await (await openLocalMetadataStore({ disk: new NodeDisk(), directory })).close();
-      return files().map((file) => statSync(file).mode & 0o777);
-    };
-    assert.deepEqual(await modesAfterStart(), [0o600]);
-    const store = await openLocalMetadataStore({
-      disk: new NodeDisk(),
-      directory,
-      snapshotAfterBytes: 1,
-    });
-    const changes = [{ kind: 'cluster-created', clusterId: 'x'.repeat(5000) }] as const;
-    await store.propose(() => ({ changes, response: 0 }));
-    await store.close();
-    for (const file of files()) chmodSync(file, 0o644);
-    assert.deepEqual(await modesAfterStart(), [0o600, 0o600], 'the current file and the previous one');
-  },
-);
+test('metadata files are mode 0600', { skip: process.platform === 'win32' }, async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-modes-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  chmodSync(directory, 0o755);
+  const files = (): string[] => readdirSync(directory).map((name) => join(directory, name));
+  const modesAfterStart = async (): Promise<number[]> => {
+    await (await openLocalMetadataStore({ disk: new NodeDisk(), directory })).close();
+    return files().map((file) => statSync(file).mode & 0o777);
+  };
+  assert.deepEqual(await modesAfterStart(), [0o600]);
+  const store = await openLocalMetadataStore({
+    disk: new NodeDisk(),
+    directory,
+    snapshotAfterBytes: 1,
+  });
+  const changes = [{ kind: 'cluster-created', clusterId: 'x'.repeat(5000) }] as const;
+  await store.propose(() => ({ changes, response: 0 }));
+  await store.close();
+  assert.deepEqual(await modesAfterStart(), [0o600, 0o600], 'the current file and the previous one');
+});

@@ -226,9 +226,8 @@ async function writeSnapshot(file: DiskFile, image: MetadataImage): Promise<numb
     chunks.push(chunk);
     end += chunk.length;
   }
-  const formatVersion = image.staticOverrides.size + image.logouts.size + image.mirrors.size > 0 ? 2 : 1;
   await file.write(
-    [encodeFileHeader(image.version, formatVersion), encodeFrameHeader('snapshot', image.version, chunks)],
+    [encodeFileHeader(image.version), encodeFrameHeader('snapshot', image.version, chunks)],
     0,
   );
   await file.sync();

@@ -3,7 +3,7 @@
 //
 //   file header, 32 bytes
 //    0  8  "MOLDMETA"
-//    8  4  format version, 1 or 2
+//    8  4  format version
 //   12  4  CRC-32C of bytes 0-11 and 16-31
 //   16  8  sequence of the snapshot that follows
 //   24  8  zero
@@ -21,11 +21,7 @@
 // contains a frame start. `findFrame` relies on this to search past an invalid frame.
 import { crc32c } from '@moldau/protocol/records';
 
-/**
- * Version 2 has the layout of version 1. It marks a snapshot with revoked access that Moldau 0.1.0 would
- * discard. That release reads only version 1.
- */
-const FORMAT_VERSIONS = [1, 2] as const;
+const FORMAT_VERSION = 3;
 export const FILE_HEADER_BYTES = 32;
 export const FRAME_HEADER_BYTES = 24;
 
@@ -49,10 +45,10 @@ export interface Frame {
   readonly end: number;
 }
 
-export function encodeFileHeader(sequence: number, version: (typeof FORMAT_VERSIONS)[number]): Uint8Array {
+export function encodeFileHeader(sequence: number): Uint8Array {
   const header = Buffer.alloc(FILE_HEADER_BYTES);
   FILE_MAGIC.copy(header, 0);
-  header.writeUInt32BE(version, 8);
+  header.writeUInt32BE(FORMAT_VERSION, 8);
   header.writeBigUInt64BE(BigInt(sequence), 16);
   header.writeUInt32BE(fileHeaderChecksum(header), 12);
   return header;
@@ -72,11 +68,11 @@ export function decodeFileHeader(
     return { problem: 'the checksum of the file header does not match' };
   }
   const version = bytes.readUInt32BE(8);
-  if (!FORMAT_VERSIONS.some((known) => known === version)) {
+  if (version !== FORMAT_VERSION) {
     return {
       problem:
-        `the file has format version ${version}, but this release reads versions ` +
-        `${FORMAT_VERSIONS.join(' and ')}; use the release that wrote it`,
+        `the file has format version ${version}, but this release reads version ` +
+        `${FORMAT_VERSION}; use the release that wrote it`,
     };
   }
   return { sequence: Number(bytes.readBigUInt64BE(16)) };

@@ -7,7 +7,6 @@
 //
 // Invariant: a broker only fills in a field that is not set. Only an operator's command changes one.
 import { scryptSync } from 'node:crypto';
-import { hasTable } from '../../storage/cluster/store-identity.ts';
 import type { Database, Queries, Statement } from '../../storage/postgres/database.ts';
 
 /** How long a broker that was rejected is reported. A broker that keeps restarting renews its entry. */
@@ -25,8 +24,8 @@ export interface ClusterIdentity {
   readonly retiredCa?: string | undefined;
   /** The fingerprint of `delegation.token.secret.key`. */
   readonly tokenKey?: string | undefined;
-  /** The fingerprint of the key that encrypts configs. Null if an operator has accepted the key's loss. */
-  readonly configKey?: string | null | undefined;
+  /** The fingerprint of the key that encrypts configs. An operator removes it to accept the key's loss. */
+  readonly configKey?: string | undefined;
 }
 
 /** The CAs that a running process has loaded, as SHA-256 fingerprints. */
@@ -74,15 +73,13 @@ const REJECTED: Statement = {
 /** Every method rejects with a DatabaseError on failure. */
 export class IdentityTables {
   readonly #database: Database;
-  #hasTables = false;
 
   constructor(database: Database) {
     this.#database = database;
   }
 
-  /** Returns an empty identity for a schema that is older than these tables, such as that of a backup. */
-  async read(): Promise<ClusterIdentity> {
-    return (await this.#exist()) ? await readValue(this.#database, READ) : {};
+  read(): Promise<ClusterIdentity> {
+    return readValue(this.#database, READ);
   }
 
   /**
@@ -101,7 +98,7 @@ export class IdentityTables {
     await this.#database.query(REPORT_CAS, [session, JSON.stringify(cas)]);
   }
 
-  /** Lists the live processes. `cas` is null for one that has not reported, or runs an older release. */
+  /** Lists the live processes. `cas` is null for one that has not reported yet. */
   listLoadedCas() {
     return this.#database.query<{ host: string; brokerIds: readonly number[]; cas: LoadedCas | null }>(
       LOADED_CAS,
@@ -118,12 +115,8 @@ export class IdentityTables {
   }
 
   /** Lists up to ten brokers that were recently rejected and have not started since. */
-  async listRejected(): Promise<readonly RejectedBroker[]> {
-    return (await this.#exist()) ? await this.#database.query<RejectedBroker>(REJECTED) : [];
-  }
-
-  async #exist(): Promise<boolean> {
-    return (this.#hasTables ||= await hasTable(this.#database, 'identity'));
+  listRejected(): Promise<readonly RejectedBroker[]> {
+    return this.#database.query<RejectedBroker>(REJECTED);
   }
 }
 

@@ -16,7 +16,7 @@
 // - Rebalancing (leader-rebalancer.ts) is not such a task, so that it never delays an eviction.
 import { sleep } from '@moldau/primitives';
 import { DatabaseError, type Queries } from '../../storage/postgres/database.ts';
-import { MIGRATIONS } from '../../storage/postgres/schema.ts';
+import { SCHEMA_VERSION } from '../../storage/postgres/schema.ts';
 import { planMembershipChange } from '../controller/membership.ts';
 import { newUuid } from '../ids.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
@@ -98,10 +98,6 @@ export class ClusterMember implements Cluster {
       get secret() {
         return sessions.deriveSecret(current().storedSecret, key);
       },
-      findLegacySecret: async () =>
-        (await sessions.hasLegacySession(options.database).catch(ignoreDatabaseError))
-          ? this.#storedSecret
-          : undefined,
       // If the lookup fails, the peer is treated as unknown and will retry.
       findSecret: (id) =>
         sessions
@@ -328,7 +324,7 @@ export class ClusterMember implements Cluster {
     for (;;) {
       const others = await this.#beginSession();
       if (others.length === 0) return;
-      const isDead = ({ ended, folder: directory }: SessionInfo): boolean =>
+      const isDead = ({ ended, directory }: SessionInfo): boolean =>
         ended || (replacePrevious && directory === this.#directoryIdentity);
       for (const other of others.filter(isDead))
         await this.#endSessions([other], other.ended ? 'lease_expired' : 'stopped');
@@ -353,7 +349,7 @@ export class ClusterMember implements Cluster {
     const { directory, host } = this.#deps;
     const requestedAt = clock.monotonic();
     const id = newUuid(random);
-    const secret = sessions.newStoredSecret(random);
+    const secret = newUuid(random);
     let others: readonly SessionInfo[] = [];
     const idsTaken = new Error('the ids are taken');
     try {
@@ -361,13 +357,12 @@ export class ClusterMember implements Cluster {
         const brokerIds = await sessions.acquireBrokerIds(queries, directory, brokers, firstBrokerId);
         others = await sessions.sessionsWithIds(queries, brokerIds);
         if (others.length > 0) throw idsTaken;
-        const schemaVersion = MIGRATIONS.length;
         const session = {
           id,
-          folder: this.#directoryIdentity,
+          directory: this.#directoryIdentity,
           host,
           program,
-          schemaVersion,
+          schemaVersion: SCHEMA_VERSION,
           brokerIds,
           secret,
         };

@@ -7,7 +7,6 @@ import { migrate } from '../../storage/postgres/migrate.ts';
 import { openPostgres } from '../../storage/postgres/postgres-database.ts';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
 import { testDatabase } from '../../../test-support/test-database.ts';
-import { IdentityTables } from './cluster-identity.ts';
 import { configCipher, openConfigCipher, type ConfigCipher } from './config-cipher.ts';
 import { openPostgresMetadataStore } from './postgres-metadata-store.ts';
 
@@ -34,13 +33,13 @@ const bucketWith = (key: Uint8Array) =>
   }) as unknown as ObjectStore;
 
 describe('password configs in PostgreSQL', { skip: real.missing }, () => {
-  it('are encrypted in changes and snapshots, including those from an earlier release', async (t) => {
+  it('are encrypted in changes and snapshots', async (t) => {
     const database = await openPostgres({ url: real.url, clock });
     t.after(() => database.close());
     await migrate(database);
     const logged: string[] = [];
     /** Opens the store, optionally sets the password, and returns the password that the image holds. */
-    const session = async (cipher: ConfigCipher | undefined, snapshotAfterBytes: number, value?: string) => {
+    const session = async (cipher: ConfigCipher, snapshotAfterBytes: number, value?: string) => {
       const options = {
         database,
         clock,
@@ -68,11 +67,9 @@ describe('password configs in PostgreSQL', { skip: real.missing }, () => {
     };
     // Values this long trigger a snapshot when the threshold is 0.
     const [first, second] = ['planted'.repeat(200), 'planted'.repeat(600)];
-    await session(undefined, 0, first);
-    assert.equal(await plainRows(), 2);
     const cipher = await openConfigCipher({ database, objects: bucketWith(random.bytes(32)), random });
-    assert.deepEqual([await plainRows(), await session(cipher, 0)], [0, first]);
     for (const [snapshotAfterBytes, value] of [
+      [0, first],
       [0, second],
       [1e9, 'planted'],
     ] as const) {
@@ -90,7 +87,5 @@ describe('password configs in PostgreSQL', { skip: real.missing }, () => {
     } as unknown as ObjectStore;
     await assert.rejects(open(emptyBucket), /is missing/);
     await assert.rejects(open(bucketWith(random.bytes(32))), /was replaced/);
-    await new IdentityTables(database).update(() => ({}));
-    await assert.rejects(open(emptyBucket), /is missing/, 'an earlier release recorded no fingerprint');
   });
 });

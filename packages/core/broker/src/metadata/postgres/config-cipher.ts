@@ -12,12 +12,11 @@
 // - A lost key is never replaced unless an operator has accepted the loss.
 import { createHmac } from 'node:crypto';
 import { ObjectStoreError, type ObjectStore, type Random } from '@moldau/runtime';
-import type { Database, Queries, Statement } from '../../storage/postgres/database.ts';
+import type { Database } from '../../storage/postgres/database.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import { findBrokerDefinition } from '../../config/config-lookup.ts';
 import { isSensitive } from '../../config/config-definition.ts';
-import { decodeSnapshot, encodeSnapshot } from '../../metadata-image/snapshot.ts';
 import { MetadataError } from '../metadata-store.ts';
 import {
   aesGcmCipher,
@@ -26,7 +25,6 @@ import {
   type ValueMapper,
 } from '../../security/value-cipher.ts';
 import { fingerprintKey, IdentityTables } from './cluster-identity.ts';
-import { readSnapshot } from './metadata-tables.ts';
 
 /** The name of the object in the bucket that holds the encryption key. */
 export const CONFIG_KEY_OBJECT = 'keys/broker-configs';
@@ -66,16 +64,8 @@ export interface ConfigCipherOptions {
   readonly readOnly?: boolean;
 }
 
-const HAS_ENCRYPTED_VALUES: Statement = {
-  name: '',
-  text: `
-    select from changes where changes like '%${PREFIX}%'
-    union all select from metadata_snapshot where image like '%${PREFIX}%' limit 1`,
-};
-
 /**
- * Reads the key from the bucket, or creates the key of a new cluster. Also encrypts the sensitive configs
- * that an earlier release stored in plain text.
+ * Reads the key from the bucket, or creates the key of a new cluster.
  * @throws MetadataError if the key is lost or was replaced, ObjectStoreError or DatabaseError
  */
 export async function openConfigCipher(options: ConfigCipherOptions): Promise<ConfigCipher> {
@@ -90,12 +80,9 @@ export async function openConfigCipher(options: ConfigCipherOptions): Promise<Co
     );
   // The fingerprint is read first, because it is written after the key.
   const { configKey } = await tables.read();
-  // An earlier release recorded no fingerprint.
-  const hadKey =
-    configKey === undefined ? (await database.query(HAS_ENCRYPTED_VALUES)).length > 0 : configKey !== null;
   let key = await objects.get(CONFIG_KEY_OBJECT).catch(ignore('NOT_FOUND'));
   if (key === undefined) {
-    if (hadKey) throw lostKeyError('is missing');
+    if (configKey !== undefined) throw lostKeyError('is missing');
     if (readOnly) return NO_CIPHER;
     await objects
       .put(CONFIG_KEY_OBJECT, [random.bytes(KEY_BYTES)], { ifAbsent: true })
@@ -108,11 +95,10 @@ export async function openConfigCipher(options: ConfigCipherOptions): Promise<Co
       `The object ${CONFIG_KEY_OBJECT} in ${objects.name} has ${key.length} bytes instead of ${KEY_BYTES}. Restore it from a backup of the bucket.`,
     );
   const fingerprint = fingerprintKey(key);
-  if (configKey && configKey !== fingerprint) throw lostKeyError('was replaced');
+  if (configKey !== undefined && configKey !== fingerprint) throw lostKeyError('was replaced');
   const cipher = configCipher(key, random);
   if (readOnly) return cipher;
-  if (!configKey) await tables.update((identity) => ({ ...identity, configKey: fingerprint }));
-  await encryptStoredConfigs(database, cipher);
+  if (configKey === undefined) await tables.update((identity) => ({ ...identity, configKey: fingerprint }));
   return cipher;
 }
 
@@ -169,35 +155,4 @@ export function mapImage(image: MetadataImage, map: ValueMapper): MetadataImage 
     ]),
   );
   return { ...image, brokerConfigs };
-}
-
-const BROKER_CHANGES: Statement = {
-  name: '',
-  text: `select version, changes from changes where changes like '%"resource":"broker"%'`,
-};
-const UPDATE_CHANGES: Statement = { name: '', text: 'update changes set changes = $2 where version = $1' };
-const UPDATE_SNAPSHOT: Statement = {
-  name: '',
-  text: 'update metadata_snapshot set image = $2 where version = $1',
-};
-
-/**
- * Encrypts sensitive configs that are stored in plain text, by rewriting their rows in place. The rows decode
- * to the same metadata, so running brokers are not affected.
- */
-async function encryptStoredConfigs(database: Queries, { encrypt }: ConfigCipher): Promise<void> {
-  for (const row of await database.query<{ version: number; changes: string }>(BROKER_CHANGES)) {
-    const changes = JSON.parse(row.changes) as MetadataChange[];
-    const text = JSON.stringify(changes.map((change) => mapChange(change, encrypt)));
-    if (text !== row.changes) await database.query(UPDATE_CHANGES, [row.version, text]);
-  }
-  const snapshot = await readSnapshot(database);
-  if (snapshot === undefined) return;
-  const image = decodeSnapshot(Buffer.from(snapshot.image));
-  const hasPlainText = image.brokerConfigs
-    .values()
-    .some((configs) => configs.entries().some(([name, value]) => encrypt(name, value) !== value));
-  if (!hasPlainText) return;
-  const text = Buffer.from(encodeSnapshot(mapImage(image, encrypt))).toString();
-  await database.query(UPDATE_SNAPSHOT, [snapshot.version, text]);
 }

@@ -12,7 +12,6 @@
 import { sleep } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import { DatabaseError, type Database, type Statement } from '../../storage/postgres/database.ts';
-import { HEALTH_VERSION } from '../../storage/postgres/schema.ts';
 
 const POLL_MS = 1000;
 const RESULT_POLL_MS = 200;
@@ -34,15 +33,14 @@ const REQUEST: Statement = {
   name: '',
   text: `
     update sessions set health_requested = health_requested + 1
-    where lease_end > clock_timestamp() and schema_version >= ${HEALTH_VERSION} and id is distinct from $1
+    where lease_end > clock_timestamp() and id is distinct from $1
     returning id, health_requested as request`,
 };
 const RESULTS: Statement = {
   name: '',
   text: `
     select host, broker_ids as "brokerIds", case when health_answered >= request then health_problems end as problems,
-      -- An older schema lacks this column.
-      coalesce(health_answered >= request and (to_jsonb(sessions) ->> 'health_store_works')::boolean, false) as "storeWorks"
+      coalesce(health_answered >= request and health_store_works, false) as "storeWorks"
     from unnest($1::text[], $2::bigint[]) as requests (id, request) join sessions using (id)
     order by broker_ids`,
 };

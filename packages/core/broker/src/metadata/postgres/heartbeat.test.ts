@@ -7,13 +7,12 @@ import {
 } from '../../../test-support/simulation/simulated-sessions.ts';
 
 /** Starts processes with the given names, and runs them until each trusts its own connection. */
-async function startCluster(names = 'abc', seed = 1, older = '') {
+async function startCluster(names = 'abc', seed = 1) {
   const table = new SimulatedSessions(seed);
   const run = (ms: number): Promise<void> => table.scheduler.runFor(ms);
   const processes: SimulatedProcess[] = [];
   for (const name of names) {
     processes.push(new SimulatedProcess(table, name));
-    processes.at(-1)!.takesLock = name !== older;
     await run(table.scheduler.random.integer(250));
   }
   await run(LEASE_MS + 2000 + table.scheduler.random.integer(1000));
@@ -86,15 +85,6 @@ describe('a process keeps its partitions until its lease expires', () => {
       assertEvictedBetween(LEASE_MS - 1100, LEASE_MS + 1100);
     });
   }
-
-  it('when it runs an older release that takes no lock', async () => {
-    const { a, run, evicted } = await startCluster('abc', 1, 'a');
-    await run(LEASE_MS);
-    assert.deepEqual(evicted(), []);
-    a.kill();
-    await run(LEASE_MS + 1500);
-    assert.deepEqual(evicted(), ['a lease_expired']);
-  });
 
   it('when most processes die together', async () => {
     const { a, b, run, evicted } = await startCluster();

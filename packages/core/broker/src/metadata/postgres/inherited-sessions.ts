@@ -16,7 +16,7 @@ const POLL_MS = 250;
  */
 const MAX_WAIT_MS = 60_000;
 
-type SessionRow = Omit<SessionInfo, 'folder'>;
+type SessionRow = Omit<SessionInfo, 'directory'>;
 
 const SESSIONS: Statement = {
   name: '',

@@ -16,7 +16,6 @@ import type { MetadataStore } from '../metadata-store.ts';
 import type { Cluster, ClusterOptions } from './cluster.ts';
 import { configCipher } from './config-cipher.ts';
 import { openCluster } from './open-cluster.ts';
-import { beginSession, deleteSessions } from './sessions.ts';
 import { authenticateToResponder } from '../../../test-support/peer-responder.ts';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
 
@@ -31,15 +30,6 @@ const LONG_LEASE_MS = 60_000;
  * it.
  */
 const SHORT_LEASE_MS = 2_000;
-const OLD_SESSION = {
-  id: 'old',
-  folder: 'old',
-  host: '',
-  program: '0.1.0',
-  schemaVersion: 10,
-  brokerIds: [9],
-  secret: 'plain',
-};
 
 const opened: { close(): Promise<void> }[] = [];
 after(async () => {
@@ -140,50 +130,28 @@ describe('cluster processes', { skip: postgres.missing }, () => {
       await openWithKey('kb', 1),
       await openWithKey('kc', 2),
     ];
-    assert.deepEqual(await b.findSecret(a.id), { secret: a.secret, isLegacy: false });
-    assert.notEqual((await stranger.findSecret(a.id))!.secret, a.secret);
+    assert.deepEqual(await b.findSecret(a.id), a.secret);
+    assert.notEqual(await stranger.findSecret(a.id), a.secret);
     const rows = await database.query({ name: '', text: 'select * from sessions' });
     assert.ok(!JSON.stringify(rows).includes(a.secret));
-
-    await database.query({ name: '', text: "update sessions set secret = 'of an older release'" });
-    assert.deepEqual(await b.findSecret(a.id), { secret: 'of an older release', isLegacy: true });
   });
 
-  it('accept a proof from the database alone only while an older process has a lease', async () => {
+  it('reject a responder that knows only the database', async () => {
     const database = await openDatabase(newSchema());
     const random = new NodeRandom();
     const { members } = await open(database, 'kd', { cipher: configCipher(Buffer.alloc(32, 1), random) });
-    const query = (text: string) => database.query<{ secret: string }>({ name: '', text });
-    const [stored] = await query('select secret from sessions');
-    const connectToReader = () => authenticateToResponder(members, stored!.secret);
-    await assert.rejects(connectToReader(), /did not prove/);
-
-    assert.ok(await beginSession(database, OLD_SESSION, LONG_LEASE_MS));
-    assert.equal(await connectToReader(), 'accepted');
-
-    await query("update sessions set lease_end = '2000-01-01' where id = 'old'");
-    assert.equal(await members.findSecret('old'), undefined);
-    await assert.rejects(connectToReader(), /did not prove/);
+    const [stored] = await database.query<{ secret: string }>({
+      name: '',
+      text: 'select secret from sessions',
+    });
+    await assert.rejects(authenticateToResponder(members, stored!.secret), /did not prove/);
   });
 
-  for (const change of [
-    { kind: 'static-passwords-overridden', overrides: [['app', 'removed']] },
-    { kind: 'logouts-changed', added: [{ user: 'app', revoked: [], revokedThroughMs: 1 }], removed: [] },
-  ] as const)
-    it(`store the change ${change.kind} only after an upgrade, and then prevent a downgrade`, async () => {
-      const database = await openDatabase(newSchema());
-      const { metadata } = await open(database, change.kind);
-      const store = () => metadata.propose(() => ({ changes: [change], response: undefined }));
-      const count = () => metadata.image.staticOverrides.size + metadata.image.logouts.size;
-      assert.ok(await beginSession(database, OLD_SESSION, LONG_LEASE_MS));
-      await Promise.all([assert.rejects(store(), { code: 'UPGRADE_INCOMPLETE' }), createTopic(metadata, 0)]);
-      assert.equal(count(), 0);
-
-      await deleteSessions(database, [{ ...OLD_SESSION, renewals: 0 }], 'stopped');
-      await store();
-      assert.equal(count(), 1);
-      assert.equal(await beginSession(database, OLD_SESSION, LONG_LEASE_MS), false);
-    });
+  it('cannot join once the schema requires a newer version', async () => {
+    const database = await openDatabase(newSchema());
+    await database.query({ name: '', text: 'update migrations set needs = needs + 1' });
+    await assert.rejects(open(database, 'outdated'), /upgraded to a newer schema/);
+  });
 
   it('get broker ids that stay with their data directories', async () => {
     const database = await openDatabase(newSchema());

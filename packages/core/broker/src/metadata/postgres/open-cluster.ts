@@ -4,7 +4,7 @@
 // `cluster.json` in the data directory records this process's identity in the cluster:
 //
 // - `cluster`: the cluster ID. The directory cannot be used with another cluster.
-// - `folder`: the directory's own ID, which lets the cluster assign the same broker IDs after a restart.
+// - `directoryId`: lets the cluster assign the same broker IDs to the directory after a restart.
 // - `seen`: the latest metadata version that the process has seen.
 // - `session`: the ID of the process's row in the `sessions` table, with a recent count of its lease
 //   renewals.
@@ -56,7 +56,7 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
       throw foreignClusterError(file, identity, database, databaseClusterId);
     const { takeover = 0, readOnly = false } = options;
     if (readOnly) await endSessions(metadata, (await classifySessions(database, options.clock)).inherited);
-    else if (takeover <= (identity.takeover ?? 0)) await checkHistory(database, identity);
+    else if (takeover <= identity.takeover) await checkHistory(database, identity);
     const cluster = await getOrCreateClusterId(metadata, options);
     // Save nothing if the database is a copy. If the directory were later used with the original database,
     // the metadata versions seen in the copy would look like lost data.
@@ -81,18 +81,15 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
 interface DirectoryIdentity {
   /** The cluster id, or '' before the directory has joined a cluster. */
   readonly cluster: string;
-  /** The file calls it `folder`, which is the key that Moldau 0.1.0 reads. */
   readonly directoryId: string;
   readonly seen: ChainPosition;
   readonly session?: KnownSession | undefined;
   /**
    * The generation number of the latest disaster recovery (`moldau cluster takeover`) at the time that `seen`
-   * was written. Absent in files from earlier releases.
+   * was written. It is 0 if there was none.
    */
-  readonly takeover?: number;
+  readonly takeover: number;
 }
-
-type StoredIdentity = Omit<DirectoryIdentity, 'directoryId'> & { readonly folder: string };
 
 class IdentityFile {
   readonly #disk: Disk;
@@ -114,18 +111,14 @@ class IdentityFile {
   async read(random: Random): Promise<DirectoryIdentity> {
     await makeDurableDirectory(this.#disk, this.#directory);
     const bytes = await readFileIfExists(this.#disk, this.path);
-    if (bytes !== undefined) {
-      const { folder, ...rest } = JSON.parse(Buffer.from(bytes).toString()) as StoredIdentity;
-      return { ...rest, directoryId: folder };
-    }
-    const identity = { cluster: '', directoryId: newUuid(random), seen: { version: 0, id: '' } };
+    if (bytes !== undefined) return JSON.parse(Buffer.from(bytes).toString()) as DirectoryIdentity;
+    const identity = { cluster: '', directoryId: newUuid(random), seen: { version: 0, id: '' }, takeover: 0 };
     await this.write(identity);
     return identity;
   }
 
-  async write({ directoryId, ...rest }: DirectoryIdentity): Promise<void> {
-    const stored: StoredIdentity = { ...rest, folder: directoryId };
-    await replaceFileAtomically(this.#disk, this.path, Buffer.from(`${JSON.stringify(stored)}\n`));
+  async write(identity: DirectoryIdentity): Promise<void> {
+    await replaceFileAtomically(this.#disk, this.path, Buffer.from(`${JSON.stringify(identity)}\n`));
     await this.#disk.syncDirectory(this.#directory);
   }
 }

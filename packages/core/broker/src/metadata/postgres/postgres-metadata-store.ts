@@ -18,15 +18,12 @@
 // Invariants:
 // - One operation runs at a time, so the image only moves forward along the chain.
 // - Once `propose` has resolved, its changes are permanently in the chain.
-// - A change that Moldau 0.1.0 cannot apply is stored only after that release has been locked out.
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
 import type { Logger } from '../../instrumentation/logger.ts';
 import { type Database, DatabaseError, type Queries } from '../../storage/postgres/database.ts';
-import { lockOutOlder } from '../../storage/postgres/migrate.ts';
-import { REVOCATION_VERSION } from '../../storage/postgres/schema.ts';
 import { newUuid } from '../ids.ts';
 import { emptyImage, ImageDraft } from '../../metadata-image/apply-change.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
@@ -120,17 +117,6 @@ const RETRY_MS = 200;
  */
 const APPEND_TIMEOUT_MS = 4000;
 
-/** The kinds of change that need `REVOCATION_VERSION`, each with the error message during an upgrade. */
-const NEWER_CHANGES: Partial<Record<MetadataChange['kind'], string>> = {
-  'static-passwords-overridden':
-    'A process of an older release is running, and would still accept a password in sasl.jaas.config. ' +
-    'Complete the upgrade first, or pass --keep-static-password to change only the SCRAM credentials.',
-  'logouts-changed': 'A process of an older release is running, and cannot store a logout.',
-  'mirrors-changed':
-    'A process of an older release is running, and would accept records for a mirrored topic. Complete the ' +
-    'upgrade first.',
-};
-
 export class PostgresMetadataStore implements MetadataStore {
   readonly #options: PostgresMetadataStoreOptions;
   readonly #publisher: ImagePublisher;
@@ -144,7 +130,6 @@ export class PostgresMetadataStore implements MetadataStore {
   /** This process's append that is in flight. */
   #pendingAppend: PendingAppend | undefined;
   #unreachableSince: number | undefined;
-  #isOlderLockedOut = false;
   #closed = false;
   #fatalError: MetadataError | undefined;
   #stopListening: () => void = () => undefined;
@@ -187,22 +172,10 @@ export class PostgresMetadataStore implements MetadataStore {
   ): Promise<Response> {
     if (this.#fatalError !== undefined) return Promise.reject(this.#fatalError);
     if (this.#closed) return Promise.reject(new MetadataError('CLOSED', 'The metadata store is closed.'));
-    let incomplete: MetadataError | undefined;
-    const { proposal, result } = createProposal((image) => {
-      const decision = decide(image);
-      const newer = this.#isOlderLockedOut
-        ? undefined
-        : decision.changes.find(({ kind }) => kind in NEWER_CHANGES);
-      if (newer === undefined) return decision;
-      incomplete = new MetadataError('UPGRADE_INCOMPLETE', NEWER_CHANGES[newer.kind]!);
-      throw incomplete;
-    });
+    const { proposal, result } = createProposal(decide);
     this.#queue.push({ ...proposal, condition });
     this.#running ??= this.#run();
-    return result.catch(async (error: unknown) => {
-      if (incomplete === undefined || !(await this.#lockOutOlder())) throw error;
-      return this.propose(decide, condition);
-    });
+    return result;
   }
 
   subscribe(listener: MetadataListener): () => void {
@@ -213,17 +186,6 @@ export class PostgresMetadataStore implements MetadataStore {
     this.#closed = true;
     this.#stopListening();
     await this.#running;
-  }
-
-  /** Returns false if an older process is in the cluster. Otherwise none can ever start again. */
-  async #lockOutOlder(): Promise<boolean> {
-    try {
-      if (await this.#withRetry(() => lockOutOlder(this.#options.database, REVOCATION_VERSION)))
-        this.#isOlderLockedOut = true;
-      return this.#isOlderLockedOut;
-    } catch (error) {
-      throw error instanceof DatabaseError ? unavailable(error) : error;
-    }
   }
 
   #scheduleCatchUp(): void {

@@ -6,7 +6,7 @@ import { testDatabase } from '../../../test-support/test-database.ts';
 import type { Database } from '../../storage/postgres/database.ts';
 import { migrate } from '../../storage/postgres/migrate.ts';
 import { openPostgres } from '../../storage/postgres/postgres-database.ts';
-import { MIGRATIONS } from '../../storage/postgres/schema.ts';
+import { SCHEMA_VERSION } from '../../storage/postgres/schema.ts';
 import { beginSession, deleteSessions, openSessionConnection } from './sessions.ts';
 
 const postgres = await testDatabase('sessions');
@@ -26,8 +26,8 @@ async function createSessions() {
   opened.push(database);
   await migrate(database);
   const begin = async (id: string, brokerId: number) => {
-    const session = { id, folder: id, host: id, program: '', secret: '', brokerIds: [brokerId] };
-    await beginSession(database, { ...session, schemaVersion: MIGRATIONS.length }, TERMS.leaseMs);
+    const session = { id, directory: id, host: id, program: '', secret: '', brokerIds: [brokerId] };
+    await beginSession(database, { ...session, schemaVersion: SCHEMA_VERSION }, TERMS.leaseMs);
     const connection = openSessionConnection(database, new NodeRandom());
     return {
       renew: () => connection.renew(id, TERMS, { seen: 0, unopened: [] }, LIMIT_MS),

@@ -4,7 +4,7 @@
 // The connection that renews the lease also holds a session-level advisory lock, whose key is in `lock_key`.
 // PostgreSQL releases the lock when that connection closes, which shows other processes that the process may
 // have died. Each connection has its own key, because PostgreSQL can keep the backend of a broken connection,
-// and so its lock, for hours. Older releases take no lock. Their `lock_key` is null.
+// and so its lock, for hours.
 //
 // Invariants:
 // - No two sessions share a broker id.
@@ -13,7 +13,6 @@
 //   and `renewals` is unchanged, the lock has therefore been free ever since.
 import { createHmac } from 'node:crypto';
 import type { Random } from '@moldau/runtime';
-import type { PeerSecret } from '../../security/sasl/peer-authentication.ts';
 import type { Database, Queries, Statement } from '../../storage/postgres/database.ts';
 import { newUuid } from '../ids.ts';
 import type { ChainPosition } from './metadata-tables.ts';
@@ -21,20 +20,20 @@ import type { ChainPosition } from './metadata-tables.ts';
 export interface Session {
   readonly id: string;
   /** The data directory's id and location. */
-  readonly folder: string;
+  readonly directory: string;
   /** The host name, for display. */
   readonly host: string;
   /** The Moldau version that the process runs. */
   readonly program: string;
   readonly schemaVersion: number;
   readonly brokerIds: readonly number[];
-  /** The result of `newStoredSecret`. */
+  /** A random value. See `deriveSecret`. */
   readonly secret: string;
 }
 
 export interface SessionInfo {
   readonly id: string;
-  readonly folder: string;
+  readonly directory: string;
   readonly host: string;
   readonly brokerIds: readonly number[];
   readonly renewals: number;
@@ -54,19 +53,19 @@ export interface KnownSession {
  */
 const MAX_UNOPENED_NAMES = 5;
 
-const COLUMNS = `id, folder, host, broker_ids as "brokerIds", renewals, lease_end < clock_timestamp() as ended`;
+const COLUMNS = `id, directory, host, broker_ids as "brokerIds", renewals, lease_end < clock_timestamp() as ended`;
 
 /** Serializes broker id allocation. */
 const LOCK_IDS: Statement = { name: '', text: 'lock table broker_ids in share row exclusive mode' };
 const DIRECTORY_BROKER_IDS: Statement = {
   name: '',
-  text: 'select id from broker_ids where folder = $1 order by id limit $2',
+  text: 'select id from broker_ids where directory = $1 order by id limit $2',
 };
 /** Allocates the lowest free ids. */
 const ALLOCATE_IDS: Statement = {
   name: '',
   text: `
-    insert into broker_ids (id, folder)
+    insert into broker_ids (id, directory)
     select id, $1 from generate_series(0, (select count(*) + $2 from broker_ids)::integer) as free (id)
     where not exists (select from broker_ids b where b.id = free.id)
     order by id limit $2
@@ -75,8 +74,8 @@ const ALLOCATE_IDS: Statement = {
 const CLAIM_IDS: Statement = {
   name: '',
   text: `
-    insert into broker_ids (id, folder) select unnest($2::integer[]), $1
-    on conflict (id) do update set folder = excluded.folder`,
+    insert into broker_ids (id, directory) select unnest($2::integer[]), $1
+    on conflict (id) do update set directory = excluded.directory`,
 };
 const WITH_IDS: Statement = {
   name: '',
@@ -85,7 +84,7 @@ const WITH_IDS: Statement = {
 const BEGIN: Statement = {
   name: '',
   text: `
-    insert into sessions (id, folder, host, program, schema_version, broker_ids, secret, lease_end)
+    insert into sessions (id, directory, host, program, schema_version, broker_ids, secret, lease_end)
     select $1, $2, $3, $4, $5::integer, $6, $7, clock_timestamp() + $8 * interval '1 millisecond'
     where (select max(needs) from migrations) <= $5::integer
     returning id`,
@@ -121,16 +120,7 @@ const PROBE: Statement = {
         filter (where id <> $1 and pg_try_advisory_xact_lock_shared(lock_key)), '[]') as disconnected
     from sessions`,
 };
-/** $1 session ID, $2 `KEYED`. */
-const SECRET: Statement = {
-  name: 'session_secret',
-  text: 'select secret from sessions where id = $1 and (starts_with(secret, $2) or lease_end >= clock_timestamp())',
-};
-/** $1 `KEYED`. */
-const LEGACY_SESSION: Statement = {
-  name: '',
-  text: 'select id from sessions where not starts_with(secret, $1) and lease_end >= clock_timestamp() limit 1',
-};
+const SECRET: Statement = { name: 'session_secret', text: 'select secret from sessions where id = $1' };
 const EXPIRED: Statement = {
   name: 'sessions_over',
   text: `select ${COLUMNS} from sessions where lease_end < clock_timestamp() order by id`,
@@ -193,7 +183,7 @@ export function sessionsWithIds(queries: Queries, ids: readonly number[]): Promi
  * release.
  */
 export async function beginSession(queries: Queries, session: Session, leaseMs: number): Promise<boolean> {
-  const { id, folder: directory, host, program, schemaVersion, brokerIds, secret } = session;
+  const { id, directory, host, program, schemaVersion, brokerIds, secret } = session;
   const values = [id, directory, host, program, schemaVersion, brokerIds, secret, leaseMs];
   return (await queries.query(BEGIN, values)).length > 0;
 }
@@ -279,38 +269,22 @@ export function openSessionConnection(database: Database, random: Random): Sessi
   return connection;
 }
 
-/** Marks a stored secret that is useless without the key. Moldau 0.1.0 stores the secret itself. */
-const KEYED = 'keyed:';
-
-/** Returns the value of a new session's column `secret`. */
-export const newStoredSecret = (random: Random): string => KEYED + newUuid(random);
-
 /**
  * Returns the secret with which a session's process authenticates to other brokers.
  * @param key comes from the bucket, so that a reader of the database cannot authenticate as a broker
  */
 export function deriveSecret(stored: string, key = ''): string {
-  return stored.startsWith(KEYED) ? createHmac('sha256', key).update(stored).digest('base64url') : stored;
+  return createHmac('sha256', key).update(stored).digest('base64url');
 }
 
-/**
- * Returns the result of `deriveSecret` for a session. Returns undefined if the session does not exist, or if
- * it stores its secret without the key and its lease has expired.
- */
+/** Returns the result of `deriveSecret` for a session, or undefined if the session does not exist. */
 export async function findSessionSecret(
   queries: Queries,
   id: string,
   key: string | undefined,
-): Promise<PeerSecret | undefined> {
-  const [session] = await queries.query<{ secret: string }>(SECRET, [id, KEYED]);
-  return (
-    session && { secret: deriveSecret(session.secret, key), isLegacy: !session.secret.startsWith(KEYED) }
-  );
-}
-
-/** Returns true if a process that stores its secret without the key has a lease. */
-export async function hasLegacySession(queries: Queries): Promise<boolean> {
-  return (await queries.query(LEGACY_SESSION, [KEYED])).length > 0;
+): Promise<string | undefined> {
+  const [session] = await queries.query<{ secret: string }>(SECRET, [id]);
+  return session && deriveSecret(session.secret, key);
 }
 
 export function findExpiredSessions(queries: Queries): Promise<readonly SessionInfo[]> {

@@ -36,7 +36,7 @@ import { PointFiles } from './point-files.ts';
 
 const KEY_FILE = 'mirror.key';
 const KEY_BYTES = 32;
-/** Ends an encrypted source that a stranger could have set. Older versions ignore it. */
+/** Ends an encrypted source that a stranger could have set. */
 const UNTRUSTED_MARK = '!';
 
 export interface MirrorTargetOptions {

@@ -112,7 +112,7 @@ test('a dead-letter topic is created only if the grantor may create it', () =>
     assert.deepEqual(await reject(), ['', '']);
   }));
 
-test('a config from an earlier release works only if every principal that could have set it has WRITE', () =>
+test('a config without a grantor works only if every principal that could have set it has WRITE', () =>
   simulate({ config }, async (cluster) => {
     const { commit, grant, revoke, reject } = await setUp(cluster);
     await commit({

@@ -51,7 +51,7 @@ export const encodeGrantor = ({ principal, clientHost }: Client): string => `${c
 /**
  * Returns the clients that must all be authorized for the group's dead-letter writes. Usually that is only
  * the stored grantor. The list is empty if no authorizer is configured.
- * No grantor is stored if the configs were set by an earlier release, or while no authorizer was configured.
+ * No grantor is stored if the configs were set by a mirror, or while no authorizer was configured.
  * In that case, every principal that may alter the group's configs is returned, because any of them could
  * have set the configs.
  */

@@ -62,7 +62,7 @@ export function createAuthenticationPolicy(
   if (membership !== undefined)
     mechanisms.set(PEER_MECHANISM, {
       maxReauthMs: 0,
-      createExchange: (client) => peerExchange(membership, image, random, client.binding),
+      createExchange: (client) => peerExchange(membership, random, client.binding),
     });
   return { allowsAnonymous: sasl === undefined, mechanisms, clock, failureDelayMs, image };
 }

@@ -17,13 +17,10 @@
 // - The secret is never sent, and both sides prove that they know it.
 // - Over TLS, a proof is valid only on its own connection, so brokers need not verify each other's
 //   certificates.
-// - A connection that was authenticated with a value from the database alone does not outlast the upgrade.
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import type { Random } from '@moldau/runtime';
-import type { MetadataImage } from '../../metadata-image/image.ts';
 import { BROKER_PRINCIPAL } from '../acls/access-control.ts';
-import type { StoredCredential } from '../revocation.ts';
 import { rejected, type SaslExchange, type SaslStep } from './exchange.ts';
 
 /** The SASL mechanism name. It is not advertised to clients. */
@@ -31,24 +28,13 @@ export const PEER_MECHANISM = 'MOLDAU-PEER';
 const NONCE_BYTES = 24;
 const WORKER_PREFIX = 'connect_';
 
-export interface PeerSecret {
-  readonly secret: string;
-  /** True for a process of Moldau 0.1.0, whose secret is the value in PostgreSQL. */
-  readonly isLegacy: boolean;
-}
-
 /** This process's identity in the cluster. */
 export interface Membership {
   /** The member ID. It changes each time the process joins the cluster. */
   readonly id: string;
   readonly secret: string;
-  /**
-   * Resolves to the value in PostgreSQL from which `secret` is derived, but only while a process of Moldau
-   * 0.1.0 runs. Such a responder takes that value for the secret. Any reader of the database can do the same.
-   */
-  readonly findLegacySecret: () => Promise<string | undefined>;
   /** Resolves to another process's secret, to undefined for an unknown ID, or to null if the lookup fails. */
-  readonly findSecret: (id: string) => Promise<PeerSecret | undefined | null>;
+  readonly findSecret: (id: string) => Promise<string | undefined | null>;
 }
 
 export const newNonce = (random: Random): string =>
@@ -96,7 +82,7 @@ export function toWorkerCredentials({ id, secret }: Pick<Membership, 'id' | 'sec
 
 /** Returns the lookup of a single node, whose only peer is its Connect worker. No initiator has its ID. */
 export function singleNodeMembership(secret: string): Pick<Membership, 'findSecret'> {
-  return { findSecret: async (id) => (id === '' ? { secret, isLegacy: false } : undefined) };
+  return { findSecret: async (id) => (id === '' ? secret : undefined) };
 }
 
 async function findWorkerSecret(
@@ -104,9 +90,8 @@ async function findWorkerSecret(
   workerId: string,
 ): ReturnType<Membership['findSecret']> {
   const id = workerId.slice(WORKER_PREFIX.length);
-  const found = await membership.findSecret(id);
-  if (found?.isLegacy === true) return undefined;
-  return found && { ...found, secret: toWorkerCredentials({ id, secret: found.secret }).secret };
+  const secret = await membership.findSecret(id);
+  return typeof secret === 'string' ? toWorkerCredentials({ id, secret }).secret : secret;
 }
 
 const FIRST_MESSAGE = /^([\w-]{1,100}) ([\w-]{16,100})$/;
@@ -118,31 +103,25 @@ const FIRST_MESSAGE = /^([\w-]{1,100}) ([\w-]{16,100})$/;
  */
 export function peerExchange(
   membership: Pick<Membership, 'findSecret'>,
-  image: () => Pick<MetadataImage, 'runs'>,
   random: Random,
   binding: () => Uint8Array,
 ): SaslExchange {
   let pendingChallenge: { readonly secret: string; readonly handshake: PeerHandshake } | undefined;
-  let credential: StoredCredential | undefined;
   let user = BROKER_PRINCIPAL;
   return {
     async next(message): Promise<SaslStep> {
       const text = Buffer.from(message).toString('latin1');
       if (pendingChallenge !== undefined)
         return verifyPeerProof(text, 'asks', pendingChallenge.secret, pendingChallenge.handshake)
-          ? { kind: 'accepted', response: Buffer.alloc(0), user, credential }
+          ? { kind: 'accepted', response: Buffer.alloc(0), user }
           : rejected();
       const [, id, nonce] = FIRST_MESSAGE.exec(text) ?? [];
-      // Read before the lookup, so that it differs from the image once the session has ended.
-      const { runs } = image();
       if (id === undefined) return rejected();
       const isWorker = id.startsWith(WORKER_PREFIX);
-      const found = await (isWorker ? findWorkerSecret(membership, id) : membership.findSecret(id));
-      if (found === null)
+      const secret = await (isWorker ? findWorkerSecret(membership, id) : membership.findSecret(id));
+      if (secret === null)
         return { kind: 'rejected', reason: 'The broker cannot reach PostgreSQL.', isUnverified: true };
-      if (found === undefined || nonce === undefined) return rejected();
-      const { secret, isLegacy } = found;
-      if (isLegacy) credential = { runs };
+      if (secret === undefined || nonce === undefined) return rejected();
       const handshake: PeerHandshake = { nonces: [nonce, newNonce(random)], binding: binding() };
       pendingChallenge = { secret, handshake };
       user = isWorker ? BUILT_IN_CONNECT.user : BROKER_PRINCIPAL;

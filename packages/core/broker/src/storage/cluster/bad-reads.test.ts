@@ -4,8 +4,7 @@ import { describe, it } from 'node:test';
 
 import { KB, appendMany, batchAt, range, readAll } from '../../../test-support/storage/log-fixture.ts';
 import type { PartitionLog } from '../partition-log.ts';
-import { BOUND_SUFFIX, bindToObject } from './bound-checksum.ts';
-import { objectKey } from './object-ids.ts';
+import { bindToObject } from './bound-checksum.ts';
 import { ClusterFixture } from '../../../test-support/storage/cluster/cluster-fixture.ts';
 import { verifyRow } from './read/row-verification.ts';
 
@@ -85,7 +84,7 @@ describe('a bad response from object storage', () => {
 });
 
 describe('bound checksums', () => {
-  const bound = `00000000-0000-0000-0000-00${BOUND_SUFFIX}`;
+  const bound = '00000000-0000-0000-0000-00b0c4ec5001';
   const createRow = (object: string, length: number) =>
     ({ baseOffset: 0, nextOffset: 2, maxTimestamp: 0, length, level: 0, object, position: 0 }) as const;
 
@@ -104,16 +103,5 @@ describe('bound checksums', () => {
   it('keep their stored format', () => {
     const [masked] = bindToObject(bound, [{ partition: 7, buffers: [new Uint8Array(61).fill(49, 11, 12)] }]);
     assert.equal(Buffer.from(masked!.subarray(17, 21)).toString('hex'), '06e60580');
-  });
-
-  it('are not expected in objects of earlier versions', async () => {
-    const fixture = new ClusterFixture();
-    fixture.sequencer.lead('AAAAAAAAAAAAAAAAAAAAAQ', 0, 0);
-    const object = '00000000-0000-0000-0000-000000000001';
-    const plain = Buffer.concat([batchAt(0).bytes, batchAt(1).bytes]);
-    await fixture.run(fixture.objects.put(objectKey(object), [plain]));
-    const rows = [{ ...createRow(object, plain.length), bytes: undefined, parts: undefined }];
-    Object.assign(fixture.sequencer.partitions[0]!, { rows, nextOffset: 2 });
-    assert.deepEqual(await readAll(fixture, await fixture.start().open(0, 0)), [0, 1]);
   });
 });

@@ -9,8 +9,9 @@
 //   stored CRC = CRC xor mix(hash(object id, partition number), base offset, length, leader epoch)
 // The reader removes the mask that it expects and then checks the CRC as usual. This needs no extra space,
 // and any range of whole batches can be verified.
-// Invariants: only objects whose id ends in BOUND_SUFFIX are masked, so older objects stay readable. Batches
-// in PostgreSQL are never masked. The mask is a stored format and must never change.
+//
+// Invariants: batches in objects are always masked, and batches in PostgreSQL never. The mask is a stored
+// format.
 import { crc32 } from 'node:zlib';
 import { InternalLimit } from '@moldau/primitives';
 import {
@@ -19,12 +20,6 @@ import {
   BATCH_MAGIC_AT,
   batchSizeInBytes,
 } from '@moldau/protocol/records';
-
-/**
- * The suffix (40 bits, in hex) of the ID of every object with masked checksums. The ID of an unmasked object
- * is fully random, so its chance of ending in this suffix is about 1 in 10^12.
- */
-export const BOUND_SUFFIX = 'b0c4ec5001';
 
 /**
  * If the batches in a buffer are smaller than this on average, the whole buffer is copied for masking. That
@@ -38,9 +33,9 @@ export interface PartitionBatches {
   readonly buffers: readonly Uint8Array[];
 }
 
-/** Returns the seed for `toggleMask`, or undefined if batches at this location are not masked. */
-export function maskSeed(object: string | undefined, partition: number): number | undefined {
-  return object?.endsWith(BOUND_SUFFIX) === true ? crc32(`${object} ${partition}`) : undefined;
+/** Returns the seed for `toggleMask`. */
+export function maskSeed(object: string, partition: number): number {
+  return crc32(`${object} ${partition}`);
 }
 
 /** Applies or removes the mask of the batch at `at`, in place. */
@@ -52,17 +47,14 @@ export function toggleMask(bytes: Uint8Array, at: number, seed: number): void {
 }
 
 /**
- * Returns the buffers to upload as `object`, with the checksums masked if the object ID ends in BOUND_SUFFIX.
- * The input is not modified, because consumers might be reading it.
+ * Returns the buffers to upload as `object`, with the checksums masked. The input is not modified, because
+ * consumers might be reading it.
  */
 export function bindToObject(object: string, contents: readonly PartitionBatches[]): Uint8Array[] {
   const body: Uint8Array[] = [];
   for (const { partition, buffers } of contents) {
     const seed = maskSeed(object, partition);
-    for (const buffer of buffers) {
-      if (seed === undefined) body.push(buffer);
-      else appendMasked(body, buffer, seed);
-    }
+    for (const buffer of buffers) appendMasked(body, buffer, seed);
   }
   return body;
 }

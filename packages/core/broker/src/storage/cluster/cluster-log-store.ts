@@ -28,8 +28,6 @@ import {
 } from '../partition-log.ts';
 import { StorageMetrics } from '../storage-metrics.ts';
 import { type Database, DatabaseError } from '../postgres/database.ts';
-import { lockOutOlder } from '../postgres/migrate.ts';
-import { HEALTH_VERSION } from '../postgres/schema.ts';
 import { TailMemory } from '../tail-memory.ts';
 import type { PartitionBatches } from './bound-checksum.ts';
 import { type ClusterLogContext, ClusterPartitionLog } from './cluster-partition-log.ts';
@@ -83,11 +81,6 @@ export interface ClusterLogTables {
   readonly maintenance: Maintenance;
   /** The database connection for health checks. Undefined in simulations. */
   readonly database?: Database;
-  /**
-   * Resolves to true if every broker can read checksums that incorporate the object ID (see
-   * bound-checksum.ts). When it resolves to true, it has also barred brokers of older releases from starting.
-   */
-  readonly supportsIdChecksums?: (() => Promise<boolean>) | undefined;
   close?(): void;
 }
 
@@ -143,7 +136,6 @@ export class ClusterLogStore implements SharedLogStore {
       clock,
       random,
       config,
-      supportsIdChecksums: tables.supportsIdChecksums,
     });
     this.objectStoreOutage = store;
     const outages = { database, store };
@@ -477,7 +469,6 @@ export async function openClusterLogStore(
     sequencer,
     maintenance: new PostgresMaintenance(database),
     database,
-    supportsIdChecksums: () => lockOutOlder(database, HEALTH_VERSION),
     close: () => sequencer.close(),
   });
 }

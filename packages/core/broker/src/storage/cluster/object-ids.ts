@@ -1,8 +1,7 @@
 // Allocates the IDs of objects in object storage. IDs are reserved in PostgreSQL ahead of time, so that
 // uploads do not wait for the database.
-// An object's key is `<prefix>log/<id>`. The ID has at least 88 random bits, so it is never reused, even
-// after a restore of PostgreSQL or the bucket. An ID that ends in BOUND_SUFFIX marks an object whose batch
-// checksums incorporate the object ID (see bound-checksum.ts).
+// An object's key is `<prefix>log/<id>`. The ID has 128 random bits, so it is never reused, even after a
+// restore of PostgreSQL or the bucket.
 //
 // Invariants:
 // - An ID is reserved before the first byte of its object is sent.
@@ -11,7 +10,7 @@
 //   the reservation.
 import type { Clock, ObjectStore, Random } from '@moldau/runtime';
 
-import { BOUND_SUFFIX, bindToObject, type PartitionBatches } from './bound-checksum.ts';
+import { bindToObject, type PartitionBatches } from './bound-checksum.ts';
 import type { Sequencer } from './sequencer/sequencer.ts';
 import type { ClusterLogConfig } from './config.ts';
 
@@ -21,11 +20,6 @@ export interface ObjectIdAllocatorDeps {
   readonly sequencer: Sequencer;
   readonly clock: Clock;
   readonly random: Random;
-  /**
-   * Resolves to true if every broker can read checksums that incorporate the object ID. Once this function
-   * has returned true, it is not called again. If the function is omitted, support is assumed.
-   */
-  readonly supportsIdChecksums?: (() => Promise<boolean>) | undefined;
   readonly config: Pick<ClusterLogConfig, 'reservedObjects' | 'reservationMs'>;
 }
 
@@ -38,12 +32,10 @@ export interface ObjectId {
 export class ObjectIdAllocator {
   readonly #deps: ObjectIdAllocatorDeps;
   #ids: ObjectId[] = [];
-  #usesIdChecksums: boolean;
   #reserving: Promise<void> | undefined;
 
   constructor(deps: ObjectIdAllocatorDeps) {
     this.#deps = deps;
-    this.#usesIdChecksums = deps.supportsIdChecksums === undefined;
   }
 
   /**
@@ -83,14 +75,8 @@ export class ObjectIdAllocator {
   }
 
   async #reserveNow(): Promise<void> {
-    const { sequencer, clock, random, config, supportsIdChecksums } = this.#deps;
-
-    if (!this.#usesIdChecksums) this.#usesIdChecksums = await supportsIdChecksums!();
-    const suffix = this.#usesIdChecksums ? BOUND_SUFFIX : '';
-    const ids = Array.from({ length: config.reservedObjects }, () => {
-      const id = newObjectId(random);
-      return id.slice(0, id.length - suffix.length) + suffix;
-    });
+    const { sequencer, clock, random, config } = this.#deps;
+    const ids = Array.from({ length: config.reservedObjects }, () => newObjectId(random));
     const reservedAtMs = clock.monotonic();
     await sequencer.reserve(ids);
     this.#ids = [...ids.map((id) => ({ id, reservedAtMs })), ...this.#ids];

@@ -14,7 +14,7 @@ const MARKER_PREFIX = 'cluster/';
 const MARKER_TEXT =
   'A cluster of Moldau keeps its records here. Without this object its processes do not start.\n';
 
-const HAS_TABLE: Statement = { name: '', text: 'select to_regclass($1) is not null as there' };
+const HAS_SCHEMA: Statement = { name: '', text: `select where to_regclass('store') is not null` };
 const STORE_ID: Statement = { name: '', text: 'select id from store' };
 const NEW_STORE_ID: Statement = { name: '', text: 'select store_id as id from ownership' };
 const REGISTER: Statement = {
@@ -27,19 +27,11 @@ const RECENT_OBJECTS: Statement = {
 };
 
 /**
- * Returns false if the table is missing, as in an empty database or an older schema.
- * @throws DatabaseError
- */
-export async function hasTable(database: Queries, name: string): Promise<boolean> {
-  return (await database.query<{ there: boolean }>(HAS_TABLE, [name]))[0]!.there;
-}
-
-/**
  * Returns the store ID, or undefined if the cluster has never used a bucket.
  * @throws DatabaseError
  */
 export async function readStoreId(database: Queries): Promise<string | undefined> {
-  if (!(await hasTable(database, 'store'))) return undefined;
+  if ((await database.query(HAS_SCHEMA)).length === 0) return undefined;
   const [row] = await database.query<{ id: string }>(STORE_ID, []);
   return row?.id;
 }
@@ -85,8 +77,8 @@ export function hasMarker(objects: ObjectStore, storeId: string): Promise<boolea
 }
 
 /**
- * Returns the store IDs of the other clusters that have a marker object in the bucket prefix. Earlier Moldau
- * releases allowed clusters to share a prefix.
+ * Returns the store IDs of the other clusters that have a marker object in the bucket prefix. Two new
+ * clusters can both register if they start at the same time.
  *
  * @throws ObjectStoreError
  */

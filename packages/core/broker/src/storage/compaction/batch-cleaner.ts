@@ -1,7 +1,7 @@
 // The per-batch work of log compaction, shared by both storage engines. The first pass builds the map from
 // each key to its latest offset, and the second pass filters the records.
 //
-// Earlier Moldau versions accepted batches with unreadable or inconsistent records. Such a batch is kept
+// A batch that was imported from Kafka can have unreadable or inconsistent records. It is kept
 // unchanged, and its keys are not added to the map.
 //
 // Invariants:

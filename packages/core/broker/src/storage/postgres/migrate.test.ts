@@ -4,9 +4,9 @@ import { after, describe, it } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node';
 import { testDatabase } from '../../../test-support/test-database.ts';
 import type { Database } from './database.ts';
-import { lockOutOlder, migrate } from './migrate.ts';
+import { checkSchema, migrate } from './migrate.ts';
 import { openPostgres } from './postgres-database.ts';
-import { MIGRATIONS, type Migration } from './schema.ts';
+import { MIGRATIONS, SCHEMA_VERSION, type Migration } from './schema.ts';
 
 const real = await testDatabase('migrate');
 const opened: Database[] = [];
@@ -59,14 +59,14 @@ describe('schema migrations', { skip: real.missing }, () => {
 
   it('are not applied while an incompatible older process is running', async () => {
     const database = await open('upgrade');
-    const newer = [...MIGRATIONS, step(MIGRATIONS.length + 1, MIGRATIONS.length + 1)];
+    const newer = [...MIGRATIONS, step(SCHEMA_VERSION + 1, SCHEMA_VERSION + 1)];
     await migrate(database);
     const insertSession = (version: number, lease: string): { name: string; text: string } => ({
       name: '',
-      text: `insert into sessions (id, folder, host, program, schema_version, broker_ids, secret, lease_end)
+      text: `insert into sessions (id, directory, host, program, schema_version, broker_ids, secret, lease_end)
         values (${version}, '', 'host-${version}', '', ${version}, '{}', '', now() + interval '${lease}')`,
     });
-    await database.query(insertSession(newer.length, '1 minute'));
+    await database.query(insertSession(SCHEMA_VERSION + 1, '1 minute'));
     await database.query(insertSession(1, '-1 minute'));
     await database.query(insertSession(2, '1 minute'));
     await assert.rejects(migrate(database, newer), /that runs on host-2\. Nothing was changed/);
@@ -74,18 +74,23 @@ describe('schema migrations', { skip: real.missing }, () => {
     await migrate(database, newer);
   });
 
-  it('lock out older versions only after the last one has left', async () => {
-    const database = await open('rolling');
-    const steps = [...MIGRATIONS, step(MIGRATIONS.length + 1, MIGRATIONS.at(-1)!.needs)];
-    await migrate(database, steps);
-    const run = (text: string) => database.query({ name: '', text });
-    await run(`insert into sessions (id, folder, host, program, schema_version, broker_ids, secret, lease_end)
-      values ('old', '', '', '', ${MIGRATIONS.length}, '{0}', '', now() - interval '1 minute')`);
-    assert.equal(await lockOutOlder(database, steps.length), false);
-    await migrate(database);
-    await run('delete from sessions');
-    assert.equal(await lockOutOlder(database, steps.length), true);
-    await assert.rejects(migrate(database), { code: 'NON_RETRIABLE' });
+  it('reject a schema that is older than the first migration, and change nothing', async () => {
+    const database = await open('older');
+    await checkSchema(database);
+    await migrate(database, [step(1, 1, 'create table partitions as select 7 as id'), step(2, 1)]);
+    const text = `select schema_to_xml('older', true, false, '')::text as content`;
+    const before = await database.query({ name: '', text });
+    const message =
+      /has version 2, but this Moldau requires at least version \d+\. Nothing was changed\. Use/;
+    await assert.rejects(migrate(database), { code: 'NON_RETRIABLE', message });
+    await assert.rejects(checkSchema(database), { code: 'NON_RETRIABLE', message });
+    assert.deepEqual(await database.query({ name: '', text }), before);
+  });
+
+  it('reject a newer schema in a check too', async () => {
+    const database = await open('newer');
+    await migrate(database, [...MIGRATIONS, step(SCHEMA_VERSION + 1, SCHEMA_VERSION + 1)]);
+    await assert.rejects(checkSchema(database), /this one supports only/);
   });
 
   it('name the likely cause if a long transaction blocks a step', async () => {
@@ -111,7 +116,7 @@ describe('schema migrations', { skip: real.missing }, () => {
 
 it('migration versions are contiguous, and `needs` never decreases or exceeds the version', () => {
   for (const [index, { version, needs }] of MIGRATIONS.entries()) {
-    assert.equal(version, index + 1);
+    assert.equal(version, MIGRATIONS[0]!.version + index);
     assert.ok(needs <= version && needs >= (MIGRATIONS[index - 1]?.needs ?? 1));
   }
 });

@@ -1,5 +1,5 @@
-// Applies the missing schema migrations in one transaction, or fails if the schema is too new for this
-// version of Moldau.
+// Applies the missing schema migrations in one transaction, or fails if the schema is too old or too new for
+// this version of Moldau.
 //
 // Each migration has a `needs` value: the lowest schema version that a process must support to run on the
 // migrated schema. Each broker process registers itself with a row in `sessions`.
@@ -7,6 +7,9 @@
 // Invariants: if several processes start together, one migrates and the others wait for it.
 import { DatabaseError, type Database, type Queries } from './database.ts';
 import { MIGRATIONS, type Migration } from './schema.ts';
+
+/** The highest `version` and `needs` of the applied migrations. Both are 0 for an empty database. */
+type SchemaState = Pick<Migration, 'version' | 'needs'>;
 
 /** The timeout of a migration. It is long because a migration might have to scan large tables. */
 const MIGRATION_TIMEOUT_MS = 3_600_000;
@@ -49,20 +52,7 @@ const OLDER_HOSTS = {
   name: '',
   text: `select string_agg(distinct host, ', ') as hosts from sessions where schema_version < $1 and lease_end > clock_timestamp()`,
 };
-/**
- * Keeps other processes from adding a row to `sessions` until the transaction ends. A process takes the same
- * table lock before it adds its row.
- */
-const BLOCK_NEW_SESSIONS = { name: '', text: 'lock table broker_ids in share row exclusive mode' };
-/**
- * Raises `needs` to $1, unless `sessions` has a row for a process with an older schema version. Rows with an
- * expired lease count too, because the lease can still be renewed.
- */
-const RAISE_NEEDS = {
-  name: '',
-  text: `update migrations set needs = $1 where version = $1
-    and not exists (select from sessions where schema_version < $1) returning version`,
-};
+const HAS_MIGRATIONS = { name: '', text: `select where to_regclass('migrations') is not null` };
 const RECORD_MIGRATION = {
   name: '',
   text: 'insert into migrations (version, name, needs) values ($1, $2, $3)',
@@ -74,34 +64,50 @@ const RECORD_MIGRATION = {
  *   it
  */
 export function migrate(database: Database, steps: readonly Migration[] = MIGRATIONS): Promise<void> {
-  const supported = steps.at(-1)?.version ?? 0;
   return database.transaction(async (queries) => {
     await queries.query(LOCK);
     await queries.query(PREPARE);
-    const [current] = await queries.query<{ version: number; needs: number }>(CURRENT_VERSION);
-    if (current === undefined || current.needs > supported)
-      throw schemaTooNewError(database, supported, current);
+    const current = await readSupportedSchema(database, queries, steps);
     for (const step of steps) {
       if (step.version <= current.version) continue;
-      if (step.needs > Math.max(1, current.needs)) await throwIfOlderRunning(queries, step);
+      if (step !== steps[0] && step.needs > current.needs) await throwIfOlderRunning(queries, step);
       await applyMigration(queries, step);
     }
   });
 }
 
 /**
- * Completes a rolling upgrade. If every process in the `sessions` table supports schema `version`, prevents
- * processes that do not support it from ever starting again.
- * @returns true if it is now safe to write data in a format that only `version` and later can read
- * @throws DatabaseError
+ * Checks that this version of Moldau can use the schema, and writes nothing. An empty database passes.
+ * @throws DatabaseError `NON_RETRIABLE` if the schema is too old or too new
  */
-export async function lockOutOlder(database: Database, version: number): Promise<boolean> {
-  const [current] = await database.query<{ needs: number }>(CURRENT_VERSION);
-  if (current!.needs >= version) return true;
-  return database.transaction(async (queries) => {
-    await queries.query(BLOCK_NEW_SESSIONS);
-    return (await queries.query(RAISE_NEEDS, [version])).length > 0;
-  });
+export async function checkSchema(database: Database): Promise<void> {
+  const hasMigrations = (await database.query(HAS_MIGRATIONS)).length > 0;
+  if (hasMigrations) await readSupportedSchema(database, database, MIGRATIONS);
+}
+
+async function readSupportedSchema(
+  { name }: Database,
+  queries: Queries,
+  steps: readonly Migration[],
+): Promise<SchemaState> {
+  const current = (await queries.query<SchemaState>(CURRENT_VERSION))[0]!;
+  const oldest = steps[0]!.version;
+  const newest = steps.at(-1)!.version;
+  if (current.version > 0 && current.version < oldest)
+    throw new DatabaseError(
+      'NON_RETRIABLE',
+      `The schema in PostgreSQL ${name} has version ${current.version}, but this Moldau requires at least ` +
+        `version ${oldest}. Nothing was changed. Use the Moldau version that wrote the schema, or an empty ` +
+        'database and an unused bucket prefix.',
+    );
+  if (current.needs > newest)
+    throw new DatabaseError(
+      'NON_RETRIABLE',
+      `The schema in PostgreSQL ${name} has version ${current.version} and requires a Moldau that supports ` +
+        `version ${current.needs}, but this one supports only ${newest}. Nothing was changed. Run the same ` +
+        'version of Moldau as the other brokers.',
+    );
+  return current;
 }
 
 async function throwIfOlderRunning(queries: Queries, { version, needs }: Migration): Promise<void> {
@@ -129,17 +135,4 @@ async function applyMigration(queries: Queries, { version, name, needs, sql }: M
     );
   }
   await queries.query(RECORD_MIGRATION, [version, name, needs]);
-}
-
-function schemaTooNewError(
-  database: Database,
-  supported: number,
-  current?: { version: number; needs: number },
-): DatabaseError {
-  return new DatabaseError(
-    'NON_RETRIABLE',
-    `The schema in PostgreSQL ${database.name} has version ${current?.version} and requires a Moldau ` +
-      `that supports version ${current?.needs}, but this one supports only ${supported}. Nothing was ` +
-      'changed. Run the same version of Moldau as the other brokers.',
-  );
 }

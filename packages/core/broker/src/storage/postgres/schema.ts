@@ -28,8 +28,178 @@
 //   commits, fencing therefore does not reissue the tokens of those commits. The writer's next commit then
 //   has a token that does not match, which reveals the loss.
 
+export interface Migration {
+  /** The schema version after this migration. Versions are contiguous. */
+  readonly version: number;
+  readonly name: string;
+  /** The minimum schema version that a process must support after this migration. Never decreases. */
+  readonly needs: number;
+  /** One or more statements, run in one transaction. */
+  readonly sql: string;
+}
+
 /** The SQL expression for a writer's token after it is fenced. */
 export const FENCED_TOKEN = 'turn + 1 + floor(random() * 1e9)::bigint';
+
+const RECORDS_SCHEMA = `
+  create table partitions (
+    id            integer generated always as identity primary key,
+    topic_id      text    not null,
+    partition     integer not null,
+    -- Updated in the same transaction as the leader in the metadata.
+    leader_epoch  integer not null,
+    start_offset  bigint  not null default 0,
+    next_offset   bigint  not null default 0,
+    -- The topic was deleted. Garbage collection removes the partition's data, then this row.
+    deleted       boolean not null default false,
+    -- Incremented when a broker opens the partition or resolves a commit. Fences older commits.
+    claim         integer not null default 0,
+    -- Total stored size of the batches.
+    bytes         bigint  not null default 0,
+    -- The process that may write to the partition and may have journal entries for it.
+    writer        uuid,
+    -- Equal to writer once the journal has no entries of earlier writers for the partition.
+    opened_by     uuid,
+    unique (topic_id, partition)
+  ) with (fillfactor = 50);
+
+  create table objects (
+    id     uuid primary key,
+    -- 'intent': may be committed once. 'used': is or was referenced. 'doomed': marked for deletion.
+    -- 'removed': deleted, and will be deleted again in case an upload was still in flight.
+    state  text        not null default 'intent' check (state in ('intent', 'used', 'doomed', 'removed')),
+    since  timestamptz not null default now()
+  ) with (fillfactor = 70);
+
+  create table batches (
+    partition_id   integer not null,
+    base_offset    bigint  not null,
+    next_offset    bigint  not null,
+    -- -1 if no record has a timestamp.
+    max_timestamp  bigint  not null,
+    length         integer not null,
+    -- Either the location of the batches in an object, or the batches inline.
+    object_id      uuid,
+    position       integer not null,
+    bytes          bytea,
+    -- 0: as committed; 1: merged; 2: compacted.
+    level          smallint not null default 0,
+    -- For a large row, an index of its parts.
+    parts          bytea,
+    primary key (partition_id, base_offset),
+    check ((object_id is null) <> (bytes is null))
+  ) with (
+    -- Rows are short-lived, so vacuum must reclaim their space quickly.
+    autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 0,
+    toast.autovacuum_vacuum_scale_factor = 0.02, toast.autovacuum_vacuum_threshold = 5000, toast.autovacuum_vacuum_cost_delay = 0
+  );
+  -- Batches are either compressed already or not worth compressing.
+  alter table batches alter column bytes set storage external;
+  create index batches_by_object on batches (object_id) where object_id is not null;
+
+  create table snapshots (
+    partition_id  integer primary key,
+    -- The snapshot covers all batches before this offset.
+    next_offset   bigint not null,
+    epochs        text   not null,
+    content       bytea
+  );
+  alter table snapshots alter column content set storage external;
+
+  -- For read_committed fetches. Transactions aborted after the snapshot may not have a row yet.
+  create table aborted_transactions (
+    partition_id        integer not null,
+    last_offset         bigint  not null,
+    first_offset        bigint  not null,
+    producer_id         bigint  not null,
+    last_stable_offset  bigint  not null,
+    primary key (partition_id, last_offset)
+  );
+`;
+
+const METADATA_SCHEMA = `
+  -- One row with the current metadata version. Writers advance it with compare-and-set.
+  create table metadata (
+    only_row       boolean primary key default true check (only_row),
+    version        bigint not null,
+    change_id      text   not null,
+    -- Size in characters of the changes since the snapshot, and of the snapshot.
+    change_size    bigint not null,
+    snapshot_size  bigint not null
+  ) with (fillfactor = 50);
+  insert into metadata (version, change_id, change_size, snapshot_size) values (0, '', 0, 0);
+
+  -- One row per atomic set of changes, as JSON, with the resulting version.
+  create table changes (
+    version      bigint primary key,
+    change_id    text   not null,
+    -- The previous change. Detects a diverged history, such as a promoted standby that lacks changes.
+    previous_id  text   not null,
+    changes      text   not null
+  );
+
+  -- At most one row: the metadata image at a version. Changes before the previous snapshot are deleted.
+  create table metadata_snapshot (
+    only_row   boolean primary key default true check (only_row),
+    version    bigint not null,
+    change_id  text   not null,
+    image      text   not null
+  );
+
+  -- The cluster's processes. Each renews its lease. Any process may evict one whose lease has expired.
+  create table sessions (
+    id              text        primary key,
+    -- The ID of the data directory. The host is informational.
+    directory       text        not null,
+    host            text        not null,
+    program         text        not null,
+    -- The newest schema version that the process supports.
+    schema_version  integer     not null,
+    broker_ids      integer[]   not null,
+    -- With a key from the bucket, it yields the secret that authenticates the process to its peers.
+    secret          text        not null,
+    lease_end       timestamptz not null,
+    renewals        bigint      not null default 0,
+    -- The advisory lock of the process's connection, and how long the process may take to reconnect.
+    lock_key        bigint,
+    reconnect_ms    integer,
+    -- At the last lease renewal: the metadata version, the number of unopened partitions, and some names.
+    seen_version    bigint,
+    unopened        integer,
+    unopened_names  text[],
+    -- The last storage check that was requested, the last one that was answered, and its result.
+    health_requested    bigint not null default 0,
+    health_answered     bigint not null default 0,
+    health_problems     text[],
+    health_store_works  boolean,
+    -- The server instance on which the broker has found everything that it acknowledged.
+    vouched_instance    text,
+    -- The CA of the process's certificate, and the CAs that the process trusts.
+    loaded_cas          jsonb
+  ) with (fillfactor = 50);
+
+  -- Maps broker IDs to data directories, including those without a running process.
+  create table broker_ids (
+    id         integer primary key,
+    directory  text    not null
+  );
+
+  -- One row with certificates and fingerprints. See metadata/postgres/cluster-identity.ts.
+  create table identity (
+    only_row  boolean primary key default true check (only_row),
+    value     jsonb not null default '{}'
+  );
+  insert into identity default values;
+
+  -- The processes that do not serve because they differ from it, by host and data directory.
+  create table rejected_brokers (
+    host    text not null,
+    path    text not null,
+    reason  text not null,
+    at      timestamptz not null default now(),
+    primary key (host, path)
+  );
+`;
 
 /**
  * The journal tables. A writer is a broker process that leads partitions. A commit of many partitions writes
@@ -46,9 +216,6 @@ const JOURNAL_SCHEMA = `
     turn  bigint not null default floor(random() * 1e15)
   ) with (fillfactor = 50);
 
-  -- The process that may write to the partition and may have journal entries for it.
-  alter table partitions add column writer uuid;
-
   create table journal (
     writer   uuid   not null,
     turn     bigint not null,
@@ -60,7 +227,9 @@ const JOURNAL_SCHEMA = `
     primary key (writer, turn)
   ) with (
     autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 500, autovacuum_vacuum_cost_delay = 0,
-    toast.autovacuum_vacuum_scale_factor = 0, toast.autovacuum_vacuum_threshold = 5000, toast.autovacuum_vacuum_cost_delay = 0
+    toast.autovacuum_vacuum_scale_factor = 0, toast.autovacuum_vacuum_threshold = 5000, toast.autovacuum_vacuum_cost_delay = 0,
+    -- Truncation would block all commits, and the space is reused immediately.
+    vacuum_truncate = false, toast.vacuum_truncate = false
   );
   alter table journal alter column entries set storage external, alter column bytes set storage external;
 
@@ -80,6 +249,12 @@ const JOURNAL_SCHEMA = `
  * See docs/internals/bucket-ownership.md for the protocol.
  */
 const OWNERSHIP_SCHEMA = `
+  -- The id under which the cluster has registered in the bucket.
+  create table store (
+    only_row  boolean primary key default true check (only_row),
+    id        uuid not null
+  );
+
   create table ownership (
     only_row    boolean primary key default true check (only_row),
     -- The id under which a new cluster registers in the bucket. It exists before the first write to the
@@ -97,9 +272,6 @@ const OWNERSHIP_SCHEMA = `
   ) with (fillfactor = 50);
   insert into ownership default values;
 
-  -- The server instance on which the broker has found everything that it acknowledged.
-  alter table sessions add column vouched_instance text;
-
   -- What brokers had acknowledged when they found the database blocked. A takeover reports the difference.
   create table acknowledged_ends (
     topic_id      text    not null,
@@ -111,291 +283,15 @@ const OWNERSHIP_SCHEMA = `
   );
 `;
 
-export interface Migration {
-  /** The schema version after this migration. Versions are contiguous, starting at 1. */
-  readonly version: number;
-  readonly name: string;
-  /** The minimum schema version that a process must support after this migration. Never decreases. */
-  readonly needs: number;
-  /** One or more statements, run in one transaction. */
-  readonly sql: string;
-}
-
-/**
- * The schema version that added two things:
- * - Health requests, with which `moldau cluster status` asks each broker to test its storage.
- * - A checksum that depends on the ID of the object that holds the data. Older processes cannot verify it.
- */
-export const HEALTH_VERSION = 9;
-
-/**
- * The schema version of the first release that knows console logouts, overrides of static passwords and
- * mirrors. Older processes stop when they read such a change, and omit its effect from their snapshots.
- */
-export const REVOCATION_VERSION = 13;
-
+/** The first migration creates the whole schema. A database with a lower version than that is rejected. */
 export const MIGRATIONS: readonly Migration[] = [
   {
-    version: 1,
-    name: 'partitions: who may write what comes next',
-    needs: 1,
-    sql: `
-      create table partitions (
-        id            integer generated always as identity primary key,
-        topic_id      text    not null,
-        partition     integer not null,
-        -- Updated in the same transaction as the leader in the metadata.
-        leader_epoch  integer not null,
-        start_offset  bigint  not null default 0,
-        next_offset   bigint  not null default 0,
-        -- The topic was deleted. Garbage collection removes the partition's data, then this row.
-        deleted       boolean not null default false,
-        unique (topic_id, partition)
-      ) with (fillfactor = 50);
-    `,
-  },
-  {
-    version: 2,
-    name: 'batches, objects, snapshots: what the partitions hold',
-    needs: 1,
-    sql: `
-      alter table partitions
-        -- Incremented when a broker opens the partition or resolves a commit. Fences older commits.
-        add column claim integer not null default 0,
-        -- Total stored size of the batches.
-        add column bytes bigint  not null default 0;
-
-      create table objects (
-        id     uuid primary key,
-        -- 'intent': may be committed once. 'used': is or was referenced. 'doomed': marked for deletion.
-        -- 'removed': deleted, and will be deleted again in case an upload was still in flight.
-        state  text        not null default 'intent' check (state in ('intent', 'used', 'doomed', 'removed')),
-        since  timestamptz not null default now()
-      ) with (fillfactor = 70);
-
-      create table batches (
-        partition_id   integer not null,
-        base_offset    bigint  not null,
-        next_offset    bigint  not null,
-        -- -1 if no record has a timestamp.
-        max_timestamp  bigint  not null,
-        length         integer not null,
-        -- Either the location of the batches in an object, or the batches inline.
-        object_id      uuid,
-        position       integer not null,
-        bytes          bytea,
-        -- 0: as committed; 1: merged; 2: compacted.
-        level          smallint not null default 0,
-        -- For a large row, an index of its parts.
-        parts          bytea,
-        primary key (partition_id, base_offset),
-        check ((object_id is null) <> (bytes is null))
-      ) with (
-        -- Rows are short-lived, so vacuum must reclaim their space quickly.
-        autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 0,
-        toast.autovacuum_vacuum_scale_factor = 0.02, toast.autovacuum_vacuum_threshold = 5000, toast.autovacuum_vacuum_cost_delay = 0
-      );
-      -- Batches are either compressed already or not worth compressing.
-      alter table batches alter column bytes set storage external;
-      create index batches_by_object on batches (object_id) where object_id is not null;
-
-      create table snapshots (
-        partition_id  integer primary key,
-        -- The snapshot covers all batches before this offset.
-        next_offset   bigint not null,
-        epochs        text   not null,
-        content       bytea
-      );
-      alter table snapshots alter column content set storage external;
-
-      -- For read_committed fetches. Transactions aborted after the snapshot may not have a row yet.
-      create table aborted_transactions (
-        partition_id        integer not null,
-        last_offset         bigint  not null,
-        first_offset        bigint  not null,
-        producer_id         bigint  not null,
-        last_stable_offset  bigint  not null,
-        primary key (partition_id, last_offset)
-      );
-    `,
-  },
-  {
-    version: 3,
-    name: 'the metadata and the processes that share it',
-    needs: 1,
-    sql: `
-      -- One row with the current metadata version. Writers advance it with compare-and-set.
-      create table metadata (
-        only_row       boolean primary key default true check (only_row),
-        version        bigint not null,
-        change_id      text   not null,
-        -- Size in characters of the changes since the snapshot, and of the snapshot.
-        change_size    bigint not null,
-        snapshot_size  bigint not null
-      ) with (fillfactor = 50);
-      insert into metadata (version, change_id, change_size, snapshot_size) values (0, '', 0, 0);
-
-      -- One row per atomic set of changes, as JSON, with the resulting version.
-      create table changes (
-        version      bigint primary key,
-        change_id    text   not null,
-        -- The previous change. Detects a diverged history, such as a promoted standby that lacks changes.
-        previous_id  text   not null,
-        changes      text   not null
-      );
-
-      -- At most one row: the metadata image at a version. Changes before the previous snapshot are deleted.
-      create table metadata_snapshot (
-        only_row   boolean primary key default true check (only_row),
-        version    bigint not null,
-        change_id  text   not null,
-        image      text   not null
-      );
-
-      -- The cluster's processes. Each renews its lease. Any process may evict one whose lease has expired.
-      create table sessions (
-        id              text        primary key,
-        -- The ID of the data directory. The host is informational.
-        folder          text        not null,
-        host            text        not null,
-        program         text        not null,
-        -- The newest schema version that the process supports.
-        schema_version  integer     not null,
-        broker_ids      integer[]   not null,
-        -- Authenticates the process to its peers.
-        secret          text        not null,
-        lease_end       timestamptz not null,
-        renewals        bigint      not null default 0
-      ) with (fillfactor = 50);
-
-      -- Maps broker IDs to data directories, including those without a running process.
-      create table broker_ids (
-        id      integer primary key,
-        folder  text    not null
-      );
-    `,
-  },
-  {
-    version: 4,
-    name: 'how far the processes follow the metadata',
-    needs: 1,
-    sql: `
-      -- The process's metadata version at its last lease renewal.
-      alter table sessions add column seen_version bigint;
-    `,
-  },
-  {
-    version: 5,
-    name: 'which object store has the records',
-    needs: 1,
-    sql: `
-      create table store (
-        only_row  boolean primary key default true check (only_row),
-        id        uuid not null
-      );
-    `,
-  },
-  {
-    version: 6,
-    name: 'a journal: one row for a commit of many partitions',
-    // This migration locks out processes with an older schema version. Such a process would ignore the
-    // journal when it became a partition's leader.
-    needs: 6,
-    sql: JOURNAL_SCHEMA,
-  },
-  {
-    version: 7,
-    name: 'the journal keeps its space',
-    needs: 6,
-    sql: `
-      -- Truncation would block all commits, and the space is reused immediately.
-      alter table journal set (vacuum_truncate = false, toast.vacuum_truncate = false);
-    `,
-  },
-  {
-    version: 8,
-    name: 'what the processes lead and do not serve',
-    needs: 6,
-    sql: `
-      -- The number of unopened partitions at the last lease renewal, and some of their names.
-      alter table sessions add column unopened integer, add column unopened_names text[];
-    `,
-  },
-  {
-    version: HEALTH_VERSION,
-    name: 'health requests, and checksums that are bound to their object',
-    // `lockOutOlder` raises this migration's `needs` in the database to `HEALTH_VERSION` before the first
-    // checksum that depends on an object ID is written.
-    needs: 6,
-    sql: `
-      alter table sessions
-        add column health_requested bigint not null default 0,
-        add column health_answered  bigint not null default 0,
-        add column health_problems  text[];
-    `,
-  },
-  {
-    version: 10,
-    name: 'bucket ownership',
-    // Older processes are allowed to keep running. Until they are upgraded, they delete objects without a
-    // grace period or proof of bucket ownership.
-    needs: 6,
-    sql: OWNERSHIP_SCHEMA,
-  },
-  {
-    version: 11,
-    name: 'session locks, for early failover',
-    // Older processes leave the columns null, so their partitions fail over only when their lease expires.
-    needs: 6,
-    sql: `
-      -- The advisory lock of the process's connection, and how long the process may take to reconnect.
-      alter table sessions add column lock_key bigint, add column reconnect_ms integer;
-    `,
-  },
-  {
-    version: 12,
-    name: 'which writer has opened a partition',
-    // An older process changes `writer` alone. The next leader then materializes the whole journal.
-    needs: 6,
-    sql: `
-      -- Equal to writer once the journal has no entries of earlier writers for the partition.
-      alter table partitions add column opened_by uuid;
-    `,
-  },
-  {
-    version: REVOCATION_VERSION,
-    name: "the cluster's CA and keys",
-    // Older processes do not check their CA and keys. A CA rotation waits until they have been upgraded.
-    needs: 6,
-    sql: `
-      -- One row with certificates and fingerprints. See metadata/postgres/cluster-identity.ts.
-      create table identity (
-        only_row  boolean primary key default true check (only_row),
-        value     jsonb not null default '{}'
-      );
-      insert into identity default values;
-
-      -- The processes that do not serve because they differ from it, by host and data directory.
-      create table rejected_brokers (
-        host    text not null,
-        path    text not null,
-        reason  text not null,
-        at      timestamptz not null default now(),
-        primary key (host, path)
-      );
-
-      -- The CA of the process's certificate, and the CAs that the process trusts.
-      alter table sessions add column loaded_cas jsonb;
-    `,
-  },
-  {
-    version: 14,
-    name: 'which processes can use object storage',
-    // Older processes leave the column null, so no process withdraws in their favor.
-    needs: 6,
-    sql: `
-      -- The result of the check that health_answered refers to.
-      alter table sessions add column health_store_works boolean;
-    `,
+    version: 15,
+    name: 'initial schema',
+    needs: 15,
+    sql: RECORDS_SCHEMA + METADATA_SCHEMA + JOURNAL_SCHEMA + OWNERSHIP_SCHEMA,
   },
 ];
+
+/** The newest schema version that this build supports. */
+export const SCHEMA_VERSION = MIGRATIONS.at(-1)!.version;

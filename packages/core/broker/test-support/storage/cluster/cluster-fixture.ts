@@ -21,8 +21,6 @@ export class ClusterFixture {
   readonly maintenance: SimulatedMaintenance;
   readonly faults = databaseFaults();
   cleaner: Partial<CleanerConfig> = {};
-  /** See `ObjectIdAllocatorDeps.supportsIdChecksums`. Applies to processes that start later. */
-  supportsIdChecksums: (() => Promise<boolean>) | undefined;
   readonly objects: SimulatedObjectStore;
   readonly config: Partial<ClusterLogConfig>;
 
@@ -84,7 +82,6 @@ export class ClusterProcess {
       {
         sequencer: this.database.wrap(fixture.sequencer),
         maintenance: this.database.wrap(fixture.maintenance),
-        supportsIdChecksums: fixture.supportsIdChecksums,
       },
     );
   }

@@ -11,10 +11,14 @@
 // - A response from object storage is tampered with only if the previous response for that object was
 //   correct, so a retry succeeds.
 import {
+  BATCH_ATTRIBUTES_AT,
+  BATCH_CRC_AT,
   batchBaseOffset,
   batchLastOffset,
   batchLeaderEpoch,
   batchPositions,
+  batchSizeInBytes,
+  crc32c,
   writeBatchHeader,
 } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
@@ -52,7 +56,7 @@ interface RemovedClockAndReadGuards {
   readonly clusterClock?: boolean;
   /** A forward jump of PostgreSQL's clock is trusted immediately. */
   readonly jumpGuard?: boolean;
-  /** Objects carry plain Kafka checksums. */
+  /** Batches of another object pass verification, as they would with plain Kafka checksums. */
   readonly boundChecksums?: boolean;
   /** A read that fails verification is not repeated. */
   readonly readRetries?: boolean;
@@ -174,6 +178,7 @@ export class ClockAndReadFaults {
     const similar = others.find(
       (other) => offset.equals(other.subarray(0, 8)) && other[61 + 3] !== bytes[61 + 3],
     );
+    if (similar !== undefined && this.#removed.boundChecksums === true) return copyMasks(bytes, similar);
     return similar ?? others[random.integer(others.length)]!;
   }
 
@@ -190,6 +195,22 @@ export class ClockAndReadFaults {
       defer: (callback) => clock.defer(callback),
     };
   }
+}
+
+/** Returns a copy of `other` whose checksums are masked like those of the batches in `expected`. */
+function copyMasks(expected: Uint8Array, other: Uint8Array): Uint8Array {
+  const from = Buffer.from(expected);
+  const to = Buffer.from(other);
+  const length = Math.min(from.length, to.length);
+  for (let at = 0; at + BATCH_ATTRIBUTES_AT <= length;) {
+    const end = at + batchSizeInBytes(from, at);
+    if (end <= at || end > length) break;
+    const crcOf = (bytes: Uint8Array): number => crc32c(bytes, at + BATCH_ATTRIBUTES_AT, end);
+    const mask = from.readInt32BE(at + BATCH_CRC_AT) ^ crcOf(from);
+    to.writeInt32BE(mask ^ crcOf(to), at + BATCH_CRC_AT);
+    at = end;
+  }
+  return to;
 }
 
 export const ID_AT = 61;
@@ -312,7 +333,6 @@ class Simulation {
       this.#random.fork(),
       disabledChecks ?? {},
     );
-    if (disabledChecks?.boundChecksums === true) this.#fixture.supportsIdChecksums = async () => false;
     for (let i = 0; i < PROCESSES; i++) {
       this.#clocks.push(this.#clocksAndReads.processClock());
       this.#processes.push(this.#fixture.start({}, this.#clocks[i]));

@@ -31,8 +31,6 @@ export interface TablesFixture {
   readonly maintenance: Maintenance;
   lead(partition: number, leaderEpoch: number): Promise<void>;
   deleteTopic(): Promise<void>;
-  /** Runs `work` as a release that never writes `partitions.opened_by`. */
-  asOlderRelease<Result>(logId: number, work: () => Promise<Result>): Promise<Result>;
 }
 
 export const LIMITS = { maxRows: 100, maxBytes: 1_000_000 };
@@ -116,12 +114,6 @@ export async function describeOnBothBackends(
         sequencer: new FencedSequencer(tables, newObjectId(random)),
         tables,
         maintenance: new SimulatedMaintenance(tables),
-        asOlderRelease: async (logId, work) => {
-          const { openedBy } = tables.partitions[logId]!;
-          const result = await work();
-          tables.partitions[logId]!.openedBy = openedBy;
-          return result;
-        },
         lead: async (partition, leaderEpoch) => {
           partitions.add(partition);
           tables.lead(TOPIC_ID, partition, leaderEpoch);
@@ -173,14 +165,6 @@ async function postgresFixture(database: Database, tables: SequencerTables): Pro
     },
     deleteTopic: async () => {
       await database.query({ name: '', text: 'update partitions set deleted = true' });
-    },
-    asOlderRelease: async (logId, work) => {
-      const read = { name: '', text: 'select opened_by from partitions where id = $1' };
-      const [before] = await database.query<{ opened_by: string | null }>(read, [logId]);
-      const result = await work();
-      const restore = { name: '', text: 'update partitions set opened_by = $2 where id = $1' };
-      await database.query(restore, [logId, before!.opened_by]);
-      return result;
     },
   };
 }

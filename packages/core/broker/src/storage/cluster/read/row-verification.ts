@@ -73,7 +73,7 @@ export function verifyBatches(
   position: number,
   expectedOffset: number,
 ): number[] {
-  const seed = maskSeed(row.object, logId);
+  const seed = row.object === undefined ? undefined : maskSeed(row.object, logId);
   const starts: number[] = [];
   for (let at = start, next = expectedOffset; at < bytes.length;) {
     const size = checkHeader(bytes, at, next, row, position + at - start);

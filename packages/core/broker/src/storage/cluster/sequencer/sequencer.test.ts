@@ -100,24 +100,6 @@ await describeOnBothBackends('sequencer', (setUp) => {
     assert.equal((await openPartition(next, 1, 1)).nextOffset, 3);
   });
 
-  it('finds the entries of an older release that led in between', async () => {
-    const { logId } = await openPartition(fixture, 1, 0);
-    const older = { ...fixture, sequencer: new FencedSequencer(fixture.tables, newObjectId(random)) };
-    const to = await fixture.asOlderRelease(logId, () => openPartition(older, 1, 1));
-    await older.sequencer.commit(commitGroup({ to, epoch: 1, from: 0, texts: ['abc'] }));
-    assert.equal((await openPartition(fixture, 1, 2)).nextOffset, 3);
-  });
-
-  it('finds the entries of an older release that died while it took over', async () => {
-    const one = await openPartition(fixture, 1, 0);
-    await sequencer.commit(commitGroup({ to: one, from: 0, texts: ['abc'] }));
-    await fixture.lead(1, 1);
-    const requested = [{ topicId: TOPIC_ID, partition: 1, leaderEpoch: 1 }];
-    await fixture.asOlderRelease(one.logId, () => fixture.tables.assign(newObjectId(random), requested));
-    const next = { ...fixture, sequencer: new FencedSequencer(fixture.tables, newObjectId(random)) };
-    assert.equal((await openPartition(next, 1, 2)).nextOffset, 3);
-  });
-
   it('reports offsets to a follower without fencing the leader', async () => {
     const one = await openPartition(fixture, 1, 0);
     await sequencer.commit(commitGroup({ to: one, from: 0, texts: ['abc'] }));

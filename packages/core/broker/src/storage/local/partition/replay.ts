@@ -61,7 +61,7 @@ async function restore(log: LogState, observer: LogObserver): Promise<number> {
       if (await mayLackBatchesFrom(log, offset, newest.offset)) break;
       const content = await log.snapshots.read(offset);
       if (content === undefined || !observer.restore(content, offset)) continue;
-      // An earlier version or an import has written the entry without a copy of the file.
+      // An import has written the entry without a copy of the file.
       if (offset === newest.offset) log.snapshots.setNewest(offset, content);
       log.checkpoint = { ...log.checkpoint, snapshot: log.snapshots.newest };
       return offset;

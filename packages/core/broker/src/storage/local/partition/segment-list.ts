@@ -229,7 +229,7 @@ export class SegmentList {
         await disk.remove(`${this.directory}/${entry.name}`);
       }
     });
-    // Version 0.1.0 deletes an index without its checksums.
+    // A crash can leave the checksums of an index that was being created or deleted.
     for (const offset of withChecksums.difference(withTransactionIndex)) {
       await disk.remove(`${this.directory}/${offsetName(offset)}.txncrc`);
       withChecksums.delete(offset);

@@ -57,24 +57,16 @@ test('detects that the index of an older segment has lost its last entry', async
   assert.deepEqual(await find(), expected);
 });
 
-test('uses and extends the indexes of version 0.1.0, which have no checksums', async () => {
-  const { fixture, writer, expected, find } = await writeTransactions();
+test('does not trust an index that has lost its checksums', async () => {
+  const { fixture, expected, find } = await writeTransactions();
   await fixture.run(fixture.store.close());
-  for (const name of await fixture.names('topic-0'))
-    if (name.endsWith('.txncrc')) await fixture.run(fixture.disk.remove(`${DIRECTORY}/topic-0/${name}`));
+  await fixture.run(fixture.disk.remove(`${DIRECTORY}/${STEM}.txncrc`));
+  await fixture.overwrite(INDEX, 9, Uint8Array.of(5));
   await fixture.kill();
   assert.deepEqual(await find(), expected);
-  writer.write({ records: [['key', 'aborted']], producerId: 4, transactional: true });
-  writer.end(4, 'abort');
-  await fixture.runFor(50);
-  assert.deepEqual(
-    (await find()).map(({ producerId }) => producerId),
-    [1, 2, 3, 4],
-  );
-  assert.deepEqual(fixture.warnings, []);
 });
 
-test('replaces or removes the stale checksums that a downgrade to version 0.1.0 leaves', async () => {
+test('replaces or removes stale checksums', async () => {
   const { fixture, expected, find } = await writeTransactions();
   await fixture.overwrite(`${STEM}.txncrc`, 0, new Uint8Array(12).fill(7));
   const orphan = `${DIRECTORY}/topic-0/00000000000000000001.txncrc`;

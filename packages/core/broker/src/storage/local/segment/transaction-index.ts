@@ -7,15 +7,14 @@
 //   int64  last offset (the marker)
 //   int64  last stable offset immediately after the marker
 //
-// Kafka's format has no checksum, so the `.txncrc` file holds a uint32 CRC-32C for each entry. Version 0.1.0
-// does not write this file. An entry whose checksum is missing or 0 is only checked for plausibility.
+// Kafka's format has no checksum, so the `.txncrc` file holds a uint32 CRC-32C for each entry.
 //
 // The files' size is unbounded, so they are read and written in blocks, and never cached.
 //
 // Invariants:
 // - Last offsets increase.
 // - An invalid entry is reported, never skipped. Skipping it would make aborted records appear committed.
-// - A checksum without an entry makes the index invalid.
+// - A checksum without an entry, or an entry without a checksum, makes the index invalid.
 import { crc32c } from '@moldau/protocol/records';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { Segment } from './segment.ts';
@@ -108,8 +107,7 @@ export async function walkAborted(
     for (let i = 0; i < count; i += 1, index += 1) {
       const entry = decodeAborted(bytes, i * ABORTED_ENTRY_BYTES, previous + 1);
       const checksum = checksums.readUInt32BE(i * CHECKSUM_BYTES);
-      if (entry === undefined || (checksum !== 0 && checksum !== checksumAt(bytes, i)))
-        return { count: index, valid: false };
+      if (entry === undefined || checksum !== checksumAt(bytes, i)) return { count: index, valid: false };
       previous = entry.lastOffset;
       if (entry.lastOffset >= fromOffset && visit(entry) === false) return { count: index, valid: true };
     }
