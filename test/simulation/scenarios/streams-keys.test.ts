@@ -9,6 +9,7 @@ interface Key {
   id: number;
 }
 
+const METADATA = 'shop.streams.internal';
 const IDS = Array.from({ length: 20 }, (_, id) => id);
 const events = topic('events', { key: string(), value: json<number>() });
 const rows = topic('rows', { key: json<Key>(), value: json<number>() });
@@ -19,6 +20,7 @@ async function setUp(world: World) {
   for (const name of ['events', 'rows']) await kafka.admin.topics.create({ topic: name, partitions: 4 });
   const producer = kafka.producer();
   return {
+    admin: kafka.admin,
     producer,
     create: (id = 'shop') => new Application(kafka, { id, onFailure: 'skip' }, () => new StateDatabase()),
     sendEvents: () =>
@@ -26,16 +28,6 @@ async function setUp(world: World) {
         events,
         IDS.map((id) => ({ key: `e${id}`, value: id })),
       ),
-    /** Starts an empty store with the header that earlier versions wrote. */
-    writeOldHeaders: async (store: string, partitions: readonly number[]) => {
-      const changelog = `shop.${store}-changelog`;
-      await kafka.admin.topics.create({ topic: changelog, partitions: 4 });
-      const value = '{"version":0,"entries":0,"checksum":0,"observed":-1,"time":-1,"sequence":0,"head":0}';
-      await producer.sendMany(
-        changelog,
-        partitions.map((partition) => ({ partition, key: '!', value })),
-      );
-    },
   };
 }
 
@@ -93,93 +85,53 @@ for (const kind of ['table', 'stream'])
       for (const id of IDS) assert.equal(await table.get(`k${id}`), id);
     }));
 
-for (const kind of ['table', 'window', 'session'])
-  it(`keeps an old ${kind} of JSON keys only with the serde that has placed them`, () =>
-    simulate({}, async (world) => {
-      const { producer, create, writeOldHeaders } = await setUp(world);
-      await writeOldHeaders('rows', [0, 1, 2, 3]);
-      await producer.sendMany(
-        rows,
-        IDS.map((id) => ({ key: { tenant: 't', id }, value: id })),
-      );
-      const key = { ...rows.key, serialize: ({ tenant, id }: Key) => rows.key.serialize({ tenant, id }) };
-      const define = (app: Application, input: typeof rows, options: object) => {
-        if (kind === 'table') return app.table(input, options);
-        const grouped = app.stream(input, options).groupByKey();
-        const windowed =
-          kind === 'window'
-            ? grouped.window({ size: MINUTE, grace: 0 })
-            : grouped.session({ gap: MINUTE, grace: 0 });
-        const sums = windowed.reduce((sum, id) => sum + id, { name: 'rows' });
-        return { get: async (wanted: Key) => (await sums.get(wanted))[0]?.value };
-      };
-      const run = async (input: typeof rows, options = {}) => {
-        await using app = create();
-        const table = define(app, input, options);
-        await app.start();
-        await world.sleep(5000);
-        for (const id of IDS) assert.equal(await table.get({ id, tenant: 't' }), id);
-      };
-      await run({ ...rows, key }, { repartition: false });
-      await assert.rejects(run(rows), { code: 'INCOMPATIBLE_CHANGE', message: /repartition: false/ });
-      await assert.rejects(run(rows, { repartition: false }), { message: /a key of the store rows/ });
-      await run({ ...rows, key }, { repartition: false });
-    }));
-
-it('fails a query and a lookup that would miss the JSON keys of an old processor store', () =>
+it('restores one row for each array key, in the order of the elements', () =>
   simulate({}, async (world) => {
-    const { producer, create, writeOldHeaders } = await setUp(world);
-    await writeOldHeaders('sums', [0, 1, 2, 3]);
-    const key = { ...rows.key, serialize: ({ tenant, id }: Key) => rows.key.serialize({ tenant, id }) };
-    const send = (input: typeof rows) =>
-      producer.sendMany(
-        input,
-        IDS.map((id) => ({ key: { id, tenant: 't' }, value: id })),
-      );
-    const run = async (input: typeof rows, queried = IDS) => {
+    const { create, sendEvents } = await setUp(world);
+    for (const round of [1, 2]) {
       await using app = create();
-      const sums = app.store<Key | { total: true }, number>('sums');
-      app.stream(input, { repartition: false }).process({
-        name: 'sum',
-        stores: [sums],
-        onRecord({ key: own, value }, context) {
-          const store = context.store(sums);
-          for (const each of [own, { total: true } as const]) store.put(each, (store.get(each) ?? 0) + value);
-        },
-      });
+      const counts = app
+        .stream(events)
+        .groupBy((id) => ['t', id])
+        .count({ name: 'counts' });
+      await sendEvents();
       await app.start();
-      await Promise.race([app.stopped, world.sleep(5000)]);
-      for (const id of queried) assert.equal(await sums.get({ id, tenant: 't' }), id);
-    };
-    const error = { code: 'INCOMPATIBLE_CHANGE', message: /sums.* belong to another partition/ };
-    await send({ ...rows, key });
-    await run({ ...rows, key });
-    await assert.rejects(run(rows), error);
-    await run({ ...rows, key });
-    await send(rows);
-    await assert.rejects(run(rows, []), error);
+      await world.sleep(10_000);
+      const list = (bounds = {}) => collect(counts.range(bounds), ({ key }) => key[1]);
+      for (const id of IDS) assert.equal(await counts.get(['t', id]), round);
+      assert.deepEqual(await list({ from: ['t', 10], to: ['t', 19] }), IDS.slice(10));
+      assert.deepEqual(await list(), IDS);
+    }
   }));
 
-for (const old of [[], [0, 1], [0, 1, 2, 3]])
-  it(`restores one row for each array key, with ${old.length} partitions in the old format`, () =>
+for (const format of [2, 4])
+  it(`rejects the state of an application in format ${format}, and leaves its topics unchanged`, () =>
     simulate({}, async (world) => {
-      const { create, sendEvents, writeOldHeaders } = await setUp(world);
-      await writeOldHeaders('counts', old);
-      for (const round of [1, 2]) {
-        await using app = create();
-        const counts = app
-          .stream(events)
-          .groupBy((id) => ['t', id])
-          .count({ name: 'counts' });
-        await sendEvents();
-        await app.start();
-        await world.sleep(10_000);
-        const list = (bounds = {}) => collect(counts.range(bounds), ({ key }) => key[1]);
-        for (const id of IDS) assert.equal(await counts.get(['t', id]), round);
-        assert.deepEqual(new Set(await list({ from: ['t', 10], to: ['t', 19] })), new Set(IDS.slice(10)));
-        if (old.length === 0) assert.deepEqual(await list(), IDS);
-        if (old.length === 4) assert.deepEqual((await list()).slice(0, 2), [0, 10]);
-      }
+      const { admin, producer, create, sendEvents } = await setUp(world);
+      const define = (): Application => {
+        const app = create();
+        app.stream(events).groupByKey().count({ name: 'counts' });
+        return app;
+      };
+      const first = define();
+      await sendEvents();
+      await first.start();
+      await world.sleep(10_000);
+      await first.stop();
+      await producer.send(METADATA, { partition: 0, key: 'topology', value: JSON.stringify({ format }) });
+      await sendEvents();
+      const readState = async () => [
+        await admin.groups.committed('shop'),
+        ...(await Promise.all(
+          [METADATA, 'shop.counts-changelog'].flatMap((name) =>
+            [0, 1].map((partition) => admin.offsets.list({ topic: name, partition, at: 'latest' })),
+          ),
+        )),
+      ];
+      const before = await readState();
+      const message = new RegExp(`has format ${format}, but this version supports format 3. Nothing was changed`);
+      await assert.rejects(define().start(), { code: 'INCOMPATIBLE_CHANGE', message });
+      assert.deepEqual(await readState(), before);
     }));
 
 it('reads a table whose key serde has no schema to write with', () =>

@@ -8,7 +8,7 @@
 // The topic is compacted and has no retention time. Expired windows are deleted with tombstones, so no state
 // is lost while an application is idle.
 
-import type { ArrayOrder, Encoded } from './encoding.ts';
+import type { Encoded } from './encoding.ts';
 
 export interface Entry {
   readonly value: Encoded;
@@ -38,14 +38,14 @@ export interface Progress {
 export interface Header extends Digest, Progress {
   /** The number of transactions that have changed the store. */
   readonly version: number;
-  /** Never changes, because a key would then have two entries. Default: `text`. */
-  readonly arrayOrder?: ArrayOrder;
   /** What the transaction has committed for each input topic. Only a restored header has it. */
   readonly inputs?: Readonly<Record<string, unknown>> | undefined;
 }
 
 /** No store key has this text. */
 export const HEADER_KEY = '!';
+/** A changelog in another format is not restored, even if the application's description is lost. */
+const HEADER_FORMAT = 1;
 
 export function changelogTopic(applicationId: string, store: string): string {
   return `${applicationId}.${store}-changelog`;
@@ -62,14 +62,18 @@ export function parseEntry(value: string): Entry {
   return { value: isNumber ? Number(text) : text, timestamp: Number(value.slice(0, space)) || 0 };
 }
 
+export function formatHeader(header: Header): string {
+  return JSON.stringify({ format: HEADER_FORMAT, ...header });
+}
+
 export function parseHeader(text: string | null): Header | undefined {
   try {
-    const { version, entries, checksum, observed, time, sequence, head, inputs, arrayOrder } = JSON.parse(
+    const { format, version, entries, checksum, observed, time, sequence, head, inputs } = JSON.parse(
       text!,
-    ) as Header;
+    ) as Header & { format: unknown };
     const header = { version, entries, checksum, observed, time, sequence, head };
-    return Object.values(header).every(Number.isSafeInteger)
-      ? { ...header, arrayOrder: arrayOrder === 'elements' ? arrayOrder : 'text', ...(inputs && { inputs }) }
+    return format === HEADER_FORMAT && Object.values(header).every(Number.isSafeInteger)
+      ? { ...header, ...(inputs && { inputs }) }
       : undefined;
   } catch {
     return undefined;

@@ -10,7 +10,7 @@ export interface StoreDescription {
   readonly keyFormat: string;
   /** The version of the values. Omitted for the first. */
   readonly version?: number;
-  /** The fields of the initial aggregate. Older descriptions lack it. */
+  /** The fields of the initial aggregate. */
   readonly shape?: string;
 }
 
@@ -22,8 +22,7 @@ export interface StateInput {
 }
 
 export interface Description {
-  /** 2 once the state has marks or backfills, so that an older @moldau/streams refuses to start. */
-  readonly format: 1 | 2;
+  readonly format: typeof APPLICATION_FORMAT;
   /** Increases with each change of the topology. */
   readonly revision: number;
   /** The input topics of all topologies so far. */
@@ -36,19 +35,21 @@ export interface Description {
   readonly repartitionTopics: readonly string[];
   readonly stores: readonly StoreDescription[];
   readonly mermaid: string;
-  /** The operators that were added to existing tables. Older descriptions lack it, and the next three. */
-  readonly backfills?: readonly string[];
+  /** The operators that were added to existing tables. */
+  readonly backfills: readonly string[];
   /** The ids that the `to()` of each table in the latest topology has for its backfill. */
-  readonly tableOutputs?: readonly string[];
+  readonly tableOutputs: readonly string[];
   /** The inputs from which the latest topology computes its stores. */
-  readonly stateInputs?: readonly StateInput[];
+  readonly stateInputs: readonly StateInput[];
   /** Where the latest topology starts to read a new stream. */
-  readonly from?: 'earliest' | 'latest';
-  /** The time of the first start, or of the first after a reset. Older descriptions lack it. */
-  readonly startedAtMs?: number | undefined;
+  readonly from: 'earliest' | 'latest';
+  /** The time of the first start, or of the first after a reset. */
+  readonly startedAtMs: number;
 }
 
 /** The metadata topic's name is the application's id with this suffix. */
+/** The version of everything that an application stores in Kafka: its description, commits and topics. */
+export const APPLICATION_FORMAT = 3;
 export const METADATA_SUFFIX = '.streams.internal';
 export const DESCRIPTION_PARTITION = 0;
 export const DESCRIPTION_KEY = 'topology';
@@ -61,13 +62,14 @@ export function parseDescription(text: string): Description | undefined {
     const parsed = JSON.parse(text) as Description;
     const { format, revision, inputs, outputs, repartitionTopics, stores, mermaid } = parsed;
     const isValid =
-      (format === 1 || format === 2) &&
+      format === APPLICATION_FORMAT &&
       areStrings([
-        ...(parsed.backfills ?? []),
-        ...(parsed.tableOutputs ?? []),
-        ...(parsed.stateInputs ?? []).map(({ topic }) => topic),
+        ...parsed.backfills,
+        ...parsed.tableOutputs,
+        ...parsed.stateInputs.map(({ topic }) => topic),
       ]) &&
       Number.isSafeInteger(revision) &&
+      Number.isFinite(parsed.startedAtMs) &&
       [inputs, outputs, parsed.queues, repartitionTopics, [mermaid]].every(areStrings) &&
       parsed.initialPartitions.every(([, count]) => Number.isSafeInteger(count)) &&
       stores.every((store) =>
@@ -78,4 +80,12 @@ export function parseDescription(text: string): Description | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** Returns a sentence that says why `parseDescription()` has rejected the text from `topic`. */
+export function describeUnsupported(topic: string, text: string): string {
+  const format = /^\{"format":(\d{1,9})\b/.exec(text)?.[1];
+  return format === undefined || Number(format) === APPLICATION_FORMAT
+    ? `Another program has written to the topic ${topic}.`
+    : `The topic ${topic} has format ${format}, but this version supports format ${APPLICATION_FORMAT}.`;
 }

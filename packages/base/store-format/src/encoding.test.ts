@@ -92,10 +92,10 @@ it('sorts arrays by their elements, and a prefix first', () => {
   );
   fc.assert(
     fc.property(keys, keys, (a, b) => {
-      const text = encodeRowKey(a, 'elements');
+      const text = encodeRowKey(a);
       assert.deepEqual(decodeKey(text), a);
       assert(!text.includes(SEPARATOR));
-      assert.equal(compare(text, encodeRowKey(b, 'elements')), compareDeep(a, b));
+      assert.equal(compare(text, encodeRowKey(b)), compareDeep(a, b));
     }),
   );
 });

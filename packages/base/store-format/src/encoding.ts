@@ -24,8 +24,6 @@ export const TIME_LENGTH = 11;
 
 /** An encoded value. Most numbers need no text. */
 export type Encoded = string | number;
-/** How a store sorts array keys. Only the stores of earlier versions sort them by their JSON text. */
-export type ArrayOrder = 'elements' | 'text';
 
 /** Sorts after SEPARATOR, and before every character and escape of an element. */
 const ELEMENT_END = '\u0002!';
@@ -56,10 +54,10 @@ export function encodeKey(key: unknown): string {
 }
 
 /** Like `encodeKey()`, for the rows that `range()` returns in order. */
-export function encodeRowKey(key: unknown, order: ArrayOrder): string {
-  if (order === 'text' || !Array.isArray(key)) return encodeKey(key);
+export function encodeRowKey(key: unknown): string {
+  if (!Array.isArray(key)) return encodeKey(key);
   let text = 'a';
-  for (const element of key) text += encodeRowKey(element, order) + ELEMENT_END;
+  for (const element of key) text += encodeRowKey(element) + ELEMENT_END;
   return text;
 }
 
@@ -89,11 +87,10 @@ export function decodeKey(text: string): unknown {
 /** Converts inclusive bounds to the first key of a scan, and the key at which it stops. */
 export function toKeyRange(
   { from, to }: { readonly from?: unknown; readonly to?: unknown },
-  order: ArrayOrder,
 ): [first: string, end: string] {
   return [
-    from === undefined ? '' : encodeRowKey(from, order),
-    to === undefined ? AFTER_ALL : encodeRowKey(to, order) + SEPARATOR,
+    from === undefined ? '' : encodeRowKey(from),
+    to === undefined ? AFTER_ALL : encodeRowKey(to) + SEPARATOR,
   ];
 }
 

@@ -76,9 +76,7 @@ export async function findUnrebuildableInputs(
   call: CallOptions = {},
 ): Promise<string[]> {
   if (description === undefined || description.stores.length === 0) return [];
-  // An older description does not say how the application uses its inputs.
-  const { stateInputs = description.inputs.map((topic): StateInput => ({ topic, needs: 'history' })) } =
-    description;
+  const { stateInputs } = description;
   const signal = call.signal ?? kafka.cluster.closed;
   const metadata = new MetadataTopic(kafka, id);
   const existing = await describeTopics(

@@ -3,10 +3,7 @@ import { it } from 'node:test';
 import { deserialize, serialize } from 'node:v8';
 import { custom, string, topic } from '@moldau/client';
 import { partitionForKey } from '@moldau/client/records';
-import { StateDatabase } from '../state/state-database.ts';
-import { Store } from '../state/store.ts';
 import { testDriver } from '../test-driver.ts';
-import { withKeyWidths } from './key-widths.ts';
 
 type Row = Readonly<Record<string, unknown>>;
 
@@ -124,23 +121,3 @@ it('keeps an omitted column when the key is widened, and counts the rows that ch
   }
 });
 
-it('deletes a long key that an earlier version has stored without its widths', () => {
-  const database = new StateDatabase();
-  const [rows, widths] = [new Store(database, 'rows/0'), new Store(database, 'widths/0')];
-  const context = {
-    store: (name: string) => (name === 'rows' ? rows : widths),
-    put: (store: Store, key: string, value: string) =>
-      store.put(key, { value, timestamp: 0 }, { remember() {} }),
-  };
-  const former = [1, 2n, 3, 4n];
-  const current = [1n, 2n, 3, 4n];
-  context.put(rows, rows.keyOf(former), '{}');
-  const deleted: unknown[] = [];
-  const table = {
-    stores: [{ name: 'rows' }],
-    create: () => ({ inputs: [(key: unknown) => deleted.push(key)] }),
-  };
-  const node = withKeyWidths(table as never, 'widths', (_old, row) => row);
-  node.create(context as never, undefined).inputs[0]!(current, null, 0);
-  assert.deepEqual(deleted, [former, current]);
-});

@@ -14,7 +14,7 @@
 // - When a migration moves a row, its former partition deletes every width except the current one.
 
 import { SerdeNotReadyError } from '@moldau/client';
-import { AFTER_ALL, decodeKey, decodeValue, encodeValue, SEPARATOR } from '@moldau/store-format/encoding';
+import { decodeValue, encodeValue } from '@moldau/store-format/encoding';
 import type { Combine, TableNode } from '../operators/tables.ts';
 import type { Store } from '../state/store.ts';
 import { readHeader } from '../time/backdating.ts';
@@ -31,7 +31,6 @@ const WIDTHS_KEY = 'w';
 const MAX_WIDTHS = 256;
 /** Each integer doubles the possible widths. A key with more is long, and goes to every partition. */
 const MAX_ENUMERATED_INTEGERS = 3;
-const SCAN_BYTES = 1024 * 1024;
 
 export class KeyWidths {
   readonly #context: TaskContext;
@@ -103,14 +102,10 @@ export function withKeyWidths(table: TableNode, widthsStore: string, combine: Co
       const write = operator.inputs[0]!;
       const observe = (widths: string): string[] => {
         if (widths.length <= MAX_ENUMERATED_INTEGERS) return enumerateWidths(widths.length);
-        if (store.get(WIDTHS_KEY) === undefined)
-          context.put(store, WIDTHS_KEY, encodeValue(scanWidths(rows)), 0);
         addWidths(context, store, widths);
         return readWidths(store);
       };
       const input: Forward = (key, row, timestamp) => {
-        // An earlier version has written a record for each width to the repartition topic.
-        if (readHeader(context.headers, OTHER_WIDTH_HEADER) !== undefined) return write(key, row, timestamp);
         const changesKey = takeHeader(context, WIDTHS_PARTITION_HEADER) === undefined;
         const { headers } = context;
         for (const other of listOtherKeys(key, observe(widthsOf(key)))) {
@@ -164,15 +159,6 @@ function addWidths(context: TaskContext, store: Store, widths: string): void {
       `\`key\` returned over ${MAX_WIDTHS} combinations of numbers and bigints. Return a string instead`,
     );
   context.put(store, WIDTHS_KEY, encodeValue([...known, widths]), 0);
-}
-
-/** An earlier version has written rows without storing their widths. */
-function scanWidths(rows: Store): string[] {
-  const found = new Set<string>();
-  const scan = (from: string) => rows.scan(from, AFTER_ALL, Infinity, 'current', SCAN_BYTES);
-  for (let page = scan(''); page.length > 0; page = scan(page.at(-1)![0] + SEPARATOR))
-    for (const [id] of page) found.add(widthsOf(decodeKey(id)));
-  return [...found];
 }
 
 function enumerateWidths(length: number): string[] {

@@ -6,7 +6,6 @@
 import { invariant } from '@moldau/primitives';
 import {
   AFTER_ALL,
-  type ArrayOrder,
   decodeKey,
   decodeTime,
   encodeKey,
@@ -54,13 +53,8 @@ export function tableQueries(
     },
     async *range(options = {}) {
       checkOptions('range()', options, { from: true, to: true, local: 'boolean', timeout: 'duration' });
-      // The partitions of one store can differ in how they encode an array.
-      const hasArrayBound = Array.isArray(options.from) || Array.isArray(options.to);
-      for (const order of hasArrayBound ? (['elements', 'text'] as const) : [undefined]) {
-        const bounds = toKeyRange(options, order ?? 'elements');
-        for await (const [key, { value, timestamp }] of scanAll(reader, name, options, [''], bounds, order))
-          yield { key: decodeKey(key), value: await values.decodeWhenReady(value), timestamp };
-      }
+      for await (const [key, { value, timestamp }] of scanAll(reader, name, options, [''], toKeyRange(options)))
+        yield { key: decodeKey(key), value: await values.decodeWhenReady(value), timestamp };
     },
   };
 }
@@ -170,10 +164,9 @@ async function* scanAll(
   options: ScanOptions,
   prefixes: readonly string[],
   [first, to]: readonly [string, string],
-  only?: ArrayOrder,
 ): AsyncGenerator<Row> {
   for (let from = first; from < to;) {
-    const pages = await reader.readPages(name, options, { prefixes, from, to, only });
+    const pages = await reader.readPages(name, options, { prefixes, from, to });
     // Only the rows before the end of the shortest page are known to be complete.
     const end = pages.reduce((min, page) => (page.end < min ? page.end : min), to);
     invariant(end > from, 'page ends at its start, so the query would never end');

@@ -49,8 +49,8 @@ const BACKLOG_PER_CALL = new InternalLimit('streams.backlog-per-call', 10, [1]);
 /** The failed attempts after which a call that is retried makes the instance `stalled`. */
 const STALL_THRESHOLD = 3;
 
-/** `times` is from formatTimes(). Older versions have stored a number there. */
-type Waiting = [key: unknown, value: unknown, headers: [string, Uint8Array | null][] | null, times: unknown];
+/** `times` is from formatTimes(). */
+type Waiting = [key: unknown, value: unknown, headers: [string, Uint8Array | null][] | null, times: string];
 type Outcome = { readonly result: unknown } | { readonly failure: CallFailure };
 
 export function asyncMapNode(parent: Node, definition: StoreDefinition, config: AsyncConfig): Node {

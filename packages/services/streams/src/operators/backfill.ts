@@ -8,7 +8,6 @@
 
 import { AFTER_ALL, decodeKey, SEPARATOR } from '@moldau/store-format/encoding';
 import type { Store, Undoable } from '../state/store.ts';
-import { StreamsError } from '../streams-error.ts';
 import { withBackdating } from '../time/backdating.ts';
 import type { BackfillState, Forward, Node } from '../topology/node.ts';
 import type { TableNode } from './tables.ts';
@@ -51,7 +50,6 @@ export function withBackfill(node: Node, table: TableNode, id: string): Node {
         context.requestResume();
         for (const text of keys) {
           const key = decodeKey(text);
-          if (Array.isArray(key)) requireOneArrayOrder(stores, id);
           context.isolate(stores[0]!, key, null, 0, insert);
           moveTo({ state: 'scanning', from: text + SEPARATOR });
           if (context.isStepFull) return;
@@ -73,13 +71,4 @@ function nextKeys(stores: readonly Store[], from: string): string[] {
   // A store can have further keys after the end of its page.
   const last = pages.flatMap((page) => page.at(-1) ?? []).sort()[0] ?? '';
   return [...new Set(pages.flat())].filter((key) => key <= last).sort();
-}
-
-function requireOneArrayOrder(stores: readonly Store[], id: string): void {
-  if (stores.every(({ arrayOrder }) => arrayOrder === stores[0]!.arrayOrder)) return;
-  throw new StreamsError(
-    'INCOMPATIBLE_CHANGE',
-    `cannot fill ${id} from ${stores.map((store) => store.id).join(' and ')}, because an older version of ` +
-      '@moldau/streams has sorted the array keys of one of them differently. Compute it under a new `id`.',
-  );
 }

@@ -17,7 +17,6 @@ import type { Forward, Node, StoreDefinition, TaskContext } from '../topology/no
 import { rejectPromise, toTimestamp } from './callbacks.ts';
 import { copy } from './copies.ts';
 import { EventClock } from './event-clock.ts';
-import { checkSimilarKeys, firstInputOf, isMisplaced } from './key-placement.ts';
 import { TimeQueue } from './time-queue.ts';
 import { discard } from './topics.ts';
 
@@ -40,17 +39,9 @@ export function processorNode(
       const queues = { event: new TimeQueue(context, store, 'e'), wall: new TimeQueue(context, store, 'w') };
       const { idleTimeout, grace = 0 } = processor;
       const clock = new EventClock(context, store, { node, idleTimeout, grace }, () => queues.event.earliest);
-      const topic = firstInputOf(parent);
-      const isLocal = (key: unknown): boolean => !isMisplaced(context, topic, key);
-      const onMiss = (own: Store, key: unknown): void => {
-        if (own.arrayOrder === 'text' && own.keyOf(key) === own.keyOf(recordKey))
-          checkSimilarKeys(own, key, isLocal);
-      };
       const views = new Map(
-        stores.slice(1).map((own) => [own.name, storeView(context, own, () => current, onMiss)]),
+        stores.slice(1).map((own) => [own.name, storeView(context, own, () => current)]),
       );
-      /** The key of the latest record. */
-      let recordKey: unknown = null;
       /** The timestamp of the record or timer that is being processed. */
       let current: number | undefined;
       const checkActive = (): void => {
@@ -140,7 +131,6 @@ export function processorNode(
         clock.passQuietInputs();
         fireTimersBefore(key);
         const headers = context.headers ?? [];
-        recordKey = key;
         call(timestamp, () => processor.onRecord({ key: copy(key), value, timestamp, headers }, api));
         queues.event.drain(clock.time, onEventTime);
       };
@@ -157,7 +147,6 @@ function storeView(
   context: TaskContext,
   { name, values }: StoreDefinition,
   timestamp: () => number | undefined,
-  onMiss: (store: Store, key: unknown) => void,
 ): StateStore<unknown, unknown> {
   const store: Store = context.store(name);
   const put = (key: unknown, value: unknown): void => {
@@ -170,13 +159,12 @@ function storeView(
   return {
     get(key) {
       const entry = store.get(store.keyOf(key));
-      if (entry === undefined) onMiss(store, key);
       return entry && values.decode(entry.value);
     },
     put,
     delete: (key) => put(key, null),
     *range(bounds = {}) {
-      const [first, to] = toKeyRange(bounds, store.arrayOrder);
+      const [first, to] = toKeyRange(bounds);
       let rows = store.scan(first, to, PAGE_ROWS.value);
       while (rows.length > 0) {
         for (const [key, { value, timestamp }] of rows)

@@ -18,7 +18,6 @@ import type { ValueFormat } from '../state/value-format.ts';
 import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
 import { EventClock } from './event-clock.ts';
-import { checkStoredKeys } from './key-placement.ts';
 import type { Combine } from './tables.ts';
 import { TimeQueue } from './time-queue.ts';
 import type { WindowConfig } from './time-windows.ts';
@@ -53,7 +52,6 @@ export function sessionWindowNode(
     delay: isFinal ? 'event time' : undefined,
     create(context, forward = discard) {
       const store = context.store(definition.name);
-      checkStoredKeys(context, store, parent, { o: (id) => id, c: (rest) => rest.split(SEPARATOR)[0]! });
       const timers = new TimeQueue(context, store, 't');
       const expiries = new TimeQueue(context, store, 'x');
       const clock = new EventClock(

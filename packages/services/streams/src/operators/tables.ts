@@ -9,7 +9,6 @@
 import { forwardNotBefore } from '../time/backdating.ts';
 import type { Forward, Lookup, Node, Operator, StoreDefinition, TaskContext } from '../topology/node.ts';
 import { copy } from './copies.ts';
-import { checkStoredKeys } from './key-placement.ts';
 import { HistoryReader, TableRows } from './table-rows.ts';
 import { discard } from './topics.ts';
 
@@ -244,9 +243,6 @@ function withStore(
     roots: [name],
     values: definition.values,
     lookup,
-    create(context, forward) {
-      checkStoredKeys(context, context.store(name), parent);
-      return create(context, forward);
-    },
+    create,
   };
 }

@@ -12,13 +12,12 @@
 
 import type { AnyTopic } from '@moldau/client';
 import type { Entry } from '@moldau/store-format/changelog';
-import { decodeKey, TIME_LENGTH } from '@moldau/store-format/encoding';
+import { decodeKey } from '@moldau/store-format/encoding';
 import type { WindowLayout } from '@moldau/store-format/window-layouts';
 import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
 import { copy } from './copies.ts';
 import { EventClock } from './event-clock.ts';
-import { checkStoredKeys } from './key-placement.ts';
 import type { Aggregator } from './tables.ts';
 import { TimeQueue } from './time-queue.ts';
 import { discard, writeTo } from './topics.ts';
@@ -56,8 +55,6 @@ export function timeWindowNode(
     delay: isFinal ? 'event time' : undefined,
     create(context, forward = discard) {
       const store = context.store(definition.name);
-      const withoutStart = (rest: string): string => rest.slice(TIME_LENGTH);
-      checkStoredKeys(context, store, parent, { w: withoutStart, o: withoutStart });
       const aggregation = aggregator.open(context);
       const retained = new TimeQueue(context, store, TIME_WINDOW_PREFIXES[0]);
       const open = isFinal ? new TimeQueue(context, store, TIME_WINDOW_PREFIXES[1]) : retained;

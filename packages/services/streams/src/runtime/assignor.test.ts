@@ -9,7 +9,7 @@ const COUNTS = new Map([
 const member = (changes: Partial<MemberReport> = {}): MemberReport => ({
   revision: 1,
   standbys: 0,
-  subtopologies: [{ inputs: ['clicks', 'users'], stores: ['counts'] }],
+  subtopologies: [{ inputs: ['clicks', 'users'], stores: ['counts'], dependents: [] }],
   outputs: [],
   active: [],
   standby: [],
@@ -68,15 +68,10 @@ it('fails over to the standby, and moves tasks on once the idle member has resto
   assert(assignTasks(next, COUNTS).every((each) => each.warmUps.length === 0));
 });
 
-it('gives a member of an older version no warm-ups', () => {
-  const { ready: _, ...older } = member();
-  assert.equal(partitionsOf([member({ active: tasks(0, 1, 2, 3), versions: STATE }), older])[1]!.length, 2);
-});
-
 it('keeps the older topology running until the tasks of a new join are restored', () => {
   const subtopologies = [
-    { inputs: ['clicks'], stores: ['counts'] },
-    { inputs: ['users'], stores: [] },
+    { inputs: ['clicks'], stores: ['counts'], dependents: [] },
+    { inputs: ['users'], stores: [], dependents: [] },
   ];
   const older = member({ subtopologies, active: tasks(0, 1, 2, 3), versions: STATE });
   assert.deepEqual(partitionsOf([older, member({ revision: 2 })]), [[0, 1, 2, 3], []]);
@@ -97,7 +92,7 @@ it('does not take a task from its owner for a restarted member that would leave 
 });
 
 it('does not move a task to a member that lacks a new store', () => {
-  const subtopologies = [{ inputs: ['clicks', 'users'], stores: ['counts', 'added'] }];
+  const subtopologies = [{ inputs: ['clicks', 'users'], stores: ['counts', 'added'], dependents: [] }];
   const reports = [
     member({ revision: 2, subtopologies, active: tasks(0, 1, 2) }),
     member({ active: tasks(3) }),
@@ -113,14 +108,14 @@ it('ignores a member whose report is invalid', () => {
     {},
     { ...member(), revision: '1' },
     { ...member(), active: 'x' },
-    member({ subtopologies: [{ inputs: ['secret'], stores: [] }] }),
+    member({ subtopologies: [{ inputs: ['secret'], stores: [], dependents: [] }] }),
   ])
     assert.equal(parse(report), undefined);
   assert.equal(parseReport(null, []), undefined);
 });
 
 it('keeps assigning an input that only an older topology reads', () => {
-  const [clicks, users] = ['clicks', 'users'].map((topic) => ({ inputs: [topic], stores: [] }));
+  const [clicks, users] = ['clicks', 'users'].map((topic) => ({ inputs: [topic], stores: [], dependents: [] }));
   const reports = [
     member({ revision: 3, subtopologies: [clicks!] }),
     member({ revision: 2, subtopologies: [clicks!, users!] }),

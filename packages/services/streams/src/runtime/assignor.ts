@@ -24,8 +24,8 @@ export interface SubtopologyReport {
   /** Sorted. */
   readonly inputs: readonly string[];
   readonly stores: readonly string[];
-  /** The stores that it feeds in any task, their versions, and its backfills. Older members lack it. */
-  readonly dependents?: readonly string[];
+  /** The stores that it feeds in any task, their versions, and its backfills. */
+  readonly dependents: readonly string[];
 }
 
 /** What a member sends to the leader. */
@@ -39,8 +39,8 @@ export interface MemberReport {
   /** The ids of the tasks of its previous assignment. */
   readonly active: readonly string[];
   readonly standby: readonly string[];
-  /** Those of `standby` that have caught up. Older members lack it, and do no warm-ups. */
-  readonly ready?: readonly string[];
+  /** Those of `standby` that have caught up. */
+  readonly ready: readonly string[];
   /** The version of each store on its disk. */
   readonly versions: Readonly<Record<string, number>>;
 }
@@ -152,7 +152,7 @@ export function parseReport(
       subtopologies,
       active,
       standby,
-      ready = [],
+      ready,
       versions,
     } = report;
     const inputs = subtopologies.flatMap((each) => each.inputs);
@@ -160,7 +160,7 @@ export function parseReport(
       active,
       standby,
       ready,
-      ...subtopologies.flatMap((each) => [each.inputs, each.stores, each.dependents ?? []]),
+      ...subtopologies.flatMap((each) => [each.inputs, each.stores, each.dependents]),
     ];
     const names = [endpoint, ...lists.flat()];
     const isValid =
@@ -217,9 +217,8 @@ function findOwn({ report }: Member, { inputs }: SubtopologyReport): Subtopology
 
 /** Whether `next` maintains all the state that `previous` does. */
 function covers(next: SubtopologyReport, previous: SubtopologyReport): boolean {
-  if (next.dependents === undefined && previous.dependents !== undefined) return false;
-  const names = new Set([...next.stores, ...(next.dependents ?? [])]);
-  return [...previous.stores, ...(previous.dependents ?? [])].every((name) => names.has(name));
+  const names = new Set([...next.stores, ...next.dependents]);
+  return [...previous.stores, ...previous.dependents].every((name) => names.has(name));
 }
 
 /** Returns the target of each task. */
@@ -267,7 +266,7 @@ function balance(members: readonly Member[], counts: ReadonlyMap<string, number>
  */
 function rankClaim(task: TaskToAssign, member: Member, base = 0): number {
   const isWanted = ({ active, report }: Member): boolean =>
-    active.size < base && report.ready?.includes(task.id) === true;
+    active.size < base && report.ready.includes(task.id);
   if (member.active.has(task.id)) return task.eligible.some(isWanted) ? 2 : 3;
   const own = versionOf(task, member);
   if (own === 0) return member.report.standby.includes(task.id) ? Number.MIN_VALUE : 0;
@@ -280,8 +279,7 @@ function versionOf({ subtopology, partition }: TaskToAssign, { report }: Member)
 
 /** Whether `target` can take the task from `holder` without a restoration. */
 function isRestored(task: TaskToAssign, target: Member, holder: Member): boolean {
-  const { ready } = target.report;
-  return ready === undefined || ready.includes(task.id) || versionOf(task, target) >= versionOf(task, holder);
+  return target.report.ready.includes(task.id) || versionOf(task, target) >= versionOf(task, holder);
 }
 
 function prepareTakeover(task: TaskToAssign, target: Member, needsWarmUp: boolean): void {

@@ -15,7 +15,7 @@ import type { Environment } from './environment.ts';
 import { type CommittedInput, parseCommittedInput } from './metadata-topic.ts';
 import { positionOf, type Replica, eraseStore, type Restorer } from './restorer.ts';
 
-/** A store as a commit describes it. The commits of older versions have no checksum. */
+/** A store as a commit describes it. */
 export interface StoreState {
   readonly version: number;
   readonly checksum: number | undefined;
@@ -76,13 +76,13 @@ export async function returnToCommonCommit(
 export function toStoreStates(commit: Commit): Map<string, StoreState> {
   const states = commit.flatMap((input) =>
     Object.entries(input?.stores ?? {}).map(
-      ([name, version]) => [name, { version, checksum: input?.checksums?.[name] }] as const,
+      ([name, version]) => [name, { version, checksum: input?.checksums[name] }] as const,
     ),
   );
   return new Map(states.sort(([, a], [, b]) => a.version - b.version));
 }
 
-export function hasState({ header }: Store, { version, checksum = header.checksum }: StoreState): boolean {
+export function hasState({ header }: Store, { version, checksum }: StoreState): boolean {
   return header.version === version && header.checksum === checksum;
 }
 

@@ -63,7 +63,7 @@ export class Coverage {
       for (const id of dependents.backfills) {
         const hasGap = isIndex(env, id) && commit?.missed?.some(([store]) => store === id) === true;
         if (hasGap) this.backfills.set(id, FIRST_ROW);
-        else if (states.has(id) || description.backfills?.includes(id) === true)
+        else if (states.has(id) || description.backfills.includes(id))
           this.backfills.set(id, states.get(id) ?? this.backfills.get(id) ?? FIRST_ROW);
       }
     }

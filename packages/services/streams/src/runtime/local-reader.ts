@@ -8,7 +8,6 @@ import { PROCESSOR_STORE_KIND } from '@moldau/store-format/description';
 import type { KeyLocation, ScanOptions } from '../api/queries.ts';
 import { checkInteger, invalidArgument } from '../arguments.ts';
 import type { StateReader } from '../dsl/queries.ts';
-import { checkSimilarKeys } from '../operators/key-placement.ts';
 import { type Page, type PageRequest, readPages } from '../state/pages.ts';
 import type { Store } from '../state/store.ts';
 import { StreamsError } from '../streams-error.ts';
@@ -146,12 +145,6 @@ function findPlacements(
   const { owners, endpoints } = tasks!.generation;
   const members = owners.find(([each]) => each === topic)?.[1];
   if (members === undefined) return undefined;
-  if (scope !== 'all' && typeof scope.key === 'object' && definition.kind === PROCESSOR_STORE_KIND)
-    for (const partition of members.keys()) {
-      const store = tasks!.findTask({ topic, partition })?.task?.stores.get(name);
-      if (store !== undefined)
-        checkSimilarKeys(store, scope.key, (key) => partitioning.partitionOf(topic, key) === partition);
-    }
   const partitions = scope === 'all' ? [...members.keys()] : [partitioning.partitionOf(topic, scope.key)];
   return partitions.map((partition) => {
     const assigned = tasks!.findTask({ topic, partition });

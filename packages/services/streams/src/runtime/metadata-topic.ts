@@ -13,6 +13,7 @@ import { recordsOf, StaleStateError, StateReader } from '@moldau/client/service'
 import { InternalLimit, partitionKey } from '@moldau/primitives';
 import {
   type Description,
+  describeUnsupported,
   DESCRIPTION_KEY,
   DESCRIPTION_PARTITION,
   METADATA_SUFFIX,
@@ -22,7 +23,7 @@ import { StreamsError } from '../streams-error.ts';
 import { type InputProgress, isValidProgress } from '../time/survey.ts';
 import type { BackfillState } from '../topology/node.ts';
 
-/** Which stores have seen the records of an input (see coverage.ts). Older commits lack it. */
+/** Which stores have seen the records of an input (see coverage.ts). */
 export interface InputCoverage {
   /** The stores that the records reach, in any task. */
   readonly fed?: readonly string[] | undefined;
@@ -36,15 +37,15 @@ export interface OffsetMetadata extends InputCoverage {
   /** Set in the group's offset if the metadata was too large for it. Only the copy is then complete. */
   readonly isPartial?: true | undefined;
   readonly topicId?: string | undefined;
-  /** The history of the input, from formatShortPosition(). Older commits lack it, and the next two. */
+  /** The history of the input, from formatShortPosition(). */
   readonly position?: string | undefined;
   /** The input's leader epoch when the task was recovered. A failover changes it. */
   readonly leaderEpoch?: number | undefined;
   /** The checksum of each store. After a failover or a restore, a version can be used again. */
-  readonly checksums?: Readonly<Record<string, number>> | undefined;
+  readonly checksums: Readonly<Record<string, number>>;
   /** The version of each of the task's stores. */
   readonly stores: Readonly<Record<string, number>>;
-  /** The event time of the task and the input. Older commits lack it. */
+  /** The event time of the task and the input. */
   readonly progress?: InputProgress | undefined;
   /** The task's `mapAsync()` stores in which records wait for a call. Omitted if there are none. */
   readonly waiting?: readonly string[] | undefined;
@@ -84,7 +85,9 @@ export class MetadataTopic {
     const text = values.get(DESCRIPTION_KEY);
     const description = text ? parseDescription(text) : undefined;
     if (!text || description !== undefined) return description;
-    const message = `${this.name} was written by a newer version of @moldau/streams, or by another program. To start from scratch, delete the application's group and its topics with that prefix.`;
+    const message =
+      `${describeUnsupported(this.name, text)} Nothing was changed. Use the version of @moldau/streams that ` +
+      "wrote it. To start from scratch, delete the application's group and its topics with that prefix.";
     throw new StreamsError('INCOMPATIBLE_CHANGE', message);
   }
 
@@ -157,6 +160,7 @@ export function formatOffsetMetadata(metadata: OffsetMetadata): string {
   return JSON.stringify({
     isPartial: true,
     stores: {},
+    checksums: {},
     progress: metadata.progress,
   } satisfies OffsetMetadata);
 }
@@ -165,9 +169,9 @@ export function formatOffsetMetadata(metadata: OffsetMetadata): string {
 export function parseOffsetMetadata(text: string): OffsetMetadata | undefined {
   try {
     const parsed = JSON.parse(text) as OffsetMetadata;
-    const { stores, waiting = [], fed = [], missed = [], backfills = [], progress } = parsed;
+    const { stores, checksums, waiting = [], fed = [], missed = [], backfills = [], progress } = parsed;
     const isValid =
-      Object.values(stores).every(Number.isSafeInteger) &&
+      [...Object.values(stores), ...Object.values(checksums)].every(Number.isSafeInteger) &&
       [...waiting, ...fed].every((name) => typeof name === 'string') &&
       missed.every(([, offset]) => Number.isSafeInteger(offset)) &&
       backfills.every(([, each]) => each.state === 'done' || typeof each.from === 'string') &&

@@ -201,7 +201,7 @@ async function chooseCommit(
   return {
     topicId: input.topicId,
     stores: copy?.stores ?? {},
-    checksums: copy?.checksums,
+    checksums: copy?.checksums ?? {},
     waiting: copy?.waiting,
     fed: copy?.fed,
     missed: copy?.missed,
@@ -340,7 +340,7 @@ function checkVersions(env: Environment, task: TaskToRecover, committed: readonl
         env.topology.id,
         `the store ${store.id} has state, but the offsets of ${task.id} are lost.`,
       );
-    // Older commits do not record from which offset a store has missed records.
+    // Without the offset from which the store has missed records, the gap cannot be closed.
     const isRecorded = committed.some((each) => each?.missed?.some(([missed]) => missed === name));
     const canHaveGap = env.topology.stores.some((each) => each.name === name && isTransient(each));
     if (!isRecorded && !canHaveGap) reportGap(env, name, `records of the task ${task.id}`);

@@ -2,6 +2,7 @@
 
 import {
   formatEntry,
+  formatHeader,
   type Header,
   HEADER_KEY,
   parseEntry,
@@ -27,7 +28,7 @@ export function* toChangelogRecords(
     const value = entry === undefined ? null : formatEntry(entry);
     yield { partition, key: slots[index]!.key, value };
   }
-  yield { partition, key: HEADER_KEY, value: JSON.stringify({ ...header, inputs }) };
+  yield { partition, key: HEADER_KEY, value: formatHeader({ ...header, inputs }) };
 }
 
 /** A record that another program wrote never throws. The store then fails its check against the header. */

@@ -2,7 +2,7 @@
 // another instance can do the reading.
 
 import { InternalLimit } from '@moldau/primitives';
-import { type ArrayOrder, SEPARATOR } from '@moldau/store-format/encoding';
+import { SEPARATOR } from '@moldau/store-format/encoding';
 import type { Row } from './state-database.ts';
 import type { Store } from './store.ts';
 
@@ -11,8 +11,6 @@ export interface PageRequest {
   readonly prefixes: readonly string[];
   readonly from: string;
   readonly to: string;
-  /** Skips the partitions that sort arrays in another way. */
-  readonly only?: ArrayOrder | undefined;
 }
 
 /** Has every requested row before `end`. The keys have no prefix. */
@@ -25,10 +23,9 @@ const PAGE_ROWS = new InternalLimit('streams.query-rows', 1024);
 /** Keys are not spread evenly, so each partition returns more than its part of the rows. */
 const SPARE_ROWS = 16;
 
-export function readPages(stores: readonly Store[], { prefixes, from, to, only }: PageRequest): Page[] {
+export function readPages(stores: readonly Store[], { prefixes, from, to }: PageRequest): Page[] {
   const limit = Math.ceil(PAGE_ROWS.value / stores.length) + Math.min(PAGE_ROWS.value, SPARE_ROWS);
   return stores
-    .filter(({ arrayOrder }) => only === undefined || arrayOrder === only)
     .flatMap((store) =>
       prefixes.map((prefix) => {
         const rows = store

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtempDisposableSync, readdirSync, writeFileSync } from 'node:fs';
+import { mkdtempDisposableSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { it } from 'node:test';
 import { StateDatabase } from './state-database.ts';
 
@@ -18,6 +19,18 @@ it('gives each instance in one directory its own file', () => {
   second.close();
   third.close();
   assert.deepEqual(readdirSync(directory.path), ['state-0.db', 'state-1.db']);
+});
+
+it('rejects a file in another format, and leaves it unchanged', () => {
+  using directory = createDirectory();
+  const path = join(directory.path, 'state-0.db');
+  StateDatabase.open(directory.path).close();
+  const older = new DatabaseSync(path);
+  older.exec('PRAGMA user_version = 1');
+  older.close();
+  const before = readFileSync(path);
+  assert.throws(() => StateDatabase.open(directory.path), /has format 1, but this version supports format 2/);
+  assert.deepEqual([readdirSync(directory.path), readFileSync(path)], [['state-0.db'], before]);
 });
 
 it('replaces a file that is not a database', () => {

@@ -23,7 +23,7 @@ export type Row = readonly [key: string, entry: Entry];
 
 type StoredRow = [key: string, value: Encoded, timestamp: number];
 
-const FORMAT_VERSION = 1;
+const FORMAT_VERSION = 2;
 const COLUMNS_PER_ENTRY = 4;
 const MAX_INSTANCES_PER_DIRECTORY = 256;
 const PAGE_CACHE_KIB = 16 * 1024;
@@ -60,7 +60,7 @@ export class StateDatabase {
     this.#path = path;
     const version = database.prepare('PRAGMA user_version').get()!['user_version'];
     if (version !== 0 && version !== FORMAT_VERSION)
-      throw new Error(`the file has the format ${String(version)}; delete it to restore the state`);
+      throw new Error(`the file has format ${String(version)}, but this version supports format ${FORMAT_VERSION}; delete it to restore the state`);
     database.exec(SCHEMA);
   }
 

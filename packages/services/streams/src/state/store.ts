@@ -16,7 +16,7 @@
 import type { LogHistory } from '@moldau/client/service';
 import { InternalLimit, invariant } from '@moldau/primitives';
 import type { Digest, Entry, Header, Progress } from '@moldau/store-format/changelog';
-import { type ArrayOrder, encodeRowKey, SEPARATOR } from '@moldau/store-format/encoding';
+import { encodeRowKey, SEPARATOR } from '@moldau/store-format/encoding';
 import { SortedKeys } from './sorted-keys.ts';
 import { type Row, sizeOfRow, sizeOfValue, type StateDatabase } from './state-database.ts';
 
@@ -73,7 +73,6 @@ const EMPTY: Checkpoint = {
   position: { topicId: undefined, offsets: {} },
   header: {
     version: 0,
-    arrayOrder: 'elements',
     entries: 0,
     checksum: 0,
     observed: -1,
@@ -160,13 +159,9 @@ export class Store implements Undoable {
     return this.#entries === this.header.entries && this.#checksum === this.header.checksum;
   }
 
-  get arrayOrder(): ArrayOrder {
-    return this.header.arrayOrder ?? 'text';
-  }
-
   /** Encodes the key of a row of a table, a time window or a processor's store. */
   keyOf(key: unknown): string {
-    return encodeRowKey(key, this.arrayOrder);
+    return encodeRowKey(key);
   }
 
   get(key: string): Entry | undefined {
@@ -269,8 +264,7 @@ export class Store implements Undoable {
     this.#sealedProgress = this.#progress;
     const { observed, time, sequence, head } = this.#progress;
     const version = this.header.version + 1;
-    const { arrayOrder } = this;
-    const header = { version, arrayOrder, entries: count, checksum, observed, time, sequence, head };
+    const header = { version, entries: count, checksum, observed, time, sequence, head };
     this.#sealed = { slots, entries, header };
     return this.#sealed;
   }

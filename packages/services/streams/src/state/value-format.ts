@@ -63,11 +63,6 @@ export class ValueFormat {
     this.#schema = schema;
   }
 
-  /** Whether the encoded values can have a mark, which an older @moldau/streams cannot read. */
-  get hasMarks(): boolean {
-    return this.version > FIRST_VERSION || this.#schema !== undefined;
-  }
-
   /**
    * @param received the value as the operator has received it, if `value` contains it or is derived from it
    * @throws MoldauError if the value is not plain data

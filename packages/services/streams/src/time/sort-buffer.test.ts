@@ -7,7 +7,7 @@ import { SortBuffer } from './sort-buffer.ts';
 it('returns each record once and keeps the order of each writer, wherever it is restarted', () => {
   for (let seed = 0; seed < 300; seed++) {
     const random = new SeededRandom(seed);
-    // The first writer is an older version, whose records have no times.
+    // The first writer is another program, whose records have no times.
     const clocks = [NO_TIME, 0, 0, 10];
     const log = Array.from({ length: 40 }, (_, offset) => {
       const writer = random.integer(clocks.length);

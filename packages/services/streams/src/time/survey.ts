@@ -40,7 +40,7 @@ export type WatermarkReport = Pick<TaskStatus, 'watermark' | 'heldBy'>;
 export interface SurveyedPartition {
   readonly offset: number;
   readonly end: number;
-  /** Undefined before the first commit, and in the commits of older versions. */
+  /** Undefined before the first commit. */
   readonly progress: InputProgress | undefined;
 }
 

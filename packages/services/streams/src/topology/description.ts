@@ -3,7 +3,7 @@
 // Invariant: a description keeps the stores and repartition topics of all earlier topologies, because their
 // topics exist until the application is reset.
 
-import type { Description, StoreDescription } from '@moldau/store-format/description';
+import { APPLICATION_FORMAT, type Description, type StoreDescription } from '@moldau/store-format/description';
 import { FIRST_VERSION } from '@moldau/store-format/value-marks';
 import { describeNewerVersion } from '../state/value-format.ts';
 import { StreamsError } from '../streams-error.ts';
@@ -30,7 +30,7 @@ export function describeTopology(
   }: {
     readonly topology: Topology;
     readonly clock: { now(): number };
-    readonly config: Pick<Description, 'from'>;
+    readonly config: Partial<Pick<Description, 'from'>>;
   },
   counts: PartitionCounts,
   previous: Description | undefined,
@@ -49,7 +49,7 @@ export function describeTopology(
     };
   });
   const added = previous === undefined ? [] : findBackfills(topology, previous);
-  const problems = previous === undefined ? [] : findProblems(topology, stores, added, previous);
+  const problems = previous === undefined ? [] : findProblems(topology, stores, previous);
   if (problems.length > 0)
     throw new StreamsError(
       'INCOMPATIBLE_CHANGE',
@@ -63,9 +63,8 @@ export function describeTopology(
   };
   const byName = new Map([...(previous?.stores ?? []), ...stores].map((store) => [store.name, store]));
   const backfills = [...new Set([...(previous?.backfills ?? []), ...added])];
-  const hasMarks = [...topology.nodes, ...topology.stores].some(({ values }) => values?.hasMarks);
   const next: Description = {
-    format: backfills.length > 0 || hasMarks ? 2 : (previous?.format ?? 1),
+    format: APPLICATION_FORMAT,
     revision: previous?.revision ?? 0,
     inputs: topicsOf(false, previous?.inputs),
     initialPartitions: [
@@ -92,18 +91,15 @@ export function describeTopology(
 /** Returns the operators that `topology` adds to tables that already have a store. */
 function findBackfills({ nodes }: Topology, previous: Description): string[] {
   const isKnown = (store: string): boolean => previous.stores.some(({ name }) => name === store);
-  return nodes.flatMap(({ backfill, sinks = [] }) => {
+  return nodes.flatMap(({ backfill }) => {
     if (backfill?.roots.some(isKnown) !== true) return [];
-    const isWritten =
-      previous.tableOutputs?.includes(backfill.id) ?? sinks.some((topic) => previous.outputs.includes(topic));
-    return isKnown(backfill.id) || isWritten ? [] : backfill.id;
+    return isKnown(backfill.id) || previous.tableOutputs.includes(backfill.id) ? [] : backfill.id;
   });
 }
 
 function findProblems(
   topology: Topology,
   stores: readonly StoreDescription[],
-  backfills: readonly string[],
   previous: Description,
 ): string[] {
   const existing = new Map(previous.stores.map((store) => [store.name, store]));
@@ -112,9 +108,6 @@ function findProblems(
     const isOfTable = topology.nodes.some(({ backfill }) => backfill?.id === store.name);
     if (old !== undefined)
       return findLayoutProblem(old, store) ?? findValueProblem(old, store, isOfTable) ?? [];
-    // An instance of that version would drop the position of the backfill, which would then run twice.
-    if (previous.backfills === undefined && backfills.includes(store.name))
-      return `The new store ${store.name} cannot be filled while an older @moldau/streams may be running. Deploy this version without that store first.`;
     const { reflects } = topology.stores[index]!;
     return reflects !== undefined && previous.inputs.includes(reflects)
       ? describeMissingRows(store.name, reflects)

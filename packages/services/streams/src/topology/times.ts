@@ -57,9 +57,9 @@ export function parseTimeHeader(text: string | undefined, timestamp: number): Ti
   return text === '' ? { order: timestamp, watermark: timestamp, ceiling: timestamp } : parseTimes(text);
 }
 
-/** Returns UNKNOWN_TIMES for what an older version or another program has written. */
-export function parseTimes(text: unknown): Times {
-  if (typeof text !== 'string') return UNKNOWN_TIMES;
+/** Returns UNKNOWN_TIMES for what another program has written. */
+export function parseTimes(text: string | undefined): Times {
+  if (text === undefined) return UNKNOWN_TIMES;
   const all = Number(text);
   if (Number.isSafeInteger(all)) return { order: all, watermark: all, ceiling: all };
   const [order = NaN, watermark = NaN, ceiling = NaN] = text.split(' ').map(Number);

@@ -9,6 +9,7 @@ import {
   DESCRIPTION_KEY,
   DESCRIPTION_PARTITION,
   METADATA_SUFFIX,
+  describeUnsupported,
   parseDescription,
 } from '@moldau/store-format/description';
 import { createStoreFormat, type StoreFormat } from '@moldau/store-format/store-rows';
@@ -101,6 +102,6 @@ async function readStores(source: TopicSource, application: string): Promise<Des
   if (description !== undefined) return description.stores;
   throw new QueryError(
     'INVALID_QUERY',
-    `A newer version of Moldau, or another program, has written "${topic.name}".`,
+    `${describeUnsupported(topic.name, text)} Query it with the version of Moldau that wrote it.`,
   );
 }
