@@ -48,28 +48,3 @@ test('loads only the requested command', async () => {
   assert.ok(options('list') > 0);
   assert.equal(options('create'), 0);
 });
-
-for (const [former, current, attribute, value] of [
-  ['rules list', 'acls list'],
-  ['rule list', 'acls list'],
-  ['tokens end id', 'tokens expire'],
-  ['tokens create --lasts 2s', 'tokens create', 'maxLifetime', 2000],
-  ['connect serve --rest-login-file a.txt', 'connect serve', 'restCredentialsFile', 'a.txt'],
-  ['doctor --give-up orders-0', 'doctor', 'giveUp', ['orders-0']],
-] as const) {
-  test(`accepts the former spelling "${former}" and hides it from the help`, async () => {
-    const argv = former.split(' ');
-    const program = await createProgram(COMMANDS, argv, () => '0');
-    const path = [program];
-    for (const name of current.split(' '))
-      path.push(path.at(-1)!.commands.find((each) => each.name() === name)!);
-    let parsed: Record<string, unknown> | undefined;
-    const command = path.at(-1)!;
-    command.action(() => void (parsed = command.opts()));
-    await program.parseAsync(argv, { from: 'user' });
-    assert.ok(parsed !== undefined, 'the command did not run');
-    if (attribute !== undefined) assert.deepEqual(parsed[attribute], value);
-    for (const each of path)
-      assert.doesNotMatch(each.helpInformation(), /\brules?\b|[|]|^ +end |--lasts|--rest-login|--give-up/m);
-  });
-}

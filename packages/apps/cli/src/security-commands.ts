@@ -5,7 +5,7 @@ import type { CommandTable } from './command/program.ts';
 export const SECURITY_COMMANDS: CommandTable = {
   acls: {
     summary: 'list, add, remove and explain ACLs',
-    aliases: ['acl', 'rules', 'rule'],
+    aliases: ['acl'],
     commands: {
       list: {
         summary: 'list ACLs',
@@ -70,7 +70,7 @@ export const SECURITY_COMMANDS: CommandTable = {
       },
       expire: {
         summary: 'expire a delegation token',
-        aliases: ['rm', 'delete', 'end'],
+        aliases: ['rm', 'delete'],
         add: async (parent) => (await import('./tokens/tokens.ts')).addTokensExpire(parent),
       },
     },

@@ -8,7 +8,6 @@ import { type Command, Option } from 'commander';
 import { waitForAbort } from '../command/abort.ts';
 import { clientCommand, commandAction } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { hiddenAlias } from '../command/option-alias.ts';
 import {
   collect,
   collectHostNames,
@@ -50,7 +49,6 @@ export function addConnectServe(parent: Command): void {
     )
     .option('--rest-cert <file>', 'serve HTTPS with this certificate (PEM)')
     .option('--rest-key <file>', 'private key for --rest-cert (PEM)')
-    .addOption(hiddenAlias('--rest-login-file', 'restCredentialsFile', String))
     .option(
       '--rest-credentials-file <file>',
       'require basic authentication with the user:password in this file',

@@ -6,7 +6,7 @@
 
 import type { BrokerInfo, TopicInfo } from '@moldau/client/cluster';
 import type { Address } from '@moldau/runtime';
-import { type Command, Option } from 'commander';
+import { type Command } from 'commander';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
 import { explainError, usageFailure } from '../command/command-failure.ts';
 import type { SaslConfig } from '../command/connection-options.ts';
@@ -37,11 +37,6 @@ interface DoctorOptions {
   readonly data?: string;
   readonly repair?: readonly string[];
   readonly acceptDataLoss?: boolean;
-  /**
-   * The partitions given with --give-up, an older option that is equivalent to --repair plus
-   * --accept-data-loss.
-   */
-  readonly giveUp?: readonly string[];
 }
 
 export function addDoctor(parent: Command): void {
@@ -55,7 +50,6 @@ export function addDoctor(parent: Command): void {
       '--data <dir>',
       "verify every record batch in a stopped broker's data directory and report lost offsets",
     )
-    .addOption(new Option('--give-up <partition>').argParser(collect).hideHelp())
     .option('--accept-data-loss', 'confirm that --repair permanently discards the unreadable records')
     .option(
       '--repair <partition>',
@@ -64,16 +58,15 @@ export function addDoctor(parent: Command): void {
       collect,
     )
     .action(
-      commandAction<DoctorOptions>(async (context, { data, repair = [], acceptDataLoss, giveUp = [] }) => {
+      commandAction<DoctorOptions>(async (context, { data, repair = [], acceptDataLoss }) => {
         if (repair.length > 0 && acceptDataLoss !== true)
           throw usageFailure('--repair discards unreadable records.', 'Add --accept-data-loss to confirm.');
-        const toRepair = [...repair, ...giveUp];
-        if (data === undefined && toRepair.length > 0)
+        if (data === undefined && repair.length > 0)
           throw usageFailure('--repair requires --data <dir>.', 'The broker must be stopped.');
         const findings =
           data === undefined
             ? await runChecks(context)
-            : await (await import('./data-checks.ts')).checkDataDirectory(data, toRepair);
+            : await (await import('./data-checks.ts')).checkDataDirectory(data, repair);
         await context.output.show(toView(findings, context.terminal));
         return findings.some(({ verdict }) => verdict === 'failure') ? EXIT.failed : EXIT.ok;
       }),

@@ -7,7 +7,6 @@ import type { Command } from 'commander';
 import { formatPrincipal, parsePrincipal } from '../acls/sentence.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
 import { notFound } from '../command/command-failure.ts';
-import { hiddenAlias } from '../command/option-alias.ts';
 import { collectList, parseDuration } from '../command/option-values.ts';
 import { formatTimestamp } from '../output/format.ts';
 
@@ -29,7 +28,6 @@ export function addTokensCreate(parent: Command): void {
       'another user that may renew and expire the token; may be repeated',
       collectList,
     )
-    .addOption(hiddenAlias('--lasts', 'maxLifetime', parseDuration))
     .option('--max-lifetime <duration>', 'maximum lifetime, regardless of renewals', parseDuration)
     .action(
       commandAction<CreateOptions>(async (context, { owner, renewer, maxLifetime }) => {

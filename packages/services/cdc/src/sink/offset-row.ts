@@ -30,7 +30,7 @@ export class OffsetRow {
     return this.#stored;
   }
 
-  /** Reads the row. Creates the row, the table and its column `history` if they are missing. */
+  /** Reads the row. Creates the row and the table if they are missing. */
   async open(query: Query): Promise<void> {
     const table = this.#table;
     if (!(await tableExists(query, table)))
@@ -38,15 +38,13 @@ export class OffsetRow {
         query,
         `create table if not exists ${table} (connector text, topic text, "partition" int, next bigint not null, history text, primary key (connector, topic, "partition"))`,
       );
-    const { rows } = await query<{ next: string; history?: string | null }>(
+    await checkHistoryColumn(query, table);
+    const { rows } = await query<{ next: string; history: string | null }>(
       `insert into ${table} as t (connector, topic, "partition", next) values ($1, $2, $3, 0) on conflict (connector, topic, "partition") do update set next = t.next returning t.*`,
       this.#id,
     );
     const { next, history } = rows[0]!;
     this.#stored = { next: Number(next), history: history ?? undefined };
-    if (history !== undefined) return;
-    await checkHistoryColumn(query, table);
-    await runDdl(query, addHistoryColumn(table));
   }
 
   /**
@@ -62,7 +60,7 @@ export class OffsetRow {
       [...this.#id, to.next, from.next, to.history ?? null, from.history ?? null],
     );
     if (rowCount !== 0) return true;
-    const { rows } = await query<{ next: string; history?: string | null }>(
+    const { rows } = await query<{ next: string; history: string | null }>(
       `select * from ${this.#table} ${WHERE_PARTITION}`,
       this.#id,
     );
@@ -77,23 +75,19 @@ export class OffsetRow {
   }
 }
 
-/** @throws ConnectorFailure if the offsets table lacks the column `history`, and the user may not add it */
+/** @throws ConnectorFailure if the offsets table lacks the column `history` */
 export async function checkHistoryColumn(query: Query, quotedTable: string): Promise<void> {
   const { rowCount } = await query(
-    `select from pg_class c where oid = to_regclass($1) and not pg_has_role(relowner, 'usage')
+    `select from pg_class c where oid = to_regclass($1)
        and not exists (select from pg_attribute where attrelid = c.oid and attname = 'history')`,
     [quotedTable],
   );
   if (rowCount === 0) return;
   throw new ConnectorFailure(
-    `The offsets table ${quotedTable} lacks the column "history", and the user may not add it. Without it, ` +
-      'the sink would skip records after a failover or a restore. Run this as the owner of the table, and ' +
-      `restart the task: ${addHistoryColumn(quotedTable)}`,
+    `The offsets table ${quotedTable} has an unsupported format: it lacks the column "history". Nothing was ` +
+      'changed. Use the Moldau version that created it, or drop it to write the topics again.',
   );
 }
-
-const addHistoryColumn = (quotedTable: string): string =>
-  `alter table ${quotedTable} add column if not exists history text`;
 
 /**
  * Sets the connector's stored offsets to 0, for `partitions` or else for all. The histories stay, so that a
@@ -108,6 +102,7 @@ export async function resetStoredOffsets(
   const quoted = quoteTable(table);
   await database.use(async (query) => {
     if (!(await tableExists(query, quoted))) return;
+    await checkHistoryColumn(query, quoted);
     await query(
       `update ${quoted} set next = 0 where connector = $1 and ($2::json is null or (topic, "partition") in (select topic, "partition" from json_populate_recordset(null::${quoted}, $2)))`,
       [connector, partitions === undefined ? null : JSON.stringify(partitions)],

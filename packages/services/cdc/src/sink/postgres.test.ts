@@ -228,23 +228,19 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
     assert.match(history!, / 2 0$/);
   });
 
-  void test('fails until the owner has added the history to an offsets table of an older version', async (t) => {
-    const user = `limited_${process.pid}`;
-    await rows(`create role ${user} login; create table limited (n int);
-      create table limited_offsets (connector text, topic text, "partition" int, next bigint not null,
+  void test('rejects an offsets table without the column history, and leaves it unchanged', async () => {
+    await rows(`create table older (n int);
+      create table older_offsets (connector text, topic text, "partition" int, next bigint not null,
         primary key (connector, topic, "partition"));
-      insert into limited_offsets values ('sink', 'clicks', 0, 4);
-      grant select, insert, update on limited, limited_offsets to ${user}`);
-    t.after(() => rows(`drop owned by ${user}; drop role ${user}`));
-    const sinkWriter = await sink('limited', { 'connection.user': user });
-    const failure = (await open(sinkWriter).catch((error: unknown) => error)) as Error;
-    assert.equal(failure.name, 'ConnectorFailure');
-    await rows(/alter table .*/.exec(failure.message)![0]);
-    const writer = await open(sinkWriter);
-    assert.equal(writer.position, 4);
-    await writeAndFlush(writer, [sinkRecord(4, null, { n: 1 })]);
+      insert into older_offsets values ('sink', 'clicks', 0, 4)`);
+    const readTable = () => rows('select xmin::text, t::text from older_offsets t');
+    const before = await readTable();
+    const sinkWriter = await sink('older');
+    const failure = { name: 'ConnectorFailure', message: /lacks the column "history". Nothing was changed/ };
+    await assert.rejects(open(sinkWriter), failure);
+    await assert.rejects(sinkWriter.resetOffsets(), failure);
     await sinkWriter.close?.();
-    assert.deepEqual(await rows('select next::int from limited_offsets'), [[5]]);
+    assert.deepEqual(await readTable(), before);
   });
 
   void test('resets the stored offsets of some or all partitions', async () => {

@@ -128,8 +128,8 @@ export const CONFIG_DEF = {
   ),
   'stable.key.schemas': oneOf(
     'whether the integers of a key are always int64, and its fields have no defaults, so that a migration ' +
-      "from integer to bigint keeps each key's bytes and partition. `auto` is true, unless Debezium or an " +
-      'earlier version has written the topics. Default with the short name: `auto`',
+      "from integer to bigint keeps each key's bytes and partition. `auto` is true, unless Debezium " +
+      'has written the topics. Default with the short name: `auto`',
     ['true', 'false', 'auto'],
     { default: 'false' },
   ),

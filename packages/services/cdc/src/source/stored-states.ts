@@ -4,15 +4,14 @@
 // transaction's offsets. Each state therefore has a version. A state that can exceed a record has several
 // pages. The first page has their number, and each has the version.
 //
-// Invariant: a position lists the versions that the states had when it was committed.
+// Invariants:
+// - A position lists the versions that the states had when it was committed.
+// - A state in another format is never returned.
 
-import type {
-  SourceOffset,
-  SourcePartition,
-  SourceTransaction,
-  SourceTransactions,
-} from '@moldau/connect/toolkit';
+import { ConnectorFailure, type SourceOffset, type SourcePartition, type SourceTransaction, type SourceTransactions } from '@moldau/connect/toolkit';
 
+/** The format of all states. Each page names it. */
+const STATE_FORMAT = 1;
 /** The order is part of the stored format. */
 const STATE_NAMES = ['snapshots', 'tables', 'repairs', 'partitions', 'excluded', 'definitions'] as const;
 /** Enough for millions of partitions. It only guards against an edited offset. */
@@ -26,9 +25,12 @@ export class StoredStates {
   readonly #committed: Pick<SourceTransactions, 'get'>;
   readonly #server: string;
 
+  /** @throws ConnectorFailure if a state has another format */
   constructor(committed: Pick<SourceTransactions, 'get'>, topicPrefix: string) {
     this.#committed = committed;
     this.#server = topicPrefix;
+    // The source must fail before it changes the publication or the slot.
+    for (const state of STATE_NAMES) this.get(state);
   }
 
   get position(): SourceOffset | undefined {
@@ -36,7 +38,7 @@ export class StoredStates {
   }
 
   get(state: StateName): SourceOffset | undefined {
-    return this.#committed.get({ server: this.#server, state });
+    return this.#readPage(state, 0);
   }
 
   /** Returns the pages that exist. */
@@ -50,7 +52,7 @@ export class StoredStates {
     if (typeof listed !== 'string') return [];
     const versions = listed.split(',').map(Number);
     return STATE_NAMES.filter((state, index) =>
-      this.#readPages(state).some((page) => versionOf(page) !== (versions[index] ?? 0)),
+      this.#readPages(state).some((page) => versionOf(page) !== versions[index]),
     );
   }
 
@@ -65,7 +67,7 @@ export class StoredStates {
     for (const [index, state] of STATE_NAMES.entries()) {
       if (changed[state] === undefined) continue;
       const pages = [changed[state]].flat();
-      const fields = { version: versions[index], ...(pages.length > 1 && { pages: pages.length }) };
+      const fields = { format: STATE_FORMAT, version: versions[index], ...(pages.length > 1 && { pages: pages.length }) };
       const count = Math.max(pages.length, this.#readPages(state).length);
       for (let page = 0; page < count; page++)
         tx.setOffset(this.#keyOf(state, page), page < pages.length ? { ...pages[page], ...fields } : null);
@@ -79,7 +81,18 @@ export class StoredStates {
 
   #readPages(state: StateName): (SourceOffset | undefined)[] {
     const length = Math.max(1, Math.min(Number(this.get(state)?.pages) || 1, MAX_PAGES));
-    return Array.from({ length }, (_, page) => this.#committed.get(this.#keyOf(state, page)));
+    return Array.from({ length }, (_, page) => this.#readPage(state, page));
+  }
+
+  /** @throws ConnectorFailure if the page has another format */
+  #readPage(state: StateName, page: number): SourceOffset | undefined {
+    const stored = this.#committed.get(this.#keyOf(state, page));
+    if (stored === undefined || stored.format === STATE_FORMAT) return stored;
+    throw new ConnectorFailure(
+      `The stored state "${state}" of ${this.#server} has format ${Number(stored.format) || 0}, but this version ` +
+        `supports format ${STATE_FORMAT}. Nothing was changed. Use the Moldau version that wrote it, or reset ` +
+        "the connector's offsets to copy the tables again.",
+    );
   }
 
   #keyOf(state: StateName, page: number): SourcePartition {

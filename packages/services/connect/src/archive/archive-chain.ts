@@ -1,7 +1,7 @@
 // Records which offsets of a partition an archive contains, as a chain of small commit files ("links").
 //
-//     _moldau/clicks/0/00000000000000000000.json   { next: 5000, files: [...] }
-//     _moldau/clicks/0/00000000000000005000.json   { next: 9300, files: [...] }
+//     _moldau/clicks/0/00000000000000000000.json   { format: 1, next: 5000, files: [...] }
+//     _moldau/clicks/0/00000000000000005000.json   { format: 1, next: 9300, files: [...] }
 //                      ^ the `next` of the previous link
 //
 // A link also has the history of the log. After a rewind, `next` can decrease, so a name is a unique offset.
@@ -30,7 +30,7 @@ export interface Draft {
 export interface ArchiveEnd {
   /** The offset after the last record in the archive. */
   readonly next: number;
-  /** These are absent from the links of older versions. See WriterStart. */
+  /** See WriterStart. */
   readonly generation?: number | undefined;
   readonly history?: string | undefined;
 }
@@ -40,19 +40,19 @@ export interface FileContents extends SinkInput {
   readonly columns: readonly string[] | undefined;
 }
 
-/** These are absent from the links of older versions. */
 interface Inventory {
-  /** The number of files in this link and all earlier ones. Absent if an earlier link lacks it. */
-  readonly fileCount?: number | undefined;
-  /** The total size of those files. Absent if an earlier link lacks it. */
-  readonly byteCount?: number | undefined;
+  /** The number of files in this link and all earlier ones. */
+  readonly fileCount: number;
+  /** The total size of those files. */
+  readonly byteCount: number;
   /** One range that covers all offsets, of any generation, that a writer has omitted when it started. */
   readonly skipped?: { readonly start: number; readonly end: number } | undefined;
   /** One entry for each change. It applies to the files from a unique offset on. */
-  readonly contents?: readonly (readonly [from: string, contents: FileContents])[] | undefined;
+  readonly contents: readonly (readonly [from: string, contents: FileContents])[];
 }
 
 export interface Link extends ArchiveEnd, Inventory {
+  readonly format: number;
   /**
    * The id that was passed to `add()`. A worker that retries uses it to distinguish its own link from another
    * worker's.
@@ -61,6 +61,7 @@ export interface Link extends ArchiveEnd, Inventory {
   readonly files: readonly Draft[];
 }
 
+const LINK_FORMAT = 1;
 const RETAINED_LINKS = 20;
 
 const LINK = /^(\d{20})\.json$/;
@@ -72,7 +73,7 @@ export class ArchiveChain {
   readonly #store: FileStore;
   readonly #directory: string;
   readonly #contents: FileContents | undefined;
-  #end: ArchiveEnd & Inventory = { next: 0, fileCount: 0, byteCount: 0 };
+  #end: ArchiveEnd & Inventory = { next: 0, fileCount: 0, byteCount: 0, contents: [] };
 
   constructor(store: FileStore, { topic, partition }: TopicPartition, contents?: FileContents) {
     this.#contents = contents;
@@ -130,7 +131,7 @@ export class ArchiveChain {
     const newest = newestLink(names);
     if (newest !== undefined && newest > name)
       throw new RewindError('another worker has written later records');
-    const link: Link = { ...end, ...this.#inventoryWith(files, bytes), by: id, files };
+    const link: Link = { format: LINK_FORMAT, ...end, ...this.#inventoryWith(files, bytes), by: id, files };
     const missing = files.find((file) => !this.#isListed(file, names));
     if (newest !== name && missing !== undefined)
       throw new RewindError(`the draft ${missing.from} has disappeared`);
@@ -146,13 +147,13 @@ export class ArchiveChain {
   }
 
   #inventoryWith(files: readonly Draft[], bytes: number): Inventory {
-    const { fileCount, byteCount, skipped, contents = [] } = this.#end;
+    const { fileCount, byteCount, skipped, contents } = this.#end;
     const current = this.#contents;
     const hasChanged =
       current !== undefined && JSON.stringify(current) !== JSON.stringify(contents.at(-1)?.[1]);
     return {
-      fileCount: fileCount === undefined ? undefined : fileCount + files.length,
-      byteCount: byteCount === undefined ? undefined : byteCount + bytes,
+      fileCount: fileCount + files.length,
+      byteCount: byteCount + bytes,
       skipped,
       contents: hasChanged ? [...contents, [linkName(this.#end), current]] : contents,
     };
@@ -163,14 +164,17 @@ export class ArchiveChain {
     const text = Buffer.from(await this.#store.read(path)).toString();
     try {
       const link = JSON.parse(text) as Link;
+      if (link.format !== LINK_FORMAT)
+        throw new ConnectorFailure(
+          `The archive's commit file ${path} has format ${Number(link.format) || 0}, but this version supports ` +
+            `format ${LINK_FORMAT}. Nothing was changed. Use the Moldau version that wrote it, or another directory.`,
+        );
       const isValid =
         Number.isSafeInteger(link.next) &&
         Number.isSafeInteger(link.generation ?? 0) &&
         typeof (link.history ?? '') === 'string' &&
-        [link.fileCount, link.byteCount, link.skipped?.start, link.skipped?.end].every((value) =>
-          Number.isSafeInteger(value ?? 0),
-        ) &&
-        (link.contents ?? []).every(
+        [link.fileCount, link.byteCount, link.skipped?.start ?? 0, link.skipped?.end ?? 0].every(Number.isSafeInteger) &&
+        link.contents.every(
           ([from, { columns = [] }]) =>
             /^\d+$/.test(from) && columns.every((text) => typeof text === 'string'),
         ) &&
@@ -180,6 +184,7 @@ export class ArchiveChain {
       if (!isValid) throw new Error('The commit file has an invalid offset, or a path outside the archive.');
       return link;
     } catch (cause) {
+      if (cause instanceof ConnectorFailure) throw cause;
       throw new ConnectorFailure(`The archive's commit file ${path} is corrupt. Restore it.`, { cause });
     }
   }

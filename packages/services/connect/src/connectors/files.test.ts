@@ -1,7 +1,7 @@
 // Tests the `files` sink against a real broker. It must store each record once and in order across worker
 // restarts.
 import assert from 'node:assert/strict';
-import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { globSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -99,20 +99,19 @@ void test('continues in the same directory after the log was rewound or recreate
   });
 });
 
-void test('continues after the commit file of an older version, which has no history', async (t) => {
+void test('rejects an archive in another format, and leaves it unchanged', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   const directory = createTempDirectory(t);
   mkdirSync(join(directory, '_moldau/clicks/0'), { recursive: true });
+  const path = join(directory, '_moldau/clicks/0/00000000000000000000.json');
   const link = JSON.stringify({ next: 3, by: 'old', files: [] });
-  writeFileSync(join(directory, '_moldau/clicks/0/00000000000000000000.json'), link);
+  writeFileSync(path, link);
   await send(broker, 0, 5);
   const running = await archive(broker, directory);
-  await waitUntil(() => running.status.connectors[0]!.records === 5);
+  await assert.rejects(running.stopped, /has format 0, but this version supports format 1/);
   await running.close();
-  assert.deepEqual(read(directory), {
-    numbers: [3, 4],
-    names: ['clicks/clicks+0+0000000003+0000000004.jsonl'],
-  });
+  const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((each) => each.isFile());
+  assert.deepEqual([files.length, readFileSync(path, 'utf8')], [1, link]);
 });
 
 void test('a number that Parquet cannot hold rejects one record, not the whole file', async (t) => {

@@ -15,7 +15,7 @@ import type { CaptureReport } from './capture-report.ts';
 
 export type State = 'RUNNING' | 'PAUSED' | 'STOPPED' | 'FAILED' | 'UNASSIGNED' | 'RESTARTING';
 
-/** Marks a task that makes no progress but has not failed. Older workers also stored `retrying`. */
+/** Marks a task that makes no progress but has not failed. */
 export type TaskCondition = 'stalled';
 
 export interface StoredState {

@@ -140,8 +140,7 @@ function decodeVersion(subject: string, version: number, json: string): SubjectV
   const ruleSet = isEmpty(value.ruleSet) ? undefined : value.ruleSet!;
   const content = { type, text, references, metadata, ruleSet };
   const fingerprint = fingerprintOf(content, context);
-  // Earlier versions stored the fingerprint as the GUID.
-  const isForeign = (value.fingerprint ?? value.guid) !== fingerprint;
+  const isForeign = value.fingerprint !== fingerprint;
   const guid = value.guid?.toLowerCase() ?? md5ToGuid(value.md5) ?? guidOf(content);
   const schema = { type, text, references, metadata, ruleSet, context, fingerprint, guid, isForeign };
   return {

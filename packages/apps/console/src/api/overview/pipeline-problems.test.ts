@@ -39,7 +39,7 @@ test("derives a connector's state from its tasks, and then from its group", () =
       connectorState(RUNNING, [RUNNING], uncommitted),
       connectorState(RUNNING, [RUNNING], group('connect-a', { stalledSeconds: 120 })),
       connectorState({ state: 'PAUSED' }, [{ state: 'PAUSED' }], uncommitted),
-      connectorState(RUNNING, [RUNNING, { ...RUNNING, condition: 'retrying' }], uncommitted),
+      connectorState(RUNNING, [RUNNING, { ...RUNNING, condition: 'stalled' }], uncommitted),
       connectorState(RUNNING, [{ ...RUNNING, condition: 'stalled' }, { state: 'FAILED' }], undefined),
     ],
     ['RUNNING', 'NEVER_COMMITTED', 'NOT_COMMITTING', 'PAUSED', 'STALLED', 'FAILED'],

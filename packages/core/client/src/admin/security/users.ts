@@ -74,7 +74,7 @@ interface UserToDelete {
 interface UserChange {
   /**
    * Whether the brokers ignore a PLAIN password that their `sasl.jaas.config` may have for the user. Kafka
-   * and Moldau 0.1.0 never do.
+   * never does.
    */
   readonly overridesStaticPassword: boolean;
 }

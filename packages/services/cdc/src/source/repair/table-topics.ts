@@ -7,8 +7,8 @@
 import { days } from '@moldau/client';
 import type { TopicExtent, TopicLayout } from '@moldau/connect/toolkit';
 
-/** What the source stores about a topic. Earlier versions have stored only the id. */
-export type KnownTopic = readonly [id: string | null, keyPartitions?: number, isCompacted?: boolean | null];
+/** What the source stores about a topic. */
+export type KnownTopic = readonly [id: string | null, keyPartitions: number, isCompacted: boolean | null];
 
 const COMPACTED = {
   'cleanup.policy': 'compact',

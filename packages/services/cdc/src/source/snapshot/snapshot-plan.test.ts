@@ -85,14 +85,14 @@ test('with no_data, a new table is reported instead of copied', async () => {
   assert.deepEqual([plan.pending, [...plan.divergences.keys()]], [[], ['public.items']]);
 });
 
-test('the topics of an earlier version keep their key schemas, unless the config changes them', async () => {
+test('the topics that Debezium has written keep their key schemas, unless the config changes them', async () => {
   const { snapshots, tables } = copyOrders().toOffsets();
-  const upgraded = () => new SnapshotPlan(CONFIG, { ...snapshots, ...tables, hasStableKeys: undefined });
+  const adopted = () => new SnapshotPlan(CONFIG, { ...snapshots, ...tables, hasStableKeys: false });
   const stable = new CaptureConfig(await parseSourceConfigs({ 'stable.key.schemas': true }));
   for (const [plan, ...expected] of [
     [restart(copyOrders()), true, false],
-    [restart(upgraded()), false, false],
-    [restart(upgraded(), stable), true, true],
+    [restart(adopted()), false, false],
+    [restart(adopted(), stable), true, true],
   ] as const)
     assert.deepEqual([plan.hasStableKeys, plan.hasNewKeySchemas], expected);
 });

@@ -56,7 +56,7 @@ type KnownTable = readonly [entry: number, name: string, ...key: string[]];
 interface StoredTables {
   readonly tables: Readonly<Record<string, KnownTable>>;
   readonly formerNames: readonly string[];
-  readonly divergences?: Readonly<Record<string, Divergence>>;
+  readonly divergences: Readonly<Record<string, Divergence>>;
 }
 
 interface StoredPlan {
@@ -68,7 +68,7 @@ interface StoredPlan {
   }[];
   readonly newestOid: number;
   readonly requestId?: string | undefined;
-  readonly hasStableKeys?: boolean;
+  readonly hasStableKeys: boolean;
   readonly outbox?: string | undefined;
 }
 
@@ -127,7 +127,7 @@ export class SnapshotPlan {
         Object.entries(tables).map(([oid, table]) => [Number(oid), [...table]]),
       );
       this.#formerNames = [...formerNames];
-      this.#divergences = new Map(Object.entries(divergences ?? {}));
+      this.#divergences = new Map(Object.entries(divergences));
       this.pending = pending.map((table) => ({ ...table }));
       this.#overlaps = overlaps.map(({ snapshot, ...rest }) => ({
         ...rest,

@@ -37,7 +37,7 @@ export interface ArchivedFile {
   readonly start: number;
   /** The offset after the last record. */
   readonly end: number;
-  /** Unknown for the files of older versions. */
+  /** Undefined if the writer has not described them. */
   readonly contents?: FileContents | undefined;
 }
 
@@ -50,7 +50,7 @@ const NAME = /^(\D+)(\d+)\1(\d+)(?:\1(\d+))?(?!\1?\d)(.*)$/;
 export async function listArchive(directory: string, topic: string): Promise<ArchivedPartition[]> {
   const links = await readLinks(directory, topic);
   // A transform can send records to the directory of another topic.
-  const hasTransforms = links.values().some((link) => link.contents?.some(([, each]) => each.hasTransforms));
+  const hasTransforms = links.values().some((link) => link.contents.some(([, each]) => each.hasTransforms));
   const pattern = `${hasTransforms ? '!(_moldau)' : topic}/**/${topic}*`;
   const paths = globSync(pattern, { cwd: directory });
   const listed = paths.toSorted().flatMap((path) => parsePath(join(directory, path), topic) ?? []);
@@ -113,10 +113,10 @@ function selectCommitted(files: readonly ArchivedFile[], link: Link): ArchivedFi
     if (start >= end) continue;
     const other = committed.get(start) ?? file;
     if (other.end !== file.end) throw foreignFiles(`${file.path} overlaps ${other.path}`);
-    const contents = link.contents?.findLast(([from]) => BigInt(from) <= start)?.[1];
+    const contents = link.contents.findLast(([from]) => BigInt(from) <= start)?.[1];
     committed.set(start, { ...file, contents });
   }
-  if (committed.size > (link.fileCount ?? Infinity))
+  if (committed.size > link.fileCount)
     throw foreignFiles(
       `Partition ${files[0]!.partition} has ${committed.size} files instead of ${link.fileCount}`,
     );
