@@ -12,6 +12,7 @@ export type { Cluster } from '../src/metadata/postgres/cluster.ts';
 export { CONFIG_KEY_OBJECT } from '../src/metadata/postgres/config-cipher.ts';
 export { openCluster } from '../src/metadata/postgres/open-cluster.ts';
 export { AUTHENTICATION_TIMEOUT_MS } from '../src/network/client-session.ts';
+export { Partition } from '../src/partition/partition.ts';
 export { encodeProducerSnapshot } from '../src/partition/producer-snapshot.ts';
 export { ProducerStateManager } from '../src/partition/producer-state-manager.ts';
 export { defaultMemoryLimit, maxResidentBytes } from '../src/resources/memory-budget.ts';

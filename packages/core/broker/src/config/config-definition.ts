@@ -58,7 +58,7 @@ export interface ConfigDefinition {
   readonly internal: boolean;
   /**
    * True for a topic or group config that Apache Kafka does not have. DescribeConfigs lists it only if it is
-   * set, so that tools can still copy the configs to Kafka.
+   * set, so that tools can still copy the configs to Kafka. It is derived from the name, in all-configs.ts.
    */
   readonly extension?: boolean;
   /** The description for users. May be empty for a config that has no effect. */
@@ -150,7 +150,6 @@ interface KeyOptions<Default, Valid> {
   /** The update mode of a broker config. Default: `read-only`. */
   readonly dynamic?: DynamicScope;
   readonly internal?: boolean;
-  readonly extension?: boolean;
   /** False if the broker accepts the config but ignores it. Default: true. */
   readonly supported?: boolean;
   /** Declares the broker configs that a topic or group config falls back to, in order of precedence. */

@@ -1,5 +1,6 @@
 // Derives a topic's schema validation rules from its configs, and rejects the combinations that the broker
 // cannot apply.
+import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import type { PartRules, SchemaRules } from '@moldau/protocol/records/schema-validator';
 import { type ConfigLookup, readTable } from './config-definition.ts';
 import { SCHEMA_VALIDATION_CONFIGS, TOPIC_CONFIGS } from './definitions/topic-configs.ts';
@@ -57,5 +58,5 @@ export function findSchemaRulesError(lookup: ConfigLookup, target?: RulesTarget)
 
 /** Returns true for the broker's own topics. For all other topics, validation ignores the topic's name. */
 export function isInternalTarget({ topic, registry }: RulesTarget): boolean {
-  return topic === registry.topic || INTERNAL_TOPICS.has(topic);
+  return topic === registry.topic || INTERNAL_TOPICS.has(topic) || scheduleTargetOf(topic) !== undefined;
 }

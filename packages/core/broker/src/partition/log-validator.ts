@@ -1,9 +1,25 @@
-// Validates produced batches, like Kafka's LogValidator. The header and size are checked first, and then the
-// records. This file also has the helpers that recompress a batch with the topic's codec.
+// A topic's rules for incoming records, like Kafka's LogValidator. The header and size are checked first, and
+// then the records. This file also has the helpers that recompress a batch with the topic's codec.
 //
 // Record validation scans a batch without decoding it. The records must match the header, have keys if the
 // topic is compacted, and have timestamps within the topic's bounds. Invalid records are reported
 // individually (KIP-467).
+//
+// Add a rule about a whole batch to `validateProducedBatch`, and a rule about each record to
+// `BatchRecordValidator`. It then applies to every way in which a new record enters a topic:
+//
+// Produce, through Partition.append clients, HTTP and the console, connectors, the delivery of a schedule,
+//                                         dead letters, and the commands for job ids
+//   validateFutureRecord                  the acceptance of a schedule, so that its producer gets the error
+//
+// The other ways are exempt on purpose:
+//
+// appendFromCoordinator, appendMarker the broker's own state: groups, transactions, job ids and markers. A
+//                                         rule must not block a commit.
+// appendCopy, importBatch mirrors, restores and migrations. They copy records that a topic has already
+// accepted, and must keep every offset. So does `moldau adopt`.
+//
+// Schema validation needs the registry, so it wraps these rules (schema-validation.ts) at the same entrances.
 import { codecId, type CodecName } from '@moldau/protocol/compression';
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -20,14 +36,17 @@ import {
   batchProducerId,
   batchRecordCount,
   batchSizeInBytes,
+  buildBatch,
   checkBatch,
   CODEC_MASK,
+  type NewRecord,
   RECORD_BATCH_OVERHEAD,
+  RecordError,
   writeBatchHeader,
 } from '@moldau/protocol/records';
 import { type RecordRules, RecordValidator, type RecordViolation } from '@moldau/protocol/records/validator';
 import type { TopicConfig } from '../config/topic-config.ts';
-import type { BatchValidationError, InvalidRecord } from './append-result.ts';
+import { type BatchValidationError, type InvalidRecord, unreadableRecordsError } from './append-result.ts';
 
 /**
  * The codec and level to recompress a batch with. Recompression applies when `compression.type` is not
@@ -148,6 +167,30 @@ export function validateProducedBatch(
 }
 
 /**
+ * Applies all rules to a record that will later be produced in a batch of its own.
+ *
+ * @param arrival when that batch will arrive, and whether it will be compressed. Its size is checked before
+ *   compression.
+ */
+export function validateFutureRecord(
+  record: NewRecord,
+  config: TopicConfig,
+  arrival: { readonly atMs: number; readonly isCompressed: boolean },
+): BatchValidationError | undefined {
+  const batch = buildBatch({ records: [record] });
+  const batchError = validateProducedBatch(batch, config);
+  if (batchError !== undefined) return batchError;
+  const validator = new BatchRecordValidator(batch, config, arrival.atMs, arrival.isCompressed);
+  try {
+    validator.push(batch, RECORD_BATCH_OVERHEAD, batch.length);
+    return validator.finish();
+  } catch (error) {
+    if (error instanceof RecordError) return unreadableRecordsError(error);
+    throw error;
+  }
+}
+
+/**
  * Checks a batch size against `max.message.bytes`. A recompressed batch is checked before and after
  * recompression.
  */
@@ -207,7 +250,7 @@ export class BatchRecordValidator implements RecordRules {
   #errors: InvalidRecord[] | undefined;
 
   /** The header of `batch` must already be validated. */
-  constructor(batch: Uint8Array, config: ValidationConfig, nowMs: number) {
+  constructor(batch: Uint8Array, config: ValidationConfig, nowMs: number, isCompressed = batchCodecId(batch, 0) !== 0) {
     const usesCreateTime = config.messageTimestampType === 'CreateTime';
     this.#config = config;
     this.requiresKey = config.log.compacts;
@@ -219,7 +262,7 @@ export class BatchRecordValidator implements RecordRules {
       : Number.POSITIVE_INFINITY;
     // As in Kafka, records in an uncompressed batch have no size limit of their own. Only `max.message.bytes`
     // applies.
-    this.maxRecordBytes = batchCodecId(batch, 0) === 0 ? 2 ** 31 - 1 : config.maxDecompressedMessageBytes;
+    this.maxRecordBytes = isCompressed ? config.maxDecompressedMessageBytes : 2 ** 31 - 1;
     this.#scanner = new RecordValidator(batch, 0, this);
   }
 

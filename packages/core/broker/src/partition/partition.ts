@@ -13,6 +13,7 @@
 //     :
 //   durable                            advances the high watermark, acknowledges producers, wakes fetches
 //   or discarded                       rolls back; producers get KAFKA_STORAGE_ERROR (retriable)
+// Only `append` applies the topic's rules. log-validator.ts says why the other ways are exempt.
 //
 // During recovery, the log calls `restore` with a producer snapshot, and then `replay` for each later batch.
 // `attach` ends recovery. On a follower, the log continues to call `replay`.

@@ -1,38 +1,30 @@
 // Prepares the batches of a schedule topic. It rejects a schedule that a direct send to the target would not
 // pass, so that its producer gets the error now instead of an operator days later.
 //
-//   batch --> BatchPreparer --each record--> format, size, partition --> the batch of a direct send
-//                                                                          --> the target's own preparer
-//
+//   batch --> BatchPreparer --each record--> the schedule's format --> the target's rules, as of the due time
+//                                                                        --> the target's schema validation
 // Invariants:
+// - No rule of the target is repeated here. `validateFutureRecord` applies them all.
 // - The uncompressed size of a batch is limited, whatever its records are, because the scheduler reads it.
 // - A cancellation is accepted even if the target no longer exists.
-// - The batch of the direct send is built only if the target validates keys or schemas, and is never stored.
+// - The batch of the direct send is built only if the target validates schemas, and is never stored.
 import { ErrorCode } from '@moldau/protocol';
-import {
-  BatchBuilder,
-  fieldSize,
-  headersSize,
-  RECORD_BATCH_OVERHEAD,
-  type RecordCursor,
-} from '@moldau/protocol/records';
+import { BatchBuilder, batchCodecId, type RecordCursor } from '@moldau/protocol/records';
 import {
   decodeSchedule,
   isFailedSchedule,
   MAX_SCHEDULE_HEADERS,
   MAX_SCHEDULE_ID_BYTES,
+  OCCURRENCE_HEADER,
+  type ScheduleRecord,
 } from '@moldau/protocol/records/schedule';
 import type { TopicConfig } from '../config/topic-config.ts';
 import type { BatchValidationError } from './append-result.ts';
 import type { BatchPreparer, PreparedBatch, Preparer, ProducedBatch } from './batch-preparer.ts';
-import { validateMessageSize } from './log-validator.ts';
+import { validateFutureRecord } from './log-validator.ts';
 
 /** The uncompressed size that a batch of schedules may have beyond the target's `max.message.bytes`. */
 const EXTRA_BATCH_BYTES = 4 * 1024 * 1024;
-/**
- * An upper bound on the size of a record apart from its key, value and headers, if it is alone in a batch.
- */
-const RECORD_OVERHEAD = 8;
 const TOO_MANY_HEADERS = `A schedule may have at most ${MAX_SCHEDULE_HEADERS} headers.`;
 
 export interface ScheduleTarget {
@@ -121,14 +113,33 @@ class ScheduleCheck {
     const { key, headers, partition = 0 } = schedule;
     const { config } = target;
     if (partition >= target.partitions) return `The topic ${target.name} has no partition ${partition}.`;
-    const size = RECORD_OVERHEAD + fieldSize(key) + fieldSize(schedule.value) + headersSize(headers);
-    const sizeError = validateMessageSize(RECORD_BATCH_OVERHEAD + size, config);
-    if (sizeError !== undefined) return sizeError;
-    if (config.schemaRules === undefined && !config.log.compacts) return undefined;
-    // The limits on timestamps are relative to the time of the delivery, so they are not checked here.
+    const ruleError = this.#applyRules(schedule, config);
+    if (ruleError !== undefined)
+      return { ...ruleError, records: ruleError.records?.map(({ message }) => ({ index: record.offset, message })) };
+    if (config.schemaRules === undefined) return undefined;
     (this.#direct ??= new BatchBuilder()).append(this.#batch.nowMs, key, schedule.value, headers);
     this.#indexes.push(record.offset);
     return undefined;
+  }
+
+  /** Applies the target's rules to the record that the scheduler will produce. */
+  #applyRules(schedule: ScheduleRecord, config: TopicConfig): BatchValidationError | undefined {
+    const { due, key, value, headers, repeat } = schedule;
+    const { nowMs, records } = this.#batch;
+    const atMs = Math.floor(Math.max(nowMs, 'atMs' in due ? due.atMs : nowMs + due.delayMs));
+    // The scheduler writes the next occurrence before it delivers the current one. A fixed timestamp that is
+    // too old for the next one must not fail the current one.
+    const record =
+      repeat === undefined
+        ? { key, value, headers, timestamp: schedule.timestamp ?? atMs }
+        : {
+            key,
+            value,
+            headers: [...headers, { key: OCCURRENCE_HEADER, value: Buffer.from(String(atMs)) }],
+            timestamp: atMs,
+          };
+    // The scheduler compresses a record if its schedule was compressed.
+    return validateFutureRecord(record, config, { atMs, isCompressed: batchCodecId(records, 0) !== 0 });
   }
 }
 

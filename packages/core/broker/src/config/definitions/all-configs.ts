@@ -18,13 +18,16 @@ import {
 } from './security-configs.ts';
 import { OTHER_TOPIC_CONFIGS, SCHEMA_VALIDATION_CONFIGS, TOPIC_CONFIGS } from './topic-configs.ts';
 
+/** The topic and group configs that Kafka lacks. No Kafka release has the backoff of KIP-1395 yet. */
+const EXTENSION_NAME = /^(?:moldau|confluent|share\.release\.backoff)\./;
+
 /**
  * Indexes definitions by name and marks them all as `cluster-wide`, which here means only that they can be
  * changed at run time. Update modes matter only for broker configs, because topic, group and client metrics
  * configs can always be changed.
  */
 const indexAsDynamic = (definitions: readonly ConfigDefinition[]) =>
-  indexByName(definitions.map((definition) => ({ ...definition, dynamic: 'cluster-wide' })));
+  indexByName(definitions.map((definition) => ({ ...definition, dynamic: 'cluster-wide', extension: EXTENSION_NAME.test(definition.name) })));
 
 export const TOPIC_CONFIG_DEFS = indexAsDynamic(
   listDefinitions(TOPIC_CONFIGS, SCHEMA_VALIDATION_CONFIGS, OTHER_TOPIC_CONFIGS),
@@ -39,7 +42,7 @@ export const BROKER_CONFIG_DEFS = indexByName([
   ...listDefinitions(GENERAL_CONFIGS, NODE_CONFIGS, COORDINATOR_CONFIGS),
   ...listDefinitions(AUTHORIZER_CONFIGS, DELEGATION_TOKEN_CONFIGS, SASL_CONFIGS, TLS_CONFIGS),
   ...[...TOPIC_CONFIG_DEFS.values(), ...GROUP_CONFIG_DEFS.values()]
-    .flatMap(({ synonyms = [], min, max }) => [...synonyms, min, max])
-    .filter((definition) => definition !== undefined),
+    .flatMap(({ synonyms = [], min, max, extension = false }) =>
+      [...synonyms, min, max].flatMap((related) => (related === undefined ? [] : { ...related, extension }))),
   ...IGNORED_BROKER_CONFIGS,
 ]);

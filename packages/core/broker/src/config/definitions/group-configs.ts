@@ -38,7 +38,6 @@ export type ConsumerGroupConfig = ConfigOf<typeof CONSUMER_GROUP_CONFIGS>;
 
 const { definition: MAX_RELEASE_BACKOFF } = int('share.release.backoff.max.ms', null, {
   valid: '[1,...]',
-  extension: true,
   doc:
     'The maximum delay before a released record is delivered again, in ms (KIP-1395). Default: the value ' +
     'of group.share.max.release.backoff.ms.',
@@ -96,14 +95,12 @@ export const SHARE_GROUP_CONFIGS = {
   releaseBackoff: {
     mode: oneOf('share.release.backoff.mode', 'off', {
       choices: ['off', 'fixed', 'exponential'],
-      extension: true,
       doc:
         'Whether the broker waits before it delivers a released record again (KIP-1395). With exponential, ' +
         'the delay doubles with each delivery. The delay varies by up to 20 %.',
     }),
     initialMs: int('share.release.backoff.ms', 2000, {
       valid: '[1,...]',
-      extension: true,
       doc: 'The delay after the first release of a record, in ms (KIP-1395).',
     }),
     // The cap also applies to a value that was set before the cap was lowered.
@@ -114,20 +111,17 @@ export const SHARE_GROUP_CONFIGS = {
     }),
   },
   isPaused: boolean('moldau.share.paused', false, {
-    extension: true,
     doc: 'Whether the share group receives no records. Its members can still acknowledge those that they hold.',
   }),
   rateLimit: {
     records: int('moldau.share.rate.limit.records', null, {
       valid: '[1,...]',
-      extension: true,
       doc:
         'The maximum number of deliveries to the whole share group within moldau.share.rate.limit.ms. ' +
         'Default: unlimited.',
     }),
     windowMs: int('moldau.share.rate.limit.ms', 1000, {
       valid: '[1,...]',
-      extension: true,
       doc: 'The length of the sliding window of moldau.share.rate.limit.records, in ms.',
     }),
   },

@@ -125,7 +125,6 @@ export const TOPIC_CONFIGS = {
     synonyms: [{ name: 'log.cleanup.policy', dynamic: 'cluster-wide' }],
   }).map((policies): ReadonlySet<'delete' | 'compact'> => new Set(policies as ('delete' | 'compact')[])),
   sharePriority: int('moldau.share.priority', 0, {
-    extension: true,
     doc: 'Of the topics that a broker leads, a share consumer first gets the records with the highest priority.',
   }),
   maxMessageBytes: int('max.message.bytes', 1_048_588, {
@@ -198,14 +197,12 @@ export const TOPIC_CONFIGS = {
   }),
   queue: {
     group: string('moldau.retention.share.group', '', {
-      extension: true,
       doc:
         'The share group whose job queue this topic is. Records are deleted once this group and all other ' +
         'groups that read the topic have finished them. retention.ms and retention.bytes still apply.',
     }),
     retentionMs: long('moldau.retention.finished.ms', HOUR_MS, {
       valid: '[0,...]',
-      extension: true,
       doc: 'The age below which moldau.retention.share.group deletes no record, in ms.',
     }),
   },
@@ -223,17 +220,14 @@ const STRATEGY_CLASSES = Object.keys(STRATEGIES) as (keyof typeof STRATEGIES)[];
 
 const validationConfigs = (part: 'key' | 'value') => ({
   enabled: boolean(`confluent.${part}.schema.validation`, false, {
-    extension: true,
     doc: `Whether the schema id of each ${part} must be registered under the ${part}'s subject. Null ${part}s pass.`,
   }),
   strategy: oneOf(`confluent.${part}.subject.name.strategy`, STRATEGY_CLASSES[0]!, {
     choices: STRATEGY_CLASSES,
-    extension: true,
     doc: `How schema validation derives the subject of a ${part}.`,
   }).map((name) => STRATEGIES[name]),
   payload: oneOf(`moldau.${part}.payload.validation`, 'off', {
     choices: ['off', 'log', 'reject'],
-    extension: true,
     doc:
       `Whether the broker decodes each ${part} with its schema, and what it does with an invalid one. It ` +
       `requires confluent.${part}.schema.validation.`,
@@ -246,11 +240,9 @@ export const SCHEMA_VALIDATION_CONFIGS = {
   value: validationConfigs('value'),
   idAction: oneOf('moldau.schema.id.validation.action', 'reject', {
     choices: ['log', 'reject'],
-    extension: true,
     doc: 'Whether a record with an invalid schema id is rejected, or is only counted and logged.',
   }),
   context: string('confluent.schema.validation.context.name', 'default', {
-    extension: true,
     doc: 'The registry context in which schema validation looks up ids and subjects.',
   }),
 };
