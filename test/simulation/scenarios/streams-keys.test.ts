@@ -117,7 +117,7 @@ for (const format of [2, 4])
       await sendEvents();
       await first.start();
       await world.sleep(10_000);
-      await first.stop();
+      await first.close();
       await producer.send(METADATA, { partition: 0, key: 'topology', value: JSON.stringify({ format }) });
       await sendEvents();
       const readState = async () => [
@@ -129,7 +129,9 @@ for (const format of [2, 4])
         )),
       ];
       const before = await readState();
-      const message = new RegExp(`has format ${format}, but this version supports format 3. Nothing was changed`);
+      const message = new RegExp(
+        `has format ${format}, but this version supports format 3. Nothing was changed`,
+      );
       await assert.rejects(define().start(), { code: 'INCOMPATIBLE_CHANGE', message });
       assert.deepEqual(await readState(), before);
     }));

@@ -26,7 +26,11 @@ const OWN_TIMESTAMP = "A dead letter has the broker's time.";
 
 /** The topic configs that reject records. */
 const RULES: Readonly<Record<string, Rule>> = {
-  'max.message.bytes': { configs: { 'max.message.bytes': '1000' }, record: large, error: /max.message.bytes/ },
+  'max.message.bytes': {
+    configs: { 'max.message.bytes': '1000' },
+    record: large,
+    error: /max.message.bytes/,
+  },
   'segment.bytes': { configs: { 'internal.segment.bytes': '1000' }, record: large, error: /segment.bytes/ },
   'max.decompressed.message.bytes': {
     configs: { 'max.decompressed.message.bytes': '1000' },
@@ -135,7 +139,8 @@ const REPORTING_ENTRANCES: readonly Entrance[] = ['produce', 'the acceptance of 
 
 test('every topic config is listed as a rule or as none', () => {
   const isListed = (name: string): boolean =>
-    name in RULES || NOT_RULES.some((other) => (typeof other === 'string' ? other === name : other.test(name)));
+    name in RULES ||
+    NOT_RULES.some((other) => (typeof other === 'string' ? other === name : other.test(name)));
   const unlisted = [...TOPIC_CONFIG_DEFS.keys()].filter((name) => !isListed(name));
   assert.deepEqual(unlisted, [], `Add ${unlisted.join(', ')} to RULES or NOT_RULES in this file.`);
 });
@@ -189,7 +194,7 @@ test('a schedule topic rejects schema validation, which it would not apply', () 
     );
   }));
 
-/** Sends the rule's record through the entrance. Returns the producer's error, and whether the topic has it. */
+/** Sends the record through the entrance. Returns the producer's error, and whether the topic has it. */
 function enter(entrance: Entrance, { configs, record, compression }: Omit<Rule, 'error'>) {
   return simulate({}, async (world) => {
     const kafka = world.connect();

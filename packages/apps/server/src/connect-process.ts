@@ -16,7 +16,7 @@ import { createLogger } from '@moldau/client/logger';
 import { type BuiltInWorker, startBuiltInWorker } from '@moldau/connect/built-in';
 import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import { formatAddress } from '@moldau/runtime';
-import { NodeClock, NodeNetwork, NodeRandom, NodeTlsNetwork } from '@moldau/runtime/node';
+import { NodeNetwork, NodeRandom, NodeTlsNetwork } from '@moldau/runtime/node';
 import { ignoreStopSignals, preferForOomKill, sendToParent } from '@moldau/runtime/node/child-program';
 import type { ChildMessage, SupervisorMessage, WorkerSetup } from './connect/worker-process.ts';
 

@@ -85,9 +85,13 @@ export function decodeKey(text: string): unknown {
 }
 
 /** Converts inclusive bounds to the first key of a scan, and the key at which it stops. */
-export function toKeyRange(
-  { from, to }: { readonly from?: unknown; readonly to?: unknown },
-): [first: string, end: string] {
+export function toKeyRange({
+  from,
+  to,
+}: {
+  readonly from?: unknown;
+  readonly to?: unknown;
+}): [first: string, end: string] {
   return [
     from === undefined ? '' : encodeRowKey(from),
     to === undefined ? AFTER_ALL : encodeRowKey(to) + SEPARATOR,

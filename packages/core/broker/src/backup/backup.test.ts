@@ -47,10 +47,10 @@ for (const format of [1, 3])
       await put(primary, 't', 'stored');
       await primary.sleep(POINT_MS);
       await primary.stop();
-      for (const [key, content] of store.objects) {
+      for (const [key, content] of new Map(store.objects)) {
         if (!key.includes('/manifests/')) continue;
         const text = Buffer.from(content).toString();
-        store.objects.set(key, Buffer.from(text.replace(/^moldau-backup \d+/, `moldau-backup ${format}`)));
+        await store.put(key, [Buffer.from(text.replace(/^moldau-backup \d+/, `moldau-backup ${format}`))]);
       }
       const before = new Map(store.objects);
       const message = new RegExp(`has format ${format}, but this release supports format 2`);

@@ -21,9 +21,10 @@ export interface ScramCredential {
   readonly serverKey: string;
   /**
    * The metadata image version at which the credential was created. A password change does not alter this
-   * value, so a different value means that the credential was deleted and created again.
+   * value, so a different value means that the credential was deleted and created again. Undefined until
+   * the credential is stored.
    */
-  readonly createdVersion: number;
+  readonly createdVersion?: number | undefined;
 }
 
 /** Returns the key of a credential. A user has at most one credential per mechanism. */

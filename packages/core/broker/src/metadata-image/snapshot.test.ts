@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { applyChanges, emptyImage } from './apply-change.ts';
-import { DEFAULT_FEATURES } from './features.ts';
 import { decodeSnapshot, encodeSnapshot, encodeSnapshotChunks } from './snapshot.ts';
 
 describe('an image snapshot', () => {
@@ -40,12 +39,9 @@ describe('an image snapshot', () => {
     assert.equal(decodeSnapshot(encodeSnapshot(image)).features.has('transaction.version'), false);
   });
 
-  it('without features decodes to the default levels', () => {
-    const old =
+  it('is rejected if it lacks a field', () => {
+    const incomplete =
       '{"version":5,"clusterId":"c","nextProducerId":1000,"brokers":[],"topics":[],"configs":{"topic":{},"broker":{},"group":{}}}';
-    const image = decodeSnapshot(Buffer.from(old));
-    assert.equal(image.version, 5);
-    assert.deepEqual(image.features, DEFAULT_FEATURES);
-    assert.equal(image.clientQuotas.size, 0);
+    assert.throws(() => decodeSnapshot(Buffer.from(incomplete)), /has no features/);
   });
 });

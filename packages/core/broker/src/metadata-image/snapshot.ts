@@ -158,6 +158,7 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
     Array.isArray(document.brokers) && Array.isArray(document.topics),
     'the snapshot has no brokers or topics',
   );
+  assert(typeof document.features === 'object', 'the snapshot has no features');
   const topics = document.topics.map(toTopicImage);
   return {
     version: document.version,

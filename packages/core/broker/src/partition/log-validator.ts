@@ -250,7 +250,12 @@ export class BatchRecordValidator implements RecordRules {
   #errors: InvalidRecord[] | undefined;
 
   /** The header of `batch` must already be validated. */
-  constructor(batch: Uint8Array, config: ValidationConfig, nowMs: number, isCompressed = batchCodecId(batch, 0) !== 0) {
+  constructor(
+    batch: Uint8Array,
+    config: ValidationConfig,
+    nowMs: number,
+    isCompressed = batchCodecId(batch, 0) !== 0,
+  ) {
     const usesCreateTime = config.messageTimestampType === 'CreateTime';
     this.#config = config;
     this.requiresKey = config.log.compacts;

@@ -115,7 +115,10 @@ class ScheduleCheck {
     if (partition >= target.partitions) return `The topic ${target.name} has no partition ${partition}.`;
     const ruleError = this.#applyRules(schedule, config);
     if (ruleError !== undefined)
-      return { ...ruleError, records: ruleError.records?.map(({ message }) => ({ index: record.offset, message })) };
+      return {
+        ...ruleError,
+        records: ruleError.records?.map(({ message }) => ({ index: record.offset, message })),
+      };
     if (config.schemaRules === undefined) return undefined;
     (this.#direct ??= new BatchBuilder()).append(this.#batch.nowMs, key, schedule.value, headers);
     this.#indexes.push(record.offset);

@@ -78,9 +78,8 @@ describe('clusterStatus', { skip: real.missing }, () => {
     assert.ok(databaseBytes > 1e6);
     await cluster.close();
 
-    await database.query({ name: '', text: 'alter table sessions drop unopened, drop unopened_names' });
-    const [older] = (await clusterStatus(database, runtime))!.processes;
-    assert.deepEqual([older?.unopened, older?.unopenedNames], [null, []], 'before the upgrade');
+    await database.query({ name: '', text: 'update migrations set version = 14, needs = 6' });
+    await assert.rejects(clusterStatus(database, runtime), /has version 14, but this Moldau requires/);
     await database.close();
   });
 });

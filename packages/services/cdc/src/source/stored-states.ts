@@ -8,7 +8,13 @@
 // - A position lists the versions that the states had when it was committed.
 // - A state in another format is never returned.
 
-import { ConnectorFailure, type SourceOffset, type SourcePartition, type SourceTransaction, type SourceTransactions } from '@moldau/connect/toolkit';
+import {
+  ConnectorFailure,
+  type SourceOffset,
+  type SourcePartition,
+  type SourceTransaction,
+  type SourceTransactions,
+} from '@moldau/connect/toolkit';
 
 /** The format of all states. Each page names it. */
 const STATE_FORMAT = 1;
@@ -67,7 +73,11 @@ export class StoredStates {
     for (const [index, state] of STATE_NAMES.entries()) {
       if (changed[state] === undefined) continue;
       const pages = [changed[state]].flat();
-      const fields = { format: STATE_FORMAT, version: versions[index], ...(pages.length > 1 && { pages: pages.length }) };
+      const fields = {
+        format: STATE_FORMAT,
+        version: versions[index],
+        ...(pages.length > 1 && { pages: pages.length }),
+      };
       const count = Math.max(pages.length, this.#readPages(state).length);
       for (let page = 0; page < count; page++)
         tx.setOffset(this.#keyOf(state, page), page < pages.length ? { ...pages[page], ...fields } : null);

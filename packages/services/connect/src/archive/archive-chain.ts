@@ -166,14 +166,16 @@ export class ArchiveChain {
       const link = JSON.parse(text) as Link;
       if (link.format !== LINK_FORMAT)
         throw new ConnectorFailure(
-          `The archive's commit file ${path} has format ${Number(link.format) || 0}, but this version supports ` +
+          `The archive's commit file ${path} has format ${Number.isInteger(link.format) ? link.format : 0}, but this version supports ` +
             `format ${LINK_FORMAT}. Nothing was changed. Use the Moldau version that wrote it, or another directory.`,
         );
       const isValid =
         Number.isSafeInteger(link.next) &&
         Number.isSafeInteger(link.generation ?? 0) &&
         typeof (link.history ?? '') === 'string' &&
-        [link.fileCount, link.byteCount, link.skipped?.start ?? 0, link.skipped?.end ?? 0].every(Number.isSafeInteger) &&
+        [link.fileCount, link.byteCount, link.skipped?.start ?? 0, link.skipped?.end ?? 0].every(
+          Number.isSafeInteger,
+        ) &&
         link.contents.every(
           ([from, { columns = [] }]) =>
             /^\d+$/.test(from) && columns.every((text) => typeof text === 'string'),

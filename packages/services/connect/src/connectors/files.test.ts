@@ -110,7 +110,9 @@ void test('rejects an archive in another format, and leaves it unchanged', async
   const running = await archive(broker, directory);
   await assert.rejects(running.stopped, /has format 0, but this version supports format 1/);
   await running.close();
-  const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((each) => each.isFile());
+  const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((each) =>
+    each.isFile(),
+  );
   assert.deepEqual([files.length, readFileSync(path, 'utf8')], [1, link]);
 });
 

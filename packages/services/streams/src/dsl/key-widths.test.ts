@@ -120,4 +120,3 @@ it('keeps an omitted column when the key is widened, and counts the rows that ch
     assert.equal(driver.counters.incomplete, incomplete);
   }
 });
-

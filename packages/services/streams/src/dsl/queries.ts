@@ -53,7 +53,13 @@ export function tableQueries(
     },
     async *range(options = {}) {
       checkOptions('range()', options, { from: true, to: true, local: 'boolean', timeout: 'duration' });
-      for await (const [key, { value, timestamp }] of scanAll(reader, name, options, [''], toKeyRange(options)))
+      for await (const [key, { value, timestamp }] of scanAll(
+        reader,
+        name,
+        options,
+        [''],
+        toKeyRange(options),
+      ))
         yield { key: decodeKey(key), value: await values.decodeWhenReady(value), timestamp };
     },
   };

@@ -39,9 +39,7 @@ export function processorNode(
       const queues = { event: new TimeQueue(context, store, 'e'), wall: new TimeQueue(context, store, 'w') };
       const { idleTimeout, grace = 0 } = processor;
       const clock = new EventClock(context, store, { node, idleTimeout, grace }, () => queues.event.earliest);
-      const views = new Map(
-        stores.slice(1).map((own) => [own.name, storeView(context, own, () => current)]),
-      );
+      const views = new Map(stores.slice(1).map((own) => [own.name, storeView(context, own, () => current)]));
       /** The timestamp of the record or timer that is being processed. */
       let current: number | undefined;
       const checkActive = (): void => {

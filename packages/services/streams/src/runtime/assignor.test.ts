@@ -115,7 +115,11 @@ it('ignores a member whose report is invalid', () => {
 });
 
 it('keeps assigning an input that only an older topology reads', () => {
-  const [clicks, users] = ['clicks', 'users'].map((topic) => ({ inputs: [topic], stores: [], dependents: [] }));
+  const [clicks, users] = ['clicks', 'users'].map((topic) => ({
+    inputs: [topic],
+    stores: [],
+    dependents: [],
+  }));
   const reports = [
     member({ revision: 3, subtopologies: [clicks!] }),
     member({ revision: 2, subtopologies: [clicks!, users!] }),

@@ -145,16 +145,7 @@ export function parseReport(
 ): MemberReport | undefined {
   try {
     const report = JSON.parse(Buffer.from(userData!).toString()) as MemberReport;
-    const {
-      revision,
-      endpoint = '',
-      standbys,
-      subtopologies,
-      active,
-      standby,
-      ready,
-      versions,
-    } = report;
+    const { revision, endpoint = '', standbys, subtopologies, active, standby, ready, versions } = report;
     const inputs = subtopologies.flatMap((each) => each.inputs);
     const lists = [
       active,

@@ -4,7 +4,6 @@
 
 import { SerdeNotReadyError } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
-import { PROCESSOR_STORE_KIND } from '@moldau/store-format/description';
 import type { KeyLocation, ScanOptions } from '../api/queries.ts';
 import { checkInteger, invalidArgument } from '../arguments.ts';
 import type { StateReader } from '../dsl/queries.ts';

@@ -25,13 +25,12 @@ const SPARE_ROWS = 16;
 
 export function readPages(stores: readonly Store[], { prefixes, from, to }: PageRequest): Page[] {
   const limit = Math.ceil(PAGE_ROWS.value / stores.length) + Math.min(PAGE_ROWS.value, SPARE_ROWS);
-  return stores
-    .flatMap((store) =>
-      prefixes.map((prefix) => {
-        const rows = store
-          .scan(prefix + from, prefix + to, limit, 'committed')
-          .map(([key, entry]): Row => [key.slice(prefix.length), entry]);
-        return { rows, end: rows.length < limit ? to : rows.at(-1)![0] + SEPARATOR };
-      }),
-    );
+  return stores.flatMap((store) =>
+    prefixes.map((prefix) => {
+      const rows = store
+        .scan(prefix + from, prefix + to, limit, 'committed')
+        .map(([key, entry]): Row => [key.slice(prefix.length), entry]);
+      return { rows, end: rows.length < limit ? to : rows.at(-1)![0] + SEPARATOR };
+    }),
+  );
 }

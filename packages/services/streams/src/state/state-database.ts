@@ -60,7 +60,9 @@ export class StateDatabase {
     this.#path = path;
     const version = database.prepare('PRAGMA user_version').get()!['user_version'];
     if (version !== 0 && version !== FORMAT_VERSION)
-      throw new Error(`the file has format ${String(version)}, but this version supports format ${FORMAT_VERSION}; delete it to restore the state`);
+      throw new Error(
+        `the file has format ${String(version)}, but this version supports format ${FORMAT_VERSION}; delete it to restore the state`,
+      );
     database.exec(SCHEMA);
   }
 

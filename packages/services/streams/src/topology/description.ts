@@ -3,7 +3,11 @@
 // Invariant: a description keeps the stores and repartition topics of all earlier topologies, because their
 // topics exist until the application is reset.
 
-import { APPLICATION_FORMAT, type Description, type StoreDescription } from '@moldau/store-format/description';
+import {
+  APPLICATION_FORMAT,
+  type Description,
+  type StoreDescription,
+} from '@moldau/store-format/description';
 import { FIRST_VERSION } from '@moldau/store-format/value-marks';
 import { describeNewerVersion } from '../state/value-format.ts';
 import { StreamsError } from '../streams-error.ts';

@@ -27,7 +27,13 @@ const EXTENSION_NAME = /^(?:moldau|confluent|share\.release\.backoff)\./;
  * configs can always be changed.
  */
 const indexAsDynamic = (definitions: readonly ConfigDefinition[]) =>
-  indexByName(definitions.map((definition) => ({ ...definition, dynamic: 'cluster-wide', extension: EXTENSION_NAME.test(definition.name) })));
+  indexByName(
+    definitions.map((definition) => ({
+      ...definition,
+      dynamic: 'cluster-wide',
+      extension: EXTENSION_NAME.test(definition.name),
+    })),
+  );
 
 export const TOPIC_CONFIG_DEFS = indexAsDynamic(
   listDefinitions(TOPIC_CONFIGS, SCHEMA_VALIDATION_CONFIGS, OTHER_TOPIC_CONFIGS),
@@ -41,8 +47,9 @@ export const GROUP_CONFIG_DEFS = indexAsDynamic(
 export const BROKER_CONFIG_DEFS = indexByName([
   ...listDefinitions(GENERAL_CONFIGS, NODE_CONFIGS, COORDINATOR_CONFIGS),
   ...listDefinitions(AUTHORIZER_CONFIGS, DELEGATION_TOKEN_CONFIGS, SASL_CONFIGS, TLS_CONFIGS),
-  ...[...TOPIC_CONFIG_DEFS.values(), ...GROUP_CONFIG_DEFS.values()]
-    .flatMap(({ synonyms = [], min, max, extension = false }) =>
-      [...synonyms, min, max].flatMap((related) => (related === undefined ? [] : { ...related, extension }))),
+  ...[...TOPIC_CONFIG_DEFS.values(), ...GROUP_CONFIG_DEFS.values()].flatMap(
+    ({ synonyms = [], min, max, extension = false }) =>
+      [...synonyms, min, max].flatMap((related) => (related === undefined ? [] : { ...related, extension })),
+  ),
   ...IGNORED_BROKER_CONFIGS,
 ]);

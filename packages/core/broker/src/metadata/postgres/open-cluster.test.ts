@@ -147,12 +147,6 @@ describe('cluster processes', { skip: postgres.missing }, () => {
     await assert.rejects(authenticateToResponder(members, stored!.secret), /did not prove/);
   });
 
-  it('cannot join once the schema requires a newer version', async () => {
-    const database = await openDatabase(newSchema());
-    await database.query({ name: '', text: 'update migrations set needs = needs + 1' });
-    await assert.rejects(open(database, 'outdated'), /upgraded to a newer schema/);
-  });
-
   it('get broker ids that stay with their data directories', async () => {
     const database = await openDatabase(newSchema());
     const [a, b] = await Promise.all([open(database, 'a'), open(database, 'b', { brokers: 2 })]);
@@ -258,7 +252,7 @@ describe('cluster processes', { skip: postgres.missing }, () => {
       message: /a data directory that is not a copy/,
     });
     const { id, secret, findSecret } = original.members;
-    assert.equal((await findSecret(id))?.secret, secret);
+    assert.equal(await findSecret(id), secret);
   });
 
   it('detect that they were evicted and rejoin', async () => {
@@ -383,10 +377,10 @@ describe('a process cannot join', { skip: postgres.missing }, () => {
     const database = await openDatabase(newSchema());
     const cluster = await open(database, 'v');
     const { id, secret, findSecret } = cluster.members;
-    assert.deepEqual([(await findSecret(id))?.secret, await findSecret('')], [secret, undefined]);
+    assert.deepEqual([await findSecret(id), await findSecret('')], [secret, undefined]);
     await cluster.leave();
     assert.equal(await findSecret(id), undefined);
-    await database.query({ name: '', text: 'update migrations set needs = 1000 where version = 1' });
+    await database.query({ name: '', text: 'update migrations set needs = 1000' });
     await assert.rejects(open(database, 'v'), { code: 'SCHEMA_TOO_NEW' });
   });
 

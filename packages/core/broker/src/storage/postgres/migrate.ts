@@ -70,7 +70,7 @@ export function migrate(database: Database, steps: readonly Migration[] = MIGRAT
     const current = await readSupportedSchema(database, queries, steps);
     for (const step of steps) {
       if (step.version <= current.version) continue;
-      if (step !== steps[0] && step.needs > current.needs) await throwIfOlderRunning(queries, step);
+      if (step.needs > Math.max(steps[0]!.needs, current.needs)) await throwIfOlderRunning(queries, step);
       await applyMigration(queries, step);
     }
   });
