@@ -50,7 +50,7 @@ import { SlotMonitor } from './slot-monitor.ts';
 import { type SlotStart, slotStart } from './slot-start.ts';
 import { IncrementalSnapshot } from './snapshot/incremental-snapshot.ts';
 import { initialSnapshot } from './snapshot/initial-snapshot.ts';
-import type { SnapshotContext } from './snapshot/snapshot-context.ts';
+import type { SessionContext } from './session-context.ts';
 import { SnapshotPlan } from './snapshot/snapshot-plan.ts';
 import { StoredStates } from './stored-states.ts';
 import { StreamLoop } from './stream-loop.ts';
@@ -96,7 +96,7 @@ export class CaptureSession {
   #written!: WrittenPartitions;
   #requests!: RepairRequests;
   #repeats!: RepeatCheck;
-  #work!: SnapshotContext;
+  #session!: SessionContext;
   #newOutboxes!: NewOutboxes;
   #retention!: WalRetention;
   #monitor: SlotMonitor | undefined;
@@ -147,9 +147,9 @@ export class CaptureSession {
         this.#findConfirmable(usage),
       ),
     ));
-    const { plan } = this.#work;
+    const { plan } = this.#session;
     if (start.exportedSnapshot !== undefined && plan.pending.length > 0 && plan.namesInRepair.length === 0)
-      await initialSnapshot(this.#work, start.exportedSnapshot);
+      await initialSnapshot(this.#session, start.exportedSnapshot);
     if (signal.aborted) return;
     const { slot } = this.#config;
     const stream = (this.#stream = cleanup.use(replication.stream(start.position.lsn)));
@@ -165,7 +165,7 @@ export class CaptureSession {
 
   /** Ends the session with a RetriableError instead, if the failure affects only one table. */
   setAside(error: unknown): never {
-    throw this.#work === undefined ? error : this.#status.setAside.onFailure(error, this.#work);
+    throw this.#session === undefined ? error : this.#status.setAside.onFailure(error, this.#session);
   }
 
   async #start(): Promise<{ readonly replication: Replication; readonly start: SlotStart }> {
@@ -213,18 +213,18 @@ export class CaptureSession {
       amendOffset: (fields) => this.#transactions.run((tx) => this.#states.amendPosition(tx, fields)),
     });
     const plan = start.isFresh ? new SnapshotPlan(config, undefined) : storedPlan!;
-    this.#work = this.#createWork(server, start, plan);
-    this.#newOutboxes = new NewOutboxes(this.#work, {
+    this.#session = this.#createSession(server, start, plan);
+    this.#newOutboxes = new NewOutboxes(this.#session, {
       hasEventRouter: this.#transactions.hasEventRouter,
       stored: start.isFresh ? undefined : offset,
     });
     if (start.isNewCluster === true) {
       plan.onNewCluster(publication);
-      this.#work.migrations.onNewCluster();
+      this.#session.migrations.onNewCluster();
     }
     this.#resumedRows = new Map(plan.pending.map(({ oid, rows }) => [oid, rows]));
     await this.#applyPublication(extended, definitions);
-    const { repairs, migrations, topics } = this.#work;
+    const { repairs, migrations, topics } = this.#session;
     if (status.isFirstSession && config.configs['snapshot.mode'] === 'always')
       plan.request((table) => !repairs.hasEvents(table));
     const extents = await topics.describe(repairs.topicNames);
@@ -236,11 +236,11 @@ export class CaptureSession {
     const isSameCluster = repairs.clusterId === extents.clusterId;
     repairs.checkTopics(extents);
     await this.#checkEarlierCommits(start, { isInTransaction: stored?.partial !== undefined, isSameCluster });
-    status.setAside.onSessionStart(this.#work);
+    status.setAside.onSessionStart(this.#session);
     const confirmedLsn = (await this.#catalog.readSlot())?.confirmedLsn ?? start.position.lsn;
     this.#retention = new WalRetention(confirmedLsn, offset?.['moldau_standby'] === true);
     await this.#updateRetention();
-    status.findTables = () => tableStates(this.#work, status.setAside);
+    status.findTables = () => tableStates(this.#session, status.setAside);
     status.findWarnings = () =>
       repairs.warnings.concat(migrations.warnings, this.#retention.warning ?? [], this.#filter.warnings, [
         ...this.#formatWarnings.values(),
@@ -258,7 +258,7 @@ export class CaptureSession {
       isSameCluster,
     }: { readonly isInTransaction: boolean; readonly isSameCluster: boolean },
   ): Promise<void> {
-    const { repairs, topics, clock } = this.#work;
+    const { repairs, topics, clock } = this.#session;
     const states = this.#states;
     const stored = { recent: states.position?.['moldau_partitions'], all: states.getPages('partitions') };
     this.#written = new WrittenPartitions(topics, stored);
@@ -283,12 +283,12 @@ export class CaptureSession {
 
   /** Notes the transaction's last record in each partition, and reports the events that it can repeat. */
   async #noteWritten(records: readonly WrittenRecord[]): Promise<void> {
-    const { position, plan, repairs } = this.#work;
+    const { position, plan, repairs } = this.#session;
     for (const record of records) {
       const { topic } = record;
       const hasEvents = repairs.canHaveEvents(topic);
       const repeated = hasEvents && (await this.#repeats.check(topic, () => this.#written.findEnds(topic)));
-      if (repeated) repairs.onRepeats(repeated);
+      if (repeated) repairs.report.onRepeats(repeated);
       this.#written.add(record, position, hasEvents);
     }
     if (plan.next === undefined) this.#repeats.reach(position.lsn);
@@ -317,11 +317,11 @@ export class CaptureSession {
     return plan;
   }
 
-  #createWork(
+  #createSession(
     { database, moneyScale }: ServerState,
     { position, isFresh }: SlotStart,
     plan: SnapshotPlan,
-  ): SnapshotContext {
+  ): SessionContext {
     const { clock, random, logger, signal } = this.#context;
     const config = this.#config;
     const options = {
@@ -329,8 +329,8 @@ export class CaptureSession {
       formats: { ...config.configs, moneyScale },
       filter: this.#filter,
       hasStableKeys: plan.hasStableKeys,
-      canResend: (table: Table) => this.#work.repairs.canResend(table),
-      hasEvents: (table: Table) => this.#work.repairs.hasEvents(table),
+      canResend: (table: Table) => this.#session.repairs.canResend(table),
+      hasEvents: (table: Table) => this.#session.repairs.hasEvents(table),
       hidesFields: this.#transactions.hidesFields,
       onDiscarded: (reason: string) =>
         logger.warn(
@@ -359,7 +359,7 @@ export class CaptureSession {
         config,
         database,
         toUuid(random.bytes(16)),
-        new RejectedEvents(config, repairs, logger, this.#transactions),
+        new RejectedEvents(config, repairs.report, logger, this.#transactions),
         repairs.keyVersions,
       ),
       createFormat: (table) => {
@@ -399,11 +399,11 @@ export class CaptureSession {
     const status = this.#status;
     const { logger } = this.#context;
     const config = this.#config;
-    const { plan, repairs } = this.#work;
+    const { plan, repairs } = this.#session;
     const earlier = new Set(plan.names);
     await this.#newOutboxes.update(publication);
     const replaced = plan.update(publication, (table) => repairs.hasEvents(table));
-    repairs.onUnstreamed(this.#work.migrations.update(definitions, replaced));
+    repairs.onUnstreamed(this.#session.migrations.update(definitions, replaced));
     for (const table of earlier.difference(new Set(plan.names))) repairs.onReleased(table);
     const tables = new Map(
       publication.captured.flatMap((table) =>
@@ -431,7 +431,7 @@ export class CaptureSession {
       ...this.#formatWarnings.values(),
       ...publication.warnings,
       ...repairs.topicWarnings,
-      ...this.#work.migrations.omissions,
+      ...this.#session.migrations.omissions,
       ...publication.unmatched.map(({ message }) => message),
       ...this.#problems,
     ]);
@@ -441,16 +441,16 @@ export class CaptureSession {
   }
 
   async #follow(stream: ChangeStream): Promise<void> {
-    const { position, plan, repairs, migrations } = this.#work;
-    using snapshot = new IncrementalSnapshot(this.#work);
+    const { position, plan, repairs, migrations } = this.#session;
+    using snapshot = new IncrementalSnapshot(this.#session);
     const { outboxSchemas } = this.#status;
     outboxSchemas.startSession(this.#transactions);
-    const processor = new ChangeProcessor(this.#work, snapshot, {
+    const processor = new ChangeProcessor(this.#session, snapshot, {
       schemas: outboxSchemas,
       newTables: this.#newOutboxes,
     });
     this.#status.findProblem = () => this.#problems[0] ?? snapshot.problem;
-    const loop = new StreamLoop(this.#work, {
+    const loop = new StreamLoop(this.#session, {
       stream,
       processor,
       snapshot,
@@ -463,7 +463,7 @@ export class CaptureSession {
 
   /** Commits the collected events, those that `sendMore` sends, and the position after them. */
   async #commit(sendMore?: (tx: SourceTransaction) => Promise<void>): Promise<void> {
-    const { events, position, plan, repairs } = this.#work;
+    const { events, position, plan, repairs } = this.#session;
     this.#confirmableLsn = await this.#transactions.run(async (plain) => {
       const tx: SourceTransaction = { ...plain, send: (records) => plain.send(records, rejectRecord) };
       await tx.send(events.drain());
@@ -484,7 +484,7 @@ export class CaptureSession {
         {
           ...plan.toOffsets(),
           ...repairs.toOffsets(),
-          ...this.#work.migrations.toOffsets(),
+          ...this.#session.migrations.toOffsets(),
           partitions: all,
           excluded: this.#filter.toOffset(),
         },
@@ -501,7 +501,7 @@ export class CaptureSession {
 
   /** Checks the offsets and the topics, and adds the tables that can be captured since the last check. */
   async #maintain(): Promise<void> {
-    const { position, repairs, topics } = this.#work;
+    const { position, repairs, topics } = this.#session;
     await this.#updateRetention();
     this.#onProgress();
     try {
@@ -519,7 +519,7 @@ export class CaptureSession {
     await this.#newOutboxes.catchUp();
     repairs.checkTopics(await topics.describe(repairs.topicNames));
     repairs.onLosses(await this.#written.findLosses('running'), position.lsn);
-    this.#requests.apply(this.#work.plan);
-    this.#status.setAside.check(this.#work.plan);
+    this.#requests.apply(this.#session.plan);
+    this.#status.setAside.check(this.#session.plan);
   }
 }

@@ -28,7 +28,7 @@ import type {
   RowChange,
 } from './server/pgoutput.ts';
 import type { IncrementalSnapshot } from './snapshot/incremental-snapshot.ts';
-import type { SnapshotContext } from './snapshot/snapshot-context.ts';
+import type { SessionContext } from './session-context.ts';
 import { TableFailure } from './table-failure.ts';
 import { ToastReader } from './toast-reader.ts';
 
@@ -47,7 +47,7 @@ type Transaction = Origin & { readonly xid: number };
 export class ChangeProcessor {
   /** The number of changes of the current database transaction so far. */
   changes = 0;
-  readonly #context: SnapshotContext;
+  readonly #context: SessionContext;
   readonly #snapshot: IncrementalSnapshot;
   readonly #toast: ToastReader;
   readonly #outboxSchemas: OutboxSchemas;
@@ -60,7 +60,7 @@ export class ChangeProcessor {
   #describedOid: number | undefined;
 
   constructor(
-    context: SnapshotContext,
+    context: SessionContext,
     snapshot: IncrementalSnapshot,
     outbox: { readonly schemas: OutboxSchemas; readonly newTables: NewOutboxes },
   ) {
@@ -122,7 +122,7 @@ export class ChangeProcessor {
       throw new RetriableError(`The session has seen ${MAX_TABLES} tables, and starts again.`);
     this.#describedOid = relation.oid;
     plan.observeName(relation.oid, qualify(relation));
-    const selected = plan.getSuspension(relation.oid) === 'skips-all' ? undefined : config.roleOf(relation);
+    const selected = plan.getSetAsideMode(relation.oid) === 'skips-all' ? undefined : config.roleOf(relation);
     // A publication FOR ALL TABLES also sends Moldau's own tables.
     const role = selected === 'data' && (await catalog.isMoldauTable(relation)) ? undefined : selected;
     if (role !== 'data') return void this.#tables.set(relation.oid, { role, relation });
@@ -163,10 +163,10 @@ export class ChangeProcessor {
     if (change.kind === 'oversized') return isNew ? this.#rejectOversized(change, transaction) : undefined;
     if (change.kind === 'truncate') {
       for (const table of change.oids.map((oid) => this.#getTable(oid))) {
-        if (table.role !== 'data' || plan.isCopied(table.format.table.oid, xid)) continue;
+        if (table.role !== 'data' || plan.copyIncludes(table.format.table.oid, xid)) continue;
         this.#snapshot.beforeChange(table.format, xid);
         if (config.skippedOperations.includes('t')) continue;
-        if (this.#context.repairs.replacesTruncate(table.format.table, 'truncate'))
+        if (this.#context.repairs.prefersDeletes(table.format.table, 'truncate'))
           plan.requestAfterTruncate(table.format.table);
         else events.addTruncate(table.format, transaction, change.lsn);
       }
@@ -174,14 +174,14 @@ export class ChangeProcessor {
     }
     const table = this.#getTable(change.oid);
     if (table.role !== 'data') return isNew ? this.#applyCommand(table, change) : undefined;
-    if (plan.isCopied(change.oid, xid)) return;
+    if (plan.copyIncludes(change.oid, xid)) return;
     const { format } = table;
     if (isNew && this.#unobserved.delete(change.oid))
       return this.#newOutboxes.observe(format.table).then(() => this.#addEvents(change, transaction, isNew));
     if (this.#newOutboxes.has(format.table)) return;
     const { old } = change;
     checkWidth(format.table, change);
-    if (plan.isSuspended(change.oid)) return this.#addOnlyDelete(format, change, transaction);
+    if (plan.isSetAside(change.oid)) return this.#addOnlyDelete(format, change, transaction);
     table.observe(change);
     if (isNew) this.#snapshot.beforeChange(format, xid, change);
     const isCopying = plan.pending.some(({ oid }) => oid === change.oid);
@@ -221,7 +221,7 @@ export class ChangeProcessor {
         { lsn, origin: name, content: new Uint8Array() },
         `The row ${TOO_LARGE}, so its values are not kept.`,
       );
-    else if (!plan.isSuspended(oid) && !plan.isCopied(oid, transaction.xid))
+    else if (!plan.isSetAside(oid) && !plan.copyIncludes(oid, transaction.xid))
       throw new TableFailure(
         relation,
         `A change of ${name} ${TOO_LARGE}. Skip it with "table.exclude.list".`,

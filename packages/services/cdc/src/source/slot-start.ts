@@ -61,11 +61,11 @@ export async function slotStart(options: SlotStartOptions): Promise<SlotStart> {
   if (isSlotUsable && slot.confirmedLsn === undefined)
     throw new RetriableError(`The slot ${config.slot} is being created.`);
   if (stored === undefined) return { ...(await openSlot(options, history, undefined)), endLsn };
-  const divergence = await findDivergence(replication, stored, history, endLsn);
+  const otherHistory = await findOtherHistory(replication, stored, history, endLsn);
   const gap: Gap | undefined =
-    divergence === undefined
+    otherHistory === undefined
       ? findSlotGap(config.slot, slot, stored)
-      : { kind: 'other-history', reason: divergence };
+      : { kind: 'other-history', reason: otherHistory };
   if (gap === undefined) return { ...(await openSlot(options, history, stored)), endLsn };
   const slotId = `${options.server.database}/${config.slot}`;
   const kind = gap.kind === 'slot-missing' && stored.replacedSlot === slotId ? 'slot-invalidated' : gap.kind;
@@ -112,7 +112,7 @@ async function openSlot(
 }
 
 /** Finds out whether the topics have changes that the database has lost in a failover or a restore. */
-async function findDivergence(
+async function findOtherHistory(
   replication: Replication,
   { history, highestLsn }: StoredPosition,
   current: Timeline,

@@ -11,7 +11,7 @@ import type { ChangeProcessor } from './change-processor.ts';
 import { BATCH_RECORDS, SINGLY_SENT_RECORDS } from './events/event-writer.ts';
 import type { ChangeStream } from './server/database.ts';
 import type { IncrementalSnapshot } from './snapshot/incremental-snapshot.ts';
-import type { SnapshotContext } from './snapshot/snapshot-context.ts';
+import type { SessionContext } from './session-context.ts';
 
 /** A larger or slower database transaction is split. Kafka aborts a transaction after 60 s. */
 const MAX_ATOMIC_CHANGES = new InternalLimit('connect.atomic-changes', 100_000);
@@ -37,11 +37,11 @@ export interface StreamLoopOptions {
 }
 
 export class StreamLoop {
-  readonly #context: SnapshotContext;
+  readonly #context: SessionContext;
   readonly #options: StreamLoopOptions;
   #nextHeartbeatMs: number;
 
-  constructor(context: SnapshotContext, options: StreamLoopOptions) {
+  constructor(context: SessionContext, options: StreamLoopOptions) {
     this.#context = context;
     this.#options = options;
     this.#nextHeartbeatMs = context.clock.monotonic();

@@ -9,9 +9,9 @@ test('names the state of each table, and the reason if it needs attention', () =
     pending,
     next: pending[1],
     divergences: new Map([['s.t4', { extent: 'rows' as const, reason: 'migrated' }]]),
-    isSuspended: (oid: number) => oid === 1,
+    isSetAside: (oid: number) => oid === 1,
   };
-  const repairs = { findWarning: (name: string) => (name === 's.t5' ? 'gap' : undefined) };
+  const repairs = { report: { findWarning: (name: string) => (name === 's.t5' ? 'gap' : undefined) } };
   assert.deepEqual(tableStates({ plan, repairs }, { findProblem: () => 'too large' }), [
     { name: 's.t1', state: 'set-aside', reason: 'too large' },
     { name: 's.t2', state: 'repairing' },

@@ -2,11 +2,12 @@
 
 import type { SourceTable } from '@moldau/connect/toolkit';
 import { qualify } from './capture-config.ts';
+import type { RepairReport } from './repair/repair-report.ts';
 import type { SnapshotPlan } from './snapshot/snapshot-plan.ts';
 
 interface Session {
-  readonly plan: Pick<SnapshotPlan, 'tables' | 'pending' | 'next' | 'divergences' | 'isSuspended'>;
-  readonly repairs: { findWarning(table: string): string | undefined };
+  readonly plan: Pick<SnapshotPlan, 'tables' | 'pending' | 'next' | 'divergences' | 'isSetAside'>;
+  readonly repairs: { readonly report: Pick<RepairReport, 'findWarning'> };
 }
 
 export function tableStates(
@@ -18,10 +19,10 @@ export function tableStates(
   return plan.tables.map((table) => {
     const { oid } = table;
     const name = qualify(table);
-    if (plan.isSuspended(oid)) return { name, state: 'set-aside', reason: setAside.findProblem(oid) };
+    if (plan.isSetAside(oid)) return { name, state: 'set-aside', reason: setAside.findProblem(oid) };
     if (oid === next?.oid) return { name, state: next.repair === undefined ? 'copying' : 'repairing' };
     if (pending.has(oid)) return { name, state: 'waiting' };
-    const reason = divergences.get(name)?.reason ?? repairs.findWarning(name);
+    const reason = divergences.get(name)?.reason ?? repairs.report.findWarning(name);
     return reason === undefined ? { name, state: 'streaming' } : { name, state: 'diverged', reason };
   });
 }

@@ -26,7 +26,7 @@ import type { CopiedSlot } from '../server/database.ts';
 import type { Relation } from '../server/pgoutput.ts';
 import type { PublicationState } from '../server/publication.ts';
 import type { WalEntry, WantedTable } from '../server/slot-copy.ts';
-import type { SnapshotContext } from '../snapshot/snapshot-context.ts';
+import type { SessionContext } from '../session-context.ts';
 
 /** How long the slot keeps the WAL for a table that cannot be added to the publication yet. */
 const MAX_HOLD_MS = 10 * 60_000;
@@ -63,7 +63,7 @@ export interface NewOutboxesOptions {
 }
 
 export class NewOutboxes {
-  readonly #context: SnapshotContext;
+  readonly #context: SessionContext;
   readonly #hasEventRouter: boolean;
   /** The tables whose events come from the copy, by qualified name. */
   readonly #tables = new Map<string, NewTable>();
@@ -78,7 +78,7 @@ export class NewOutboxes {
   #copy: CopiedSlot | undefined;
 
   /** @throws ConnectorFailure if the stored state is malformed */
-  constructor(context: SnapshotContext, { hasEventRouter, stored }: NewOutboxesOptions) {
+  constructor(context: SessionContext, { hasEventRouter, stored }: NewOutboxesOptions) {
     this.#context = context;
     this.#hasEventRouter = hasEventRouter;
     this.#checked = { lsn: 0, atMs: context.clock.monotonic() };
@@ -172,7 +172,7 @@ export class NewOutboxes {
     }
     this.#fromLsn = Math.max(this.#fromLsn, position.lsn);
     for (const table of tables) {
-      if (table.hasStreamedSiblings && table.published > 0) repairs.onLateEvents(table);
+      if (table.hasStreamedSiblings && table.published > 0) repairs.report.onLateEvents(table);
       table.published = 0;
     }
     if (await this.#hasPassedBarrier()) {

@@ -17,7 +17,7 @@ import {
 } from '@moldau/connect/toolkit';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import type { CaptureConfig } from '../capture-config.ts';
-import type { Repairs } from '../repair/repairs.ts';
+import type { RepairReport } from '../repair/repair-report.ts';
 import { formatLsn } from '../server/pgoutput.ts';
 
 const PART_BYTES = 512 * 1024;
@@ -33,18 +33,18 @@ export interface RawEvent {
 
 export class RejectedEvents {
   readonly #config: CaptureConfig;
-  readonly #repairs: Pick<Repairs, 'onRejectedEvent'>;
+  readonly #report: Pick<RepairReport, 'onRejectedEvent'>;
   readonly #logger: Logger;
   readonly #hidesEventFields: boolean;
 
   constructor(
     config: CaptureConfig,
-    repairs: Pick<Repairs, 'onRejectedEvent'>,
+    report: Pick<RepairReport, 'onRejectedEvent'>,
     logger: Logger,
     { hidesEventFields }: Pick<SourceTransactions, 'hidesEventFields'>,
   ) {
     this.#config = config;
-    this.#repairs = repairs;
+    this.#report = report;
     this.#logger = logger;
     this.#hidesEventFields = hidesEventFields;
   }
@@ -67,7 +67,7 @@ export class RejectedEvents {
       { event: 'postgres.outbox_rejected', topic, lsn: formatLsn(lsn), reason },
       'an event was set aside',
     );
-    this.#repairs.onRejectedEvent();
+    this.#report.onRejectedEvent();
     const fallback = (error: Error): never => {
       const problem = `${describeRejection(event, cause)} It cannot be set aside either. ${asSentence(error.message)}`;
       if (error instanceof RetriableError) throw new RetriableError(problem, { cause: error });

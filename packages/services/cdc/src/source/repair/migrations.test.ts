@@ -34,9 +34,9 @@ interface Stored {
 test('only a new key empties the destination, and only lost rows need deletes', async () => {
   for (const [definition, expected] of [
     [ORIGINAL, []],
-    [RENAMED, [{ repair: 'copying', isThrottled: true }]],
-    [SWAPPED, [{ repair: 'deleting', isThrottled: true }]],
-    [REKEYED, [{ repair: 'deleting', isThrottled: true, hasNewKey: true }]],
+    [RENAMED, [{ repair: 'copying', followsMigration: true }]],
+    [SWAPPED, [{ repair: 'deleting', followsMigration: true }]],
+    [REKEYED, [{ repair: 'deleting', followsMigration: true, hasNewKey: true }]],
   ] as const) {
     const migrated = await start({}, definition, (await start({}, ORIGINAL)).stored);
     const restarted = await start({}, definition, migrated.stored);

@@ -21,8 +21,8 @@ import {
 } from '@moldau/connect/toolkit';
 import type { Clock } from '@moldau/runtime';
 import { qualify } from '../capture-config.ts';
-import type { SnapshotContext } from '../snapshot/snapshot-context.ts';
-import type { SnapshotPlan, Suspension } from '../snapshot/snapshot-plan.ts';
+import type { SessionContext } from '../session-context.ts';
+import type { SnapshotPlan, SetAsideMode } from '../snapshot/snapshot-plan.ts';
 import { TableFailure } from '../table-failure.ts';
 
 /** Each attempt can read the table and its topic, so the delay doubles. */
@@ -34,7 +34,7 @@ interface FailedTable {
   readonly state: 'set-aside' | 'resumed';
   readonly name: string;
   readonly problem: string;
-  readonly suspension: Suspension;
+  readonly mode: SetAsideMode;
   readonly delayMs: number;
   /** In monotonic time. */
   readonly retryAtMs: number;
@@ -45,8 +45,8 @@ interface SetAsideOptions {
   readonly logger: Logger;
 }
 
-type Session = Pick<SnapshotContext, 'config' | 'plan' | 'repairs'> & {
-  readonly topics: Pick<SnapshotContext['topics'], 'findOrigin' | 'findTransformEffect'>;
+type Session = Pick<SessionContext, 'config' | 'plan' | 'repairs'> & {
+  readonly topics: Pick<SessionContext['topics'], 'findOrigin' | 'findTransformEffect'>;
 };
 
 export class SetAsideTables {
@@ -78,23 +78,23 @@ export class SetAsideTables {
     const topic =
       error instanceof TableFailure ? config.topicOf(error.table) : findRejectingTopic(error, topics);
     const table = plan.tables.find((each) => config.topicOf(each) === topic);
-    if (table === undefined || plan.getSuspension(table.oid) === 'skips-all') return error;
+    if (table === undefined || plan.getSetAsideMode(table.oid) === 'skips-all') return error;
     if (repairs.hasEvents(table)) return error instanceof TableFailure ? toOutboxFailure(error) : error;
     if (config.configs['event.processing.failure.handling.mode'] === 'fail') return error;
     // A repair cannot find the deleted rows behind a transform that changes keys, and reports that. Those
     // deletes therefore continue, until one of them is rejected too.
     const hasOtherKeys = topics.findTransformEffect(config.topicOf(table)) !== 'keeps-keys';
-    const suspension = hasOtherKeys && !plan.isSuspended(table.oid) ? 'sends-deletes' : 'skips-all';
+    const mode = hasOtherKeys && !plan.isSetAside(table.oid) ? 'sends-deletes' : 'skips-all';
     const { clock, logger } = this.#options;
     const name = qualify(table);
     const earlier = this.#tables.get(table.oid);
     const delayMs = earlier === undefined ? FIRST_DELAY_MS : Math.min(2 * earlier.delayMs, MAX_DELAY_MS);
-    const action = plan.repairsSuspended(table) ? 'repairs' : 'resumes';
+    const action = plan.repairsAfterSetAside(table) ? 'repairs' : 'resumes';
     const problem =
       `The table ${name} is set aside, and the others continue. ${asSentence(error.message)} ` +
       `Once that is corrected, the source ${action} the table within an hour, or at once if you restart it.`;
     const retryAtMs = clock.monotonic() + delayMs;
-    this.#tables.set(table.oid, { state: 'set-aside', name, problem, suspension, delayMs, retryAtMs });
+    this.#tables.set(table.oid, { state: 'set-aside', name, problem, mode, delayMs, retryAtMs });
     logger.warn(
       { event: 'postgres.table_set_aside', table: name, reason: problem },
       'a table cannot continue',
@@ -102,11 +102,10 @@ export class SetAsideTables {
     return new RetriableError(problem, { cause: error });
   }
 
-  /** Suspends the tables that are set aside. */
+  /** Tells the new session's plan which tables are set aside. */
   onSessionStart({ plan, repairs }: Session): void {
-    for (const [oid, { state, suspension }] of this.#tables)
-      if (state === 'set-aside') plan.suspend(oid, suspension);
-    for (const table of plan.tables) if (plan.isSuspended(table.oid)) repairs.onSetAside(table);
+    for (const [oid, { state, mode }] of this.#tables) if (state === 'set-aside') plan.setAside(oid, mode);
+    for (const table of plan.tables) if (plan.isSetAside(table.oid)) repairs.report.onSetAside(table);
   }
 
   /**

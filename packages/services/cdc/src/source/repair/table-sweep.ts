@@ -12,7 +12,7 @@ import { qualify } from '../capture-config.ts';
 import { type FormerKey, type Origin, wallClockEventTime } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';
 import type { RowChange, Tuple } from '../server/pgoutput.ts';
-import type { SnapshotContext } from '../snapshot/snapshot-context.ts';
+import type { SessionContext } from '../session-context.ts';
 import type { PendingTable } from '../snapshot/snapshot-plan.ts';
 import type { Chunk } from '../snapshot/table-reader.ts';
 import { eraseColumns } from './erase-columns.ts';
@@ -25,7 +25,7 @@ export class TableSweep implements Disposable {
   readonly pending: PendingTable;
   /** Where the next chunk of the table starts. */
   cursor: PendingTable['cursor'];
-  readonly #context: SnapshotContext;
+  readonly #context: SessionContext;
   readonly #keys: KeySweep;
   readonly #formerKeys: FormerKeys;
   readonly #format: TableFormat;
@@ -36,7 +36,7 @@ export class TableSweep implements Disposable {
   #hasMovedKeys = false;
 
   /** Requires that the table has a key. */
-  constructor(context: SnapshotContext, pending: PendingTable, format: TableFormat) {
+  constructor(context: SessionContext, pending: PendingTable, format: TableFormat) {
     this.#context = context;
     this.pending = pending;
     this.#format = format;
@@ -113,14 +113,14 @@ export class TableSweep implements Disposable {
       if (next.done !== true) return await this.#addTopicKeys(next.value);
     } catch (error) {
       if (!(error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED')) throw error;
-      repairs.reportMissingDeletes(table, 'denied');
+      repairs.report.onMissingDeletes(table, 'denied');
     }
     this.#keys.addTexts(this.pending.extraKeys ?? []);
     this.#keys.endTopic();
-    if (this.#keys.unreadableKeys > 0) repairs.reportMissingDeletes(table, 'unreadable');
-    if (this.#hasMovedKeys) repairs.reportMissingDeletes(table, 'moved');
+    if (this.#keys.unreadableKeys > 0) repairs.report.onMissingDeletes(table, 'unreadable');
+    if (this.#hasMovedKeys) repairs.report.onMissingDeletes(table, 'moved');
     const extent = (await topics.describe([topic])).topics.get(topic);
-    if (extent !== undefined && extent.startOffset > 0) repairs.reportMissingDeletes(table, 'expired');
+    if (extent !== undefined && extent.startOffset > 0) repairs.report.onMissingDeletes(table, 'expired');
   }
 
   async #addTopicKeys(keys: readonly StoredKey[]): Promise<void> {

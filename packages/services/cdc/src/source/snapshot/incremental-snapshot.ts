@@ -26,7 +26,7 @@ import type { TextRow } from '../server/connection.ts';
 import { type RowReader, TableChangedError } from '../server/database.ts';
 import type { RowChange, Tuple } from '../server/pgoutput.ts';
 import type { Visibility } from '../server/visibility.ts';
-import type { SnapshotContext } from './snapshot-context.ts';
+import type { SessionContext } from '../session-context.ts';
 import type { PendingTable } from './snapshot-plan.ts';
 import { type Chunk, limitChunk, TableReader } from './table-reader.ts';
 
@@ -53,7 +53,7 @@ interface HeldChunk extends Chunk {
 }
 
 export class IncrementalSnapshot implements Disposable {
-  readonly #context: SnapshotContext;
+  readonly #context: SessionContext;
   /** The published transactions that were not visible at the last check. */
   readonly #unseen = new Set<number>();
   readonly #reportedOutboxes = new WeakSet<PendingTable>();
@@ -68,7 +68,7 @@ export class IncrementalSnapshot implements Disposable {
   /** When a throttled copy may read its next chunk. */
   #nextChunkMs = -Infinity;
 
-  constructor(context: SnapshotContext) {
+  constructor(context: SessionContext) {
     this.#context = context;
   }
 
@@ -105,7 +105,7 @@ export class IncrementalSnapshot implements Disposable {
       return;
     }
     if (this.#held !== undefined || clock.monotonic() < (this.#wait?.untilMs ?? 0)) return;
-    if (pending.isThrottled === true && clock.monotonic() < this.#nextChunkMs) return;
+    if (pending.followsMigration === true && clock.monotonic() < this.#nextChunkMs) return;
     if (this.#open === undefined) {
       const connection = await database.openReader(LOCK_TIMEOUT_MS);
       this.#open = {
@@ -151,7 +151,7 @@ export class IncrementalSnapshot implements Disposable {
     plan.reach(position.lsn);
     if (held === undefined || position.lsn < held.watermarkLsn) return;
     this.#held = undefined;
-    if (held.pending.replaces === true) return this.#removeEarlierRows(held);
+    if (held.pending.needsTruncate === true) return this.#removeEarlierRows(held);
     if (held.pending.repair === 'deleting') return this.#sweep!.onChunk(held);
     this.#addRows(held, held.remaining?.values() ?? held.rows);
     if (held.isLast && held.pending.repair === 'rekeying') this.#sweep!.endCopy();
@@ -193,7 +193,7 @@ export class IncrementalSnapshot implements Disposable {
   #reportOutbox(pending: PendingTable, table: Table): void {
     if (this.#reportedOutboxes.has(pending)) return;
     this.#reportedOutboxes.add(pending);
-    this.#context.repairs.onOutboxCopy(table);
+    this.#context.repairs.report.onOutboxCopy(table);
   }
 
   /** Reads a chunk and holds it, unless the table cannot be read yet. */
@@ -239,11 +239,11 @@ export class IncrementalSnapshot implements Disposable {
   ): Promise<Chunk | 'copied'> {
     const { plan, repairs } = this.#context;
     const { pending, table, format } = target;
-    if (pending.hasNewKey === true) plan.beginRemoval(pending, !repairs.replacesTruncate(table, 'new-key'));
-    if (pending.replaces === true && !repairs.canTruncate(table)) plan.cancelTruncate(pending);
+    if (pending.hasNewKey === true) plan.beginRemoval(pending, !repairs.prefersDeletes(table, 'new-key'));
+    if (pending.needsTruncate === true && !repairs.canTruncate(table)) plan.cancelTruncate(pending);
     // The truncate event waits for the watermark, so that it follows the changes of the topic's earlier
     // table.
-    if (pending.replaces === true) return NO_ROWS;
+    if (pending.needsTruncate === true) return NO_ROWS;
     if (this.#sweep !== undefined) {
       if (table.key.length === 0) throw new TableChangedError('A table has lost its key.');
       if (pending.repair === 'rekeying') return await this.#readRows(target, pending.cursor);
@@ -271,7 +271,7 @@ export class IncrementalSnapshot implements Disposable {
   ): Promise<Chunk> {
     const { config, clock } = this.#context;
     const chunk = await this.#open!.reader.readChunk(table, cursor);
-    if (pending.isThrottled !== true) return chunk;
+    if (pending.followsMigration !== true) return chunk;
     const durationMs = (1000 * chunk.rows.length) / config.configs['migration.copy.rows.per.second'];
     this.#nextChunkMs = Math.max(this.#nextChunkMs, clock.monotonic() - BURST_MS) + durationMs;
     return chunk;

@@ -8,7 +8,7 @@ import { BATCH_RECORDS, wallClockEventTime } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';
 import type { CurrentTable } from '../server/catalog.ts';
 import { type RowReader, TableChangedError } from '../server/database.ts';
-import type { SnapshotContext } from './snapshot-context.ts';
+import type { SessionContext } from '../session-context.ts';
 import type { PendingTable } from './snapshot-plan.ts';
 import { type Chunk, limitChunk, TableReader } from './table-reader.ts';
 
@@ -21,7 +21,7 @@ interface TableChunk extends Chunk {
 }
 
 /** @param name the snapshot that the slot has exported */
-export async function initialSnapshot(context: SnapshotContext, name: string): Promise<void> {
+export async function initialSnapshot(context: SessionContext, name: string): Promise<void> {
   const { plan, events, position, clock, signal } = context;
   const reader = await context.database.openReader(LOCK_TIMEOUT_MS);
   await reader.begin(name);
@@ -72,10 +72,10 @@ export async function initialSnapshot(context: SnapshotContext, name: string): P
 }
 
 /** Yields the chunks that have rows, and marks the empty tables as copied. */
-async function* readChunks(context: SnapshotContext, reader: RowReader): AsyncGenerator<TableChunk> {
+async function* readChunks(context: SessionContext, reader: RowReader): AsyncGenerator<TableChunk> {
   const { plan } = context;
   for (const pending of plan.pending) {
-    if (plan.isSuspended(pending.oid)) continue;
+    if (plan.isSetAside(pending.oid)) continue;
     const table = await reader.describeTable(pending.oid);
     if (table === undefined) continue;
     const format = context.createFormat(table);

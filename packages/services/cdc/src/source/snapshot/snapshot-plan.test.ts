@@ -61,17 +61,17 @@ test('the stream skips the transactions that a copy includes, until it has passe
   const plan = restart(earlier);
   plan.reach(99);
   assert.deepEqual(
-    [5, 6, 7, 8].filter((xid) => plan.isCopied(ORDERS.oid, xid)),
+    [5, 6, 7, 8].filter((xid) => plan.copyIncludes(ORDERS.oid, xid)),
     [5, 7],
   );
-  assert(!plan.isCopied(ITEMS.oid, 5));
+  assert(!plan.copyIncludes(ITEMS.oid, 5));
   plan.reach(100);
-  assert(!plan.isCopied(ORDERS.oid, 5));
+  assert(!plan.copyIncludes(ORDERS.oid, 5));
 });
 
 test('a table that was set aside is repaired by the next session', () => {
   const plan = copyOrders();
-  plan.suspend(ORDERS.oid, 'skips-all');
+  plan.setAside(ORDERS.oid, 'skips-all');
   assert.equal(plan.next, undefined);
   assert.equal(restart(plan).next?.repair, 'deleting');
 });

@@ -16,7 +16,7 @@ import { Visibility } from '../server/visibility.ts';
 export interface PendingTable {
   readonly oid: number;
   /** True until the event that removes the topic's earlier rows has been added. */
-  replaces?: boolean | undefined;
+  needsTruncate?: boolean | undefined;
   /** True until the copy decides between a truncate event and deletes for the former keys. */
   hasNewKey?: boolean | undefined;
   /**
@@ -31,7 +31,7 @@ export interface PendingTable {
   /** Keys that only a replica has, as JSON. The repair treats them as keys of the topic. */
   extraKeys?: readonly string[] | undefined;
   /** True if the copy follows a migration, so that its rate is limited. */
-  isThrottled?: boolean | undefined;
+  followsMigration?: boolean | undefined;
   /** When the search for deleted rows last advanced. `moldau cdc verify` takes that as progress. */
   sweptAtMs?: number | undefined;
   /** The number of rows that have been published. */
@@ -41,7 +41,7 @@ export interface PendingTable {
 }
 
 /** What the stream does with the changes of a table that is set aside. */
-export type Suspension = 'sends-deletes' | 'skips-all';
+export type SetAsideMode = 'sends-deletes' | 'skips-all';
 
 /** The copy of a table without a key includes the transactions of this snapshot, so the stream skips them. */
 interface Overlap {
@@ -90,7 +90,7 @@ export class SnapshotPlan {
   isChanged = true;
   #areTablesChanged = true;
   #isUpdated = false;
-  readonly #suspended = new Map<number, Suspension>();
+  readonly #setAside = new Map<number, SetAsideMode>();
   readonly #config: CaptureConfig;
   #captured: readonly CapturedTable[] = [];
   #tables = new Map<number, KnownTable>();
@@ -186,12 +186,12 @@ export class SnapshotPlan {
 
   /** The table to copy now. */
   get next(): PendingTable | undefined {
-    return this.pending.find(({ oid }) => !this.#suspended.has(oid));
+    return this.pending.find(({ oid }) => !this.#setAside.has(oid));
   }
 
   get namesInRepair(): string[] {
     return this.pending
-      .filter(({ oid }) => !this.#suspended.has(oid))
+      .filter(({ oid }) => !this.#setAside.has(oid))
       .flatMap(({ oid, repair }) => (repair && this.#tables.get(oid)?.[1]) ?? []);
   }
 
@@ -253,7 +253,7 @@ export class SnapshotPlan {
     const damaged = new Set([...this.#divergences.keys(), ...this.namesInRepair]);
     const intact = new Set(
       this.tables
-        .filter((table) => selects(table) && !damaged.has(qualify(table)) && !this.#suspended.has(table.oid))
+        .filter((table) => selects(table) && !damaged.has(qualify(table)) && !this.#setAside.has(table.oid))
         .map(({ oid }) => oid),
     );
     this.request(selects, 'repair');
@@ -317,7 +317,7 @@ export class SnapshotPlan {
         oid,
         extraKeys: earlier?.extraKeys,
         isFirstCopy: kind === 'first' || undefined,
-        replaces: divergence?.extent === 'all' || earlier?.replaces,
+        needsTruncate: divergence?.extent === 'all' || earlier?.needsTruncate,
         hasNewKey: divergence?.extent === 'keys' || earlier?.hasNewKey,
         repair: kind === 'repair' ? 'deleting' : (earlier?.repair ?? (divergence && 'copying')),
       });
@@ -333,8 +333,8 @@ export class SnapshotPlan {
     this.request(({ oid }) => oid === table.oid);
     const pending = this.pending.at(-1)!;
     invariant(pending.oid === table.oid, 'a migrated table is not captured');
-    pending.isThrottled = true;
-    if (extent === 'all') pending.replaces = true;
+    pending.followsMigration = true;
+    if (extent === 'all') pending.needsTruncate = true;
     if (extent === 'keys') pending.hasNewKey = true;
     pending.repair = extent === 'values' ? (pending.repair ?? 'copying') : 'deleting';
   }
@@ -364,28 +364,28 @@ export class SnapshotPlan {
   }
 
   /** Skips a table's changes and its copy in this session. The stored plan has its repair, or reports it. */
-  suspend(oid: number, suspension: Suspension): void {
-    this.#suspended.set(oid, suspension);
+  setAside(oid: number, mode: SetAsideMode): void {
+    this.#setAside.set(oid, mode);
     const table = this.tables.find((each) => each.oid === oid);
     if (table === undefined) return;
-    if (this.repairsSuspended(table) || this.pending.some((each) => each.oid === oid))
+    if (this.repairsAfterSetAside(table) || this.pending.some((each) => each.oid === oid))
       return this.request((each) => each === table, 'repair');
     const name = qualify(table);
     this.addDivergence(name, widest([this.#divergences.get(name), SET_ASIDE])!);
   }
 
   /** The copy of a table without a key starts with a truncate, which would undo the skipping of deletes. */
-  repairsSuspended(table: CapturedTable): boolean {
+  repairsAfterSetAside(table: CapturedTable): boolean {
     if (table.key.length === 0 && this.#config.skippedOperations.includes('d')) return false;
     return this.#config.includesInSnapshot(table);
   }
 
-  getSuspension(oid: number): Suspension | undefined {
-    return this.#suspended.get(oid);
+  getSetAsideMode(oid: number): SetAsideMode | undefined {
+    return this.#setAside.get(oid);
   }
 
-  isSuspended(oid: number): boolean {
-    return this.#suspended.has(oid);
+  isSetAside(oid: number): boolean {
+    return this.#setAside.has(oid);
   }
 
   cancel(selects: (table: CapturedTable) => boolean): void {
@@ -396,7 +396,7 @@ export class SnapshotPlan {
 
   /** Starts a table's repair from its beginning, with or without a truncate event. */
   beginRemoval(table: PendingTable, truncates: boolean): void {
-    if (truncates) table.replaces = true;
+    if (truncates) table.needsTruncate = true;
     table.repair = 'deleting';
     table.hasNewKey = table.cursor = table.rows = undefined;
     this.isChanged = true;
@@ -404,16 +404,16 @@ export class SnapshotPlan {
 
   /** Removes the earlier rows with deletes alone. The repair reports those that it cannot find. */
   cancelTruncate(table: PendingTable): void {
-    table.replaces = undefined;
+    table.needsTruncate = undefined;
     this.beginRemoval(table, false);
   }
 
   /** Records that the truncate, or else the deletes, that precede a table's copy are among the events. */
   endRemoval(table: PendingTable, next: 'copying' | 'rekeying' = 'copying'): void {
     // After a migration's truncate event, no row is left to delete.
-    const isEmptied = table.isThrottled === true && !this.#config.skippedOperations.includes('t');
-    if (table.replaces !== true || isEmptied) table.repair = next;
-    table.replaces = undefined;
+    const isEmptied = table.followsMigration === true && !this.#config.skippedOperations.includes('t');
+    if (table.needsTruncate !== true || isEmptied) table.repair = next;
+    table.needsTruncate = undefined;
     if (table.repair !== 'deleting') table.extraKeys = undefined;
     this.isChanged = true;
   }
@@ -433,7 +433,7 @@ export class SnapshotPlan {
   }
 
   /** Returns whether a copy already has the changes that a transaction has made to a table. */
-  isCopied(oid: number, xid: number): boolean {
+  copyIncludes(oid: number, xid: number): boolean {
     return (
       this.#overlaps.length > 0 &&
       this.#overlaps.some((each) => each.oid === oid && each.visibility.includes(xid))

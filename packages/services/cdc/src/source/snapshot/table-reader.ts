@@ -8,7 +8,7 @@ import { SINGLY_SENT_RECORDS } from '../events/event-writer.ts';
 import type { CurrentTable } from '../server/catalog.ts';
 import type { TextRow } from '../server/connection.ts';
 import type { RowReader } from '../server/database.ts';
-import type { SnapshotContext } from './snapshot-context.ts';
+import type { SessionContext } from '../session-context.ts';
 import type { PendingTable } from './snapshot-plan.ts';
 
 const MAX_CHUNK_BYTES = 2 * 1024 * 1024;
@@ -84,7 +84,7 @@ export class TableReader {
 }
 
 /** Returns how many rows of a table fit into the time of one Kafka transaction. */
-export function limitChunk({ repairs, sendsSingly }: SnapshotContext, table: CurrentTable): number {
+export function limitChunk({ repairs, sendsSingly }: SessionContext, table: CurrentTable): number {
   const isSentSingly = repairs.hasEvents(table) && (sendsSingly() || table.key.length === 0);
   return isSentSingly ? SINGLY_SENT_RECORDS : Infinity;
 }

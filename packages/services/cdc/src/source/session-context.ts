@@ -1,19 +1,19 @@
-// What the initial and the incremental snapshot need from the session.
+// What the parts of a session share: the stream, the snapshots, the repairs and the outboxes.
 
 import type { Logger } from '@moldau/client';
 import type { SourceTopics, SourceTransaction } from '@moldau/connect/toolkit';
 import type { Clock } from '@moldau/runtime';
-import type { CaptureConfig } from '../capture-config.ts';
-import type { EventWriter } from '../events/event-writer.ts';
-import type { TableFormat } from '../events/table-format.ts';
-import type { Migrations } from '../repair/migrations.ts';
-import type { Repairs } from '../repair/repairs.ts';
-import type { CurrentTable, Table } from '../server/catalog.ts';
-import type { Catalog, Database } from '../server/database.ts';
-import type { StreamPosition } from '../stream-position.ts';
-import type { SnapshotPlan } from './snapshot-plan.ts';
+import type { CaptureConfig } from './capture-config.ts';
+import type { EventWriter } from './events/event-writer.ts';
+import type { TableFormat } from './events/table-format.ts';
+import type { Migrations } from './repair/migrations.ts';
+import type { Repairs } from './repair/repairs.ts';
+import type { CurrentTable, Table } from './server/catalog.ts';
+import type { Catalog, Database } from './server/database.ts';
+import type { StreamPosition } from './stream-position.ts';
+import type { SnapshotPlan } from './snapshot/snapshot-plan.ts';
 
-export interface SnapshotContext {
+export interface SessionContext {
   readonly config: CaptureConfig;
   readonly clock: Clock;
   readonly logger: Logger;
