@@ -1,5 +1,15 @@
 // One session of the PostgreSQL source, from the committed offsets until a failure or the stop.
 //
+// PostgreSQL and Kafka share no transaction, and each keeps a position. The order of the two updates matters:
+//
+//     Kafka commits the events up to LSN 500, with the position 500
+//     the process crashes                          the slot is still at 400
+//     the next session starts the stream at 500    nothing is lost or repeated
+//
+// In the other order, the slot would be at 500 and the topics at 400, and PostgreSQL could not send the
+// changes in between again. All state therefore commits with the events, and the slot only follows. A failure
+// ends the session, and the next one starts from Kafka as a new process would. There is no other recovery.
+//
 //     check the server ──> fence ──> publication ──> slot ──> initial snapshot ──> stream
 //
 //     stream    messages ──> events ──> one Kafka transaction with the position ──> confirm it
@@ -99,10 +109,12 @@ export class CaptureSession {
   #session!: SessionContext;
   #newOutboxes!: NewOutboxes;
   #retention!: WalRetention;
+  /** Undefined until `#start` has committed. */
   #monitor: SlotMonitor | undefined;
   #stream: ChangeStream | undefined;
   /** The rows of each table that earlier sessions have copied. */
   #resumedRows = new Map<number, number | undefined>();
+  /** How far the slot may advance, as of the last commit. `#retention` can hold it back further. */
   #confirmableLsn = 0;
   #problems: readonly string[] = [];
   #tableWarnings: readonly string[] = [];
@@ -148,7 +160,9 @@ export class CaptureSession {
       ),
     ));
     const { plan } = this.#session;
-    if (start.exportedSnapshot !== undefined && plan.pending.length > 0 && plan.namesInRepair.length === 0)
+    // Only the incremental snapshot can delete rows, so it copies all tables if one of them needs a repair.
+    const needsOnlyCopies = plan.pending.length > 0 && plan.namesInRepair.length === 0;
+    if (start.exportedSnapshot !== undefined && needsOnlyCopies)
       await initialSnapshot(this.#session, start.exportedSnapshot);
     if (signal.aborted) return;
     const { slot } = this.#config;
@@ -185,10 +199,12 @@ export class CaptureSession {
     this.#states = new StoredStates(this.#transactions, config.topicPrefix);
     const offset = this.#states.position;
     const stored = offset && parseOffset(offset);
-    // Later, one table must not stop the others.
+    // A table that cannot be captured fails only the first start. Later, it must not stop the others.
     if (stored === undefined && publication.problems.length > 0)
       throw new ConnectorFailure(publication.problems.join('\n'));
-    if (slot !== undefined && slot.invalidation === undefined && !publication.exists)
+    // PostgreSQL decodes a change with the catalog of its time, so a new publication would not help the slot.
+    const isSlotUsable = slot !== undefined && slot.invalidation === undefined;
+    if (isSlotUsable && !publication.exists)
       throw new ConnectorFailure(
         `The slot ${config.slot} cannot be read, because the publication ${config.publication} does not exist. Correct "publication.name", or drop the slot and reset the offsets.`,
       );
@@ -228,11 +244,14 @@ export class CaptureSession {
     if (status.isFirstSession && config.configs['snapshot.mode'] === 'always')
       plan.request((table) => !repairs.hasEvents(table));
     const extents = await topics.describe(repairs.topicNames);
+    // The topics can differ from the tables in three ways: the slot has skipped changes, the offsets were
+    // lost, or the topics had records before the first start.
     if (start.gap !== undefined) repairs.onGap(start.gap, start.isFresh);
     else if (stored === undefined && slot !== undefined)
       repairs.onMissingOffsets(extents, start.position.lsn, start.endLsn);
     else if (stored === undefined) repairs.onFirstStart(extents);
     if (plan.hasNewKeySchemas) repairs.repair(plan.tables, '"stable.key.schemas" has changed.');
+    // Read the stored cluster id before `checkTopics` replaces it.
     const isSameCluster = repairs.clusterId === extents.clusterId;
     repairs.checkTopics(extents);
     await this.#checkEarlierCommits(start, { isInTransaction: stored?.partial !== undefined, isSameCluster });
@@ -251,6 +270,7 @@ export class CaptureSession {
     return { replication, start };
   }
 
+  /** A failover of the brokers can have kept only a part of a transaction: its records, or its offsets. */
   async #checkEarlierCommits(
     { position, endLsn }: SlotStart,
     {

@@ -1,5 +1,12 @@
 // Applies the messages of the replication stream: it tracks the position, and adds the events of each change.
 //
+// Most changes become one event. These are the exceptions, in the order in which they are checked:
+//
+//     a previous session has published it      PostgreSQL sends a split transaction again from its start
+//     a copy of its table includes it          see `Overlap` in snapshot-plan.ts
+//     its outbox is new                        see new-outboxes.ts
+//     its table is set aside                   see set-aside-tables.ts
+//
 // It returns a promise only if it must look up a table's definition, a TOAST value or a schema id.
 //
 // Invariants:
@@ -141,7 +148,8 @@ export class ChangeProcessor {
     this.changes++;
     if (this.#describedOid !== undefined) this.#observePartition(change, this.#describedOid);
     if (position.admit(change.lsn)) return this.#addEvents(change, transaction, true);
-    // The transaction's metadata still counts the events.
+    // The change was published before the restart. The transaction's END event must still count it, so its
+    // events are built and then discarded.
     if (transaction.counts === undefined) return;
     const { length } = events.records;
     void this.#addEvents(change, transaction, false);
@@ -156,6 +164,7 @@ export class ChangeProcessor {
     if (table.role === 'data') this.#context.migrations.observePartition(table.format.table, describedOid);
   }
 
+  /** @param isNew false if the events are only counted, so that nothing needs to be looked up for them */
   #addEvents(change: Change, transaction: Transaction, isNew: boolean): Promise<void> | void {
     const { events, plan, config } = this.#context;
     const { xid } = transaction;
@@ -176,31 +185,46 @@ export class ChangeProcessor {
     if (table.role !== 'data') return isNew ? this.#applyCommand(table, change) : undefined;
     if (plan.copyIncludes(change.oid, xid)) return;
     const { format } = table;
+    // The stream can deliver a new outbox before a check of the publication has found it.
     if (isNew && this.#unobserved.delete(change.oid))
       return this.#newOutboxes.observe(format.table).then(() => this.#addEvents(change, transaction, isNew));
     if (this.#newOutboxes.has(format.table)) return;
-    const { old } = change;
     checkWidth(format.table, change);
     if (plan.isSetAside(change.oid)) return this.#addOnlyDelete(format, change, transaction);
     table.observe(change);
     if (isNew) this.#snapshot.beforeChange(format, xid, change);
+    return this.#addRowChange(format, change, transaction, isNew);
+  }
+
+  /**
+   * PostgreSQL omits a large (TOAST) value that an update has not changed. The event then has a placeholder,
+   * and a consumer keeps the value of the row's previous event. Where it has none, the value is read.
+   */
+  #addRowChange(
+    format: TableFormat,
+    change: RowChange,
+    transaction: Transaction,
+    isNew: boolean,
+  ): Promise<void> | void {
+    const { events, plan, repairs } = this.#context;
+    const { old } = change;
     const isCopying = plan.pending.some(({ oid }) => oid === change.oid);
     if (change.row?.includes(undefined) !== true)
       return events.addChange(format, change, transaction, isCopying);
+    // With REPLICA IDENTITY FULL, the old row has the omitted values.
     const row = change.row.map((text, index) => (text === undefined ? (old?.[index] ?? undefined) : text));
-    // Compaction removes the earlier event that has the value.
-    const needsAll =
-      (old !== undefined && !format.hasSameKey(old, row)) ||
-      isCopying ||
-      this.#context.repairs.isCompacted(format.table);
-    const missing = isNew ? format.findMissing(row, needsAll || change.kind === 'insert') : [];
+    const hasNewKey = old !== undefined && !format.hasSameKey(old, row);
+    // The copy may not have reached the row yet, and compaction removes the event that has the value.
+    const canLackPreviousEvent =
+      change.kind === 'insert' || hasNewKey || isCopying || repairs.isCompacted(format.table);
+    const missing = isNew ? format.findMissing(row, canLackPreviousEvent) : [];
     if (missing.length === 0) return events.addChange(format, { ...change, row }, transaction, isCopying);
     return this.#toast
-      .complete(format.table, row, missing, xid)
+      .complete(format.table, row, missing, transaction.xid)
       .then((completed) => events.addChange(format, { ...change, row: completed }, transaction, isCopying));
   }
 
-  /** Adds the delete of a row that a change removes, or moves to another key. */
+  /** For a table that is set aside, adds the delete of a row that a change removes or gives another key. */
   #addOnlyDelete(format: TableFormat, change: RowChange, transaction: Transaction): void {
     const { old, row } = change;
     if (old === undefined) return;

@@ -68,7 +68,9 @@ export async function slotStart(options: SlotStartOptions): Promise<SlotStart> {
       : { kind: 'other-history', reason: otherHistory };
   if (gap === undefined) return { ...(await openSlot(options, history, stored)), endLsn };
   const slotId = `${options.server.database}/${config.slot}`;
-  const kind = gap.kind === 'slot-missing' && stored.replacedSlot === slotId ? 'slot-invalidated' : gap.kind;
+  // A missing slot can mean a wrong config, unless the previous session has dropped it to replace it.
+  const wasBeingReplaced = gap.kind === 'slot-missing' && stored.replacedSlot === slotId;
+  const kind = wasBeingReplaced ? 'slot-invalidated' : gap.kind;
   const response = respondToGap({ kind }, config, { isSlotUsable, hasKnownTables });
   if (response === 'fail') {
     const accept = isSlotUsable

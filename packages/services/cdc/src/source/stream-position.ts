@@ -7,6 +7,10 @@
 //               ^ lsn     LSN 7   LSN 9   LSN 9 ^ LSN 9
 //                                               partial: { xid, lsn: 9, count: 2 }
 //
+// After a restart from that position, PostgreSQL sends the whole transaction again. Skipping up to LSN 9
+// would lose the fourth row, and skipping before it would repeat two. The source skips exactly the first
+// three.
+//
 // Invariant: after a restart from `toOffset()`, `admit` is true exactly for the changes after that position.
 
 import { ConnectorFailure, type SourceOffset } from '@moldau/connect/toolkit';
@@ -81,13 +85,16 @@ export class StreamPosition {
     progress.lsn = lsn;
     const published = this.#published;
     if (published === undefined || published.xid !== progress.xid) return true;
-    if (lsn < published.lsn || (lsn === published.lsn && progress.count <= published.count)) return false;
+    const wasPublished = lsn < published.lsn || (lsn === published.lsn && progress.count <= published.count);
+    if (wasPublished) return false;
     this.#published = undefined;
     return true;
   }
 
   commit(endLsn: number): void {
     this.#progress = { state: 'between-transactions' };
+    // A commit after the last published change ends the skipping, also if that transaction had no more
+    // changes.
     if (endLsn > (this.#published?.lsn ?? 0)) this.#published = undefined;
     this.advance(endLsn);
   }
@@ -99,6 +106,7 @@ export class StreamPosition {
 
   toOffset(): SourceOffset {
     const current = this.#progress.state === 'changing' ? this.#progress : undefined;
+    // While the source skips, it is behind what it has published. Storing `current` would repeat the rest.
     const partial = this.#published ?? current;
     const lsn = partial?.lsn ?? this.lsn;
     return {

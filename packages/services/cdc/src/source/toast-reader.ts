@@ -32,6 +32,7 @@ export class ToastReader {
   /** Returns the tuple with those of the missing columns that the table still has for its key. */
   async complete(table: Table, tuple: Tuple, missing: readonly number[], xid: number): Promise<Tuple> {
     const reader = (this.#reader ??= await this.#database.openReader(LOCK_TIMEOUT_MS));
+    // PostgreSQL streams a transaction before it is visible. Reading earlier would return an older value.
     for (let polls = 0; this.#visibility?.includes(xid) !== true; polls++) {
       if (polls === MAX_POLLS)
         throw new RetriableError(`The commit of transaction ${xid} is still waiting for a standby.`);
@@ -43,6 +44,7 @@ export class ToastReader {
     const current = this.#tables.get(table);
     const isSame = (index: number, other: Table['columns'][number] | undefined): boolean =>
       other?.name === table.columns[index]!.name && other.typeOid === table.columns[index]!.typeOid;
+    // After a migration of the key, the row cannot be found, and the event keeps its placeholders.
     const hasKey = table.key.length > 0 && table.key.length === current?.key.length;
     if (!hasKey || !table.key.every((index, at) => isSame(index, current.columns[current.key[at]!])))
       return tuple;

@@ -1,7 +1,12 @@
 // Decides how much of the committed WAL the source confirms to its slot. It does no I/O.
 //
-// The slot resends only WAL that was not confirmed. The source therefore confirms a position once the
-// cluster's standbys and its backup have that commit, and resumes exactly after a failover or a restore.
+// The slot resends only WAL that was not confirmed, and a standby of the brokers is a little behind:
+//
+//     10:00:00   the source commits LSN 400
+//     10:00:05   the source commits LSN 500     the standby has everything up to 10:00:03
+//
+// After a failover now, the source resumes at 400. If it had confirmed 500, it would have a gap. It therefore
+// notes when it has committed each position, and confirms the last one that the standbys and the backup have.
 //
 // Invariants:
 // - The result is never after the committed position. Without a standby or a backup, it is that position.

@@ -1,7 +1,11 @@
 // Decides from two definitions of a table whether a migration has changed rows without streaming them.
 //
-// A record that lacks a field equals a row in which that column is null. A new column without a value
-// therefore needs no repair.
+// PostgreSQL streams no DDL, and none of the rows that DDL changes:
+//
+//     ADD COLUMN note text                   harmless: a record without the field equals a null
+//     ADD COLUMN tax int DEFAULT 19          every row now has 19, and no record has
+//     ALTER price TYPE int USING price * 2   the names and types stay, but the table has a new file
+//     DROP TABLE orders_2024                 the rows of that partition are gone, without deletes
 //
 // Invariant: if the catalog cannot tell a harmless change from a harmful one, the result is a divergence.
 
@@ -30,6 +34,7 @@ const INTEGER_TYPES = [21, 23, 20];
 
 /** Returns the widest divergence, or undefined if the stream has all changes between the definitions. */
 export function findDivergence(before: TableDefinition, after: TableDefinition): Divergence | undefined {
+  // Records without a key cannot be deleted one by one.
   if (!hasSameKey(before, after))
     return { extent: before.key.length === 0 ? 'all' : 'keys', reason: 'Its key has changed.' };
   if (before.oid !== after.oid) return { extent: 'rows', reason: 'Another table has taken its name.' };
@@ -73,6 +78,7 @@ function* compareColumns(before: TableDefinition, after: TableDefinition): Gener
   }
   for (const { name } of remaining.values())
     yield { extent: 'values', reason: `The column ${name} was dropped or excluded.` };
+  // Neither definition has such a column, but events can have had it. PostgreSQL never reuses its number.
   if (after.lastDroppedColumn > before.lastColumn)
     yield { extent: 'values', reason: 'A column was added and dropped again.' };
 }
@@ -119,21 +125,26 @@ function* comparePartitions(before: TableDefinition, after: TableDefinition): Ge
   for (const { oid, file, xid, isAttached } of after.partitions) {
     const old = earlier.get(oid);
     remaining.delete(oid);
-    if (old !== undefined && old.xid !== null && old.xid !== xid)
-      yield { extent: 'rows', reason: 'A partition was detached for a while.' };
+    const wasAttachedAgain = old !== undefined && old.xid !== null && old.xid !== xid;
+    if (wasAttachedAgain) yield { extent: 'rows', reason: 'A partition was detached for a while.' };
     if (old === undefined && isAttached) yield { extent: 'values', reason: 'A partition was attached.' };
-    // PostgreSQL does not stream the TRUNCATE of a single partition.
-    if (file !== 0 && file !== (old?.file ?? oid))
-      yield { extent: 'rows', reason: 'A partition was truncated or rewritten.' };
+    // PostgreSQL does not stream the TRUNCATE of a single partition. A partition's first file is its OID.
+    const hasNewFile = file !== 0 && file !== (old?.file ?? oid);
+    if (hasNewFile) yield { extent: 'rows', reason: 'A partition was truncated or rewritten.' };
   }
   if (remaining.size > 0) yield { extent: 'rows', reason: 'A partition was dropped or detached.' };
 }
 
 /** Yields the reasons for which the stream can have lacked a table between two of its definitions. */
 export function* compareStreaming(before: TableDefinition, after: TableDefinition): Generator<Divergence> {
-  if (before.membership?.some((version) => after.membership?.includes(version) !== true) === true)
+  const hasSameMembership = (before.membership ?? []).every(
+    (version) => after.membership?.includes(version) === true,
+  );
+  if (!hasSameMembership)
     yield { extent: 'rows', reason: 'The publication can have omitted its changes for a while.' };
-  if (typeof before.storage === 'number' && before.storage !== after.storage && before.file !== after.file)
+  // An unlogged table writes no WAL. SET LOGGED hides that, but replaces both its file and its TOAST table.
+  const canBeUnlogged = typeof before.storage === 'number';
+  if (canBeUnlogged && before.storage !== after.storage && before.file !== after.file)
     yield { extent: 'rows', reason: 'It was rewritten, and can have been unlogged for a while.' };
 }
 

@@ -1,6 +1,11 @@
 // The keys of a topic that the source no longer writes, because a migration has changed their columns, names
 // or types. The caller does the I/O, and sends their deletes while it copies the table.
 //
+// After `ALTER id TYPE text`, the row with the key {"id":1} gets the key {"id":"1"}. Kafka compares bytes, so
+// the former key stays in the topic until it is deleted. A replica, however, can treat both as the same row.
+// Deleting all former keys first would empty it for the whole copy, and deleting them last would remove the
+// copied rows. So each delete (d) comes directly before the copy (r) of its row:
+//
 //     d {"id":1}   r {"id":"1"}   d {"id":2}   r {"id":"2"}   ...   d {"id":7}, which matches no row
 //
 // Invariants:
@@ -33,7 +38,10 @@ interface KeyRow extends Omit<FormerKey, 'kind' | 'values'> {
 export class FormerKeys implements Disposable {
   readonly #keySchema: DataSchema;
   readonly #fields: readonly FieldSchema[];
-  /** For the names of each former key, the current fields that can have its values. */
+  /**
+   * A layout is the list of a former key's field names, such as `["id"]`. A topic has several after several
+   * migrations. This maps each to the current fields that can have its values.
+   */
   readonly #layouts = new Map<string, readonly FieldSchema[]>();
   readonly #database = new DatabaseSync('');
   readonly #add: StatementSync;
@@ -79,6 +87,7 @@ export class FormerKeys implements Disposable {
       return taken.map(({ text, ...former }): FormerKey => ({
         ...former,
         values: `[${text},${stringifyJson(current)}]`,
+        // Equal JSON means that only the bytes differ, as with another schema id.
         kind: text === stringifyJson(key) ? 'reencoded' : 'replaced',
       }));
     });

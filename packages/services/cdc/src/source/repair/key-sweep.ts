@@ -1,5 +1,13 @@
 // Finds the keys that a topic has and its table lacks. The caller does the I/O, and sends their deletes.
 //
+// Subtracting the table's keys from the topic's is not enough, because the table changes while it is read:
+//
+//     the topic has 1, 2, 3, and the table has 1
+//     the sweep reads the table past key 2          2 and 3 remain
+//     INSERT 2, which the stream publishes          deleting 2 now would lose that row
+//
+// Each streamed change therefore removes its key from the sweep too, and only 3 is deleted.
+//
 //     reading-topic ──> reading-table ──> deleting ──> done
 //     adds keys         removes keys      takes the remaining keys
 //
@@ -103,6 +111,7 @@ export class KeySweep implements Disposable {
     this.#database.close();
   }
 
+  /** The sweep ends as soon as no key remains, so an empty topic needs no pass over the table. */
   #advance(from: SweepState, to: SweepState): void {
     invariant(this.#state === from, 'a step of the sweep is out of order');
     this.#state = this.#list.get(1) === undefined ? 'done' : to;

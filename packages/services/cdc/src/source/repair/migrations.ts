@@ -1,6 +1,14 @@
 // Responds to the migrations that change rows without streaming them. It does no I/O. It stores each table's
 // last definition in the same transaction as the plan, so it also notices a migration after a stop.
 //
+// It has two sources of evidence, and either of them can yield a `Divergence`:
+//
+//     the previous definition ─────────────────────── find-divergence.ts ──┐
+// the events since then that did not fit it ───── published-shape.ts ──┴── compared with the new definition
+//
+// A table that has diverged is copied again. If it exceeds `migration.copy.max.rows`, the plan only records
+// the divergence, and the user decides when to repair it.
+//
 // Invariants:
 // - A table that differs from its topic is in the plan, or has a warning until a repair is requested.
 // - Events are never copied, and neither is a table that the config does not copy.
@@ -99,6 +107,7 @@ export class Migrations {
       const divergence = widest([
         before && findDivergence(before, current.definition),
         before && compareObserved(before, current.definition),
+        // Without the earlier table's definition, the keys in its topic are unknown.
         replacedOids.has(current.table.oid)
           ? { extent: before === undefined ? 'all' : 'rows', reason: UNCAPTURED }
           : undefined,
@@ -196,7 +205,9 @@ export class Migrations {
   #needsResponse(name: string, found: Divergence | undefined, lsn: number): boolean {
     if (found === undefined) return false;
     const response = this.#responses.get(name);
-    return response === undefined || lsn >= response.lsn || widest([response, found]) !== response;
+    if (response === undefined) return true;
+    const isCovered = lsn < response.lsn && widest([response, found]) === response;
+    return !isCovered;
   }
 
   #respond({ table, estimatedRows, lsn }: DefinedTable, found: Divergence): void {
@@ -206,6 +217,7 @@ export class Migrations {
     this.#responses.set(name, { ...divergence, lsn });
     const maxRows = config.configs['migration.copy.max.rows'];
     const isAllowed = config.includesInSnapshot(table) && maxRows > 0 && estimatedRows <= maxRows;
+    // A repair that is due copies the table in any case, so the limit would save nothing.
     if (isAllowed || plan.isRepairDue(table.oid)) {
       plan.requestAfterMigration(table, divergence);
       logger.info(

@@ -2,8 +2,8 @@
 // each finding, and keeps a warning for the connector's status.
 //
 // A log line is not enough. After a failover at night, the source is `running` again within seconds, and only
-// the user can write the lost outbox events again. `Repairs` therefore stores the warnings with its state, and
-// they stay in the status for a week.
+// the user can write the lost outbox events again. `Repairs` therefore stores the warnings with its state,
+// and they stay in the status for a week.
 
 import type { Logger } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';

@@ -1,5 +1,5 @@
-// Decides which tables need a repair. It does no I/O. It is stored as a source offset, in the same transaction
-// as the position.
+// Decides which tables need a repair. It does no I/O. It is stored as a source offset, in the same
+// transaction as the position.
 //
 // The stream delivers each change once. If PostgreSQL invalidates the slot, or if a failover of the brokers
 // loses records, nothing sends those changes again. Copying the table is not enough:
@@ -315,9 +315,10 @@ export class Repairs {
   }
 
   /**
-   * Returns whether the source removes a table's rows from its topic with one delete for each key, in place of
-   * a truncate event. Neither always works. A truncate event is ordered only with partition 0, and a compacted
-   * topic rejects it. The deletes miss the keys that retention has removed, which a destination still has.
+   * Returns whether the source removes a table's rows from its topic with one delete for each key, in place
+   * of a truncate event. Neither always works. A truncate event is ordered only with partition 0, and a
+   * compacted topic rejects it. The deletes miss the keys that retention has removed, which a destination
+   * still has.
    */
   prefersDeletes(table: KeyedName, cause: 'truncate' | 'new-key'): boolean {
     const { config } = this.#options;

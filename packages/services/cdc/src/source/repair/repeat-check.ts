@@ -1,6 +1,12 @@
 // Finds the events that the source publishes twice. A failover without a consistent point can keep the
 // records of a transaction, but lose or abort its position. The source then reads those changes again.
 //
+//     committed        payments-0: up to offset 41     position: LSN 500, which names offset 41
+//     after failover   payments-0: up to offset 41     position: LSN 400, which names offset 38
+//
+// A repeated row of a table is harmless, but a repeated outbox event can be a second payment. The source
+// cannot tell which changes the offsets 39 to 41 had, so it publishes them again and reports those offsets.
+//
 // A transform can send an event to any topic, so a topic is checked when the source first writes to it.
 //
 // Invariants:
@@ -63,7 +69,9 @@ export class RepeatCheck {
     this.#lastFailoverMs = options.lastFailoverMs;
     this.#replay = parseReplay(stored?.['moldau_replay']);
     const storedId = stored?.['moldau_producer'];
-    this.canHaveFailedOver = storedId !== producerId && !(canHaveExpired(options) && isSameHistory(options));
+    // Every failover gives the source another producer id, but so does an idle week.
+    const hasOnlyExpired = canHaveExpired(options) && isSameHistory(options);
+    this.canHaveFailedOver = storedId !== producerId && !hasOnlyExpired;
     if (typeof storedId !== 'number' || !this.canHaveFailedOver) return;
     const [fromLsn = startLsn, , ...earlierIds] = this.#replay ?? [];
     const hasUnknownId = canHaveExpired(options) || (this.#replay !== undefined && earlierIds.length === 0);

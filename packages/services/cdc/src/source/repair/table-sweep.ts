@@ -1,8 +1,13 @@
 // The first half of a table's repair: it deletes the rows that only the topic has. The incremental snapshot
 // reads the table for it, and then copies the table.
 //
-// The deletes come first, because a new row can have taken a unique value from a deleted one. Only the
-// keys that a migration has replaced are deleted during and after the copy.
+// The order matters to a replica with a unique index. Suppose that the topic has missed the delete of row 1,
+// and the insert of row 2 with the same email address. The replica rejects row 2 until row 1 is gone.
+//
+// The sweep sorts each key of the topic into one of two sets:
+//
+//     KeySweep     the source would write the same bytes today   deleted before the copy, if no row has it
+//     FormerKeys   a migration has changed its bytes             always deleted, during or after the copy
 
 import { KafkaError } from '@moldau/client';
 import { partitionForKey } from '@moldau/client/records';
@@ -33,6 +38,7 @@ export class TableSweep implements Disposable {
   #progressAtMs: number;
   #deletedRows = 0;
   #isCopied = false;
+  /** True if a key is in another partition than the one to which its delete would go. */
   #hasMovedKeys = false;
 
   /** Requires that the table has a key. */
@@ -151,7 +157,8 @@ export class TableSweep implements Disposable {
   /** The bytes decide, because they choose the partition, and compaction compares them. */
   async #isFormerKey({ key, bytes }: StoredKey): Promise<boolean> {
     // A key in the envelope of an earlier converter would match no row, although a consumer can read it.
-    if (!isPlainObject(key) || (isPlainObject(key.schema) && 'payload' in key)) return false;
+    const isEnvelope = isPlainObject(key) && isPlainObject(key.schema) && 'payload' in key;
+    if (!isPlainObject(key) || isEnvelope) return false;
     const { topic, keySchema } = this.#format;
     const row = conformKey(keySchema!, key);
     if (row === undefined) return true;

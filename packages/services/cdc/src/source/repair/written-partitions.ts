@@ -1,6 +1,12 @@
 // Remembers the source's last record in each partition, and finds the partitions that have lost it. A
 // failover without a consistent point can keep the position of a transaction, but lose or abort its records.
 //
+//     committed        orders-0: offset 41, producer 7     position: LSN 500
+//     after failover   orders-0: ends at offset 38         position: LSN 500, so the source would continue
+//
+// Comparing the end offset is not enough, because another producer can have written offset 41 again. The
+// source therefore fetches that record when the leader epoch has changed, and compares its producer id.
+//
 // Each position carries the recently written partitions. Once repeating them costs more than storing all
 // partitions, they move to offsets of their own.
 //
@@ -120,6 +126,7 @@ export class WrittenPartitions {
   async findLosses(session: SessionPhase): Promise<PartitionLoss[]> {
     const entries = [...this.#entries.values()];
     const fetched = new Set(session === 'running' ? this.#takeUnfetched() : []);
+    // An unknown leader epoch forces the fetch, which shows whether retention has removed the record.
     const records = entries
       .map(toLastRecord)
       .map((record) => (fetched.has(partitionKey(record)) ? { ...record, leaderEpoch: -1 } : record));
@@ -136,12 +143,15 @@ export class WrittenPartitions {
         );
       }
       const [offset, producerId, ...position] = marks[0]!;
-      if (state === 'cleaned' && (session !== 'recovering' || producerId === CLEANED)) {
+      // Only after a failover can a record that cannot be checked be a lost one.
+      const isInDoubt = session === 'recovering';
+      const wasCleanedBefore = producerId === CLEANED;
+      if (state === 'cleaned' && (!isInDoubt || wasCleanedBefore)) {
         this.#entries.set(key, [topic, partition, leaderEpoch, [offset, CLEANED, ...position]]);
-        this.isChanged ||= producerId !== CLEANED;
+        this.isChanged ||= !wasCleanedBefore;
         continue;
       }
-      if (state === 'present' || (state === 'denied' && session !== 'recovering')) {
+      if (state === 'present' || (state === 'denied' && !isInDoubt)) {
         this.#entries.set(key, [topic, partition, leaderEpoch, ...marks]);
         this.isChanged ||= leaderEpoch !== knownEpoch;
         continue;

@@ -1,5 +1,14 @@
-// Copies the pending tables while the stream continues. Each chunk is read in a short transaction, and is
-// held until the stream has delivered every change that the chunk already includes.
+// Copies the pending tables while the stream continues.
+//
+// The stream is behind the table, and keeps moving while a chunk is read. Publishing the chunk at any fixed
+// time would therefore put the versions of a row out of order:
+//
+//     table     T1 sets a=1    T2 sets a=2    the chunk reads a=2    T3 sets a=3
+//     too early      r a=2    u a=1    u a=2    u a=3       goes back in time
+//     too late       u a=1    u a=2    u a=3    r a=2       ends with the wrong value
+//
+// So the source reads a chunk in a short transaction, and then writes a watermark to the WAL. It holds the
+// chunk until the stream reaches the watermark, or else a change of the row that the chunk does not include.
 //
 //     stream    ──── T1 ──── T2 ──── T3 ──── watermark ────>      the chunk includes T1 and T2, but not T3
 //     events         T1      T2      r T3    the other rows       r: the chunk's version of a row of T3
@@ -58,6 +67,7 @@ export class IncrementalSnapshot implements Disposable {
   readonly #unseen = new Set<number>();
   readonly #reportedOutboxes = new WeakSet<PendingTable>();
   #open: { readonly connection: RowReader; readonly reader: TableReader } | undefined;
+  /** The transactions that were open at this `generation` of the plan. No table is read until they end. */
   #barrier: { readonly generation: number; readonly xids: readonly number[] } | undefined;
   #visibility: Visibility | undefined;
   #held: HeldChunk | undefined;
@@ -93,9 +103,12 @@ export class IncrementalSnapshot implements Disposable {
   async step(): Promise<void> {
     const { plan, database, clock } = this.#context;
     const pending = plan.next;
+    // A new request replaces the table's entry in the plan, which discards the work for the earlier one.
     if (this.#held?.pending !== pending) this.#held = undefined;
     if (this.#sweep?.pending !== pending || pending?.repair === 'copying') this.#closeSweep();
-    if (pending?.repair === 'rekeying' && this.#sweep === undefined) plan.beginRemoval(pending, false);
+    // Only the sweep has the former keys, so a new session must collect them again.
+    const hasLostFormerKeys = pending?.repair === 'rekeying' && this.#sweep === undefined;
+    if (hasLostFormerKeys) plan.beginRemoval(pending, false);
     this.#hasSwept = this.#canSweep;
     if (this.#hasSwept) return await this.#sweep!.step();
     if (pending === undefined) {
@@ -132,9 +145,12 @@ export class IncrementalSnapshot implements Disposable {
       this.#unseen.add(xid);
     const held = this.#held;
     if (held === undefined || held.table.oid !== table.oid || held.visibility.includes(xid)) return;
-    // The chunk is read again. A row that was already published then has two equal or successive read events.
+    // After a truncate or a migration, the held rows cannot be matched with changes, so the chunk is read
+    // again. A row that was already published then has two equal or successive read events.
     if (change === undefined || describeColumns(table) !== describeColumns(held.table))
       return void (this.#held = undefined);
+    // The change is newer than the chunk. Its row is published first, because the change can lack TOAST
+    // values.
     const toKey = (tuple: Tuple): string => held.table.key.map((index) => tuple[index]).join('\0');
     held.remaining ??= new Map(held.rows.map((row) => [toKey(row), row]));
     const key = toKey(change.old ?? change.row!);
@@ -241,12 +257,13 @@ export class IncrementalSnapshot implements Disposable {
     const { pending, table, format } = target;
     if (pending.hasNewKey === true) plan.beginRemoval(pending, !repairs.prefersDeletes(table, 'new-key'));
     if (pending.needsTruncate === true && !repairs.canTruncate(table)) plan.cancelTruncate(pending);
-    // The truncate event waits for the watermark, so that it follows the changes of the topic's earlier
-    // table.
+    // An empty chunk makes the truncate event wait for a watermark, so that it follows the changes of the
+    // topic's earlier table.
     if (pending.needsTruncate === true) return NO_ROWS;
     if (this.#sweep !== undefined) {
       if (table.key.length === 0) throw new TableChangedError('A table has lost its key.');
       if (pending.repair === 'rekeying') return await this.#readRows(target, pending.cursor);
+      // This is the first pass of a repair, which needs only the keys.
       const chunk = await this.#readRows(target, this.#sweep.cursor);
       this.#sweep.onRows(format, chunk.rows);
       return { ...chunk, rows: [] };

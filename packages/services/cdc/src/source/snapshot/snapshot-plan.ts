@@ -1,6 +1,17 @@
 // Records which tables have been copied, and how far the others are. It does no I/O. It is stored as two
 // source offsets, in the same transaction as the rows that it describes.
 //
+// A copy can take hours, and must continue after a restart. Its table stays in `pending` until the last row.
+// The extent of its `Divergence` decides what precedes the copy:
+//
+//     values   nothing          The copy overwrites the rows.
+//     rows     'deleting'       A sweep deletes the rows that only the topic has.
+//     keys     hasNewKey        Becomes a sweep or a truncate event, once the topic has been described.
+//     all      needsTruncate    A truncate event removes all rows, including those without a key.
+//
+// A table is known by its OID, but its topic by its name. After `ALTER TABLE a RENAME TO b; CREATE TABLE a`,
+// the new table inherits a topic with the rows of the old one. The plan therefore remembers former names.
+//
 // Invariants:
 // - A new table is copied whenever the stream can lack some of its history, unless the config asks for no
 //   copy. Missed inserts are then reported. `Migrations` decides about a table that already has a topic.
@@ -15,7 +26,7 @@ import { Visibility } from '../server/visibility.ts';
 
 export interface PendingTable {
   readonly oid: number;
-  /** True until the event that removes the topic's earlier rows has been added. */
+  /** True until the truncate event that removes the topic's earlier rows has been added. */
   needsTruncate?: boolean | undefined;
   /** True until the copy decides between a truncate event and deletes for the former keys. */
   hasNewKey?: boolean | undefined;
@@ -43,7 +54,10 @@ export interface PendingTable {
 /** What the stream does with the changes of a table that is set aside. */
 export type SetAsideMode = 'sends-deletes' | 'skips-all';
 
-/** The copy of a table without a key includes the transactions of this snapshot, so the stream skips them. */
+/**
+ * The transactions that the copy of a table without a key includes, although the stream has not reached them.
+ * If the stream published their inserts too, the topic would have those rows twice, and no key would tell.
+ */
 interface Overlap {
   readonly oid: number;
   readonly visibility: Visibility;
@@ -226,20 +240,22 @@ export class SnapshotPlan {
     // A copy would repeat the events that the stream has, and send the others out of order.
     const isStreamedOutbox = (table: CapturedTable): boolean =>
       (table.oid > this.#newestOid || known.has(table.oid)) && hasEvents(table);
+    const isNewOrChanged = ({ oid }: CapturedTable): boolean => changed.has(oid) || !known.has(oid);
+    const hasUsedTopic = (table: CapturedTable): boolean => formerNames.has(qualify(table));
     const isAdded = (table: CapturedTable): boolean =>
-      (changed.has(table.oid) || !known.has(table.oid)) &&
-      !isStreamedOutbox(table) &&
-      !formerNames.has(qualify(table));
+      isNewOrChanged(table) && !isStreamedOutbox(table) && !hasUsedTopic(table);
     this.request((table) => isAdded(table) && this.#config.includesInSnapshot(table), 'first');
-    for (const table of this.tables.filter(isAdded))
-      if (table.oid > this.#newestOid && !hasAllTables && !this.#config.includesInSnapshot(table))
+    for (const table of this.tables.filter(isAdded)) {
+      // Without a copy, a user expects all changes since the source's first start. Only a publication FOR ALL
+      // TABLES is certain to have the first rows of a table that was created later.
+      const canLackFirstRows = table.oid > this.#newestOid && !hasAllTables;
+      if (canLackFirstRows && !this.#config.includesInSnapshot(table))
         this.addDivergence(qualify(table), UNSTREAMED);
+    }
     // A new table can be captured late, for example once it has a primary key.
     this.#newestOid = Math.min(this.#newestOid, newestOid);
     this.#applyRequest(hasEvents);
-    return this.tables.filter(
-      (table) => (changed.has(table.oid) || !known.has(table.oid)) && formerNames.has(qualify(table)),
-    );
+    return this.tables.filter((table) => isNewOrChanged(table) && hasUsedTopic(table));
   }
 
   #applyRequest(hasEvents: (table: CapturedTable) => boolean): void {
@@ -270,10 +286,16 @@ export class SnapshotPlan {
     const listedSchemas = new Set(this.#captured.flatMap(({ entry, schema }) => (entry === 0 ? schema : [])));
     return captured.filter((table) => {
       const known = this.#tables.get(table.oid);
-      if (known !== undefined) return known[0] !== table.entry || known[1] !== qualify(table);
+      if (known !== undefined) {
+        const [entry, name] = known;
+        return entry !== table.entry || name !== qualify(table);
+      }
+      // Of the older tables, only one that takes a known name was expected to be captured.
       if (table.oid <= this.#newestOid) return names.has(qualify(table));
       // Before the first update, the table can be new to the config instead of to the database.
-      return !(this.#isUpdated && table.entry === 0 && (hasAllTables || listedSchemas.has(table.schema)));
+      if (!this.#isUpdated) return true;
+      const isPublishedSinceCreation = table.entry === 0 && (hasAllTables || listedSchemas.has(table.schema));
+      return !isPublishedSinceCreation;
     });
   }
 
@@ -310,6 +332,7 @@ export class SnapshotPlan {
     for (const table of tables) {
       const { oid } = table;
       const earlier = pending.get(oid);
+      // A plain copy corrects values, but removes no row.
       const resolves = kind === 'repair' || this.#divergences.get(qualify(table))?.extent === 'values';
       const divergence = resolves ? this.#takeDivergence(table) : undefined;
       pending.delete(oid);
@@ -410,9 +433,11 @@ export class SnapshotPlan {
 
   /** Records that the truncate, or else the deletes, that precede a table's copy are among the events. */
   endRemoval(table: PendingTable, next: 'copying' | 'rekeying' = 'copying'): void {
-    // After a migration's truncate event, no row is left to delete.
+    // After a migration's truncate event, no row is left to delete. After any other, the table stays in
+    // 'deleting', and this method is called again.
     const isEmptied = table.followsMigration === true && !this.#config.skippedOperations.includes('t');
-    if (table.needsTruncate !== true || isEmptied) table.repair = next;
+    const needsDeletes = table.needsTruncate === true && !isEmptied;
+    if (!needsDeletes) table.repair = next;
     table.needsTruncate = undefined;
     if (table.repair !== 'deleting') table.extraKeys = undefined;
     this.isChanged = true;
