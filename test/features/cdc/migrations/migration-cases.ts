@@ -97,6 +97,27 @@ export const CASES: CaseTable = {
     assert.deepEqual(findMigrated(f), []);
   },
 
+  async 'repairs a key that was different for a moment, with REPLICA IDENTITY FULL'(f) {
+    const changes = { other: ', add primary key (a)', none: '' };
+    const create = `create table @ (id int primary key, a int); alter table @ replica identity full;
+      insert into @ values (1, 2);`;
+    const names = Object.keys(changes);
+    const db = await MigratedDatabase.create(f, names.map((name) => create.replaceAll('@', name)).join(''));
+    // A compacted topic would reject the event without a key, which also starts a repair.
+    await db.start({ 'whole.table.topics': false });
+    for (const [name, change] of Object.entries(changes)) {
+      await f.until(() => db.listOperations(name) === 'r');
+      await db.sql(
+        `alter table ${name} drop constraint ${name}_pkey${change}; insert into ${name} values (3, 4)`,
+      );
+      await f.until(() => db.listOperations(name).startsWith('rc'));
+      await db.sql(`alter table ${name} drop constraint if exists ${name}_pkey, add primary key (id);
+        update ${name} set a = 5 where id = 3`);
+      await f.until(() => db.listOperations(name).length > 2);
+    }
+    for (const name of names) await db.waitUntilEqual(name);
+  },
+
   async 'repairs a former label within a composite or a range that no check has seen'(f) {
     const db = await MigratedDatabase.create(
       f,

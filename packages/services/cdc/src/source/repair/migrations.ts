@@ -144,10 +144,9 @@ export class Migrations {
 
   /** Returns the function that notes each change that the stream publishes in this format. */
   watchChanges(format: TableFormat): (change: RowChange) => void {
-    const { columns, hasFullIdentity } = format.table;
+    const { columns } = format.table;
     const name = qualify(format.table);
-    const identity = columns.filter(({ isIdentity }) => isIdentity).map((column) => column.name);
-    const shape = { ...toShape(format), width: columns.length, ...(!hasFullIdentity && { identity }) };
+    const shape = { ...toShape(format), width: columns.length };
     const enums = format.publishedColumns
       .filter(({ type }) => (type.element ?? type).labels !== undefined)
       .map((column) => ({ column, index: columns.indexOf(column), checked: new Set<string>() }));
@@ -247,7 +246,8 @@ function compareObserved(
 
 function toShape({ table, keyNames, publishedColumns }: TableFormat): PublishedShape {
   const columns = publishedColumns.map(({ name, typeOid, modifier }) => ({ name, typeOid, modifier }));
-  return { oid: table.oid, key: keyNames, columns };
+  const identity = table.columns.filter(({ isIdentity }) => isIdentity).map(({ name }) => name);
+  return { oid: table.oid, key: keyNames, columns, ...(!table.hasFullIdentity && { identity }) };
 }
 
 function isStoredEntry(entry: unknown): entry is [string, TableDefinition] {

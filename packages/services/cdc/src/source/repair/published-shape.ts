@@ -24,7 +24,7 @@ export interface PublishedShape {
   readonly key: readonly string[];
   /** The columns in the key or the value, in the order of the table. */
   readonly columns: readonly Pick<ColumnDefinition, 'name' | 'typeOid' | 'modifier'>[];
-  /** The columns of the replica identity. Absent for a copy, and with REPLICA IDENTITY FULL. */
+  /** The columns of the replica identity. Absent with REPLICA IDENTITY FULL. */
   readonly identity?: readonly string[];
   /** The number of columns that the stream had, including the omitted ones. Absent for a copy. */
   readonly width?: number;
@@ -86,12 +86,12 @@ function hasExpectedColumns({ columns, width = 0 }: PublishedShape, definition: 
 function fitsKey({ key, identity }: PublishedShape, definition: TableDefinition): boolean {
   const exists = (name: string): boolean => definition.columns.some((column) => column.name === name);
   if (!key.every(exists)) return false;
-  // Only a replica identity shows which key the table had at the time of the event.
-  if (identity === undefined) return true;
   // Events have no key if the publication omits a part of it.
   const isKeyPublished = definition.key.every(exists);
-  if (!isKeyPublished) return true;
+  if (!isKeyPublished || definition.hasIrregularKey === true) return true;
   const isDefinedKey = (names: readonly string[]): boolean =>
     new Set(names).symmetricDifference(new Set(definition.key)).size === 0;
-  return isDefinedKey(key) || isDefinedKey(identity);
+  // If the replica identity is an index that includes the primary key, the definition has the columns of that
+  // index, but the event has the primary key.
+  return isDefinedKey(key) || (identity !== undefined && isDefinedKey(identity));
 }
