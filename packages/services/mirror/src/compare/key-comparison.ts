@@ -1,5 +1,8 @@
 // Decides whether two logs that were compacted independently give the same value for each key.
 //
+// Equal offsets cannot be expected. If both logs once had `a=1` at offset 3 and `a=2` at offset 8, one may
+// still have both records and the other only the second. They agree, because a consumer ends up with `a=2`.
+//
 // Each side keeps the versions of a key that a `read_committed` consumer can end up with: the latest
 // committed one, and the later ones in open transactions.
 //

@@ -1,6 +1,16 @@
 // Decides what to fetch for one partition, checks the source's batches, and appends them to the copy. It
 // sends no request and waits for nothing.
 //
+// The copy has the source's offsets, so it would be enough to fetch from its end, if the source only ever
+// appended. While the mirror was disconnected, the source may have done three other things:
+//
+//   copy        [ 0..49 ][ 50..99 ]
+//   truncated   [ 0..49 ][ other records 50..120 ]      appending 100..120 would mix two histories
+//   deleted                            [ 150..199 ]     100..149 are lost
+//   compacted   [ 0..49 ][ 72 ][ 130 ]                  intact, unless a tombstone in 100..129 is gone
+//
+// After each interruption, the copy therefore proves that it is still a prefix before it appends again.
+//
 //   unloaded --load--> verifying --the last batch is the source's--> copying
 //      ^                 ^   |                                        |  |
 //      |                 |   +--------- OFFSET_OUT_OF_RANGE ----------+  |
@@ -45,7 +55,15 @@ const MAX_EMPTY_RESPONSES = 3;
 const RECOPY = 'To copy the topic again, run "moldau mirror delete-copy".';
 const NO_EPOCH = -1;
 
-/** The header of this file has the transitions. */
+/**
+ * The header of this file has the transitions.
+ * - `unloaded`: the end of the copy and its last batch are unknown.
+ * - `verifying`: the next fetch must return the copy's last batch.
+ * - `comparing`: that batch proves nothing, so the logs are compared by key.
+ * - `copying`: the copy is a prefix of the source. Only this step writes.
+ * - `locating`: the source lacks the fetched offset, and is asked for its first and last one.
+ * - `outdated`: the log must be emptied and copied again.
+ */
 type Step = 'unloaded' | 'verifying' | 'comparing' | 'copying' | 'locating' | 'outdated';
 
 /** The circumstances of a fetch response. The times are in ms since the Unix epoch. */
@@ -98,8 +116,8 @@ export class PartitionCopy {
   #sendsEpoch = true;
   /** The source's log start offset, as of the latest step `locating`. */
   #locatedStart = 0;
-  /** The source's log start offset, if records before it are to be skipped. */
-  #skipTo: number | undefined;
+  /** Whether the copy ends before `#locatedStart`, and may continue there. */
+  #mustSkip = false;
   /** When the oldest record of the copy was fetched, or 0 unless this object has fetched it. */
   #firstFetchMs = 0;
   /** The consecutive responses that should have had records, and the source's end in the first of them. */
@@ -134,7 +152,7 @@ export class PartitionCopy {
 
   /** Whether the copy is verified, and durably has all records that the source is known to have. */
   get isComplete(): boolean {
-    const isVerified = this.step === 'copying' && this.hasResponse && this.#skipTo === undefined;
+    const isVerified = this.step === 'copying' && this.hasResponse && !this.#mustSkip;
     return isVerified && this.#end === this.sourceEnd && this.#end === this.log.durableEndOffset;
   }
 
@@ -142,7 +160,7 @@ export class PartitionCopy {
   load(lastBatch: Uint8Array | undefined): void {
     this.#end = this.log.endOffset;
     this.#rememberLastBatch(lastBatch);
-    this.#skipTo = undefined;
+    this.#mustSkip = false;
     this.#step = 'verifying';
     this.verifyAgain();
   }
@@ -160,7 +178,9 @@ export class PartitionCopy {
   nextFetch(): { readonly offset: number; readonly lastFetchedEpoch: number } | undefined {
     const { step } = this;
     if (this.stop !== undefined || (step !== 'verifying' && step !== 'copying')) return undefined;
-    const offset = this.#skipTo ?? (step === 'verifying' ? this.#end - 1 : this.#end);
+    // A fetch of the last copied offset returns the whole batch that contains it.
+    const endOfCopy = step === 'verifying' ? this.#end - 1 : this.#end;
+    const offset = this.#mustSkip ? this.#locatedStart : endOfCopy;
     const lastFetchedEpoch = this.#sendsEpoch ? (this.#lastBatch?.leaderEpoch ?? NO_EPOCH) : NO_EPOCH;
     return { offset, lastFetchedEpoch };
   }
@@ -181,7 +201,7 @@ export class PartitionCopy {
     if (this.#step === 'verifying' && this.#lastBatch === undefined) this.#step = 'comparing';
     else if (bytes !== undefined && bytes.length > 0) this.#copyBatches(bytes, sourceEnd, timing);
     else this.#onNoRecords(sourceEnd, timing);
-    const isVerified = this.stop === undefined && this.#step === 'copying' && this.#skipTo === undefined;
+    const isVerified = this.stop === undefined && this.#step === 'copying' && !this.#mustSkip;
     if (!isVerified) return;
     if (data !== undefined) this.sourceStart = data.logStartOffset;
     this.confirm(timing.sentMs);
@@ -199,18 +219,19 @@ export class PartitionCopy {
   onLocated(start: number, end: number): void {
     this.sourceEnd = end;
     this.#locatedStart = start;
-    this.#skipTo = undefined;
+    this.#mustSkip = false;
     if (end < this.#end)
       return this.#stopAsDiverged(
         `The source ends at offset ${end}, but the copy ends at offset ${this.#end}.`,
       );
     if (start > this.#end) {
+      // Nothing promises a record that is older than the mirror, or one that its reader has deleted.
       const maySkip = start <= this.#initialEnd || REPARTITION_TOPIC.test(this.topic);
       if (!maySkip)
         return this.#stopAsExpired(
           `The source deleted the offsets ${this.#end} to ${start - 1} before they were copied.`,
         );
-      this.#skipTo = start;
+      this.#mustSkip = true;
     }
     if (start >= this.#end) this.#lastBatch = undefined;
     else this.#sendsEpoch = false;
@@ -219,8 +240,8 @@ export class PartitionCopy {
 
   /** Ends the step `comparing`. */
   onCompared({ isEndRemoved, hasAllTombstones, difference }: Comparison, nowMs: number): void {
-    if (isEndRemoved && hasAllTombstones !== true && this.mayLackTombstones(nowMs))
-      this.#stopForLostTombstones();
+    const mayHideTombstone = isEndRemoved && hasAllTombstones !== true;
+    if (mayHideTombstone && this.mayLackTombstones(nowMs)) this.#stopForLostTombstones();
     else if (difference === undefined) this.#step = 'copying';
     else if (difference.kind === 'too-many-keys') this.#stopAsExpired(describeDifference(difference));
     else this.#stopAsDiverged(describeDifference(difference));
@@ -233,12 +254,15 @@ export class PartitionCopy {
   mayLackTombstones(nowMs: number): boolean {
     const { tombstoneRetentionMs, startOffset, endOffset } = this.log;
     if (tombstoneRetentionMs === undefined || startOffset === endOffset) return false;
-    const laggingSinceMs = this.#attachedMs ?? Math.max(this.lag.completeAsOfMs, this.#firstFetchMs);
+    const laggingSinceMs = this.#ownRecordsEndMs ?? Math.max(this.lag.completeAsOfMs, this.#firstFetchMs);
     return nowMs - laggingSinceMs > tombstoneRetentionMs;
   }
 
-  /** The records of a topic that was writable can be much older than the mirror, until it has caught up. */
-  get #attachedMs(): number | undefined {
+  /**
+   * The time of the last record, while the log still has records from before the mirror and lags. A primary
+   * that was down for a week has missed a week of tombstones, although its mirror is a minute old.
+   */
+  get #ownRecordsEndMs(): number | undefined {
     return this.#end < this.#initialEnd && this.#firstFetchMs === 0 ? this.#attachedTimestamp : undefined;
   }
 
@@ -270,8 +294,7 @@ export class PartitionCopy {
 
   #copyBatches(bytes: Uint8Array, sourceEnd: number, { sentMs, nowMs }: FetchTiming): void {
     this.#emptyResponses = undefined;
-    if (this.log.endOffset === this.log.startOffset || this.#skipTo !== undefined)
-      this.#firstFetchMs = sentMs;
+    if (this.log.endOffset === this.log.startOffset || this.#mustSkip) this.#firstFetchMs = sentMs;
     const verifier = new BatchVerifier(bytes);
     let lastCopied: Uint8Array | undefined;
     let position = 0;
@@ -283,7 +306,7 @@ export class PartitionCopy {
         const batch = bytes.subarray(position, end);
         validateBatch(verifier, position, this.#end, sourceEnd);
         position = end;
-        if (this.#skipTo !== undefined) this.#skip(Math.min(batchBaseOffset(batch, 0), this.#skipTo));
+        if (this.#mustSkip) this.#skip(Math.min(batchBaseOffset(batch, 0), this.#locatedStart));
         if (this.#step === 'verifying') this.#verifyLastBatch(batch);
         else if (this.#copyBatch(batch, nowMs)) lastCopied = batch;
       }
@@ -316,6 +339,8 @@ export class PartitionCopy {
       return false;
     }
     if (nextOffset <= this.#end) return false;
+    // Offsets without a record were compacted. That is harmless if a later record replaces each of them. A
+    // removed tombstone has no such record, so the copy would keep the deleted key forever.
     const hasGap = batchRecordCount(batch, 0) < nextOffset - this.#end;
     if (hasGap && this.mayLackTombstones(nowMs)) {
       this.#stopForLostTombstones();
@@ -330,7 +355,8 @@ export class PartitionCopy {
   }
 
   #onNoRecords(sourceEnd: number, { isIdle, nowMs }: FetchTiming): void {
-    if (this.#skipTo === sourceEnd) return this.#skip(sourceEnd);
+    const isSourceEmpty = this.#mustSkip && this.#locatedStart === sourceEnd;
+    if (isSourceEmpty) return this.#skip(sourceEnd);
     const expectsRecords = this.#step === 'verifying' || sourceEnd > this.#end;
     // Kafka before 3.9 can compact the last batches of a log away. Without compaction, a response can be
     // empty because the broker is reading from remote storage.
@@ -345,7 +371,7 @@ export class PartitionCopy {
   }
 
   #extendOverCompacted(end: number, nowMs: number): void {
-    if (this.#skipTo !== undefined) this.#skip(this.#skipTo);
+    if (this.#mustSkip) this.#skip(this.#locatedStart);
     if (end > this.#end && this.mayLackTombstones(nowMs)) return this.#stopForLostTombstones();
     this.#assertWritable();
     this.#onGap?.(this.#end);
@@ -359,7 +385,7 @@ export class PartitionCopy {
     this.#onGap?.(this.#end);
     this.log.skipTo(offset);
     this.#end = this.log.endOffset;
-    this.#skipTo = undefined;
+    this.#mustSkip = false;
   }
 
   #assertWritable(): void {
@@ -377,7 +403,7 @@ export class PartitionCopy {
 
   #stopForLostTombstones(): void {
     // The failback has saved the records that only this log had.
-    if (this.#isFormerPrimary && this.#attachedMs !== undefined) {
+    if (this.#isFormerPrimary && this.#ownRecordsEndMs !== undefined) {
       this.#step = 'outdated';
       return;
     }

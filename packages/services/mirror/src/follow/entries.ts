@@ -1,6 +1,9 @@
 // Copies the entries of the source that belong to no topic: ACLs, SCRAM users, client quotas and group
 // configs. All kinds follow one rule, which uses the claims in `MirrorImage.mirroredEntries`.
 //
+// If the target has an ACL that the source lacks, either the source has revoked it, or an administrator has
+// added it to the target. Only the first may be removed. A claim records that an entry came from the mirror.
+//
 //   source      target         claimed   action
 //   has it      lacks it       any       claim it, and create it
 //   has it      has the same   no        claim it

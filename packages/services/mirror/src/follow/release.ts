@@ -1,5 +1,9 @@
 // The second half of a promotion or a failover. It needs no source, and any coordinator can repeat it.
 //
+// A copy cannot simply become writable. It can end inside a transaction whose marker will never arrive, which
+// would stop `read_committed` consumers forever. A group's offset can also be after the end of the copy, so
+// that the group would skip the first new records.
+//
 //   close (stored) -> rewind to the point, if any -> each leader ends open transactions
 //     -> clamp group offsets -> release (stored)
 //

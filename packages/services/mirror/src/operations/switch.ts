@@ -1,5 +1,8 @@
 // The standby's half of a switch. reverse.ts has the primary's half.
 //
+// Any message can be lost. If the fenced primary simply gave up after a timeout, the standby could take over
+// at the same moment, and both would accept writes. Only one side therefore decides, and the other asks.
+//
 //   standby                                      primary
 //   catch up
 //   send `fence`  ---------------------------->  finish the running writes, store `fenced`

@@ -1,6 +1,16 @@
 // The source's consistent points that the copy has not reached yet. It decides when one is reached, and does
 // no I/O.
 //
+// Partitions are copied at different speeds, so the copy as a whole is a state that the source never had: it
+// can have a payment without its order. A point lists the source's end offsets at one moment:
+//
+//                 point of 10:00:01   point of 10:00:02   the copy
+//   orders-0            40                  45               42
+//   payments-0          17                  19               19
+//
+// This copy has reached the first point, and a failover would return to it. The second is still pending. One
+// broken partition must not hold back all others forever, so each partition gets a verdict:
+//
 //   a partition's copy ...                                          and the point ...
 //   has the point's records                                         includes it
 //   is stopped, has stalled, or is still outside the held point     leaves it outside

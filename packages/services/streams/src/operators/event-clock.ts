@@ -1,21 +1,25 @@
-// The event time of one operator, by which it closes windows. It is kept in the operator's store.
+// Decides when an operator may close a window or fire a timer. Its time is kept in the operator's store.
 //
-// The time is the watermark of the operator's records (see task/timeline.ts), with these exceptions:
+// The newest timestamp is not enough, because partitions are read at different speeds:
 //
-// - Without `idleTimeout`, the time is at most ten minutes behind the partitions that are not quiet.
-//   Those of other tasks count only once all streams of the operator have been quiet for that time.
-// - After `idleTimeout` without a higher watermark, quiet inputs stop counting. After that time without a
-//   record too, the time follows the wall clock. It never passes a record or a result that is on its way.
-// - After a processor, which can choose any timestamps, the time does not pass the highest of them.
-// - With `ordering: 'arrival'`, the time is the highest timestamp so far, like Kafka Streams' stream time.
-// - A timestamp in the future takes effect only as the wall clock passes. One producer with a wrong clock
-//   would otherwise make the records of all others late.
+//   partition 0:  10:00:58  10:01:20
+//   partition 1:  10:00:31               <- can still deliver 10:00:45
+//
+// Closing the window from 10:00 to 10:01 now would lose that record. The clock therefore follows the
+// watermark, which is the time of the slowest partition: 10:00:31.
+//
+// But if partition 1 has nothing more to send, the window would stay open forever. A timeout therefore
+// releases the clock from a quiet partition, up to the time that the others have reached: 10:01:20. A
+// partition that only lags is never skipped, because its records exist. It sets the ceiling.
+//
+//   time = max(watermark, min(released, ceiling)) - grace
 //
 // Invariants:
 // - The time never decreases.
 // - Without a record, the time moves only if something is due, so an idle operator writes nothing.
 
 import type { Store } from '../state/store.ts';
+import { IdleTimeout } from '../time/idle-timeout.ts';
 import { QuietTimeout } from '../time/quiet-timeout.ts';
 import { NO_TIME } from '../topology/times.ts';
 import type { ClockRule, Flow, OperatorClock, Receiver, TaskContext } from '../topology/node.ts';
@@ -32,14 +36,11 @@ export class EventClock implements OperatorClock {
   readonly #store: Store;
   readonly #node: Receiver;
   readonly #rule: ClockRule;
-  readonly #idleTimeout: number | undefined;
   readonly #grace: number;
   readonly #nextDue: () => number;
-  readonly #quietTimeout = new QuietTimeout();
+  /** Ends the wait for a quiet partition. */
+  readonly #timeout: QuietTimeout | IdleTimeout;
   #cachedFlow: Flow | undefined;
-  #lastRecordAtMs: number;
-  #watermark = NO_TIME;
-  #watermarkMovedAtMs: number;
 
   /** @param nextDue returns the time at which the operator closes its next window, or Infinity */
   constructor(
@@ -52,11 +53,10 @@ export class EventClock implements OperatorClock {
     this.#store = store;
     this.#node = node;
     this.#rule = context.clockRuleOf(node);
-    this.#idleTimeout = idleTimeout;
     this.#grace = grace;
     this.#nextDue = nextDue;
-    this.#lastRecordAtMs = context.monotonic;
-    this.#watermarkMovedAtMs = context.monotonic;
+    this.#timeout =
+      idleTimeout === undefined ? new QuietTimeout() : new IdleTimeout(idleTimeout, context.monotonic);
   }
 
   get time(): number {
@@ -71,8 +71,9 @@ export class EventClock implements OperatorClock {
     return this.#rule === 'both' && this.#store.progress.observed < this.nextDue;
   }
 
+  /** Call it for each record. `observed` is the highest timestamp that this operator has received. */
   observe(timestamp: number): void {
-    this.#lastRecordAtMs = this.#context.monotonic;
+    if (this.#timeout instanceof IdleTimeout) this.#timeout.noteRecord(this.#context.monotonic);
     const observed = Math.max(timestamp, this.#store.progress.observed);
     this.#update(observed, this.#findTime(observed));
   }
@@ -86,10 +87,15 @@ export class EventClock implements OperatorClock {
   poll(order: number): boolean {
     const { observed, time } = this.#store.progress;
     const due = this.#nextDue();
-    if (due === Infinity && this.#idleTimeout === undefined) return false;
-    const passed = this.#idleTimeout === undefined ? this.#flow.passed() : NO_TIME;
-    if (this.#idleTimeout === undefined && due > Math.max(order, observed, passed)) return false;
-    const next = this.#findTime(observed, this.#rule === 'watermark' ? passed : Math.min(passed, observed));
+    let reachedByOtherTasks = NO_TIME;
+    // An idle timeout must see each move of the watermark, so it has no shortcut.
+    if (this.#timeout instanceof QuietTimeout) {
+      if (due === Infinity) return false;
+      reachedByOtherTasks = this.#flow.reachedByOtherTasks();
+      if (due > Math.max(order, observed, reachedByOtherTasks)) return false;
+    }
+    const next = this.#findTime(observed, Math.min(reachedByOtherTasks, this.#limitOfRule(observed)));
+    // Each move is a write to the changelog, so the clock moves only if that closes something.
     if (next <= time || next < due) return false;
     this.#update(observed, next);
     this.#context.requestResume();
@@ -107,47 +113,40 @@ export class EventClock implements OperatorClock {
     this.#store.setProgress({ observed, time: Math.max(time, progress.time), sequence, head }, this.#context);
   }
 
-  /** Returns the time that the partitions have reached that are not quiet. */
-  #highest(observed: number): number {
-    return this.#rule === 'watermark' ? Math.max(observed, this.#flow.highest()) : observed;
+  /**
+   * A processor can emit a record for 9:00 while its input is at 10:00. The times of the input then say
+   * nothing about that record, so the clock does not pass the timestamps that it has received. The same
+   * applies with `ordering: 'arrival'`.
+   */
+  #limitOfRule(observed: number): number {
+    return this.#rule === 'watermark' ? Infinity : observed;
   }
 
-  /** @param passedByTasks the time to which the partitions of other tasks have moved the operator */
-  #findTime(observed: number, passedByTasks = NO_TIME): number {
+  /** @param reachedByOtherTasks closes the last windows of a task whose streams are all quiet */
+  #findTime(observed: number, reachedByOtherTasks = NO_TIME): number {
     const times = this.#flow.times();
+    // A timestamp in the future takes effect only as the wall clock passes. One producer with a wrong clock
+    // would otherwise make the records of all others late.
     const { latestEventTime } = this.#context;
-    const watermark = Math.min(
-      this.#rule === 'timestamps' ? Infinity : times.watermark,
-      this.#rule === 'watermark' ? Infinity : observed,
-      latestEventTime,
-    );
-    const passed =
-      this.#idleTimeout === undefined
-        ? Math.max(passedByTasks, this.#passByQuietTimeout(observed, watermark, times.order))
-        : this.#passByIdleTimeout(observed, watermark, this.#idleTimeout);
-    return Math.max(watermark, Math.min(passed, times.ceiling, latestEventTime)) - this.#grace;
+    // With `ordering: 'arrival'`, no partition is waited for. The time is like Kafka Streams' stream time.
+    const slowest = this.#rule === 'timestamps' ? Infinity : times.watermark;
+    const watermark = Math.min(slowest, this.#limitOfRule(observed), latestEventTime);
+    const released = Math.max(reachedByOtherTasks, this.#release(observed, watermark, times.order));
+    return Math.max(watermark, Math.min(released, times.ceiling, latestEventTime)) - this.#grace;
   }
 
   /** Returns the time up to which the quiet partitions no longer count, or NO_TIME. */
-  #passByQuietTimeout(observed: number, watermark: number, order: number): number {
-    // The ten minutes also run while a result is held back. Each operator of a chain would add its own.
-    if (watermark >= order) return NO_TIME;
-    const reached = Math.min(order, this.#highest(observed));
-    return this.#quietTimeout.advance(reached, this.#context.monotonic, this.#flow.confirmedAt());
-  }
-
-  /** Like `#passByQuietTimeout()`. The result can follow the wall clock. */
-  #passByIdleTimeout(observed: number, watermark: number, idleTimeout: number): number {
+  #release(observed: number, watermark: number, order: number): number {
+    const timeout = this.#timeout;
+    // The quiet timeout also runs while an earlier operator holds back a result. Otherwise each operator of a
+    // chain would add its own ten minutes.
+    const isHeldBack = watermark < order;
+    if (timeout instanceof QuietTimeout && !isHeldBack) return NO_TIME;
+    // A filter can drop the latest records, so the partitions can be ahead of this operator's records.
+    const reached = this.#rule === 'watermark' ? Math.max(observed, this.#flow.highest()) : observed;
     const { monotonic } = this.#context;
-    if (watermark > this.#watermark) {
-      this.#watermark = watermark;
-      this.#watermarkMovedAtMs = monotonic;
-      return NO_TIME;
-    }
-    const nowMs = Math.min(monotonic, this.#flow.confirmedAt());
-    const heldMs = nowMs - this.#watermarkMovedAtMs;
-    if (heldMs < idleTimeout) return NO_TIME;
-    const quietMs = Math.floor(Math.min(heldMs, nowMs - this.#lastRecordAtMs));
-    return Math.max(this.#highest(observed), watermark) + (quietMs < idleTimeout ? 0 : quietMs);
+    return timeout instanceof QuietTimeout
+      ? timeout.advance(Math.min(order, reached), monotonic, this.#flow.confirmedAt())
+      : timeout.advance(watermark, reached, monotonic, this.#flow.confirmedAt());
   }
 }

@@ -1,5 +1,9 @@
 // Joins a table with the rows of another table that its values refer to (KIP-213).
 //
+// Order 7 refers to customer 3, but the two rows are in different partitions. The order therefore subscribes
+// at the customer's partition, which responds now and after each change of the customer. If the order moves
+// to customer 4 meanwhile, the response for customer 3 can arrive last, and must be ignored.
+//
 //   left table --> subscribe --[requests, by foreign key]--> respond <-- right table
 //        |                                                      |
 //        +------------> resolve <--[responses, by origin]-------+

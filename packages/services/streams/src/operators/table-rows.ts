@@ -1,5 +1,12 @@
 // The rows of a stored table, and the earlier versions that the records of a joined stream still need.
 //
+// A click must meet the row of its time. If Ada moves from the UK to France at 12:00, and her click of 11:59
+// arrives afterwards, the current row would count it for France. The table therefore keeps "UK, replaced at
+// 12:00" until the stream's watermark, less the grace period, has passed 12:00. That time is the horizon.
+//
+// Some rows have an unknown past. After a repair at 12:00, nothing says what the key had at 11:59. Such a row
+// is uncertain, and a lookup before its time is counted as `unsorted`, because its result may be wrong.
+//
 // A table has a history only if a stream joins it. The history is a second store:
 //
 //   v KEY SEPARATOR REPLACED-AT --> an earlier row; the entry's timestamp is that of the row
@@ -119,8 +126,8 @@ export class HistoryReader {
     const flow = (this.#flow ??= this.#context.flowInto(this.#node));
     const { order, watermark, ceiling } = flow.times();
     if (watermark >= order) return watermark - this.#grace;
-    const passed = this.#quietTimeout.advance(order, this.#context.monotonic, flow.confirmedAt());
-    return Math.max(watermark, Math.min(passed, ceiling)) - this.#grace;
+    const released = this.#quietTimeout.advance(order, this.#context.monotonic, flow.confirmedAt());
+    return Math.max(watermark, Math.min(released, ceiling)) - this.#grace;
   }
 
   /** Whether a lookup as of `asOf` can have missed a row that was deleted after `timestamp`. */

@@ -1,5 +1,9 @@
 // Tracks which stores have seen the records of each input, across deployments. Every commit has this record.
 //
+// Version 2 of an application adds a count. After a rollback, version 1 processes the offsets 100 to 200
+// without it. When version 2 returns, its store looks intact, but the count would silently lack those
+// records.
+//
 //   fed --a topology without the store commits--> missed from an offset --a topology with it returns--+
 //    ^                                                                                                |
 //    +------------- no record was processed meanwhile, or `acceptGaps`; else INCOMPATIBLE_CHANGE -----+

@@ -3,6 +3,17 @@
 //   PlainInput   a topic of other producers; its records keep their order
 //   LinkInput    a topic that the application's tasks write; its records are sorted by their order time
 //
+// An input with records is simple. An empty one must still say which times can come, and "empty" has three
+// meanings for an ordinary topic:
+//
+//   the partition has unread records     the task waits for them
+//   a broker has just confirmed its end  it is quiet: other inputs continue, but it holds back the watermark
+//   no broker has responded recently     it can have any record, so the task waits
+//
+// A link is harder, because several tasks write each partition. If one has written 10:05, a slower one can
+// still write 10:02 at a later offset. A survey gives a bound, such as "no record from offset 80 on is before
+// 10:04". Once the input has read up to offset 80, it sorts its records and releases those up to 10:04.
+//
 // Invariants:
 // - Every record before `position` has been processed.
 // - The times of a feedback link never pass the task's own time at the latest survey, unless the task has
@@ -146,7 +157,7 @@ export class PlainInput extends Input {
   /** The highest timestamp in any partition of the topic, as of the latest survey. */
   highestOfTopic = NO_TIME;
   /** What `highestOfTopic` was ten minutes ago, if this partition has had no record since. Else NO_TIME. */
-  passed = NO_TIME;
+  reachedByOtherTasks = NO_TIME;
   /** Undefined if a record has been processed since the latest survey. */
   #quietTimeout: QuietTimeout | undefined;
   readonly #records = new Fifo<RawRecord>();
@@ -174,6 +185,7 @@ export class PlainInput extends Input {
   }
 
   get watermark(): number {
+    // Most tables are quiet most of the time, so a quiet one does not hold back the watermark.
     return this.source.kind === 'table' ? this.ceiling : this.order;
   }
 
@@ -186,7 +198,8 @@ export class PlainInput extends Input {
   }
 
   earliestOrder(seenAt: number): number {
-    return this.isBehind || seenAt > this.endConfirmedAt + MAX_CONFIRMATION_AGE_MS ? -Infinity : Infinity;
+    const isKnownToBeEmpty = !this.isBehind && seenAt <= this.endConfirmedAt + MAX_CONFIRMATION_AGE_MS;
+    return isKnownToBeEmpty ? Infinity : -Infinity;
   }
 
   /** Notes the highest timestamp in any partition of the topic at the monotonic time `nowMs`. */
@@ -194,7 +207,7 @@ export class PlainInput extends Input {
     this.highestOfTopic = highest;
     this.#quietTimeout ??= new QuietTimeout();
     // A topic without any record is quiet too.
-    this.passed = this.#quietTimeout.advance(Math.max(highest, 0), nowMs, this.confirmedAt);
+    this.reachedByOtherTasks = this.#quietTimeout.advance(Math.max(highest, 0), nowMs, this.confirmedAt);
   }
 
   restore({ highest, cursor }: InputProgress): void {
@@ -213,7 +226,7 @@ export class PlainInput extends Input {
   shift(): void {
     invariant(this.size > 0, 'the input has no record to remove');
     this.highest = this.order;
-    this.passed = NO_TIME;
+    this.reachedByOtherTasks = NO_TIME;
     this.#quietTimeout = undefined;
     this.#records.shift();
     this.forgetDecoded();

@@ -1,5 +1,17 @@
 // The event time of one task. It merges the inputs, and moves the operators' clocks between their records.
 //
+// An application must give the same results live and in a backlog. Live, a click of 10:02 finds the user's
+// row of 10:01, and the window that ends at 10:03 closes before the next click. In a backlog, all records are
+// available at once, and fetches return them in any order:
+//
+//   users    10:01          10:04
+//   clicks        10:02              10:05
+//   due                10:03
+//
+// The timeline replays them as they happened: the row, the click, the window, the row, the click. An input
+// without a record is the hard case, because its next record may be the earliest. The task waits until it
+// knows otherwise: from a fetch for an ordinary topic, and from a survey for a link (time/survey.ts).
+//
 //   inputs --> the earliest record --> may no input have an earlier one? --> windows and timers that are
 //                                                                            due before it --> the record
 //
@@ -138,7 +150,7 @@ export class Timeline {
     const streams = upstream.inputs.filter(({ source }) => source.kind !== 'table');
     const passable = this.#passableInputs.filter((input) => streams.includes(input));
     return {
-      passed: () => passedTimeOf(passable),
+      reachedByOtherTasks: () => reachedByOtherTasksOf(passable),
       highest: () => streams.reduce((time, { highest }) => Math.max(time, highest), NO_TIME),
       times: () => this.#timesOf(upstream),
       confirmedAt: () => Math.min(...upstream.inputs.map(({ confirmedAt }) => confirmedAt)),
@@ -162,12 +174,14 @@ export class Timeline {
     // The order time of a link's record has passed the wall clock of its writer.
     const order = next instanceof LinkInput ? next.order : Math.min(next.order, latest);
     let limit = order;
+    // At the same order time, the input that is listed first wins, as a table does over a stream.
     let winsTies = true;
     for (const input of this.#inputs) {
       if (input === next) winsTies = false;
       if (input === next || input.first !== undefined) continue;
       const earliest = input.earliestOrder(next.firstSeenAt);
-      if (earliest < order || (winsTies && earliest === order)) this.#awaited = input;
+      const canPrecede = earliest < order || (winsTies && earliest === order);
+      if (canPrecede) this.#awaited = input;
       limit = Math.min(limit, earliest);
     }
     if (this.#moveTo(Math.min(limit, latest))) return 'due';
@@ -344,11 +358,11 @@ function parentsUnlessMerged({ label, parents }: Node): readonly Node[] {
 }
 
 /** Returns NO_TIME unless all inputs are quiet. The others would move the time by their own records. */
-function passedTimeOf(inputs: readonly PlainInput[]): number {
+function reachedByOtherTasksOf(inputs: readonly PlainInput[]): number {
   let time = NO_TIME;
-  for (const { passed } of inputs) {
-    if (passed === NO_TIME) return NO_TIME;
-    time = Math.max(time, passed);
+  for (const { reachedByOtherTasks } of inputs) {
+    if (reachedByOtherTasks === NO_TIME) return NO_TIME;
+    time = Math.max(time, reachedByOtherTasks);
   }
   return time;
 }

@@ -1,5 +1,8 @@
 // Makes the row of a table count from an earlier time than its timestamp, and says how certain that is.
 //
+// A CDC snapshot that runs at 12:00 gives every row that timestamp. A join would then find no user for any
+// click of the morning, although the users existed. The row is therefore backdated: it counts from `since`.
+//
 //   moldau.row: KIND SINCE TIMESTAMP
 //
 // The header passes through topics, sorts, `mapAsync()` and processors, like any header of an input. The

@@ -1,6 +1,10 @@
 // Limits how long an operator waits for a quiet partition. See docs/decisions/watermarks.md.
 //
-// Invariant: a time is passed only after the other partitions have been beyond it for QUIET_TIMEOUT_MS. A
+// A timeout since the partition's last record would be wrong. After a quiet night, it has long expired, so a
+// morning record that is delayed by one second would be late. The timeout runs for each event time instead:
+// if the other partitions reach 10:00 at 10:02 by the wall clock, 10:00 is released at 10:12.
+//
+// Invariant: a time is released only after the other partitions have been beyond it for QUIET_TIMEOUT_MS. A
 // record that is delayed by less is therefore never late, however long its partition was quiet before.
 
 import { Fifo } from '@moldau/primitives';
@@ -19,7 +23,7 @@ interface Sample {
 export class QuietTimeout {
   readonly #samples = new Fifo<Sample>();
   #newest: Sample = { time: NO_TIME, atMs: -Infinity };
-  #passed = NO_TIME;
+  #released = NO_TIME;
 
   /**
    * Returns the event time up to which the quiet partitions no longer count.
@@ -37,7 +41,7 @@ export class QuietTimeout {
       this.#newest.time = time;
     }
     const expiredAtMs = Math.min(nowMs, confirmedAtMs) - QUIET_TIMEOUT_MS;
-    while (samples.length > 0 && samples.first()!.atMs <= expiredAtMs) this.#passed = samples.shift()!.time;
-    return this.#passed;
+    while (samples.length > 0 && samples.first()!.atMs <= expiredAtMs) this.#released = samples.shift()!.time;
+    return this.#released;
   }
 }

@@ -2,7 +2,11 @@
 // merges about one sorted run for each writer.
 //
 // The buffer is not stored. A task commits the offset of its oldest record, and a cursor that identifies the
-// processed records after that offset. The next owner reads them again, and skips those.
+// processed records after that offset. The next owner reads them again, and skips those:
+//
+//   offset       7      8      9      10
+//   order time   10:05  10:02  10:03  10:06      8 and 9 are processed, so the task commits offset 7 and
+//                                                the cursor { order: 10:03, offset: 9, end: 10 }
 //
 // Invariants:
 // - A record is processed if it is before `cursor.end`, and does not sort after the cursor.

@@ -1,5 +1,15 @@
 // Derives the watermark of each link from what all tasks have committed, and from the ends of their inputs.
 //
+// The reader of a repartition topic cannot see the watermark in its records. A writer that has sent it
+// nothing may have no record for this key range, or may be an hour behind:
+//
+//   task 0, input read to its end    has committed 10:05 --+
+//                                                          +--> repartition-0: watermark 9:00
+//   task 1, input with lag           has committed  9:00 --+
+//
+// Each task therefore commits its times with its offsets. A survey reads all those commits, and takes the
+// lowest time. Each partition of the writers' inputs counts as follows:
+//
 //   a partition with lag               counts with the times that its task has committed
 //   a stream's partition without lag   counts with its highest timestamp, but not for the ceiling
 //   an unused partition                does not count (see unused-partitions.ts)

@@ -1,6 +1,23 @@
-// The nodes of a topology, and the interface between an operator and the task that runs it.
+// The interface between an operator and the task that runs it.
 //
-// A node is the definition of an operator. Each task creates its own operator from it, for one partition.
+// `clicks.filter(...).groupByKey().count()` on a topic of two partitions gives three nodes and two tasks:
+//
+//   Node, one for the application     source --> filter --> count        what the DSL builds
+//   Operator, one for each task       source --> filter --> count        task 0, with its part of the store
+//                                     source --> filter --> count        task 1
+//
+// An operator receives a record through a `Forward` function, and passes its results to the next one. It gets
+// its stores, timers and outputs from the `TaskContext`, so that the task can undo a step that throws.
+//
+// Records alone cannot close a window, because an operator also needs to know what is yet to come. Event time
+// therefore has three further parts, which only operators that wait for something use:
+//
+//   Flow            the task tells an operator how far the records on their way to it have come
+//   OperatorClock   an operator tells the task when it next has work without a record
+//   hold()          an operator tells those after it that it has yet to emit an earlier result
+//
+// If the window from 10:00 to 10:01 is open, its clock is due at 10:01 plus the grace period. Until then,
+// `hold()` keeps the flow of the next operator from passing the timestamp of that window's result.
 
 import type { Headers, Serde } from '@moldau/client';
 import type { Encoded } from '@moldau/store-format/encoding';
@@ -38,7 +55,12 @@ export interface OperatorClock {
   poll(order: number): boolean;
 }
 
-/** What a clock follows: the watermark, the highest timestamp of its records, or the lower of both. */
+/**
+ * What a clock follows.
+ * - `watermark`: the slowest input. This is the normal rule.
+ * - `timestamps`: the highest timestamp of the operator's records, for `ordering: 'arrival'`.
+ * - `both`: the lower of the two, after a processor, which can choose any timestamps.
+ */
 export type ClockRule = 'watermark' | 'timestamps' | 'both';
 
 /** The records that are on their way to an operator, including the current one. */
@@ -48,8 +70,11 @@ export interface Flow {
   confirmedAt(): number;
   /** Returns the highest timestamp that any of the streams has reached. */
   highest(): number;
-  /** Returns the time to which other tasks have moved this flow while its streams are quiet, or NO_TIME. */
-  passed(): number;
+  /**
+   * Returns the time that the other partitions of the streams had reached ten minutes ago, if this task's
+   * partitions have been quiet since. Otherwise returns NO_TIME.
+   */
+  reachedByOtherTasks(): number;
 }
 
 export interface Backlog {
@@ -91,7 +116,7 @@ export interface TaskContext extends UndoLog {
   readonly backfills: Map<string, BackfillState>;
   /** The headers of the current record, if it has any. */
   headers: Headers | readonly (readonly [string, Uint8Array | null])[] | undefined;
-  /** The order time of the current record. */
+  /** The order time of the current record. See times.ts. */
   order: number;
   /** Whether the current record comes after records that it should have preceded. */
   isOverdue: boolean;
@@ -179,7 +204,10 @@ export interface Source {
   readonly responseTopic?: string | undefined;
 }
 
-/** What is known about a row before the timestamp of its change. See time/backdating.ts. */
+/**
+ * What is known about a row before the timestamp of its change. A snapshot that reads a user at 12:00 has
+ * that `timestamp`, but the click of 9:00 must find the user too. See time/backdating.ts.
+ */
 export interface Backdating {
   /**
    * - `assumed`: no record can have missed the row, because it is repeated or its table has the time 0.
@@ -203,8 +231,9 @@ export type Backdate = (
 ) => Backdating | undefined;
 
 /**
- * Why an operator emits a record after others with later timestamps. A delay in `event time` ends when the
- * watermark advances, and one in `processing` when the application has done its work.
+ * Why an operator emits a record after others with later timestamps. A final window has a delay in
+ * `event time`, which ends when the watermark advances. `mapAsync()` has one in `processing`, which ends when
+ * the application has done its work.
  */
 export type Delay = 'event time' | 'processing';
 

@@ -1,5 +1,16 @@
 // How far a flow of records has come in event time, and the header that passes this through a topic.
 //
+// One number is not enough, because it would have to answer three questions. Suppose that a task merges:
+//
+//   input A, with unread records   ... 10:05  10:03 <- the current record
+//   input B, which is quiet        ... 10:01
+//
+//   order       10:05   Which record comes next? A's records keep their order, so 10:03 counts as 10:05.
+//   watermark   10:01   Which windows are complete? B can still send 10:02.
+//   ceiling     10:05   How far may a timeout move the watermark? It may skip B, but not A's unread records.
+//
+// The header has these forms:
+//
 //   moldau.time: (empty)                       if all three times equal the timestamp of a repartition record
 //   moldau.time: ORDER                         if all three times are equal
 //   moldau.time: ORDER WATERMARK CEILING       otherwise

@@ -1,5 +1,15 @@
 // Chooses the topics and offsets that a timeline reads, and reports what it cannot read.
 //
+// A timeline shows every record that mentions a value, such as an order id, in a period. An empty result
+// suggests that nothing happened, so each part of the period that the scan cannot see is reported as a gap.
+// Five offsets of each partition give the range and its gaps:
+//
+//   logStart        periodStart                      stableEnd     firstRecent     highWatermark
+//      |-- too old -----|=========== read ===============|-- hidden by a transaction --|
+//
+// The gap `expired` means that the period begins with the first record that is left, so earlier ones may have
+// been deleted. The gap `transaction` means that a record which is older than a minute is still hidden.
+//
 // Invariants:
 // - Only topics that the caller may describe are named.
 // - A range does not stop at the end of the period, because timestamps need not ascend.
@@ -39,11 +49,13 @@ export async function createScanPlan(context: Context, findings: Findings): Prom
   const [all, groups] = await Promise.all([context.activity.metadata(), context.activity.groups()]);
   const internal = internalTopics(all, groups);
   const names = all.map(({ name }) => name).sort();
+  // A queue is a topic that has an internal topic for its jobs of high priority.
   const queues = new Map(
     names
       .filter((name) => !internal.has(name) && internal.has(jobTopic(name, 'high')))
       .flatMap((name) => PRIORITIES.map((priority) => [jobTopic(name, priority), name] as const)),
   );
+  // Changelogs and similar topics repeat what the ordinary topics show. A search by exact name reads them.
   const holdsState = (name: string): boolean =>
     internal.has(name) && !queues.has(name) && !isSchedules(name) && !name.startsWith(RETRY_TOPIC_PREFIX);
   const { topics } = findings.search;
@@ -82,31 +94,41 @@ async function listRanges(context: Context, topics: string[], findings: Findings
     return [...(await kafka.admin.offsets.list(specs, { ...call, isolation }))];
   };
   // In this order, a record that arrives between two lookups cannot look like an old one.
-  const lookups = [
-    await list('latest', 'read_uncommitted'),
-    await list('latest', 'read_committed'),
-    await list({ time: Math.floor(clock.now()) - OLD_TRANSACTION_MS }, 'read_uncommitted'),
-    await list({ time: findings.search.from }, 'read_committed'),
-    await list('earliest', 'read_committed'),
-  ];
+  const lookups = {
+    highWatermark: await list('latest', 'read_uncommitted'),
+    stableEnd: await list('latest', 'read_committed'),
+    firstRecent: await list({ time: Math.floor(clock.now()) - OLD_TRANSACTION_MS }, 'read_uncommitted'),
+    periodStart: await list({ time: findings.search.from }, 'read_committed'),
+    logStart: await list('earliest', 'read_committed'),
+  };
   return partitions.flatMap(({ topic, partition }, index) => {
-    const results = lookups.map((lookup) => lookup[index]!);
-    const failed = results.find(({ error }) => error !== undefined);
-    if (failed !== undefined) {
-      findings.addFailure(topic, failed.error);
+    const error = Object.values(lookups).find((lookup) => lookup[index]!.error !== undefined)?.[index]!.error;
+    if (error !== undefined) {
+      findings.addFailure(topic, error);
       return [];
     }
-    const [highWatermark = 0, end = 0, firstRecent = highWatermark, first = end, logStart = 0] = results.map(
-      ({ value }) => (value!.offset < 0 ? undefined : value!.offset),
-    );
-    if (end < Math.min(firstRecent, highWatermark)) findings.addGap(topic, 'transaction');
-    if (logStart > 0 && first <= logStart) findings.addGap(topic, 'expired');
-    return { topic, partition, start: Math.min(isSchedules(topic) ? logStart : first, end), end };
+    // A lookup by time returns -1 if no record is that recent.
+    const offsetOf = (name: keyof typeof lookups, fallback: number): number => {
+      const { offset } = lookups[name][index]!.value!;
+      return offset < 0 ? fallback : offset;
+    };
+    const highWatermark = offsetOf('highWatermark', 0);
+    const stableEnd = offsetOf('stableEnd', 0);
+    const firstRecent = offsetOf('firstRecent', highWatermark);
+    const periodStart = offsetOf('periodStart', stableEnd);
+    const logStart = offsetOf('logStart', 0);
+    const hidesOldRecord = stableEnd < Math.min(firstRecent, highWatermark);
+    if (hidesOldRecord) findings.addGap(topic, 'transaction');
+    const beginsAtDeletedRecords = logStart > 0 && periodStart <= logStart;
+    if (beginsAtDeletedRecords) findings.addGap(topic, 'expired');
+    const start = Math.min(isSchedules(topic) ? logStart : periodStart, stableEnd);
+    return { topic, partition, start, end: stableEnd };
   });
 }
 
 /** Keeps the newest offsets of a large topic, or the oldest if the period has an end. */
 function limitScan({ topic, ranges }: TopicScan, findings: Findings): TopicScan {
+  // Each partition keeps the same fraction, so that all cover about the same period.
   const fraction = MAX_TOPIC_OFFSETS / countOffsets(ranges);
   if (fraction >= 1) return { topic, ranges };
   const keepsNewest = findings.search.to === Infinity || isSchedules(topic);
