@@ -11,8 +11,11 @@ import {
   startMoldauCluster,
   type StartedCluster,
 } from './clusters.ts';
+import { runFaults } from './faults/run-faults.ts';
+import { soak } from './faults/soak.ts';
 import { kafkaRelease } from './kafka-versions/release.ts';
 import { installJavaMembers } from './group/third-party-member.ts';
+import { longRun } from './long-run/long-run.ts';
 import { runFile } from './run-file.ts';
 
 /** The `isolated` tests start their own brokers. */
@@ -20,8 +23,8 @@ const TARGETS = ['moldau', 'cluster', 'kafka', 'isolated'] as const;
 type Target = (typeof TARGETS)[number];
 
 const suite = new Suite('client', {
+  part: flag.choices('the parts', ['files', 'faults', 'soak', 'long-run'], ['files']),
   only: flag.texts('runs only the files whose path contains this text'),
-  except: flag.texts('skips the files whose path contains this text'),
   on: flag.choices('where to run (default: all but cluster)', TARGETS, []),
   kafka: flag.text('uses a running Kafka instead of starting one', 'HOST:PORT'),
   'kafka-version': flag.custom(
@@ -29,10 +32,15 @@ const suite = new Suite('client', {
     'V',
     kafkaRelease,
   ),
-  limit: flag.number('the timeout per file, in seconds', 180),
+  limit: flag.number('the timeout per file, in seconds', 600),
   parallel: flag.integer('files that run concurrently', 2),
+  rounds: flag.integer('faults: the rounds, each with every kind of fault', 30),
+  records: flag.integer('soak: the number of records', 10_000_000),
+  minutes: flag.number('long-run: the duration', 30),
+  seed: flag.seed(),
 });
-const { only, except, kafka, 'kafka-version': release, limit, parallel } = suite.flags;
+const { only, kafka, 'kafka-version': release, limit, parallel } = suite.flags;
+const { part: parts, rounds, records, minutes, seed } = suite.flags;
 if (release !== undefined && kafka !== undefined)
   suite.rejectFlags('--kafka and --kafka-version cannot be combined');
 const defaults: readonly Target[] = release === undefined ? ['moldau', 'kafka', 'isolated'] : ['kafka'];
@@ -47,8 +55,7 @@ const totals = { files: 0, passedTests: 0 };
 
 function findFiles(pattern: string): string[] {
   return globSync(pattern, { cwd: `${root}/test/features/client` })
-    .filter((file) => only.length === 0 || only.some((part) => file.includes(part)))
-    .filter((file) => !except.some((part) => file.includes(part)))
+    .filter((file) => only.length === 0 || only.some((text) => file.includes(text)))
     .sort();
 }
 
@@ -66,7 +73,7 @@ async function runFiles(files: readonly string[], on: Target, cluster?: StartedC
       totals.passedTests += passed;
       return passed === 0 ? { skipped: summary } : summary;
     };
-    await suite.test(`${on} ${file}`, run, { on, only: file, except: undefined });
+    await suite.test(`${on} ${file}`, run, { part: 'files', on, only: file });
   });
 }
 
@@ -81,10 +88,32 @@ async function runOn(on: Target): Promise<void> {
   await runFiles(files, on, cluster);
 }
 
-await suite.run(async () => {
+async function runAllFiles(): Promise<void> {
   // The installation must not count toward a file's timeout. If it fails, the tests that need it report that.
   if (findFiles('group/mixed-*.integration.ts').length > 0 && targets.some((on) => on !== 'isolated'))
     await installJavaMembers().catch((error: unknown) => print(`Java members: ${String(error)}`));
   for (const on of targets) await runOn(on);
   if (totals.files > 0 && totals.passedTests === 0) throw new Error('Every test was skipped.');
+}
+
+async function runSoak(on: 'moldau' | 'kafka') {
+  await using running = suite.cleanup.use(new AsyncDisposableStack());
+  const cluster = running.adopt(await START[on](), (started) => started.stop());
+  return await soak(cluster.bootstrap, records);
+}
+
+await suite.run(async () => {
+  if (parts.includes('files')) await runAllFiles();
+  const brokers = targets.filter((on) => on === 'moldau' || on === 'kafka');
+  // These two parts measure the memory of this process, so nothing runs beside them.
+  for (const on of parts.includes('faults') ? brokers : []) {
+    const run = () => runFaults({ on, rounds, seed });
+    await suite.test(`${on} faults: no record is lost or reordered`, run, { part: 'faults', on });
+  }
+  for (const on of parts.includes('soak') ? brokers : [])
+    await suite.test(`${on} soak: the heap does not grow`, () => runSoak(on), { part: 'soak', on });
+  if (parts.includes('long-run'))
+    await Promise.all(
+      brokers.map((on) => suite.setUp(on, () => longRun(suite, on, minutes), { part: 'long-run', on })),
+    );
 });

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { CLEAN_EXIT, ProgramProcess } from '@moldau/runtime/test-support';
 import { root } from '../../harness/install-cache.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 import type { StartedCluster } from './clusters.ts';
 
 /** The maximum number of output characters to show for a failed file. */
@@ -35,6 +36,7 @@ export async function runFile(
     env: {
       ...process.env,
       NODE_COMPILE_CACHE: join(root, 'node_modules', '.cache', 'moldau-compile'),
+      MOLDAU_POLL_TIMEOUT_MS: String(DEFAULT_TIMEOUT_MS),
       ...clusterEnv,
     },
     // Use a separate process group, so that we can also kill the child processes of the test.

@@ -10,7 +10,7 @@ import { createCli } from './run-cli.ts';
 
 const cluster = await clusterForFile();
 const moldau = createCli(cluster.brokers);
-const POLLING = { timeoutMs: 40_000, intervalMs: 200 };
+const POLLING = { timeoutMs: 120_000, intervalMs: 200 };
 
 async function json<T>(...args: string[]): Promise<T> {
   const { status, out, err } = await moldau([...args, '-o', 'json']);
@@ -21,9 +21,15 @@ async function json<T>(...args: string[]): Promise<T> {
 /** On Moldau, the command runs beside the broker's own scheduler, which must cause no duplicates. */
 function startScheduler(...topics: string[]): AsyncDisposable {
   const interrupt = new AbortController();
-  const ended = moldau(['scheduler', ...topics], { interrupt: interrupt.signal });
+  const ready = Promise.withResolvers<void>();
+  const ended = moldau(['scheduler', ...topics], {
+    interrupt: interrupt.signal,
+    onOutput: (out) => out !== '' && ready.resolve(),
+  });
   return {
     async [Symbol.asyncDispose]() {
+      // The broker's scheduler can do all the work before the command has started.
+      await Promise.race([ready.promise, ended]);
       interrupt.abort();
       assert.equal((await ended).out, 'READY\n', (await ended).err);
     },

@@ -10,7 +10,7 @@ const MAIN = fileURLToPath(new URL('../../../../packages/apps/cli/bin/moldau.mjs
 /** Saves a third of each command's start. */
 const OWN_IMPORTS = `--import=${new URL('../../../../tools/own-imports.ts', import.meta.url).href}`;
 /** A command that runs longer than this is considered hung. */
-const TIMEOUT_MS = 60_000;
+const TIMEOUT_MS = 300_000;
 
 export interface CommandResult {
   readonly status: number | null;

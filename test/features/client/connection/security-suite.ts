@@ -14,11 +14,14 @@ import {
 } from '@moldau/protocol/messages/find-coordinator';
 import { TcpProxy } from '@moldau/runtime/test-support';
 import { isSkippable } from '../../../harness/missing-tool.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../../harness/wait.ts';
 import { selectedBroker } from './secured-broker.ts';
 import { SESSION_MS, type SecuredKafka } from './secured-kafka.ts';
 
 const FIND = { request: findCoordinatorRequest, response: findCoordinatorResponse };
 const BOB = 'bob-secret, =';
+/** For the failures that the client retries until its timeout. */
+const SHORT_TIMEOUT = { requestTimeout: 5000 };
 const VERSIONS = ['TLSv1.2', 'TLSv1.3'] as const;
 
 let kafka: SecuredKafka | undefined;
@@ -37,7 +40,7 @@ after(() => kafka?.close());
 
 /** Defines a test that is skipped if the broker could not be started. */
 function secured(name: string, body: (kafka: SecuredKafka) => Promise<void>): void {
-  void it(name, { timeout: 60_000 }, async (t: TestContext) => {
+  void it(name, async (t: TestContext) => {
     if (kafka === undefined) t.skip(skipReason);
     else await body(kafka);
   });
@@ -47,7 +50,7 @@ async function withCluster<T>(
   options: ClusterOptions,
   body: (cluster: OpenCluster) => Promise<T>,
 ): Promise<T> {
-  await using cluster = openCluster({ requestTimeout: 5_000, ...options });
+  await using cluster = openCluster({ requestTimeout: DEFAULT_TIMEOUT_MS, ...options });
   return await body(cluster);
 }
 
@@ -120,13 +123,13 @@ describe('TLS', () => {
   );
   secured('reports a plaintext port', ({ plain, certificates: { ca } }) =>
     assertFails(
-      { brokers: [plain], tls: { ca }, requestTimeout: 2_000 },
+      { brokers: [plain], tls: { ca }, ...SHORT_TIMEOUT },
       'TIMED_OUT',
       /closed the connection during the TLS handshake.*remove the `tls` option/,
     ),
   );
   secured('reports that the port requires TLS', ({ tls }) =>
-    assertFails({ brokers: [tls], requestTimeout: 2_000 }, 'PROTOCOL_ERROR', /uses TLS.*`tls: true`/),
+    assertFails({ brokers: [tls] }, 'PROTOCOL_ERROR', /uses TLS.*`tls: true`/),
   );
   secured('reports a missing client certificate', ({ mutualTls, certificates: { ca } }) =>
     assertFails(
@@ -138,11 +141,11 @@ describe('TLS', () => {
   secured(
     'reports an untrusted client certificate',
     ({ mutualTls, alertsOnUntrustedCertificate, certificates: { ca, untrusted } }) => {
-      const options = { brokers: [mutualTls], tls: { ca, ...untrusted }, requestTimeout: 2_000 };
+      const options = { brokers: [mutualTls], tls: { ca, ...untrusted } };
       return alertsOnUntrustedCertificate
         ? assertFails(options, 'CONNECTION_FAILED', /client certificate/)
         : assertFails(
-            options,
+            { ...options, ...SHORT_TIMEOUT },
             'TIMED_OUT',
             /closed the connection.*client certificates.*tls: \{ cert, key \}/,
           );
@@ -240,7 +243,7 @@ describe('SASL', () => {
   );
   secured('reports that SASL is required', ({ sasl: saslAddress }) =>
     assertFails(
-      { brokers: [saslAddress], requestTimeout: 2_000 },
+      { brokers: [saslAddress] },
       'CONNECTION_FAILED',
       /requires authentication, set `sasl`/,
     ),

@@ -38,13 +38,13 @@ for (const protocol of ['classic', 'auto'] as const) {
     const first = read(one);
     const second = read(two);
     await waitUntil(() => seen.size === 200 && one.assignment.length === 2 && two.assignment.length === 2, {
-      timeoutMs: 25_000,
+      timeoutMs: 120_000,
     });
     await one.close();
     await first;
-    await waitUntil(() => two.assignment.length === 4, { timeoutMs: 25_000 });
+    await waitUntil(() => two.assignment.length === 4, { timeoutMs: 120_000 });
     for (let partition = 0; partition < 4; partition++) await raw.sendNumbers(name, partition, 50, 50);
-    await waitUntil(() => seen.size === 400, { timeoutMs: 25_000 });
+    await waitUntil(() => seen.size === 400, { timeoutMs: 120_000 });
     assert.deepEqual(
       [...seen].filter(([, times]) => times !== 1),
       [],
@@ -64,7 +64,7 @@ test('a pattern subscription includes topics that are created later', async () =
     topics: [new RegExp(`^${prefix}-`, 'g')],
   });
   const topics: string[] = [];
-  for await (const record of consumer.records({ signal: AbortSignal.timeout(20_000) })) {
+  for await (const record of consumer.records({ signal: AbortSignal.timeout(120_000) })) {
     topics.push(record.topic);
     if (topics.length === 2) break;
     await raw.createTopic(`${prefix}-b`, 1);

@@ -33,7 +33,7 @@ function createAssignedConsumer(
 async function readValues(consumer: Consumer<Raw>, count: number): Promise<string[]> {
   const found: string[] = [];
   if (count === 0) return found;
-  for await (const record of consumer.records({ signal: AbortSignal.timeout(20_000) })) {
+  for await (const record of consumer.records({ signal: AbortSignal.timeout(120_000) })) {
     found.push(Buffer.from(record.value!).toString());
     if (found.length === count) {
       consumer.processed(record);

@@ -30,7 +30,7 @@ test('reads all records of a recreated topic, even below the old position', asyn
     topicRefresh: 300,
   });
   const seen: string[] = [];
-  const until = (value: string) => poll(() => seen.includes(value), { timeoutMs: 20_000, intervalMs: 50 });
+  const until = (value: string) => poll(() => seen.includes(value), { timeoutMs: 120_000, intervalMs: 50 });
   const running = consumer.run({
     handler: ({ value }) => void seen.push(new TextDecoder().decode(value ?? undefined)),
   });

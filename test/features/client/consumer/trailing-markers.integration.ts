@@ -68,7 +68,7 @@ for (const [name, read] of Object.entries(readers)) {
           state = `committed ${committed?.offset}, ${JSON.stringify(lag)}, not ${end}`;
           return committed?.offset === end && lag?.lag === 0 && lag.position === end;
         },
-        { timeoutMs: 20_000, intervalMs: 50, message: () => state },
+        { timeoutMs: 120_000, intervalMs: 50, message: () => state },
       );
     };
     await waitForCommit(6);

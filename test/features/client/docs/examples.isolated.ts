@@ -14,7 +14,7 @@ const root = join(import.meta.dirname, '../../../..');
 /** The directory is inside the repository, so that the examples can import the packages by name. */
 const directory = join(root, '.cache', `docs-examples-${process.pid}`);
 const run = promisify(execFile);
-const RUN_TIMEOUT_MS = 60_000;
+const RUN_TIMEOUT_MS = 300_000;
 /** Some examples fail a record on purpose. Any other output on stderr fails the test. */
 const EXPECTED_WARNINGS = ['handler_failed', 'record_skipped', 'record_dead_lettered'].map(
   (event) => `--disable-warning=consumer.${event}`,

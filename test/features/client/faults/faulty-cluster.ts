@@ -14,7 +14,7 @@ import { configFlags } from '../../../harness/serve-command.ts';
 
 /**
  * The `consumer` protocol takes these timers from the broker. A member that could not leave keeps its
- * partitions for a session, which each restart extends. The default of 45 s exceeds the stall limit.
+ * partitions for a session, which each restart extends. The default of 45 s would prolong the run.
  */
 const SESSION_CONFIGS = [
   'group.consumer.session.timeout.ms=10000',

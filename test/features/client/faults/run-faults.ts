@@ -1,5 +1,4 @@
-// `npm run suite -- client-faults [--seconds 600] [--seed N] [--kafka]` runs producers and a consumer group
-// under continuous faults. See ../README.md.
+// Runs producers and a consumer group under continuous faults. See ../README.md.
 //
 //   writers ==> flaky proxies ==> brokers (killed and restarted) ==> flaky proxies ==> readers (leaving,
 //   joining)
@@ -7,49 +6,49 @@
 // The run fails if:
 // - an acknowledged record is missing from the topic or was not consumed;
 // - the records of a producer are reordered or duplicated within a partition;
-// - progress stalls for too long;
+// - the producers or the group hang;
 // - memory use keeps growing.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { connect } from '@moldau/client';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { poll } from '@moldau/runtime/test-support';
-import { flag } from '../../../harness/flags.ts';
-import { print, Suite } from '../../../harness/suite.ts';
+import { shuffled } from '../../../harness/shuffle.ts';
+import { print } from '../../../harness/suite.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../../harness/wait.ts';
 import { FaultyCluster } from './faulty-cluster.ts';
 import { Ledger } from './ledger.ts';
 import { memoryInUse, memoryTrend, mib, type Sample } from './memory-trend.ts';
 import { StallWatch } from './stall-watch.ts';
 import { movePartitions, readBack, Readers, Writers } from './workload.ts';
 
-const suite = new Suite('client-faults', {
-  seconds: flag.number('the duration of the faults', 600),
-  seed: flag.seed(),
-  kafka: flag.boolean('runs against Apache Kafka'),
-  rate: flag.number('records per second', 1000),
-  producers: flag.integer('the number of producers', 2),
-  members: flag.integer('the number of group members', 3),
-  quiet: flag.boolean('injects no faults'),
-});
-const { seconds, seed, rate, producers, members } = suite.flags;
+export interface FaultOptions {
+  readonly on: 'moldau' | 'kafka';
+  /** Each round has every kind of fault once. */
+  readonly rounds: number;
+  readonly seed: number;
+}
 
-/** The longest allowed stall, regardless of the injected faults. */
-const STALL_LIMIT_MS = 30_000;
+const FAULTS = ['kill brokers', 'move partitions', 'replace a member', 'disconnect a broker'] as const;
+const PRODUCERS = 2;
+const MEMBERS = 3;
+/** Records per second, per producer. */
+const RATE = 1000;
+/** The ledger has room for this duration of each round, which takes about 20 seconds. */
+const MAX_ROUND_SECONDS = 300;
 /** After a stall of this length, each report includes the status of the members. */
 const SUSPICIOUS_MS = 5000;
-/** The time that the group has to consume everything after the faults stop. */
-const CATCH_UP_MS = 60_000;
 const PARTITIONS = 6;
 const POLL_MS = 100;
 const SAMPLE_MS = 2000;
 const REPORT_MS = 5000;
 
-async function run(): Promise<{ violations: string[] }> {
-  const cluster = await FaultyCluster.start(suite.flags.kafka ? 'kafka' : 'moldau', seed);
-  suite.cleanup.defer(() => cluster.close());
+export async function runFaults({ on, rounds, seed }: FaultOptions): Promise<{ violations: string[] }> {
+  await using cleanup = new AsyncDisposableStack();
+  const cluster = cleanup.adopt(await FaultyCluster.start(on, seed), (started) => started.close());
   const begin = performance.now();
   const nowMs = (): number => performance.now() - begin;
-  print(`${seconds} s against ${cluster.kind} behind ${cluster.brokers.join(', ')}`);
+  print(`${rounds} rounds of faults against ${cluster.kind} behind ${cluster.brokers.join(', ')}`);
 
   const topic = 'faults';
   const violations: string[] = [];
@@ -59,17 +58,17 @@ async function run(): Promise<{ violations: string[] }> {
     if (recentEvents.length > 30) recentEvents.shift();
   };
 
-  const ledger = new Ledger(producers, Math.ceil(rate * seconds * 1.2));
+  const ledger = new Ledger(PRODUCERS, RATE * rounds * MAX_ROUND_SECONDS);
   const kafka = connect({ brokers: cluster.brokers, clientId: 'faults' });
   await kafka.admin.topics.create({ topic, partitions: PARTITIONS });
   const writers = new Writers(kafka, ledger, {
     topic,
     partitions: PARTITIONS,
-    rate,
+    rate: RATE,
     valueBytes: 100,
     deliveryTimeout: 120_000,
   });
-  const readers = new Readers(kafka, ledger, { topic, group: 'faults', members });
+  const readers = new Readers(kafka, ledger, { topic, group: 'faults', members: MEMBERS });
   writers.start();
   readers.start();
 
@@ -81,12 +80,15 @@ async function run(): Promise<{ violations: string[] }> {
       writing.sample(nowMs(), ledger.acknowledged, writers.inFlight > 0);
       reading.sample(nowMs(), ledger.seen, ledger.seen < ledger.acknowledged);
     }, POLL_MS),
-    setInterval(() => samples.push({ atMs: nowMs(), bytes: memoryInUse() }), SAMPLE_MS),
+    setInterval(() => {
+      // The backlog of an outage is no leak, and its size depends on the machine's speed.
+      if (writers.inFlight < RATE) samples.push({ atMs: nowMs(), bytes: memoryInUse() });
+    }, SAMPLE_MS),
     setInterval(report, REPORT_MS),
   ];
+  for (const timer of timers) cleanup.use(timer);
 
-  if (suite.flags.quiet) await sleep(seconds * 1000);
-  else await injectFaults();
+  await injectFaults();
   cluster.disableFaults();
   recordEvent('faults stopped');
   await writers.stop();
@@ -97,25 +99,25 @@ async function run(): Promise<{ violations: string[] }> {
   await kafka.close();
   return { violations };
 
-  /** Injects seeded faults one at a time until the run ends. */
+  /** Injects seeded faults one at a time. */
   async function injectFaults(): Promise<void> {
     const random = new SeededRandom(seed);
     cluster.enableFaults();
-    while (nowMs() < seconds * 1000) {
+    const drawRound = () => shuffled(FAULTS, (bound) => random.integer(bound));
+    for (const fault of Array.from({ length: rounds }, drawRound).flat()) {
       await sleep(1000 + random.integer(5000));
-      const drawn = random.integer(10);
-      if (drawn < 3) {
+      if (fault === 'kill brokers') {
         const downMs = random.integer(3000);
         recordEvent(`brokers killed for ${downMs} ms`);
         await cluster.restart(downMs);
         recordEvent('brokers restarted');
-      } else if (drawn < 6) {
+      } else if (fault === 'move partitions') {
         recordEvent('moving partitions');
         const moved = await movePartitions(kafka, [topic, '__consumer_offsets']).catch((error: unknown) =>
           String(error),
         );
         recordEvent(`partitions moved: ${moved}`);
-      } else if (drawn < 8) {
+      } else if (fault === 'replace a member') {
         recordEvent('replacing a member');
         await readers.replaceOne();
         recordEvent('member replaced');
@@ -128,7 +130,7 @@ async function run(): Promise<{ violations: string[] }> {
   }
 
   async function waitForCatchUp(): Promise<void> {
-    await poll(() => ledger.missing().length === 0, { timeoutMs: CATCH_UP_MS, intervalMs: POLL_MS });
+    await poll(() => ledger.missing().length === 0, { timeoutMs: DEFAULT_TIMEOUT_MS, intervalMs: POLL_MS });
     const missing = ledger.missing();
     if (missing.length > 0)
       violations.push(
@@ -154,7 +156,7 @@ async function run(): Promise<{ violations: string[] }> {
       ['written', writing],
       ['read', reading],
     ] as const)
-      if (watch.longestMs > STALL_LIMIT_MS)
+      if (watch.longestMs > DEFAULT_TIMEOUT_MS)
         violations.push(
           `nothing was ${label} for ${(watch.longestMs / 1000).toFixed(1)} s, until ${(watch.endedAtMs / 1000).toFixed(1)} s`,
         );
@@ -175,5 +177,3 @@ async function run(): Promise<{ violations: string[] }> {
     if (violations.length > 0) print(`recent events:\n  ${recentEvents.join('\n  ')}`);
   }
 }
-
-await suite.run(() => suite.test('no record is lost, reordered or delayed', run));

@@ -11,7 +11,7 @@ import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { createTopic } from './create-topic.ts';
 import { GroupLedger } from './group-ledger.ts';
 
-const TIMEOUT_MS = 20_000;
+const TIMEOUT_MS = 120_000;
 /** Static membership (KIP-345) requires JoinGroup v5. */
 const STATIC_MEMBERS = { JoinGroup: 5 };
 

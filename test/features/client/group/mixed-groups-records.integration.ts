@@ -25,13 +25,7 @@ const PARTITIONS = 7;
 const BURST_SIZE = 300;
 const BURST_INTERVAL_MS = 100;
 const STEP_DELAY_MS = 1_500;
-/**
- * The time allowed after the last write for consuming everything. It covers two session timeouts and
- * rebalances.
- */
-const CATCH_UP_TIMEOUT_MS = 25_000;
-/** The time allowed for three concurrent JVMs to start and join. */
-const JOIN_TIMEOUT_MS = 60_000;
+const TIMEOUT_MS = 120_000;
 
 const testCluster = await clusterForFile();
 
@@ -136,14 +130,14 @@ class RecordGroup {
   /** Waits until every third-party member has an assignment. */
   async waitForThirdParty(): Promise<void> {
     const joined = (): boolean => [...this.#thirdParty.values()].every(({ owned }) => owned.length > 0);
-    await poll(joined, { timeoutMs: JOIN_TIMEOUT_MS, intervalMs: 50 });
+    await poll(joined, { timeoutMs: TIMEOUT_MS, intervalMs: 50 });
     assert.ok(joined(), `not all members joined; ${this.#thirdPartyOutput()}`);
   }
 
   /** Waits until each named member has consumed a record. */
   async waitForRecordsFrom(...names: readonly string[]): Promise<void> {
     await poll(() => names.every((name) => this.#readers.has(name)), {
-      timeoutMs: CATCH_UP_TIMEOUT_MS,
+      timeoutMs: TIMEOUT_MS,
       intervalMs: 50,
     });
     for (const name of names)
@@ -152,7 +146,7 @@ class RecordGroup {
 
   async waitForAllRecords(): Promise<void> {
     await poll(() => this.#seen.every((members) => members.length > 0), {
-      timeoutMs: CATCH_UP_TIMEOUT_MS,
+      timeoutMs: TIMEOUT_MS,
       intervalMs: 50,
     });
   }

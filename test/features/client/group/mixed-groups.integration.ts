@@ -18,7 +18,7 @@ import { GroupLedger } from './group-ledger.ts';
 
 const PARTITIONS = 7;
 /** The time allowed for a group to stabilize. It covers a JVM startup and a session timeout. */
-const TIMEOUT_MS = 60_000;
+const TIMEOUT_MS = 120_000;
 
 const testCluster = await clusterForFile();
 const cluster = testCluster.use(openCluster({ brokers: testCluster.brokers }));

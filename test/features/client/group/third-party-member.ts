@@ -20,7 +20,7 @@ export interface MemberOptions {
  * The time allowed for a graceful stop. The final commit may have to wait for a rebalance that waits for a
  * dead member.
  */
-const STOP_TIMEOUT_MS = 12_000;
+const STOP_TIMEOUT_MS = 120_000;
 
 export class ThirdPartyMember {
   readonly #process: ProgramProcess;

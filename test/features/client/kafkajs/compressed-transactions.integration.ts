@@ -16,7 +16,7 @@ const cluster = await clusterForFile();
 const fixture = cluster.use(createExampleFixture(facade, cluster));
 const client = cluster.use(connect({ brokers: cluster.brokers }));
 
-describe('compression within transactions', { timeout: 120_000 }, () => {
+describe('compression within transactions', () => {
   /** Returns the size of the only partition of the topic, in bytes. */
   async function partitionSize(topic: string): Promise<number> {
     const described = await client.admin.logDirs.describe('all', { partitions: [{ topic, partition: 0 }] });

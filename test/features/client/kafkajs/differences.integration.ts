@@ -15,7 +15,7 @@ const { CompressionTypes, KafkaJSProtocolError } = ours;
 const cluster = await clusterForFile();
 const fixture = cluster.use(createExampleFixture(ours, cluster));
 
-describe('differences from KafkaJS', { timeout: 120_000 }, () => {
+describe('differences from KafkaJS', () => {
   async function send(topic: string, values: readonly string[], partition = 0): Promise<void> {
     const producer = fixture.kafka.producer();
     await producer.connect();

@@ -52,7 +52,7 @@ describe('KafkaJS examples with only the import changed', () => {
 
   for (const [area, examples] of Object.entries(EXAMPLES)) {
     for (const [name, example] of Object.entries(examples)) {
-      it(`${area}: ${name}`, { timeout: 60_000 }, async (t) => {
+      it(`${area}: ${name}`, async (t) => {
         if (await skipUnlessSupported(t, cluster.brokers, REQUIRED_APIS[`${area}: ${name}`] ?? {})) return;
         const result = await runExample(example, ours);
         assert.notEqual(result, null);

@@ -30,7 +30,7 @@ describe('a group with both KafkaJS members and ours', () => {
     ['kafkajs', 'ours'],
     ['ours', 'kafkajs'],
   ] as const) {
-    it(`${first} first, then ${second}`, { timeout: 150_000 }, async () => {
+    it(`${first} first, then ${second}`, async () => {
       const libraries: Record<string, Library> = { kafkajs: real, ours };
       const fixture = createExampleFixture(libraries[first]!, cluster);
       const topic = await fixture.topic(PARTITIONS);

@@ -49,7 +49,7 @@ async function assertNextMemberReceives(
   await Promise.all([second, producer, admin].map((client) => client.disconnect()));
 }
 
-test('redelivers a message that the first member failed to process', { timeout: 60_000 }, () =>
+test('redelivers a message that the first member failed to process', () =>
   assertNextMemberReceives(async (consumer, waitForInitialCommit, send) => {
     const crashed = new Promise((resolve) => consumer.on(consumer.events.CRASH, resolve));
     await consumer.run({ eachMessage: () => Promise.reject(new Error('out of order')) });
@@ -57,23 +57,20 @@ test('redelivers a message that the first member failed to process', { timeout: 
     await send();
     await crashed;
     await consumer.disconnect();
-  }),
-);
+  }));
 
-test('delivers a message that arrived while the group was empty', { timeout: 60_000 }, () =>
+test('delivers a message that arrived while the group was empty', () =>
   assertNextMemberReceives(async (consumer, waitForInitialCommit, send) => {
     await consumer.run({ eachMessage: async () => {} });
     await waitForInitialCommit();
     await consumer.disconnect();
     await send();
-  }),
-);
+  }));
 
-test('delivers a message that arrived after the first member stopped immediately', { timeout: 60_000 }, () =>
+test('delivers a message that arrived after the first member stopped immediately', () =>
   assertNextMemberReceives(async (consumer, waitForInitialCommit, send) => {
     await consumer.run({ eachMessage: async () => {} });
     await consumer.disconnect();
     await send();
     await waitForInitialCommit();
-  }),
-);
+  }));

@@ -18,7 +18,7 @@ const root = join(here, '../../../..');
 
 await installNodeClients();
 
-it('compiles against kafkajs', { timeout: 120_000 }, async () => {
+it('compiles against kafkajs', async () => {
   // Compile next to kafkajs, so that the import resolves to it.
   const directory = await mkdtemp(join(nodeClientsDirectory, 'node_modules/.typed-program-'));
   try {

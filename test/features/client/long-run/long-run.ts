@@ -1,5 +1,5 @@
-// `npm run suite -- client-long-run [--minutes 30] [--on moldau|kafka]...` runs each kind of consumer in its
-// own process, in real time and with default configs. It passes if every consumer gets every record.
+// Runs each kind of consumer in its own process, in real time and with default configs. It passes if every
+// consumer gets every record. A run of 30 minutes looks like this:
 //
 //   minute   0                     10         22                    30
 //            burst, a record per 5 s | idle     | a record per 5 s, burst
@@ -12,45 +12,23 @@ import { ProgramProcess } from '@moldau/runtime/test-support';
 import { startMoldau } from '../../../harness/broker-under-test.ts';
 import { KafkaProcess, SHARE_GROUP_CONFIGS } from '../../../harness/kafka-process.ts';
 import { installKafka } from '../../../compatibility/interop/java/tools.ts';
-import { flag } from '../../../harness/flags.ts';
-import { Suite } from '../../../harness/suite.ts';
+import type { Suite } from '../../../harness/suite.ts';
 import { COPY_TOPIC, KINDS, PARTITIONS, TOPIC } from './workload.ts';
 
 const MINUTE_MS = 60_000;
-const BURST_RECORDS = 60;
+/** A longer run has larger bursts. */
+const BURST_RECORDS_PER_MINUTE = 2;
 const INTERVAL_MS = 5000;
-/** The share consumer needs two minutes for a burst. */
+/** The share consumer needs two minutes for a burst of 60 records. */
 const DRAIN_MS = 6 * MINUTE_MS;
 
-const suite = new Suite('client-long-run', {
-  minutes: flag.number('the duration', 30),
-  on: flag.choices('the brokers', ['moldau', 'kafka']),
-});
-const durationMs = suite.flags.minutes * MINUTE_MS;
-
-/** Resolves to the number of records, whose values are 0, 1 and so on. */
-async function produce(bootstrap: string): Promise<number> {
-  await using kafka = connect({ brokers: bootstrap.split(',') });
-  const producer = kafka.producer();
-  let count = 0;
-  const send = () => producer.send(TOPIC, { key: `${count}`, value: `${count++}` });
-  const burst = () => Promise.all(Array.from({ length: BURST_RECORDS }, send));
-  const startMs = performance.now();
-  await burst();
-  for (let elapsed = 0; elapsed < 1; elapsed = (performance.now() - startMs) / durationMs) {
-    if (elapsed < 10 / 30 || elapsed > 22 / 30) await send();
-    await sleep(INTERVAL_MS);
-  }
-  await burst();
-  return count;
-}
-
-async function run(on: string): Promise<void> {
+export async function longRun(suite: Suite, on: 'moldau' | 'kafka', minutes: number): Promise<void> {
+  await using running = suite.cleanup.use(new AsyncDisposableStack());
   const startedAt = performance.now();
   const broker = await (on === 'kafka'
     ? KafkaProcess.start(await installKafka(), suite.scratchDirectory(), SHARE_GROUP_CONFIGS)
     : startMoldau([]));
-  suite.cleanup.defer(async () => void (await broker.stop('SIGTERM')));
+  running.defer(async () => void (await broker.stop('SIGTERM')));
   const { bootstrap } = broker;
   {
     await using kafka = connect({ brokers: bootstrap.split(',') });
@@ -63,7 +41,8 @@ async function run(on: string): Promise<void> {
     });
   }
   const workers = KINDS.map((kind) => {
-    const [seen, errors]: [string[], string[]] = [[], []];
+    const seen: string[] = [];
+    const errors: string[] = [];
     const command = [process.execPath, join(import.meta.dirname, 'worker.ts'), bootstrap, kind];
     const program = new ProgramProcess({
       name: kind,
@@ -71,10 +50,10 @@ async function run(on: string): Promise<void> {
       onLine: (line) => seen.push(line),
       onErrorLine: (line) => errors.push(line),
     });
-    suite.cleanup.defer(() => program.kill());
+    running.defer(() => program.kill());
     return { kind, seen, errors };
   });
-  const sent = await produce(bootstrap);
+  const sent = await produce(bootstrap, minutes);
   const isComplete = ({ seen }: { readonly seen: string[] }): boolean => new Set(seen).size === sent;
   for (let waitedMs = 0; waitedMs < DRAIN_MS && !workers.every(isComplete); waitedMs += 1000)
     await sleep(1000);
@@ -83,12 +62,28 @@ async function run(on: string): Promise<void> {
     const distinct = new Set(seen).size;
     const isOk = isComplete(worker) && (kind !== 'exactly-once' || seen.length === sent);
     const counts = `${distinct} of ${sent} records, ${seen.length - distinct} repeated`;
-    suite.record(`${on} ${kind}`, isOk ? 'passed' : 'failed', {
+    suite.record(`${on} long run: ${kind}`, isOk ? 'passed' : 'failed', {
       ms: performance.now() - startedAt,
       detail: [counts, ...errors].join('\n'),
-      replay: { on },
+      replay: { part: 'long-run', on },
     });
   }
 }
 
-await suite.run(() => Promise.all(suite.flags.on.map((on) => suite.setUp(on, () => run(on), { on }))));
+/** Resolves to the number of records, whose values are 0, 1 and so on. */
+async function produce(bootstrap: string, minutes: number): Promise<number> {
+  await using kafka = connect({ brokers: bootstrap.split(',') });
+  const producer = kafka.producer();
+  let count = 0;
+  const send = () => producer.send(TOPIC, { key: `${count}`, value: `${count++}` });
+  const burst = () =>
+    Promise.all(Array.from({ length: Math.ceil(BURST_RECORDS_PER_MINUTE * minutes) }, send));
+  const startMs = performance.now();
+  await burst();
+  for (let elapsed = 0; elapsed < 1; elapsed = (performance.now() - startMs) / (minutes * MINUTE_MS)) {
+    if (elapsed < 10 / 30 || elapsed > 22 / 30) await send();
+    await sleep(INTERVAL_MS);
+  }
+  await burst();
+  return count;
+}

@@ -163,7 +163,7 @@ async function readSome(topic: string, count: number): Promise<ConsumerRecord[]>
   );
   const records: ConsumerRecord[] = [];
   while (records.length < count) {
-    const taken = await consumer.source.poll(100, AbortSignal.timeout(20_000));
+    const taken = await consumer.source.poll(100, AbortSignal.timeout(120_000));
     records.push(...(taken?.records ?? []));
   }
   await consumer.close();

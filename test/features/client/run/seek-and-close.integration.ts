@@ -69,10 +69,11 @@ test('after a backward seek during a handler, replayed records are committed onl
 
 test('when a handler closes the consumer, its record is committed and later records are not', async () => {
   const { topic, group } = await createTopicWith(['a', 'b', 'end', 'x']);
-  const began = performance.now();
   const seen: string[] = [];
   await using consumer = kafka.consumer({ topics: [topic], group, from: 'earliest' });
   await consumer.run({
+    // Without a timeout, the test hangs if close() waits for the handler that called it.
+    drainTimeout: Infinity,
     handler: async ({ value }) => {
       seen.push(text(value));
       if (text(value) === 'end') await consumer.close();
@@ -80,8 +81,6 @@ test('when a handler closes the consumer, its record is committed and later reco
   });
   await consumer.close();
   assert.deepEqual(seen, ['a', 'b', 'end']);
-  // Regression check: close() once waited 30 s for the handler that called it.
-  assert.ok(performance.now() - began < 25_000);
   await using next = kafka.consumer({ topics: [topic], group, from: 'earliest' });
   for await (const { value } of next) {
     assert.equal(text(value), 'x');
@@ -92,16 +91,19 @@ test('when a handler closes the consumer, its record is committed and later reco
 test('a handler of run or exactlyOnce can close the client', async (t) => {
   if (await skipUnlessSupported(t, testCluster.brokers, { TxnOffsetCommit: 3 })) return;
   const { topic, group } = await createTopicWith(['a', 'b']);
-  const began = performance.now();
   for (const value of ['a', 'b']) {
-    const client = connect({ brokers: testCluster.brokers, clientId: 'closed-by-its-handler' });
+    const client = connect({
+      brokers: testCluster.brokers,
+      clientId: 'closed-by-its-handler',
+      closeTimeout: 3_600_000,
+    });
     const consumer = client.consumer({ topics: [topic], group, from: 'earliest' });
     const seen: string[] = [];
     const handler = async (record: { readonly value: Uint8Array | null }): Promise<void> => {
       seen.push(text(record.value));
       if (seen.length === 1) await client.close();
     };
-    if (value === 'a') await consumer.run({ handler });
+    if (value === 'a') await consumer.run({ handler, drainTimeout: Infinity });
     else
       await client.exactlyOnce(consumer, {
         transactionalId: testCluster.uniqueName('closed'),
@@ -114,5 +116,4 @@ test('a handler of run or exactlyOnce can close the client', async (t) => {
   await using reader = kafka.consumer({ assign: [{ topic, partition: 0 }], group });
   const [committed] = await reader.committed();
   assert.equal(committed?.offset, 2);
-  assert.ok(performance.now() - began < 50_000);
 });

@@ -62,7 +62,7 @@ test('processes more data than the consumer buffer holds', async (t) => {
   let handled = 0;
   await kafka.exactlyOnce(consumer, {
     transactionalId: testCluster.uniqueName('eo-positions-id'),
-    signal: AbortSignal.any([stop.signal, AbortSignal.timeout(30_000)]),
+    signal: AbortSignal.any([stop.signal, AbortSignal.timeout(120_000)]),
     handler: (records) => {
       handled += records.length;
       if (handled === count) stop.abort();

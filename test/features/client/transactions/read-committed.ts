@@ -15,7 +15,7 @@ export async function readCommitted(cluster: Cluster, topic: string, partitions:
     const missing = new Set([...ends].filter(([, end]) => end > 0).map(([partition]) => partition));
     const values: string[] = [];
     while (missing.size > 0) {
-      const taken = await consumer.source.poll(1000, AbortSignal.timeout(20_000));
+      const taken = await consumer.source.poll(1000, AbortSignal.timeout(120_000));
       if (taken === undefined) break;
       for (const { value } of taken.records) values.push(Buffer.from(value as Uint8Array).toString());
       if (taken.nextOffset >= ends.get(taken.partition.partition)!) missing.delete(taken.partition.partition);

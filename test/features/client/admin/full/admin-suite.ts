@@ -8,7 +8,6 @@ import { isSkippable } from '../../../../harness/missing-tool.ts';
 import { type KafkaCluster, PASSWORDS } from './kafka-cluster.ts';
 
 /** The test timeout, which is reached only if a test hangs. */
-const TIMEOUT_MS = 150_000;
 
 /** The bootstrap addresses of the plaintext and SASL listeners. */
 export interface ClusterEndpoints {
@@ -52,7 +51,7 @@ export class AdminSuite<Cluster extends ClusterEndpoints = KafkaCluster> {
 
   /** Defines a test on the cluster. It is skipped if the cluster could not be started. */
   test(name: string, body: (running: Running<Cluster>) => Promise<void>): void {
-    void it(name, { timeout: TIMEOUT_MS }, async (t: TestContext) => {
+    void it(name, async (t: TestContext) => {
       if (this.#running === undefined) t.skip(this.#skipReason);
       else await body(this.#running);
     });
