@@ -53,8 +53,18 @@ export function threadSeconds(pids: readonly number[]): number {
 }
 
 /** Returns the CPU time of one thread, in seconds. The ID of a process selects its main thread. */
-export function singleThreadSeconds(id: number | string): number {
+function singleThreadSeconds(id: number | string): number {
   return Number.parseInt(readProc(id, 'schedstat') ?? '0', 10) / 1e9;
+}
+
+/** Returns how long a thread has been ready to run while it had no core, in seconds. */
+export function runQueueSeconds(id: number): number {
+  return Number(readProc(id, 'schedstat')?.split(' ')[1] ?? 0) / 1e9;
+}
+
+/** Returns whether no thread of the processes runs, or waits for a core or a disk. */
+export function isIdle(pids: readonly number[]): boolean {
+  return listThreads(pids).every((id) => !/\) [RD] /.test(readProc(`${id}/task/${id}`, 'stat') ?? ''));
 }
 
 export function listThreads(pids: readonly number[]): number[] {

@@ -6,18 +6,20 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from '@moldau/client';
 import { WireClient } from '../../harness/wire-client.ts';
-import { Suite } from '../../harness/suite.ts';
 import { pollUntil } from '../../harness/wait.ts';
 import { JavaTools } from '../interop/java/tools.ts';
 import { requestByName } from './request-by-name.ts';
-import { startKafkaServer, startMoldauServer } from './servers.ts';
-
-const suite = new Suite('group-tools', {});
+import {
+  type Attempt,
+  type Comparison,
+  startKafkaServer,
+  startMoldauServer,
+  waitUntilIdle,
+} from './servers.ts';
 
 /** Time for a broker to finish the work that continues after a response. */
 const PROPAGATION_MS = 1500;
 const TOPIC = 'orders';
-const OFFSETS_FILE = join(suite.scratchDirectory(), 'offsets.csv');
 
 type Tool = 'groups' | 'shares' | 'streams';
 
@@ -57,16 +59,32 @@ const MORE_RESETS = [
   ['--shift-by', '-5'],
   ['--by-duration', 'P1D'],
   ['--to-current'],
-  ['--from-file', OFFSETS_FILE],
 ];
 
+export async function compareGroupTools(attempt: Attempt): ReturnType<Comparison> {
+  const offsetsFile = join(attempt.scratchDirectory(), 'offsets.csv');
+  writeFileSync(offsetsFile, `${TOPIC},0,1\n${TOPIC},1,2\n`);
+  const [kafka, moldau] = [await startKafkaServer(attempt), await startMoldauServer(attempt)];
+  const [theirs, ours] = await Promise.all([prepare(attempt, kafka), prepare(attempt, moldau)]);
+  const differences = [];
+  let count = 0;
+  for (const tool of ['groups', 'shares', 'streams'] as const)
+    for (const args of createCommands(tool, offsetsFile)) {
+      const [expected, actual] = await Promise.all([runTool(theirs, tool, args), runTool(ours, tool, args)]);
+      const name = `${tool} ${args.join(' ').replace(offsetsFile, 'FILE')}`;
+      if (expected !== actual) differences.push({ name, detail: `Kafka:\n${expected}\nMoldau:\n${actual}` });
+      count++;
+    }
+  return { summary: `${count} commands`, differences };
+}
+
 /** Returns the commands to run. Order matters, because the last ones delete the groups. */
-function createCommands(tool: Tool): string[][] {
+function createCommands(tool: Tool, offsetsFile: string): string[][] {
   const [live, left, none] = [`${tool}-live`, `${tool}-left`, `${tool}-none`];
   const topic = tool === 'streams' ? '--input-topic' : '--topic';
   const allTopics = tool === 'streams' ? '--all-input-topics' : '--all-topics';
   const reset = ['--reset-offsets', '--group', left];
-  const resets = tool === 'shares' ? RESETS : [...RESETS, ...MORE_RESETS];
+  const resets = tool === 'shares' ? RESETS : [...RESETS, ...MORE_RESETS, ['--from-file', offsetsFile]];
   const views = [[], ['--offsets'], ['--members'], ['--state']];
   return [
     ['--list'],
@@ -86,7 +104,7 @@ function createCommands(tool: Tool): string[][] {
         ['--describe', '--group', group, ...view, '--verbose'],
       ]),
     ),
-    ['--describe', '--all-groups', '--timeout', '9000'],
+    ['--describe', '--all-groups', '--timeout', '90000'],
     ['--describe', '--all-groups', '--members'],
     ...resets.flatMap((strategy) => {
       const scope = strategy[0] === '--from-file' ? [] : [topic, TOPIC];
@@ -113,7 +131,7 @@ function createCommands(tool: Tool): string[][] {
 }
 
 /** For each group type, creates one group with a member and one whose member has left. */
-async function createGroups(address: string): Promise<void> {
+async function createGroups({ cleanup }: Attempt, address: string): Promise<void> {
   await using client = connect({ brokers: [address] });
   await client.admin.topics.create({ topic: TOPIC, partitions: 3 });
   const records = Array.from({ length: 9 }, (_, at) => ({ partition: at % 3, value: 'x' }));
@@ -125,7 +143,7 @@ async function createGroups(address: string): Promise<void> {
     () => client.admin.groups.describe(['any']),
     ([response]) => response?.error?.code === 'GROUP_ID_NOT_FOUND' || response?.error === undefined,
   );
-  const connection = suite.cleanup.use(await WireClient.open(Number(address.split(':')[1])));
+  const connection = cleanup.use(await WireClient.open(Number(address.split(':')[1])));
   for (const tool of ['groups', 'shares', 'streams'] as const)
     for (const state of ['live', 'left']) {
       const { api, joinFields } = KINDS[tool];
@@ -137,10 +155,10 @@ async function createGroups(address: string): Promise<void> {
         memberEpoch = response['memberEpoch'] as number;
       };
       await heartbeat(0, joinFields);
-      await pause(PROPAGATION_MS);
+      await pause(PROPAGATION_MS).then(waitUntilIdle);
       await heartbeat();
       if (state === 'left') await heartbeat(-1);
-      else suite.cleanup.use(setInterval(() => void heartbeat(), PROPAGATION_MS));
+      else cleanup.use(setInterval(() => void heartbeat(), PROPAGATION_MS));
     }
 }
 
@@ -162,19 +180,7 @@ async function runTool(tools: JavaTools, tool: Tool, args: readonly string[]): P
   }
 }
 
-async function prepare(address: string): Promise<JavaTools> {
-  await createGroups(address);
-  return suite.cleanup.adopt(await JavaTools.install(address), (tools) => tools.close());
+async function prepare(attempt: Attempt, address: string): Promise<JavaTools> {
+  await createGroups(attempt, address);
+  return attempt.cleanup.adopt(await JavaTools.install(address), (tools) => tools.close());
 }
-
-await suite.run(async () => {
-  writeFileSync(OFFSETS_FILE, `${TOPIC},0,1\n${TOPIC},1,2\n`);
-  const theirs = await prepare(await startKafkaServer(suite));
-  const ours = await prepare(await startMoldauServer(suite));
-  for (const tool of ['groups', 'shares', 'streams'] as const)
-    for (const args of createCommands(tool)) {
-      const [expected, actual] = await Promise.all([runTool(theirs, tool, args), runTool(ours, tool, args)]);
-      const violations = expected === actual ? [] : [`Kafka:\n${expected}`, `Moldau:\n${actual}`];
-      suite.check(`${tool} ${args.join(' ')}`, { violations }, { quiet: true });
-    }
-});

@@ -1,26 +1,47 @@
-// `npm run suite -- oracle`: sends the same requests to a new Apache Kafka and a new Moldau, and compares the
-// responses field by field. Kafka's behavior is authoritative where its documentation is silent.
+// Sends the requests of steps.ts to Apache Kafka and to Moldau, and compares the responses field by field.
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { StructValue } from '@moldau/protocol/test-support';
-import { pollUntil } from '../../harness/wait.ts';
-import { flag } from '../../harness/flags.ts';
-import { print, Suite } from '../../harness/suite.ts';
+import { DEFAULT_TIMEOUT_MS, pollUntil } from '../../harness/wait.ts';
+import { print } from '../../harness/suite.ts';
 import { NamedConnections } from './named-connections.ts';
 import { requestByName } from './request-by-name.ts';
 import { differences, type Difference } from './compare.ts';
 import { INTENDED, type IntendedDifference } from './intended-differences.ts';
 import { newRunState, type RunState, type Step } from './step.ts';
 import { STEPS } from './steps.ts';
-import { SHORT_LOCKS, startKafkaServer, startMoldauServer } from './servers.ts';
+import {
+  type Attempt,
+  type Comparison,
+  startKafkaServer,
+  startMoldauServer,
+  waitUntilIdle,
+} from './servers.ts';
 
-const suite = new Suite('oracle', {
-  moldau: flag.text(`uses a running Moldau, which needs ${SHORT_LOCKS}`, 'HOST:PORT'),
-  kafka: flag.text('uses a running Kafka, which needs the same config', 'HOST:PORT'),
-  only: flag.text('compares only the steps whose name contains this text, but sends all requests'),
-});
-const { only } = suite.flags;
 const run = String(Date.now() % 10_000_000);
-/** Timeout per step. A group's first join waits three seconds in Kafka. */
-const RESPONSE_TIMEOUT_MS = 6000;
+
+export async function compareRequests(attempt: Attempt): ReturnType<Comparison> {
+  const kafka = attempt.cleanup.use(new Server(await startKafkaServer(attempt)));
+  const moldau = attempt.cleanup.use(new Server(await startMoldauServer(attempt)));
+  await Promise.all([kafka.warmUp(), moldau.warmUp()]);
+  const used = new Set<IntendedDifference>();
+  const found: { name: string; detail: string }[] = [];
+  for (const step of STEPS) {
+    const [theirs, ours] = await Promise.all([kafka.send(step), moldau.send(step)]);
+    if (step.waitMs) await sleep(step.waitMs).then(waitUntilIdle);
+    const compared = step.compared ?? ((response: StructValue): unknown => response);
+    for (const difference of differences(compared(theirs), compared(ours))) {
+      const intended = INTENDED.find(
+        ({ step: name, path }) => step.name.startsWith(name) && covers(path, difference),
+      );
+      const detail = `${difference.where}: Kafka ${difference.kafka}, Moldau ${difference.moldau}`;
+      if (intended === undefined) found.push({ name: `${step.name} (${step.api})`, detail });
+      else used.add(intended);
+    }
+  }
+  for (const intended of INTENDED)
+    if (!used.has(intended)) print(`no longer differs: ${intended.step} ${intended.path}`);
+  return { summary: `${STEPS.length} requests, ${used.size} intended differences`, differences: found };
+}
 
 /** A server, with the state saved from its earlier responses. */
 class Server {
@@ -29,7 +50,7 @@ class Server {
   readonly #connections: NamedConnections;
 
   constructor(address: string) {
-    this.#connections = new NamedConnections(address, RESPONSE_TIMEOUT_MS);
+    this.#connections = new NamedConnections(address, DEFAULT_TIMEOUT_MS);
   }
 
   /** A new Kafka returns errors until it has a block of producer IDs and has created its internal topics. */
@@ -57,6 +78,10 @@ class Server {
       return response;
     });
   }
+
+  [Symbol.dispose](): void {
+    this.#connections[Symbol.dispose]();
+  }
 }
 
 /** Returns whether the path of an intended difference matches this field. */
@@ -66,32 +91,3 @@ function covers(path: string, { path: field, where }: Difference): boolean {
   const isConfig = where.includes(`[${path}]`) || where.replaceAll('].', '.').endsWith(`[${path}`);
   return field.startsWith(path) || isConfig;
 }
-
-await suite.run(async () => {
-  const kafka = new Server(suite.flags.kafka ?? (await startKafkaServer(suite)));
-  const moldau = new Server(suite.flags.moldau ?? (await startMoldauServer(suite)));
-  await Promise.all([kafka.warmUp(), moldau.warmUp()]);
-  const used = new Set<IntendedDifference>();
-  for (const step of STEPS) {
-    const startedAt = performance.now();
-    const [theirs, ours] = await Promise.all([kafka.send(step), moldau.send(step)]);
-    if (step.waitMs !== undefined) await new Promise((resolve) => setTimeout(resolve, step.waitMs));
-    if (only !== undefined && !step.name.includes(only)) continue;
-    const compared = step.compared ?? ((response: StructValue): unknown => response);
-    const violations = differences(compared(theirs), compared(ours)).flatMap((difference) => {
-      const intended = INTENDED.find(
-        ({ step: name, path }) => step.name.startsWith(name) && covers(path, difference),
-      );
-      if (intended === undefined)
-        return `${difference.where}: Kafka ${difference.kafka}, Moldau ${difference.moldau}`;
-      used.add(intended);
-      return [];
-    });
-    const options = { ms: performance.now() - startedAt, replay: { only: step.name }, quiet: true };
-    suite.check(`${step.name} (${step.api})`, { violations }, options);
-  }
-  for (const intended of INTENDED)
-    if (only === undefined && !used.has(intended))
-      print(`no longer differs: ${intended.step} ${intended.path}`);
-  print(`${STEPS.length} requests, ${used.size} intended differences`);
-});

@@ -5,7 +5,7 @@ import java.util.concurrent.FutureTask;
 
 /**
  * Calls every method of Admin, KafkaConsumer and KafkaShareConsumer on Kafka and on Moldau and prints the
- * differences. Both servers must be new. main.ts starts them and judges the output.
+ * differences. Both servers must be new. compare-java-api.ts starts them and judges the output.
  *
  * <p>Usage: {@code CompareJavaApi KAFKA_HOST:PORT MOLDAU_HOST:PORT}. Output lines are tab-separated:
  *

@@ -1,14 +1,12 @@
-// `npm run suite -- java-api`: starts a new Kafka and a new Moldau with the same configs, runs
-// CompareJavaApi.java against both, and fails on any method that was not called or any difference that
-// intended.ts does not list.
+// Starts a new Kafka and a new Moldau with the same configs, and runs CompareJavaApi.java against both.
+// Reports each method that was not called, and each difference that intended.ts does not list.
 import { freePort } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../../harness/broker-process.ts';
 import { JavaPrograms } from '../../../robustness/crash/java-programs.ts';
 import { KafkaProcess, NODE_CONFIGS, SHARE_GROUP_CONFIGS } from '../../../harness/kafka-process.ts';
 import { installKafka } from '../../interop/java/tools.ts';
 import { securedConfigs } from '../secured-server.ts';
-import { flag } from '../../../harness/flags.ts';
-import { print, Suite } from '../../../harness/suite.ts';
+import type { Attempt, Comparison } from '../servers.ts';
 import { INTENDED, type IntendedDifference } from './intended.ts';
 import { configFlags } from '../../../harness/serve-command.ts';
 
@@ -27,63 +25,53 @@ const CONFIGS = [
   'auto.create.topics.enable=false',
 ];
 
-const suite = new Suite('java-api', { verbose: flag.boolean('prints every compared field') });
+export async function compareJavaApi(attempt: Attempt): ReturnType<Comparison> {
+  const programs = await JavaPrograms.install('java-api', import.meta.dirname);
+  const addresses = [await startKafkaServer(attempt), await startMoldauServer(attempt)];
+  const lines = (await programs.run('CompareJavaApi', addresses, '', RUN_TIMEOUT_MS)).split('\n');
+  const linesOfKind = (kind: string): string[] =>
+    lines.filter((line) => line.startsWith(`${kind}\t`)).map((line) => line.slice(kind.length + 1));
+
+  const matched = new Set<IntendedDifference>();
+  const differences = linesOfKind('NOT_CALLED').map((name) => ({ name, detail: 'not called' }));
+  for (const difference of linesOfKind('DIFFERS')) {
+    const intended = INTENDED.find(({ pattern }) => pattern.test(difference));
+    const [name = '', kafka, moldau] = difference.split('\t');
+    if (intended === undefined) differences.push({ name, detail: `Kafka ${kafka}, Moldau ${moldau}` });
+    else matched.add(intended);
+  }
+  for (const intended of INTENDED)
+    if (!matched.has(intended)) differences.push({ name: intended.reason, detail: 'no longer differs' });
+  return { summary: `${linesOfKind('SUMMARY').join('')}: ${matched.size} intended differences`, differences };
+}
 
 const freeAddress = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
 
 /** Returns the address of the SASL listener. */
-async function startKafkaServer(): Promise<string> {
+async function startKafkaServer(attempt: Attempt): Promise<string> {
   const installation = await installKafka();
   const [plain, sasl, controller] = [await freeAddress(), await freeAddress(), await freeAddress()];
-  const kafka = await KafkaProcess.start(installation, suite.scratchDirectory(), [
+  const kafka = await KafkaProcess.start(installation, attempt.scratchDirectory(), [
     ...securedConfigs(plain, sasl),
     ...CONFIGS,
     `listeners=IN://${sasl},PLAINTEXT://${plain},CONTROLLER://${controller}`,
     `advertised.listeners=IN://${sasl},PLAINTEXT://${plain}`,
     `controller.quorum.voters=0@${controller}`,
   ]);
-  suite.cleanup.defer(() => kafka.stop('SIGKILL'));
+  attempt.cleanup.defer(() => kafka.stop('SIGKILL'));
   return sasl;
 }
 
 /** Returns the address of the SASL listener. */
-async function startMoldauServer(): Promise<string> {
+async function startMoldauServer(attempt: Attempt): Promise<string> {
   const [plain, sasl] = [await freeAddress(), await freeAddress()];
   const configs = ['node.id=0', ...NODE_CONFIGS, ...securedConfigs(plain, sasl), ...CONFIGS];
   const broker = new BrokerProcess(
-    suite.scratchDirectory(),
+    attempt.scratchDirectory(),
     Number(sasl.split(':')[1]),
     configFlags(configs),
   );
-  suite.cleanup.defer(async () => void (await broker.stop()));
+  attempt.cleanup.defer(async () => void (await broker.stop()));
   await broker.start();
   return sasl;
 }
-
-async function compare(): Promise<{ summary: string; violations: string[] }> {
-  const programs = await JavaPrograms.install('java-api', import.meta.dirname);
-  const addresses = [await startKafkaServer(), await startMoldauServer()];
-  const lines = (await programs.run('CompareJavaApi', addresses, '', RUN_TIMEOUT_MS)).split('\n');
-  const linesOfKind = (kind: string): string[] =>
-    lines.filter((line) => line.startsWith(`${kind}\t`)).map((line) => line.slice(kind.length + 1));
-  if (suite.flags.verbose) print(lines.join('\n'));
-
-  const matched = new Set<IntendedDifference>();
-  const failures = linesOfKind('NOT_CALLED').map((method) => `not called: ${method}`);
-  for (const difference of linesOfKind('DIFFERS')) {
-    const intended = INTENDED.find(({ pattern }) => pattern.test(difference));
-    if (intended !== undefined) matched.add(intended);
-    else {
-      const [field, kafka, moldau] = difference.split('\t');
-      failures.push(`${field}: Kafka ${kafka}, Moldau ${moldau}`);
-    }
-  }
-  for (const intended of INTENDED)
-    if (!matched.has(intended)) failures.push(`no longer differs: ${intended.reason}`);
-  return {
-    summary: `${linesOfKind('SUMMARY').join('')}: ${matched.size} intended differences`,
-    violations: failures,
-  };
-}
-
-await suite.run(() => suite.test('every method returns what it returns on Kafka', compare));
