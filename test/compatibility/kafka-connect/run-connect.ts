@@ -3,16 +3,20 @@
 //
 //   source.txt --> FileStreamSource --> topic --> FileStreamSink --> sink.txt
 //
-// With exactly.once.source.support, the topic must contain every line once, in order. Kafka's sink is at
-// least once. After the worker is killed, it rewrites uncommitted lines after a last line that may be
-// incomplete.
+// The worker has exactly.once.source.support, so the topic must contain every line once, in order. Kafka's
+// sink is at least once. After the worker is killed, it rewrites uncommitted lines after a last line that may
+// be incomplete.
 import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { CLEAN_EXIT, freePort, type ProgramProcess } from '@moldau/runtime/test-support';
-import type { JavaPrograms } from '../../robustness/crash/java-programs.ts';
+import { JavaPrograms } from '../../robustness/crash/java-programs.ts';
 import { TopicTool } from '../../robustness/crash/topic-tool.ts';
-import type { BrokerUnderTest } from '../../harness/broker-under-test.ts';
+import {
+  type BrokerUnderTest,
+  type BrokerUnderTestOptions,
+  startBrokerUnderTest,
+} from '../../harness/broker-under-test.ts';
 import { cacheDirectory } from '../../harness/install-cache.ts';
 import { ConnectRestClient, startWorker } from './worker.ts';
 
@@ -29,13 +33,18 @@ const FILLER_LINE = 'more\n';
 const CLIENT_RACE = /Aborting producer batches due to fatal error\n\S+InvalidTxnStateException/;
 
 export interface ConnectOptions {
-  readonly broker: BrokerUnderTest;
-  readonly programs: JavaPrograms;
-  readonly lines: number;
-  readonly kills: boolean;
-  readonly exactlyOnce: boolean;
+  readonly broker: BrokerUnderTestOptions;
+  /** The number of lines. */
+  readonly records: number;
+  /** 0 kills nothing. Any other number kills the broker and the worker once each. */
+  readonly kills: number;
   readonly seed: number;
   readonly print: (line: string) => void;
+}
+
+interface RunOptions extends Omit<ConnectOptions, 'broker'> {
+  readonly broker: BrokerUnderTest;
+  readonly programs: JavaPrograms;
 }
 
 export interface ConnectResult {
@@ -44,22 +53,29 @@ export interface ConnectResult {
   readonly summary: string;
 }
 
+/** @throws MissingToolError if Java or Maven is not installed */
 export async function runConnect(options: ConnectOptions): Promise<ConnectResult> {
+  const programs = await JavaPrograms.install('java-connect', import.meta.dirname);
   const name = `connect-${process.pid}-${Date.now()}`;
   const directory = join(cacheDirectory, name);
   mkdirSync(directory, { recursive: true });
-  const run = new ConnectRun(options, name, directory, await freePort());
+  const broker = await startBrokerUnderTest(options.broker);
+  const run = new ConnectRun({ ...options, broker, programs }, name, directory, await freePort());
   try {
     const result = await run.execute();
     if (result.violations.length === 0) rmSync(directory, { recursive: true, force: true });
     return result;
+  } catch (error) {
+    options.print(`end of the broker log: ${broker.process?.log.slice(-1500) ?? ''}`);
+    throw error;
   } finally {
     await run.stop();
+    await broker.stop();
   }
 }
 
 class ConnectRun {
-  readonly #options: ConnectOptions;
+  readonly #options: RunOptions;
   readonly #name: string;
   readonly #directory: string;
   readonly #port: number;
@@ -69,7 +85,7 @@ class ConnectRun {
   #written = 0;
   #hasRestartedSource = false;
 
-  constructor(options: ConnectOptions, name: string, directory: string, port: number) {
+  constructor(options: RunOptions, name: string, directory: string, port: number) {
     this.#options = options;
     this.#name = name;
     this.#directory = directory;
@@ -79,7 +95,7 @@ class ConnectRun {
   }
 
   async execute(): Promise<ConnectResult> {
-    const { broker, lines, print } = this.#options;
+    const { broker, records: lines, print } = this.#options;
     const startedAt = performance.now();
     const tool = new TopicTool(this.#options.programs, broker.bootstrap);
     const topic = `${this.#name}-lines`;
@@ -89,13 +105,13 @@ class ConnectRun {
     await this.#createConnectors(topic);
     const third = Math.floor(lines / 3);
     await this.#feed(third, async (seen) => {
-      if (!this.#options.kills || broker.process === undefined) return;
+      if (this.#options.kills === 0 || broker.process === undefined) return;
       await broker.process.kill();
       await broker.process.start();
       print(`  killed the broker after ${seen} of ${lines} lines`);
     });
     await this.#feed(third, async (seen) => {
-      if (!this.#options.kills) return;
+      if (this.#options.kills === 0) return;
       await this.#worker?.kill();
       this.#startWorker();
       print(`  killed the worker after ${seen} of ${lines} lines`);
@@ -130,14 +146,14 @@ class ConnectRun {
   }
 
   #startWorker(): void {
-    const { programs, broker, exactlyOnce } = this.#options;
+    const { programs, broker } = this.#options;
     this.#worker = startWorker({
       programs,
       bootstrap: broker.bootstrap,
       group: this.#name,
       port: this.#port,
       directory: this.#directory,
-      exactlyOnce,
+      exactlyOnce: true,
       onFailure: (error) => this.#rest.fail(error),
     });
   }
@@ -150,7 +166,7 @@ class ConnectRun {
       file: this.#source,
       topic,
       'batch.size': String(BATCH_SIZE),
-      ...(this.#options.exactlyOnce ? { 'exactly.once.support': 'required' } : {}),
+      'exactly.once.support': 'required',
     };
     const sink = {
       'connector.class': kind('Sink'),
@@ -249,16 +265,12 @@ class ConnectRun {
 
   #violations(inTopic: readonly string[]): string[] {
     const violations: string[] = [];
-    const { lines, exactlyOnce } = this.#options;
-    if (exactlyOnce) {
-      inTopic.forEach((line, index) => {
-        if (line !== formatLine(index))
-          violations.push(`expected line ${index} in the topic, found "${line}"`);
-      });
-    }
+    inTopic.forEach((line, index) => {
+      if (line !== formatLine(index)) violations.push(`expected line ${index} in the topic, found "${line}"`);
+    });
     const topicLines = new Set(inTopic);
     const inSink = this.#distinctSinkLines();
-    for (let line = 0; line < lines; line++) {
+    for (let line = 0; line < this.#options.records; line++) {
       if (!topicLines.has(formatLine(line))) violations.push(`line ${line} is not in the topic`);
       if (!inSink.has(line)) violations.push(`line ${line} is not in the sink`);
     }

@@ -1,40 +1,36 @@
-// Runs one Streams application over its input, optionally killing the broker and the application.
-//
-// Kafka's `kafka-streams-groups` tool checks the application's group.
+// Runs one Kafka Streams application with processing.guarantee=exactly_once_v2, while the application and the
+// broker are killed. It must produce exactly the expected output. See README.md.
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { ProgramProcess, CLEAN_EXIT } from '@moldau/runtime/test-support';
-import type { JavaPrograms } from '../../robustness/crash/java-programs.ts';
+import { JavaPrograms } from '../../robustness/crash/java-programs.ts';
 import { killDuringWork, Progress } from '../../robustness/crash/kill-during-work.ts';
 import { TopicTool } from '../../robustness/crash/topic-tool.ts';
-import type { BrokerUnderTest } from '../../harness/broker-under-test.ts';
+import {
+  type BrokerUnderTest,
+  type BrokerUnderTestOptions,
+  startBrokerUnderTest,
+} from '../../harness/broker-under-test.ts';
 import { cacheDirectory } from '../../harness/install-cache.ts';
-import type { JavaTools } from '../interop/java/tools.ts';
-import type { StreamsCase } from './cases.ts';
+import { pollUntil } from '../../harness/wait.ts';
+import { JavaTools } from '../interop/java/tools.ts';
+import { type StreamsCase, windowedJoin, wordCount } from './cases.ts';
 
 /** Timeout for any step. The clients' own timeouts are up to one minute. */
 const TIMEOUT_S = 150;
 /** Longer than the session timeout and the transaction timeout, which are 10 s each. */
 const PAUSE_MS = 12_000;
+const PARTITIONS = 4;
 
-export interface RunOptions {
-  readonly case: StreamsCase;
-  readonly partitions: number;
-  readonly broker: BrokerUnderTest;
-  readonly programs: JavaPrograms;
+export interface StreamsOptions {
+  readonly application: 'word-count' | 'join';
+  /** With `streams` (KIP-1071), a second instance joins, is paused, and leaves before the end. */
+  readonly protocol: 'classic' | 'streams';
+  readonly records: number;
   readonly kills: number;
-  /** Whether to kill the application once, before the broker is killed. */
-  readonly killProgram: boolean;
-  /** Whether a second instance joins during the run and leaves before the end. */
-  readonly withSecondInstance: boolean;
-  /** Whether the second instance is paused until its tasks have been reassigned. */
-  readonly pausesSecondInstance: boolean;
-  /** The group protocol: `classic`, or `streams` (KIP-1071). */
-  readonly protocol: string;
-  /** Kafka's tools, to check that they can describe and delete the streams group. */
-  readonly tools: JavaTools | undefined;
   readonly seed: number;
+  readonly broker: BrokerUnderTestOptions;
   readonly print: (line: string) => void;
 }
 
@@ -44,12 +40,43 @@ export interface RunResult {
   readonly summary: string;
 }
 
-export async function runStreams(options: RunOptions): Promise<RunResult> {
-  const { case: streamsCase, broker, programs, print } = options;
+/** @throws MissingToolError if Java or Maven is not installed */
+export async function runStreams(options: StreamsOptions): Promise<RunResult> {
+  const programs = await JavaPrograms.install('java-streams', import.meta.dirname);
+  const broker = await startBrokerUnderTest(options.broker);
+  let tools: JavaTools | undefined;
+  try {
+    if (options.protocol === 'streams') tools = await JavaTools.install(broker.bootstrap);
+    return await runApplication(options, broker, programs, tools);
+  } catch (error) {
+    options.print(`end of the broker log: ${broker.process?.log.slice(-1500) ?? ''}`);
+    throw error;
+  } finally {
+    await tools?.close();
+    await broker.stop();
+  }
+}
+
+function createCase({ application, records, seed }: StreamsOptions): StreamsCase {
+  const now = Math.floor(Date.now() / 1000) * 1000;
+  return application === 'word-count'
+    ? wordCount(records, PARTITIONS, seed, now)
+    : windowedJoin(Math.floor(records / 2), PARTITIONS, seed, now);
+}
+
+/** @param tools Kafka's tools, to check that they can describe and delete the streams group */
+async function runApplication(
+  options: StreamsOptions,
+  broker: BrokerUnderTest,
+  programs: JavaPrograms,
+  tools: JavaTools | undefined,
+): Promise<RunResult> {
+  const { print } = options;
+  const streamsCase = createCase(options);
   const startedAt = performance.now();
   const name = `streams-${streamsCase.program}-${process.pid}-${Date.now()}`;
   const tool = new TopicTool(programs, broker.bootstrap);
-  await createTopics(tool, name, options);
+  await createTopics(tool, name, streamsCase);
   const directory = join(cacheDirectory, `state-${name}`);
   mkdirSync(directory, { recursive: true });
   const total = streamsCase.inputs.reduce((sum, { records }) => sum + records.length, 0);
@@ -73,13 +100,13 @@ export async function runStreams(options: RunOptions): Promise<RunResult> {
   let program = start();
   let second: ProgramProcess | undefined;
   try {
-    if (options.killProgram) {
+    if (options.kills > 0) {
       await progress.waitUntilAbove(total / 10, TIMEOUT_S * 1000);
       await program.kill();
       print(`  ${streamsCase.program} killed at ${progress.done} of ${total}`);
       program = start();
     }
-    if (options.withSecondInstance) {
+    if (options.protocol === 'streams') {
       await progress.waitUntilAbove(total / 10, TIMEOUT_S * 1000);
       second = start('second');
     }
@@ -93,19 +120,23 @@ export async function runStreams(options: RunOptions): Promise<RunResult> {
         print,
         timeoutMs: TIMEOUT_S * 1000,
       });
-      const paused =
-        options.pausesSecondInstance && second !== undefined && pauseDuringWork(second, progress, print);
+      const paused = second !== undefined && pauseDuringWork(second, progress, print);
       [slowestMs] = await Promise.all([killed, paused]);
     }
     const secondExit = await second?.stop();
     const output = `${name}-${streamsCase.output}`;
     await tool.read(output, streamsCase.outputCount, TIMEOUT_S);
-    const { tools } = options;
-    const toolViolations = tools === undefined ? [] : await checkRunningGroup(tools, name);
+    // The group can still be rebalancing after the faults.
+    if (tools !== undefined)
+      await pollUntil(
+        'the description of a stable group',
+        () => checkRunningGroup(tools, name),
+        (problems) => problems.length === 0,
+      );
     const exit = await program.stop();
     // Read again after shutdown. Any record beyond the expected count is a duplicate.
     const records = await tool.read(output, streamsCase.outputCount, TIMEOUT_S);
-    const violations = [...streamsCase.findViolations(records), ...toolViolations];
+    const violations = [...streamsCase.findViolations(records)];
     if (tools !== undefined) violations.push(...(await checkGroupDeletion(tools, name)));
     if (exit !== CLEAN_EXIT) violations.push(`the program ${exit}: ${program.log}`);
     if (second !== undefined && secondExit !== CLEAN_EXIT)
@@ -150,6 +181,8 @@ async function checkRunningGroup(tools: JavaTools, group: string): Promise<strin
 
 /** Deletes the group of a stopped application and checks that it is no longer listed. */
 async function checkGroupDeletion(tools: JavaTools, group: string): Promise<string[]> {
+  const isEmpty = (list: string): boolean => new RegExp(`^${group}\\s+Empty`, 'm').test(list);
+  await pollUntil('an empty group', () => tools.run('streams', ['--list', '--state']), isEmpty);
   await tools.run('streams', ['--delete', '--group', group]);
   const remaining = await tools.run('streams', ['--list']);
   return remaining.split('\n').includes(group) ? [`${group} is still listed after its deletion`] : [];
@@ -161,13 +194,12 @@ const expectMatch = (subject: string, text: string, pattern: string): string[] =
     : [`unexpected kafka-streams-groups output for ${subject}: ${text}`];
 
 /** Creates and fills the input topics, and creates the output topic. */
-async function createTopics(tool: TopicTool, name: string, options: RunOptions): Promise<void> {
-  const { inputs, output } = options.case;
+async function createTopics(tool: TopicTool, name: string, { inputs, output }: StreamsCase): Promise<void> {
   for (const { topic, records } of inputs) {
-    await tool.create(`${name}-${topic}`, options.partitions);
+    await tool.create(`${name}-${topic}`, PARTITIONS);
     await tool.write(`${name}-${topic}`, records);
   }
-  await tool.create(`${name}-${output}`, options.partitions);
+  await tool.create(`${name}-${output}`, PARTITIONS);
 }
 
 /** Pauses an instance until its tasks move. It must not write output for them after it resumes. */

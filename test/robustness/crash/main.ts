@@ -5,6 +5,10 @@
 //   Python.
 // - readers: Java KIP-848 consumers and share consumers while the broker is killed and members are killed and
 //   paused.
+// - streams: Kafka Streams. See test/compatibility/kafka-streams/README.md.
+// - connect: Kafka Connect. See test/compatibility/kafka-connect/README.md.
+import { runConnect } from '../../compatibility/kafka-connect/run-connect.ts';
+import { runStreams } from '../../compatibility/kafka-streams/run-streams.ts';
 import { flag } from '../../harness/flags.ts';
 import { print, Suite } from '../../harness/suite.ts';
 import { parseCopierKinds, runExactlyOnceCopy } from './exactly-once-copy.ts';
@@ -12,12 +16,14 @@ import { GROUP_KINDS, runGroupReaders } from './group-readers.ts';
 import { runKillRounds } from './kill-rounds.ts';
 
 const suite = new Suite('crash', {
-  only: flag.choices('the cases', ['kill', 'exactly-once', 'readers'], ['kill', 'exactly-once']),
+  only: flag.choices('the cases', ['kill', 'exactly-once', 'readers', 'streams', 'connect']),
   seed: flag.seed(),
   kills: flag.integer('the number of kills in the case kill', 20),
   'copy-kills': flag.integer('the number of kills in the other cases', 5, 0),
-  records: flag.integer('the number of records to copy or read', 100_000),
+  records: flag.integer('the number of records to copy or read', 60_000),
   copiers: flag.text('the clients of the copiers (default: java,librdkafka)', 'NAMES'),
+  application: flag.choices('the applications of the case streams', ['word-count', 'join']),
+  protocol: flag.choices('the group protocols of the case streams', ['classic', 'streams']),
   brokers: flag.integer('the number of brokers', 3),
   on: flag.choice('cluster runs three processes on PostgreSQL and S3, and kills them in rotation', [
     'embedded',
@@ -29,7 +35,7 @@ const suite = new Suite('crash', {
 const { only, seed, kills, records, copiers = 'java,librdkafka', on, bootstrap, brokers } = suite.flags;
 const broker = { on, bootstrap, brokers, command: suite.flags.broker };
 if (only.includes('kill') && (on === 'cluster' || (bootstrap ?? broker.command) !== undefined))
-  suite.rejectFlags('The case kill runs only on a local Moldau. Add --only exactly-once or --only readers.');
+  suite.rejectFlags('The case kill runs only on a local Moldau. Select other cases with --only.');
 const options = { records, kills: suite.flags['copy-kills'], seed, broker, print };
 
 async function runKills() {
@@ -48,4 +54,13 @@ await suite.run(async () => {
   if (only.includes('exactly-once')) await suite.test('exactly-once copy', runCopy, { only: 'exactly-once' });
   for (const kind of only.includes('readers') ? GROUP_KINDS : [])
     await suite.test(`Java's ${kind} group`, () => runGroupReaders(kind, options), { only: 'readers' });
+  for (const application of only.includes('streams') ? suite.flags.application : [])
+    for (const protocol of suite.flags.protocol)
+      await suite.test(
+        `Kafka Streams: ${application} with the ${protocol} protocol`,
+        () => runStreams({ ...options, application, protocol }),
+        { only: 'streams', application, protocol },
+      );
+  if (only.includes('connect'))
+    await suite.test('Kafka Connect', () => runConnect(options), { only: 'connect' });
 });
