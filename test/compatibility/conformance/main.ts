@@ -10,7 +10,7 @@ import { print, Suite } from '../../harness/suite.ts';
 import { DIFFERENCES } from './differences.ts';
 import { installJars, JUnitProcess, PORTS_PER_JVM, type JUnitOptions } from './junit-process.ts';
 import { classify, methodName, shortName, type Outcome } from './outcome.ts';
-import { parseSlice, readTests, selectSlice, SLICES, SUITES } from './suites.ts';
+import { readTests, SUITES } from './suites.ts';
 import type { Target } from './test-brokers.ts';
 
 const MAX_FAILURE_CHARS = 300;
@@ -24,20 +24,14 @@ const PROBLEMS: Partial<Record<Outcome, string>> = {
 const suite = new Suite('conformance', {
   suite: flag.choices('the test lists', SUITES),
   short: flag.boolean('runs only the smoke tests'),
-  slice: flag.custom(
-    `runs the smoke tests, and slice N modulo ${SLICES} of the others`,
-    'N|commit',
-    parseSlice,
-  ),
   only: flag.custom('runs only the tests whose names match', 'REGEX', (text) => new RegExp(text)),
   on: flag.choice('the brokers', ['local', 'cluster', 'kafka']),
   jobs: flag.integer('JVMs that run in parallel', 3),
   retries: flag.integer('how often a failed test is retried', 2, 0),
 });
-const { on, jobs, retries, short, slice, only = /./ } = suite.flags;
+const { on, jobs, retries, short, only = /./ } = suite.flags;
 
-const subset = slice === undefined ? (short ? readTests('short') : undefined) : selectSlice(slice);
-if (slice !== undefined) print(`slice ${slice % SLICES}`);
+const subset = short ? readTests('short') : undefined;
 const lists = suite.flags.suite.map((name) => ({
   name,
   tests: readTests(name).filter((test) => only.test(test) && (subset?.includes(test) ?? true)),
@@ -102,7 +96,7 @@ function report(test: string): void {
   const { outcome, ms = 0, failure = '' } = attempts.get(test) ?? {};
   const problem = outcome === undefined ? 'did not run' : PROBLEMS[outcome];
   const name = shortName(test);
-  const common = { ms, replay: { only: name.replaceAll(/[()]/g, '.'), slice: undefined }, quiet: true };
+  const common = { ms, replay: { only: name.replaceAll(/[()]/g, '.') }, quiet: true };
   if (outcome === 'different') suite.record(name, 'skipped', { ...common, detail: 'a known difference' });
   else suite.check(name, { violations: problem === undefined ? [] : [problem, failure] }, common);
 }
