@@ -4,10 +4,10 @@
 // Values are not unique, so a record is identified by its position among the records of its key. The original
 // timestamps are from 2001 and would expire immediately. They are replaced with timestamps one second apart
 // that end at the current time.
-import { createReadStream, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { createReadStream, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { cacheDirectory } from '../../harness/install-cache.ts';
 import { nodeClientsDirectory } from './clients-node/install.ts';
 
 export interface Row {
@@ -31,11 +31,12 @@ export function loadRows(now: number): Row[] {
   }));
 }
 
-export const rowsFile: string = join(cacheDirectory, 'rows.jsonl');
+/** Each process has its own file, because concurrent suites write different timestamps. */
+export const rowsFile: string = join(tmpdir(), `moldau-rows-${process.pid}.jsonl`);
 
 /** Stores the rows in a file for agents in any language, as one JSON `Row` per line. */
 export function writeRowsFile(rows: readonly Row[]): void {
-  mkdirSync(dirname(rowsFile), { recursive: true });
+  process.once('exit', () => rmSync(rowsFile, { force: true }));
   writeFileSync(rowsFile, rows.map((row) => `${JSON.stringify(row)}\n`).join(''));
 }
 

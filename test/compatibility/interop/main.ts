@@ -9,10 +9,15 @@ import { runAdoptSuite } from './adopt/run-adopt.ts';
 import type { Scenario } from './client.ts';
 import { installNodeClients } from './clients-node/install.ts';
 import { allClients } from './clients/all-clients.ts';
+import { previousJavaTools } from './clients/java-tools.ts';
 import { loadRows, type Row, writeRowsFile } from './dataset.ts';
 import { runJavaCodec } from './java-codec/java-codec.ts';
 import { runJavaRecords } from './java-records/run-java-records.ts';
 import { runClient } from './run-client.ts';
+import { allScenarios } from './scenarios.ts';
+
+/** With `--short`, each client runs one in this many cases. With six clients, each case then runs twice. */
+const SHORT_STRIDE = 3;
 
 const suite = new Suite('interop', {
   bootstrap: flag.text('uses a running broker, such as Apache Kafka as an oracle', 'HOST:PORT'),
@@ -20,6 +25,7 @@ const suite = new Suite('interop', {
   client: flag.texts('runs only this client', 'NAME'),
   scenario: flag.texts('runs only the scenarios whose name contains this text'),
   parallel: flag.integer('clients that run concurrently', 2),
+  short: flag.boolean('divides the scenarios or the mechanisms among the clients'),
   secured: flag.boolean('tests every SASL mechanism and TLS version instead of the scenarios'),
   codecs: flag.boolean("only compares the codecs and file formats with Kafka's Java classes"),
   seed: flag.seed(),
@@ -38,8 +44,14 @@ function selectClients<Client extends { readonly name: string }>(all: readonly C
   return all.filter(({ name }) => flags.client.length === 0 || flags.client.includes(name));
 }
 
+/** Returns the cases that the client at this position runs. */
+function selectCases<Case>(cases: readonly Case[], position: number): readonly Case[] {
+  return cases.filter((_, index) => !flags.short || (index + position) % SHORT_STRIDE === 0);
+}
+
 async function runClients(rows: readonly Row[]): Promise<void> {
-  const clients = selectClients(allClients);
+  const available = allClients.filter((client) => !flags.short || client !== previousJavaTools);
+  const clients = selectClients(available);
   const moldau =
     flags.bootstrap === undefined
       ? await startMoldau(['--set', 'group.initial.rebalance.delay.ms=0'], flags.on === 'cluster')
@@ -55,9 +67,10 @@ async function runClients(rows: readonly Row[]): Promise<void> {
     for (const part of matches) unmatched.delete(part);
     return flags.scenario.length === 0 || matches.length > 0;
   };
-  await forEachConcurrent(clients, flags.parallel, (factory) =>
-    runClient(suite, { factory, bootstrap, rows, isSelected }),
-  );
+  await forEachConcurrent(clients, flags.parallel, (factory) => {
+    const scenarios = selectCases(allScenarios, available.indexOf(factory));
+    return runClient(suite, { factory, bootstrap, rows, scenarios, isSelected });
+  });
   if (unmatched.size > 0) throw new Error(`No client has run a scenario named ${[...unmatched].join(', ')}.`);
   if (moldau === undefined) return;
   await suite.test('moldau: stays up, then stops on SIGTERM', async () => {
@@ -94,7 +107,7 @@ await suite.run(async () => {
   writeRowsFile(rows);
   if (flags.secured) {
     const { runSecured } = await import('./secured/run-secured.ts');
-    return await runSecured(suite, selectClients, flags.parallel);
+    return await runSecured(suite, selectClients, selectCases, flags.parallel);
   }
   await runClients(rows);
   if (flags.client.length === 0 && flags.scenario.length === 0) await compareCodecs();

@@ -9,12 +9,13 @@ import {
   UnsupportedError,
 } from './client.ts';
 import type { Row } from './dataset.ts';
-import { allScenarios } from './scenarios.ts';
 
 export interface ClientRun {
   readonly factory: ClientFactory;
   readonly bootstrap: string;
   readonly rows: readonly Row[];
+  /** The scenarios besides the client's own. */
+  readonly scenarios: readonly Scenario[];
   /** Selects the scenarios to run. */
   readonly isSelected: (scenario: Scenario) => boolean;
 }
@@ -24,14 +25,14 @@ const runId = `${process.pid}-${Date.now().toString(36)}`;
 
 export async function runClient(
   suite: Suite,
-  { factory, bootstrap, rows, isSelected }: ClientRun,
+  { factory, bootstrap, rows, scenarios, isSelected }: ClientRun,
 ): Promise<void> {
   const replay = { client: factory.name };
   const client = await suite.setUp(`${factory.name}: start`, () => factory.prepare(bootstrap), replay);
   if (client === undefined) return;
   print(`${client.name} is version ${client.version}`);
   try {
-    for (const scenario of [...allScenarios, ...client.extraScenarios].filter(isSelected))
+    for (const scenario of [...scenarios, ...client.extraScenarios].filter(isSelected))
       await suite.test(`${client.name}: ${scenario.name}`, () => runScenario(client, scenario, rows), {
         ...replay,
         scenario: scenario.name,

@@ -8,6 +8,7 @@ import { type AuthMethod, startSecuredBroker } from './secured-broker.ts';
 export async function runSecured(
   suite: Suite,
   select: (all: readonly ClientProbe[]) => readonly ClientProbe[],
+  selectMethods: (all: readonly AuthMethod[], position: number) => readonly AuthMethod[],
   parallel: number,
 ): Promise<void> {
   const probes = select(allProbes);
@@ -16,7 +17,9 @@ export async function runSecured(
     await broker.createTopics(
       probes.flatMap((probe) => broker.methods.map((method) => topicName(probe, method))),
     );
-    await forEachConcurrent(probes, parallel, (probe) => runProbe(suite, probe, broker.methods));
+    await forEachConcurrent(probes, parallel, (probe) =>
+      runProbe(suite, probe, selectMethods(broker.methods, allProbes.indexOf(probe))),
+    );
   } finally {
     const reason = await broker.stop();
     suite.check('moldau: stays up', { violations: reason === undefined ? [] : [reason] });
