@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CLEAN_EXIT, freePorts } from '@moldau/runtime/test-support';
 import { Brokers } from './brokers.ts';
+import { DEFAULT_TIMEOUT_MS } from './wait.ts';
 import { Services } from './services.ts';
 import { BrokerProcess } from './broker-process.ts';
 import { configFlags } from './serve-command.ts';
@@ -72,7 +73,7 @@ export interface MoldauProcess {
   log(): string;
   /** Returns a description of the exit, or undefined while the process is running. */
   exited(): string | undefined;
-  /** Sends SIGTERM, then SIGKILL after 10 s, and removes the data. Resolves to a description of the exit. */
+  /** Sends SIGTERM, then SIGKILL if it hangs, and removes the data. Resolves to a description of the exit. */
   stop(): Promise<string>;
 }
 
@@ -90,7 +91,7 @@ export async function startMoldau(flags: readonly string[] = [], cluster = false
     readyMs: performance.now() - startedAt,
     log: () => broker.log,
     exited: () => broker.exit,
-    stop: () => broker.stop(10_000).finally(removeData),
+    stop: () => broker.stop(DEFAULT_TIMEOUT_MS).finally(removeData),
   };
 }
 

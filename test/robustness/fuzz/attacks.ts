@@ -19,6 +19,7 @@ import {
   type RequestGenerator,
 } from './random-request.ts';
 import { framed, RawConnection } from '../../harness/raw-connection.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 
 export interface Target {
   readonly host: string;
@@ -38,16 +39,17 @@ export interface Target {
   count(name: string, by?: number): void;
 }
 
-/** An attack runs in a loop until the time is up, so one run should take well under a second. */
 interface Attack {
   readonly name: string;
+  /** Together, these runs should take about a second. */
+  readonly runsPerRound: number;
   run(target: Target, random: RandomBelow): Promise<void>;
 }
 
 /** APIs whose response may wait for other members until the group's timeouts expire. */
 const BLOCKING_APIS: ReadonlySet<number> = new Set([ApiKey.JoinGroup, ApiKey.SyncGroup]);
 /** A broker that does not respond within this time is considered hung. */
-const HANG_MS = 10_000;
+const HANG_MS = DEFAULT_TIMEOUT_MS;
 
 /**
  * Sends a sequence of well-formed requests with random content. The broker must return a decodable response
@@ -55,6 +57,7 @@ const HANG_MS = 10_000;
  */
 const conversation: Attack = {
   name: 'conversation',
+  runsPerRound: 20,
   async run(target, random) {
     using connection = await RawConnection.open(target.port, target.host);
     for (let remaining = 1 + random(20); remaining > 0 && !connection.closed; remaining--) {
@@ -120,6 +123,7 @@ const METADATA_REQUESTS = Buffer.concat(Array.from({ length: 2000 }, () => METAD
  */
 const nonReadingClient: Attack = {
   name: 'non-reading client',
+  runsPerRound: 1,
   async run(target, random) {
     using connection = await RawConnection.open(target.port, target.host);
     if (connection.closed) return;
@@ -137,6 +141,7 @@ const nonReadingClient: Attack = {
 /** Sends a valid request a few bytes at a time. The broker must respond normally. */
 const slowloris: Attack = {
   name: 'slowloris',
+  runsPerRound: 3,
   async run(target, random) {
     using connection = await RawConnection.open(target.port, target.host);
     if (connection.closed) return;
@@ -166,6 +171,7 @@ const halfOpenConnections: RawConnection[] = [];
  */
 const halfOpen: Attack = {
   name: 'half open',
+  runsPerRound: 20,
   async run(target, random) {
     const connection = await RawConnection.open(target.port, target.host);
     if (connection.closed) return;
@@ -206,11 +212,9 @@ const AUTHENTICATE_CORRELATION_ID = 7;
  */
 const saslExchanges: Attack = {
   name: 'sasl',
+  runsPerRound: 4,
   async run(target, random) {
-    if (target.saslPort === undefined) {
-      await delay(1000);
-      return;
-    }
+    if (target.saslPort === undefined) return;
     using connection = await RawConnection.open(target.saslPort, target.host);
     if (connection.closed) return;
     const version = random(2);
@@ -257,6 +261,7 @@ const saslExchanges: Attack = {
 /** Opens many connections concurrently, sends garbage on some, and then closes all of them. */
 const manyConnections: Attack = {
   name: 'many connections',
+  runsPerRound: 1,
   async run(target, random) {
     const opened = await Promise.all(
       Array.from({ length: 50 + random(150) }, () => RawConnection.open(target.port, target.host)),
@@ -280,6 +285,7 @@ const manyConnections: Attack = {
  */
 const mutatedRequests: Attack = {
   name: 'mutated requests',
+  runsPerRound: 30,
   async run(target, random) {
     using connection = await RawConnection.open(target.port, target.host);
     for (let writes = 1 + random(6); writes > 0 && !connection.closed; writes--) {
@@ -298,6 +304,7 @@ const mutatedRequests: Attack = {
 /** Sends random bytes, with and without a correct length prefix. */
 const randomBytesAttack: Attack = {
   name: 'random bytes',
+  runsPerRound: 30,
   async run(target, random) {
     using connection = await RawConnection.open(target.port, target.host);
     for (let frames = 1 + random(8); frames > 0 && !connection.closed; frames--) {

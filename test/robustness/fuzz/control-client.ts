@@ -62,9 +62,9 @@ export class ControlClient {
     return new ControlClient(producer, consumer, topic, findings);
   }
 
-  /** Produces and consumes until `deadline` (a performance.now() time). Records any failure as a finding. */
-  async run(deadline: number): Promise<void> {
-    while (performance.now() < deadline) {
+  /** Produces and consumes until the signal is aborted. Records any failure as a finding. */
+  async run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
       const started = performance.now();
       try {
         const from = (this.rounds * RECORDS_PER_ROUND) % 10_000;

@@ -5,6 +5,7 @@ import { type MoldauProcess, startMoldau } from '../../harness/broker-under-test
 import { flag } from '../../harness/flags.ts';
 import { openSockets } from '../../harness/process-tree.ts';
 import { print, Suite } from '../../harness/suite.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 import { allAttacks, closeHalfOpen, type Target } from './attacks.ts';
 import { ControlClient } from './control-client.ts';
 import { Findings } from './findings.ts';
@@ -13,15 +14,12 @@ import { megabytes, MemoryMonitor } from './memory-monitor.ts';
 import { apiCodecs, hashName, RequestGenerator } from './random-request.ts';
 import { probe } from './probe.ts';
 
-/** Maximum ApiVersions latency during the attacks. PROBE_AFTER_MS applies after them. */
-const PROBE_MS = 5000;
-const PROBE_AFTER_MS = 1000;
 /** The attacks keep about 300 connections open. */
 const MAX_SOCKETS = 2000;
 
 const suite = new Suite('fuzz', {
   bootstrap: flag.text('attacks a running broker', 'HOST:PORT'),
-  seconds: flag.number('the duration', 60),
+  rounds: flag.integer('the rounds, each of about a second', 60),
   seed: flag.seed(),
   only: flag.choices(
     'the attacks',
@@ -29,7 +27,7 @@ const suite = new Suite('fuzz', {
   ),
 });
 const { flags } = suite;
-const { seed, seconds } = flags;
+const { seed, rounds } = flags;
 const attacks = allAttacks.filter(({ name }) => flags.only.includes(name));
 
 async function run(): Promise<{ violations: string[] }> {
@@ -68,16 +66,15 @@ async function attackBroker(
   const [host = '', portText = ''] = (bootstrap.split(',')[0] ?? '').split(':');
   const port = Number(portText);
   const controlClient = await ControlClient.start(bootstrap, findings);
-  const advertised = new Set((await probe(host, port, PROBE_MS)).apis.map(({ apiKey }) => apiKey));
+  const advertised = new Set((await probe(host, port, DEFAULT_TIMEOUT_MS)).apis.map(({ apiKey }) => apiKey));
   const apis = await apiCodecs();
   const names: KnownNames = { topics: await createFuzzTopics(host, port, TOPIC_NAMES), groups: GROUP_NAMES };
   const counts = new Map<string, number>();
   const notes = new Findings();
   const memory = moldau === undefined ? undefined : new MemoryMonitor(moldau.pid);
-  const deadline = performance.now() + seconds * 1000;
-  const isOver = (): boolean => performance.now() >= deadline || moldau?.exited() !== undefined;
+  const finished = new AbortController();
 
-  const loops = attacks.map(async (attack) => {
+  const attackRounds = attacks.map((attack) => {
     // Seed each attack from its name, not its position in the list, so that `--only` replays the same
     // requests.
     const random = randomBelow(seed + hashName(attack.name));
@@ -96,36 +93,41 @@ async function attackBroker(
       allApiRequests: new RequestGenerator([...apis.values()], names, random),
       count: (name, by = 1) => counts.set(name, (counts.get(name) ?? 0) + by),
     };
-    while (!isOver()) {
+    return async (): Promise<void> => {
       try {
-        await attack.run(target, random);
+        for (let run = 0; run < attack.runsPerRound; run++) await attack.run(target, random);
       } catch (error) {
         findings.add(
           `the attack "${attack.name}" itself failed`,
           error instanceof Error ? (error.stack ?? '') : String(error),
         );
-        return;
       }
-    }
+    };
   });
+  const attacking = (async () => {
+    for (let round = 0; round < rounds && moldau?.exited() === undefined; round++) {
+      await Promise.all(attackRounds.map((runRound) => runRound()));
+      memory?.sample();
+    }
+    finished.abort();
+  })();
   const delays: number[] = [];
   const probing = (async () => {
-    while (!isOver()) {
+    while (!finished.signal.aborted) {
       try {
-        delays.push((await probe(host, port, PROBE_MS)).ms);
+        delays.push((await probe(host, port, DEFAULT_TIMEOUT_MS)).ms);
       } catch (error) {
         findings.add('ApiVersions under attack', error instanceof Error ? error.message : String(error));
       }
-      memory?.sample();
       const sockets = moldau === undefined ? 0 : openSockets(moldau.pid);
       if (sockets > MAX_SOCKETS) findings.add('the broker keeps closed connections', `${sockets} sockets`);
       await new Promise((resolve) => setTimeout(resolve, 250));
     }
   })();
-  await Promise.all([...loops, probing, controlClient.run(deadline)]);
+  await Promise.all([attacking, probing, controlClient.run(finished.signal)]);
   closeHalfOpen();
   await controlClient.stop();
-  await probe(host, port, PROBE_AFTER_MS).catch((error: unknown) => {
+  await probe(host, port, DEFAULT_TIMEOUT_MS).catch((error: unknown) => {
     findings.add('ApiVersions after the attack', error instanceof Error ? error.message : String(error));
   });
   const growth = memory?.growth();

@@ -1,5 +1,6 @@
 // The broker process under attack, from this checkout or another. It can be restarted on its data directory
 // after an attack has crashed or hung it.
+import { existsSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,18 +18,20 @@ export interface BrokerOptions {
   readonly heapMb: number;
 }
 
-/** Offsets from the plaintext port. The idle broker uses the ports in between. */
-const SASL_PORT_OFFSET = 2;
-const TLS_PORT_OFFSET = 4;
-const HTTP_PORT_OFFSET = 6;
+/** Offsets from the plaintext port. */
+const SASL_PORT_OFFSET = 1;
+const TLS_PORT_OFFSET = 2;
+const HTTP_PORT_OFFSET = 3;
+export const BROKER_PORTS = 4;
 const CERTIFICATE = 'broker.pem';
+const TURNS_FILE = 'turns.txt';
 
 export class BrokerUnderAttack {
   readonly #options: BrokerOptions;
   #data: string;
   #process: BrokerProcess;
-  /** CPU time of the earlier processes, in ms. */
-  #previousCpuMs = 0;
+  /** The number of lines of the turns file that have been read. */
+  #turnsRead = 0;
 
   private constructor(options: BrokerOptions, data: string) {
     this.#options = options;
@@ -69,14 +72,18 @@ export class BrokerUnderAttack {
     return this.#process.pid;
   }
 
-  /** Total CPU time across restarts, in ms. */
-  get totalCpuMs(): number {
-    return this.#previousCpuMs + this.cpuMs;
-  }
-
   /** The CPU time of the current process, or 0 if it has exited. Other load does not affect it. */
   get cpuMs(): number {
     return 1000 * threadSeconds([this.pid]);
+  }
+
+  /** Returns the CPU time of the longest event loop turn since the previous call, in ms. */
+  takeLongestTurnMs(): number {
+    const file = join(this.#data, TURNS_FILE);
+    const turns = existsSync(file) ? readFileSync(file, 'utf8').split('\n').slice(0, -1).map(Number) : [];
+    const longestMs = Math.max(0, ...turns.slice(this.#turnsRead));
+    this.#turnsRead = turns.length;
+    return longestMs;
   }
 
   get log(): string {
@@ -92,17 +99,16 @@ export class BrokerUnderAttack {
    * @throws if the broker does not become ready
    */
   async restart(graceful = false): Promise<void> {
-    this.#previousCpuMs = this.totalCpuMs;
     await (graceful ? this.#process.stop() : this.#process.kill());
     await this.#process.start();
   }
 
   /** Kills the broker and starts a new one on an empty directory. */
   async startEmpty(): Promise<void> {
-    this.#previousCpuMs = this.totalCpuMs;
     await this.#process.kill();
     await rm(this.#data, { recursive: true, force: true });
     this.#data = await createDataDirectory();
+    this.#turnsRead = 0;
     this.#process = this.#createProcess(this.#data);
     await this.#process.start();
   }
@@ -119,6 +125,7 @@ export class BrokerUnderAttack {
       `--max-old-space-size=${heapMb}`,
       '--disable-warning=ExperimentalWarning',
       `--import=${import.meta.resolve('./load-type-stripper.mjs')}`,
+      `--import=${import.meta.resolve('./turn-monitor.mjs')}`,
       join(root, 'tools', 'run.mjs'),
       'packages/apps/cli/src/main.ts',
       'serve',
@@ -139,7 +146,7 @@ export class BrokerUnderAttack {
         'moldau.console.niceness=0',
       ]),
     ];
-    return new BrokerProcess(data, port, [], { command });
+    return new BrokerProcess(data, port, [], { command, env: { MOLDAU_TURNS_FILE: join(data, TURNS_FILE) } });
   }
 }
 

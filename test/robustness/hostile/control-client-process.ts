@@ -1,8 +1,8 @@
-// The control client's process. It sends small requests one at a time, and reports their latency since the
-// previous report whenever the parent asks.
+// The control client's process. It sends small requests one at a time. When the parent asks, it finishes one
+// more round of requests, and reports the longest wait since the previous report.
 //
-// Latency is measured both in wall-clock time and in CPU time of the broker's event loop. The latter does not
-// grow when the machine is busy.
+// A wait excludes the time in which this process or the broker's event loop was ready to run but had no core.
+// It therefore does not grow when the machine is busy.
 import {
   apiVersionsRequest,
   apiVersionsResponse,
@@ -15,25 +15,25 @@ import {
   newMetadataRequestTopic,
 } from '@moldau/protocol/messages/metadata';
 import { buildBatch } from '@moldau/protocol/records';
-import { singleThreadSeconds } from '../../harness/process-tree.ts';
+import { poll } from '@moldau/runtime/test-support';
+import { runQueueSeconds } from '../../harness/process-tree.ts';
 import { createTopics, fetchPartition, produceBatch, type Sender } from '../../harness/requests.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 import { WireClient } from '../../harness/wire-client.ts';
 
 export interface LatencyReport {
-  /** Number of responses since the previous report. */
-  readonly responses: number;
-  /** The longest wall-clock latency in ms, including a request in flight. `longestApi` names the request. */
-  readonly longestMs: number;
-  readonly longestApi: string;
-  /** The most event loop CPU time during one request, in ms. `maxCpuApi` names the request. */
-  readonly maxCpuMs: number;
-  readonly maxCpuApi: string;
-  /** The median event loop CPU time during a request, in ms. */
-  readonly medianCpuMs: number;
+  /** The longest wait for a response, including a request in flight. */
+  readonly longest: Wait;
   /** The first error or disconnect since the previous report, if any. */
   readonly firstError: string | undefined;
 }
 
+interface Wait {
+  readonly api: string;
+  readonly ms: number;
+}
+
+const NO_WAIT: Wait = { api: 'nothing', ms: 0 };
 const TOPIC = 'bystander';
 /** Delay between two rounds of requests. */
 const INTERVAL_MS = 10;
@@ -41,33 +41,32 @@ const INTERVAL_MS = 10;
 const port = Number(process.argv[2]);
 const pid = Number(process.argv[3]);
 
-let samples: { ms: number; loopCpuMs: number; api: string }[] = [];
-let current: { readonly api: string; readonly at: number; readonly loopCpu: number } | undefined;
+let longest = NO_WAIT;
+let inFlight: { readonly api: string; readonly startMs: number } | undefined;
 let firstError: string | undefined;
+let rounds = 0;
 let offset = 0;
 
-const eventLoopMs = (): number => 1000 * singleThreadSeconds(pid);
+/** A clock that stands still while this process or the broker waits for a core. */
+const nowMs = (): number => performance.now() - 1000 * (runQueueSeconds(pid) + runQueueSeconds(process.pid));
 
-/** Returns a client that adds a sample for each request. */
-function withSamples(client: WireClient): Sender {
+/** Returns a client that measures each request. */
+function withMeasurement(client: WireClient): Sender {
   return {
     request(request, ...rest) {
-      const started = {
-        api: request.name.replace(/Request$/, ''),
-        at: performance.now(),
-        loopCpu: eventLoopMs(),
-      };
-      current = started;
+      inFlight = { api: request.name.replace(/Request$/, ''), startMs: nowMs() };
       return client.request(request, ...rest).finally(() => {
-        samples.push(measure(started));
-        current = undefined;
+        measure();
+        inFlight = undefined;
       });
     },
   };
 }
 
-function measure({ api, at, loopCpu }: NonNullable<typeof current>): (typeof samples)[number] {
-  return { api, ms: performance.now() - at, loopCpuMs: eventLoopMs() - loopCpu };
+function measure(): void {
+  if (inFlight === undefined) return;
+  const ms = nowMs() - inFlight.startMs;
+  if (ms > longest.ms) longest = { api: inFlight.api, ms };
 }
 
 function checkError(api: string, errorCode: number | undefined): void {
@@ -89,36 +88,31 @@ async function round(client: Sender): Promise<void> {
 }
 
 async function main(): Promise<void> {
-  const client = withSamples(await WireClient.open(port));
+  const client = withMeasurement(await WireClient.open(port));
   await createTopics(client, [TOPIC], 1);
   process.send?.('ready');
   for (;;) {
     await round(client);
+    rounds++;
     await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS));
   }
 }
 
-process.on('message', () => {
-  const all = current === undefined ? samples : [...samples, measure(current)];
-  const responses = samples.length;
-  samples = [];
-  const longest = all.reduce((max, sample) => (sample.ms > max.ms ? sample : max), NONE);
-  const loopCpu = all.reduce((max, sample) => (sample.loopCpuMs > max.loopCpuMs ? sample : max), NONE);
-  const report: LatencyReport = {
-    responses,
-    longestMs: longest.ms,
-    longestApi: longest.api,
-    maxCpuMs: loopCpu.loopCpuMs,
-    maxCpuApi: loopCpu.api,
-    medianCpuMs: all.toSorted((a, b) => a.loopCpuMs - b.loopCpuMs)[all.length >> 1]?.loopCpuMs ?? 0,
-    firstError,
-  };
+async function report(): Promise<void> {
+  // The attack is still in progress, so a broker that it has blocked cannot pass by luck.
+  const before = rounds;
+  await poll(() => rounds > before || firstError !== undefined, {
+    timeoutMs: DEFAULT_TIMEOUT_MS,
+    intervalMs: 2,
+  });
+  measure();
+  process.send?.({ longest, firstError } satisfies LatencyReport);
+  longest = NO_WAIT;
   firstError = undefined;
-  process.send?.(report);
-});
-process.on('disconnect', () => process.exit(0));
+}
 
-const NONE = { ms: 0, loopCpuMs: 0, api: 'nothing' };
+process.on('message', () => void report());
+process.on('disconnect', () => process.exit(0));
 
 main().catch((error: unknown) => {
   firstError ??= error instanceof Error ? error.message : String(error);

@@ -15,23 +15,17 @@ import { memory, resetPeak } from '../../harness/process-tree.ts';
 export type CaseLabel = Pick<Finding, 'api' | 'version' | 'where' | 'amount'>;
 
 /**
- * Maximum event loop CPU time while a normal request is waiting, as a multiple of one request to an idle
- * broker. A time slice is 2 ms, and a Produce request waits for several. Between slices there is also work
- * that cannot yield, such as garbage collection or reading from sixty connections.
+ * Maximum CPU time of one event loop turn. A time slice is 2 ms, but there is also work that cannot yield,
+ * such as garbage collection or reading from sixty connections.
  */
-const MAX_ROUND_TRIPS = 300;
-/**
- * Maximum wall-clock latency when the event loop is not busy, as when an attacker holds the shared request
- * memory. An allowance for the idle broker's latency is added.
- */
-const MAX_STALL_MS = 1500;
+const MAX_TURN_MS = 150;
+/** Maximum wait of a normal request, as when an attacker holds the shared request memory. */
+const MAX_WAIT_MS = 1500;
 /** Maximum number of times a case is repeated to confirm a measured finding. */
 const MAX_REPETITIONS = 2;
 
 export interface AttackHarnessOptions {
   readonly broker: BrokerUnderAttack;
-  /** A second broker that is not attacked. Its latency shows the effect of machine load alone. */
-  readonly idle: BrokerUnderAttack;
   readonly findings: Findings;
   /** The APIs to attack. */
   readonly apis: readonly ApiCodecs[];
@@ -42,7 +36,7 @@ export interface AttackHarnessOptions {
 /** The fixture and the normal clients of one data directory. */
 interface BrokerClients {
   readonly fixture: BrokerFixture;
-  readonly controlClient: ControlClient;
+  readonly controlClient: ClientProcess<'latencies', LatencyReport>;
   readonly load: ClientProcess<Request, Report>;
 }
 
@@ -51,7 +45,6 @@ export class AttackHarness {
   readonly findings: Findings;
   readonly apis: readonly ApiCodecs[];
   readonly #memoryLimit: number;
-  readonly #baselineClient: ControlClient;
   #clients: BrokerClients;
   #requestCount = 0;
   #seed = 0;
@@ -61,25 +54,25 @@ export class AttackHarness {
   #failedCase: CaseLabel | undefined;
   /** Random source of the current attempt. A repeated attempt gets the same numbers. */
   random: RandomBelow = () => 0;
+  /** The maximums of the current attack. */
+  longestTurnMs = 0;
+  longestWaitMs = 0;
 
-  private constructor(options: AttackHarnessOptions, baselineClient: ControlClient, clients: BrokerClients) {
+  private constructor(options: AttackHarnessOptions, clients: BrokerClients) {
     this.broker = options.broker;
     this.findings = options.findings;
     this.apis = options.apis;
     this.#memoryLimit = options.memoryLimit;
-    this.#baselineClient = baselineClient;
     this.#clients = clients;
   }
 
   static async open(options: AttackHarnessOptions): Promise<AttackHarness> {
-    const baselineClient = await startControlClient(options.idle);
-    return new AttackHarness(options, baselineClient, await setUpClients(options.broker));
+    return new AttackHarness(options, await setUpClients(options.broker));
   }
 
   close(): void {
     this.#clients.controlClient.stop();
     this.#clients.load.stop();
-    this.#baselineClient.stop();
   }
 
   get fixture(): BrokerFixture {
@@ -96,6 +89,8 @@ export class AttackHarness {
     this.random = randomBelow(seed);
     this.#attempts = 0;
     this.#hasBudget = hasBudget;
+    this.longestTurnMs = 0;
+    this.longestWaitMs = 0;
   }
 
   /**
@@ -149,12 +144,11 @@ export class AttackHarness {
       this.#failedCase = label;
       return;
     }
-    const [latencies, baseline, loadFailed] = await Promise.all([
+    const [latencies, loadFailed] = await Promise.all([
       this.#clients.controlClient.query('latencies'),
-      this.#baselineClient.query('latencies'),
       this.#checkLoad(label, 'poll'),
     ]);
-    this.#checkLatency(label, latencies, baseline);
+    this.#checkLatency(label, latencies);
     const overMemoryLimit = this.#checkMemory(label);
     if (stuck || overMemoryLimit || loadFailed || latencies.firstError !== undefined)
       this.#failedCase = label;
@@ -163,6 +157,7 @@ export class AttackHarness {
   /** Excludes the preparation of an attack from the next check of the latencies. */
   async discardLatencies(): Promise<void> {
     await this.#clients.controlClient.query('latencies');
+    this.broker.takeLongestTurnMs();
   }
 
   /** Kills and restarts the broker, then checks that every acknowledged record is still stored. */
@@ -171,21 +166,20 @@ export class AttackHarness {
     if (await this.#restart(label)) await this.#checkLoad(label, 'check');
   }
 
-  #checkLatency(label: CaseLabel, latencies: LatencyReport, baseline: LatencyReport): void {
+  #checkLatency(label: CaseLabel, latencies: LatencyReport): void {
     if (latencies.firstError !== undefined) {
       this.findings.add({ ...label, kind: 'a normal client failed', detail: latencies.firstError });
     }
-    const trips = latencies.maxCpuMs / Math.max(baseline.medianCpuMs, 0.1);
-    if (trips > MAX_ROUND_TRIPS) {
-      const detail =
-        `${latencies.maxCpuApi} waited ${latencies.longestMs.toFixed(0)} ms, the CPU time of ${trips.toFixed(0)} ` +
-        'idle round trips';
-      this.findings.add({ ...label, kind: 'event loop stall', size: trips, detail });
-    } else if (latencies.longestMs > MAX_STALL_MS + 10 * baseline.longestMs) {
-      const detail =
-        `${latencies.longestApi} waited ${latencies.longestMs.toFixed(0)} ms, against ` +
-        `${baseline.longestMs.toFixed(0)} ms on the idle broker`;
-      this.findings.add({ ...label, kind: 'control client stalled', size: latencies.longestMs, detail });
+    const turnMs = this.broker.takeLongestTurnMs();
+    const { api, ms: waitMs } = latencies.longest;
+    this.longestTurnMs = Math.max(this.longestTurnMs, turnMs);
+    this.longestWaitMs = Math.max(this.longestWaitMs, waitMs);
+    if (turnMs > MAX_TURN_MS) {
+      const detail = `one turn took ${turnMs.toFixed(0)} ms of CPU time`;
+      this.findings.add({ ...label, kind: 'event loop stall', size: turnMs, detail });
+    } else if (waitMs > MAX_WAIT_MS) {
+      const detail = `${api} waited ${waitMs.toFixed(0)} ms`;
+      this.findings.add({ ...label, kind: 'control client stalled', size: waitMs, detail });
     }
   }
 
@@ -244,10 +238,11 @@ export class AttackHarness {
 async function setUpClients(broker: BrokerUnderAttack): Promise<BrokerClients> {
   const fixture = await createFixture(broker.port);
   const [controlClient, load] = await Promise.all([
-    startControlClient(broker),
+    ClientProcess.start<'latencies', LatencyReport>('control-client-process.ts', broker.port, broker.pid),
     ClientProcess.start<Request, Report>('normal-load-process.ts', broker.port),
   ]);
   await controlClient.query('latencies');
+  broker.takeLongestTurnMs();
   resetPeak(broker.pid);
   return { fixture, controlClient, load };
 }
@@ -271,14 +266,4 @@ export interface Attack {
   /** Number of attempts in a `--short` run. Default: one per API. */
   readonly short?: number;
   run(harness: AttackHarness): Promise<string>;
-}
-
-/**
- * Measures request latency. One runs against the attacked broker and one against an idle broker, which
- * separates the attack's effect from machine load.
- */
-type ControlClient = ClientProcess<'latencies', LatencyReport>;
-
-function startControlClient({ port, pid }: BrokerUnderAttack): Promise<ControlClient> {
-  return ClientProcess.start('control-client-process.ts', port, pid);
 }

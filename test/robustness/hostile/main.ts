@@ -7,16 +7,20 @@ import { probe } from '../fuzz/probe.ts';
 import { root } from '../../harness/install-cache.ts';
 import { flag, UsageError } from '../../harness/flags.ts';
 import { print, Suite } from '../../harness/suite.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 import { allAttacks } from './attacks/all-attacks.ts';
-import { type BrokerOptions, BrokerUnderAttack, documentedMemoryLimit } from './broker-under-attack.ts';
+import {
+  type BrokerOptions,
+  BROKER_PORTS,
+  BrokerUnderAttack,
+  documentedMemoryLimit,
+} from './broker-under-attack.ts';
 import { Findings } from './findings.ts';
 import { type Attack, AttackHarness } from './harness.ts';
 import { apiName } from './request-shape.ts';
 
 /** `--short` uses a fixed seed, so that a new failure points to a code change. */
 const SHORT_SEED = 1;
-/** The budget of a `--short` run is CPU time, so a busy machine takes longer but covers the same cases. */
-const SHORT_CPU_BUDGET_MS = 62_000;
 
 const suite = new Suite('hostile', {
   minutes: flag.number('the duration', 1),
@@ -24,16 +28,15 @@ const suite = new Suite('hostile', {
   seed: flag.seed(process.argv.includes('--short') ? SHORT_SEED : undefined),
   only: flag.texts('runs only this attack or API', 'NAME'),
   heap: flag.integer("the broker's heap, in MB", 512),
-  port: flag.integer("the first of the brokers' ports (default: free ports)", undefined),
+  port: flag.integer("the first of the broker's ports (default: free ports)", undefined),
   'broker-root': flag.text('runs the broker of another checkout', 'DIR'),
 });
 const { short, minutes, seed, heap: heapMb } = suite.flags;
 
 async function run(): Promise<void> {
-  const port = suite.flags.port ?? (await freePorts(8));
+  const port = suite.flags.port ?? (await freePorts(BROKER_PORTS));
   const options: BrokerOptions = { root: resolve(suite.flags['broker-root'] ?? root), port, heapMb };
   const findings = new Findings();
-  const idle = await BrokerUnderAttack.start({ ...options, port: port + 1 });
   const broker = await BrokerUnderAttack.start(options);
   try {
     const { attacks, apis } = select(await advertisedApis(port), suite.flags.only);
@@ -41,55 +44,47 @@ async function run(): Promise<void> {
     print(`${length}, ${apis.length} APIs`);
     const harness = await AttackHarness.open({
       broker,
-      idle,
       findings,
       apis,
       memoryLimit: documentedMemoryLimit(heapMb),
     });
     try {
-      // A `--short` run starts with the smallest attacks. The remaining budget then covers one case of every
-      // API.
-      await runAll(
-        short ? attacks.toReversed() : attacks,
-        harness,
-        short ? SHORT_CPU_BUDGET_MS : minutes * 60_000,
-      );
+      await runAll(attacks, harness);
       await harness.checkRestart();
     } finally {
       harness.close();
     }
   } finally {
-    await Promise.all([broker.stop(), idle.stop()]);
+    await broker.stop();
   }
   for (const line of findings.unconfirmed) print(`once  ${line}`);
   suite.check('other clients keep working', { violations: findings.lines() }, { ms: performance.now() });
 }
 
-async function runAll(attacks: readonly Attack[], harness: AttackHarness, ms: number): Promise<void> {
-  const usedCpuMs = (): number => harness.broker.totalCpuMs + process.cpuUsage().user / 1000;
-  const nowMs = short ? usedCpuMs : () => performance.now();
-  const end = nowMs() + ms;
+async function runAll(attacks: readonly Attack[], harness: AttackHarness): Promise<void> {
+  const end = performance.now() + minutes * 60_000;
   let weights = attacks.reduce((sum, { weight }) => sum + weight, 0);
   for (const attack of attacks) {
     const { name, weight } = attack;
-    const [startedAt, cpuAtStart] = [performance.now(), usedCpuMs()];
-    // Divide the remaining budget, so that earlier attacks' savings and overruns carry over.
-    const attackDeadline = nowMs() + ((end - nowMs()) * weight) / weights;
-    const maxAttempts = short ? (attack.short ?? harness.apis.length) : Infinity;
-    harness.beginAttack(
-      seed + hashName(name),
-      (attempts) => attempts === 0 || (attempts < maxAttempts && nowMs() < attackDeadline),
-    );
+    const startedAt = performance.now();
+    // Divide the remaining time, so that earlier attacks' savings and overruns carry over.
+    const deadline = startedAt + ((end - startedAt) * weight) / weights;
     weights -= weight;
+    harness.beginAttack(seed + hashName(name), (attempts) =>
+      short
+        ? attempts < (attack.short ?? harness.apis.length)
+        : attempts === 0 || performance.now() < deadline,
+    );
     const done = await attack.run(harness);
-    const seconds = (since: number): string => (since / 1000).toFixed(0);
-    const took = `${seconds(performance.now() - startedAt)} s, ${seconds(usedCpuMs() - cpuAtStart)} s of CPU time`;
-    print(`${name}: ${done} in ${took}`);
+    print(
+      `${name}: ${done} in ${((performance.now() - startedAt) / 1000).toFixed(0)} s; longest turn ` +
+        `${harness.longestTurnMs.toFixed(0)} ms, longest wait ${harness.longestWaitMs.toFixed(0)} ms`,
+    );
   }
 }
 
 async function advertisedApis(port: number): Promise<readonly ApiCodecs[]> {
-  const { apis } = await probe('127.0.0.1', port, 10_000);
+  const { apis } = await probe('127.0.0.1', port, DEFAULT_TIMEOUT_MS);
   const keys = new Set(apis.map(({ apiKey }) => apiKey));
   return [...(await allApiCodecs()).values()].filter(({ request }) => keys.has(request.message.apiKey));
 }

@@ -2,6 +2,7 @@
 // must release all their resources.
 import { poll } from '@moldau/runtime/test-support';
 import { RawConnection } from '../../../harness/raw-connection.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../../harness/wait.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 import { plausibleRequest } from '../plausible-requests.ts';
 import { openFiles } from '../../../harness/process-tree.ts';
@@ -10,8 +11,6 @@ import { listArrays } from '../request-shape.ts';
 const CONCURRENCY = 20;
 const ROUNDS = 5;
 const MAX_ELEMENTS = 3000;
-/** Time allowed for the broker to close its side. */
-const CLEANUP_TIMEOUT_MS = 10_000;
 /** Allowance for segments and other files that the broker opens in the meantime. */
 const OTHER_FILES = 100;
 
@@ -34,7 +33,7 @@ async function disconnectMany(harness: AttackHarness): Promise<void> {
     await Promise.all(Array.from({ length: CONCURRENCY }, () => sendAndReset(harness)));
   }
   const leaked = (): number => openFiles(pid) - before - OTHER_FILES;
-  await poll(() => leaked() <= 0, { timeoutMs: CLEANUP_TIMEOUT_MS, intervalMs: 100 });
+  await poll(() => leaked() <= 0, { timeoutMs: DEFAULT_TIMEOUT_MS, intervalMs: 100 });
   const label = { api: 'all', where: 'abrupt disconnects' };
   if (leaked() > 0) {
     const detail = `${before} open files before, ${openFiles(pid)} after`;

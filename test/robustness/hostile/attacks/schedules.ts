@@ -69,7 +69,7 @@ const FLOODS: Readonly<Record<string, Flood>> = {
 export const schedules: Attack = {
   name: 'schedules',
   weight: 1,
-  short: 1,
+  short: 2,
   async run(harness) {
     const all = Object.entries(FLOODS);
     let done = 0;

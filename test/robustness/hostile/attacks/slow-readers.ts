@@ -31,7 +31,7 @@ const TIMEOUT_MS = 10_000;
 export const slowReaders: Attack = {
   name: 'slow-readers',
   weight: 2,
-  short: 1,
+  short: 2,
   async run(harness) {
     await harness.attempt(() => unreadFetches(harness));
     const fetches = `${NON_READERS} fetches of ${PARTITIONS * MB_PER_PARTITION} MB`;

@@ -20,7 +20,7 @@ const BYTE_INTERVAL_MS = 200;
 export const slowloris: Attack = {
   name: 'slowloris',
   weight: 2,
-  short: 1,
+  short: ROUNDS.length,
   async run(harness) {
     const done: number[] = [];
     for (const round of ROUNDS) {
