@@ -21,6 +21,7 @@ const CLIENT_ON_CLUSTER =
 const CLIENT_ON_OLDEST_KAFKA =
   '--only connection/requests --only producer/producer --only consumer/group-consumer ' +
   '--only transactions/transactions --only admin/topics --only group/membership --only share/';
+const CRASH_IN_CI = '--seed 1 --records 10000 --copy-kills 2';
 const APPLICATION_IN_CI = 'kill-services,kill-worker,failover,failback,switch';
 const APPLICATION_ON_ALL_SINKS =
   '--sinks table,files,bucket,search,hdfs --events 500 --operations ' +
@@ -55,40 +56,21 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   client: {
     program: 'features/client/main.ts',
-    description: 'The client and the CLI, against Moldau and Apache Kafka',
+    description: 'The client and the CLI, against Moldau and Apache Kafka, under faults and in long runs',
     needs: `${JAVA}, ${SERVICES}`,
     runs: [
-      ['ci', 200, '--on moldau --limit 400 --except cli/records --except group/mixed-groups'],
-      ['nightly', 60, '--on moldau --limit 400 --only cli/records --only group/mixed-groups'],
-      ['nightly', 300, '--on kafka --limit 400'],
-      ['nightly', 200, '--on isolated --limit 400'],
-      ['nightly', 80, `--on cluster --limit 400 ${CLIENT_ON_CLUSTER}`],
+      ['ci', 260, '--on moldau --parallel 3'],
+      ['ci', 200, '--on isolated'],
+      [
+        'ci',
+        90,
+        '--part faults,soak,long-run --on moldau --seed 1 --rounds 1 --records 500000 --minutes 0.2',
+      ],
+      ['nightly', 300, '--on kafka'],
+      ['nightly', 80, `--on cluster ${CLIENT_ON_CLUSTER}`],
       ['nightly', 45, `--kafka-version 2.1.1 ${CLIENT_ON_OLDEST_KAFKA}`],
-    ],
-  },
-  'client-faults': {
-    program: 'features/client/faults/main.ts',
-    description: 'The client while connections break and brokers restart',
-    runs: [
-      ['ci', 60, '--seconds 30'],
-      ['nightly', 630, ''],
-    ],
-  },
-  'client-soak': {
-    program: 'features/client/faults/soak.ts',
-    description: "The client's heap does not grow over ten million records",
-    runs: [
-      ['ci', 60, ''],
-      ['nightly', 60, ''],
-    ],
-  },
-  'client-long-run': {
-    program: 'features/client/long-run/main.ts',
-    description: 'Each kind of consumer for 30 minutes with default configs, on Moldau and Apache Kafka',
-    needs: JAVA,
-    runs: [
-      ['ci', 60, '--minutes 1 --on moldau'],
-      ['nightly', 2000, ''],
+      ['nightly', 700, '--part faults,soak --on moldau'],
+      ['nightly', 2000, '--part long-run'],
     ],
   },
   interop: {
@@ -96,7 +78,8 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'Third-party clients against Moldau',
     needs: `${JAVA}, Go, Python 3`,
     runs: [
-      ['ci', 90, '--client kafkajs --client confluent-kafka'],
+      ['ci', 150, '--short --seed 1'],
+      ['ci', 40, '--short --secured'],
       ['nightly', 380, ''],
       ['nightly', 400, '--on cluster'],
       ['nightly', 70, '--secured'],
@@ -107,7 +90,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: "Apache Kafka's own integration tests, unchanged",
     needs: JAVA,
     runs: [
-      ['ci', 130, '--slice commit --jobs 2'],
+      ['ci', 130, '--short --jobs 2'],
       ['nightly', 2400, '--jobs 2'],
     ],
   },
@@ -116,45 +99,25 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: "librdkafka's own integration tests",
     needs: `${JAVA}, a C++ compiler (see test/compatibility/conformance/librdkafka/README.md)`,
     runs: [
-      ['ci', 60, '--tests 0012,0103'],
+      ['ci', 100, '--tests 0012,0015,0017,0031,0054,0073,0090,0099,0129'],
       ['nightly', 2400, ''],
     ],
   },
   oracle: {
     program: 'compatibility/oracle/main.ts',
-    description: "Sends the same requests to Moldau and Apache Kafka and compares the responses' fields",
+    description: "Compares responses, Kafka's group tools and Java's API on Moldau and Apache Kafka",
     needs: JAVA,
-    runs: [
-      ['ci', 60, ''],
-      ['nightly', 120, ''],
-    ],
-  },
-  'group-tools': {
-    program: 'compatibility/oracle/group-tools.ts',
-    description: "Compares the output of Kafka's group tools on Moldau and Apache Kafka",
-    needs: JAVA,
-    runs: [
-      ['ci', 60, ''],
-      ['nightly', 90, ''],
-    ],
-  },
-  'java-api': {
-    program: 'compatibility/oracle/java-api/main.ts',
-    description: "Compares every method of Java's Admin and consumers on Moldau and Apache Kafka",
-    needs: JAVA,
-    runs: [
-      ['ci', 60, ''],
-      ['nightly', 300, ''],
-    ],
+    runs: [['ci', 240, '']],
   },
   crash: {
     program: 'robustness/crash/main.ts',
-    description: 'Acknowledged data survives SIGKILL',
+    description: 'Acknowledged data, transactions, groups, Kafka Streams and Kafka Connect survive SIGKILL',
     needs: `${JAVA}, Python 3`,
     runs: [
-      ['ci', 90, '--kills 2 --records 10000 --copy-kills 2'],
-      ['nightly', 900, ''],
-      ['nightly', 300, '--only readers'],
+      ['ci', 200, `${CRASH_IN_CI} --only kill,exactly-once,readers,connect --kills 2`],
+      ['ci', 50, `${CRASH_IN_CI} --only streams --application join --protocol classic`],
+      ['ci', 60, `${CRASH_IN_CI} --only streams --application word-count --protocol streams`],
+      ['nightly', 2000, ''],
     ],
   },
   simulate: {
@@ -224,16 +187,6 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ['nightly', 900, ''],
     ],
   },
-  'kafka-streams': {
-    program: 'compatibility/kafka-streams/main.ts',
-    description: 'Kafka Streams is exactly-once while the broker is killed',
-    needs: JAVA,
-    runs: [
-      ['ci', 60, '--records 6000 --kills 2'],
-      ['nightly', 600, ''],
-      ['nightly', 90, '--protocol streams --only word-count --records 2000 --kills 2 --brokers 1'],
-    ],
-  },
   streams: {
     program: 'features/streams/main.ts',
     description: '@moldau/streams matches Kafka Streams, and is exactly-once while it is killed',
@@ -250,15 +203,6 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     runs: [
       ['ci', 60, '--short --only moldau'],
       ['nightly', 900, ''],
-    ],
-  },
-  'kafka-connect': {
-    program: 'compatibility/kafka-connect/main.ts',
-    description: 'Kafka Connect is exactly-once while the broker and the worker are killed',
-    needs: JAVA,
-    runs: [
-      ['ci', 60, '--lines 3000'],
-      ['nightly', 300, ''],
     ],
   },
   'connect-rest': {
@@ -396,19 +340,17 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'robustness/fuzz/main.ts',
     description: 'Sends malformed requests to a running broker',
     runs: [
-      ['ci', 15, '--seconds 10'],
-      ['nightly', 310, '--seconds 300'],
+      ['ci', 25, '--seed 1 --rounds 10'],
+      ['nightly', 310, '--rounds 300'],
     ],
   },
   hostile: {
     program: 'robustness/hostile/main.ts',
     description: 'Expensive but valid requests must not stall other clients',
     runs: [
-      ['ci', 60, '--short'],
+      ['ci', 150, '--short'],
       ['nightly', 1000, '--minutes 15'],
     ],
-    // It measures latency.
-    runsAlone: true,
   },
 };
 
