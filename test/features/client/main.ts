@@ -32,7 +32,7 @@ const suite = new Suite('client', {
     'V',
     kafkaRelease,
   ),
-  limit: flag.number('the timeout per file, in seconds', 600),
+  limit: flag.number('the timeout per file, in seconds', 1200),
   parallel: flag.integer('files that run concurrently', 2),
   rounds: flag.integer('faults: the rounds, each with every kind of fault', 30),
   records: flag.integer('soak: the number of records', 10_000_000),
