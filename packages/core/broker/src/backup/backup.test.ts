@@ -50,7 +50,10 @@ for (const format of [1, 3])
       for (const [key, content] of new Map(store.objects)) {
         if (!key.includes('/manifests/')) continue;
         const text = Buffer.from(content).toString();
-        await store.put(key, [Buffer.from(text.replace(/^moldau-backup \d+/, `moldau-backup ${format}`))]);
+        (store.objects as Map<string, Uint8Array>).set(
+          key,
+          Buffer.from(text.replace(/^moldau-backup \d+/, `moldau-backup ${format}`)),
+        );
       }
       const before = new Map(store.objects);
       const message = new RegExp(`has format ${format}, but this release supports format 2`);

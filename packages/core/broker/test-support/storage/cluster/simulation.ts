@@ -11,19 +11,20 @@
 // - A response from object storage is tampered with only if the previous response for that object was
 //   correct, so a retry succeeds.
 import {
-  BATCH_ATTRIBUTES_AT,
-  BATCH_CRC_AT,
+  BATCH_MAGIC_AT,
   batchBaseOffset,
   batchLastOffset,
   batchLeaderEpoch,
   batchPositions,
   batchSizeInBytes,
-  crc32c,
+  BatchVerifier,
+  RECORD_BATCH_OVERHEAD,
   writeBatchHeader,
 } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
 import type { SeededRandom, SimulatedObjectStore } from '@moldau/runtime/simulated';
 import { silentLogger } from '../../../src/instrumentation/logger.ts';
+import { maskSeed, toggleMask } from '../../../src/storage/cluster/bound-checksum.ts';
 import type { FollowedPartitionLog, Followers } from '../../../src/storage/cluster/followers.ts';
 import {
   type AppendedBatch,
@@ -56,7 +57,7 @@ interface RemovedClockAndReadGuards {
   readonly clusterClock?: boolean;
   /** A forward jump of PostgreSQL's clock is trusted immediately. */
   readonly jumpGuard?: boolean;
-  /** Batches of another object pass verification, as they would with plain Kafka checksums. */
+  /** A response passes verification if it would with plain Kafka checksums. */
   readonly boundChecksums?: boolean;
   /** A read that fails verification is not repeated. */
   readonly readRetries?: boolean;
@@ -144,7 +145,7 @@ export class ClockAndReadFaults {
     else this.#postgresSkew.ms = this.#postgresSkew.ms === 0 ? 8 * DAY_MS : 0;
   }
 
-  startBadReads({ objects: store, config }: ClusterFixture): void {
+  startBadReads({ objects: store, config, sequencer }: ClusterFixture): void {
     const isTiny = Math.min(config.firstReadBytes!, config.readAheadBytes!) <= TINY_READ.bytes;
     store.tamper = (key, bytes, start) => {
       const clean = this.#cleanReads.get(key) ?? 0;
@@ -152,7 +153,11 @@ export class ClockAndReadFaults {
       if (!key.startsWith('log/') || clean > 0 || !this.#random.chance(BAD_READ_RATE)) return bytes;
       this.#cleanReads.set(key, isTiny ? TINY_READ.cleanReadsAfter : CLEAN_READS_AFTER);
       this.badReads += 1;
-      return this.#corrupt(store, bytes, start);
+      const corrupt = this.#corrupt(store, bytes, start);
+      if (this.#removed.boundChecksums !== true) return corrupt;
+      const logIds = [...sequencer.partitions.keys()];
+      const seedsOf = (each: string): number[] => logIds.map((id) => maskSeed(each.slice('log/'.length), id));
+      return rebind(bytes, corrupt, seedsOf(key), [...store.objects.keys()].flatMap(seedsOf));
     };
   }
 
@@ -178,7 +183,6 @@ export class ClockAndReadFaults {
     const similar = others.find(
       (other) => offset.equals(other.subarray(0, 8)) && other[61 + 3] !== bytes[61 + 3],
     );
-    if (similar !== undefined && this.#removed.boundChecksums === true) return copyMasks(bytes, similar);
     return similar ?? others[random.integer(others.length)]!;
   }
 
@@ -197,20 +201,40 @@ export class ClockAndReadFaults {
   }
 }
 
-/** Returns a copy of `other` whose checksums are masked like those of the batches in `expected`. */
-function copyMasks(expected: Uint8Array, other: Uint8Array): Uint8Array {
-  const from = Buffer.from(expected);
-  const to = Buffer.from(other);
-  const length = Math.min(from.length, to.length);
-  for (let at = 0; at + BATCH_ATTRIBUTES_AT <= length;) {
-    const end = at + batchSizeInBytes(from, at);
-    if (end <= at || end > length) break;
-    const crcOf = (bytes: Uint8Array): number => crc32c(bytes, at + BATCH_ATTRIBUTES_AT, end);
-    const mask = from.readInt32BE(at + BATCH_CRC_AT) ^ crcOf(from);
-    to.writeInt32BE(mask ^ crcOf(to), at + BATCH_CRC_AT);
-    at = end;
+/**
+ * Returns `corrupt` with each batch that has a valid plain CRC masked as the reader of `intact` expects.
+ *
+ * @param ownSeeds the seeds that `intact` can have
+ * @param allSeeds the seeds that `corrupt` can have
+ */
+function rebind(intact: Uint8Array, corrupt: Uint8Array, ownSeeds: number[], allSeeds: number[]): Uint8Array {
+  const unmask = (bytes: Uint8Array, at: number, seed: number): Buffer | undefined => {
+    const size = at + RECORD_BATCH_OVERHEAD <= bytes.length ? batchSizeInBytes(bytes, at) : Infinity;
+    if (size < RECORD_BATCH_OVERHEAD || at + size > bytes.length) return undefined;
+    const batch = Buffer.from(bytes.subarray(at, at + size));
+    toggleMask(batch, 0, seed);
+    return new BatchVerifier(batch).hasValidCrc(0) ? batch : undefined;
+  };
+  const expected = ownSeeds.find((seed) => unmask(intact, 0, seed) !== undefined);
+  if (expected === undefined) return corrupt;
+  const result = Buffer.from(corrupt);
+  // A plain CRC does not cover the first fields, so a flipped bit there leaves it valid.
+  if (
+    result.length === intact.length &&
+    result.subarray(BATCH_MAGIC_AT).equals(intact.subarray(BATCH_MAGIC_AT))
+  ) {
+    unmask(intact, 0, expected)!.copy(result, BATCH_MAGIC_AT, BATCH_MAGIC_AT);
+    toggleMask(result, 0, expected);
+    return result;
   }
-  return to;
+  const actual = allSeeds.find((seed) => unmask(corrupt, 0, seed) !== undefined);
+  for (let at = 0; actual !== undefined;) {
+    const batch = unmask(corrupt, at, actual);
+    if (batch === undefined) break;
+    toggleMask(batch, 0, expected);
+    at += batch.copy(result, at);
+  }
+  return result;
 }
 
 export const ID_AT = 61;
