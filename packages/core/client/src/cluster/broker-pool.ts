@@ -141,10 +141,13 @@ export class BrokerPool {
       const info = brokers.get(id);
       if (info === undefined || !sameEndpoint(broker.info, info)) this.#retire(id, broker);
     }
-    for (const info of brokers.values()) {
-      if (!this.#known.has(info.id))
-        this.#known.set(info.id, this.#reuseBootstrapConnection(info) ?? this.#createBroker(info));
-    }
+    for (const info of brokers.values()) this.add(info);
+  }
+
+  /** Adds a broker unless its id is known. Unlike `update()`, it retires no other broker. */
+  add(info: BrokerInfo): void {
+    if (this.#known.has(info.id)) return;
+    this.#known.set(info.id, this.#reuseBootstrapConnection(info) ?? this.#createBroker(info));
   }
 
   /** Drops all known brokers and keeps only the bootstrap addresses. */

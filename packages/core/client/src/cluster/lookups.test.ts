@@ -40,6 +40,20 @@ describe('coordinators', () => {
     await cluster.close();
   });
 
+  scenario('are looked up once if the metadata lists none of their brokers yet', async (context) => {
+    context.broker(1).on(FIND, ({ coordinatorKeys }) =>
+      newFindCoordinatorResponse({
+        coordinators: coordinatorKeys.map((key) =>
+          newCoordinator({ key, nodeId: Number(key), host: `b${key}`, port: 9092 }),
+        ),
+      }),
+    );
+    const cluster = context.open();
+    assert.deepEqual(await Promise.all(['2', '3'].map((key) => sendHeartbeat(cluster, group(key)))), [2, 3]);
+    assert.equal(context.requestCount('FindCoordinator'), 1);
+    await cluster.close();
+  });
+
   scenario('are looked up one request per key on an old broker', async (context) => {
     for (const broker of context.brokers) broker.on(VERSIONS, () => broker.apiVersions({ 10: 2 }));
     const cluster = context.open();

@@ -150,9 +150,8 @@ class ConnectedCluster implements OpenCluster {
     this.#coordinators = new CoordinatorCache({
       cluster: this,
       onFound: (coordinator, waiting) => {
-        if (!this.#brokers.known.has(coordinator.id)) {
-          this.#brokers.update(new Map(this.image.brokers).set(coordinator.id, coordinator));
-        }
+        // The metadata may not list the coordinator yet, or may not have been loaded.
+        this.#brokers.add(coordinator);
         for (const request of waiting) this.#router.routeRequest(request);
       },
     });
