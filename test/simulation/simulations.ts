@@ -244,7 +244,8 @@ export const SIMULATIONS = {
   'postgres-source': {
     description: 'The PostgreSQL source on a model of the database, with writers, migrations and crashes',
     weight: 0.5,
-    regressions: [],
+    // A transaction that the source cannot send within 30 s is split.
+    regressions: recordedWithout([], [2_289_021_493]),
     sample: 1_000_001,
     run: async (swarm) => {
       await (await import('@moldau/cdc/test-support/source-simulation')).runSourceSimulation(swarm);

@@ -5,7 +5,7 @@
 // - No event has an older version of a row than an earlier event.
 // - Each insert and update after the slot's creation has exactly one event, in the order of the commits.
 // - The same holds for the messages and the rows of an outbox.
-// - A database transaction is within one Kafka transaction, unless it may be split.
+// - A database transaction is within one Kafka transaction, unless it is too large or too slow.
 
 import assert from 'node:assert/strict';
 import { OUTBOX_PREFIX, parseOutboxMessage } from '@moldau/client/outbox-message';
@@ -13,6 +13,8 @@ import type { CommittedRecord, KafkaModel } from './kafka-model.ts';
 import type { ModelTable, PostgresModel } from './postgres-model.ts';
 
 export const MESSAGE_TOPIC = 'messages';
+/** The guide promises an atomic commit only for a transaction that is sent within this time. */
+const MAX_ATOMIC_MS = 30_000;
 const PLACEHOLDER = '__debezium_unavailable_value';
 
 type Row = Readonly<Record<string, unknown>>;
@@ -55,7 +57,9 @@ export function checkTopics(
     // The copy of a table without a key replaces the changes that it includes.
     if (table.kind === 'keyed')
       assert.deepEqual(listVersions(streamed), versions, `changes of ${table.name} are lost or repeated`);
-    for (const { source, transaction } of maySplit ? [] : streamed) {
+    // A slow Kafka transaction may end within a database transaction. The rest must then be in one more.
+    for (const { source, transaction, openMs } of maySplit ? [] : streamed) {
+      if (openMs >= MAX_ATOMIC_MS) continue;
       assert.equal(transactions.get(source.txId) ?? transaction, transaction, 'a transaction is split');
       transactions.set(source.txId, transaction);
     }

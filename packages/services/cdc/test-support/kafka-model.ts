@@ -26,7 +26,11 @@ export interface CommittedRecord {
   readonly value: unknown;
   /** The number of its Kafka transaction. */
   readonly transaction: number;
+  /** For how long that transaction was open before its commit was requested. */
+  readonly openMs: number;
 }
+
+type SentRecord = Omit<CommittedRecord, 'openMs'>;
 
 export interface KafkaModelOptions {
   readonly partitions: number;
@@ -74,11 +78,12 @@ export class KafkaModel {
   }
 
   async #run<T>(
-    { step }: SourceProcess,
+    { step, clock }: SourceProcess,
     body: (transaction: SourceTransaction) => Promise<T> | T,
   ): Promise<T> {
     const transaction = ++this.#transactions;
-    const sent: CommittedRecord[] = [];
+    const startedAtMs = clock.monotonic();
+    const sent: SentRecord[] = [];
     const offsets = new Map<string, string>();
     const result = await body({
       send: async (records) => {
@@ -89,9 +94,10 @@ export class KafkaModel {
       flush: () => Promise.resolve([]),
       setOffset: (partition, offset) => offsets.set(Object.values(partition).join(), JSON.stringify(offset)),
     });
+    const openMs = clock.monotonic() - startedAtMs;
     await step('commit', () => {
       assert.equal(transaction, this.#transactions, 'two Kafka transactions overlap');
-      for (const record of sent) this.#openTopic(record.topic).push(record);
+      for (const record of sent) this.#openTopic(record.topic).push({ ...record, openMs });
       for (const [key, text] of offsets) this.#offsets.set(key, JSON.parse(text) as SourceOffset | null);
     });
     return result;
@@ -102,7 +108,7 @@ export class KafkaModel {
     return this.#topics.get(topic)!;
   }
 
-  #convert(record: SourceRecord, transaction: number): CommittedRecord {
+  #convert(record: SourceRecord, transaction: number): SentRecord {
     const key =
       record.keyBytes === undefined
         ? (JSON.stringify(record.key) as string | undefined)
