@@ -5,7 +5,8 @@ import { test } from 'node:test';
 import { queue } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
 import { produceRequest } from '@moldau/protocol/messages/produce';
-import { MINUTE, SECOND, simulate, type World } from '../world.ts';
+import { updateJobsRequest } from '@moldau/protocol/messages/update-jobs';
+import { HOUR, MINUTE, SECOND, simulate, type World } from '../world.ts';
 import { readOccurrences } from './occurrences.ts';
 import { createQueue, jobs, range } from './worker-fixture.ts';
 
@@ -133,4 +134,32 @@ for (const end of ['closes', 'gives up'] as const)
       world.network.partition(process.host, world.brokers.hosts[0]!);
       await (end === 'closes' ? consumer.close() : world.sleep(12 * MINUTE));
       assert.ok(events.includes('consumer.acknowledgement_failed'), events.join());
+    }));
+
+for (const [attempts, expected] of [
+  [1, 'dead'],
+  [2, 'delayed'],
+] as const)
+  test(`a job stays ${expected} if the claim of a worker that has lost its lock arrives late`, () =>
+    simulate({}, async (world) => {
+      const mails = queue(world.connect(), 'mails');
+      await mails.add(1, { id: 'a', retry: { attempts, backoff: [HOUR] } });
+      const process = world.spawn();
+      const claimed = Promise.withResolvers<void>();
+      const isolated = process.connectWithDelays((apiKey) => {
+        if (apiKey === updateJobsRequest.apiKey) claimed.resolve();
+        return 1;
+      });
+      const calls: string[] = [];
+      void queue(isolated, 'mails').work(() => void calls.push('isolated'));
+      await claimed.promise;
+      world.network.partition(process.host, world.brokers.hosts[0]!);
+      void mails.work(() => {
+        calls.push('healthy');
+        throw new Error('failed');
+      });
+      await world.sleep(45 * SECOND);
+      world.network.heal(process.host, world.brokers.hosts[0]!);
+      await world.sleep(MINUTE);
+      assert.deepEqual([calls, (await mails.get('a'))?.state], [['healthy'], expected]);
     }));

@@ -64,6 +64,8 @@ export interface JobClaim extends Pick<StoredJob, 'token' | 'topic' | 'window' |
   readonly record: string;
   /** From a `busy` result. The command that registers the job cannot be at or after this offset. */
   readonly commandOffset?: number | undefined;
+  /** From an `attempted` result. The claim applies only if the job has not changed since. */
+  readonly revision?: string | undefined;
 }
 
 export type JobOperation =
@@ -100,14 +102,17 @@ export interface ObsoleteCounts {
 export interface JobResult {
   /**
    * - `unconfirmed`: the id is reserved, but its record may never arrive. Send one with `token`.
+   * - `attempted`: the claimed attempt has already ended. If you still have the record's lock, send the claim
+   *   again with `revision`.
    * - `busy`: send the operation again.
    * - `full`: the broker has no memory for another id.
    */
-  readonly outcome: 'applied' | 'ignored' | 'unconfirmed' | 'busy' | 'full';
+  readonly outcome: 'applied' | 'ignored' | 'unconfirmed' | 'attempted' | 'busy' | 'full';
   /** After `cancel`, this and `topic` identify the job's schedule, if it has one. */
   readonly token?: string | undefined;
   readonly topic?: string;
   readonly commandOffset?: number;
+  readonly revision?: string;
   /** The result of `get`. It has `dueAt` only until then. */
   readonly job?: StoredJob;
   readonly isRetried?: boolean;
@@ -135,6 +140,7 @@ const FIELDS = new Map<string, (value: unknown) => boolean>(
     token: text(MAX_JOB_TOKEN_LENGTH),
     record: text(300),
     replaces: text(300),
+    revision: text(100),
     topic: text(300),
     error: text(MAX_JOB_ERROR_LENGTH),
     resultError: text(MAX_JOB_ERROR_LENGTH),

@@ -151,7 +151,7 @@ class QueueWorker implements FailureHooks {
   async #runClaimed(job: QueueJob, call: JobContext, claim: JobClaim): Promise<void> {
     const { id, token, record } = claim;
     const untimed = (call as JobContext & { [UNTIMED]: Untimed })[UNTIMED];
-    if ((await untimed(this.#apply({ type: 'claim', ...claim }, call))).outcome !== 'applied') return;
+    if (!(await untimed(this.#claim(claim, call)))) return;
     call.signal.throwIfAborted();
     const progress = coalesce((json) =>
       this.#parts.ids.apply({ type: 'progress', id, record, progress: json }),
@@ -161,6 +161,16 @@ class QueueWorker implements FailureHooks {
     // After a timeout or a lost lock, the job runs again.
     call.signal.throwIfAborted();
     await untimed(this.#apply({ type: 'complete', id, token, record, ...encodeResult(result) }, call));
+  }
+
+  /** Returns whether the job may run. Throws if its lock is lost before the broker has decided. */
+  async #claim(claim: JobClaim, call: JobContext): Promise<boolean> {
+    let result = await this.#apply({ type: 'claim', ...claim }, call);
+    while (result.outcome === 'attempted') {
+      call.signal.throwIfAborted();
+      result = await this.#apply({ type: 'claim', ...claim, revision: result.revision }, call);
+    }
+    return result.outcome === 'applied';
   }
 
   #postpone(err: KafkaError): PostponedError {

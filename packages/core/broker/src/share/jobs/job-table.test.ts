@@ -119,3 +119,20 @@ test('the errors of retried jobs do not grow a full table', () => {
   assert.equal(apply({ type: 'fail', ...failure, delay: 1 }, true).outcome, 'applied');
   assert.ok(table.bytes < bytes + 50);
 });
+
+test('a claim of an attempt that has ended applies only with the current revision of the job', () => {
+  const { apply, claim } = setUp();
+  const attempt = { id: 'a', record: '0', topic: 'q', addedAt: 50, attempts: 1 };
+  const state = () => apply({ type: 'get', id: 'a' }).job?.state;
+  claim('a', '0');
+  apply({ type: 'fail', ...attempt, error: 'e', delay: 1000 });
+  const first = apply({ type: 'claim', ...attempt });
+  assert.deepEqual([first.outcome, state()], ['attempted', 'waiting']);
+  assert.equal(apply({ type: 'claim', ...attempt, attempts: 2 }).outcome, 'applied');
+  assert.equal(claim('a', '0'), 'attempted');
+  apply({ type: 'fail', ...attempt, attempts: 2, error: 'e' });
+  const second = apply({ type: 'claim', ...attempt, revision: first.revision });
+  assert.deepEqual([second.outcome, state()], ['attempted', 'dead']);
+  apply({ type: 'claim', ...attempt, revision: second.revision });
+  assert.equal(state(), 'running');
+});

@@ -9,6 +9,7 @@
 // - Only one record of a job can run: the first that a worker claims. Its retries have the same position.
 // - A job is reported as a duplicate only if the other job's record is durable.
 // - A record with an unknown token runs. The table rejects obsolete tokens before they get here.
+// - A delayed claim does not undo the end of an attempt.
 // - Repeating an operation whose response was lost neither loses a job nor adds one.
 import assert from 'node:assert/strict';
 import {
@@ -50,14 +51,15 @@ export function jobTransition(job: StoredJob | undefined, operation: IdOperation
     case 'fail': {
       const claimed = claim(job, operation);
       if (claimed === undefined) return ignored;
-      if (operation.type === 'claim') return to(claimed);
-      return to(
-        fail(
-          job?.record === operation.record && job.token === operation.token ? job : claimed,
-          operation,
-          now,
-        ),
-      );
+      const isBound = job?.record === operation.record && job.token === operation.token;
+      if (operation.type === 'fail') return to(fail(isBound ? job : claimed, operation, now));
+      // A worker can claim an attempt that has ended for two reasons, and only that worker knows which:
+      // - The record was redelivered or redriven, so the attempt must run again.
+      // - The worker has lost the lock while its claim was delayed. It will report no result, so the claim
+      //   would leave a dead or waiting job `running`.
+      if (isBound && hasEnded(job, operation.attempts) && operation.revision !== revisionOf(job))
+        return { result: { outcome: 'attempted', revision: revisionOf(job) }, next: job };
+      return to(claimed);
     }
     case 'progress':
       return isOwner(job, operation.record) ? to({ ...job, progress: operation.progress }) : ignored;
@@ -157,6 +159,15 @@ function claim(job: StoredJob | undefined, claimed: JobClaim): StoredJob | undef
   if (token !== undefined) return undefined;
   if (job.finishedAt === undefined) return job.senders === undefined ? undefined : fresh;
   return addedAt < Math.max(job.finishedAt + Number(isOwn), windowEnd(job)) ? undefined : fresh;
+}
+
+function hasEnded({ state, attempts }: StoredJob, attempt: number): boolean {
+  return state === 'dead' || attempt < attempts || (attempt === attempts && state === 'waiting');
+}
+
+/** Returns a value that changes when an attempt of the job ends. */
+function revisionOf({ state, attempts, finishedAt, dueAt }: StoredJob): string {
+  return `${state}/${attempts}/${finishedAt ?? dueAt ?? ''}`;
 }
 
 function fail(
