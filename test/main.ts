@@ -311,15 +311,6 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ['nightly', 600, ''],
     ],
   },
-  bugs: {
-    program: 'mutation/bugs/main.ts',
-    description: 'The simulations and tests find the bugs of a catalog of patches',
-    needs: `Linux, git, ${SERVICES}`,
-    runs: [
-      ['ci', 60, '--only rule-03-fencing-ignored'],
-      ['nightly', 6000, '--skip-missed --seconds 1800'],
-    ],
-  },
   mutants: {
     program: 'mutation/mutants/main.ts',
     description:

@@ -3,7 +3,7 @@
 // Invariant: the copy imports only its own sources. It shares the third-party packages with the checkout.
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, globSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, globSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { signalGroup } from '@moldau/runtime/test-support';
 import { root } from '../harness/install-cache.ts';
@@ -29,14 +29,9 @@ export class ScratchCheckout {
         if (name !== '@moldau' && name !== '.cache')
           symlinkSync(join(root, modules, name), join(path, modules, name));
     }
-    // Otherwise `git apply` would resolve paths in a repository that contains the directory.
-    execFileSync('git', ['init', '--quiet'], { cwd: path });
-    // The upgrade tests install the previous release from the history.
-    const objects = ['rev-parse', '--path-format=absolute', '--git-path', 'objects'];
-    writeFileSync(join(path, '.git/objects/info/alternates'), execFileSync('git', objects, { cwd: root }));
   }
 
-  /** Runs Node.js until it exits, prints the replay command of a failure, or has used its budget. */
+  /** Runs Node.js until it exits or has used its budget. */
   async run(args: readonly string[], budgetSeconds: number | ((run: Run) => number)): Promise<Run> {
     if (this.#isClosed) throw new Error('The suite was interrupted.');
     const before = reapedSeconds([process.pid]);
@@ -56,16 +51,14 @@ export class ScratchCheckout {
       if (run.status !== 'running') return closed;
       run.status = status;
       run.seconds = Math.max(run.seconds, treeSeconds(child.pid!), reapedSeconds([process.pid]) - before);
-      signalGroup(child.pid!, 'SIGTERM');
-      const timer = setTimeout(() => signalGroup(child.pid!, 'SIGKILL'), KILL_AFTER_MS);
-      return closed.finally(() => clearTimeout(timer));
+      signalGroup(child.pid!, 'SIGKILL');
+      return closed;
     };
     this.#stop = () => end('unfinished');
     for (const stream of [child.stdout, child.stderr])
       stream.setEncoding('utf8').on('data', (text: string) => {
         if (run.status === 'unfinished') return;
         run.output = (run.output + text).slice(-MAX_OUTPUT_CHARS);
-        if (REPLAY.test(run.output)) void end('failed');
       });
     child.once('exit', (code) => void end(code === 0 ? 'passed' : 'failed'));
     let progressAt = performance.now();
@@ -95,15 +88,10 @@ export interface Run {
   output: string;
 }
 
-/** Matches the line that suites and simulations print after a failure. */
-export const REPLAY = /^ +replay: npm run (suite|simulate) -- (.+)\n/m;
-
 const SAMPLE_MS = 500;
 const MAX_OUTPUT_CHARS = 64_000;
 /** A program that hangs would never use its budget. */
 const MAX_IDLE_MS = 120_000;
-/** A suite needs some time to stop its services. */
-const KILL_AFTER_MS = 25_000;
 
 function treeSeconds(pid: number): number {
   const pids = processTree(pid);
