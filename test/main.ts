@@ -312,7 +312,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     ],
   },
   mutants: {
-    program: 'mutation/mutants/main.ts',
+    program: 'mutation/main.ts',
     description:
       'Measures how many random mutants of the cluster engine, scheduler and mirror the tests kill',
     needs: 'Linux, git, PostgreSQL',

@@ -8,8 +8,8 @@ import { writeFileSync, writeSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { afterEach, before, beforeEach, describe, it, test, type TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { setTracking } from '../../../tools/test-runner/test-tracking.ts';
-import type { Kind, Simulation } from '../../simulation/simulations.ts';
+import { setTracking } from '../../tools/test-runner/test-tracking.ts';
+import type { Kind, Simulation } from '../simulation/simulations.ts';
 
 export interface ProbeRequest {
   readonly files: readonly string[];
@@ -97,7 +97,7 @@ function observeTests(file: string): void {
 
 async function defineSeeds(file: string): Promise<void> {
   const { Swarm } = await import('@moldau/broker/test-support/swarm');
-  const { SIMULATIONS } = await import('../../simulation/simulations.ts');
+  const { SIMULATIONS } = await import('../simulation/simulations.ts');
   for (const [kind, seed] of request.seeds) {
     if (file !== `simulate ${kind}`) continue;
     const simulation: Simulation = SIMULATIONS[kind];

@@ -1,5 +1,5 @@
 // The code that is mutated, and the tests and simulations that may notice it.
-import type { Kind } from '../../simulation/simulations.ts';
+import type { Kind } from '../simulation/simulations.ts';
 
 export const AREAS = {
   cluster: {

@@ -7,8 +7,8 @@
 import { globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { FIRST_SWARM_SEED } from '@moldau/broker/test-support/swarm';
-import type { Run, ScratchCheckout } from '../scratch-checkout.ts';
-import type { Kind } from '../../simulation/simulations.ts';
+import type { Run, ScratchCheckout } from './scratch-checkout.ts';
+import type { Kind } from '../simulation/simulations.ts';
 import type { Area } from './areas.ts';
 import type { Mutant } from './draw-mutants.ts';
 import type { Coverage, CoveringTest, ProbeRequest } from './probe.ts';
@@ -124,7 +124,7 @@ export class MutantHunt {
       '--import=./tools/test-runner/test-tracking.ts',
       '--test-reporter=dot',
       ...skipped.map(({ name }) => `--test-skip-pattern=^${RegExp.escape(name)}$`),
-      'test/mutation/mutants/probe.ts',
+      'test/mutation/probe.ts',
       JSON.stringify({ ...request, seeds: this.#seeds }),
     ];
     const run = await this.#checkout.run(args, budget);

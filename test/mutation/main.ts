@@ -1,11 +1,11 @@
 // `npm run suite -- mutants` puts random bugs into a copy of the checkout, one at a time, and reports how
 // many of them the tests notice. See README.md.
 import { globSync } from 'node:fs';
-import { flag } from '../../harness/flags.ts';
-import { MissingToolError } from '../../harness/missing-tool.ts';
-import { ScratchCheckout } from '../scratch-checkout.ts';
-import { Services } from '../../harness/services.ts';
-import { print, Suite } from '../../harness/suite.ts';
+import { flag } from '../harness/flags.ts';
+import { MissingToolError } from '../harness/missing-tool.ts';
+import { ScratchCheckout } from './scratch-checkout.ts';
+import { Services } from '../harness/services.ts';
+import { print, Suite } from '../harness/suite.ts';
 import { AREAS } from './areas.ts';
 import { drawMutants } from './draw-mutants.ts';
 import { MutantHunt } from './mutant-hunt.ts';

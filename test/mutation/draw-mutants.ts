@@ -6,9 +6,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated';
-import { installNpmPackages } from '../../harness/install-cache.ts';
-import { shuffled } from '../../harness/shuffle.ts';
-import { print } from '../../harness/suite.ts';
+import { installNpmPackages } from '../harness/install-cache.ts';
+import { shuffled } from '../harness/shuffle.ts';
+import { print } from '../harness/suite.ts';
 
 /** An empty SQL statement always fails, and an empty message has no effect. Neither measures the tests. */
 const OPTIONS = { plugins: null, ignorers: [], excludedMutations: ['StringLiteral'] };
