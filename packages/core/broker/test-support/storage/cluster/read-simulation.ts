@@ -6,7 +6,8 @@
 // - every batch has the right content, also after its response has been in flight for a while;
 // - a consumer skips a record only if retention deleted it or a later record has the same key;
 // - intact data is never reported as corrupt, and every consumer finishes;
-// - reads stay within their memory limit.
+// - reads stay within their memory limit;
+// - every accepted append becomes durable, unless the leader changes.
 import assert from 'node:assert/strict';
 import { sleep } from '@moldau/primitives';
 import {
@@ -106,6 +107,7 @@ class ReadSimulation {
     });
     const deadline = sleep(scheduler.clock, 10 * FAULT_MS).then(() => assert.fail('a consumer is stuck'));
     await scheduler.run(Promise.race([work, deadline]));
+    await scheduler.run(this.#awaitWrites());
     for (const { store } of this.#processes) await scheduler.run(store.close());
     return { ...this.#counts, badReads: badReads.badReads };
   }
@@ -137,8 +139,22 @@ class ReadSimulation {
       const [key, value] = [Buffer.from(keyAt(baseOffset)), Buffer.from(valueAt(partition, baseOffset))];
       const records = [{ timestamp: 1, key, value, headers: [] }];
       const bytes = buildBatch({ baseOffset, leaderEpoch, codec: 'none', records });
-      log.append([{ bytes, baseOffset, lastOffset: baseOffset, leaderEpoch, maxTimestamp: 1 }]);
+      try {
+        log.append([{ bytes, baseOffset, lastOffset: baseOffset, leaderEpoch, maxTimestamp: 1 }]);
+      } catch (error) {
+        // This producer never waits, so tiny uploads can fall behind until the store applies backpressure.
+        if (!(error instanceof LogError && error.code === 'UNAVAILABLE')) throw error;
+      }
       this.#ends[partition] = Math.max(this.#ends[partition]!, log.endOffset);
+    }
+  }
+
+  async #awaitWrites(): Promise<void> {
+    const isWritten = (): boolean =>
+      this.#leaders.every((leader) => leader!.log.durableEndOffset === leader!.log.endOffset);
+    for (let waitedMs = 0; !isWritten(); waitedMs += 100) {
+      assert(waitedMs < FAULT_MS, 'the writes are stuck');
+      await sleep(this.#fixture.scheduler.clock, 100);
     }
   }
 
