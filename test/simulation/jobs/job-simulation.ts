@@ -15,6 +15,7 @@ import { formatDuration, type Journal, runWithJournal } from '../applications/jo
 import { pick } from '../applications/plan.ts';
 import { DAY, HOUR, MINUTE, SECOND, type World } from '../world.ts';
 import { GROUP, JobWorkers, mails } from './job-workers.ts';
+import { LockFaults } from './lock-faults.ts';
 import { type Change, PARTITIONS, ScheduleLedger } from './schedule-ledger.ts';
 
 const STEPS = 25;
@@ -41,6 +42,7 @@ class JobSystem {
   readonly #ledger: ScheduleLedger;
   readonly #operator: Kafka;
   readonly #producers: readonly Producer[];
+  readonly #lockFaults: LockFaults;
   readonly #workers: JobWorkers;
   #rival: ApplicationProcess | undefined;
   #transactions = 0;
@@ -51,7 +53,11 @@ class JobSystem {
     this.#journal = journal;
     this.#ledger = new ScheduleLedger(world.clock, journal);
     this.#operator = world.connect();
-    this.#workers = new JobWorkers(world, swarm, journal);
+    this.#lockFaults = new LockFaults(world, journal, {
+      settle: () => this.#settle(),
+      addJob: () => void this.#change(`own-${this.#ledger.changes.length}`, 50),
+    });
+    this.#workers = new JobWorkers(world, swarm, journal, this.#lockFaults);
     const options = { autoCreateTopics: false, linger: swarm.limit('linger', 5, 0, 50) };
     this.#producers = [0, 1].map(() => world.connect().producer(options));
   }
@@ -69,6 +75,7 @@ class JobSystem {
       await event?.();
     }
     this.#rival?.kill();
+    if (this.#workers.running.length > 0 && this.#workers.timeout > MINUTE) await this.#lockFaults.run(swarm);
     await this.#settle();
     await this.#idle(46 * DAY);
   }

@@ -21,6 +21,7 @@ import {
 import type { ApplicationProcess } from '../application-process.ts';
 import { formatError, type Journal } from '../applications/journal.ts';
 import { MINUTE, SECOND, type World } from '../world.ts';
+import type { LockFaults } from './lock-faults.ts';
 
 export const GROUP = 'mailers';
 export const mails = topic('mails', { key: string(), value: json<number>() });
@@ -32,17 +33,21 @@ export class JobWorkers {
   /** The jobs that have succeeded, were skipped or have become dead letters. */
   readonly finished = new Set<number>();
   readonly running: { process: ApplicationProcess; kafka: Kafka }[] = [];
+  readonly timeout: number;
   readonly #world: World;
   readonly #swarm: Swarm;
   readonly #journal: Journal;
+  readonly #lockFaults: LockFaults;
   readonly #onFailure: 'default' | 'dead-letter' | 'skip' | 'stop';
   /** The jobs of which a call has timed out. A skip of the clock can do that to any call. */
   readonly #timedOut = new Set<number>();
 
-  constructor(world: World, swarm: Swarm, journal: Journal) {
+  constructor(world: World, swarm: Swarm, journal: Journal, lockFaults: LockFaults) {
     this.#world = world;
     this.#swarm = swarm;
     this.#journal = journal;
+    this.#lockFaults = lockFaults;
+    this.timeout = swarm.limit('timeout', 30 * MINUTE, 3 * SECOND, 10 * SECOND, Infinity);
     this.#onFailure = swarm.limit('on-failure', 'default', 'dead-letter', 'skip', 'stop');
   }
 
@@ -53,7 +58,6 @@ export class JobWorkers {
     const kafka = process.connect();
     this.running[index] = { process, kafka };
     const concurrency = swarm.limit('concurrency', 3, 1, 8);
-    const timeout = swarm.limit('timeout', 30 * MINUTE, 3 * SECOND, 10 * SECOND, Infinity);
     const consumer = kafka.shareConsumer({
       group: GROUP,
       topics: [mails],
@@ -69,7 +73,7 @@ export class JobWorkers {
         onFailure: onFailure === 'dead-letter' ? deadLetter(`dlq.${GROUP}`) : onFailure,
       }),
       concurrency,
-      timeout,
+      timeout: this.timeout,
       drainTimeout: swarm.limit('drain-timeout', 30 * SECOND, 0, 100),
       retry: swarm.enables('scheduled-retries', 0.7) ? { backoff: RETRY_DELAYS_MS } : { attempts: ATTEMPTS },
       handler: async ({ value: job, topic: name }, call) => {
@@ -78,7 +82,7 @@ export class JobWorkers {
         calls.add(call);
         call.signal.addEventListener('abort', () => calls.delete(call));
         if (calls.size > concurrency) this.#journal.fail(`too many calls: ${calls.size} run at once`);
-        await this.#process(process, job, call, timeout).finally(() => calls.delete(call));
+        await this.#process(process, job, call).finally(() => calls.delete(call));
       },
     });
     run.catch(async (error: unknown) => {
@@ -105,8 +109,9 @@ export class JobWorkers {
       this.#journal.fail(`wrong retry: attempt ${attempt} of job ${job} follows ${lastError}`);
   }
 
-  async #process(process: ApplicationProcess, job: number, call: JobContext, timeout: number): Promise<void> {
+  async #process(process: ApplicationProcess, job: number, call: JobContext): Promise<void> {
     const { clock } = this.#world;
+    const { timeout } = this;
     const { attempt, signal } = call;
     const startedMs = clock.monotonic();
     signal.addEventListener('abort', () => {
@@ -115,6 +120,7 @@ export class JobWorkers {
       this.#timedOut.add(job);
       if (clock.monotonic() - startedMs < timeout - 1) this.#journal.fail(`early timeout: job ${job}`);
     });
+    await this.#lockFaults.enter(`job ${job}`, process, call);
     const fails = attempt <= job % 5;
     const isLast = attempt === ATTEMPTS || job % 5 === 4;
     if (fails && isLast && this.#onFailure === 'skip') this.finished.add(job);

@@ -56,18 +56,19 @@ export class QueueLedger {
     return job;
   }
 
-  startCall(job: LedgerJob, host: string, attempt: number): Call {
+  /** @param isUnaware whether the worker may have lost the job's lock without a way to know that */
+  startCall(job: LedgerJob, host: string, attempt: number, isUnaware: boolean): Call {
     const now = this.#clock.now();
     const fail = (kind: string): void => this.#journal.fail(`${kind}: attempt ${attempt} of ${job.name}`);
     this.#journal.note(`${host} starts attempt ${attempt} of ${job.name}`);
-    const mayRepeat = job.calls.some((call) => call.mayRepeat);
+    const mayRepeat = isUnaware || job.calls.some((call) => call.mayRepeat);
     if (job.state === 'duplicate' || job.state === 'canceled') fail(`${job.state} job ran`);
     if (now < dueMs(job) - 1) fail('early');
     if (job.addedMs >= (this.pausedAtMs ?? Infinity)) fail('ran in a pause');
     if (attempt > Math.min(job.failures + 1, attemptsOf(job), job.calls.length + 1)) fail('attempt was used');
     if (!mayRepeat && attempt <= job.calls.length) fail('ran twice');
     if (job.calls.some((call) => call.endedMs > now && (!mayRepeat || call.host === host))) fail('overlap');
-    const call = { host, attempt, endedMs: Infinity, mayRepeat: false };
+    const call = { host, attempt, endedMs: Infinity, mayRepeat: isUnaware };
     job.calls.push(call);
     return call;
   }

@@ -1,5 +1,5 @@
 // Simulates `queue()` with all of its options, during deployments, resets, restarts and crashes.
-// queue-ledger.ts lists the checks of each handler call.
+// queue-ledger.ts lists the checks of each handler call, and lock-faults.ts those of a lost lock.
 //
 // Invariants: once the faults have ended, every job has finished, every occurrence has run, the queue is
 // empty, and no id is taken. The same seed gives the same history.
@@ -10,6 +10,7 @@ import type { ApplicationProcess } from '../application-process.ts';
 import { formatError, type Journal, runWithJournal } from '../applications/journal.ts';
 import { pick } from '../applications/plan.ts';
 import { DAY, HOUR, MINUTE, SECOND, type World } from '../world.ts';
+import { LockFaults } from './lock-faults.ts';
 import { ATTEMPTS, type LedgerJob, type PlannedJob, QueueLedger } from './queue-ledger.ts';
 
 const NAME = 'mails';
@@ -42,6 +43,7 @@ class QueueSystem {
   readonly #swarm: Swarm;
   readonly #journal: Journal;
   readonly #ledger: QueueLedger;
+  readonly #lockFaults: LockFaults;
   readonly #caller: ApplicationProcess;
   readonly #queue: Queue<string>;
   readonly #timeout: number;
@@ -57,6 +59,11 @@ class QueueSystem {
     this.#swarm = swarm;
     this.#journal = journal;
     this.#ledger = new QueueLedger(world.clock, journal);
+    this.#lockFaults = new LockFaults(world, journal, {
+      settle: () => this.#settle(),
+      addJob: () => void this.#add(this.#planHealthy(world.random.chance(0.5))),
+      onCutOff: (host) => this.#ledger.excuse(host),
+    });
     this.#caller = world.spawn('caller');
     this.#queue = queue(this.#caller.connect(), NAME);
     this.#timeout = swarm.limit('timeout', 30 * MINUTE, 2 * SECOND, 10 * SECOND);
@@ -78,6 +85,7 @@ class QueueSystem {
       this.#journal.note(name ?? 'nothing');
       await event?.();
     }
+    if (this.#timeout > MINUTE) await this.#lockFaults.run(swarm);
     const lastMs = repeats ? world.clock.now() - 30 * SECOND : 0;
     for (let atMs = firstMs; atMs < lastMs; atMs += REPEAT_MS) this.#findOccurrence(`${atMs}`);
     await this.#settle();
@@ -128,6 +136,11 @@ class QueueSystem {
       failsBy: this.#timeout < MINUTE && random.chance(0.3) ? 'timeout' : 'error',
       durationMs: Math.min(durationMs, this.#timeout / 2),
     };
+  }
+
+  #planHealthy(hasId: boolean): PlannedJob {
+    const name = `job-${this.#ledger.jobs.size}`;
+    return { ...HEALTHY, name, options: hasId ? { id: name } : {} };
   }
 
   async #add(planned: PlannedJob): Promise<LedgerJob> {
@@ -191,7 +204,9 @@ class QueueSystem {
   }
 
   async #process(process: ApplicationProcess, job: LedgerJob, context: JobContext): Promise<string> {
-    const call = this.#ledger.startCall(job, process.host, context.attempt);
+    const isUnaware = this.#lockFaults.unawareHost === process.host;
+    const call = this.#ledger.startCall(job, process.host, context.attempt, isUnaware);
+    await this.#lockFaults.enter(job.name, process, context);
     const fails = call.attempt <= job.failures;
     if (fails && job.failsBy === 'timeout')
       await new Promise((resolve) => context.signal.addEventListener('abort', resolve));
@@ -279,8 +294,7 @@ class QueueSystem {
         await jobs.setRateLimit(limit);
         await world.sleep(SECOND);
         const startMs = world.clock.now();
-        const plan = (): PlannedJob => ({ ...HEALTHY, name: `job-${ledger.jobs.size}`, options: {} });
-        for (let count = 0; count <= 2 * limit.max; count++) void this.#add(plan());
+        for (let count = 0; count <= 2 * limit.max; count++) void this.#add(this.#planHealthy(false));
         await this.#settle();
         assert(world.clock.now() - startMs >= 2 * limit.duration, 'rate limit exceeded');
         if (world.random.chance(0.5)) await jobs.setRateLimit(null);

@@ -1,4 +1,5 @@
-// Runs a generated topology on instances that crash, join and leave. See docs/internals/simulation.md.
+// Runs a generated topology on instances that crash, join, leave and stall.
+// See docs/internals/simulation.md.
 //
 // Invariant: the results equal those of SQL over the same input, and no record is late or unsorted.
 import assert from 'node:assert/strict';
@@ -9,6 +10,7 @@ import type { ApplicationProcess } from '../application-process.ts';
 import { formatError, type Journal, runWithJournal } from '../applications/journal.ts';
 import { pick } from '../applications/plan.ts';
 import { HOUR, MINUTE, SECOND, type World } from '../world.ts';
+import { BEYOND_QUIET_TIMEOUT_MS, FetchFaults, pickFetchError } from './fetch-faults.ts';
 
 const ID = 'generated';
 const FAULTS = 3;
@@ -22,7 +24,8 @@ interface Instance {
 /** Runs one seed, and throws the first violated guarantee. */
 export async function runSqlSimulation(swarm: Swarm): Promise<void> {
   await loadAdminModules();
-  await runWithJournal(swarm, { seed: swarm.seed, engine: 'local', brokers: 1 }, (world, journal) =>
+  const brokers = swarm.enables('more-brokers') ? 2 : 1;
+  await runWithJournal(swarm, { seed: swarm.seed, engine: 'local', brokers }, (world, journal) =>
     runCase(world, swarm, journal),
   );
 }
@@ -44,16 +47,32 @@ async function runCase(world: World, swarm: Swarm, journal: Journal): Promise<vo
   read().catch((error: unknown) => journal.fail(`reader: ${formatError(error)}`, error));
 
   const instances: Instance[] = [];
+  const fetchFaults = new FetchFaults();
+  const inputSent = Promise.withResolvers<void>();
   const start = async (): Promise<Instance> => {
     const process = world.spawn('instance');
-    const app = new Application(process.connect(), { id: ID }, () => new StateDatabase());
+    const app = new Application(fetchFaults.connect(process), { id: ID }, () => new StateDatabase());
     generated.define(app, arrival);
     app.stopped.catch((error: unknown) => journal.fail(`instance failed: ${formatError(error)}`, error));
     instances.push({ process, app });
     await world.within(PROGRESS_BOUND_MS, app.start());
     return { process, app };
   };
+  // A partition must not count as quiet while its records cannot be read.
+  const hideRecords = async (): Promise<void> => {
+    await world.sleep(random.integer(SECOND));
+    const at = { topic: pick(random, generated.topics), partition: random.integer(partitions) };
+    const stalls = random.chance(0.5);
+    journal.note(stalls ? 'stall-fetches' : `fail-partition ${at.topic}-${at.partition}`);
+    using _fault = stalls
+      ? fetchFaults.stallBroker(pick(random, world.brokers.addresses))
+      : fetchFaults.failPartition(at, pickFetchError(random));
+    await inputSent.promise;
+    await world.sleep(5 * SECOND);
+    await world.skip(BEYOND_QUIET_TIMEOUT_MS);
+  };
   const injectFaults = async (instance: Instance): Promise<void> => {
+    if (swarm.enables('hide-records', 0.3)) await hideRecords();
     for (let fault = 0; fault < FAULTS; fault++) {
       if (!swarm.runs(`${fault}`)) continue;
       await world.sleep(random.integer(arrival === 'live' ? 3 * SECOND : 400));
@@ -71,6 +90,7 @@ async function runCase(world: World, swarm: Swarm, journal: Journal): Promise<vo
     faults ??= injectFaults(await start());
     await world.sleep(arrival === 'live' ? 20 + random.integer(60) : 10 * SECOND);
   }
+  inputSent.resolve();
   await faults;
   const expected = generated.expected();
   await world.until(PROGRESS_BOUND_MS, () => generated.format(results).length >= expected.length);

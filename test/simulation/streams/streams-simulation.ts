@@ -14,6 +14,7 @@ import { formatDuration, formatError, type Journal, runWithJournal } from '../ap
 import { pick } from '../applications/plan.ts';
 import { BusyLoopDetector } from '../busy-loop-detector.ts';
 import { DAY, HOUR, MINUTE, SECOND, type World } from '../world.ts';
+import { BEYOND_QUIET_TIMEOUT_MS, FetchFaults, pickFetchError } from './fetch-faults.ts';
 
 const ID = 'shop';
 const STEPS = 14;
@@ -50,6 +51,7 @@ class StreamsSystem {
   readonly #journal: Journal;
   readonly #workload: Workload;
   readonly #slots: Slot[] = Array.from({ length: SLOTS }, () => ({ disk: createDisk(), running: undefined }));
+  readonly #fetchFaults = new FetchFaults();
   readonly #from: 'earliest' | 'latest';
   readonly #onFailure: 'dead-letter' | 'skip' | 'stop';
   #sending: Promise<void> = Promise.resolve();
@@ -86,6 +88,8 @@ class StreamsSystem {
       this.#journal.note(name ?? 'nothing');
       await event?.();
     }
+    for (const [name, inject] of Object.entries(this.#readFaults()))
+      if (swarm.enables(name)) await this.#hideRecords(name, inject);
     await this.#idle(9 * DAY);
     this.#sendSome();
     await this.#settle();
@@ -124,7 +128,7 @@ class StreamsSystem {
   #start(slot: Slot, onFailure = this.#onFailure): void {
     const [swarm, journal] = [this.#swarm, this.#journal];
     const process = this.#world.spawn('instance');
-    const kafka = process.connect();
+    const kafka = this.#fetchFaults.connect(process);
     const failsCalls = swarm.limit('failing-calls', false, true);
     const app = new Application(
       kafka,
@@ -257,6 +261,34 @@ class StreamsSystem {
     const after = await readAll().catch(() => undefined);
     if (before !== undefined && before === after && before !== expected.join())
       throw new Error(`wrong query: the range has ${before}, and not ${expected.join()}`);
+  }
+
+  #readFaults(): Record<string, () => Disposable> {
+    const { random, brokers } = this.#world;
+    return {
+      'stall-fetches': () => this.#fetchFaults.stallBroker(pick(random, brokers.addresses)),
+      'fail-partition': () =>
+        this.#fetchFaults.failPartition(this.#workload.pickClickPartition(), pickFetchError(random)),
+    };
+  }
+
+  /** Sends records to partitions that no instance can read. Those must not count as quiet. */
+  async #hideRecords(name: string, inject: () => Disposable): Promise<void> {
+    const world = this.#world;
+    await this.#settle();
+    this.#journal.note(name);
+    using fault = new DisposableStack();
+    await this.#workload.sendPairs(async () => {
+      await world.sleep(SECOND);
+      fault.use(inject());
+      // The fetches that the broker already has must end without the second clicks.
+      await world.sleep(SECOND);
+    });
+    // The idle timeout passes. Then the other partitions move on, and the default timeout passes too.
+    await world.sleep(12 * SECOND);
+    await this.#workload.closeWindows();
+    await world.sleep(5 * SECOND);
+    await world.skip(BEYOND_QUIET_TIMEOUT_MS);
   }
 
   async #idle(ms: number): Promise<void> {

@@ -8,9 +8,10 @@
 //             +--> a processor with wall-clock timers
 //
 // Invariant: one round of inputs spans less than the grace period, and is stored before the next begins. No
-// record is therefore late, except for the windows with an idle timeout.
+// record is therefore late, except for the windows with an idle timeout. Those wait for a click that is
+// stored in time, however long its partition is unreachable.
 
-import { json, type Kafka, nullable, type Producer, seconds, string, topic } from '@moldau/client';
+import { json, type Kafka, nullable, type Producer, seconds, string, topic, type TopicPartition } from '@moldau/client';
 import type { Random } from '@moldau/runtime';
 import type { TopologyBuilder } from '../src/index.ts';
 
@@ -34,6 +35,7 @@ const PARTITIONS = 3;
 const [WINDOW_MS, GAP_MS, JOIN_MS, GRACE_MS] = [seconds(5), seconds(2), seconds(1), seconds(3)];
 /** After a round that is this much later, all earlier windows are closed. */
 const CLOSED_AFTER_MS = seconds(12);
+const IDLE_TIMEOUT_MS = seconds(5);
 
 const clicks = topic('clicks', { key: string(), value: json<Click>() });
 const payments = topic('payments', { key: string(), value: json<number>() });
@@ -59,6 +61,9 @@ export class Workload {
   readonly #categories = new Map<string, string | null>();
   readonly #lines = new Set<string>();
   readonly #rows = new Map<string, string | null>();
+  readonly #lateClicks = new Set<number>();
+  /** Pairs of clicks for one window with an idle timeout. The second is late only if the first is. */
+  readonly #punctualClicks: { readonly first: number; readonly second: number }[] = [];
   #duplicate: string | undefined;
   #time = 0;
   /** Every window that had a record before this time is closed. */
@@ -98,6 +103,7 @@ export class Workload {
     }));
     const read = async (): Promise<void> => {
       for await (const { topic: name, key, value } of this.#kafka.consumer({ assign, from: 'earliest' })) {
+        if (name === lateClicks.name) this.#lateClicks.add((JSON.parse(value!) as Click).id);
         if (name === rows.name) this.#rows.set(key, value);
         else if (name === results.name) this.#addLine(value!);
         else this.#addLine(`${name === DEAD_LETTERS ? 'dead' : 'idle'} ${(JSON.parse(value!) as Click).id}`);
@@ -138,10 +144,26 @@ export class Workload {
   async closeWindows(): Promise<void> {
     this.#closedBefore = this.#time + GRACE_MS;
     this.#time = Math.max(this.#closedBefore + CLOSED_AFTER_MS, Math.floor(this.#kafka.cluster.clock.now()));
-    await Promise.all(
-      USERS.map((user, index) => this.#click(user, PAGES[index % PAGES.length]!, this.#time, false)),
-    );
+    await this.#clickForEachUser();
     await Promise.all(USERS.map((user) => this.#pay(user, this.#time)));
+  }
+
+  /** Opens a new window for each user. After `between`, it sends a second click for each of these windows. */
+  async sendPairs(between: () => Promise<void>): Promise<void> {
+    const { clock } = this.#kafka.cluster;
+    const startedAtMs = clock.monotonic();
+    const first = this.#clicks.length;
+    await this.closeWindows();
+    await between();
+    const second = this.#clicks.length;
+    await this.#clickForEachUser();
+    if (clock.monotonic() - startedAtMs >= IDLE_TIMEOUT_MS) return;
+    for (const index of USERS.keys())
+      this.#punctualClicks.push({ first: first + index, second: second + index });
+  }
+
+  pickClickPartition(): TopicPartition {
+    return { topic: clicks.name, partition: this.#random.integer(PARTITIONS) };
   }
 
   countClicks(user: string): number {
@@ -150,7 +172,10 @@ export class Workload {
 
   /** Returns a violation that no later output can repair. */
   get violation(): string | undefined {
-    return this.#duplicate && `duplicate: ${this.#duplicate}`;
+    if (this.#duplicate !== undefined) return `duplicate: ${this.#duplicate}`;
+    const late = this.#lateClicks;
+    const pair = this.#punctualClicks.find(({ first, second }) => late.has(second) && !late.has(first));
+    return pair && `window closed early: click ${pair.second} is late, although its partition was not quiet`;
   }
 
   /** Returns how the outputs differ from the batch computation. Call it after `closeWindows()`. */
@@ -171,6 +196,12 @@ export class Workload {
       if ((this.#rows.get(product) ?? null) !== row) return `wrong row: ${product} must be ${row}`;
     }
     return this.violation;
+  }
+
+  async #clickForEachUser(): Promise<void> {
+    await Promise.all(
+      USERS.map((user, index) => this.#click(user, PAGES[index % PAGES.length]!, this.#time, false)),
+    );
   }
 
   #click(user: string, page: string, time: number, isPoison: boolean): Promise<unknown> {
@@ -274,7 +305,13 @@ export function defineWorkload(
   const join = { name: 'paid', within: JOIN_MS, grace: GRACE_MS };
   stream.leftJoinStream(app.stream(payments), ({ id }, payment) => `join ${id} ${payment}`, join).to(results);
   byUser
-    .window({ size: WINDOW_MS, grace: GRACE_MS, emit: 'final', idleTimeout: seconds(5), late: lateClicks })
+    .window({
+      size: WINDOW_MS,
+      grace: GRACE_MS,
+      emit: 'final',
+      idleTimeout: IDLE_TIMEOUT_MS,
+      late: lateClicks,
+    })
     .aggregate({ name: 'idle', initial: (): number[] => [], add: (ids, { id }) => [...ids, id] })
     .toStream()
     .flatMap((ids, { key }) => ids.map((id) => ({ key, value: `idle ${id}` })))
