@@ -126,8 +126,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'All deterministic simulations, with fresh seeds',
     needs: 'for --branches: PostgreSQL',
     runs: [
-      ['ci', 180, '--regressions --short'],
-      ['nightly', 500, '--regressions'],
+      ['ci', 250, '--regressions'],
       ['nightly', 1300, '--minutes 20 --branches'],
     ],
   },
@@ -313,11 +312,10 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   mutants: {
     program: 'mutation/main.ts',
-    description:
-      'Measures how many random mutants of the cluster engine, scheduler and mirror the tests kill',
-    needs: 'Linux, git, PostgreSQL',
+    description: 'Measures how many random mutants of storage, the scheduler and the mirror the tests kill',
+    needs: 'Linux, git, and PostgreSQL for the cluster engine',
     runs: [
-      ['ci', 60, '--only mirror --count 2'],
+      ['ci', 50, '--only wal --count 6 --seconds 2 --seed 1'],
       ['nightly', 1200, ''],
     ],
   },

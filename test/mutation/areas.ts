@@ -2,6 +2,11 @@
 import type { Kind } from '../simulation/simulations.ts';
 
 export const AREAS = {
+  wal: {
+    sources: ['packages/core/broker/src/storage/local/wal/*.ts'],
+    tests: ['packages/core/broker/src/storage/local/wal/*.test.ts'],
+    seeds: { disk: 2 },
+  },
   cluster: {
     sources: ['packages/core/broker/src/{storage/cluster,metadata/postgres}/**/*.ts'],
     tests: [
@@ -37,7 +42,7 @@ export const AREAS = {
 export interface Area {
   /** Glob patterns. Test files are never mutated. */
   readonly sources: readonly string[];
-  /** Glob patterns. The files of the nightly tier are left out. */
+  /** Glob patterns. */
   readonly tests: readonly string[];
   /** The number of seeds of each simulation. */
   readonly seeds: Partial<Record<Kind, number>>;

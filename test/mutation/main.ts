@@ -49,5 +49,9 @@ async function sample(name: AreaName, checkout: ScratchCheckout): Promise<void> 
     if (isKilled) killed++;
     print(`${isKilled ? 'killed  ' : 'SURVIVED'} ${mutant.description}\n         ${detail}`);
   }
-  print(`${name}: killed ${killed} of ${mutants.length} mutants in ${hunt.cpuSeconds.toFixed(0)} CPU s`);
+  // A low score is no failure, but a whole sample survives only if the suite itself is broken.
+  suite.check(`${name} with mutants`, {
+    summary: `killed ${killed} of ${mutants.length} mutants in ${hunt.cpuSeconds.toFixed(0)} CPU s`,
+    violations: killed === 0 && filters.length === 0 ? ['no test has noticed any mutant'] : [],
+  });
 }

@@ -30,7 +30,7 @@ export class MutantHunt {
 
   constructor(checkout: ScratchCheckout, area: Area, seed: number) {
     this.#checkout = checkout;
-    const files = globSync(area.tests, { cwd: checkout.path }).filter((file) => !this.#isIn('nightly', file));
+    const files = globSync(area.tests, { cwd: checkout.path });
     this.#files = [...files.sort(), ...Object.keys(area.seeds).map((kind) => `simulate ${kind}`)];
     this.#seeds = Object.entries(area.seeds).flatMap(([kind, count]) =>
       Array.from({ length: count }, (_, index) => [kind as Kind, FIRST_SWARM_SEED + seed + index] as const),
@@ -99,7 +99,7 @@ export class MutantHunt {
   }
 
   async #confirms(test: CoveringTest, mutant: Mutant): Promise<boolean> {
-    if (this.#isIn('ci', test.file) && (await this.#runTests([test], mutant)).status === 'passed')
+    if (this.#isInCiTier(test.file) && (await this.#runTests([test], mutant)).status === 'passed')
       return false;
     return (await this.#runTests([test])).status === 'passed';
   }
@@ -132,9 +132,9 @@ export class MutantHunt {
     return run;
   }
 
-  #isIn(tier: 'ci' | 'nightly', file: string): boolean {
+  #isInCiTier(file: string): boolean {
     if (!file.endsWith('.ts')) return false;
-    return readFileSync(join(this.#checkout.path, file), 'utf8').startsWith(`// Tier: ${tier}`);
+    return readFileSync(join(this.#checkout.path, file), 'utf8').startsWith('// Tier: ci');
   }
 }
 

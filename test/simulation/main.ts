@@ -1,11 +1,11 @@
 // `npm run simulate` runs all simulations on all cores with fresh seeds, until it is stopped. See
 // docs/internals/simulation.md.
-import assert from 'node:assert/strict';
 import { availableParallelism } from 'node:os';
 import { flag } from '../harness/flags.ts';
 import { print, Suite } from '../harness/suite.ts';
 import { checkBranches, coverageEnv } from './runner/branches.ts';
 import { Search } from './runner/search.ts';
+import type { SeedRun } from './runner/seed-process.ts';
 import { type Kind, type Simulation, SIMULATIONS } from './simulations.ts';
 
 const suite = new Suite('simulate', {
@@ -13,8 +13,7 @@ const suite = new Suite('simulate', {
   only: flag.choices('the simulations', Object.keys(SIMULATIONS) as Kind[]),
   seed: flag.integer('replays one seed, and prints its history', undefined, 0),
   without: flag.text('with --seed: the choices and steps to leave out, separated by commas', 'NAMES'),
-  regressions: flag.boolean('runs the seeds that once failed, instead of fresh ones'),
-  short: flag.boolean('with --regressions: runs only a few seeds of each slow simulation'),
+  regressions: flag.boolean('runs the seeds in simulations.ts, instead of fresh ones'),
   jobs: flag.integer('the number of worker processes', availableParallelism()),
   'stop-at-failure': flag.boolean('stops at the first failure'),
   branches: flag.boolean('counts the error and recovery branches, and fails if one is never reached'),
@@ -26,14 +25,11 @@ const isFresh = !regressions && seed === undefined;
 if (seed === undefined && without.length > 0) suite.rejectFlags('--without needs --seed.');
 if (regressions && (minutes !== undefined || seed !== undefined))
   suite.rejectFlags('--regressions runs the whole list. Remove --minutes and --seed.');
-if (suite.flags.short && !regressions) suite.rejectFlags('--short needs --regressions.');
-const seedsOf = (kind: Kind): Simulation['regressions'] => {
-  if (seed !== undefined) return [{ seed, without }];
-  const { regressions: recorded, sample, short }: Simulation = SIMULATIONS[kind];
-  const all = sample === undefined ? recorded : [...recorded, { seed: sample, without: [] }];
-  if (!suite.flags.short || short === undefined) return all;
-  return short.map(
-    (each) => all.findLast((run) => run.seed === each) ?? assert.fail(`${kind} has no seed ${each}`),
+const runsOf = (kind: Kind): SeedRun[] => {
+  if (seed !== undefined) return [{ kind, seed, without }];
+  const { seeds }: Simulation = SIMULATIONS[kind];
+  return seeds.map((each) =>
+    typeof each === 'number' ? { kind, seed: each, without: [] } : { kind, ...each },
   );
 };
 
@@ -41,7 +37,7 @@ await suite.run(async () => {
   const coverage = suite.flags.branches ? suite.scratchDirectory() : undefined;
   const search = new Search({
     kinds,
-    runs: isFresh ? undefined : kinds.flatMap((kind) => seedsOf(kind).map((run) => ({ kind, ...run }))),
+    runs: isFresh ? undefined : kinds.flatMap(runsOf),
     minutes: minutes ?? Infinity,
     jobs,
     stopsAtFailure: suite.flags['stop-at-failure'],
@@ -56,7 +52,6 @@ await suite.run(async () => {
         without: run.without.length === 0 ? undefined : run.without.join(),
         minutes: undefined,
         regressions: undefined,
-        short: undefined,
         branches: undefined,
       };
       suite.record(`${run.kind} seed ${run.seed}`, 'failed', {
