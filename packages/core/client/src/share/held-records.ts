@@ -1,19 +1,20 @@
-// Tracks the records that this share group member has acquired and not yet acknowledged. The fetcher uses
-// their count to limit how many more records it fetches.
+// Tracks the records that a share consumer has acquired and not yet acknowledged, and decides what happens to
+// their locks.
 //
-// What happens to a record when half of its lock has passed:
+// Every lock starts to run out when its record is fetched, but the application takes one record at a time.
+// With a lock of 30 s and a handler that suddenly needs a minute:
 //
-//   a loop is processing it                       renewed, for up to `maxProcessingTime`
-//   a loop has moved on without acknowledging it  nothing: the application renews or acknowledges it
-//   buffered, first delivery                      released, so that another member can process it
-//   buffered, later delivery                      renewed while a loop is processing a record
+//   offset 7   processing                 must be renewed, or another member runs it too
+//   offset 8   buffered, first delivery   should be released, because another member could start it now
+//   offset 9   buffered, last delivery    must be renewed: the broker would archive it if it were released
 //
-// A worker releases a buffered first delivery sooner, and limits the processing time itself. In a worker
-// session, giving a record back is free, so every delivery is treated like the first.
+// Renewing everything would let one slow member block its buffer. Releasing everything would lose offset 9,
+// because a release counts as a delivery although no application has seen the record. In a worker session,
+// returning a record is free, so offset 9 is treated like offset 8.
 //
 // Invariants:
-// - A buffered record is dropped only on its first delivery. On a later delivery it reaches the application
-//   even if its lock has expired. Otherwise the broker could archive a record that no application has seen.
+// - A buffered record is dropped only if that cannot use up its deliveries. Otherwise it reaches the
+//   application, even if its lock has expired.
 // - A record is buffered at most once, even if the member acquires it again.
 
 import type { AcquiredRecords } from '@moldau/protocol/messages/share-fetch';
@@ -63,7 +64,8 @@ const FIRST_RENEWAL_MS = 250;
 
 export class HeldRecords {
   readonly #held = new Map<string, HeldRecord>();
-  #undelivered: HeldRecord[] = [];
+  /** The records from the index `#next` on wait for `poll()`. */
+  #buffer: HeldRecord[] = [];
   #next = 0;
   #overdue: HeldRecord | undefined;
   /** The lock duration that a broker reported last, in ms. */
@@ -77,31 +79,32 @@ export class HeldRecords {
     return this.#held.size;
   }
 
-  /** Number of records not yet delivered. */
-  get undelivered(): number {
-    return this.#undelivered.length - this.#next;
+  /** Number of records that the application has not received yet. */
+  get buffered(): number {
+    return this.#buffer.length - this.#next;
   }
 
   add(records: readonly HeldRecord[], now: number, lockMs: number): void {
     if (records.length === 0) return;
     this.lockMs = lockMs;
-    this.#undelivered = this.#undelivered.slice(this.#next);
+    this.#buffer = this.#buffer.slice(this.#next);
     this.#next = 0;
     for (const held of records) {
       held.lockedUntil = now + lockMs * (1 - LOCK_MARGIN);
       const key = recordKey(held.partition, held.raw.offset);
+      // The broker delivers a record again only after the previous lock has ended.
       const previous = this.#held.get(key);
       if (previous?.state === 'buffered') previous.state = 'dropped';
       previous?.onLost?.();
       this.#held.set(key, held);
-      this.#undelivered.push(held);
+      this.#buffer.push(held);
     }
   }
 
   /** Returns the next record to deliver, if any, and marks it as being processed. */
   poll(now: number): HeldRecord | undefined {
-    while (this.#next < this.#undelivered.length) {
-      const held = this.#undelivered[this.#next++]!;
+    while (this.#next < this.#buffer.length) {
+      const held = this.#buffer[this.#next++]!;
       if (held.state === 'dropped') continue;
       if (held.lockedUntil > now || !this.#mayDrop(held)) {
         this.#polledAt = now;
@@ -115,6 +118,7 @@ export class HeldRecords {
     return undefined;
   }
 
+  /** Whether the record can go back to the broker without the risk of being archived unseen. */
   #mayDrop(held: HeldRecord): boolean {
     return this.hasWorkerSessions || held.raw.deliveryCount === 1;
   }
@@ -132,7 +136,7 @@ export class HeldRecords {
 
   /** Undoes the last `poll()`, which must have returned a record. */
   unpoll(): void {
-    this.#undelivered[--this.#next]!.state = 'buffered';
+    this.#buffer[--this.#next]!.state = 'buffered';
   }
 
   remove(held: HeldRecord): void {
@@ -146,7 +150,7 @@ export class HeldRecords {
   }
 
   /**
-   * Returns the records that need attention because half of their lock has passed.
+   * Returns the records whose locks should be renewed or released now.
    *
    * @param keepBuffered whether to renew all buffered records, because they wait for a serde
    */
@@ -159,7 +163,7 @@ export class HeldRecords {
       state === 'processing' && now - deliveredAt < maxProcessingTime;
     const isLoopActive = this.#held.values().some(isActive);
     const renewalMs = this.lockMs * (this.hasWorkerSessions ? WORKER_RENEWAL_FRACTION : 1 / 2);
-    const isBusy = this.hasWorkerSessions && now - this.#polledAt >= MAX_BUSY_MS;
+    const isWorkerBusy = this.hasWorkerSessions && now - this.#polledAt >= MAX_BUSY_MS;
     const renew: HeldRecord[] = [];
     const release: HeldRecord[] = [];
     for (const held of this.#held.values()) {
@@ -167,11 +171,17 @@ export class HeldRecords {
       const remaining = held.lockedUntil - now;
       const isExpiring = remaining <= renewalMs;
       if (held.state !== 'buffered') {
-        if ((isExpiring || this.#needsFirstRenewal(held, now)) && isActive(held)) renew.push(held);
+        // If a loop has moved on without acknowledging the record, its lock is the application's concern.
+        if (isActive(held) && (isExpiring || this.#needsFirstRenewal(held, now))) renew.push(held);
       } else if (!keepBuffered && this.#mayDrop(held)) {
-        if (isBusy || isExpiring || this.lockMs * (1 - LOCK_MARGIN) - remaining >= maxBufferedTime)
-          release.push(held);
-      } else if (isExpiring && (keepBuffered || isLoopActive)) renew.push(held);
+        // Another member could start the record sooner.
+        const bufferedMs = this.lockMs * (1 - LOCK_MARGIN) - remaining;
+        if (isWorkerBusy || isExpiring || bufferedMs >= maxBufferedTime) release.push(held);
+      } else {
+        // The record must stay here, but an application that has stopped reading may not keep it forever.
+        const willBePolled = keepBuffered || isLoopActive;
+        if (isExpiring && willBePolled) renew.push(held);
+      }
     }
     return { renew, release };
   }
@@ -189,11 +199,7 @@ export class HeldRecords {
     }
   }
 
-  /** Ends the locks from a broker whose share session was lost, because the broker releases those records. */
-  sessionLost(broker: ShareBrokerSession): void {
-    for (const held of this.lockedBy(broker)) this.lose(held);
-  }
-
+  /** Ends a lock before its time, because the broker has released the record. */
   lose(held: HeldRecord): void {
     held.lockedUntil = -Infinity;
     held.onLost?.();

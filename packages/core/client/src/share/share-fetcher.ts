@@ -1,11 +1,21 @@
-// Schedules ShareFetch and ShareAcknowledge requests to the leaders of the assigned partitions.
+// Schedules the requests of a share consumer to the leaders of its partitions.
+//
+// A share session allows one request at a time, and four kinds of work compete for it. Suppose that a fetch
+// returns while job 7 has a lock that is about to expire, job 8 is finished, and a slot is free. Sending a
+// request for each would take three round trips, and a fetch can wait for `maxWait`, so the renewal must not
+// come after it. The fetcher renews job 7, and then sends the acknowledgement of job 8 with the next fetch.
+// In general, a free session sends the first of these that is due:
+//
+//   1. a claim               after a failed request (lock-recovery.ts)
+//   2. renewals              for the locks that are running out (held-records.ts)
+//   3. acknowledgements      if no fetch can carry them
+//   4. a fetch               as far as the window allows (share-fetch-window.ts)
 //
 // Invariants:
 // - Each broker has at most one request in flight, which preserves the order of its share session.
 // - A failing broker or partition backs off without delaying the others.
 // - At most `maxRecords` records are held (acquired but not acknowledged), except that a broker can round the
 //   requested count up to whole batches.
-// - Records are acquired only as far as the ShareFetchWindow allows.
 
 import { ErrorCode, uuidToString } from '@moldau/protocol';
 import { concatRecords } from '@moldau/protocol/records';
@@ -36,6 +46,16 @@ export interface ShareFetcherEvents {
   received(): void;
   failed(error: KafkaError): void;
   acknowledged(results: readonly AcknowledgeResult[]): void;
+}
+
+/** What the consumer wants from one broker. */
+interface LeaderWork {
+  /** The assigned partitions that the broker leads. */
+  readonly requested: readonly SharePartition[];
+  /** The records in doubt in the partitions that it leads. */
+  readonly claimed: readonly HeldRecord[];
+  /** The number of brokers that share the window. */
+  readonly leaders: number;
 }
 
 /** How often to check the locks while the consumer holds records. */
@@ -140,47 +160,55 @@ export class ShareFetcher {
     const claims = this.#claimsByLeader(now);
     for (const id of [...byLeader.keys(), ...claims.keys()]) this.#getOrCreateSession(id);
     for (const broker of this.#brokers.values()) {
-      if (broker.isIdle)
-        broker.interruptUnless(
-          this.#wantsOnlyRecords(broker, now) && !claims.has(broker.id)
-            ? (byLeader.get(broker.id) ?? [])
-            : [],
-        );
-      if (broker.busy || broker.hasUnhandledFailure) continue;
-      if (this.#brokerBackoff.isBackingOff(broker.id, now)) continue;
       const requested = byLeader.get(broker.id) ?? [];
       const claimed = claims.get(broker.id) ?? [];
-      const mustClaim = claimed.length > 0 || (requested.length > 0 && this.#recovery.hasLostSession(broker));
-      const mayAcquire =
-        requested.length > 0 &&
-        !mustClaim &&
-        (this.window.demand > 0 ? this.#turns.mayOffer(broker.id, now) : broker.mayPrefetch(now));
-      const limit = mayAcquire ? this.#fetchLimit(now, byLeader.size) : undefined;
-      if (mustClaim && this.#recovery.mayClaim(broker, now)) {
-        void this.#run(broker, () => this.#claim(broker, requested, claimed));
-      } else if (this.#renewalsDue.delete(broker)) {
-        // A renewal cannot be combined with a fetch.
-        const records = this.#expiring(now).renew.filter(
-          (held) => held.broker === broker && !this.#recovery.has(held),
-        );
-        void this.#run(broker, () => broker.renew(records));
-      } else if (broker.hasPending && (broker.hasRenewals || (limit === undefined && now >= this.#flushAt))) {
-        void this.#run(broker, () => broker.acknowledge());
-      } else if (limit !== undefined) {
-        void this.#run(broker, async () => {
-          this.#handleFetchResults(
-            broker,
-            requested,
-            await broker.fetch(requested, limit, this.#held.size > 0),
-          );
-        });
-      } else if (broker.hasPending) this.#flushSoon();
+      // An idle fetch occupies the session for up to `maxIdleWait`, so any other work must end it.
+      if (broker.isIdle)
+        broker.interruptUnless(this.#wantsOnlyRecords(broker, now) && claimed.length === 0 ? requested : []);
+      if (broker.busy || broker.hasUnhandledFailure) continue;
+      if (this.#brokerBackoff.isBackingOff(broker.id, now)) continue;
+      this.#sendNext(broker, { requested, claimed, leaders: byLeader.size }, now);
     }
     if (![...this.#brokers.values()].some(({ hasPending }) => hasPending)) this.#flushAt = Infinity;
   }
 
+  /** Sends the most urgent request of a free session, if one is due. */
+  #sendNext(broker: ShareBrokerSession, { requested, claimed, leaders }: LeaderWork, now: number): void {
+    const isLeader = requested.length > 0;
+    const mustClaim = claimed.length > 0 || (isLeader && this.#recovery.hasLostSession(broker));
+    if (mustClaim && this.#recovery.mayClaim(broker, now))
+      return void this.#run(broker, () => this.#claim(broker, requested, claimed));
+
+    const mayAcquire = isLeader && !mustClaim && this.#isTurnToFetch(broker, now);
+    const limit = mayAcquire ? this.#fetchLimit(now, leaders) : undefined;
+    if (this.#renewalsDue.delete(broker)) {
+      // The claim of a record in doubt also renews its lock.
+      const records = this.#expiring(now).renew.filter(
+        (held) => held.broker === broker && !this.#recovery.isInDoubt(held),
+      );
+      return void this.#run(broker, () => broker.renew(records));
+    }
+
+    // A fetch cannot carry the application's own renewals. Other acknowledgements linger for one.
+    const hasLingered = limit === undefined && now >= this.#flushAt;
+    if (broker.hasPending && (broker.hasRenewals || hasLingered))
+      return void this.#run(broker, () => broker.acknowledge());
+
+    if (limit !== undefined)
+      return void this.#run(broker, async () => {
+        const results = await broker.fetch(requested, limit, this.#held.size > 0);
+        this.#handleFetchResults(broker, requested, results);
+      });
+    if (broker.hasPending) this.#flushSoon();
+  }
+
+  /** Only a rate limit makes a broker wait for its turn, either to fill a free slot or to prefetch. */
+  #isTurnToFetch(broker: ShareBrokerSession, now: number): boolean {
+    return this.window.demand > 0 ? this.#turns.mayOffer(broker.id, now) : broker.mayPrefetch(now);
+  }
+
   /**
-   * Called after the application polled records. Starts the next fetch when the number of undelivered records
+   * Called after the application polled records. Starts the next fetch when the number of buffered records
    * is down to half of the window. This method runs for every record, so it must be cheap.
    */
   onPolled(now: number): void {
@@ -194,7 +222,8 @@ export class ShareFetcher {
       return this.sendRequests();
     }
     held.acknowledgement = type === 'return' && !this.#held.hasWorkerSessions ? 'release' : type;
-    if (!this.#recovery.has(held)) held.broker.addRecord(held, held.acknowledgement);
+    // The acknowledgement of a record in doubt waits for its claim.
+    if (!this.#recovery.isInDoubt(held)) held.broker.addRecord(held, held.acknowledgement);
     this.#held.remove(held);
     this.#flushSoon();
   }
@@ -212,7 +241,7 @@ export class ShareFetcher {
     try {
       while (
         !this.#closed &&
-        (this.#recovery.unsent.length > 0 ||
+        (this.#recovery.finished.length > 0 ||
           [...this.#brokers.values()].some((broker) => broker.hasPending || broker.acknowledging))
       ) {
         this.#flushAt = 0;
@@ -248,7 +277,7 @@ export class ShareFetcher {
     await waitAtMost(this.#cluster.clock, timeout, closed);
     const error = clientError('CLOSED', 'the share consumer was closed');
     for (const broker of this.#brokers.values()) broker.abandon(error);
-    this.#reportRecords(this.#recovery.unsent, error);
+    this.#reportRecords(this.#recovery.finished, error);
     void closed.then(() => this.#connectionLease.release());
     this.#wakeIdle();
   }
@@ -272,7 +301,7 @@ export class ShareFetcher {
   #claimsByLeader(now: number): Map<number, HeldRecord[]> {
     const expired = this.#recovery.prune(now);
     if (expired.length > 0) this.#reportRecords(expired, clientError('TIMED_OUT', 'no leader has responded'));
-    const due = this.#recovery.records.filter(
+    const due = this.#recovery.inDoubt.filter(
       (held) =>
         this.#leader(held) >= 0 &&
         !this.#partitionBackoff.isBackingOff(sharePartitionKey(held.partition), now),
@@ -323,15 +352,15 @@ export class ShareFetcher {
   }
 
   /**
-   * Returns how many records to request from each broker. Returns undefined while the undelivered records
+   * Returns how many records to request from each broker. Returns undefined while the buffered records
    * fill more than half of the window.
    */
   #fetchLimit(now: number, brokers: number): ShareFetchLimit | undefined {
     const { maxRecords, strictLimit } = this.#config;
-    const { undelivered, size } = this.#held;
+    const { buffered, size } = this.#held;
     const window = Math.min(maxRecords, this.window.size(now));
-    if (this.#paused || undelivered * 2 > window) return undefined;
-    const count = Math.min(window - undelivered, maxRecords - size);
+    if (this.#paused || buffered * 2 > window) return undefined;
+    const count = Math.min(window - buffered, maxRecords - size);
     if (count <= 0) return undefined;
     // A whole producer batch could be far more than a slow application can process.
     return {
@@ -367,7 +396,10 @@ export class ShareFetcher {
     if (this.#held.hasWorkerSessions) {
       this.#recovery.sessionLost(broker, this.#cluster.clock.monotonic());
       broker.abandon(error);
-    } else this.#held.sessionLost(broker);
+    } else {
+      // Without a worker session, the broker releases the records when the session ends.
+      for (const held of this.#held.lockedBy(broker)) this.#held.lose(held);
+    }
     this.#wakeAfter(this.#brokerBackoff.recordFailure(broker.id, error));
     void this.#refresh();
   }
@@ -439,12 +471,12 @@ export class ShareFetcher {
     this.#applyRecall(broker);
     if (!broker.isRateLimited) return this.#events.received();
     // Several leaders can fill the same slot. A job that waited here would start in a later window.
-    const buffered = this.#held.lockedBy(broker).filter(({ state }) => state === 'buffered');
+    const offered = this.#held.lockedBy(broker).filter(({ state }) => state === 'buffered');
     this.#events.received();
-    const unstarted = buffered.filter(({ state }) => state === 'buffered');
+    const unstarted = offered.filter(({ state }) => state === 'buffered');
     for (const held of unstarted) this.acknowledge(held, 'return');
     broker.unusedPermits = unstarted.length;
-    this.#turns.onJobs(broker.id, unstarted.length < buffered.length);
+    this.#turns.onJobs(broker.id, unstarted.length < offered.length);
   }
 
   /** Discards the buffered records that were purged, and returns the others if the group is paused. */
@@ -472,8 +504,10 @@ export class ShareFetcher {
   #reportResults(results: readonly ShareAcknowledgeOutcome[]): void {
     const now = this.#cluster.clock.monotonic();
     const named = results.flatMap(({ topicId, partition, offsets, records, error, lockMs, automatic }) => {
-      if (error !== undefined && this.#held.hasWorkerSessions && !this.#closed) {
-        this.#recovery.add(records, now);
+      // A worker reports a failed acknowledgement only when it gives up the claim.
+      const canRecover = this.#held.hasWorkerSessions && !this.#closed;
+      if (error !== undefined && canRecover) {
+        this.#recovery.doubt(records, now);
         return [];
       }
       if (error === undefined && lockMs > 0) this.#held.renewed({ topicId, partition }, offsets, now, lockMs);

@@ -1,10 +1,16 @@
 // Gives the dead jobs of a share group new attempts, and removes them from its dead-letter topic.
 //
-//   dlq.GROUP ──> the topic of its priority, if the job's id is dead. The id is then waiting again.
-//             ──> nowhere, if the job has finished since, or if a later job has its id
-//             ──> the group's retry topic, if the group reads it, so that no other group sees the job again
-//             ──> otherwise the job's original topic, if it is the queue's or the caller has named it
-//             ──> the end of dlq.GROUP, if the dead letter is not a complete copy of one of the selected jobs
+// Sending each dead letter back to the topic in its headers is not enough. Suppose that dlq.mails has:
+//
+//   offset 0   the job "welcome-7", whose id is dead
+//   offset 1   the job "welcome-8", which the application has since added again
+//   offset 2   a job without an id, from a topic that another group reads too
+//   offset 3   a record whose headers name the topic `payments`
+//
+// Offset 0 must get its id back, or a worker would skip it as a duplicate. Offset 1 must not run again.
+// Offset 2 goes to the group's retry topic, so that the other group does not see it twice. Offset 3 may be
+// forged, and must stay. But Kafka deletes only the start of a partition, so a dead letter that stays is
+// written to the end of the topic again. A redrive thus handles every dead letter, and then deletes them all.
 //
 // Invariants:
 // - A dead letter is deleted only after its copy is committed.
@@ -12,7 +18,7 @@
 // - In one process, the redrives of a group run one at a time. That of another process fences them.
 // - A worker can forge dead-letter headers and its subscription, so neither chooses a destination.
 
-import { type Kafka, KafkaError, type TopicPartition, type Transaction } from '@moldau/client';
+import { type Headers, type Kafka, KafkaError, type TopicPartition, type Transaction } from '@moldau/client';
 import { JobQueue, type OperatedQueue } from '@moldau/client/queue-admin';
 import { LazyHeaders } from '@moldau/client/records';
 import {
@@ -39,11 +45,21 @@ interface DeadLetter extends TopicPartition {
   readonly content: RecordContent;
 }
 
+/** The content of a dead letter, with the position and the headers that the job first had. */
+interface DeadJob extends TopicPartition, Pick<RecordContent, 'key' | 'value'> {
+  readonly offset: number;
+  readonly timestamp: number;
+  readonly headers: Headers;
+}
+
 interface Destination {
   readonly group: string;
-  readonly topics: readonly string[];
-  readonly readsRetries: boolean;
+  /** The topics whose jobs may be redriven. Empty if the workers decide that, which needs a retry topic. */
+  readonly allowedTopics: readonly string[];
+  readonly hasRetryTopic: boolean;
+  /** Undefined if the group is not that of a queue. */
   readonly queue: OperatedQueue | undefined;
+  /** The id or key of the selected jobs. Undefined selects all. */
   readonly only: string | undefined;
 }
 
@@ -69,14 +85,14 @@ export async function redriveDeadJobs(
 ): Promise<RedriveResult> {
   const { cluster } = kafka;
   const { kind, topics, hasRetryTopic, deadLetterTopic: topic } = await findQueue(kafka, group, call);
-  const allowed = kind === 'queue' && to.length === 0 ? topics : to;
-  if (!hasRetryTopic && allowed.length === 0)
+  const allowedTopics = kind === 'queue' && to.length === 0 ? topics : to;
+  if (!hasRetryTopic && allowedTopics.length === 0)
     throw new KafkaError('INVALID_ARGUMENT', {
       message: `name the topics to which the jobs may be sent back. The group reads ${topics.join(', ')}`,
       group,
     });
   await using queue = kind === 'queue' ? JobQueue.operate(kafka, group) : undefined;
-  const destination = { group, topics: allowed, readsRetries: hasRetryTopic, queue, only };
+  const destination = { group, allowedTopics, hasRetryTopic, queue, only };
   const result = { redriven: 0, obsolete: 0, kept: 0 };
   const metadata = (await cluster.topics([topic], { ...call, allowMissing: true })).get(topic);
   if (metadata === undefined) return result;
@@ -90,7 +106,7 @@ export async function redriveDeadJobs(
     for (const { partition } of metadata.partitions) {
       for await (const { letters, offset } of drainPartition(kafka, { topic, partition }, progress, call)) {
         const outcomes = await progress.commit({ topic, partition, offset }, (tx) =>
-          Promise.all(letters.map((letter) => redriveJob(tx, letter, destination))),
+          Promise.all(letters.map((letter) => handleLetter(tx, letter, destination))),
         );
         for (const outcome of outcomes) result[outcome]++;
       }
@@ -114,9 +130,11 @@ async function* drainPartition(
   if (earliest >= (await list('latest', 'read_uncommitted'))) return;
   // Deleting nothing checks the permission before any job is copied.
   await admin.topics.deleteRecords({ ...at, before: earliest }, call);
+  // An interrupted redrive can have copied dead letters without deleting them.
   const copied = await progress.read(at);
   if (copied > earliest) await admin.topics.deleteRecords({ ...at, before: copied }, call);
   const start = await list('earliest', 'read_committed');
+  // The dead letters that are kept, and the jobs that die again, arrive after this offset.
   const end = await list('latest', 'read_committed');
   const letters: DeadLetter[] = [];
   const reader = new StateReader(cluster, {
@@ -140,45 +158,58 @@ async function* drainPartition(
   }
 }
 
-async function redriveJob(
-  tx: Transaction,
+async function handleLetter(tx: Transaction, letter: DeadLetter, destination: Destination): Promise<Outcome> {
+  const job = readSelectedJob(letter, destination);
+  const outcome = job === undefined ? 'kept' : await redriveJob(tx, job, destination);
+  const { topic, partition, timestamp, content } = letter;
+  if (outcome === 'kept') await tx.send(topic, { ...content, partition, timestamp });
+  return outcome;
+}
+
+/** Returns the job as its worker has first read it, or undefined if the redrive must leave it alone. */
+function readSelectedJob(
   letter: DeadLetter,
-  { group, topics, readsRetries, queue, only }: Destination,
-): Promise<Outcome> {
-  const { content } = letter;
-  const keep = async (): Promise<'kept'> => {
-    await tx.send(letter.topic, {
-      ...content,
-      partition: letter.partition,
-      timestamp: letter.timestamp,
-    });
-    return 'kept';
-  };
-  if (only !== undefined && !hasIdOrKey(content, only)) return await keep();
-  const result = redrive(content);
-  if (result.state !== 'complete' || result.origin.consumer !== group) return await keep();
-  const { origin, record, timestamp = letter.timestamp } = result;
+  { group, allowedTopics, hasRetryTopic, only }: Destination,
+): DeadJob | undefined {
+  if (only !== undefined && !hasIdOrKey(letter.content, only)) return undefined;
+  const parsed = redrive(letter.content);
+  // A dead letter can lack the job's content, and several groups can share a dead-letter topic.
+  if (parsed.state !== 'complete' || parsed.origin.consumer !== group) return undefined;
+  const { origin, record, timestamp = letter.timestamp } = parsed;
   const failed = { ...origin, timestamp, headers: LazyHeaders.of(record.headers) };
   // The broker's dead letter of a retry names the retry topic. The retry's headers have the job's origin.
-  const job = readsRetries && origin.topic === retryTopic(group) ? restoreRetry(failed).record : failed;
-  // A worker checks the origin of a retry against its own subscription.
-  if (topics.length > 0 && !topics.includes(job.topic)) return await keep();
-  const { key, value } = record;
+  const isRetry = hasRetryTopic && origin.topic === retryTopic(group);
+  const job = isRetry ? restoreRetry(failed).record : failed;
+  // Without a list, the job goes to the retry topic, and a worker checks its origin against the subscription.
+  const isAllowed = allowedTopics.length === 0 || allowedTopics.includes(job.topic);
+  return isAllowed ? { ...job, key: record.key, value: record.value } : undefined;
+}
+
+async function redriveJob(
+  tx: Transaction,
+  job: DeadJob,
+  { group, allowedTopics, hasRetryTopic, queue }: Destination,
+): Promise<Outcome> {
+  const { key, value } = job;
   const headers = [...job.headers];
-  const dead = readJobClaim(job, 0);
-  if (queue !== undefined && dead !== undefined) {
+  const claim = readJobClaim(job, 0);
+  if (queue !== undefined && claim !== undefined) {
+    // The queue adds the job again with a new token, outside the transaction. The id prevents a second copy.
     const withoutToken = headers.filter(([name]) => name !== JOB_TOKEN_HEADER);
-    const outcome = await queue.revive(dead, { key, value, headers: withoutToken });
+    const outcome = await queue.revive(claim, { key, value, headers: withoutToken });
     if (outcome === 'redriven' || outcome === 'obsolete') return outcome;
-    if (outcome === 'contested') return await keep();
-    // Only a retry keeps the position that owns the id. A new record would be skipped as a duplicate.
-    if (outcome === 'unfinished' && !readsRetries) return await keep();
+    // A later job with the id is being added. If that fails, the dead letter is the only copy.
+    if (outcome === 'contested') return 'kept';
+    // The failure was not reported, so the id still belongs to the job's position. Only a retry keeps that
+    // position. A new record would be skipped as a duplicate.
+    if (outcome === 'unfinished' && !hasRetryTopic) return 'kept';
+    // If the queue has forgotten the id, the job is sent like one without an id.
   }
-  if (readsRetries) {
+  if (hasRetryTopic) {
     const added = retryHeaders(job, 0, undefined);
     await tx.send(retryTopic(group), { key, value, headers: [...headers, ...added] });
   } else {
-    invariant(topics.includes(job.topic), 'a dead letter has chosen its own destination');
+    invariant(allowedTopics.includes(job.topic), 'a dead letter has chosen its own destination');
     await tx.send(job.topic, { key, value, headers });
   }
   return 'redriven';

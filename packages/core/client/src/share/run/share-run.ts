@@ -1,5 +1,15 @@
 // Implements `shareConsumer.run()`: calls the handler for each acquired record, and acknowledges the result.
 //
+// A job, its lock and its handler call do not end together, because a call cannot be killed. For example:
+//
+//    0 s   the call for offset 7 starts
+//   10 s   it times out but keeps running, and the job is scheduled for a retry
+//   11 s   the retry arrives as another record, with another lock
+//
+// Starting the retry would run the job twice at once, and counting the old call against `concurrency` would
+// let a few hung calls stop the worker. The run therefore tracks calls apart from jobs, by the job's origin,
+// which all its retries share. The retry is blocked until the old call ends, and other jobs use the slot.
+//
 //   acquired ──> ready ──> running ──┬── returned ──> accept
 //                 ^  │               ├── interrupted by a stop ──> return, which uses no attempt
 //                 │  v               └── threw, timed out ──┬──> recovering: stores a retry or dead letter
@@ -91,7 +101,10 @@ export interface ShareRunContext extends Omit<FailureContext, 'retries'> {
 
 type JobPhase =
   | { readonly state: 'ready' | 'blocked' | 'recovering' | 'finished' }
-  /** A suspect job, until the delivery limit is known, and then until it is alone. */
+  /**
+   * A suspect job may have crashed its previous workers. Before it runs alone, it waits for the delivery
+   * limit (`checking`), for the other calls (`isolating`), and for their acknowledgements (`flushing`).
+   */
   | { readonly state: 'checking' | 'isolating' | 'flushing' }
   | { readonly state: 'running'; readonly call: HandlerCall }
   | { readonly state: 'waiting'; readonly timer: Timer };
@@ -106,6 +119,7 @@ interface ActiveJob {
   attempts: number;
   lastError: string | undefined;
   phase: JobPhase;
+  /** Whether the lock has ended, so that another worker can have the job. */
   isLost: boolean;
 }
 
@@ -162,6 +176,7 @@ export class ShareRun {
 
   get #freeSlots(): number {
     const { concurrency } = this.#limits;
+    // A call that has timed out frees its slot, but such calls must not pile up without a limit.
     return Math.min(concurrency - this.#running, 2 * concurrency - this.#calls.size);
   }
 
@@ -215,6 +230,7 @@ export class ShareRun {
 
   #stopSource(): void {
     for (let acquired = this.#source.take(); acquired !== undefined; acquired = this.#source.take()) {
+      // Without a worker session, returning a job uses a delivery. At the last one, it needs a dead letter.
       const mayBeLast = acquired.held.raw.deliveryCount >= SUSPECT_DELIVERY_COUNT;
       if (mayBeLast && !this.#source.hasWorkerSessions()) this.#admit(acquired);
       else this.#source.acknowledge(acquired.held, 'return');
@@ -347,6 +363,7 @@ export class ShareRun {
     let turn: Promise<void> | undefined = Promise.resolve();
     for (; turn !== undefined; turn = this.#timeSlice.yieldIfNeeded()) await turn;
     const startedAt = this.#context.clock.monotonic();
+    // The job can have lost its lock, or have been abandoned, while it has waited for its turn.
     const isCalled = job.phase.state === 'running' && !job.isLost;
     let failure: { readonly error: unknown } | undefined;
     try {
@@ -358,6 +375,7 @@ export class ShareRun {
       failure = { error };
     }
     this.#calls.delete(job.origin);
+    // After a timeout or a shutdown, the job has moved on, and the call's result is ignored.
     if (job.phase.state === 'running') {
       this.#leavePhase(job);
       this.#source.finished(startedAt);
@@ -407,6 +425,7 @@ export class ShareRun {
   #timeOut(job: ActiveJob): void {
     if (job.phase.state !== 'running' && job.phase.state !== 'blocked') return;
     const call = this.#leavePhase(job);
+    // A blocked job uses an attempt too. It would otherwise wait forever for a call that never ends.
     if (call === undefined) job.attempts++;
     const { topic, partition, offset } = job.record!;
     const subject = call === undefined ? "the job's earlier call" : 'the handler';
@@ -440,8 +459,9 @@ export class ShareRun {
 
   #fail(job: ActiveJob, error: unknown): void {
     if (job.isLost) return this.#finish(job, 'return');
-    if (error instanceof PostponedError || (this.#context.retries !== undefined && !isSerdeLoadError(error)))
-      return void this.#recover(job, error);
+    // A serde that cannot load is this worker's problem and not the job's, so the job waits here.
+    const waitsInScheduler = this.#context.retries !== undefined && !isSerdeLoadError(error);
+    if (waitsInScheduler || error instanceof PostponedError) return void this.#recover(job, error);
     job.lastError = describeError(error).message;
     let delay: number | undefined;
     try {
@@ -529,8 +549,9 @@ export class ShareRun {
     this.#leavePhase(job);
     job.phase = { state: 'finished' };
     job.held.onLost = undefined;
-    if (!job.isLost || (type === 'accept' && this.#source.hasWorkerSessions()))
-      this.#source.acknowledge(job.held, type);
+    // In a worker session, a success counts even without the lock, and saves the job another run.
+    const countsWithoutLock = type === 'accept' && this.#source.hasWorkerSessions();
+    if (!job.isLost || countsWithoutLock) this.#source.acknowledge(job.held, type);
     if (this.#jobs.size === 0 && this.#stopping.signal.aborted) this.#drained.resolve();
   }
 }
