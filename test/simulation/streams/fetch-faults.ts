@@ -9,13 +9,15 @@ import type { Kafka, TopicPartition } from '@moldau/client';
 import { ErrorCode } from '@moldau/protocol';
 import { fetchRequest, type FetchResponse, newPartitionData, type PartitionData } from '@moldau/protocol/messages/fetch';
 import type { Address, Connection, Dialer } from '@moldau/runtime';
-import type { SeededRandom } from '@moldau/runtime/simulated';
 import type { ApplicationProcess } from '../application-process.ts';
-import { pick } from '../applications/plan.ts';
-import { MINUTE } from '../world.ts';
+import { MINUTE, SECOND, type World } from '../world.ts';
 
-/** By default, an operator waits ten minutes for a quiet partition. */
-export const BEYOND_QUIET_TIMEOUT_MS = 12 * MINUTE;
+/** The errors after which a consumer keeps trying. It handles each in another way. */
+export const FETCH_ERRORS = [
+  ErrorCode.KAFKA_STORAGE_ERROR,
+  ErrorCode.NOT_LEADER_OR_FOLLOWER,
+  ErrorCode.UNKNOWN_TOPIC_ID,
+] as const;
 /** The position of the API key in a request, after its size. */
 const API_KEY_AT = 4;
 
@@ -97,12 +99,10 @@ export class FetchFaults {
   }
 }
 
-/** Returns one of the errors after which a consumer keeps trying. It handles each in another way. */
-export function pickFetchError(random: SeededRandom): ErrorCode {
-  return pick(random, [
-    ErrorCode.KAFKA_STORAGE_ERROR,
-    ErrorCode.NOT_LEADER_OR_FOLLOWER,
-    ErrorCode.OFFSET_NOT_AVAILABLE,
-    ErrorCode.UNKNOWN_TOPIC_ID,
-  ]);
+/** Lets more than the ten minutes pass for which an operator waits for a quiet partition. */
+export async function outlastQuietTimeout(world: World): Promise<void> {
+  // A task learns of the other partitions only every 10 s, and must do so before and after the wait.
+  await world.sleep(15 * SECOND);
+  await world.skip(12 * MINUTE);
+  await world.sleep(10 * SECOND);
 }

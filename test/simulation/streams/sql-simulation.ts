@@ -10,7 +10,7 @@ import type { ApplicationProcess } from '../application-process.ts';
 import { formatError, type Journal, runWithJournal } from '../applications/journal.ts';
 import { pick } from '../applications/plan.ts';
 import { HOUR, MINUTE, SECOND, type World } from '../world.ts';
-import { BEYOND_QUIET_TIMEOUT_MS, FetchFaults, pickFetchError } from './fetch-faults.ts';
+import { FETCH_ERRORS, FetchFaults, outlastQuietTimeout } from './fetch-faults.ts';
 
 const ID = 'generated';
 const FAULTS = 3;
@@ -66,10 +66,9 @@ async function runCase(world: World, swarm: Swarm, journal: Journal): Promise<vo
     journal.note(stalls ? 'stall-fetches' : `fail-partition ${at.topic}-${at.partition}`);
     using _fault = stalls
       ? fetchFaults.stallBroker(pick(random, world.brokers.addresses))
-      : fetchFaults.failPartition(at, pickFetchError(random));
+      : fetchFaults.failPartition(at, pick(random, FETCH_ERRORS));
     await inputSent.promise;
-    await world.sleep(5 * SECOND);
-    await world.skip(BEYOND_QUIET_TIMEOUT_MS);
+    await outlastQuietTimeout(world);
   };
   const injectFaults = async (instance: Instance): Promise<void> => {
     if (swarm.enables('hide-records', 0.3)) await hideRecords();

@@ -14,7 +14,7 @@ import { formatDuration, formatError, type Journal, runWithJournal } from '../ap
 import { pick } from '../applications/plan.ts';
 import { BusyLoopDetector } from '../busy-loop-detector.ts';
 import { DAY, HOUR, MINUTE, SECOND, type World } from '../world.ts';
-import { BEYOND_QUIET_TIMEOUT_MS, FetchFaults, pickFetchError } from './fetch-faults.ts';
+import { FETCH_ERRORS, FetchFaults, outlastQuietTimeout } from './fetch-faults.ts';
 
 const ID = 'shop';
 const STEPS = 14;
@@ -268,7 +268,7 @@ class StreamsSystem {
     return {
       'stall-fetches': () => this.#fetchFaults.stallBroker(pick(random, brokers.addresses)),
       'fail-partition': () =>
-        this.#fetchFaults.failPartition(this.#workload.pickClickPartition(), pickFetchError(random)),
+        this.#fetchFaults.failPartition(this.#workload.pickClickPartition(), pick(random, FETCH_ERRORS)),
     };
   }
 
@@ -284,11 +284,9 @@ class StreamsSystem {
       // The fetches that the broker already has must end without the second clicks.
       await world.sleep(SECOND);
     });
-    // The idle timeout passes. Then the other partitions move on, and the default timeout passes too.
-    await world.sleep(12 * SECOND);
+    // The other partitions move on, which starts the default timeout. The idle timeout passes meanwhile.
     await this.#workload.closeWindows();
-    await world.sleep(5 * SECOND);
-    await world.skip(BEYOND_QUIET_TIMEOUT_MS);
+    await outlastQuietTimeout(world);
   }
 
   async #idle(ms: number): Promise<void> {

@@ -1,0 +1,61 @@
+// The application of the `streams` simulation has internal topics, through which a task that lags holds back
+// the others. This one has none, so only the timeouts for quiet partitions protect its windows.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { json, murmur2, string, topic } from '@moldau/client';
+import { Application, StateDatabase } from '@moldau/streams/test-support';
+import { MINUTE, SECOND, simulate, type World } from '../world.ts';
+import { FETCH_ERRORS, FetchFaults, outlastQuietTimeout } from './fetch-faults.ts';
+
+const clicks = topic('clicks', { key: string(), value: json<number>() });
+/** A key of each partition. */
+const [HIDDEN_KEY, OTHER_KEY] = [0, 1].map((partition) =>
+  ['a', 'b', 'c', 'd', 'e'].find((key) => (murmur2(Buffer.from(key)) & 1) === partition),
+) as [string, string];
+const UNREADABLE = { topic: clicks.name, partition: 0 };
+
+for (const errorCode of FETCH_ERRORS)
+  test(`windows wait for a partition whose fetches fail with error ${errorCode}`, () =>
+    simulate({}, (world) => hideClick(world, (faults) => faults.failPartition(UNREADABLE, errorCode))));
+
+test('windows wait for a partition whose leader does not answer fetches', () =>
+  simulate({ brokers: 2 }, (world) =>
+    hideClick(world, (faults, leader) => faults.stallBroker(world.brokers.addresses[leader]!)),
+  ));
+
+async function hideClick(
+  world: World,
+  inject: (faults: FetchFaults, leader: number) => Disposable,
+): Promise<void> {
+  const kafka = world.connect();
+  await kafka.admin.topics.create({ topic: clicks, partitions: 2 });
+  const { leader } = (await kafka.cluster.topics([clicks.name])).get(clicks.name)!.partitions[0]!;
+  const faults = new FetchFaults();
+  const app = new Application(faults.connect(world.spawn()), { id: 'shop' }, () => new StateDatabase());
+  const timestamp = world.clock.now();
+  const counts: Record<string, number[]> = { idle: [], default: [] };
+  const byKey = app.stream(clicks).groupByKey();
+  for (const [name, results] of Object.entries(counts))
+    byKey
+      .window({ size: SECOND, grace: 0, emit: 'final', ...(name === 'idle' && { idleTimeout: 5 * SECOND }) })
+      .count({ name })
+      .toStream()
+      .peek((count, { start }) => start <= timestamp && results.push(count));
+  await world.within(MINUTE, app.start());
+  await world.sleep(2 * SECOND);
+
+  const producer = kafka.producer();
+  const click = { key: HIDDEN_KEY, value: 0, timestamp };
+  await producer.send(clicks, click);
+  await world.sleep(SECOND);
+  {
+    using _fault = inject(faults, leader);
+    await world.sleep(SECOND);
+    await producer.send(clicks, click);
+    await producer.send(clicks, { key: OTHER_KEY, value: 0, timestamp: timestamp + MINUTE });
+    await outlastQuietTimeout(world);
+  }
+  await producer.send(clicks, { ...click, timestamp: timestamp + MINUTE });
+  await world.until(MINUTE, () => Object.values(counts).every((results) => results.length > 0));
+  assert.deepEqual(counts, { idle: [2], default: [2] });
+}
