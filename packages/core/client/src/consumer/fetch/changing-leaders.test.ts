@@ -168,28 +168,33 @@ void describe('after a leader change', () => {
       const metadata = cluster.requests('Metadata').length;
       moveLeader(partition, 2);
       partition.write('b');
-      const withLeaderHint = (request: FetchRequest): ReturnType<typeof newFetchResponse> =>
-        newFetchResponse({
-          responses: request.topics.map(({ topic, topicId, partitions }) =>
-            newFetchableTopicResponse({
-              topic,
-              topicId,
-              partitions: partitions.map(({ partition: partitionIndex }) =>
-                newPartitionData({
-                  partitionIndex,
-                  errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER,
-                  currentLeader: newLeaderIdAndEpoch({ leaderId: 2, leaderEpoch: partition.epoch }),
-                }),
-              ),
-            }),
-          ),
-          nodeEndpoints: [newNodeEndpoint({ nodeId: 2, host: 'b2', port: 9092 })],
-        });
-      cluster.broker(1).on(FETCH, withLeaderHint);
+      cluster.broker(1).on(FETCH, (request) => hintAtBroker2(request, partition.epoch));
       const before = simulation.scheduler.clock.monotonic();
       assert.equal(await reader.next(1), 'b');
       assert.equal(cluster.requests('Metadata').length, metadata, 'no Metadata request was sent');
       assert.ok(simulation.scheduler.clock.monotonic() - before < 1_000);
+    },
+  );
+
+  scenario(
+    'a leader hint does not confirm the end offset',
+    async ({ simulation, cluster, partition, client }) => {
+      const { clock } = simulation.scheduler;
+      partition.write('a');
+      const reader = new Reader(client);
+      assert.equal(await reader.next(1), 'a');
+      moveLeader(partition, 2);
+      partition.write('b');
+      let hintedAt = -Infinity;
+      cluster.broker(1).on(FETCH, (request) => {
+        hintedAt = clock.monotonic();
+        return hintAtBroker2(request, partition.epoch);
+      });
+      await cluster.broker(2).stop();
+      void reader.next(1).catch(() => {});
+      await simulation.sleep(2000);
+      const confirmedAt = clock.monotonic() - reader.consumer.lag[0]!.age;
+      assert.ok(confirmedAt < hintedAt, `confirmed at ${confirmedAt}, and hinted at ${hintedAt}`);
     },
   );
 
@@ -388,3 +393,22 @@ void describe('a fetch session', () => {
     assert.equal(await reader.next(2), 'b c');
   });
 });
+
+function hintAtBroker2(request: FetchRequest, leaderEpoch: number): ReturnType<typeof newFetchResponse> {
+  return newFetchResponse({
+    responses: request.topics.map(({ topic, topicId, partitions }) =>
+      newFetchableTopicResponse({
+        topic,
+        topicId,
+        partitions: partitions.map(({ partition: partitionIndex }) =>
+          newPartitionData({
+            partitionIndex,
+            errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER,
+            currentLeader: newLeaderIdAndEpoch({ leaderId: 2, leaderEpoch }),
+          }),
+        ),
+      }),
+    ),
+    nodeEndpoints: [newNodeEndpoint({ nodeId: 2, host: 'b2', port: 9092 })],
+  });
+}

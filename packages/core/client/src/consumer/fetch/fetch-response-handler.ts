@@ -85,8 +85,11 @@ export class FetchResponseHandler {
     const responseBuffer = new ResponseBuffer(this.#budget, responseBytes);
     responseBuffer.retain();
     let oversizedBytes = 0;
+    // An error or a redirection says nothing about the end of a partition, even if the retry is immediate.
+    const unconfirmed = new Set<AssignedPartition>();
     for (const [{ assigned: partition, positionVersion, maxBytes }, data] of session.match(message)) {
       partition.markChanged();
+      if (classifyPartitionData(data) !== 'records') unconfirmed.add(partition);
       // This also skips a partition that was revoked after the request was sent.
       if (positionVersion !== partition.positionVersion) continue;
       // Skip a partition whose position is being validated after a leader change. Its records are fetched
@@ -107,7 +110,7 @@ export class FetchResponseHandler {
       // reveals their size, but Moldau omits them. Without an estimate, each would need a fetch of its own.
       if (partition.emptyFetchesSince !== undefined && responseBytes < MIN_RESPONSE_BYTES / 2)
         partition.oversizedBatchBytes = Math.max(partition.oversizedBatchBytes, oversizedBytes);
-      if (partition.state.phase === 'ready' && partition.retryAt <= now)
+      if (partition.state.phase === 'ready' && partition.retryAt <= now && !unconfirmed.has(partition))
         partition.endConfirmedAt = brokerSession.endConfirmedAt;
     }
   }
