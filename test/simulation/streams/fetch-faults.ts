@@ -7,7 +7,12 @@
 // unreachable partition for a quiet one cannot commit its wrong results. Here everything else continues.
 import type { Kafka, TopicPartition } from '@moldau/client';
 import { ErrorCode } from '@moldau/protocol';
-import { fetchRequest, type FetchResponse, newPartitionData, type PartitionData } from '@moldau/protocol/messages/fetch';
+import {
+  fetchRequest,
+  type FetchResponse,
+  newPartitionData,
+  type PartitionData,
+} from '@moldau/protocol/messages/fetch';
 import type { Address, Connection, Dialer } from '@moldau/runtime';
 import type { ApplicationProcess } from '../application-process.ts';
 import { MINUTE, SECOND, type World } from '../world.ts';

@@ -11,7 +11,16 @@
 // record is therefore late, except for the windows with an idle timeout. Those wait for a click that is
 // stored in time, however long its partition is unreachable.
 
-import { json, type Kafka, nullable, type Producer, seconds, string, topic, type TopicPartition } from '@moldau/client';
+import {
+  json,
+  type Kafka,
+  nullable,
+  type Producer,
+  seconds,
+  string,
+  topic,
+  type TopicPartition,
+} from '@moldau/client';
 import type { Random } from '@moldau/runtime';
 import type { TopologyBuilder } from '../src/index.ts';
 
