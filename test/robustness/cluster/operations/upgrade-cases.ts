@@ -50,7 +50,8 @@ async function olderDataDirectory(deployment: Deployment): Promise<void> {
 
     const message = /has format 1, but this release supports format \d+\. Nothing was changed/;
     await assert.rejects(broker.start(), message);
-    assert.match((await deployment.cli('doctor', '--data', data, '--repair')).stderr, message);
+    const repair = await deployment.cli('doctor', '--data', data, '--repair', 'all', '--accept-data-loss');
+    assert.match((repair.stdout + repair.stderr).replaceAll(/\s+/g, ' '), message);
     assert.deepEqual(await readTree(data), before);
   } finally {
     await broker.kill();
