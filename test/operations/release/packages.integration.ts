@@ -59,7 +59,7 @@ before(async () => {
   await install(...PUBLISHED.map(tarballFile));
   // A later install must not modify the packages.
   await install(...BUNDLER);
-  for (const name of ['runtime-program', 'installed-program', 'streams-program']) {
+  for (const name of ['runtime-program', 'installed-program', 'streams-program', 'cdc-program']) {
     const program = readFileSync(join(import.meta.dirname, `${name}.ts`), 'utf8');
     writeFileSync(join(project, `${name}.js`), stripTypeScriptTypes(program));
   }
@@ -122,6 +122,11 @@ void describe('the packages', { concurrency: 4 }, () => {
       assert.equal(await runCommand(command, ['streams-program.js'], options), 'counted\n');
     });
 
+  void test('the connectors of @moldau/cdc run in @moldau/connect', async () => {
+    const options = { cwd: project, deadlineMs: TIMEOUT_MS };
+    assert.equal(await runCommand(process.execPath, ['cdc-program.js'], options), 'verified\n');
+  });
+
   void test('@moldau/streams has no internal entry points', () => {
     for (const entry of ['admin', 'test-support'])
       assert.throws(() => createRequire(join(project, 'program.js')).resolve(`@moldau/streams/${entry}`), {
@@ -155,7 +160,13 @@ void describe('the packages', { concurrency: 4 }, () => {
   });
 
   void test('TypeScript programs compile', async () => {
-    const files = ['installed-program.ts', 'bundled-program.ts', 'schemas-program.ts', 'streams-program.ts'];
+    const files = [
+      'installed-program.ts',
+      'bundled-program.ts',
+      'schemas-program.ts',
+      'streams-program.ts',
+      'cdc-program.ts',
+    ];
     for (const file of files) copyFileSync(join(import.meta.dirname, file), join(project, file));
     const config = {
       compilerOptions: {

@@ -107,7 +107,7 @@ export class SupervisedBrokers implements BrokerHost {
   readonly canUseConnectors = this.#forward('canUseConnectors');
   readonly describeMemberAccess = this.#forward('describeMemberAccess');
   readonly describeAcls = this.#forward('describeAcls');
-  readonly writeAudit = this.#forward('writeAudit');
+  readonly writeAudit: BrokerOperations['writeAudit'] = this.#forward('writeAudit');
 
   async openRegistryAccess(): Promise<RegistryAccess> {
     return (await import('./supervised-registry.ts')).openSupervisedAccess(this, this.#deps);

@@ -1,6 +1,6 @@
 // Gives a command the config, the converters and the table formats of a source, without running it.
 
-import { planConnectors, trustedAccess } from '@moldau/connect/inspect';
+import { planConnectors, type PlannedSource, trustedAccess } from '@moldau/connect/inspect';
 import { ConnectorFailure, type Conversion, type RawConfig } from '@moldau/connect/toolkit';
 import type { Clock } from '@moldau/runtime';
 import type { KafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
@@ -64,12 +64,12 @@ export async function openInspectedSource(
 }
 
 /** @throws ConfigError or ConnectorFailure */
-export async function planSource(raw: RawConfig) {
+export async function planSource(raw: RawConfig): Promise<PlannedSource> {
   const [planned] = await planConnectors(
     { cdc: raw },
     { access: trustedAccess(process.env, []), plugins: [postgresSource] },
   );
-  if (planned?.definition.name !== SHORT_NAME)
+  if (planned?.kind !== 'source' || planned.definition.name !== SHORT_NAME)
     throw new ConnectorFailure(`"connector.class" must select ${SHORT_NAME}.`);
   return planned;
 }

@@ -5,5 +5,6 @@ import type { RegistryClient } from '@moldau/schemas/client/registry-client';
 /** The client has the converter's credentials and TLS options. */
 export interface ConverterRegistry {
   readonly urls: readonly string[];
-  readonly client: RegistryClient;
+  /** Only its methods, because the class has another identity in each published package. */
+  readonly client: Pick<RegistryClient, 'lookup' | 'register'>;
 }

@@ -3,5 +3,5 @@
 
 export { CompactedTopic, OFFSETS_TOPIC } from '../runtime/compacted-topic.ts';
 export { trustedAccess } from '../plan/connector-access.ts';
-export { planConnectors } from '../plan/connector-plan.ts';
+export { planConnectors, type PlannedSource } from '../plan/connector-plan.ts';
 export { SourceOffsetStore } from '../source/source-offsets.ts';

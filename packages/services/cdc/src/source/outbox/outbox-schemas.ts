@@ -142,7 +142,7 @@ export class OutboxSchemas {
    */
   async #chooseRegistry(
     text: string,
-  ): Promise<{ readonly client: RegistryClient; readonly isAssumed: boolean }> {
+  ): Promise<{ readonly client: Pick<RegistryClient, 'lookup' | 'register'>; readonly isAssumed: boolean }> {
     if (this.#configured !== undefined) return { client: this.#configured, isAssumed: false };
     const address = normalizeUrl(text);
     if (address === undefined) throw toUnknownRegistryError(text);
