@@ -73,7 +73,7 @@ export async function connectorBench(args: readonly string[], dataDir: string): 
   );
   const host = machine(dataDir);
   const usesSearch = only.some((name) => name.startsWith('search'));
-  const search = usesSearch ? await KillableService.start('opensearch') : undefined;
+  const search = usesSearch ? await KillableService.start('opensearch', { jvmFlags: '' }) : undefined;
   const checkouts = Object.entries({ now: root, ...(before !== undefined && { before: resolve(before) }) });
   const found = new Map<string, WorkerMetrics[]>();
   try {

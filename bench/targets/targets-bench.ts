@@ -80,7 +80,7 @@ export async function targetsBench(args: readonly string[], dataDir: string): Pr
     scale: options.scale,
     turn: new Mutex(),
     checkoutOf: ({ name }) => resolve(checkouts[name] ?? root),
-    startSearch: async () => (search ??= await KillableService.start('opensearch')).port,
+    startSearch: async () => (search ??= await KillableService.start('opensearch', { jvmFlags: '' })).port,
     throughNpm: ({ name }) => (checkouts[name] === undefined ? undefined : moldauThroughNpm(checkouts[name])),
   };
   writeFileSync(setup.eventsFile, jsonEvents(EVENTS, RECORD_BYTES).join('\n'));

@@ -12,6 +12,8 @@ export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.ur
 export const interopDirectory: string = join(root, 'test/compatibility/interop');
 export const cacheDirectory: string = join(root, '.cache', 'interop');
 
+/** Only ends a command that hangs. On a new machine, several suites install their tools at once. */
+export const INSTALL_TIMEOUT_MS = 1_200_000;
 /** Maven and javac exit before the JVM's optimizing compiler pays off. */
 const SHORT_LIVED_JVM = {
   JAVA_TOOL_OPTIONS: `-XX:TieredStopAtLevel=1 ${process.env['JAVA_TOOL_OPTIONS'] ?? ''}`,
@@ -79,7 +81,7 @@ export async function installPythonEnvironment(name: string, requirements: strin
   const interpreter = join(environment, bin, 'python');
   await installOnce(name, environment, [requirements], async () => {
     try {
-      await runCommand(python, ['-m', 'venv', '--clear', environment], { deadlineMs: 120_000 });
+      await runCommand(python, ['-m', 'venv', '--clear', environment], { deadlineMs: INSTALL_TIMEOUT_MS });
     } catch (cause) {
       throw new MissingToolError(
         `${python} cannot create a virtual environment; on Debian, install python3-venv`,
@@ -90,7 +92,7 @@ export async function installPythonEnvironment(name: string, requirements: strin
     }
     // Use only prebuilt wheels, so that no compiler is needed.
     const install = ['-m', 'pip', 'install', '--quiet', '--only-binary', ':all:', '-r', requirements];
-    await runCommand(interpreter, install, { deadlineMs: 300_000 });
+    await runCommand(interpreter, install, { deadlineMs: INSTALL_TIMEOUT_MS });
   });
   return interpreter;
 }
@@ -105,7 +107,7 @@ export async function installNpmPackages(name: string, directory: string): Promi
   await installOnce(name, modules, [join(directory, 'package-lock.json')], async () => {
     await runCommand(npm, ['ci', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'], {
       cwd: directory,
-      deadlineMs: 300_000,
+      deadlineMs: INSTALL_TIMEOUT_MS,
     });
     if (!existsSync(modules)) throw new Error(`npm ci did not create ${modules}`);
   });
@@ -133,11 +135,12 @@ export async function installJava(
     const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${target}`];
     await runCommand(maven, ['-q', '-B', '-f', pom, ...mavenFlags, ...goal], {
       env: SHORT_LIVED_JVM,
-      deadlineMs: 600_000,
+      deadlineMs: INSTALL_TIMEOUT_MS,
     });
     // Java 17 reads sources in the locale's encoding, which is ASCII on a minimal machine.
     const compile = ['-encoding', 'UTF-8', '-cp', jars, '-d', target, ...sources];
-    if (javac !== undefined) await runCommand(javac, compile, { env: SHORT_LIVED_JVM, deadlineMs: 300_000 });
+    if (javac !== undefined)
+      await runCommand(javac, compile, { env: SHORT_LIVED_JVM, deadlineMs: INSTALL_TIMEOUT_MS });
   });
   return { java, classPath: [target, jars].join(delimiter) };
 }
@@ -153,7 +156,7 @@ export async function buildGoProgram(name: string, sources: string): Promise<str
     .sort()
     .map((file) => join(sources, file));
   await installOnce(name, program, inputs, () =>
-    runCommand(go, ['build', '-o', program, '.'], { cwd: sources, deadlineMs: 300_000 }),
+    runCommand(go, ['build', '-o', program, '.'], { cwd: sources, deadlineMs: INSTALL_TIMEOUT_MS }),
   );
   return program;
 }

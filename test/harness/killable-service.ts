@@ -1,20 +1,22 @@
 // Runs a real service with its script from test/services. It has private ports and a private directory, so
 // that a test can kill it.
 import { execFile, execFileSync } from 'node:child_process';
-import { existsSync, lstatSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { chmod, cp, symlink } from 'node:fs/promises';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { chmod, mkdir, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts, isFree, waitUntil } from '@moldau/runtime/test-support';
-import { freeStorePort, serviceScripts } from './services.ts';
+import { freeStorePort, installStore, serviceScripts } from './services.ts';
 
 const run = promisify(execFile);
 /** Includes installation time. */
 const SCRIPT_TIMEOUT_MS = 480_000;
 const MAX_ATTEMPTS = 4;
-/** The scripts' default install directory. An installation there is reused if it is this user's. */
+/** The scripts' default directory. */
 const INSTALL_DIRECTORY = '/tmp/services';
+/** A test ends before the optimizing compiler, the parallel collector and bytecode verification pay off. */
+const SHORT_LIVED_JVM = '-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xverify:none';
 
 const PORTS = {
   opensearch: ['OPENSEARCH_PORT', 'OPENSEARCH_TRANSPORT_PORT'],
@@ -31,30 +33,33 @@ export class KillableService {
   readonly #directory: string;
   readonly #environment: NodeJS.ProcessEnv;
 
-  private constructor(name: ServiceName, directory: string, port: number) {
+  private constructor(name: ServiceName, directory: string, port: number, jvmFlags: string) {
     this.#name = name;
     this.#script = join(serviceScripts(), `${name}.sh`);
     this.#directory = directory;
     this.port = port;
     const ports = PORTS[name].map((variable, at) => [variable, String(port + at)]);
-    this.#environment = { ...process.env, SERVICES_DIR: directory, ...Object.fromEntries(ports) };
+    this.#environment = {
+      ...process.env,
+      SERVICES_DIR: directory,
+      JDK_JAVA_OPTIONS: jvmFlags,
+      ...Object.fromEntries(ports),
+    };
     process.once('exit', () => this.#stopNow());
   }
 
-  /** @throws MissingToolError if the service scripts are not available */
-  static async start(name: ServiceName): Promise<KillableService> {
+  /**
+   * @param options.jvmFlags for OpenSearch and HDFS. A benchmark passes '' to get the JVM's defaults.
+   * @throws MissingToolError if the service scripts are not available
+   */
+  static async start(name: ServiceName, { jvmFlags = SHORT_LIVED_JVM } = {}): Promise<KillableService> {
     const directory = mkdtempSync(join(tmpdir(), `moldau-${name}-`));
     // PostgreSQL runs as a different user.
     await chmod(directory, 0o755);
-    mkdirSync(join(directory, name));
-    const isOwn = lstatSync(INSTALL_DIRECTORY, { throwIfNoEntry: false })?.uid === process.getuid?.();
-    for (const part of isOwn ? ['lib', 'venv', 'pom.xml'] : []) {
-      const [from, to] = [join(INSTALL_DIRECTORY, name, part), join(directory, name, part)];
-      // The pom records which jars are in `lib`. It is copied, because the script may overwrite it.
-      if (existsSync(from)) await (part === 'pom.xml' ? cp : symlink)(from, to);
-    }
+    if (name === 's3') await installStore(serviceScripts(), directory);
+    else if (name !== 'postgres') await installJars(name, directory);
     const port = name === 's3' ? await freeStorePort() : await freePorts(2);
-    const service = new KillableService(name, directory, port);
+    const service = new KillableService(name, directory, port, jvmFlags);
     await service.start();
     return service;
   }
@@ -95,4 +100,13 @@ export class KillableService {
     execFileSync('bash', [this.#script, 'clean'], { env: this.#environment, stdio: 'ignore' });
     rmSync(this.#directory, { recursive: true, force: true });
   }
+}
+
+/** Installs the jars of a service once for all runs, and links them into the `SERVICES_DIR` of one run. */
+async function installJars(name: ServiceName, directory: string): Promise<void> {
+  // An empty value selects the default directory, and makes the script check its owner.
+  const env = { ...process.env, SERVICES_DIR: '' };
+  await run('bash', [join(serviceScripts(), `${name}.sh`), 'install'], { env });
+  await mkdir(join(directory, name));
+  await symlink(join(INSTALL_DIRECTORY, name, 'lib'), join(directory, name, 'lib'));
 }

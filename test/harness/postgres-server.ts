@@ -19,7 +19,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { eventually, freePort, signalGroup } from '@moldau/runtime/test-support';
 import pg from 'pg';
-import { installOnce } from './install-cache.ts';
+import { INSTALL_TIMEOUT_MS, installOnce } from './install-cache.ts';
 import { requireCommand } from './missing-tool.ts';
 import { runCommand } from './run-command.ts';
 
@@ -59,7 +59,7 @@ export class PostgresServer implements AsyncDisposable {
    */
   static async start(version = 18, config: readonly string[] = []): Promise<PostgresServer> {
     const server = new PostgresServer(await install(version), await freePort());
-    server.#initialize(config);
+    await server.#initialize(config);
     await server.restart();
     return server;
   }
@@ -106,7 +106,7 @@ export class PostgresServer implements AsyncDisposable {
   async startStandby(): Promise<PostgresServer> {
     const standby = new PostgresServer(this.#bin, await freePort());
     const slot = `standby_${standby.port}`;
-    this.#runAsOwner('pg_basebackup', [
+    await this.#runAsOwner('pg_basebackup', [
       '-d',
       this.url(),
       '-D',
@@ -138,9 +138,9 @@ export class PostgresServer implements AsyncDisposable {
     await this.stop();
     renameSync(this.#data, oldData);
     // Both clusters must agree, and version 18 has changed the default.
-    this.#initialize([], version >= 18 ? ['--no-data-checksums'] : []);
+    await this.#initialize([], version >= 18 ? ['--no-data-checksums'] : []);
     const args = ['-b', oldBin, '-d', oldData, '-D', this.#data, '-U', 'postgres', '--link', '--no-sync'];
-    await promisify(execFile)(this.program('pg_upgrade'), args, { ...OWNER, cwd: this.#directory });
+    await this.#runAsOwner('pg_upgrade', args);
     await this.restart();
   }
 
@@ -151,7 +151,7 @@ export class PostgresServer implements AsyncDisposable {
     const child = spawn(this.program('postgres'), ['-D', this.#data, '-p', String(this.port)], options);
     child.unref();
     this.#process = { pid: child.pid!, exited: once(child, 'exit') };
-    await eventually(() => this.sql('select'), { timeoutMs: 120_000 });
+    await eventually(() => this.sql('select'), { timeoutMs: 120_000, intervalMs: 100 });
   }
 
   async stop(): Promise<void> {
@@ -196,14 +196,14 @@ export class PostgresServer implements AsyncDisposable {
     signalGroup(pid, 'SIGKILL');
   }
 
-  #initialize(config: readonly string[], flags: readonly string[] = []): void {
+  async #initialize(config: readonly string[], flags: readonly string[] = []): Promise<void> {
     const defaults = ['-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--locale=C.UTF-8', '-N'];
-    this.#runAsOwner('initdb', ['-D', this.#data, ...defaults, ...flags]);
+    await this.#runAsOwner('initdb', ['-D', this.#data, ...defaults, ...flags]);
     appendFileSync(join(this.#data, 'postgresql.conf'), `${[...CONFIG, ...config].join('\n')}\n`);
   }
 
-  #runAsOwner(program: string, args: readonly string[]): void {
-    execFileSync(this.program(program), args, { ...OWNER, cwd: '/', stdio: 'pipe' });
+  async #runAsOwner(program: string, args: readonly string[]): Promise<void> {
+    await promisify(execFile)(this.program(program), args, { ...OWNER, cwd: this.#directory });
   }
 }
 
@@ -219,7 +219,7 @@ async function install(version: number): Promise<string> {
     rmSync(prefix, { recursive: true, force: true });
     const micromamba = requireCommand(['micromamba'], 'install PostgreSQL');
     await runCommand(micromamba, ['create', '-q', '-y', '-p', prefix, '-c', 'conda-forge', ...packages], {
-      deadlineMs: 600_000,
+      deadlineMs: INSTALL_TIMEOUT_MS,
     });
     chmodSync(INSTALL_DIRECTORY, 0o755);
     writeFileSync(marker, '');

@@ -6,11 +6,12 @@ HDFS_RPC_PORT=${HDFS_RPC_PORT:-9820}
 url=http://127.0.0.1:$HDFS_HTTP_PORT/webhdfs/v1/
 
 is_ready() { http "$url?op=LISTSTATUS"; }
+cmd_install() { install_java; }
 cmd_start() {
   if ! is_running; then
-    maven_jars
+    cmd_install
     require_free_ports "$HDFS_HTTP_PORT" "$HDFS_RPC_PORT"
-    spawn java -Xmx512m -cp "$dir/lib/*" "$here/hdfs/HdfsMain.java" \
+    spawn java -Xmx512m -cp "$dir/lib:$dir/lib/*" HdfsMain \
       "$dir/data" "${HDFS_DATANODES:-1}" "$HDFS_RPC_PORT" "$HDFS_HTTP_PORT"
   fi
   wait_for 300 grep -q '^HDFS is ready' "$log"

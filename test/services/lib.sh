@@ -15,7 +15,7 @@ mkdir -p "$dir"
 
 # Only one command per service runs at a time. Child processes must close fd 9, or they would hold the lock.
 exec 9>"$dir/lock"
-flock -w 300 9 || die "timed out waiting for another $name.sh"
+flock -w 900 9 || die "timed out waiting for another $name.sh"
 
 # install WHAT COMMAND...: runs an installation step and prints its output only if it fails.
 install() {
@@ -26,13 +26,17 @@ install() {
   die "could not install $what; see $dir/install.log"
 }
 
-# Downloads the dependencies of $name/pom.xml to $dir/lib, unless that file is unchanged.
-maven_jars() {
-  local pom=$here/$name/pom.xml
-  if cmp -s "$pom" "$dir/pom.xml"; then return; fi
+# Puts the dependencies of $name/pom.xml and the compiled $name/*.java into $dir/lib, unless those files are
+# unchanged.
+install_java() {
+  local sources=$here/$name hash
+  hash=$(cat "$sources"/* | sha256sum)
+  if [ "$hash" = "$(cat "$dir/lib/sources.sha256" 2>/dev/null)" ]; then return; fi
   rm -rf "$dir/lib"
-  install "jars" mvn -q -B -f "$pom" dependency:copy-dependencies -DoutputDirectory="$dir/lib"
-  cp "$pom" "$dir/pom.xml"
+  MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}" install "jars" \
+    mvn -q -B -f "$sources/pom.xml" dependency:copy-dependencies -DoutputDirectory="$dir/lib"
+  install "the main class" javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$dir/lib/*" -d "$dir/lib" "$sources"/*.java
+  echo "$hash" >"$dir/lib/sources.sha256"
 }
 
 require_free_ports() {

@@ -3,8 +3,8 @@
 // Invariants: the condition is checked at least once, and once more after the timeout has elapsed.
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** `npm test` raises this timeout, because its tests must pass on an overloaded machine. */
-const EVENTUALLY_TIMEOUT_MS = Number(process.env['MOLDAU_POLL_TIMEOUT_MS'] ?? 20_000);
+/** It is reached only on failure, and must suffice on an overloaded machine. `npm test` sets its own. */
+const EVENTUALLY_TIMEOUT_MS = Number(process.env['MOLDAU_POLL_TIMEOUT_MS'] ?? 120_000);
 
 export interface PollOptions {
   /** Default: no timeout, which leaves a hang to the test's own timeout. */
@@ -41,7 +41,7 @@ export async function waitUntil<T>(check: Check<T>, options: WaitOptions = {}): 
   throw new Error(options.message?.() ?? `timed out after ${options.timeoutMs} ms: ${String(check)}`);
 }
 
-/** Retries `attempt` until it does not throw. Rejects with its last error on timeout (default: 20 s). */
+/** Retries `attempt` until it does not throw. Rejects with its last error on timeout (default: 120 s). */
 export async function eventually<T>(attempt: () => Promise<T>, options: PollOptions = {}): Promise<T> {
   let lastError: unknown;
   const check = async (): Promise<{ value: T } | undefined> => {
