@@ -1,5 +1,5 @@
-// Real destinations for the connector suites: starts the services, configures a sink for each, and describes
-// the location of the stored records for readers.py.
+// The real destinations of the matrix: configures a sink for each, and describes the location of the stored
+// records for readers.py.
 
 import { once } from 'node:events';
 import { appendFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { installPythonEnvironment } from '../../../harness/install-cache.ts';
 import { runCommand } from '../../../harness/run-command.ts';
-import { KillableService } from '../../../harness/killable-service.ts';
+import type { ServiceName } from '../../../harness/killable-service.ts';
 
 export const SINKS = ['postgres', 'search', 'parquet', 'avro', 'json', 'webhook'] as const;
 
@@ -32,29 +32,21 @@ export interface Destinations extends AsyncDisposable {
    */
   config(sink: Sink, name: string): Readonly<Record<string, unknown>>;
   locate(sink: Sink, name: string): Location;
-  /** Counts the stored records with an independent reader. */
-  count(sink: Sink, name: string): Promise<number>;
   /** Runs a script of this directory with pyarrow and fastavro, and returns its output. */
   python(script: string, ...args: readonly string[]): Promise<string>;
 }
 
-/**
- * @param running ports of services that are already running and should be used
- * @throws MissingToolError if a service or Python is not available
- */
+/** @throws MissingToolError if a service or Python is not available */
 export async function startDestinations(
   sinks: readonly Sink[],
-  running: Partial<Record<Sink, number>> = {},
+  servicePort: (name: ServiceName) => Promise<number>,
 ): Promise<Destinations> {
   await using stack = new AsyncDisposableStack();
   const directory = mkdtempSync(join(tmpdir(), 'moldau-destinations-'));
   stack.defer(() => rmSync(directory, { recursive: true, force: true }));
-  const ports = { ...running };
-  const start = async (sink: Sink, service: 'postgres' | 'opensearch'): Promise<void> => {
-    if (!sinks.includes(sink) || ports[sink] !== undefined) return;
-    const started = await KillableService.start(service);
-    stack.defer(() => started.stop());
-    ports[sink] = started.port;
+  const ports: Partial<Record<Sink, number>> = {};
+  const start = async (sink: Sink, service: ServiceName): Promise<void> => {
+    if (sinks.includes(sink)) ports[sink] = await servicePort(service);
   };
   const [interpreter] = await Promise.all([
     installPythonEnvironment('connect-readers', join(import.meta.dirname, '../requirements.txt')),
@@ -74,7 +66,6 @@ export async function startDestinations(
     locate,
     python,
     config: (sink, name) => sinkConfig(locate(sink, name), name),
-    count: async (sink, name) => Number(await python('readers.py', JSON.stringify(locate(sink, name)))),
     [Symbol.asyncDispose]: () => cleanup.disposeAsync(),
   };
 }

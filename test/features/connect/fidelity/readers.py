@@ -1,7 +1,4 @@
-"""Reads what a sink has stored, with pyarrow, fastavro, psql, OpenSearch's REST API and Python's JSON parser.
-
-As a script, it prints the number of records at a location (see `Location` in destinations.ts).
-"""
+"""Reads what a sink has stored, with pyarrow, fastavro, psql, OpenSearch's REST API and Python's json."""
 import dataclasses
 import datetime
 import decimal
@@ -9,7 +6,6 @@ import json
 import os
 import pathlib
 import subprocess
-import sys
 import urllib.error
 import urllib.request
 
@@ -187,7 +183,3 @@ def days_from_civil(year, month, day):
     """Days since the Unix epoch. The calendar repeats every 400 years, which extends Python's range."""
     era, year_of_era = divmod(year - 2000, 400)
     return (datetime.date(2000 + year_of_era, month, day) - datetime.date(1970, 1, 1)).days + era * 146097
-
-
-if __name__ == "__main__":
-    print(sum(1 for _ in read(json.loads(sys.argv[1]))))

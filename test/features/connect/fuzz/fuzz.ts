@@ -1,26 +1,15 @@
-// `npm run suite -- connect-fuzz`: sends fuzzed records into every sink of one worker with a 416 MB heap.
-// See ../README.md.
+// Sends fuzzed records into every sink of one worker with a 416 MB heap. See ../README.md.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type Kafka } from '@moldau/client';
 import { startTestRegistry } from '@moldau/connect/test-support';
 import { freePort, ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
 import { startBrokerUnderTest } from '../../../harness/broker-under-test.ts';
-import { KillableService } from '../../../harness/killable-service.ts';
-import { flag } from '../../../harness/flags.ts';
+import type { ServiceName } from '../../../harness/killable-service.ts';
 import { runCommand } from '../../../harness/run-command.ts';
-import { print, Suite } from '../../../harness/suite.ts';
-import { converterConfig, type Input, INPUTS, ORDINARY_KEY, RecordGenerator } from './records.ts';
+import { print, type Suite } from '../../../harness/suite.ts';
+import { converterConfig, type Input, ORDINARY_KEY, RecordGenerator } from './records.ts';
 import { type OpenDestination, SINKS } from './sinks.ts';
-
-const suite = new Suite('connect-fuzz', {
-  seconds: flag.number('the duration', 600),
-  seed: flag.seed(),
-  sinks: flag.choices('the sinks', Object.keys(SINKS)),
-  inputs: flag.choices('the input formats', INPUTS),
-  port: flag.texts('uses a service that is already running', 'NAME=PORT'),
-});
-const { flags } = suite;
 
 const CLI = join(import.meta.dirname, '../../../../packages/apps/cli/src/main.ts');
 const RECORDS_PER_ROUND = 100;
@@ -30,43 +19,112 @@ const RECORDS_PER_ROUND = 100;
  */
 const CACHED_SCHEMAS = 20;
 /** The run has stalled if no lagging connector catches up for this long. */
-const STALL_MS = 120_000;
+const STALL_MS = 300_000;
 
 interface Connector extends OpenDestination {
   readonly name: string;
   readonly input: Input;
 }
 
-/**
- * Returns the ports of the services by name. `--port NAME=PORT` selects a service that is already running.
- */
-async function startServices(stack: AsyncDisposableStack): Promise<Map<string, number>> {
-  const ports = new Map(flags.port.map((text) => [text.split('=')[0]!, Number(text.split('=')[1])]));
-  const needed = new Set(flags.sinks.flatMap((sink) => SINKS[sink]!.service ?? []));
-  await Promise.all(
-    [...needed]
-      .filter((name) => !ports.has(name))
-      .map(async (name) => {
-        const service = await KillableService.start(name);
-        stack.defer(() => service.stop());
-        ports.set(name, service.port);
-      }),
-  );
-  return ports;
+interface FuzzOptions {
+  readonly sinks: readonly string[];
+  readonly inputs: readonly Input[];
+  readonly seconds: number;
+  readonly seed: number;
+  readonly servicePort: (name: ServiceName) => Promise<number>;
 }
 
-async function openConnectors(directory: string, ports: Map<string, number>): Promise<Connector[]> {
+export async function fuzzSinks(suite: Suite, options: FuzzOptions): Promise<void> {
+  const directory = suite.scratchDirectory({ keepOnFailure: true });
+  await using stack = new AsyncDisposableStack();
+  const connectors = await openConnectors(directory, options);
+  const registry = stack.use(await startTestRegistry());
+  const broker = await startBrokerUnderTest({
+    brokers: 1,
+    configs: ['log.message.timestamp.after.max.ms=9223372036854775807', 'log.retention.ms=-1'],
+  });
+  stack.defer(() => broker.stop());
+  const kafka = stack.use(connect({ brokers: [broker.bootstrap] }));
+  const inputs = [...new Set(connectors.map(({ input }) => input))];
+  await kafka.admin.topics.create([
+    ...inputs.map((topic) => ({ topic, partitions: 1 })),
+    // The limit makes the worker truncate the dead letters of large records.
+    ...connectors.map(({ name }) => ({
+      topic: `letters_${name}`,
+      partitions: 1,
+      configs: { 'max.message.bytes': 200_000 },
+    })),
+  ]);
+  const configs = connectors.map(({ name, input, config }) => [
+    name,
+    {
+      topics: input,
+      'errors.tolerance': 'all',
+      'errors.deadletterqueue.topic.name': `letters_${name}`,
+      'offset.flush.interval.ms': 200,
+      ...converterConfig(input, registry),
+      'value.converter.schemas.cache.size': CACHED_SCHEMAS,
+      ...config,
+    },
+  ]);
+  const file = join(directory, 'connectors.json');
+  writeFileSync(file, JSON.stringify({ connectors: Object.fromEntries(configs) as object }));
+  const address = `127.0.0.1:${await freePort()}`;
+  const brokers = ['--brokers', broker.bootstrap];
+  const serve = ['connect', 'serve', '--listen', address, '--allow-path', directory];
+  const died = new AbortController();
+  const worker = new ProgramProcess({
+    name: 'the worker',
+    command: [process.execPath, '--max-old-space-size=416', CLI, ...serve, ...brokers],
+    logFile: join(directory, 'worker.log'),
+    onFailure: (error) => died.abort(error),
+  });
+  stack.defer(() => worker.kill());
+  const apply = ['apply', '-f', file, '--worker', address, '--wait', '5m'];
+  await runCommand(process.execPath, [CLI, ...apply, ...brokers]);
+
+  const generators = await Promise.all(
+    inputs.map((input) => RecordGenerator.open(input, registry, options.seed)),
+  );
+  const producer = kafka.producer();
+  const sent = new Map<Input, number>();
+  let rounds = 0;
+  // Four rounds include every known attack, however slow the machine is.
+  for (
+    const end = performance.now() + options.seconds * 1000;
+    performance.now() < end || rounds < 4;
+    rounds++
+  ) {
+    for (const [at, input] of inputs.entries()) {
+      const records = await generators[at]!.round(RECORDS_PER_ROUND);
+      await producer.sendMany(input, records);
+      sent.set(input, (sent.get(input) ?? 0) + records.length);
+    }
+    await waitUntilCaughtUp(kafka, connectors, sent, died.signal);
+  }
+  print(`${rounds} rounds`);
+  for (const connector of connectors)
+    await suite.test(`fuzz: ${connector.name}`, () => audit(kafka, connector, sent.get(connector.input)!), {
+      only: 'fuzz',
+    });
+  died.signal.throwIfAborted();
+}
+
+async function openConnectors(
+  directory: string,
+  { sinks, inputs, servicePort }: FuzzOptions,
+): Promise<Connector[]> {
   const connectors: Connector[] = [];
-  for (const sink of flags.sinks)
-    for (const input of flags.inputs) {
+  for (const sink of sinks)
+    for (const input of inputs) {
       const name = `${sink}_${input}`;
-      const { service = '', open } = SINKS[sink]!;
+      const { service, open } = SINKS[sink]!;
       mkdirSync(join(directory, name));
       const destination = await open({
-        name: `fuzz_${process.pid}_${name}`,
+        name: `fuzz_${name}`,
         schemaless: input === 'json',
         directory: join(directory, name),
-        port: ports.get(service) ?? 0,
+        port: service === undefined ? 0 : await servicePort(service),
       });
       connectors.push({ ...destination, name, input });
     }
@@ -124,77 +182,3 @@ async function audit(kafka: Kafka, { name, countStored }: Connector, sent: numbe
   if (stored + rejected.size !== sent) violations.push('stored + dead-lettered does not equal sent');
   return { summary: `sent ${sent}, stored ${stored}, dead-lettered ${rejected.size}`, violations };
 }
-
-await suite.run(async () => {
-  const directory = suite.scratchDirectory({ keepOnFailure: true });
-  const stack = suite.cleanup;
-  const connectors = await openConnectors(directory, await startServices(stack));
-  const registry = stack.use(await startTestRegistry());
-  const broker = await startBrokerUnderTest({
-    brokers: 1,
-    configs: ['log.message.timestamp.after.max.ms=9223372036854775807', 'log.retention.ms=-1'],
-  });
-  stack.defer(() => broker.stop());
-  const kafka = stack.use(connect({ brokers: [broker.bootstrap] }));
-  const inputs = [...new Set(connectors.map(({ input }) => input))];
-  await kafka.admin.topics.create([
-    ...inputs.map((topic) => ({ topic, partitions: 1 })),
-    // The limit makes the worker truncate the dead letters of large records.
-    ...connectors.map(({ name }) => ({
-      topic: `letters_${name}`,
-      partitions: 1,
-      configs: { 'max.message.bytes': 200_000 },
-    })),
-  ]);
-  const configs = connectors.map(({ name, input, config }) => [
-    name,
-    {
-      topics: input,
-      'errors.tolerance': 'all',
-      'errors.deadletterqueue.topic.name': `letters_${name}`,
-      'offset.flush.interval.ms': 200,
-      ...converterConfig(input, registry),
-      'value.converter.schemas.cache.size': CACHED_SCHEMAS,
-      ...config,
-    },
-  ]);
-  const file = join(directory, 'connectors.json');
-  writeFileSync(file, JSON.stringify({ connectors: Object.fromEntries(configs) as object }));
-  const address = `127.0.0.1:${await freePort()}`;
-  const brokers = ['--brokers', broker.bootstrap];
-  const serve = ['connect', 'serve', '--listen', address, '--allow-path', directory];
-  const died = new AbortController();
-  const worker = new ProgramProcess({
-    name: 'the worker',
-    command: [process.execPath, '--max-old-space-size=416', CLI, ...serve, ...brokers],
-    logFile: join(directory, 'worker.log'),
-    onFailure: (error) => died.abort(error),
-  });
-  stack.defer(() => worker.kill());
-  const apply = ['apply', '-f', file, '--worker', address, '--wait', '5m'];
-  await runCommand(process.execPath, [CLI, ...apply, ...brokers]);
-
-  const generators = await Promise.all(
-    inputs.map((input) => RecordGenerator.open(input, registry, flags.seed)),
-  );
-  const producer = kafka.producer();
-  const sent = new Map<Input, number>();
-  let rounds = 0;
-  // Four rounds include every known attack, however slow the machine is.
-  for (
-    const end = performance.now() + flags.seconds * 1000;
-    performance.now() < end || rounds < 4;
-    rounds++
-  ) {
-    for (const [at, input] of inputs.entries()) {
-      const records = await generators[at]!.round(RECORDS_PER_ROUND);
-      await producer.sendMany(input, records);
-      sent.set(input, (sent.get(input) ?? 0) + records.length);
-    }
-    await waitUntilCaughtUp(kafka, connectors, sent, died.signal);
-  }
-  print(`${rounds} rounds`);
-  for (const connector of connectors)
-    await suite.test(connector.name, () => audit(kafka, connector, sent.get(connector.input)!));
-  died.signal.throwIfAborted();
-});

@@ -1,27 +1,46 @@
-// `npm run suite -- connect-parity`: compares our converters and transforms with Kafka Connect's own classes
-// on generated records. See ../README.md.
+// Compares our converters and transforms with Kafka Connect's own classes on generated records.
 //
 // Invariants: the suite fails on any difference that intended.ts does not explain.
 
 import { JavaPrograms } from '../../../robustness/crash/java-programs.ts';
-import { flag } from '../../../harness/flags.ts';
-import { print, Suite } from '../../../harness/suite.ts';
+import { print, type Suite } from '../../../harness/suite.ts';
 import { type Case, generateCases } from './cases.ts';
 import { INTENDED } from './intended.ts';
 import { findDifferences } from './notation.ts';
 import { caseText, comparable, kafkaResults, ourResult, type Result } from './results.ts';
 
-const suite = new Suite('connect-parity', {
-  seed: flag.seed(),
-  count: flag.integer('cases of each kind', 300),
-});
+interface Tally {
+  /** The unexplained differences of each converter and transform. */
+  readonly failures: Map<string, string[]>;
+  /** The number of cases that each rule of intended.ts explains. */
+  readonly reasons: Map<string, number>;
+  readonly totals: Record<'equal' | 'rejected' | 'intended' | 'failed', number>;
+}
 
-/** The unexplained differences of each converter and transform. */
-const failures = new Map<string, string[]>();
-const totals = { equal: 0, rejected: 0, intended: 0, failed: 0 };
-const reasons = new Map(INTENDED.map(({ reason }) => [reason, 0]));
+export async function checkParity(
+  suite: Suite,
+  { seed, cases }: { readonly seed: number; readonly cases: number },
+): Promise<void> {
+  const programs = await JavaPrograms.install('connect-parity', import.meta.dirname);
+  const tally: Tally = {
+    failures: new Map(),
+    reasons: new Map(INTENDED.map(({ reason }) => [reason, 0])),
+    totals: { equal: 0, rejected: 0, intended: 0, failed: 0 },
+  };
+  await compareAll(programs, await compareAll(programs, generateCases(seed, cases), tally), tally);
+  for (const [reason, count] of tally.reasons) print(`${String(count).padStart(6)}  ${reason}`);
+  const { equal, rejected, intended } = tally.totals;
+  print(`${equal} equal, ${rejected} rejected by both, ${intended} with intended differences`);
+  for (const [className, violations] of tally.failures)
+    suite.check(`parity: ${className}`, { violations }, { replay: { only: 'parity' }, quiet: true });
+}
 
-function compare(test: Case, kafka: Result, ours: Result): keyof typeof totals {
+function compare(
+  test: Case,
+  kafka: Result,
+  ours: Result,
+  { failures, reasons }: Tally,
+): keyof Tally['totals'] {
   if (kafka.error !== undefined && ours.error !== undefined) return 'rejected';
   const differences =
     (kafka.error ?? ours.error) === undefined
@@ -39,25 +58,15 @@ function compare(test: Case, kafka: Result, ours: Result): keyof typeof totals {
 }
 
 /** Returns cases in which both sides read what either side wrote. */
-async function compareAll(programs: JavaPrograms, cases: readonly Case[]): Promise<Case[]> {
+async function compareAll(programs: JavaPrograms, cases: readonly Case[], tally: Tally): Promise<Case[]> {
   const results = await kafkaResults(programs, cases);
   return cases.flatMap((test, index) => {
     const [kafka, ours] = [results[index]!, ourResult(test)];
     const { className, config } = test;
-    if (!failures.has(className)) failures.set(className, []);
-    totals[compare(test, kafka, ours)]++;
+    if (!tally.failures.has(className)) tally.failures.set(className, []);
+    tally.totals[compare(test, kafka, ours, tally)]++;
     return [...new Set([kafka.bytes, ours.bytes])].flatMap((bytes) =>
       typeof bytes === 'string' ? { className, config, bytes } : [],
     );
   });
 }
-
-await suite.run(async () => {
-  const { seed, count } = suite.flags;
-  const programs = await JavaPrograms.install('connect-parity', import.meta.dirname);
-  await compareAll(programs, await compareAll(programs, generateCases(seed, count)));
-  for (const [reason, cases] of reasons) print(`${String(cases).padStart(6)}  ${reason}`);
-  const { equal, rejected, intended } = totals;
-  print(`${equal} equal, ${rejected} rejected by both, ${intended} with intended differences`);
-  for (const [className, violations] of failures) suite.check(className, { violations }, { quiet: true });
-});

@@ -1,5 +1,5 @@
-// `npm run suite -- connect-rest`: sends the same calls to a Kafka Connect worker and a Moldau worker, and
-// compares the responses. Fails on any unintended difference. See ../README.md.
+// Sends the same calls to a Kafka Connect worker and a Moldau worker, and compares the responses. Fails on
+// any unintended difference.
 import { join } from 'node:path';
 import { connect } from '@moldau/client';
 import { startConnectWorker } from '@moldau/connect';
@@ -8,16 +8,14 @@ import { freePort, poll, waitUntil } from '@moldau/runtime/test-support';
 import { JavaPrograms } from '../../../robustness/crash/java-programs.ts';
 import { differences } from '../../../compatibility/oracle/compare.ts';
 import { startWorker } from '../../../compatibility/kafka-connect/worker.ts';
-import { flag } from '../../../harness/flags.ts';
-import { print, Suite } from '../../../harness/suite.ts';
+import { print, type Suite } from '../../../harness/suite.ts';
 import { type Call, CALLS } from './calls.ts';
 import { INTENDED_DIFFERENCES } from './intended-differences.ts';
 
-const suite = new Suite('connect-rest', { show: flag.boolean('prints every response') });
-
 /** Reached only on failure. On a busy machine, a step that normally takes seconds can take a minute. */
-const TIMEOUT_MS = 90_000;
+const TIMEOUT_MS = 300_000;
 const POLL_MS = 50;
+const REPLAY = { only: 'rest' };
 /** A rebalancing worker briefly rejects changes with this message. The call is then retried. */
 const REBALANCING = /Cannot complete request (momentarily|because of a conflicting operation)/;
 
@@ -25,6 +23,41 @@ interface Worker {
   /** host:port */
   readonly address: string;
   readonly file: string;
+}
+
+export async function compareRestApis(suite: Suite, { show }: { readonly show: boolean }): Promise<void> {
+  const programs = await JavaPrograms.install(
+    'java-connect',
+    join(import.meta.dirname, '../../../compatibility/kafka-connect'),
+  );
+  // Each worker gets a separate broker, because connectors with the same name would share a consumer group.
+  await using broker = await startBroker({ topics: { lines: 1 } });
+  await using moldauBroker = await startBroker({ topics: { lines: 1 } });
+  await Promise.all([broker, moldauBroker].map(produceRecord));
+  const directory = suite.scratchDirectory();
+  const port = await freePort();
+  let failure: Error | undefined;
+  const java = startWorker({
+    programs,
+    bootstrap: broker.brokers.join(),
+    group: 'java',
+    port,
+    directory,
+    exactlyOnce: false,
+    onFailure: (error) => (failure = error),
+  });
+  try {
+    await using moldau = await startConnectWorker({
+      kafka: { brokers: moldauBroker.brokers },
+      listen: { host: '127.0.0.1', port: 0 },
+      allow: { paths: [directory] },
+    });
+    const theirs = { address: `127.0.0.1:${port}`, file: join(directory, 'kafka.txt') };
+    await waitUntilHealthy(theirs, () => failure);
+    await compareAll(suite, show, theirs, { address: moldau.address, file: join(directory, 'moldau.txt') });
+  } finally {
+    await java.kill();
+  }
 }
 
 /** Returns the status, the Location header and the body, with worker-specific values normalized. */
@@ -64,12 +97,12 @@ function parseBody(text: string): unknown {
   }
 }
 
-async function compareAll(kafka: Worker, moldau: Worker): Promise<void> {
+async function compareAll(suite: Suite, show: boolean, kafka: Worker, moldau: Worker): Promise<void> {
   const used = new Set<object>();
   for (const call of CALLS) {
     const startedAt = performance.now();
     const [theirs, ours] = await Promise.all([send(kafka, call), send(moldau, call)]);
-    if (suite.flags.show)
+    if (show)
       print(
         `${call.name}: ${call.call}\n  kafka  ${JSON.stringify(theirs)}\n  moldau ${JSON.stringify(ours)}`,
       );
@@ -83,15 +116,19 @@ async function compareAll(kafka: Worker, moldau: Worker): Promise<void> {
       return [];
     });
     suite.check(
-      `${call.name} (${call.call})`,
+      `rest: ${call.name} (${call.call})`,
       { violations },
-      { ms: performance.now() - startedAt, quiet: true },
+      { ms: performance.now() - startedAt, replay: REPLAY, quiet: true },
     );
   }
   for (const intended of INTENDED_DIFFERENCES) {
     const name = `intended: ${intended.calls.join('; ')}`;
     if (used.has(intended)) print(`${name}: ${intended.reason}`);
-    else suite.record(name, 'failed', { detail: `${intended.path} no longer differs, so remove the entry` });
+    else
+      suite.record(name, 'failed', {
+        detail: `${intended.path} no longer differs, so remove the entry`,
+        replay: REPLAY,
+      });
   }
 }
 
@@ -99,41 +136,6 @@ async function compareAll(kafka: Worker, moldau: Worker): Promise<void> {
 async function produceRecord({ brokers }: TestBroker): Promise<void> {
   await using kafka = connect({ brokers });
   await kafka.producer().send('lines', { key: null, value: Buffer.from('a line') });
-}
-
-async function run(): Promise<void> {
-  const programs = await JavaPrograms.install(
-    'java-connect',
-    join(import.meta.dirname, '../../../compatibility/kafka-connect'),
-  );
-  // Each worker gets a separate broker, because connectors with the same name would share a consumer group.
-  await using broker = await startBroker({ topics: { lines: 1 } });
-  await using moldauBroker = await startBroker({ topics: { lines: 1 } });
-  await Promise.all([broker, moldauBroker].map(produceRecord));
-  const directory = suite.scratchDirectory();
-  const port = await freePort();
-  let failure: Error | undefined;
-  const java = startWorker({
-    programs,
-    bootstrap: broker.brokers.join(),
-    group: 'java',
-    port,
-    directory,
-    exactlyOnce: false,
-    onFailure: (error) => (failure = error),
-  });
-  try {
-    await using moldau = await startConnectWorker({
-      kafka: { brokers: moldauBroker.brokers },
-      listen: { host: '127.0.0.1', port: 0 },
-      allow: { paths: [directory] },
-    });
-    const theirs = { address: `127.0.0.1:${port}`, file: join(directory, 'kafka.txt') };
-    await waitUntilHealthy(theirs, () => failure);
-    await compareAll(theirs, { address: moldau.address, file: join(directory, 'moldau.txt') });
-  } finally {
-    await java.kill();
-  }
 }
 
 async function waitUntilHealthy({ address }: Worker, failure: () => Error | undefined): Promise<void> {
@@ -152,5 +154,3 @@ async function waitUntilHealthy({ address }: Worker, failure: () => Error | unde
     },
   );
 }
-
-await suite.run(run);

@@ -1,0 +1,53 @@
+// `npm run suite -- connect`: compares the worker with Kafka Connect, and sends every type and fuzzed records
+// into every sink. The parts share one instance of each service. See README.md.
+import { flag } from '../../harness/flags.ts';
+import { KillableService, type ServiceName } from '../../harness/killable-service.ts';
+import { Suite } from '../../harness/suite.ts';
+import { checkFidelity } from './fidelity/fidelity.ts';
+import { SEARCH_CASES, TestIndex } from './fidelity/search-cases.ts';
+import { fuzzSinks } from './fuzz/fuzz.ts';
+import { INPUTS } from './fuzz/records.ts';
+import { SINKS } from './fuzz/sinks.ts';
+import { checkParity } from './parity/parity.ts';
+import { compareRestApis } from './rest/rest.ts';
+
+const suite = new Suite('connect', {
+  only: flag.choices('the parts', ['parity', 'rest', 'search', 'fidelity', 'fuzz']),
+  seed: flag.seed(),
+  sinks: flag.choices('fidelity, fuzz: the sinks', Object.keys(SINKS)),
+  cases: flag.integer('parity: generated cases of each kind', 300),
+  show: flag.boolean('rest: prints every response'),
+  random: flag.integer('fidelity: random values for each type', 50, 0),
+  update: flag.boolean('fidelity: updates the published matrix'),
+  errors: flag.boolean('fidelity: prints the error of each rejected boundary value'),
+  inputs: flag.choices('fuzz: the input formats', INPUTS),
+  seconds: flag.integer('fuzz: the duration; 0 ends after the last known attack', 600, 0),
+});
+const { flags } = suite;
+const services = new Map<ServiceName, Promise<KillableService>>();
+
+/** Returns the port of a service, and starts the service at its first use. */
+async function servicePort(name: ServiceName): Promise<number> {
+  if (!services.has(name))
+    services.set(
+      name,
+      KillableService.start(name).then((service) => suite.cleanup.adopt(service, () => service.stop())),
+    );
+  return (await services.get(name)!).port;
+}
+
+const parts = {
+  parity: () => checkParity(suite, flags),
+  rest: () => compareRestApis(suite, flags),
+  async search() {
+    const port = await servicePort('opensearch');
+    for (const [index, [name, run]] of Object.entries(SEARCH_CASES).entries())
+      await suite.test(`search: ${name}`, () => run(new TestIndex(port, `case${index}`)), { only: 'search' });
+  },
+  fidelity: () => checkFidelity(suite, { ...flags, servicePort }),
+  fuzz: () => fuzzSinks(suite, { ...flags, servicePort }),
+};
+
+await suite.run(async () => {
+  for (const only of flags.only) await suite.setUp(only, parts[only], { only });
+});
