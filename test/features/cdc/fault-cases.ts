@@ -28,8 +28,8 @@ const LONG = { timeoutMs: 400_000, intervalMs: 1000 };
 export const CASES: CaseTable = {
   'the tables are identical, and each change appears once, after kills and a failover': checkFaults,
 
-  async 'a transaction of 5 million rows passes in a heap of 256 MB'(f) {
-    const rows = f.options.short ? 400_000 : 5_000_000;
+  async 'a transaction of up to 5 million rows passes in a heap of 256 MB'(f) {
+    const rows = f.options.short ? 110_000 : 5_000_000;
     const broker = await startBroker(f);
     await f.useOwnServer();
     await f.sql('create table t (id int primary key, note text)');
@@ -83,6 +83,7 @@ async function checkFaults(f: Fixture): Promise<string> {
     await runCommand(server.program('pgbench'), ['-i', '-q', '-I', steps, server.url(f.name)]);
     await server.sql(`${SCHEMA} ${HISTORY_KEY}`, f.name);
   }
+  if (f.options.short) await f.sql('delete from pgbench_accounts where aid > 5000');
   const standby = f.cleanup.use(await primary.startStandby());
   const servers = `postgres://postgres@127.0.0.1:${primary.port},127.0.0.1:${standby.port}/${f.name}`;
   const [url, log] = [`http://127.0.0.1:${await freePort()}`, join(f.options.scratch(), 'worker.log')];
@@ -102,7 +103,7 @@ async function checkFaults(f: Fixture): Promise<string> {
     const before = await eventually(() => countRecords(topic), LONG);
     await eventually(
       async () => assert.ok((await countRecords(topic)) > before, `${topic} does not grow; see ${log}`),
-      { ...LONG, intervalMs: 20 },
+      { ...LONG, intervalMs: 100 },
     );
   };
   const killWorker = async (): Promise<void> => {
@@ -113,11 +114,13 @@ async function checkFaults(f: Fixture): Promise<string> {
   // The first kill interrupts the snapshot.
   await waitForGrowth(topics[0]!);
   await killWorker();
+  // More than 100,000 rows take several Kafka transactions. The part `stream` also interrupts such a COPY.
+  const copiedRows = f.options.short ? 5000 : 130_000;
   const copy = async (): Promise<void> => {
     const [{ next }] = (await f.sql('select coalesce(max(id), 0) + 1 as next from bulk')) as [
       { next: number },
     ];
-    await f.sql(`copy bulk from program 'seq ${next} ${next + 130_000}'`);
+    await f.sql(`copy bulk from program 'seq ${next} ${next + copiedRows}'`);
     await waitForGrowth(topics[5]!);
     await killWorker();
   };
@@ -199,7 +202,7 @@ function startLoad(f: Fixture): () => Promise<unknown> {
   const pgbench = repeat(() => {
     const child = spawn(
       f.postgres.program('pgbench'),
-      ['-n', '-c', '2', '-R', '100', '-T', '3', f.postgres.url(f.name)],
+      ['-n', '-c', '2', '-R', f.options.short ? '20' : '100', '-T', '3', f.postgres.url(f.name)],
       { stdio: 'ignore' },
     );
     return new Promise((resolve) => child.once('close', resolve));

@@ -1,5 +1,6 @@
 // A database of its own, a topic prefix and a source in this process, for one case of the cdc suite.
 import assert from 'node:assert/strict';
+import { setTimeout as delay } from 'node:timers/promises';
 import { cdcConnectors } from '@moldau/cdc';
 import { connect, type ConsumerRecord, type Kafka } from '@moldau/client';
 import {
@@ -17,6 +18,8 @@ import { PostgresServer } from '../../harness/postgres-server.ts';
 
 /** This only ends a case that hangs. Beside other suites, the largest COPY can take minutes. */
 const TIMEOUT = { timeoutMs: 300_000, intervalMs: 50 };
+/** For a condition that runs queries. Each opens a connection, so frequent ones would slow every case. */
+export const QUERY_WAIT = { ...TIMEOUT, intervalMs: 400 };
 
 export type CaseTable = Readonly<Record<string, (fixture: Fixture) => Promise<string | void>>>;
 
@@ -175,13 +178,15 @@ export class Fixture implements AsyncDisposable {
   async until(condition: () => boolean | Promise<boolean>): Promise<void> {
     const message = (): string => `${String(condition)}: ${JSON.stringify(this.#source?.status)}`;
     await waitUntil(
-      () => {
+      async () => {
         assert.notEqual(
           this.#source?.status.connectors[0]!.state,
           'failed',
           this.#source?.status.connectors[0]!.reason ?? '',
         );
-        return condition();
+        const result = condition();
+        if (typeof result === 'boolean') return result;
+        return (await result) || (await delay(QUERY_WAIT.intervalMs, false));
       },
       { ...TIMEOUT, message },
     );
@@ -277,10 +282,7 @@ export class Fixture implements AsyncDisposable {
       waitUntilEqual: async (columns) => {
         const hasFailed = (): boolean =>
           [running.status.connectors[0]!, this.status].some(({ state }) => state === 'failed');
-        await eventually(async () => (hasFailed() ? undefined : await assertEqual(columns)), {
-          ...TIMEOUT,
-          intervalMs: 300,
-        });
+        await eventually(async () => (hasFailed() ? undefined : await assertEqual(columns)), QUERY_WAIT);
         await assertEqual(columns);
       },
     };

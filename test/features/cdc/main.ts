@@ -3,7 +3,13 @@ import { flag } from '../../harness/flags.ts';
 import { Suite } from '../../harness/suite.ts';
 import { type CaseTable, Fixture, type RunOptions, startServices } from './fixture.ts';
 
-const PARTS: Readonly<Record<string, () => Promise<{ readonly CASES: CaseTable }>>> = {
+interface Part {
+  readonly CASES: CaseTable;
+  /** Further versions and variants of the cases, which the short form omits. */
+  readonly MORE_CASES?: CaseTable;
+}
+
+const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   stream: () => import('./stream-cases.ts'),
   snapshots: () => import('./snapshot-cases.ts'),
   ddl: () => import('./ddl-cases.ts'),
@@ -29,24 +35,28 @@ const PARTS: Readonly<Record<string, () => Promise<{ readonly CASES: CaseTable }
   debezium: () => import('./debezium/debezium-cases.ts'),
   faults: () => import('./fault-cases.ts'),
 };
-/** Most cases wait for a timer of the source, so they run side by side. */
-const CONCURRENCY = 6;
 
 const suite = new Suite('cdc', {
   only: flag.choices('the parts', Object.keys(PARTS)),
+  except: flag.choices('the parts to omit', Object.keys(PARTS), []),
   case: flag.text('runs only the cases whose names contain this text'),
   postgres: flag.integer('the major version of the shared server', 18, 14),
-  short: flag.boolean('runs the short form of the generated cases'),
+  short: flag.boolean('runs fewer rows, migrations, faults and versions'),
+  // Most cases wait for a timer of the source.
+  concurrency: flag.integer('the cases that run at once', 6),
   seed: flag.seed(),
 });
 
 await suite.run(async () => {
-  const { only, postgres, short, seed } = suite.flags;
+  const { only, except, postgres, short, seed } = suite.flags;
   const services = suite.cleanup.use(await startServices(postgres));
   const options: RunOptions = { short, seed, scratch: () => suite.scratchDirectory({ keepOnFailure: true }) };
-  const tables = await Promise.all(only.map(async (part) => ({ part, ...(await PARTS[part]!()) })));
+  const parts = only.filter((part) => !except.includes(part));
+  const tables = await Promise.all(parts.map(async (part) => ({ part, ...(await PARTS[part]!()) })));
   const cases = tables
-    .flatMap(({ part, CASES }) => Object.entries(CASES).map(([name, run]) => ({ part, name, run })))
+    .flatMap(({ part, CASES, MORE_CASES }) =>
+      Object.entries({ ...CASES, ...(short ? {} : MORE_CASES) }).map(([name, run]) => ({ part, name, run })),
+    )
     .filter(({ name }) => name.includes(suite.flags.case ?? ''))
     .values();
   const work = async (): Promise<void> => {
@@ -60,5 +70,5 @@ await suite.run(async () => {
         { only: part, case: name },
       );
   };
-  await Promise.all(Array.from({ length: CONCURRENCY }, work));
+  await Promise.all(Array.from({ length: suite.flags.concurrency }, work));
 });

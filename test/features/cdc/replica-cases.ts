@@ -7,7 +7,7 @@ import { startConnectors } from '@moldau/connect';
 import { openSink, recordInto, sinkRecord, writeAndFlush } from '@moldau/connect/test-support';
 import { eventually } from '@moldau/runtime/test-support';
 import { KillableService } from '../../harness/killable-service.ts';
-import { type CaseTable, type Fixture, type Json, WITH_SCHEMAS } from './fixture.ts';
+import { type CaseTable, type Fixture, type Json, QUERY_WAIT, WITH_SCHEMAS } from './fixture.ts';
 import { generatedMigrations } from './migrations/generated-migrations.ts';
 import { searchWriteCases } from './migrations/search-write-cases.ts';
 import { moldau, startPair } from './recovery-cases.ts';
@@ -217,7 +217,7 @@ export const SEARCH_CASES: CaseTable = {
       'alter table t drop note; update t set price = 2',
     ]) {
       await f.sql(step);
-      await eventually(assertEqual, { timeoutMs: 90_000, intervalMs: 300 });
+      await eventually(assertEqual, QUERY_WAIT);
     }
   },
 
@@ -252,7 +252,7 @@ export const SEARCH_CASES: CaseTable = {
           assert.deepEqual(rows, expected, `${rows?.length} documents: ${JSON.stringify(running.status)}`);
         }
       };
-      return { waitUntilEqual: () => eventually(assertEqual, { timeoutMs: 90_000, intervalMs: 300 }) };
+      return { waitUntilEqual: () => eventually(assertEqual, QUERY_WAIT) };
     });
   },
 };

@@ -18,13 +18,10 @@ const UNUSUAL_SETTINGS = [
   "idle_session_timeout = '2s'",
 ];
 
+const OLDEST_AND_NEWEST = [POSTGRES_VERSIONS[0], POSTGRES_VERSIONS.at(-1)!];
+
 export const CASES: CaseTable = {
-  ...Object.fromEntries(
-    POSTGRES_VERSIONS.map((version) => [
-      `PostgreSQL ${version} works with TLS and SCRAM`,
-      (f: Fixture) => checkVersion(f, version),
-    ]),
-  ),
+  ...versionCases(OLDEST_AND_NEWEST),
 
   async 'continues without a copy after a pg_upgrade that keeps the slot'(f) {
     const db = await upgrade(f, 17, { 'offset.mismatch.strategy': 'trust_slot' });
@@ -32,7 +29,7 @@ export const CASES: CaseTable = {
   },
 
   async 'repairs its tables after a pg_upgrade that drops the slot'(f) {
-    await upgrade(f, 16, { 'snapshot.mode': 'when_needed' });
+    await upgrade(f, f.options.short ? POSTGRES_VERSIONS[0] : 16, { 'snapshot.mode': 'when_needed' });
   },
 
   async 'a server without logical decoding is reported with the remedy'(f) {
@@ -40,6 +37,17 @@ export const CASES: CaseTable = {
     assert.match((await f.verify()).join(), /wal_level = replica.*ALTER SYSTEM SET wal_level = logical/);
   },
 };
+
+export const MORE_CASES = versionCases(POSTGRES_VERSIONS.slice(1, -1));
+
+function versionCases(versions: readonly number[]): CaseTable {
+  return Object.fromEntries(
+    versions.map((version) => [
+      `PostgreSQL ${version} works with TLS and SCRAM`,
+      (f: Fixture) => checkVersion(f, version),
+    ]),
+  );
+}
 
 /** Follows "Upgrading PostgreSQL" in the guide. */
 async function upgrade(f: Fixture, version: number, once: RawConfig): Promise<MigratedDatabase> {

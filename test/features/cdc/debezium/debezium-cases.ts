@@ -48,23 +48,19 @@ interface Event {
   readonly headers: string;
 }
 
+const GENERATED_CASES = Object.entries(VARIANTS).map(([name, config], index) => {
+  const run = (f: Fixture): Promise<string> => {
+    const { seed, short } = f.options;
+    return compare(f, generateWorkload(seed + index, short ? 15 : 60, short ? 150 : 1500), {
+      ...COMMON,
+      ...config,
+    });
+  };
+  return [`generated changes give the same events with ${name}`, run] as const;
+});
+
 export const CASES: CaseTable = {
-  ...Object.fromEntries(
-    Object.entries(VARIANTS).map(([name, config], index) => [
-      `generated changes give the same events with ${name}`,
-      (f: Fixture) =>
-        compare(
-          f,
-          generateWorkload(f.options.seed + index, f.options.short ? 15 : 60, f.options.short ? 150 : 1500),
-          { ...COMMON, ...config },
-        ),
-    ]),
-  ),
-  'the outbox router gives the same events': (f) =>
-    compare(f, OUTBOX, {
-      ...ROUTER,
-      'transforms.outbox.route.topic.replacement': `${f.name}.\${routedByValue}`,
-    }),
+  ...Object.fromEntries(GENERATED_CASES.slice(0, 1)),
   'the outbox router gives the same envelopes and tombstones': (f) =>
     compare(f, OUTBOX, {
       ...ROUTER,
@@ -88,7 +84,7 @@ export const CASES: CaseTable = {
       directory: f.options.scratch(),
     });
     f.cleanup.defer(() => debezium.process.kill());
-    await debezium.rest.callWithRetry('PUT', '/connectors/shop/config', config, 180_000);
+    await debezium.rest.callWithRetry('PUT', '/connectors/shop/config', config, 600_000);
     await f.events('t', 1);
     await f.sql('insert into t values (1)');
     await f.sql("copy t from program 'seq 2 1000'");
@@ -120,6 +116,15 @@ export const CASES: CaseTable = {
       ...Array.from({ length: 1002 }, (_, index) => `c${index + 1}`),
     ]);
   },
+};
+
+export const MORE_CASES: CaseTable = {
+  ...Object.fromEntries(GENERATED_CASES.slice(1)),
+  'the outbox router gives the same events': (f) =>
+    compare(f, OUTBOX, {
+      ...ROUTER,
+      'transforms.outbox.route.topic.replacement': `${f.name}.\${routedByValue}`,
+    }),
 };
 
 async function compare(

@@ -5,6 +5,8 @@ import { ConnectRestClient, writeWorkerProperties } from '../../../compatibility
 import { installJava, root } from '../../../harness/install-cache.ts';
 import type { PostgresServer } from '../../../harness/postgres-server.ts';
 
+const SHORT_LIVED_JVM = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'];
+
 export interface DebeziumWorker {
   readonly process: ProgramProcess;
   readonly rest: ConnectRestClient;
@@ -30,7 +32,7 @@ export async function startEmbeddedDebezium(
   onLine: (line: string) => void,
 ): Promise<ProgramProcess> {
   const pairs = Object.entries({ name: 'oracle', ...config }).map(([name, value]) => `${name}=${value}`);
-  const command = [...(await javaCommand(['-XX:TieredStopAtLevel=1'])), 'EmbeddedDebezium', ...pairs];
+  const command = [...(await javaCommand(SHORT_LIVED_JVM)), 'EmbeddedDebezium', ...pairs];
   return new ProgramProcess({ name: 'Debezium', command, onLine, readyPattern: /Processing messages/ });
 }
 
@@ -43,11 +45,7 @@ export async function startDebeziumWorker(options: {
 }): Promise<DebeziumWorker> {
   const port = await freePort();
   const file = writeWorkerProperties({ ...options, port, exactlyOnce: false });
-  const command = [
-    ...(await javaCommand(options.javaFlags ?? ['-XX:TieredStopAtLevel=1'])),
-    'ConnectWorker',
-    file,
-  ];
+  const command = [...(await javaCommand(options.javaFlags ?? SHORT_LIVED_JVM)), 'ConnectWorker', file];
   const rest = new ConnectRestClient(port);
   const logFile = join(options.directory, 'worker.log');
   return {

@@ -18,9 +18,9 @@ export async function generatedMigrations(
   openers: readonly OpenCopy[],
 ): Promise<string> {
   const random = new SeededRandom(f.options.seed + (format === 'avro' ? 1 : 0));
-  const rounds = f.options.short ? 6 : 25;
+  const rounds = f.options.short ? 4 : 25;
   const tables = Array.from(
-    { length: f.options.short ? 10 : 20 },
+    { length: f.options.short ? 6 : 20 },
     (_, n) => new GeneratedTable(`t${n}`, random, (['partitioned', 'plain', 'rekeyed'] as const)[n % 3]!),
   );
   const db = await MigratedDatabase.create(f, tables.map((table) => table.create()).join(';'));
@@ -93,7 +93,7 @@ async function compare(
       },
       {
         timeoutMs: TIMEOUT_MS,
-        intervalMs: 300,
+        intervalMs: 500,
         message: () =>
           `${copy.name} differs silently from ${subject}It has ${actual.length} of ${expected.length} rows, lacks ` +
           `${only(expected, actual)} and has ${only(actual, expected)}. ${JSON.stringify([f.status, copy.status?.()])}`,

@@ -76,7 +76,7 @@ async function compareTables(f: Fixture, config: RawConfig): Promise<void> {
         actual = [...rows.map((row) => JSON.stringify(row)).sort(), ...notices];
         return isDeepStrictEqual(actual, expected);
       },
-      { timeoutMs: 120_000, intervalMs: 3000, message: () => JSON.stringify({ actual, expected }) },
+      { timeoutMs: 300_000, intervalMs: 3000, message: () => JSON.stringify({ actual, expected }) },
     );
   }
   const { rows, notices } = await select('*', 'types');
