@@ -6,12 +6,13 @@ import { fileURLToPath } from 'node:url';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { installDebianPackages } from '../../harness/missing-tool.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 
 const AXE = readFileSync(fileURLToPath(import.meta.resolve('axe-core/axe.min.js')), 'utf8');
+/** The headless shell is preferred, because a full browser also renders its own window for each tab. */
+const BROWSERS = ['chromium-headless-shell', 'chromium', 'google-chrome'];
 const DESKTOP = { width: 1360, height: 860 };
 const PHONE = { width: 390, height: 800 };
-/** Generous, because other suites share the CPU. */
-const TIMEOUT_MS = 40_000;
 
 /**
  * Launches the Chromium that the CHROMIUM variable names, or the one on the PATH. Installs it if necessary.
@@ -19,9 +20,13 @@ const TIMEOUT_MS = 40_000;
  * @throws MissingToolError
  */
 export async function launchBrowser(): Promise<Browser> {
-  if (findChromium() === undefined) await installDebianPackages(['chromium', 'fonts-nanum']);
+  if (findChromium() === undefined) await installDebianPackages(['chromium-headless-shell', 'fonts-nanum']);
   const executablePath = findChromium()!;
-  return chromium.launch({ executablePath, args: ['--disable-gpu', '--disable-quic'] });
+  return chromium.launch({
+    executablePath,
+    timeout: DEFAULT_TIMEOUT_MS,
+    args: ['--disable-gpu', '--disable-quic'],
+  });
 }
 
 interface TabOptions {
@@ -46,7 +51,7 @@ export class ConsoleTab implements AsyncDisposable {
       reducedMotion: 'reduce',
       ignoreHTTPSErrors: true,
     });
-    context.setDefaultTimeout(TIMEOUT_MS);
+    context.setDefaultTimeout(DEFAULT_TIMEOUT_MS);
     return new ConsoleTab(await context.newPage(), options);
   }
 
@@ -121,7 +126,7 @@ export class ConsoleTab implements AsyncDisposable {
   /** The content security policy blocks Playwright's own `waitForFunction`. */
   async #waitUntil(what: string, expression: string): Promise<void> {
     await waitUntil(() => this.page.evaluate<boolean>(expression), {
-      timeoutMs: TIMEOUT_MS,
+      timeoutMs: DEFAULT_TIMEOUT_MS,
       intervalMs: 50,
       message: () => `timed out waiting for ${what}`,
     });
@@ -140,8 +145,7 @@ export class ConsoleTab implements AsyncDisposable {
 }
 
 function findChromium(): string | undefined {
-  const candidates = (process.env['PATH'] ?? '')
-    .split(delimiter)
-    .flatMap((directory) => ['chromium', 'google-chrome'].map((name) => join(directory, name)));
+  const directories = (process.env['PATH'] ?? '').split(delimiter);
+  const candidates = BROWSERS.flatMap((name) => directories.map((directory) => join(directory, name)));
   return process.env['CHROMIUM'] ?? candidates.find((path) => existsSync(path));
 }

@@ -28,6 +28,7 @@ async function walkTarget(browser: Browser, target: TargetName): Promise<void> {
   const { screenshots } = flags;
   const openTab: WalkContext['openTab'] = (options) =>
     ConsoleTab.open(browser, { url, screenshots, ...options });
+  await using korean = await openTab({ locale: 'ko' });
   for (const name of flags.only) {
     const walk = ((await import(`./walks/${name}.ts`)) as { default: Walk }).default;
     if (walk.targets?.includes(target) === false) continue;
@@ -35,11 +36,12 @@ async function walkTarget(browser: Browser, target: TargetName): Promise<void> {
       await using tab = await openTab({});
       try {
         await walk.run({ target, brokers, kafka, tab, openTab });
-        await using korean = await openTab({ locale: 'ko' });
         for (const [screen, path] of Object.entries(target === 'local' ? walk.screens : {})) {
           await korean.page.goto(path);
           await korean.check(screen);
         }
+        // An open screen would keep polling.
+        await korean.page.goto('about:blank');
       } catch (error) {
         const text = [...tab.problems, await tab.page.locator('body').innerText().catch(String)].join('\n');
         print(`Page text at ${tab.page.url()}:\n${text.slice(0, 1500)}`);

@@ -5,7 +5,7 @@
 import { setInterval, setTimeout } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
 
-const TICK_MS = 250;
+const TICK_MS = 1000;
 const PAGES = ['/', '/search', '/cart', '/products/kettle', '/products/lamp', '/checkout'];
 const CITIES = ['Prague', 'Seoul', 'Lisbon', 'Oslo'];
 

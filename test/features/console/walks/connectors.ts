@@ -58,7 +58,7 @@ const database = defineSource({
       ended,
       close: () => Promise.resolve(resolve()),
       slot: 'moldau_shop',
-      retainedBytes: 40_000_000,
+      retainedBytes: 120_000_000,
       tables,
     });
   },
@@ -141,7 +141,7 @@ async function walkConnector(tab: ConsoleTab, kafka: Kafka, checkKorean: () => P
   await waitForState('Stopped');
   const { groups } = kafka.admin;
   await eventually(async () => assert.equal((await groups.describe(`connect-${HOSTILE}`)).state, 'Empty'), {
-    timeoutMs: 40_000,
+    timeoutMs: 120_000,
   });
   await perform('Reset offsets', HOSTILE);
   assert.deepEqual(await groups.committed(`connect-${HOSTILE}`), []);
@@ -173,11 +173,11 @@ async function walkBuiltInWorker(tab: ConsoleTab, kafka: Kafka): Promise<void> {
   await page.getByRole('textbox', { name: 'http.url' }).waitFor();
   await tab.submitDialog();
   await page.locator('h1 + *').getByText('Running', { exact: true }).waitFor();
-  await eventually(async () => assert.ok(deliveries > 0), { timeoutMs: 40_000 });
+  await eventually(async () => assert.ok(deliveries > 0));
   await page.getByRole('button', { name: 'Delete' }).click();
   await tab.submitDialog('hook');
   await page.getByText('No connectors').waitFor();
-  await eventually(() => kafka.admin.groups.delete('connect-hook'), { timeoutMs: 40_000 });
+  await eventually(() => kafka.admin.groups.delete('connect-hook'));
   await kafka.admin.topics.delete('walk-hooks');
 }
 

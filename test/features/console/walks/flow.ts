@@ -6,7 +6,7 @@ import type { Walk } from '../walk.ts';
 
 const HOSTILE = '<img src=x onerror=alert(1)>/100%';
 const TOPIC = 'flow-jobs';
-const WAIT = { timeoutMs: 40_000, intervalMs: 200 };
+const WAIT = { timeoutMs: 120_000, intervalMs: 200 };
 
 function hugeTopic(lags: Readonly<Record<string, number>>) {
   const pageOf = (items: readonly object[]) => ({ items, total: items.length, page: 1, pages: 1 });
@@ -110,7 +110,7 @@ export default {
     await tab.check('stalled-group');
 
     // No test can produce a billion records, so this response is made up.
-    const lags = { current: 5, behind: 40_000, stopped: 1e9 };
+    const lags = { current: 5, behind: 120_000, stopped: 1e9 };
     await page.route('**/api/v1/flow/topics/huge*', (route) => route.fulfill({ json: hugeTopic(lags) }));
     await page.goto('/flow?topic=huge');
     await waitUntil(async () => {

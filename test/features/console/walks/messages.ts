@@ -17,10 +17,7 @@ export default {
     const dialog = page.getByRole('dialog');
     const button = (name: string) => page.getByRole('button', { name, exact: true });
     const expectKeys = (...keys: string[]) =>
-      eventually(
-        async () => assert.deepEqual(await rows.locator('td:nth-child(4)').allTextContents(), keys),
-        { timeoutMs: 40_000 },
-      );
+      eventually(async () => assert.deepEqual(await rows.locator('td:nth-child(4)').allTextContents(), keys));
     const enter = async (name: string, text: string): Promise<void> => {
       await page.getByRole('textbox', { name, exact: true }).fill(text);
       await page.keyboard.press('Enter');
