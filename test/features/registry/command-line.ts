@@ -29,7 +29,7 @@ type Moldau = (
   options?: { readonly input?: string; readonly exitCode?: number },
 ) => Promise<string>;
 
-export async function run({ short }: { readonly short: boolean }): Promise<void> {
+export async function run(): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'moldau-schemas-cli-'));
   for (const [name, text] of Object.entries(FILES)) writeFileSync(join(directory, name), text);
   const broker = new BrokerProcess(join(directory, 'data'), 0, ['--secure', '--http', '127.0.0.1:0']);
@@ -51,7 +51,6 @@ export async function run({ short }: { readonly short: boolean }): Promise<void>
     await moldau('topics create orders payments clicks copy mixed');
     await avroRecords(moldau);
     await Promise.all([evolution(moldau), protobufRecords(moldau)]);
-    if (short) return;
     await Promise.all([jsonRecords(moldau), badRecords(moldau)]);
     await deletion(moldau);
   } finally {

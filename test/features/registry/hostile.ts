@@ -15,10 +15,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '@moldau/client';
 import { freePorts } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../harness/broker-process.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 import { ANALYZER_LIMIT, type HostileSchema, hostileSchemas, subjectOf } from './hostile-schemas.ts';
-
-/** The analyzer's limit is 2 seconds of CPU time. The rest allows for a busy test machine. */
-const MAX_RESPONSE_MS = 60_000;
 
 export async function run(): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
@@ -81,7 +79,7 @@ async function post(url: string, body: object): Promise<{ status: number; text: 
     method: 'POST',
     headers: { 'content-type': 'application/vnd.schemaregistry.v1+json' },
     body: JSON.stringify(body),
-    signal: AbortSignal.timeout(MAX_RESPONSE_MS),
+    signal: AbortSignal.timeout(DEFAULT_TIMEOUT_MS),
   });
   return { status: response.status, text: await response.text() };
 }

@@ -1,4 +1,4 @@
-// Runs `moldau registry serve` against a three-node Apache Kafka cluster. The short run skips this part.
+// Runs `moldau registry serve` against a three-node Apache Kafka cluster.
 //
 // 1. Three processes register concurrently and are killed in turn. The topic's leader is killed too.
 // 2. With --login, Kafka verifies the passwords, and its ACLs apply.
@@ -15,22 +15,23 @@ const TOPIC = '_schemas';
 const WAIT = { timeoutMs: DEFAULT_TIMEOUT_MS, intervalMs: 500 };
 
 export async function run({ short }: { readonly short: boolean }): Promise<void> {
-  if (short) return;
   await using cleanup = new AsyncDisposableStack();
   const cluster = await KafkaCluster.start();
   cleanup.defer(() => cluster.close());
   const kafka = cleanup.use(connect({ brokers: cluster.plain }));
-  await registerWhileKilling(cluster, kafka);
+  await registerWhileKilling(cluster, kafka, short ? 1 : 6);
   await checkLogin(cluster, kafka);
 }
 
-async function registerWhileKilling(cluster: KafkaCluster, { admin }: Kafka): Promise<void> {
+async function registerWhileKilling(cluster: KafkaCluster, { admin }: Kafka, kills: number): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
   const bootstrap = cluster.plain.join();
   const registries = [0, 1, 2].map(() => cleanup.use(new RegistryProcess(['-b', bootstrap])));
   await Promise.all(registries.map((registry) => registry.start()));
   const registrations = cleanup.use(new Registrations(registries.map(({ url }) => url)));
-  for (const [index, registry] of [...registries.entries(), ...registries.entries()]) {
+  for (let kill = 0; kill < kills; kill++) {
+    const index = kill % registries.length;
+    const registry = registries[index]!;
     await registrations.waitForProgress();
     await registry.kill();
     await registrations.waitForProgress(index);

@@ -1,5 +1,5 @@
 // Three broker processes of a cluster register schemas concurrently, and are killed in turn. One of them
-// leads the schemas topic, so each round includes a broker failover. The full run also suspends each process
+// leads the schemas topic, so each round includes a broker failover. Each process is also suspended
 // until the others have taken over, so that it resumes with outdated state.
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -36,7 +36,7 @@ export async function run({ short }: { readonly short: boolean }): Promise<void>
         await registrations.waitForProgress();
       }
     }
-    for (const [index, broker] of short ? [] : brokers.entries()) {
+    for (const [index, broker] of (short ? brokers.slice(0, 1) : brokers).entries()) {
       broker.pause();
       await registrations.waitForProgress(index).finally(() => broker.resume());
       await registrations.waitForProgress();

@@ -5,7 +5,7 @@ import { flag } from '../../harness/flags.ts';
 import { Suite } from '../../harness/suite.ts';
 
 interface Part {
-  /** Rejects if the part fails. With `short`, it takes at most 30 seconds. */
+  /** Rejects if the part fails. */
   run(options: { readonly short: boolean }): Promise<void>;
 }
 

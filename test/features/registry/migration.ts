@@ -1,6 +1,6 @@
 // Moves schemas from Apache Kafka to Moldau with a mirror, with MirrorMaker 2, with the migration guide's
 // import script and with `moldau adopt`. Every schema must keep its id, and a new schema must get an unused
-// one. The short run skips this part.
+// one.
 //
 // Before the last registration, Kafka has expired the registry's producer state, and may compact the topic.
 import assert from 'node:assert/strict';
@@ -49,8 +49,7 @@ const snapshot = (url: string): Promise<unknown[]> =>
     ),
   );
 
-export async function run({ short }: { readonly short: boolean }): Promise<void> {
-  if (short) return;
+export async function run(): Promise<void> {
   const programs = await JavaPrograms.install(
     'java-migration',
     join(root, 'test/features/mirror/mirror-maker'),

@@ -13,7 +13,7 @@ import { Services } from '../../harness/services.ts';
 import { RegistryProcess } from './registry-process.ts';
 import { restCall, restJson, schemaWithField } from './rest-call.ts';
 
-const WAIT = { timeoutMs: 60_000, intervalMs: 200 };
+const WAIT = { timeoutMs: 120_000, intervalMs: 200 };
 const ALICE = 'alice:secret';
 
 export async function run(): Promise<void> {

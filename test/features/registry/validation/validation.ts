@@ -2,8 +2,6 @@
 //
 //   local engine     Java's producer and kcat (librdkafka); a hostile schema next to an ordinary one
 //   cluster engine   --processes 2 --secure: each child accepts a schema as soon as it is registered
-//
-// The short form omits the cluster engine.
 import assert from 'node:assert/strict';
 import { mkdtempDisposable, readFile, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -34,7 +32,7 @@ interface Target {
   readonly directory: string;
 }
 
-export async function run({ short }: { readonly short: boolean }): Promise<void> {
+export async function run(): Promise<void> {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'moldau-validation-'));
   const broker = new BrokerProcess(join(directory.path, 'local'), 0, ['--brokers', '2', ...HTTP]);
   try {
@@ -49,11 +47,11 @@ export async function run({ short }: { readonly short: boolean }): Promise<void>
     await checkJava(target, java);
     await checkLibrdkafka(target);
     await checkHostileSchema(target);
-    assert.match(await broker.stop(30_000), /\b0\b/, 'the broker stops cleanly');
+    assert.match(await broker.stop(DEFAULT_TIMEOUT_MS), /\b0\b/, 'the broker stops cleanly');
   } finally {
     await broker.kill();
   }
-  if (!short) await checkCluster(join(directory.path, 'cluster'));
+  await checkCluster(join(directory.path, 'cluster'));
 }
 
 async function findRegistryUrl(broker: BrokerProcess): Promise<string> {
@@ -111,7 +109,6 @@ async function checkJava(target: Target, java: JavaPrograms): Promise<void> {
     'the six stored records',
     () => readSizes(target, 'java'),
     (sizes) => sizes === '7 7 7 7 7 7',
-    30_000,
   );
 }
 
@@ -211,7 +208,7 @@ async function checkCluster(data: string): Promise<void> {
       ];
       await Promise.all(rejected.map((sent) => assert.rejects(sent, { code: 'INVALID_RECORD' })));
     }
-    assert.match(await broker.stop(30_000), /\b0\b/, 'the supervisor stops cleanly');
+    assert.match(await broker.stop(DEFAULT_TIMEOUT_MS), /\b0\b/, 'the supervisor stops cleanly');
   } finally {
     await broker.kill();
     await proxies.close();
