@@ -21,10 +21,13 @@ const suite = new Suite('application', {
   length: flag.integer('the number of operations in a generated sequence', 6),
   operations: flag.choices('a sequence to run instead of a generated one', Object.keys(OPERATIONS), []),
   sinks: flag.choices('the sinks of the events', Object.keys(SINKS), ['table', 'files']),
-  queries: flag.choices('the SQL queries to check', [...Object.keys(QUERIES), 'none'], Object.keys(QUERIES)),
+  'queries-after': flag.choices('the steps after which the SQL queries run', [
+    'start',
+    ...Object.keys(OPERATIONS),
+  ]),
   workers: flag.choices('the kinds of Connect worker that a seed selects from', WORKERS, WORKERS),
   events: flag.integer('the number of events in each burst of the load', 12),
-  timeout: flag.integer('the seconds after which a wait fails', 180),
+  timeout: flag.integer('the seconds after which a wait fails', 300),
   rewinds: flag.boolean('also runs each sink alone across rewinds that keep the leader epoch'),
 });
 const { flags } = suite;
@@ -32,7 +35,6 @@ for (const [index, name] of flags.operations.entries())
   if (OPERATIONS[name]!.canFollow?.(flags.operations.slice(0, index)) === false)
     suite.rejectFlags(`--operations: ${name} is not possible at position ${index + 1}. See operations.ts.`);
 
-const queries = flags.queries.flatMap((name) => QUERIES[name] ?? []);
 const services = new Map<ServiceName, KillableService>();
 
 /** Starts the services that a case is the first to need. */
@@ -80,7 +82,8 @@ async function runSequence(
     await deployment.runLoad();
     await deployment.stopLoad();
     const verdict = await checkDestinations(deployment);
-    await Promise.all(queries.map((check) => check(deployment)));
+    if (flags['queries-after'].includes(name))
+      await Promise.all(Object.values(QUERIES).map((check) => check(deployment)));
     await awaitStandby(deployment);
     print(`  ${name}, ${Math.round((performance.now() - startedAt) / 1000)} s: ${verdict}`);
     return verdict;

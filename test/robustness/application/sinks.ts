@@ -26,10 +26,19 @@ interface Sink {
   readonly clear?: (storage: Storage) => Promise<unknown>;
 }
 
+interface HdfsFile {
+  readonly pathSuffix: string;
+  readonly fileId: number;
+  readonly length: number;
+  readonly modificationTime: number;
+}
+
 export const S3_CREDENTIALS = { accessKeyId: 'access', secretAccessKey: 'secretsecret' };
 /** With the default, every check would wait for a minute. */
 const ROTATION = { 'rotate.interval.ms': '2000' };
 const SEARCH_PAGE_SIZE = 10_000;
+
+const hdfsContents = new Map<string, Uint8Array>();
 
 export const SINKS: Readonly<Record<string, Sink>> = {
   table: {
@@ -95,11 +104,9 @@ export const SINKS: Readonly<Record<string, Sink>> = {
     async read(storage, topic) {
       const url = `${serviceUrl(storage, 'hdfs')}/webhdfs/v1/${storage.name}/${topic}`;
       const response = await request(`${url}?op=LISTSTATUS&user.name=root`);
-      const listed = (await response.json()) as { FileStatuses: { FileStatus: { pathSuffix: string }[] } };
-      return await readArchive(
-        listed.FileStatuses.FileStatus.map(({ pathSuffix }) => pathSuffix),
-        async (file) => (await request(`${url}/${encodeURIComponent(file)}?op=OPEN&user.name=root`)).bytes(),
-      );
+      const listed = (await response.json()) as { FileStatuses: { FileStatus: HdfsFile[] } };
+      const files = new Map(listed.FileStatuses.FileStatus.map((file) => [file.pathSuffix, file]));
+      return await readArchive([...files.keys()], (name) => readHdfsFile(url, files.get(name)!));
     },
   },
   search: {
@@ -137,6 +144,14 @@ async function request(url: string, init?: RequestInit): Promise<Response> {
   const response = await fetch(url, init);
   if (!response.ok) assert.fail(`${url} returned ${response.status}: ${await response.text()}`);
   return response;
+}
+
+/** Every check reads every file, and a download is expensive. Only a new or changed file is downloaded. */
+async function readHdfsFile(directoryUrl: string, file: HdfsFile): Promise<Uint8Array> {
+  const url = `${directoryUrl}/${encodeURIComponent(file.pathSuffix)}?op=OPEN&user.name=root`;
+  const version = [url, file.fileId, file.length, file.modificationTime].join();
+  if (!hdfsContents.has(version)) hdfsContents.set(version, await (await request(url)).bytes());
+  return hdfsContents.get(version)!;
 }
 
 /** Returns the rows in the order of the files' offsets. Each gets its file's `partition`. */
