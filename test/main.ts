@@ -22,7 +22,14 @@ const CLIENT_ON_OLDEST_KAFKA =
   '--only connection/requests --only producer/producer --only consumer/group-consumer ' +
   '--only transactions/transactions --only admin/topics --only group/membership --only share/';
 const CRASH_IN_CI = '--seed 1 --records 10000 --copy-kills 2';
-const APPLICATION_IN_CI = 'kill-services,kill-worker,failover,failback,switch';
+const CDC_WITH_OWN_PROCESSES = 'faults,debezium,recovery,search,replicas,servers,urls,commands,safety';
+/** Together, the two sequences have every operation, sink and kind of worker. */
+const APPLICATION_ON_SEARCH_AND_HDFS =
+  '--seed 1 --workers built-in --sinks search,hdfs --rewinds --queries-after restore --operations ' +
+  'kill-services,kill-worker,kill-primary,failover,failback,switch,restore';
+const APPLICATION_ON_OTHER_SINKS =
+  '--seed 1 --workers separate --sinks table,files,bucket --rewinds --queries-after deploy,migrate --operations ' +
+  'kill-shop,kill-standby,deploy,alter-table,recreate-topic,idle,restore-without-wal,migrate';
 const APPLICATION_ON_ALL_SINKS =
   '--sinks table,files,bucket,search,hdfs --events 500 --operations ' +
   'kill-worker,kill-services,kill-primary,deploy,failover,failback,switch,recreate-topic,idle,restore,' +
@@ -182,7 +189,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'The schema registry, with third-party clients and while its processes are killed',
     needs: `${JAVA}, Go, Python 3, ${SERVICES}`,
     runs: [
-      ['ci', 30, '--short --only command-line'],
+      ['ci', 300, '--short'],
       ['nightly', 900, ''],
     ],
   },
@@ -191,7 +198,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: '@moldau/streams matches Kafka Streams, and is exactly-once while it is killed',
     needs: JAVA,
     runs: [
-      ['ci', 60, '--cases 200 --kills 3'],
+      ['ci', 100, '--seed 1 --cases 60 --kills 2 --only differential,sql,snapshots,moldau,guide'],
       ['nightly', 1100, ''],
     ],
   },
@@ -200,57 +207,27 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'SQL over topics gives the same results as PostgreSQL, and its guides work',
     needs: `micromamba, Python 3, ${JAVA}`,
     runs: [
-      ['ci', 60, '--short --only moldau'],
+      ['ci', 280, '--short --seed 1 --only moldau,command-line,hostile'],
       ['nightly', 900, ''],
     ],
   },
-  'connect-rest': {
-    program: 'features/connect/rest/main.ts',
-    description: "Compares the connector worker's REST API with Kafka Connect's",
-    needs: JAVA,
+  connect: {
+    program: 'features/connect/main.ts',
+    description: 'The worker matches Kafka Connect, and every sink stores each value exactly or rejects it',
+    needs: `${JAVA}, Python 3, ${SERVICES}, OpenSearch, HDFS`,
     runs: [
-      ['ci', 60, ''],
-      ['nightly', 40, ''],
-    ],
-  },
-  'connect-parity': {
-    program: 'features/connect/parity/main.ts',
-    description: "Compares the converters and transforms with Kafka Connect's",
-    needs: JAVA,
-    runs: [
-      ['ci', 60, '--seed 1'],
-      ['nightly', 40, ''],
-    ],
-  },
-  'connect-fuzz': {
-    program: 'features/connect/fuzz/main.ts',
-    description: 'Sends fuzzed records into every sink',
-    needs: `Python 3, ${SERVICES}, OpenSearch, HDFS`,
-    runs: [
-      ['ci', 60, '--seconds 5 --sinks json,csv,parquet,avro,lines,webhook'],
-      ['nightly', 600, ''],
-    ],
-  },
-  fidelity: {
-    program: 'features/connect/fidelity/main.ts',
-    description: 'Sends every data type through every converter into every sink',
-    needs: 'Python 3, PostgreSQL, OpenSearch',
-    runs: [
-      ['ci', 60, '--random 3'],
-      ['nightly', 600, ''],
+      ['ci', 300, '--seed 1 --cases 50 --random 1 --seconds 0'],
+      ['nightly', 1300, ''],
     ],
   },
   application: {
     program: 'robustness/application/main.ts',
     description:
       'A whole application stays exact through kills, switches, failovers, restores and migrations',
-    needs: 'micromamba, S3; for --sinks search,hdfs: OpenSearch, HDFS',
+    needs: 'micromamba, S3, OpenSearch, HDFS',
     runs: [
-      [
-        'ci',
-        140,
-        `--seed 1 --workers built-in --sinks table,bucket --queries none --operations ${APPLICATION_IN_CI}`,
-      ],
+      ['ci', 300, APPLICATION_ON_SEARCH_AND_HDFS],
+      ['ci', 300, APPLICATION_ON_OTHER_SINKS],
       ['nightly', 3000, '--sequences 20'],
       ['nightly', 900, `${APPLICATION_ON_ALL_SINKS} --rewinds`],
     ],
@@ -258,26 +235,21 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
   cdc: {
     program: 'features/cdc/main.ts',
     description: 'The PostgreSQL source: events, snapshots and faults, and a comparison with Debezium',
-    needs: `micromamba; for the parts debezium and search: ${JAVA}`,
+    needs: `micromamba, ${JAVA}`,
     runs: [
-      ['ci', 140, '--short --only stream,safety,repair'],
-      ['nightly', 60, '--short --only ddl,security,outbox,commands'],
-      ['nightly', 600, '--only migrations'],
-      ['nightly', 150, '--only verify'],
-      ['nightly', 120, '--only topics,isolation'],
-      ['nightly', 400, '--only recovery,replicas,search'],
-      ['nightly', 90, '--only snapshots,configs,schemas,docs,fidelity'],
-      ['nightly', 400, '--only servers,debezium'],
-      ['nightly', 700, '--only faults'],
+      ['ci', 300, `--short --seed 1 --only ${CDC_WITH_OWN_PROCESSES}`],
+      ['ci', 300, `--short --seed 1 --except ${CDC_WITH_OWN_PROCESSES}`],
+      ['nightly', 2400, ''],
       ['nightly', 120, '--postgres 14 --only stream,snapshots,ddl,safety,outbox'],
     ],
   },
   console: {
     program: 'features/console/main.ts',
     description: 'Walks every view and action of the web console in a browser',
-    needs: `Chromium; for --on cluster and --on kafka: ${JAVA}, ${SERVICES}`,
+    needs: `Chromium, ${SERVICES}; for --on kafka: ${JAVA}`,
     runs: [
-      ['ci', 35, '--only overview'],
+      ['ci', 300, ''],
+      ['ci', 60, '--on cluster --only cluster,shared-session'],
       ['nightly', 900, '--on local --on cluster --on kafka'],
     ],
   },
