@@ -216,7 +216,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'The worker matches Kafka Connect, and every sink stores each value exactly or rejects it',
     needs: `${JAVA}, Python 3, ${SERVICES}, OpenSearch, HDFS`,
     runs: [
-      ['ci', 300, '--seed 1 --cases 50 --random 1 --seconds 0'],
+      ['ci', 300, '--seed 1 --cases 50 --random 1 --seconds 0 --inputs-per-sink 1'],
       ['nightly', 1300, ''],
     ],
   },

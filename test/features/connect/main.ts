@@ -21,6 +21,7 @@ const suite = new Suite('connect', {
   update: flag.boolean('fidelity: updates the published matrix'),
   errors: flag.boolean('fidelity: prints the error of each rejected boundary value'),
   inputs: flag.choices('fuzz: the input formats', INPUTS),
+  'inputs-per-sink': flag.integer('fuzz: how many of these formats each sink gets', INPUTS.length),
   seconds: flag.integer('fuzz: the duration; 0 ends after the last known attack', 600, 0),
 });
 const { flags } = suite;
@@ -45,7 +46,7 @@ const parts = {
       await suite.test(`search: ${name}`, () => run(new TestIndex(port, `case${index}`)), { only: 'search' });
   },
   fidelity: () => checkFidelity(suite, { ...flags, servicePort }),
-  fuzz: () => fuzzSinks(suite, { ...flags, servicePort }),
+  fuzz: () => fuzzSinks(suite, { ...flags, inputsPerSink: flags['inputs-per-sink'], servicePort }),
 };
 
 await suite.run(async () => {

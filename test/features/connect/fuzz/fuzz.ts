@@ -29,6 +29,8 @@ interface Connector extends OpenDestination {
 interface FuzzOptions {
   readonly sinks: readonly string[];
   readonly inputs: readonly Input[];
+  /** The sinks take turns, so each input still reaches some sink. */
+  readonly inputsPerSink: number;
   readonly seconds: number;
   readonly seed: number;
   readonly servicePort: (name: ServiceName) => Promise<number>;
@@ -112,11 +114,12 @@ export async function fuzzSinks(suite: Suite, options: FuzzOptions): Promise<voi
 
 async function openConnectors(
   directory: string,
-  { sinks, inputs, servicePort }: FuzzOptions,
+  { sinks, inputs, inputsPerSink, servicePort }: FuzzOptions,
 ): Promise<Connector[]> {
   const connectors: Connector[] = [];
-  for (const sink of sinks)
-    for (const input of inputs) {
+  for (const [index, sink] of sinks.entries())
+    for (let turn = 0; turn < Math.min(inputsPerSink, inputs.length); turn++) {
+      const input = inputs[(index + turn) % inputs.length]!;
       const name = `${sink}_${input}`;
       const { service, open } = SINKS[sink]!;
       mkdirSync(join(directory, name));
