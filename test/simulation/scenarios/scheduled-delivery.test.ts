@@ -342,14 +342,16 @@ test('a schedule with 1,000 headers is delivered or marked as failed, and one wi
     const send = (count: number, timestamp: number) =>
       producer.send('mails', {
         value: 'a',
-        delay: 1,
+        delay: 10 * SECOND,
         timestamp,
         headers: Array.from({ length: count }, () => ['h', ''] as const),
       });
     // The delay and the timestamp take two headers.
     await assert.rejects(send(999, 1), { code: 'INVALID_RECORD', message: /at most 1000 headers/ });
-    await send(998, 2 ** 52);
+    await send(998, Math.floor(world.clock.now()) + 30 * MINUTE);
     await send(998, 1);
+    const set = { 'message.timestamp.after.max.ms': MINUTE };
+    await kafka.admin.configs.alter({ type: 'topic', name: 'mails', set });
     await world.sleep(MINUTE);
     assert.deepEqual(
       received.map(({ headers }) => [...headers].length),

@@ -2,6 +2,7 @@
 // a restored one, because it stores the same batches with the same leader epoch.
 
 import assert from 'node:assert/strict';
+import { cdcConnectors } from '@moldau/cdc';
 import { connect } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
 import { waitUntil } from '@moldau/runtime/test-support';
@@ -44,6 +45,7 @@ export async function deliverAcrossRewinds(config: RawConfig): Promise<void> {
     const running = await startConnectors({
       kafka,
       connectors: { sink: { topics: 'clicks', ...config } },
+      plugins: cdcConnectors,
       logger: createLogger((_, { event }) => events.push(event)),
     });
     const isDone = (): boolean =>

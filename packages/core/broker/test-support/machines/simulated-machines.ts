@@ -281,7 +281,7 @@ export class SimulatedMachines implements SimulatedBrokers {
   }
 }
 
-export const machineSecret = (host: string): string => `secret of ${host}`;
+const machineSecret = (host: string): string => `secret of ${host}`;
 
 export const machineHost = (machine: number): string => `machine-${machine}`;
 

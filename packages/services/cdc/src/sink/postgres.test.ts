@@ -208,8 +208,6 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
   });
 
   void test('continues in the same table after the log was rewound, and after a reset', async () => {
-    await rows(`create table rewound_offsets (connector text, topic text, "partition" int, next bigint not null,
-      primary key (connector, topic, "partition"))`);
     const config = { ...CREATES, 'pk.mode': 'kafka', 'insert.mode': 'upsert' };
     await deliverAcrossRewinds({
       'connector.class': 'postgres',
