@@ -27,16 +27,6 @@ export {
   redrive,
 } from '@moldau/protocol/records/dead-letter';
 export {
-  BIGINTS_HEADER,
-  DELETE_HEADER,
-  FORMER_KEY_HEADER,
-  FORMER_VALUE_HEADER,
-  IDENTITY_HEADER,
-  KEY_VALUES_HEADER,
-  KEY_VERSION_HEADER,
-  REPAIR_HEADER,
-} from '@moldau/protocol/records/change-headers';
-export {
   defaultDeadLetterTopic,
   restoreRetry,
   RETRY_TOPIC_PREFIX,

@@ -5,16 +5,9 @@
 // or its value is unavailable. Every name in a change is a valid identifier that PostgreSQL does not
 // truncate.
 
-import {
-  findUnavailableFields,
-  type FormerKeyKind,
-  readFieldTypes,
-  readFormerKeyKind,
-  RecordError,
-  restoreType,
-  type SinkRecord,
-  uniqueOffset,
-} from '@moldau/connect/toolkit';
+import { type EventPosition, findUnavailableFields, type FormerKeyKind, type Operation, readFormerKeyKind } from '@moldau/change-events';
+import { readFieldTypes, restoreType } from '@moldau/change-events/types';
+import { RecordError, type SinkRecord, uniqueOffset } from '@moldau/connect/toolkit';
 import { getDefault, hasDefault } from '@moldau/schemas/data/conform';
 import { parseJson } from '@moldau/schemas/data/json';
 import {
@@ -39,12 +32,12 @@ export interface Change {
   /** Present for the delete of a key that a migration has replaced. */
   readonly formerKey?: FormerKeyKind | undefined;
   /** Present for a change event of PostgreSQL that has the types of its fields. */
-  readonly event?: ChangeEvent | undefined;
+  readonly event?: ReplicaEvent | undefined;
   /** The columns that become null, if they exist and allow it. */
   readonly cleared?: readonly string[];
 }
 
-export interface ChangeEvent {
+export interface ReplicaEvent {
   /** Identifies the source's table. */
   readonly source: string;
   readonly position: EventPosition;
@@ -54,12 +47,6 @@ export interface ChangeEvent {
   readonly isCopy: boolean;
 }
 
-export interface EventPosition {
-  /** The end of the previous transaction. Unlike the LSN of a change, it has the order of the commits. */
-  readonly previousLsn: number;
-  readonly lsn: number;
-  readonly sentAtMs: number;
-}
 
 export interface ChangeRules {
   readonly tableName: (record: SinkRecord) => string;
@@ -100,7 +87,7 @@ const NO_COLUMNS: ReadonlyMap<string, Data> = new Map();
  * @param operation the `op` of the change event whose row the record's value is
  * @throws RecordError or DataError if the record cannot be mapped to a row
  */
-export function toChange(original: SinkRecord, rules: ChangeRules, operation?: unknown): Change {
+export function toChange(original: SinkRecord, rules: ChangeRules, operation?: Operation): Change {
   const table = tableFor(original, rules);
   const types = readFieldTypes(original);
   const record = types !== undefined && rules.keyMode === 'record_key' ? withParsedKey(original) : original;

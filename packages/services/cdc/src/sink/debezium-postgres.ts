@@ -3,24 +3,10 @@
 //
 // Unlike the `postgres` sink, it reads Debezium's change event envelope without a transform.
 
-import {
-  type AllowedPaths,
-  boolean,
-  ConnectorFailure,
-  defineSink,
-  important,
-  integer,
-  list,
-  nonEmptyString,
-  oneOf,
-  optional,
-  type ParsedConfig,
-  RecordError,
-  type SinkRecord,
-  TYPES_HEADER,
-} from '@moldau/connect/toolkit';
+import { ChangeEvent, isEnvelope, TYPES_HEADER } from '@moldau/change-events';
+import { type AllowedPaths, boolean, ConnectorFailure, defineSink, important, integer, list, nonEmptyString, oneOf, optional, type ParsedConfig, RecordError, type SinkRecord } from '@moldau/connect/toolkit';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
-import { type Change, type ChangeEvent, type ChangeRules, foldCase, tableFor, toChange } from './changes.ts';
+import { type Change, type ReplicaEvent, type ChangeRules, foldCase, tableFor, toChange } from './changes.ts';
 import { UTC } from './column-values.ts';
 import { COMMON_CONFIG_DEF, timeZoneConfig } from './common-configs.ts';
 import { parseConnectionUrl, urlWarnings, validateUrl } from '../database/connection-url.ts';
@@ -259,7 +245,7 @@ function changeRules(config: DebeziumConfig): ChangeRules {
 function eventToChange(record: SinkRecord, rules: ChangeRules, config: DebeziumConfig): Change | undefined {
   const { value, valueSchema, deleteEvent } = record;
   const restored = deleteEvent && { ...record, value: deleteEvent.value, valueSchema: deleteEvent.schema };
-  if (value === null && restored !== undefined && isEnvelope(restored))
+  if (value === null && restored !== undefined && isEnvelope(restored.value))
     return eventToChange(restored, rules, config);
   // Skip a tombstone if the table name depends on the `source` field, which a tombstone lacks. The preceding
   // delete event has already deleted the row.
@@ -267,54 +253,35 @@ function eventToChange(record: SinkRecord, rules: ChangeRules, config: DebeziumC
     return rules.deletes && !tableFormat(config).includes('${source.') ? toChange(record, rules) : undefined;
   if (valueSchema?.name?.endsWith('SchemaChangeValue') === true)
     throw new RecordError('The record is a schema change event. Exclude its topic from "topics".');
-  if (!isEnvelope(record)) return toChange(record, rules);
+  if (!isEnvelope(value)) return toChange(record, rules);
   const table = tableFor(record, rules);
   const tableRules = { ...rules, tableName: () => table };
-  const operation = getField(value as object, 'op');
-  if (operation === 't')
+  const event = new ChangeEvent({ schema: valueSchema, value }, record.headers);
+  if (event.op === 't')
     return config['truncate.enabled']
       ? { table, action: 'truncate', key: new Map(), fields: new Map() }
       : undefined;
-  const withEvent = (change: Change): Change =>
-    config['replica.mode'] && rules.keyMode === 'record_key'
-      ? { ...change, event: describeEvent(record, change, rules) }
-      : change;
-  if (operation === 'd')
-    return rules.deletes ? withEvent(toChange({ ...record, value: null }, tableRules, operation)) : undefined;
-  const after = getField(value as object, 'after');
-  if (!isPlainObject(after)) throw new RecordError('The change event has no row in its field "after".');
-  const schema = valueSchema?.fields?.find(({ field }) => field === 'after');
-  return withEvent(toChange({ ...record, value: after, valueSchema: schema }, tableRules, operation));
+  if (event.op === 'd' && !rules.deletes) return undefined;
+  const row = { ...record, value: event.after ?? null, valueSchema: event.rowSchema };
+  const change = toChange(row, tableRules, event.op);
+  const isReplica = config['replica.mode'] && rules.keyMode === 'record_key';
+  return isReplica ? { ...change, event: describeEvent(event, record, change, rules) } : change;
 }
 
 /** Returns undefined unless the event is from PostgreSQL, and has the types of its fields. */
 function describeEvent(
-  { value, valueSchema, headers, topic }: SinkRecord,
+  { op, source, after, rowSchema, position }: ChangeEvent,
+  { valueSchema, headers, topic }: SinkRecord,
   { key }: Change,
   rules: ChangeRules,
-): ChangeEvent | undefined {
-  const { source, after, op, ts_ms: sentAtMs } = value as Readonly<Record<string, unknown>>;
-  if (valueSchema === undefined && !headers.has(TYPES_HEADER)) return undefined;
-  if (!isPlainObject(source) || source.connector !== 'postgresql') return undefined;
-  const lsn = Number(source.lsn);
-  // A snapshot's events are between two transactions.
-  const order =
-    op === 'r' || source.snapshot === 'incremental'
-      ? { previousLsn: lsn, lsn: 0 }
-      : { previousLsn: Number(/^\["(\d+)"/.exec(String(source.sequence))?.[1] ?? 0), lsn };
-  const declared = valueSchema?.fields?.find(({ field }) => field === 'after')?.fields;
+): ReplicaEvent | undefined {
+  if (position === undefined || (valueSchema === undefined && !headers.has(TYPES_HEADER))) return undefined;
   return {
     source: [source.name, source.schema, source.table].map(String).join('.'),
-    position: { ...order, sentAtMs: Number(sentAtMs) },
-    columns: (declared?.map(({ field }) => field) ?? Object.keys(after ?? {}))
+    position,
+    columns: (rowSchema?.fields?.map(({ field }) => field) ?? Object.keys(after ?? {}))
       .filter((name) => rules.includes(name, topic) || key.has(foldCase(name, rules)))
       .map((name) => foldCase(name, rules)),
     isCopy: op === 'r',
   };
-}
-
-function isEnvelope({ value, valueSchema }: SinkRecord): boolean {
-  if (!isPlainObject(value)) return false;
-  if (valueSchema?.name !== undefined) return valueSchema.name.endsWith('Envelope');
-  return typeof getField(value, 'op') === 'string' && isPlainObject(getField(value, 'source'));
 }

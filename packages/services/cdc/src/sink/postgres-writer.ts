@@ -14,26 +14,8 @@
 // - Every attempt encodes the rows again from the pending records.
 // - A record is rejected at most once, and is never written afterwards.
 
-import {
-  bisectBatch,
-  type BufferingSinkWriter,
-  ConnectorFailure,
-  COPY_HEADER,
-  type DryRun,
-  INSERT_HEADER,
-  InsertJournal,
-  type LostRecords,
-  type PartitionWriter,
-  probeDestination,
-  RecordError,
-  type RejectRecord,
-  RequestLimit,
-  RetriableError,
-  type SinkContext,
-  type SinkRecord,
-  type UndoneInserts,
-  type WriterStart,
-} from '@moldau/connect/toolkit';
+import { COPY_HEADER, INSERT_HEADER, NEW_KEY_HEADER } from '@moldau/change-events';
+import { bisectBatch, type BufferingSinkWriter, ConnectorFailure, type DryRun, InsertJournal, type LostRecords, type PartitionWriter, probeDestination, RecordError, type RejectRecord, RequestLimit, RetriableError, type SinkContext, type SinkRecord, type UndoneInserts, type WriterStart } from '@moldau/connect/toolkit';
 import { sqlState } from '@moldau/postgres';
 import { isDeepStrictEqual } from 'node:util';
 import type { Logger, TopicPartition } from '@moldau/client';
@@ -118,8 +100,6 @@ const DEFINITION_CHANGED = new Set(['42P01', '42703', '42804']);
  * first, the next round adds the missing columns. Further rounds cover other writers.
  */
 const MAX_DDL_ROUNDS = 4;
-/** The header of a delete event whose row continues to exist under another key. */
-const NEW_KEY_HEADER = '__debezium.newkey';
 
 /** Opens the sink. The sink takes ownership of `options.database` and closes it. */
 export async function openPostgresSink(

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test, type TestContext } from 'node:test';
 import { testDatabase } from '@moldau/broker/test-support/database';
+import { FORMER_KEY_HEADER, TYPES_HEADER } from '@moldau/change-events';
 import { openSink, sinkRecord, writeAndFlush } from '@moldau/connect/test-support';
-import { type RawConfig, TYPES_HEADER } from '@moldau/connect/toolkit';
+import type { RawConfig } from '@moldau/connect/toolkit';
 import { Client } from 'pg';
-import { FORMER_KEY_HEADER } from '@moldau/client/service';
 
 type Row = Readonly<Record<string, unknown>>;
 type Event = readonly [

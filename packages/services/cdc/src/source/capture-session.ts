@@ -19,19 +19,8 @@
 // - The slot and the publication are created only once Kafka accepts the source's transactions.
 // - Memory is bounded by a few batches, whatever the size of a transaction or a table.
 
-import {
-  allowsFallback,
-  ConnectorFailure,
-  errorMessage,
-  RetriableError,
-  type SourceContext,
-  type SourceProgress,
-  type SourceTable,
-  type SourceTransaction,
-  type SourceTransactions,
-  toUuid,
-  type WrittenRecord,
-} from '@moldau/connect/toolkit';
+import { toUuid } from '@moldau/change-events';
+import { allowsFallback, ConnectorFailure, errorMessage, RetriableError, type SourceContext, type SourceProgress, type SourceTable, type SourceTransaction, type SourceTransactions, type WrittenRecord } from '@moldau/connect/toolkit';
 import { invariant } from '@moldau/primitives';
 import { type CaptureConfig, qualify } from './capture-config.ts';
 import { ChangeProcessor } from './change-processor.ts';

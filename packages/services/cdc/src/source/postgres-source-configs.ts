@@ -1,24 +1,8 @@
 // The configs of the PostgreSQL source. They have the names and the defaults of Debezium's connector. With
 // the short name `postgres-source`, some defaults are replaced by ones that suit a new pipeline better.
 
-import {
-  anchored,
-  boolean,
-  type ConfigDef,
-  type ConfigKey,
-  DEFAULT_PLACEHOLDER,
-  important,
-  integer,
-  javaPattern,
-  list,
-  nonEmptyString,
-  oneOf,
-  optional,
-  type ParsedConfig,
-  type RawConfig,
-  readablePath,
-  secret,
-} from '@moldau/connect/toolkit';
+import { DEFAULT_PLACEHOLDER } from '@moldau/change-events';
+import { anchored, boolean, type ConfigDef, type ConfigKey, important, integer, javaPattern, list, nonEmptyString, oneOf, optional, type ParsedConfig, type RawConfig, readablePath, secret } from '@moldau/connect/toolkit';
 import { SSL_MODES } from '@moldau/postgres';
 import { POSTGRES_SOURCE } from '@moldau/protocol';
 import { tlsFiles } from '../database/connection-url.ts';

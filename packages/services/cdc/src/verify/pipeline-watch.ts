@@ -2,9 +2,10 @@
 //
 // Invariant: a wait fails once its subject has made no progress for `waitMs`.
 
+import { toUuid } from '@moldau/change-events';
 import type { Kafka } from '@moldau/client';
 import { CompactedTopic, OFFSETS_TOPIC, SourceOffsetStore } from '@moldau/connect/inspect';
-import { ConnectorFailure, type SourceOffsets, toUuid } from '@moldau/connect/toolkit';
+import { ConnectorFailure, type SourceOffsets } from '@moldau/connect/toolkit';
 import { sleep } from '@moldau/primitives';
 import { type RepairRequest, toRequestPartition } from '../source/repair/repair-requests.ts';
 import type { PendingTable } from '../source/snapshot/snapshot-plan.ts';

@@ -2,7 +2,9 @@
 //
 // Invariant: a table is rejected unless each of its rows has one record key in one topic.
 
+import { ChangeEvent, DELETED_FIELD, type EventHeaders } from '@moldau/change-events';
 import { ConnectorFailure, type DataRecord, type TransformChain } from '@moldau/connect/toolkit';
+import { DataError } from '@moldau/schemas/data/data-error';
 import { isObject } from '@moldau/schemas/data/json';
 import { type Data, getField } from '@moldau/schemas/data/schema';
 import type { Row, TableFormat } from '../source/events/table-format.ts';
@@ -60,12 +62,13 @@ export class TopicForm {
   }
 
   /** Returns whether a record belongs to another table of the topic. A truncate event has no key. */
-  isForeign(key: unknown, { source }: Row): boolean {
+  isForeign(key: unknown, event: ChangeEvent | undefined): boolean {
     if (!this.hasTableInKey) return false;
     if (isObject(key))
       return Object.entries(this.#addedKey).some(([name, value]) => getField(key, name) !== value);
     const { schema, name } = this.#format.table;
-    return isObject(source) && (source.schema !== schema || source.table !== name);
+    const source = event?.source ?? {};
+    return source.table !== undefined && (source.schema !== schema || source.table !== name);
   }
 
   /** Returns the columns of a record's key. */
@@ -74,12 +77,21 @@ export class TopicForm {
     return this.hasTableInKey && isObject(key) ? omit(key, Object.keys(this.#addedKey)) : key;
   }
 
-  /** Returns a record's value as a change event, which is empty if the value is none. */
-  toEvent(value: unknown): Row {
-    if (!isObject(value)) return {};
-    if (!this.#isUnwrapped) return value;
-    const isDeleted = this.#addedFields.includes('__deleted') && value['__deleted'] === 'true';
-    return isDeleted ? { op: 'd' } : { op: 'u', after: omit(value, this.#addedFields) };
+  /** Returns undefined if a record's value is no change event. */
+  toEvent(value: unknown, headers: EventHeaders): ChangeEvent | undefined {
+    if (!isObject(value)) return undefined;
+    try {
+      const envelope = this.#isUnwrapped ? this.#toEnvelope(value) : value;
+      return new ChangeEvent({ schema: undefined, value: envelope }, headers, 'envelope');
+    } catch (error) {
+      if (error instanceof DataError) return undefined;
+      throw error;
+    }
+  }
+
+  #toEnvelope(row: Row): Row {
+    const isDeleted = this.#addedFields.includes(DELETED_FIELD) && row[DELETED_FIELD] === 'true';
+    return isDeleted ? { op: 'd' } : { op: 'u', after: omit(row, this.#addedFields) };
   }
 
   #apply(after: Row): DataRecord {

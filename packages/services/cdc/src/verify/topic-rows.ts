@@ -4,11 +4,12 @@
 // - Memory is bounded by one fetch.
 // - No schema is registered.
 
+import { type EventHeaders, FORMER_KEY_HEADER, toEventHeaders } from '@moldau/change-events';
 import type { Kafka } from '@moldau/client';
-import { FORMER_KEY_HEADER, recordsOf, type StateBatch, StateReader } from '@moldau/client/service';
-import { type Conversion, type Converter, isPlaceholder, UNAVAILABLE_HEADER } from '@moldau/connect/toolkit';
+import { recordsOf, type StateBatch, StateReader } from '@moldau/client/service';
+import type { Conversion, Converter } from '@moldau/connect/toolkit';
 import { DataError } from '@moldau/schemas/data/data-error';
-import { isObject, parseJsonBytes } from '@moldau/schemas/data/json';
+import { parseJsonBytes } from '@moldau/schemas/data/json';
 import { READABLE, stringifyJson, toPayload } from '@moldau/schemas/data/payload';
 import type { Row, TableFormat } from '../source/events/table-format.ts';
 import { conformKey } from '../source/repair/key-sweep.ts';
@@ -31,9 +32,7 @@ interface FetchedRecord {
   readonly timestamp: number;
   readonly key: Buffer | null;
   readonly value: Buffer | null;
-  readonly isFormerKey: boolean;
-  /** The value of UNAVAILABLE_HEADER. */
-  readonly unavailable: Buffer | null;
+  readonly headers: EventHeaders;
 }
 
 export class TopicRows {
@@ -101,12 +100,12 @@ export class TopicRows {
   async #apply(partition: number, record: FetchedRecord): Promise<void> {
     const { ledger, conversion, format, form } = this.#options;
     this.ends.set(partition, record.offset + 1);
-    const event = form.toEvent(await this.#decode(record.value, conversion.value));
+    const event = form.toEvent(await this.#decode(record.value, conversion.value), record.headers);
     const recordKey = await this.#decodeKey(record.key);
     if (form.isForeign(recordKey, event)) return;
-    const { op, source, before, after } = event;
-    if (record.value !== null) this.values[typeof op === 'string' ? 'readable' : 'unreadable']++;
-    const xid = isObject(source) && typeof source.txId === 'number' ? source.txId : null;
+    const { op, source, before, after } = event ?? {};
+    if (record.value !== null) this.values[event === undefined ? 'unreadable' : 'readable']++;
+    const xid = typeof source?.txId === 'number' ? source.txId : null;
     const origin: EventOrigin = {
       place: `${partition} ${record.key?.toString('base64')}`,
       timeMs: record.timestamp,
@@ -118,23 +117,17 @@ export class TopicRows {
     }
     if (partition > 0 && record.timestamp < this.#truncatedAtMs) return;
     if (format.table.key.length === 0) {
-      if (isObject(before)) ledger.count(before, -1, origin);
-      if (isObject(after)) ledger.count(after, 1, origin);
+      if (before !== undefined) ledger.count(before, -1, origin);
+      if (after !== undefined) ledger.count(after, 1, origin);
       return;
     }
     if (record.key === null) return;
     const fields = form.toKey(recordKey);
     const key = this.toKeyText(fields) ?? stringifyJson(fields ?? record.key.toString('base64'));
-    if (record.isFormerKey) return ledger.forget(key, origin);
+    if (record.headers.has(FORMER_KEY_HEADER)) return ledger.forget(key, origin);
     if (record.value === null || op === 'd') return ledger.put(key, null, origin);
     // An unreadable value makes its row stale.
-    const row = isObject(after) ? after : {};
-    const listed = await this.#decode(record.unavailable, undefined);
-    // Debezium's events have no such header.
-    const unavailable = Array.isArray(listed)
-      ? listed.map(String)
-      : Object.keys(row).filter((name) => isPlaceholder(row[name]));
-    ledger.put(key, row, origin, unavailable);
+    ledger.put(key, after ?? {}, origin, event?.unavailable);
   }
 
   /** A key of one column can be plain text, whatever the column's type. */
@@ -164,13 +157,14 @@ export class TopicRows {
 
 function copyRecords(batch: StateBatch, into: FetchedRecord[]): void {
   const copy = (bytes: Uint8Array | null = null): Buffer | null => bytes && Buffer.from(bytes);
-  for (const { offset, timestamp, key, value, headers } of recordsOf(batch))
+  for (const { offset, timestamp, key, value, headers } of recordsOf(batch)) {
+    const copies = new Map(headers.map((header) => [header.key, copy(header.value)]));
     into.push({
       offset,
       timestamp,
       key: copy(key),
       value: copy(value),
-      isFormerKey: headers.some((header) => header.key === FORMER_KEY_HEADER),
-      unavailable: copy(headers.find((header) => header.key === UNAVAILABLE_HEADER)?.value),
+      headers: toEventHeaders((name) => copies.get(name)),
     });
+  }
 }

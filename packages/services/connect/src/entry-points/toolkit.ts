@@ -34,31 +34,11 @@ export {
   type SourceTable,
   type ConnectorDefinition,
 } from '../api/connector.ts';
-export { type FormerKeyKind, readFormerKeyKind } from '../connectors/former-key-header.ts';
 export { RETRY_CONFIG_DEF, retryPolicy } from '../toolkit/retry-config.ts';
-export {
-  DEFAULT_PLACEHOLDER,
-  findUnavailableFields,
-  isPlaceholder,
-  toPlaceholder,
-  toUuid,
-  UNAVAILABLE_HEADER,
-} from '../connectors/unavailable-values.ts';
 export { type Conversion, type ConversionConfig, findConverter } from '../runtime/conversion.ts';
 export type { Converter } from '../converters/converter.ts';
-export {
-  DECIMALS_HEADER,
-  type DecimalSize,
-  formatFieldTypes,
-  readFieldTypes,
-  restoreType,
-  toDecimalSize,
-  TYPES_HEADER,
-} from '../converters/field-types.ts';
 export { bisectBatch } from '../toolkit/bisect-batch.ts';
 export {
-  COPY_HEADER,
-  INSERT_HEADER,
   type InsertedRow,
   InsertJournal,
   type JournalStore,

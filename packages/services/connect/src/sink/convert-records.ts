@@ -3,9 +3,9 @@
 // Invariant: a record that cannot be converted is rejected individually. The rejection names the stage that
 // failed.
 
+import { DELETE_HEADER } from '@moldau/change-events';
 import type { ConsumerRecord, Headers, HeaderValue } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/records';
-import { DELETE_HEADER } from '@moldau/client/service';
 import type { Data } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RetriableError } from '../api/connector.ts';
 import type { SinkRecord } from '../api/writer-api.ts';

@@ -2,6 +2,7 @@
 //
 // Invariant: memory is bounded by one fetch, whatever the size of a topic.
 
+import { TYPES_HEADER } from '@moldau/change-events';
 import type { Kafka } from '@moldau/client';
 import type { TopicDescription } from '@moldau/client/admin';
 import { fetchPartition } from '@moldau/client/cluster';
@@ -30,7 +31,6 @@ import type {
   WrittenRecord,
 } from '../api/source-api.ts';
 import type { Converter } from '../converters/converter.ts';
-import { TYPES_HEADER } from '../converters/field-types.ts';
 
 const ABSENT_TOPIC_ERRORS = ['UNKNOWN_TOPIC_OR_PARTITION', 'TOPIC_AUTHORIZATION_FAILED'];
 /** `findCommitted` runs within a transaction, which must not time out. */

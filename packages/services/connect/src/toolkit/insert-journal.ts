@@ -18,11 +18,7 @@ import type { Clock } from '@moldau/runtime';
 import { ConnectorFailure } from '../api/connector.ts';
 import type { LostRecords, UndoneInserts } from '../api/writer-api.ts';
 
-/** Marks the record of a new row. If the log loses it, the source sends the row again if it still exists. */
-export const INSERT_HEADER = '__moldau.insert';
 
-/** Like INSERT_HEADER, but the source is copying the table, and the destination can already have the row. */
-export const COPY_HEADER = '__moldau.copy';
 
 /**
  * The offset of a record, and what the sink needs to delete its row. Without an address, it stands for

@@ -17,6 +17,7 @@
 // - A MongoDB event is rejected if it lacks the full document, or has a BSON type that convertScalar() does
 //   not support.
 
+import { DELETED_FIELD, isEnvelope } from '@moldau/change-events';
 import type { HeaderValue } from '@moldau/client';
 import { conform, isFieldHolder } from '@moldau/schemas/data/conform';
 import { DataError, mismatch } from '@moldau/schemas/data/data-error';
@@ -98,7 +99,6 @@ interface Metadata {
 
 const EVENT_FIELDS = new Set(['op', 'ts_ms', 'ts_us', 'ts_ns']);
 const TRANSACTION_FIELDS = new Set(['id', 'total_order', 'data_collection_order']);
-const DELETED = '__deleted';
 const NULL: Data = { schema: undefined, value: null };
 
 export const extractNewRecordState = defineTransform({
@@ -121,14 +121,9 @@ export const extractNewRecordState = defineTransform({
         const added = headers.filter(({ path }) => path[0] === 'op').map(({ name }) => [name, 'd'] as const);
         return keepTombstones ? { ...record, headers: [...record.headers, ...added] } : undefined;
       }
-      if (
-        !isFieldHolder(event.value) ||
-        !Object.hasOwn(event.value, 'op') ||
-        !Object.hasOwn(event.value, 'after')
-      )
-        return record;
-      const deleted = (getField(event.value, 'after') ?? null) === null;
-      if (getField(event.value, 'op') === 't' || (deleted && deleteMode === 'drop')) return undefined;
+      if (!isEnvelope(event.value) || event.value.after === undefined) return record;
+      const deleted = event.value.after === null;
+      if (event.value.op === 't' || (deleted && deleteMode === 'drop')) return undefined;
       const state = deleted ? 'before' : 'after';
       return {
         ...record,
@@ -225,7 +220,7 @@ function rowExtractor(
   const rowSchemaBuilder = (state: string): ((event: DataSchema) => DataSchema) =>
     memoizeBySchema((event) => {
       const row = fieldSchema(event, state)!;
-      const marker = markDeleted ? [{ type: 'string' as const, optional: true, field: DELETED }] : [];
+      const marker = markDeleted ? [{ type: 'string' as const, optional: true, field: DELETED_FIELD }] : [];
       const metadata = added.map(({ name, path }) => ({
         ...(schemaAt(event, path) ?? { type: 'string' as const }),
         optional: true,
@@ -237,7 +232,7 @@ function rowExtractor(
   return (event, state) => {
     const row = extract(event, state, replaceNull);
     const fields = copyFields(row, replaceNull);
-    if (markDeleted) fields[DELETED] = String(state === 'before');
+    if (markDeleted) fields[DELETED_FIELD] = String(state === 'before');
     for (const { name, path } of added) setField(fields, name, valueAt(event.value, path));
     return { schema: row.schema && schemas[state](event.schema!), value: fields };
   };

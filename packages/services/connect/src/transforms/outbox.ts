@@ -6,7 +6,7 @@
 //
 // DecodeLogicalDecodingMessageContent makes the JSON of a logical message look like such a row.
 
-import { isFieldHolder } from '@moldau/schemas/data/conform';
+import { isEnvelope, TYPES_HEADER } from '@moldau/change-events';
 import { DataError, mismatch } from '@moldau/schemas/data/data-error';
 import { inferSchema } from '@moldau/schemas/data/infer-schema';
 import { parseJson, parseJsonBytes } from '@moldau/schemas/data/json';
@@ -14,7 +14,6 @@ import { getTemporalType, temporalCount } from '@moldau/schemas/data/logical-typ
 import { type Data, type DataSchema, getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { headerText } from '@moldau/schemas/data/value-text';
 import { boolean, list, nonEmptyString, oneOf, optional, type ParsedConfig } from '../config/config-def.ts';
-import { TYPES_HEADER } from '../converters/field-types.ts';
 import { javaPattern } from './java-pattern.ts';
 import { regexRouter } from './routers.ts';
 import { type DataRecord, defineTransform, fieldSchema } from './transform.ts';
@@ -84,12 +83,11 @@ export const eventRouter = defineTransform({
     return (record) => {
       const { value } = record.value;
       if (value === null) return undefined;
-      if (!isFieldHolder(value) || !Object.hasOwn(value, 'op') || !Object.hasOwn(value, 'after'))
-        return record;
-      const operation = getField(value, 'op');
+      if (!isEnvelope(value) || value.after === undefined) return record;
+      const operation = value.op;
       if (operation === 'u' && config['table.op.invalid.behavior'] === 'fatal')
         throw new DataError('A row of the outbox table was updated. Only insert and delete its rows.');
-      return ['u', 'd', 't'].includes(operation as string) ? undefined : route(toEvent(record, config));
+      return ['u', 'd', 't'].includes(operation) ? undefined : route(toEvent(record, config));
     };
   },
 });

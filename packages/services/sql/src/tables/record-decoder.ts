@@ -4,7 +4,6 @@
 // Invariant: the same bytes give the same result throughout a query.
 
 import { isUtf8 } from 'node:buffer';
-import { readEnvelopeSchema } from '@moldau/connect/json-converter';
 import {
   peekSchemaId,
   readFrame,
@@ -17,6 +16,7 @@ import { fromPayload } from '@moldau/schemas/data/conform';
 import { DataError, mismatch } from '@moldau/schemas/data/data-error';
 import { fromBigInt } from '@moldau/schemas/data/exact-number';
 import { parseJsonBytes } from '@moldau/schemas/data/json';
+import { readEnvelopeSchema } from '@moldau/schemas/data/json-envelope';
 import { ValueBudget } from '@moldau/schemas/data/limits';
 import { READABLE, toPayload } from '@moldau/schemas/data/payload';
 import { type Data, type DataSchema, isPlainObject, SCHEMA_TYPES } from '@moldau/schemas/data/schema';

@@ -16,20 +16,13 @@ import { toMermaid } from '../topology/mermaid.ts';
 import type { Node, Source } from '../topology/node.ts';
 import { isAmbiguousFormat } from '../topology/topology.ts';
 import { withExactIntegers } from './change-event-json.ts';
-import {
-  backdateEvent,
-  backdateTimedEvent,
-  EVENT_ROWS,
-  keepUnavailableColumns,
-  readChangeEvents,
-  readChangeTime,
-  withKnownRows,
-} from './change-events.ts';
+import { backdateEvent, backdateTimedEvent, EVENT_ROWS, readChangeEvents, readChangeTime, withKnownRows } from './change-events.ts';
 import type { Graph } from './graph.ts';
 import { KEY_VERSIONS_KIND, withKeyVersions } from './key-versions.ts';
 import { KEY_WIDTHS_KIND, KeyWidths, readWidthsPartition, withKeyWidths } from './key-widths.ts';
 import { tableQueries } from './queries.ts';
 import { DslStream, storedTable } from './streams-and-tables.ts';
+import { withUnavailableColumns } from './unavailable-columns.ts';
 import { resolveVersion, VERSION_RULES } from './versions.ts';
 
 export class Builder implements TopologyBuilder {
@@ -130,11 +123,11 @@ export class Builder implements TopologyBuilder {
       values,
     });
     const placed: Node = graph.repartition(rows, store.name, undefined, stores[0] && readWidthsPartition);
-    const node = storedTableNode(placed, store, keepUnavailableColumns);
+    const node = storedTableNode(placed, store);
     const versions = graph.defineStore(`${store.name}-key-versions`, KEY_VERSIONS_KIND);
-    const versioned = withKeyVersions(withKnownRows(node, changeTime), versions);
+    const versioned = withKeyVersions(withUnavailableColumns(withKnownRows(node, changeTime)), versions);
     const table =
-      stores.length === 0 ? versioned : withKeyWidths(versioned, versions.name, keepUnavailableColumns);
+      stores.length === 0 ? versioned : withKeyWidths(versioned, versions.name);
     return storedTable(graph, table) as never;
   }
 

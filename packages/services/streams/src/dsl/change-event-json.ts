@@ -2,15 +2,11 @@
 // As with the registry's JSON Schema serde, an integer that a number cannot hold becomes a bigint.
 // Connectors write a large float with an exponent, so it stays a number.
 
+import { unwrapPayload } from '@moldau/change-events';
 import { json, type Serde } from '@moldau/client';
 
-interface Envelope {
-  readonly before?: unknown;
-  readonly after?: unknown;
-  readonly payload?: Envelope | null;
-}
 
-const PLAIN = json<Envelope | null>();
+const PLAIN = json<unknown>();
 const INTEGER = /^-?\d+$/;
 const TEXT = new TextDecoder();
 
@@ -39,24 +35,23 @@ export function withExactIntegers(serde: Serde<unknown>): Serde<unknown> {
 /** Returns null if the rows of the event have no large number. */
 function quoteLargeIntegers(bytes: Uint8Array): Uint8Array | null {
   const value = PLAIN.deserialize(bytes);
-  const event = value?.payload ?? value;
+  const event = unwrapPayload(value);
   if (!hasLargeNumber(event?.after) && !hasLargeNumber(event?.before)) return null;
-  const exact = parseExactJson(bytes) as Envelope;
-  const { before, after } = exact.payload ?? exact;
+  const { before, after } = unwrapPayload(parseExactJson(bytes))!;
   Object.assign(event!, { before, after });
   return Buffer.from(
     JSON.stringify(value, (_name, part: unknown) => (typeof part === 'bigint' ? String(part) : part)),
   );
 }
 
-const changeEventJson: Serde<Envelope | null> = {
+const changeEventJson: Serde<unknown> = {
   ...PLAIN,
   deserialize(bytes) {
     const value = PLAIN.deserialize(bytes);
-    const event = value?.payload ?? value;
+    const event = unwrapPayload(value);
     // A reviver is slow, and the `ts_ns` of every event would need one.
     const isRounded = hasLargeNumber(event?.after) || hasLargeNumber(event?.before);
-    return isRounded ? (parseExactJson(bytes!) as Envelope) : value;
+    return isRounded ? parseExactJson(bytes!) : value;
   },
 };
 

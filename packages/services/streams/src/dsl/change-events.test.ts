@@ -30,6 +30,35 @@ it('follows inserts, updates and deletions, with or without the schema envelope'
   assert.equal(await users.get(1), undefined);
 });
 
+it('keeps an omitted value of any type, and a value that only resembles a placeholder', async () => {
+  const text = '__debezium_unavailable_value';
+  const bytes = [...Buffer.from(text)];
+  const stored = { id: 1, list: [7], bigints: [7n], map: { a: 'b' }, note: 'large' };
+  const typed = topic('typed', {
+    key: string(),
+    value: custom<object>({ name: 'v8', serialize, deserialize }),
+  });
+  const copies = topic('copies', { key: json<number>(), value: typed.value });
+  for (const [op, changes, listed, expected, incomplete] of [
+    ['u', { list: bytes, bigints: bytes.map(BigInt), map: { [text]: text } }, undefined, {}, 0],
+    ['u', { note: 'our own placeholder' }, '["note"]', {}, 0],
+    ['u', { note: text }, '[]', { note: text }, 0],
+    ['r', { note: text }, undefined, { note: text }, 0],
+    ['u', { renamed: text }, undefined, { renamed: text }, 1],
+  ] as const) {
+    const driver = testDriver();
+    const rows = driver.cdcTable(typed, { key: (row: { id: number }) => row.id });
+    rows.to(copies);
+    await driver.send(typed, { key: '1', value: { op: 'c', after: stored } });
+    const headers = listed === undefined ? {} : { '__moldau.unavailable': listed };
+    await driver.send(typed, { key: '1', value: { op, after: { ...stored, ...changes } }, headers });
+    assert.deepEqual(await rows.get(1), { ...stored, ...expected });
+    assert.equal(driver.counters.incomplete, incomplete);
+    const names = (await driver.read(copies)).flatMap((record) => [...record.headers].map(([name]) => name));
+    assert.deepEqual(names.filter((name) => name.includes('unavailable')), []);
+  }
+});
+
 it('deletes a row of which compaction has left only the tombstone', async () => {
   const { users, send } = createDriver();
   await send({ op: 'r', after: { id: 1, name: 'Ada' } });

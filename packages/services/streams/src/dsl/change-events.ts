@@ -1,28 +1,18 @@
 // Converts the change events of `moldau cdc` and Debezium to the changes of a table.
 
 import { isDeepStrictEqual } from 'node:util';
+import { BIGINTS_HEADER, ChangeEvent, DELETE_HEADER, type EventHeaders, FORMER_VALUE_HEADER, IDENTITY_HEADER, KEY_VALUES_HEADER, REPAIR_HEADER, unwrapPayload } from '@moldau/change-events';
 import { SerdeNotReadyError } from '@moldau/client';
-import {
-  BIGINTS_HEADER,
-  DELETE_HEADER,
-  FORMER_VALUE_HEADER,
-  IDENTITY_HEADER,
-  KEY_VALUES_HEADER,
-  REPAIR_HEADER,
-} from '@moldau/client/service';
 import { copy } from '../operators/copies.ts';
-import type { Combine, TableNode } from '../operators/tables.ts';
+import type { TableNode } from '../operators/tables.ts';
 import type { RowMapping } from '../state/omitted-fields.ts';
 import { backdateTimeZero, readBackdating, readHeader, withBackdating } from '../time/backdating.ts';
 import type { Backdate, Backdating, Forward, Source, TaskContext } from '../topology/node.ts';
 import { hasLargeNumber, parseExactJson } from './change-event-json.ts';
 import { type KeyWidths, toNarrowKey, WIDTHS_PARTITION_HEADER, withBigints } from './key-widths.ts';
 import { addHeader, SENT_HEADER, takeHeader, UNVERIFIED_KEY_HEADER } from './key-versions.ts';
+import { markUnavailableColumns } from './unavailable-columns.ts';
 
-/** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
-const UNAVAILABLE = '__debezium_unavailable_value';
-const UNAVAILABLE_BYTES = Buffer.from(UNAVAILABLE);
-const UNAVAILABLE_BASE64 = UNAVAILABLE_BYTES.toString('base64');
 const NIL_UUID = '00000000-0000-0000-0000-000000000000';
 /** A zero byte and the id of a schema. */
 const REGISTRY_PREFIX_BYTES = 5;
@@ -31,21 +21,11 @@ const STAND_INS = new Set<unknown>([0, 0n, '', NIL_UUID]);
 const UNTYPED_KEY =
   'a migration has replaced a key whose types are unknown, because its row is large or has hidden columns. ' +
   'Delete the topic, so that the source copies the table again, and reset the application';
+const NOT_AN_EVENT = 'the value is not a change event with `op`, `before` and `after`';
 const TRUNCATED =
   'the table was truncated, and the event does not name the deleted rows. Skipping it would keep them. Create ' +
   'the topic again with cleanup.policy=compact, copy the table with "moldau cdc --copy", and reset the application';
 
-interface ChangeEvent {
-  readonly op?: unknown;
-  /** When the connector has sent the event. */
-  readonly ts_ms?: unknown;
-  readonly before?: object | null;
-  readonly after?: object | null;
-  /** `ts_ms` is the time of the commit, or of the snapshot. */
-  readonly source?: { readonly ts_ms?: unknown; readonly snapshot?: unknown } | null;
-  /** Set if the JSON converter has `schemas.enable`. */
-  readonly payload?: ChangeEvent | null;
-}
 
 /** Forwards each event as its row's key, and the row or null. */
 export function readChangeEvents(
@@ -64,16 +44,16 @@ export function readChangeEvents(
     isTombstone = false,
   ): void => {
     if (event.op === 't') throw new TypeError(TRUNCATED);
-    const row = rowOf(event);
-    if (typeof row !== 'object' || row === null)
-      throw new TypeError('the value is not a change event with `op`, `before` and `after`');
+    const { row } = event;
+    if (row === undefined) throw new TypeError(NOT_AN_EVENT);
     const key = keyOf(row);
     checkKey(key, row);
     const identity = event.op === 'd' ? takeHeader(context, IDENTITY_HEADER) : undefined;
     if (identity !== undefined) checkIdentity(key, row, parseExactJson(identity) as string[], findKey);
     widths?.observe(key);
     if (event.op === 'r') takeHeader(context, REPAIR_HEADER);
-    if (source.changeTime === 'option') addHeader(context, SENT_HEADER, String(event.ts_ms));
+    if (source.changeTime === 'option') addHeader(context, SENT_HEADER, String(event.sentAtMs));
+    markUnavailableColumns(context, event);
     const partitions =
       event.op === 'c' ? widths?.listKnownPartitions(key) : widths?.listPossiblePartitions(key);
     deleteOtherWidths(key, partitions, timestamp);
@@ -101,7 +81,7 @@ export function readChangeEvents(
     }
   };
   const decode = (bytes: Uint8Array): ChangeEvent =>
-    unwrap(source.value.deserialize(bytes, source.topic, 'value'))!;
+    toEvent(source.value.deserialize(bytes, source.topic, 'value'))!;
   /** `key` need not accept the columns of a former key, or their JSON. */
   const findKey = (row: object | null | undefined): unknown => {
     try {
@@ -114,7 +94,7 @@ export function readChangeEvents(
     const [former, current] = parseExactJson(values) as object[];
     const last = takeHeader(context, FORMER_VALUE_HEADER);
     const bigints = takeHeader(context, BIGINTS_HEADER);
-    const key = findKey(last === undefined ? former : rowOf(decode(last)));
+    const key = findKey(last === undefined ? former : decode(last).row);
     if (isIncomplete(key)) return context.count('dropped');
     if (!isDeepStrictEqual(toNarrowKey(key), toNarrowKey(findKey(current)))) {
       if (last === undefined && widths !== undefined) throw new TypeError(UNTYPED_KEY);
@@ -135,7 +115,7 @@ export function readChangeEvents(
     forward(key, null, timestamp);
   };
   return (recordKey, value, timestamp) => {
-    const event = unwrap(value);
+    const event = toEvent(value, headersOf(context));
     // A tombstone follows the event of each deletion, and remains when compaction has removed that.
     if (event === null && isDeepStrictEqual(recordKey, deletedKey)) return;
     // A producer must not choose the partition.
@@ -161,27 +141,26 @@ export function readChangeTime(
   timeOfRow: Source['timestamp'],
 ): NonNullable<Source['timestamp']> {
   return (value, _key, sentAt, highest) => {
-    const event = unwrap(value);
+    const event = toEvent(value);
     // A tombstone has no commit time, and must not delay the events after it.
     if (event === null) return Math.max(highest, 0);
-    const committedAt = Number(event.source?.ts_ms);
+    const { committedAtMs, row } = event;
     // The clock of the database can be ahead.
-    const time = committedAt > 0 && committedAt < sentAt ? committedAt : sentAt;
-    const row = rowOf(event);
-    if (timeOfRow === undefined || typeof row !== 'object' || row === null) return time;
+    const time = committedAtMs > 0 && committedAtMs < sentAt ? committedAtMs : sentAt;
+    if (timeOfRow === undefined || row === undefined) return time;
     return timeOfRow(event.op === 'd' ? null : row, keyOf(row), time, highest);
   };
 }
 
 /** A row of a snapshot has existed since an unknown time, so it follows the previous event at once. */
 export const backdateEvent: Backdate = (value, time, record, highest) => {
-  const event = unwrap(value);
+  const event = toEvent(value);
   if (event?.op !== 'r') return backdateUpdate(event, time, record.timestamp);
   const since = Math.min(time, Math.max(highest, 0));
   if (readHeader(record.headers, REPAIR_HEADER) !== undefined)
     return { kind: 'repair', since, timestamp: time };
   // An incremental snapshot follows other events of its rows, which compaction can have removed.
-  const kind = event.source?.snapshot === 'incremental' ? 'uncertain' : 'snapshot';
+  const kind = event.isIncremental ? 'uncertain' : 'snapshot';
   return { kind, since, timestamp: time };
 };
 
@@ -189,13 +168,13 @@ export const backdateEvent: Backdate = (value, time, record, highest) => {
 export const backdateTimedEvent: Backdate = (value, time, record, highest) => {
   const atZero = backdateTimeZero(value, time, record, highest);
   if (atZero !== undefined) return atZero;
-  const event = unwrap(value);
+  const event = toEvent(value);
   return event?.op === 'r' && readHeader(record.headers, REPAIR_HEADER) !== undefined
     ? { kind: 'repair', since: time, timestamp: time }
     : backdateUpdate(event, time, record.timestamp);
 };
 
-/** Makes a table correct the backdating of each event by its known row, and count incomplete rows. */
+/** Makes a table correct the backdating of each event by its known row. */
 export function withKnownRows(table: TableNode, changeTime: Source['changeTime']): TableNode {
   const { name, values } = table.stores![0]!;
   return {
@@ -222,11 +201,6 @@ export function withKnownRows(table: TableNode, changeTime: Source['changeTime']
         if (backdating !== undefined && backdating.kind !== 'assumed')
           context.headers = withBackdating(context.headers, correct(backdating, key, row));
         operator.inputs[0]!(key, row, timestamp);
-        if (
-          hasUnavailableColumn(row) &&
-          hasUnavailableColumn(values.decode(rows.get(rows.keyOf(key))!.value))
-        )
-          context.count('incomplete', name);
       };
       return { ...operator, inputs: [input] };
     },
@@ -237,23 +211,13 @@ const WRAPPED_FIELDS = ['op', 'before', 'after'];
 
 /** A table stores the `after` of each event. */
 export const EVENT_ROWS: RowMapping = {
-  select: (value) => unwrap(value)?.after,
+  select: (value) => unwrapPayload(value)?.after,
   wrap: (after) => ({ op: 'c', before: null, after }),
   // `json(schema)` validates the whole event.
   needsRecord: (value, { name }) =>
     name.includes('json') && Object.keys(value as object).some((field) => !WRAPPED_FIELDS.includes(field)),
 };
 
-/** Takes the columns that an update has omitted from the previous row. */
-export const keepUnavailableColumns: Combine = (old, row) => {
-  if (old === null || !hasUnavailableColumn(row)) return row;
-  return Object.fromEntries(
-    Object.entries(row as object).map(([column, value]) => [
-      column,
-      isUnavailable(value) ? copy((old as Record<string, unknown>)[column]) : value,
-    ]),
-  );
-};
 
 /** @throws TypeError if different rows could get this key */
 function checkKey(key: unknown, row: object): void {
@@ -325,29 +289,27 @@ function parseJsonKey(bytes: unknown): object | undefined {
   try {
     const key = parseExactJson(bytes as Uint8Array);
     if (typeof key !== 'object' || key === null) return undefined;
-    return 'schema' in key ? (unwrap(key) ?? undefined) : key;
+    return 'schema' in key ? (unwrapPayload(key) ?? undefined) : key;
   } catch {
     return undefined;
   }
 }
 
-function unwrap(value: unknown): ChangeEvent | null {
-  const envelope = value as ChangeEvent | null;
-  return envelope?.payload === undefined ? envelope : envelope.payload;
+/**
+ * Returns null for a tombstone.
+ *
+ * @throws TypeError if the value is no change event
+ */
+function toEvent(value: unknown, headers?: EventHeaders): ChangeEvent | null {
+  const envelope = unwrapPayload(value);
+  try {
+    return envelope === null ? null : new ChangeEvent({ schema: undefined, value: envelope }, headers, 'envelope');
+  } catch (cause) {
+    throw new TypeError(NOT_AN_EVENT, { cause });
+  }
 }
 
-/** Returns the row that was deleted, created, read by a snapshot or updated. */
-function rowOf({ op, before, after }: ChangeEvent): object | null | undefined {
-  if (op === 'd') return before;
-  return op === 'c' || op === 'r' || op === 'u' ? after : undefined;
-}
-
-function hasUnavailableColumn(row: unknown): boolean {
-  return row !== null && Object.values(row as object).some(isUnavailable);
-}
-
-function isUnavailable(value: unknown): boolean {
-  if (Array.isArray(value)) return value.length === 1 && isUnavailable(value[0]);
-  if (value instanceof Uint8Array) return UNAVAILABLE_BYTES.equals(value);
-  return value === UNAVAILABLE || value === UNAVAILABLE_BASE64;
+function headersOf({ headers }: TaskContext): EventHeaders {
+  const text = (name: string): string | undefined => readHeader(headers, name);
+  return { has: (name) => text(name) !== undefined, text };
 }

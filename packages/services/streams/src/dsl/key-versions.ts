@@ -13,8 +13,8 @@
 // - An event of a former key never changes a row that a later key has written.
 // - An event that is newer than the version applies. A source forgets the version if its offsets are reset.
 
+import { FORMER_KEY_HEADER, KEY_VERSION_HEADER } from '@moldau/change-events';
 import { days } from '@moldau/client';
-import { FORMER_KEY_HEADER, KEY_VERSION_HEADER } from '@moldau/client/service';
 import { decodeValue, encodeValue } from '@moldau/store-format/encoding';
 import type { TableNode } from '../operators/tables.ts';
 import type { Forward, StoreDefinition, TaskContext } from '../topology/node.ts';

@@ -15,11 +15,12 @@
 
 import { SerdeNotReadyError } from '@moldau/client';
 import { decodeValue, encodeValue } from '@moldau/store-format/encoding';
-import type { Combine, TableNode } from '../operators/tables.ts';
+import type { TableNode } from '../operators/tables.ts';
 import type { Store } from '../state/store.ts';
 import { readHeader } from '../time/backdating.ts';
 import type { Forward, TaskContext } from '../topology/node.ts';
 import { addHeader, OTHER_WIDTH_HEADER, takeHeader } from './key-versions.ts';
+import { completeRow } from './unavailable-columns.ts';
 
 export const KEY_WIDTHS_KIND = 'the key widths of a table';
 /** Marks a record that only deletes the other widths of its key, and names its partition. */
@@ -89,9 +90,8 @@ export class KeyWidths {
  * Makes a table delete the other widths of each key that it receives.
  *
  * @param widthsStore a store of the table, in which it keeps the widths of its long keys
- * @param combine completes a row with the row that it replaces
  */
-export function withKeyWidths(table: TableNode, widthsStore: string, combine: Combine): TableNode {
+export function withKeyWidths(table: TableNode, widthsStore: string): TableNode {
   const { name, values } = table.stores![0]!;
   return {
     ...table,
@@ -107,13 +107,12 @@ export function withKeyWidths(table: TableNode, widthsStore: string, combine: Co
       };
       const input: Forward = (key, row, timestamp) => {
         const changesKey = takeHeader(context, WIDTHS_PARTITION_HEADER) === undefined;
-        const { headers } = context;
         for (const other of listOtherKeys(key, observe(widthsOf(key)))) {
           const former = rows.get(rows.keyOf(other));
           if (former === undefined) continue;
-          // A copy of the row would lose the link to its source record.
           if (row !== null && rows.get(rows.keyOf(key)) === undefined)
-            Object.assign(row as object, combine(values.decode(former.value), row, key));
+            row = completeRow(context, row, values.decode(former.value));
+          const { headers } = context;
           addHeader(context, OTHER_WIDTH_HEADER, '1');
           write(other, null, timestamp);
           context.headers = headers;

@@ -46,19 +46,17 @@ export interface Aggregator {
 }
 
 /** Keeps the latest value of each key. */
-export function storedTableNode(parent: Node, definition: StoreDefinition, combine?: Combine): TableNode {
+export function storedTableNode(parent: Node, definition: StoreDefinition): TableNode {
   return withStore('table', parent, definition, (context, forward) => {
     const { name, values } = definition;
     const rows = new TableRows(context, name);
     const { store } = rows;
-    const needsOld = forward !== undefined || combine !== undefined;
-    const input: Forward = (key, received, timestamp) => {
+    const input: Forward = (key, value, timestamp) => {
       if (key === null) return context.count('dropped');
       const id = store.keyOf(key);
-      const entry = needsOld ? store.get(id) : undefined;
+      const entry = forward === undefined ? undefined : store.get(id);
       const old = entry === undefined ? null : values.decode(entry.value);
-      const value = combine === undefined ? received : combine(old, received, key);
-      rows.set(id, value === null ? undefined : values.encode(value, received), timestamp);
+      rows.set(id, value === null ? undefined : values.encode(value), timestamp);
       forward?.(key, value, timestamp, old);
     };
     return { inputs: [input] };

@@ -1,4 +1,5 @@
 // Suggests a query that suits a topic, from its name, its cleanup policy and a few of its records.
+import { isEnvelope } from '@moldau/change-events';
 import type { RecordBytes } from '@moldau/client/record-lines';
 import { quoteStore, quoteTopic } from '@moldau/sql/sql-text';
 import { ifAvailable } from '../api-error.ts';
@@ -6,7 +7,6 @@ import type { ApiEnv } from '../endpoint.ts';
 import type { PayloadDecoder } from '../records/payload-decoder.ts';
 import type { TopicReader } from '../records/topic-reader.ts';
 import { parsePayload } from '../timeline/key-matcher.ts';
-import { isChangeEvent } from '../timeline/row-changes.ts';
 import type { TableList } from './sql-contract.ts';
 
 /** How many offsets are read from the end of the largest partition. Markers and tombstones tell nothing. */
@@ -40,7 +40,7 @@ async function hasChangeEvents(reader: TopicReader, decoder: PayloadDecoder): Pr
     await decoder.prepare(record);
     const { key, value } = decoder.preview(record, MAX_VALUE_LENGTH);
     try {
-      return value === null ? undefined : key !== null && isChangeEvent(parsePayload(value.text));
+      return value === null ? undefined : key !== null && isEnvelope(parsePayload(value.text));
     } catch (error) {
       // The JSON is too large or too deeply nested.
       if (error instanceof RangeError) return undefined;

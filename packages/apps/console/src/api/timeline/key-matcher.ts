@@ -3,8 +3,9 @@
 // Invariants:
 // - An id matches only as a whole: 123 matches neither 1234, 123.5 nor -123.
 // - Numbers are compared by their digits, so 64-bit integers are exact.
-import { fieldAt, numberText, parseExactJson } from '@moldau/client/record-lines';
-import { isChangeEvent } from './row-changes.ts';
+import { isEnvelope } from '@moldau/change-events';
+import { numberText, parseExactJson } from '@moldau/client/record-lines';
+import { isJsonEnvelope } from '@moldau/schemas/data/json-envelope';
 
 const INTEGER = /^(?:0|-?[1-9]\d*)$/;
 const UUID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i;
@@ -56,7 +57,7 @@ export class KeyMatcher {
     if (this.matchesName(text)) return { field: '', isId: true };
     const json = parsePayload(text);
     // The metadata of a change event has ids of its own, such as `source.txId`.
-    const content = isChangeEvent(json) ? { after: json.after, before: json.before } : json;
+    const content = isEnvelope(json) ? { after: json.after, before: json.before } : json;
     let other: string | undefined;
     for (const field of this.#matchingFields(content, '')) {
       if (!this.#isInteger || field === '' || ID_WORD.test(field) || ID_SUFFIX.test(field))
@@ -87,9 +88,7 @@ export class KeyMatcher {
 export function parsePayload(text: string): unknown {
   try {
     const json = parseExactJson(text);
-    const payload = fieldAt(json, 'payload');
-    const hasBoth = payload !== undefined && fieldAt(json, 'schema') !== undefined;
-    return hasBoth && Object.keys(json!).length === 2 ? payload : json;
+    return isJsonEnvelope(json) ? json.payload : json;
   } catch (error) {
     if (error instanceof SyntaxError) return undefined;
     throw error;

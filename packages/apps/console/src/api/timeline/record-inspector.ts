@@ -8,7 +8,7 @@ import { JOB_ID_HEADER } from '@moldau/protocol/records/job';
 import { CONTROL_CHARACTER, MAX_PARSED_BYTES, type PayloadDecoder } from '../records/payload-decoder.ts';
 import type { Findings } from './findings.ts';
 import { KeyMatcher, parsePayload } from './key-matcher.ts';
-import { isChangeEvent, RowChanges, shorten } from './row-changes.ts';
+import { readRowEvent, RowChanges, shorten } from './row-changes.ts';
 import type { Match, RowChange, TimelineEntry } from './timeline-contract.ts';
 
 const MAX_HEADER_LENGTH = 1000;
@@ -109,11 +109,11 @@ export class RecordInspector {
     if (record.value!.length > MAX_PARSED_BYTES) return this.reportUndecodable(record, TOO_LARGE);
     const text = this.#decoder.decode(record, 'value').json ?? tryDecodeUtf8(record.value!) ?? '';
     return this.#withinLimits(record, text, () => {
-      const json = parsePayload(text);
+      const event = readRowEvent(parsePayload(text), record.headers);
       // A row that matches by its value can have other events that do not match.
       const rowKey =
         by === 'key' ? `${record.partition}/${Buffer.from(record.key!).toString('latin1')}` : undefined;
-      return isChangeEvent(json) ? this.#changes.describe(json, rowKey) : undefined;
+      return event && this.#changes.describe(event, rowKey);
     });
   }
 

@@ -1,21 +1,18 @@
 // Describes change events in Debezium's format by their operation and their changed columns.
 //
 // Invariant: a column has a `before` only if the event, or the previous event of the same row, states it.
-import { fieldAt } from '@moldau/client/record-lines';
+import { ChangeEvent, isEnvelope, toEventHeaders } from '@moldau/change-events';
+import type { HeaderBytes } from '@moldau/client/record-lines';
+import { DataError } from '@moldau/schemas/data/data-error';
 import type { RowChange } from './timeline-contract.ts';
 
 const OPERATIONS = { c: 'insert', u: 'update', d: 'delete', r: 'snapshot' } as const;
-/** Stands in for a large value that an update has not changed. */
-const UNCHANGED = '"__debezium_unavailable_value"';
 const MAX_COLUMNS = 30;
 const MAX_TEXT_LENGTH = 100;
 const MAX_REMEMBERED_ROWS = 8;
 
-interface ChangeEvent {
-  readonly op: keyof typeof OPERATIONS;
-  readonly before?: unknown;
-  readonly after?: unknown;
-}
+
+type RowEvent = ChangeEvent & { readonly op: keyof typeof OPERATIONS };
 
 /** The JSON text of each column. */
 type Row = ReadonlyMap<string, string>;
@@ -25,10 +22,13 @@ export class RowChanges {
   readonly #rows = new Map<string, Row>();
 
   /** @param rowKey identifies the row, if the caller passes all its events in order */
-  describe(event: ChangeEvent, rowKey: string | undefined): RowChange {
+  describe(event: RowEvent, rowKey: string | undefined): RowChange {
     const previous = rowKey === undefined ? undefined : this.#rows.get(rowKey);
     const before = new Map(event.op === 'u' ? [...(previous ?? []), ...toRow(event.before)] : []);
     const after = toRow(event.after);
+    for (const name of event.unavailable)
+      if (before.has(name)) after.set(name, before.get(name)!);
+      else after.delete(name);
     if (rowKey !== undefined && (previous !== undefined || this.#rows.size < MAX_REMEMBERED_ROWS))
       this.#rows.set(rowKey, after);
     const changed = [...after].filter(([name, text]) => text !== before.get(name));
@@ -41,10 +41,16 @@ export class RowChanges {
   }
 }
 
-export function isChangeEvent(json: unknown): json is ChangeEvent {
-  const op = fieldAt(json, 'op');
-  const row = fieldAt(json, 'after') ?? fieldAt(json, 'before');
-  return typeof op === 'string' && Object.hasOwn(OPERATIONS, op) && typeof row === 'object';
+/** Returns undefined unless parsed JSON is the change event of a row. */
+export function readRowEvent(json: unknown, headers: readonly HeaderBytes[] = []): RowEvent | undefined {
+  if (!isEnvelope(json) || !Object.hasOwn(OPERATIONS, json.op)) return undefined;
+  const find = (name: string) => headers.findLast((header) => header[0] === name)?.[1];
+  try {
+    return new ChangeEvent({ schema: undefined, value: json }, toEventHeaders(find)) as RowEvent;
+  } catch (error) {
+    if (error instanceof DataError) return undefined;
+    throw error;
+  }
 }
 
 /** Truncates a text. The result is a copy, because a slice would keep the whole string in memory. */
@@ -52,8 +58,6 @@ export function shorten(text: string, maxLength = MAX_TEXT_LENGTH): string {
   return Buffer.from(text.length > maxLength ? `${text.slice(0, maxLength)}…` : text).toString();
 }
 
-function toRow(json: unknown): Row {
-  const columns = Object.entries(typeof json === 'object' ? (json ?? {}) : {});
-  const texts = columns.map(([name, value]) => [name, JSON.stringify(value)] as const);
-  return new Map(texts.filter(([, text]) => text !== UNCHANGED));
+function toRow(columns: object = {}): Map<string, string> {
+  return new Map(Object.entries(columns).map(([name, value]) => [name, JSON.stringify(value)]));
 }

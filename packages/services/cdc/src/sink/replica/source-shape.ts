@@ -7,9 +7,10 @@
 // - A value or a row is omitted only if a later migration has replaced it, after which the source copies the
 //   table or reports it.
 
+import type { EventPosition } from '@moldau/change-events';
 import { getLogicalType } from '@moldau/schemas/data/logical-type';
 import type { Data } from '@moldau/schemas/data/schema';
-import type { Change, ChangeEvent, EventPosition } from '../changes.ts';
+import type { Change, ReplicaEvent } from '../changes.ts';
 import { newColumn } from '../column-values.ts';
 import type { ColumnType } from '../table-definition.ts';
 
@@ -59,12 +60,12 @@ const FAMILIES: Readonly<Partial<Record<string, string>>> = {
 };
 
 /** Returns the shape before a table's first event. */
-export function createSourceShape({ key }: Change, { position }: ChangeEvent): SourceShape {
+export function createSourceShape({ key }: Change, { position }: ReplicaEvent): SourceShape {
   return { position, key: [...key.keys()], keySignature: toSignature(key), columns: [], retired: [] };
 }
 
 /** Updates the shape for an event. Returns undefined if the replica needs no change. */
-export function advanceShape(shape: SourceShape, change: Change, event: ChangeEvent): Migration | undefined {
+export function advanceShape(shape: SourceShape, change: Change, event: ReplicaEvent): Migration | undefined {
   const isLatest = !isBefore(event.position, shape.position);
   const key = [...change.key.keys()];
   const keySignature = toSignature(change.key);

@@ -7,7 +7,8 @@
 // Invariant: a table's latest event decides, in whichever order the partitions arrive.
 
 import { isDeepStrictEqual } from 'node:util';
-import type { Change, EventPosition } from '../changes.ts';
+import type { EventPosition } from '@moldau/change-events';
+import type { Change } from '../changes.ts';
 import { type Query, quoteIdentifier } from '../../database/postgres-database.ts';
 import type { TablePlan } from '../rows.ts';
 import { quoteTable, readTable, type TableDefinition } from '../table-definition.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FORMER_VALUE_HEADER } from '@moldau/client/service';
-import { type RawConfig, type SourceRecord, UNAVAILABLE_HEADER } from '@moldau/connect/toolkit';
+import { FORMER_VALUE_HEADER, UNAVAILABLE_HEADER } from '@moldau/change-events';
+import type { RawConfig, SourceRecord } from '@moldau/connect/toolkit';
 import { toTable } from '../../../test-support/model-database.ts';
 import { type ModelTable, PostgresModel } from '../../../test-support/postgres-model.ts';
 import { parseSourceConfigs } from '../../../test-support/simulated-source.ts';

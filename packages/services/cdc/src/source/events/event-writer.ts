@@ -9,24 +9,9 @@
 //
 // Invariant: the events without a key go to partition 0, so they stay in order.
 
-import {
-  BIGINTS_HEADER,
-  DELETE_HEADER,
-  FORMER_KEY_HEADER,
-  FORMER_VALUE_HEADER,
-  IDENTITY_HEADER,
-  KEY_VALUES_HEADER,
-  KEY_VERSION_HEADER,
-  REPAIR_HEADER,
-} from '@moldau/client/service';
-import {
-  COPY_HEADER,
-  type FormerKeyKind,
-  INSERT_HEADER,
-  type SourceRecord,
-  TYPES_HEADER,
-  UNAVAILABLE_HEADER,
-} from '@moldau/connect/toolkit';
+import { BIGINTS_HEADER, CONTEXT_HEADER_PREFIX, COPY_HEADER, DELETE_HEADER, formatSequence, FORMER_KEY_HEADER, FORMER_VALUE_HEADER, type FormerKeyKind, IDENTITY_HEADER, INSERT_HEADER, KEY_VALUES_HEADER, KEY_VERSION_HEADER, NEW_KEY_HEADER, OLD_KEY_HEADER, type Operation, REPAIR_HEADER, TYPES_HEADER, UNAVAILABLE_HEADER } from '@moldau/change-events';
+import { FORMAT_VERSION, HEARTBEAT_KEY, HEARTBEAT_VALUE, MESSAGE_KEY, MESSAGE_VALUES, TRANSACTION_KEY, TRANSACTION_VALUE } from '@moldau/change-events/schemas';
+import type { SourceRecord } from '@moldau/connect/toolkit';
 import { ExactNumber } from '@moldau/schemas/data/exact-number';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import { type CaptureConfig, qualify } from '../capture-config.ts';
@@ -34,15 +19,6 @@ import type { RawEvent, RejectedEvents } from '../outbox/rejected-events.ts';
 import type { LogicalMessage, RowChange, Tuple } from '../server/pgoutput.ts';
 import { TableFailure } from '../table-failure.ts';
 import { encodeBinary } from '../values/value-format.ts';
-import {
-  FORMAT_VERSION,
-  HEARTBEAT_KEY,
-  HEARTBEAT_VALUE,
-  MESSAGE_KEY,
-  MESSAGE_VALUES,
-  TRANSACTION_KEY,
-  TRANSACTION_VALUE,
-} from './event-schemas.ts';
 import type { ConvertedRow, Row, TableFormat } from './table-format.ts';
 
 /** Debezium's `source.snapshot`. */
@@ -149,7 +125,7 @@ export class EventWriter {
       runId,
     };
     this.#headers = config.hasContextHeaders
-      ? Object.entries(context).map(([name, value]) => [`__debezium.context.${name}`, Buffer.from(value)])
+      ? Object.entries(context).map(([name, value]) => [CONTEXT_HEADER_PREFIX + name, Buffer.from(value)])
       : [];
     this.#insertHeaders = [...this.#headers, INSERT_MARK];
   }
@@ -228,13 +204,13 @@ export class EventWriter {
     const oldKey = format.toOldKey(old!);
     const newKey = row && format.toKey(row);
     const keyHeader = (name: string, key: Row | null): Header => [
-      `__debezium.${name}`,
+      name,
       stringifyJson(key, format.keySchema, PHYSICAL),
     ];
-    this.#add(format, 'd', oldKey, before, NO_ROW, source, block(), newKey && keyHeader('newkey', newKey));
+    this.#add(format, 'd', oldKey, before, NO_ROW, source, block(), newKey && keyHeader(NEW_KEY_HEADER, newKey));
     if (oldKey !== null) this.#addTombstone(this.records.at(-1)!);
     if (row !== undefined)
-      this.#add(format, 'c', newKey!, null, format.toRow(row), source, block(), keyHeader('oldkey', oldKey));
+      this.#add(format, 'c', newKey!, null, format.toRow(row), source, block(), keyHeader(OLD_KEY_HEADER, oldKey));
   }
 
   /** Adds the delete of a row that a repair has found only in the topic. */
@@ -343,7 +319,7 @@ export class EventWriter {
 
   #add(
     format: TableFormat,
-    op: string,
+    op: Operation,
     key: Row | null,
     before: Row | null,
     { row: after, unavailable }: ConvertedRow,
@@ -399,7 +375,7 @@ export class EventWriter {
       ts_ms: time.ms,
       snapshot,
       db: this.#database,
-      sequence: `[${previousLsn === null ? null : `"${previousLsn}"`},"${lsn}"]`,
+      sequence: formatSequence(previousLsn, lsn),
       ts_us: time.us,
       ts_ns: time.ns,
       schema: table.schema,

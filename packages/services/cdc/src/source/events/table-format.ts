@@ -5,13 +5,9 @@
 //   null becomes optional. That happens if the change is older than the column's NOT NULL constraint.
 // - A value that cannot be converted causes a TableFailure, unless the config asks for null instead.
 
-import {
-  DECIMALS_HEADER,
-  formatFieldTypes,
-  isPlaceholder,
-  toPlaceholder,
-  TYPES_HEADER,
-} from '@moldau/connect/toolkit';
+import { DECIMALS_HEADER, isPlaceholder, toPlaceholder, TYPES_HEADER } from '@moldau/change-events';
+import { envelopeSchema } from '@moldau/change-events/schemas';
+import { formatFieldTypes } from '@moldau/change-events/types';
 import { conform } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { toPayload } from '@moldau/schemas/data/payload';
@@ -25,7 +21,6 @@ import { TableFailure } from '../table-failure.ts';
 import type { ColumnMask } from '../values/column-mask.ts';
 import { formatOfType } from '../values/type-formats.ts';
 import { type FormatOptions, textFormat, type ValueFormat } from '../values/value-format.ts';
-import { envelopeSchema } from './event-schemas.ts';
 
 export type Row = Record<string, unknown>;
 

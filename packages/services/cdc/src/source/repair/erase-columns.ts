@@ -2,6 +2,7 @@
 //
 // Invariant: the result still fits the event's schema, so a reader decodes the other columns as before.
 
+import { isEnvelope } from '@moldau/change-events';
 import { fromPayload } from '@moldau/schemas/data/conform';
 import { mismatch } from '@moldau/schemas/data/data-error';
 import { type Data, type DataSchema, isPlainObject } from '@moldau/schemas/data/schema';
@@ -21,9 +22,9 @@ const ZERO_PAYLOADS: Partial<Record<DataSchema['type'], unknown>> = {
  * @throws DataError if the value is not a change event
  */
 export function eraseColumns({ schema, value }: Data, keeps: (column: string) => boolean): unknown {
-  if (!isPlainObject(value) || !('op' in value && 'source' in value)) throw mismatch('a change event', value);
+  if (!isEnvelope(value)) throw mismatch('a change event', value);
   let event = value;
-  for (const part of ['before', 'after']) {
+  for (const part of ['before', 'after'] as const) {
     const row = value[part];
     if (!isPlainObject(row) || Object.keys(row).every((name) => keeps(name))) continue;
     const entries = Object.entries(row).map(([name, cell]) => {

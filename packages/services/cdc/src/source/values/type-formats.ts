@@ -4,7 +4,7 @@
 // Invariant: a value can be restored from its event, or it is rejected. Only `decimal.handling.mode=double`
 // rounds, because that is what it asks for.
 
-import { toDecimalSize } from '@moldau/connect/toolkit';
+import { toDecimalSize } from '@moldau/change-events/types';
 import { mapItems } from '@moldau/schemas/data/conform';
 import { DataError, describeValue } from '@moldau/schemas/data/data-error';
 import {

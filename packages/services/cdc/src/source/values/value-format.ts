@@ -1,6 +1,6 @@
 // How the values of one PostgreSQL type appear in an event.
 
-import type { DecimalSize } from '@moldau/connect/toolkit';
+import type { DecimalSize } from '@moldau/change-events/types';
 import type { DataSchema, SchemaType } from '@moldau/schemas/data/schema';
 
 export interface ValueFormat {

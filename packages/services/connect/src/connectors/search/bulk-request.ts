@@ -13,14 +13,13 @@
 // - If any item fails with a temporary error, all items of the request are retried.
 
 import { crc32 } from 'node:zlib';
+import { findUnavailableFields, isEnvelope, readFormerKeyKind } from '@moldau/change-events';
 import { isNumeric } from '@moldau/schemas/data/exact-number';
 import { quoteJson, READABLE, toPayload } from '@moldau/schemas/data/payload';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RecordError, RetriableError } from '../../api/connector.ts';
 import { OverloadError } from '../../toolkit/request-limit.ts';
 import { type SinkRecord, uniqueOffset } from '../../api/writer-api.ts';
-import { readFormerKeyKind } from '../former-key-header.ts';
-import { findUnavailableFields } from '../unavailable-values.ts';
 
 export interface BulkOptions {
   readonly connector: string;
@@ -55,9 +54,14 @@ export interface BulkOptions {
   readonly method: 'insert' | 'upsert' | 'replica';
 }
 
+export interface DocumentRecord extends SinkRecord {
+  /** Set if the value is the row of a replica's change event: the fields that keep their stored values. */
+  readonly unavailable?: readonly string[];
+}
+
 /** The operation that a record performs on an index, without the document. */
 export interface BulkAction {
-  readonly record: SinkRecord;
+  readonly record: DocumentRecord;
   readonly type: 'index' | 'create' | 'update' | 'delete';
   readonly index: string;
   readonly id: string | undefined;
@@ -88,7 +92,7 @@ const INVALID_INDEX = /^$|^[-_+]|^\.\.?$|[\\/*?"<>|,#: \p{Cc}\p{Cs}]/u;
  *
  * @throws RecordError or DataError
  */
-export function toAction(record: SinkRecord, options: BulkOptions): BulkAction | undefined {
+export function toAction(record: DocumentRecord, options: BulkOptions): BulkAction | undefined {
   let idSource = options.idSource(record.topic);
   // A data stream cannot replace a document, so it would keep only the first record of each key.
   if (idSource === 'key' && options.usesDataStreams) idSource = 'offset';
@@ -107,7 +111,7 @@ export function toAction(record: SinkRecord, options: BulkOptions): BulkAction |
     idSource = 'offset';
   }
   const id = idSource === 'generated' ? undefined : idSource === 'key' ? keyId(record) : offsetId(record);
-  const isPartial = options.method === 'replica' && findUnavailableFields(record, record.value).length > 0;
+  const isPartial = record.unavailable !== undefined && record.unavailable.length > 0;
   let type: BulkAction['type'] = options.method === 'upsert' || isPartial ? 'update' : 'index';
   if (record.value === null) type = 'delete';
   else if (options.usesDataStreams) type = 'create';
@@ -130,16 +134,16 @@ export function toAction(record: SinkRecord, options: BulkOptions): BulkAction |
  */
 export function withoutUnavailableFields({ record, type, id }: BulkAction): unknown {
   const { value } = record;
-  const operation = isPlainObject(value) && isPlainObject(value.after) ? value.op : undefined;
-  const row = operation === undefined ? value : getField(value as object, 'after');
-  const names = findUnavailableFields(record, row, operation);
+  const envelope = record.unavailable === undefined && isEnvelope(value) ? value : undefined;
+  const row = envelope === undefined ? value : envelope.after;
+  const names = record.unavailable ?? findUnavailableFields(record, row, envelope?.op);
   if (names.length === 0 || id === undefined || id === offsetId(record)) return value;
   if (type !== 'update')
     throw new RecordError(
       `The change event lacks the unchanged value of ${names.join(', ')}, which the document would lose. Set "write.method" to upsert.`,
     );
   const known = Object.fromEntries(Object.entries(row as object).filter(([name]) => !names.includes(name)));
-  return operation === undefined ? known : { ...(value as object), after: known };
+  return envelope === undefined ? known : { ...envelope, after: known };
 }
 
 function offsetId(record: SinkRecord): string {

@@ -3,18 +3,12 @@
 // Invariant: every request has a version, so a former owner of the partition replaces no later page, and
 // deletes no later document. With `write.method: upsert`, documents have no such version.
 
+import { COPY_HEADER, INSERT_HEADER } from '@moldau/change-events';
 import type { TopicPartition } from '@moldau/client';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { RecordError } from '../../api/connector.ts';
 import { type InsertTracker, type LostRecords, type SinkRecord, uniqueOffset } from '../../api/writer-api.ts';
-import {
-  COPY_HEADER,
-  HEAD_PAGE,
-  INSERT_HEADER,
-  type InsertedRow,
-  type InsertJournal,
-  type JournalStore,
-} from '../../toolkit/insert-journal.ts';
+import { HEAD_PAGE, type InsertedRow, type InsertJournal, type JournalStore } from '../../toolkit/insert-journal.ts';
 import { type BulkOptions, formatItem, readResponse, toAction, toVersion } from './bulk-request.ts';
 import type { HistoryIndex } from './history-index.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';

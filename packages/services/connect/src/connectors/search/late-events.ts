@@ -6,7 +6,7 @@
 // Invariant: a key version is stored before its events are written, and read after earlier events are
 // written. So concurrent writes cannot both miss each other.
 
-import { KEY_VERSION_HEADER } from '@moldau/client/service';
+import { KEY_VERSION_HEADER } from '@moldau/change-events';
 import type { HistoryStore, SinkRecord } from '../../api/writer-api.ts';
 import type { IndexIdentity } from './widen-index.ts';
 

@@ -8,28 +8,15 @@
 // - A record never replaces the document of a later record of its partition.
 // - A truncate deletes only the documents of its own topic, and only those of earlier records.
 
+import { ChangeEvent, isEnvelope } from '@moldau/change-events';
+import { readFieldTypes, restoreType } from '@moldau/change-events/types';
 import type { Logger } from '@moldau/client';
 import { Mutex } from '@moldau/primitives';
 import { parseJson } from '@moldau/schemas/data/json';
-import {
-  type DataSchema,
-  type FieldSchema,
-  getField,
-  isPlainObject,
-  setField,
-} from '@moldau/schemas/data/schema';
+import { type DataSchema, type FieldSchema, getField, setField } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RecordError } from '../../api/connector.ts';
-import { readFieldTypes, restoreType } from '../../converters/field-types.ts';
 import type { SinkRecord } from '../../api/writer-api.ts';
-import { findUnavailableFields } from '../unavailable-values.ts';
-import {
-  type BulkAction,
-  type BulkItem,
-  type BulkOptions,
-  haveSameOrigin,
-  indexName,
-  toVersion,
-} from './bulk-request.ts';
+import { type BulkAction, type BulkItem, type BulkOptions, type DocumentRecord, haveSameOrigin, indexName, toVersion } from './bulk-request.ts';
 import type { MappingNode } from './index-mapping.ts';
 import type { IndexCatalog, SearchEngine } from './search-engine.ts';
 import { StoredDocuments } from './stored-documents.ts';
@@ -123,7 +110,7 @@ export class ReplicaIndex {
       const previous = latest.get(item.id!) ?? {};
       latest.set(item.id!, document);
       if (item.type !== 'update') return item;
-      for (const name of findUnavailableFields(item.record, item.record.value))
+      for (const name of item.record.unavailable ?? [])
         setField(document, name, getField(previous, name));
       return { ...item, type: 'index', source: JSON.stringify(document) };
     });
@@ -150,7 +137,7 @@ export class ReplicaIndex {
 }
 
 export function isTruncate({ value }: SinkRecord): boolean {
-  return isPlainObject(value) && value.op === 't' && isPlainObject(value.source);
+  return isEnvelope(value) && value.op === 't';
 }
 
 /**
@@ -158,21 +145,16 @@ export function isTruncate({ value }: SinkRecord): boolean {
  *
  * @throws RecordError or DataError if the record is not a change event with a key
  */
-export function toRowRecord(record: SinkRecord): SinkRecord {
+export function toRowRecord(record: SinkRecord): DocumentRecord {
   const { key, value, valueSchema } = record;
   if (key === null) throw new RecordError('The change event has no key. Give its table a primary key.');
-  if (value === null || (isPlainObject(value) && value.op === 'd')) return { ...record, value: null };
-  const after = isPlainObject(value) ? getField(value, 'after') : undefined;
-  if (!isPlainObject(after))
+  if (value === null) return record;
+  if (!isEnvelope(value))
     throw new RecordError('"write.method" is replica, but the value has no row in its field "after".');
-  if (valueSchema !== undefined)
-    return {
-      ...record,
-      value: after,
-      valueSchema: valueSchema.fields?.find(({ field }) => field === 'after'),
-    };
-  const types = readFieldTypes(record);
-  if (types === undefined) return { ...record, value: after };
+  const { after, rowSchema, unavailable } = new ChangeEvent({ schema: valueSchema, value }, record.headers);
+  if (after === undefined) return { ...record, value: null };
+  const types = valueSchema === undefined ? readFieldTypes(record) : undefined;
+  if (types === undefined) return { ...record, value: after, valueSchema: rowSchema, unavailable };
   // The types keep the search engine from mapping a float as an integer, or a text as a date.
   const row: Record<string, unknown> = {};
   const fields: FieldSchema[] = [];
@@ -182,5 +164,5 @@ export function toRowRecord(record: SinkRecord): SinkRecord {
     setField(row, field, data.value);
     if (data.schema !== undefined) fields.push({ ...data.schema, field });
   }
-  return { ...record, value: row, valueSchema: { type: 'struct', fields } };
+  return { ...record, value: row, valueSchema: { type: 'struct', fields }, unavailable };
 }

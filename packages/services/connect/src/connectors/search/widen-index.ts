@@ -15,8 +15,7 @@ import { getTemporalType } from '@moldau/schemas/data/logical-type';
 import { READABLE, toPayload } from '@moldau/schemas/data/payload';
 import { type DataSchema, getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
-import type { SinkRecord } from '../../api/writer-api.ts';
-import { findUnavailableFields } from '../unavailable-values.ts';
+import type { DocumentRecord } from './bulk-request.ts';
 import { type MappingNode, toFieldMapping } from './index-mapping.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';
 import { StoredDocuments } from './stored-documents.ts';
@@ -116,7 +115,7 @@ export async function identifyIndex(
 }
 
 /** Returns the types that the rows need, by field, or else those of an unfinished copy. */
-export function findWiderTypes(mapping: MappingNode, records: readonly SinkRecord[]): Map<string, string> {
+export function findWiderTypes(mapping: MappingNode, records: readonly DocumentRecord[]): Map<string, string> {
   const types = new Map(mapping['_meta']?.moldau_widened);
   // Without their sources, the documents cannot be copied.
   if (types.size > 0 || '_source' in mapping) return types;
@@ -131,7 +130,7 @@ export function findWiderTypes(mapping: MappingNode, records: readonly SinkRecor
         .flat()
         .map((item) => findWiderType(current, item));
       const wider = WIDE_TYPES.findLast((each) => needed.includes(each));
-      if (wider === undefined || findUnavailableFields(record, record.value).includes(field)) continue;
+      if (wider === undefined || record.unavailable?.includes(field) === true) continue;
       types.set(field, getTemporalType(schema) === undefined ? wider : 'text');
     }
   }

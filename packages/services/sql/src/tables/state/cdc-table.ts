@@ -4,7 +4,7 @@
 // - The columns and their types are those of the newest event, so a migration leaves no former column.
 // - A placeholder is never shown as a value.
 
-import type { ChangeEvent } from '@moldau/connect/change-event';
+import type { TypedChangeEvent } from '@moldau/change-events/types';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { VARIABLE_SCALE_DECIMAL } from '@moldau/schemas/data/logical-type';
 import type { Data, DataSchema } from '@moldau/schemas/data/schema';
@@ -77,11 +77,11 @@ export async function openCdcTable(reference: TableReference, context: TableCont
 async function inferColumns(
   history: ChangeHistory,
   rows: Selection,
-  newest: ChangeEvent,
+  newest: TypedChangeEvent,
 ): Promise<TypeInference> {
   const inference = new TypeInference();
-  const unknown = new Set(Object.keys(newest.after ?? newest.before!));
-  const add = (event: ChangeEvent): void => {
+  const unknown = new Set(Object.keys(newest.row!));
+  const add = (event: TypedChangeEvent): void => {
     for (const field of unknown)
       try {
         const { schema, value } = event.readColumn(field);
@@ -113,7 +113,7 @@ async function readCells(
   history: ChangeHistory,
   records: readonly ChangeRecord[],
   column: FieldColumn,
-  newest: ChangeEvent,
+  newest: TypedChangeEvent,
 ): Promise<unknown[]> {
   const { field } = column;
   const { notices } = history.topic;
@@ -142,7 +142,7 @@ async function readCells(
 }
 
 /** A column that a row lacks has a value if it is required, or if it is another column under a new name. */
-function isAddedAsNull(field: string, row: object, newest: ChangeEvent): boolean {
+function isAddedAsNull(field: string, row: object, newest: TypedChangeEvent): boolean {
   return !newest.isRequired(field) && Object.keys(row).every((name) => Object.hasOwn(newest.after!, name));
 }
 

@@ -5,7 +5,8 @@
 // - A table without a key is a multiset: each old row of an event removes one equal row.
 
 import { hash } from 'node:crypto';
-import { ChangeEvent } from '@moldau/connect/change-event';
+import { toEventHeaders } from '@moldau/change-events';
+import { TypedChangeEvent } from '@moldau/change-events/types';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { valueKey } from '@moldau/schemas/data/value-key';
 import type { Problem } from '../../columns/notice-log.ts';
@@ -18,7 +19,7 @@ import { identifyKey, type Selection, type StateTopic, toKeyVersion } from './st
 
 export interface ChangeRecord extends TopicRecord {
   /** Null for a tombstone, and undefined if the value cannot be decoded. */
-  readonly event: ChangeEvent | null | undefined;
+  readonly event: TypedChangeEvent | null | undefined;
 }
 
 export const COPY_REMEDY = 'Wait for the source to copy the table, or request that with "moldau cdc --copy".';
@@ -42,8 +43,6 @@ const UNFINISHED: Problem = {
   summary: 'belonged to an unfinished snapshot',
   remedy: COPY_REMEDY,
 };
-const UNFINISHED_MARKERS: ReadonlySet<unknown> = new Set(['first', 'first_in_data_collection', 'true']);
-const TEXT = new TextDecoder();
 
 export class ChangeHistory {
   readonly topic: StateTopic;
@@ -54,8 +53,8 @@ export class ChangeHistory {
   /** The old rows of the events without a key, by their digest. */
   readonly #removals = new Map<string, KeyVersion[]>();
   /** The last event of each partition that has a row. */
-  readonly #lastRows = new Map<number, KeyVersion & { event: ChangeEvent; key: string | null }>();
-  #lastDeletion: ChangeEvent | undefined;
+  readonly #lastRows = new Map<number, KeyVersion & { event: TypedChangeEvent; key: string | null }>();
+  #lastDeletion: TypedChangeEvent | undefined;
   #truncation: KeyVersion | undefined;
   #hasSeveralKeyShapes = false;
   #firstKeyShape: string | undefined;
@@ -67,13 +66,13 @@ export class ChangeHistory {
   }
 
   /** Reads the topic. Call it once. `newest` is the event that shows the current columns. */
-  async fold(): Promise<{ rows: Selection; newest: ChangeEvent | undefined; isTruncated: boolean }> {
+  async fold(): Promise<{ rows: Selection; newest: TypedChangeEvent | undefined; isTruncated: boolean }> {
     for await (const records of this.topic.readHistory())
       for (const record of await this.#decode(records)) this.#apply(record);
     const lastRows = [...this.#lastRows.values()].sort(compareVersions);
     const newest = lastRows.at(-1);
     const isUnfinished = lastRows.every(
-      (last) => compareVersions(last, newest!) < 0 || UNFINISHED_MARKERS.has(last.event.source.snapshot),
+      (last) => compareVersions(last, newest!) < 0 || last.event.isWithinSnapshot,
     );
     if (newest !== undefined && isUnfinished && this.#lastDeletion === undefined && this.#survives(newest))
       this.topic.notices.add(UNFINISHED, newest, 'The rows after it are missing.');
@@ -96,14 +95,11 @@ export class ChangeHistory {
   }
 
   #toEvent(record: TopicRecord): ChangeRecord['event'] {
-    const find = (name: string) => record.headers.findLast(({ key }) => key === name);
+    const find = (name: string) => record.headers.findLast(({ key }) => key === name)?.value;
     try {
       const data = this.#values.decode(record);
       if (data === null || data.value === null) return null;
-      return new ChangeEvent(data, {
-        has: (name) => find(name) !== undefined,
-        text: (name) => TEXT.decode(find(name)?.value ?? undefined),
-      });
+      return new TypedChangeEvent(data, toEventHeaders(find));
     } catch (error) {
       if (!(error instanceof DataError)) throw error;
       this.topic.notices.add(UNDECODABLE, record, error.message);
@@ -125,7 +121,7 @@ export class ChangeHistory {
     else if (event) this.#applyWithoutKey(version, event);
   }
 
-  #observe(key: string | null, version: KeyVersion, event: ChangeEvent): void {
+  #observe(key: string | null, version: KeyVersion, event: TypedChangeEvent): void {
     if (key !== null) this.omitted.add(key, version, event);
     if (event.after !== undefined) {
       this.#lastRows.set(version.partition, { ...version, event, key });
@@ -134,7 +130,7 @@ export class ChangeHistory {
     } else if (event.before !== undefined) this.#lastDeletion = event;
   }
 
-  #applyWithoutKey(version: KeyVersion, { op, before, after }: ChangeEvent): void {
+  #applyWithoutKey(version: KeyVersion, { op, before, after }: TypedChangeEvent): void {
     if (after !== undefined) this.#index.set(`\0${positionId(version)}`, version);
     if (op !== 'u' && op !== 'd') return;
     const digest = before === undefined ? '' : toRowDigest(before);

@@ -5,7 +5,7 @@
 //
 // Invariant: memory grows with the rows and the changes of keys, but not with other updates.
 
-import type { ChangeEvent } from '@moldau/connect/change-event';
+import { type ChangeEvent, NEW_KEY_HEADER, OLD_KEY_HEADER } from '@moldau/change-events';
 import type { Position } from '../../columns/notice-log.ts';
 import { compareVersions, type KeyIndex, type KeyVersion } from './key-index.ts';
 
@@ -26,9 +26,9 @@ export class OmittedValues {
   /** Call it before the index receives the event. */
   add(key: string, version: KeyVersion, event: ChangeEvent): void {
     const { unavailable, headers } = event;
-    const isKeyChange = headers.has('__debezium.newkey') && version.sequence > 0;
+    const isKeyChange = headers.has(NEW_KEY_HEADER) && version.sequence > 0;
     if (!isKeyChange && unavailable.length === 0 && this.#links.size === 0) return;
-    const previous = headers.has('__debezium.oldkey')
+    const previous = headers.has(OLD_KEY_HEADER)
       ? () => this.#formerRows.get(version.sequence)
       : this.#findPrevious(key, version);
     if (isKeyChange) {

@@ -8,8 +8,8 @@
 // Invariant: a selected record is either read, or has a notice.
 
 import { crc32 } from 'node:zlib';
+import { FORMER_KEY_HEADER } from '@moldau/change-events';
 import { binarySearch } from '@moldau/primitives';
-import { FORMER_KEY_HEADER } from '@moldau/protocol/records/change-headers';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { NoticeLog, type Position, type Problem } from '../../columns/notice-log.ts';
 import { readRecords, type TopicRecord } from '../read-records.ts';

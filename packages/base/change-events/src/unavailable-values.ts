@@ -4,13 +4,21 @@
 //
 // Our source also lists those fields in a header. The header covers types that have no placeholder, and
 // distinguishes a real value that equals the placeholder.
+//
+// The placeholder depends on the column's type, and on how the reader has decoded it:
+//
+//     text, json       "__debezium_unavailable_value"
+//     bytea            the bytes of that text, which are Base64 in JSON
+//     int[], bigint[]  those bytes as the items: [95, 95, 100, ...], or [95n, 95n, 100n, ...] from Avro
+//     uuid[]           one item, the name-based UUID of those bytes
+//     other arrays     one item, the placeholder of its type
+//     hstore           a map from that text to itself
 
 import { createHash } from 'node:crypto';
-import { type DataSchema, getField, isPlainObject } from '@moldau/schemas/data/schema';
-import type { WithHeaders } from '../converters/field-types.ts';
+import { type DataSchema, getField } from '@moldau/schemas/data/schema';
+import { isRow } from './envelope.ts';
+import { OLD_KEY_HEADER, UNAVAILABLE_HEADER, type WithHeaders } from './headers.ts';
 
-/** Its value is a JSON array of field names. */
-export const UNAVAILABLE_HEADER = '__moldau.unavailable';
 export const DEFAULT_PLACEHOLDER = '__debezium_unavailable_value';
 
 const NO_FIELDS: readonly string[] = [];
@@ -28,10 +36,10 @@ export function findUnavailableFields(
   row: unknown,
   operation?: unknown,
 ): readonly string[] {
-  if (!isPlainObject(row)) return NO_FIELDS;
+  if (!isRow(row)) return NO_FIELDS;
   const listed = headers.has(UNAVAILABLE_HEADER) ? parseNames(headers.text(UNAVAILABLE_HEADER)) : undefined;
   if (listed?.every((name) => Object.hasOwn(row, name)) === true) return listed;
-  const isComplete = operation === 'r' || (operation === 'c' && !headers.has('__debezium.oldkey'));
+  const isComplete = operation === 'r' || (operation === 'c' && !headers.has(OLD_KEY_HEADER));
   if (listed === undefined && isComplete) return NO_FIELDS;
   // Debezium has written the event, or a transform has renamed a field.
   return Object.keys(row).filter(
@@ -44,9 +52,12 @@ export function isPlaceholder(value: unknown): boolean {
   if (typeof value === 'string') return value.length <= 40 && value.length >= 28 && TEXTS.has(value);
   if (typeof value !== 'object' || value === null) return false;
   if (value instanceof Uint8Array) return BYTES.equals(value);
+  if (value instanceof Map) return value.get(DEFAULT_PLACEHOLDER) === DEFAULT_PLACEHOLDER;
   if (!Array.isArray(value)) return getField(value, DEFAULT_PLACEHOLDER) === DEFAULT_PLACEHOLDER;
   if (value.length === 1) return isPlaceholder(value[0]);
-  return value.length === BYTES.length && value.every((item, index) => item === BYTES[index]);
+  const isByte = (item: unknown, index: number): boolean =>
+    (typeof item === 'bigint' ? Number(item) : item) === BYTES[index];
+  return value.length === BYTES.length && value.every(isByte);
 }
 
 /** Returns Debezium's placeholder for a schema, or undefined if it has none. */

@@ -16,6 +16,7 @@ import { SchemaCache } from '@moldau/schemas/codec/schema-cache';
 import { fromPayload } from '@moldau/schemas/data/conform';
 import { DataError, mismatch } from '@moldau/schemas/data/data-error';
 import { parseJson } from '@moldau/schemas/data/json';
+import { envelopeSchemaText, readEnvelopeSchema } from '@moldau/schemas/data/json-envelope';
 import {
   getLogicalType,
   getTemporalType,
@@ -29,15 +30,9 @@ import {
   isPlainObject,
   memoizeBySchema,
 } from '@moldau/schemas/data/schema';
-import type { SinkRecord } from '../api/writer-api.ts';
-import { envelopeSchemaText, readEnvelopeSchema } from './json-converter.ts';
+import { DECIMALS_HEADER, TYPES_HEADER, type WithHeaders } from './headers.ts';
 
-export const TYPES_HEADER = '__moldau.types';
-export const DECIMALS_HEADER = '__moldau.decimals';
 
-export interface WithHeaders {
-  readonly headers: Pick<SinkRecord['headers'], 'has' | 'text'>;
-}
 
 /** Empty if the column does not limit its digits. */
 export type DecimalSize = readonly [precision: number, scale: number] | readonly [];

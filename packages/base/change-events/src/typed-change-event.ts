@@ -1,0 +1,72 @@
+// A change event whose columns have their types, from its schema or from the headers of field-types.ts.
+
+import {
+  bigIntToBytes,
+  decimalParts,
+  ExactNumber,
+  isIntegerLiteral,
+  isNumeric,
+} from '@moldau/schemas/data/exact-number';
+import { MAX_DIGITS } from '@moldau/schemas/data/limits';
+import { type Data, type DataSchema, getField, memoizeBySchema } from '@moldau/schemas/data/schema';
+import { ChangeEvent } from './change-event.ts';
+import { readDecimalTypes, readFieldTypes, restoreType } from './field-types.ts';
+
+
+const DECIMAL_TEXT = /^-?(?:0|[1-9]\d*)(?:\.\d+)?$/;
+const STRING: DataSchema = { type: 'string' };
+const BOOLEAN: DataSchema = { type: 'boolean' };
+const INT64: DataSchema = { type: 'int64' };
+
+/** The constructor also throws a DataError if a header with types is invalid. */
+export class TypedChangeEvent extends ChangeEvent {
+  readonly #types = readFieldTypes(this);
+  readonly #decimals = readDecimalTypes(this);
+
+  /** Returns whether the event's schema says that a column is never null. */
+  isRequired(name: string): boolean {
+    const declared = this.rowSchema && fieldsByName(this.rowSchema).get(name);
+    return declared !== undefined && declared.optional !== true;
+  }
+
+  /**
+   * Returns a column of the new row, or else of the old one, with its type if the event shows that. Equal
+   * types are usually the same object. A decimal that is not finite remains a string.
+   */
+  readColumn(name: string): Data {
+    const value = getField(this.row ?? {}, name) ?? null;
+    const declared = this.rowSchema && fieldsByName(this.rowSchema).get(name);
+    const listed = this.#types?.get(name);
+    const decimal = this.#decimals?.get(name);
+    if (decimal !== undefined) {
+      const isArray = Array.isArray(value) || (declared ?? listed)?.type === 'array';
+      return { schema: isArray ? arrayOf(decimal) : decimal, value: toDecimal(decimal, value) };
+    }
+    if (declared !== undefined || this.#types === undefined) return { schema: declared, value };
+    return listed === undefined
+      ? { schema: findOmittedType(value), value }
+      : restoreType({ schema: undefined, value }, listed);
+  }
+}
+
+const fieldsByName = memoizeBySchema(({ fields = [] }) => new Map(fields.map((each) => [each.field, each])));
+const arrayOf = memoizeBySchema((items): DataSchema => ({
+  type: 'array',
+  items: { ...items, optional: true },
+}));
+
+/** Returns the type of a value that the header of the types omits. */
+function findOmittedType(value: unknown): DataSchema | undefined {
+  if (typeof value === 'string') return STRING;
+  if (typeof value === 'boolean') return BOOLEAN;
+  return isNumeric(value) && isIntegerLiteral(value) ? INT64 : undefined;
+}
+
+function toDecimal(schema: DataSchema, value: unknown): unknown {
+  if (Array.isArray(value)) return value.map((item) => toDecimal(schema, item));
+  if (typeof value !== 'string' || value.length > MAX_DIGITS || !DECIMAL_TEXT.test(value)) return value;
+  const number = new ExactNumber(value);
+  if (schema.type !== 'struct') return number;
+  const { unscaled, scale } = decimalParts(number);
+  return { scale, value: bigIntToBytes(unscaled) };
+}

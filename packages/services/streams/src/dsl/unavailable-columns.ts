@@ -1,0 +1,77 @@
+// Keeps the large (TOAST) values of a `cdcTable()`, which PostgreSQL omits from an update that leaves them
+// unchanged. The task that reads an event knows which columns it omits, but only the table's task has the
+// previous row:
+//
+//   event --> reading task --the row with placeholders, and COLUMNS_HEADER--> table's task --> complete row
+//
+// Invariant: the outputs of a table have neither header. A sink would skip the columns that they list.
+
+import { isDeepStrictEqual } from 'node:util';
+import { type ChangeEvent, isPlaceholder, UNAVAILABLE_HEADER } from '@moldau/change-events';
+import type { TableNode } from '../operators/tables.ts';
+import { readHeader } from '../time/backdating.ts';
+import type { Forward, TaskContext } from '../topology/node.ts';
+import { getSourceRecord, SOURCE_RECORDS } from '../state/omitted-fields.ts';
+import { addHeader, takeHeader } from './key-versions.ts';
+
+
+/** A JSON array of the columns that the row takes from its previous version. */
+const COLUMNS_HEADER = 'moldau.unavailable';
+
+/** Tells the table's task which columns the event omits. */
+export function markUnavailableColumns(context: TaskContext, { unavailable, headers }: ChangeEvent): void {
+  if (headers.has(UNAVAILABLE_HEADER)) takeHeader(context, UNAVAILABLE_HEADER);
+  setColumns(context, unavailable);
+}
+
+/** Makes a table complete each row from its previous version, and count the rows that stay incomplete. */
+export function withUnavailableColumns(table: TableNode): TableNode {
+  const { name, values } = table.stores![0]!;
+  return {
+    ...table,
+    create(context, forward) {
+      const rows = context.store(name);
+      const operator = table.create(context, forward);
+      const write = operator.inputs[0]!;
+      const input: Forward = (key, row, timestamp) => {
+        if (readHeader(context.headers, COLUMNS_HEADER) === undefined) return write(key, row, timestamp);
+        const previous = row === null ? undefined : rows.get(rows.keyOf(key));
+        const completed = previous ? completeRow(context, row, values.decode(previous.value)) : row;
+        const isIncomplete = row !== null && readColumns(context).length > 0;
+        setColumns(context, []);
+        write(key, completed, timestamp);
+        if (isIncomplete) context.count('incomplete', name);
+      };
+      return { ...operator, inputs: [input] };
+    },
+  };
+}
+
+/** Returns the current record's row with the omitted values that `previous` has. Only the others stay marked. */
+export function completeRow(context: TaskContext, row: unknown, previous: unknown): unknown {
+  const cells = new Map(Object.entries(row as object));
+  const known = new Map(Object.entries(previous as object));
+  const missing: string[] = [];
+  for (const column of readColumns(context)) {
+    const value: unknown = known.get(column);
+    // The previous row can be incomplete too. If the source has its own placeholder, only the event shows it.
+    const isUnknown = value === undefined || isPlaceholder(value) || isDeepStrictEqual(value, cells.get(column));
+    if (isUnknown) missing.push(column);
+    else cells.set(column, value);
+  }
+  setColumns(context, missing);
+  const completed = Object.fromEntries(cells);
+  const record = getSourceRecord(row);
+  if (record !== undefined) SOURCE_RECORDS.set(completed, record);
+  return completed;
+}
+
+function readColumns({ headers }: TaskContext): readonly string[] {
+  const text = readHeader(headers, COLUMNS_HEADER);
+  return text === undefined ? [] : (JSON.parse(text) as string[]);
+}
+
+function setColumns(context: TaskContext, columns: readonly string[]): void {
+  if (readHeader(context.headers, COLUMNS_HEADER) !== undefined) takeHeader(context, COLUMNS_HEADER);
+  if (columns.length > 0) addHeader(context, COLUMNS_HEADER, JSON.stringify(columns));
+}
