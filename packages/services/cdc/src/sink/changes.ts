@@ -7,7 +7,8 @@
 
 import { type EventPosition, findUnavailableFields, type FormerKeyKind, type Operation, readFormerKeyKind } from '@moldau/change-events';
 import { readFieldTypes, restoreType } from '@moldau/change-events/types';
-import { RecordError, type SinkRecord, uniqueOffset } from '@moldau/connect/toolkit';
+import { RecordError, type SinkRecord } from '@moldau/connect/toolkit';
+import { uniqueOffset } from '@moldau/protocol/records/generations';
 import { getDefault, hasDefault } from '@moldau/schemas/data/conform';
 import { parseJson } from '@moldau/schemas/data/json';
 import {

@@ -167,10 +167,3 @@ export interface PartitionWriter {
   discard(): Promise<void>;
 }
 
-/**
- * Returns a number that identifies a record within its partition, and is higher for later records, even if
- * the log was rewound. It is `generation * 10^15 + offset`, so it equals the offset until the first rewind.
- */
-export function uniqueOffset({ generation = 0, offset }: Pick<SinkRecord, 'generation' | 'offset'>): bigint {
-  return BigInt(generation) * 1_000_000_000_000_000n + BigInt(offset);
-}

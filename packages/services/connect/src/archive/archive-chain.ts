@@ -1,11 +1,5 @@
 // Records which offsets of a partition an archive contains, as a chain of small commit files ("links").
-//
-//     _moldau/clicks/0/00000000000000000000.json   { format: 1, next: 5000, files: [...] }
-//     _moldau/clicks/0/00000000000000005000.json   { format: 1, next: 9300, files: [...] }
-//                      ^ the `next` of the previous link
-//
-// A link also has the history of the log. After a rewind, `next` can decrease, so a name is a unique offset.
-// For readers of the archive, each link counts the files so far, and says what they contain and lack.
+// Their format is in @moldau/archive-format.
 //
 // A worker uploads its files as drafts, which readers do not see. The worker then creates the link, which
 // commits the drafts, and renames the drafts to their final paths. If the worker dies before the renames, the
@@ -14,60 +8,18 @@
 // Invariants:
 // - The FileStore lets only one worker create a given link, so a zombie worker cannot publish the same
 //   records again. Old links are deleted, so a worker also checks that no newer link exists.
-// - A link that is read from the FileStore is untrusted, because anything that can write into the archive can
-//   forge one. A link is rejected if one of its paths could point outside the archive.
+import { type ArchiveEnd, type Draft, type FileContents, type Inventory, type Link, LINK_FORMAT, linkDirectory, linkName, parseLink, selectLinks } from '@moldau/archive-format/links';
 import type { TopicPartition } from '@moldau/client';
-import { ConnectorFailure, RewindError, type SinkInput } from '../api/connector.ts';
-import { uniqueOffset } from '../api/writer-api.ts';
+import { ConnectorFailure, RewindError } from '../api/connector.ts';
 import type { FileStore } from './file-store.ts';
 
-/** An uploaded file and its final path. */
-export interface Draft {
-  readonly from: string;
-  readonly to: string;
-}
 
-export interface ArchiveEnd {
-  /** The offset after the last record in the archive. */
-  readonly next: number;
-  /** See WriterStart. */
-  readonly generation?: number | undefined;
-  readonly history?: string | undefined;
-}
 
-/** The configs that make the rows of a file differ from the records of the topic. */
-export interface FileContents extends SinkInput {
-  readonly columns: readonly string[] | undefined;
-}
 
-interface Inventory {
-  /** The number of files in this link and all earlier ones. */
-  readonly fileCount: number;
-  /** The total size of those files. */
-  readonly byteCount: number;
-  /** One range that covers all offsets, of any generation, that a writer has omitted when it started. */
-  readonly skipped?: { readonly start: number; readonly end: number } | undefined;
-  /** One entry for each change. It applies to the files from a unique offset on. */
-  readonly contents: readonly (readonly [from: string, contents: FileContents])[];
-}
 
-export interface Link extends ArchiveEnd, Inventory {
-  readonly format: number;
-  /**
-   * The id that was passed to `add()`. A worker that retries uses it to distinguish its own link from another
-   * worker's.
-   */
-  readonly by: string;
-  readonly files: readonly Draft[];
-}
-
-const LINK_FORMAT = 1;
 const RETAINED_LINKS = 20;
 
-const LINK = /^(\d{20})\.json$/;
 
-/** Matches a `..` path segment. */
-const PARENT = /(?:^|[/\\])\.\.(?:[/\\]|$)/;
 
 export class ArchiveChain {
   readonly #store: FileStore;
@@ -78,7 +30,7 @@ export class ArchiveChain {
   constructor(store: FileStore, { topic, partition }: TopicPartition, contents?: FileContents) {
     this.#contents = contents;
     this.#store = store;
-    this.#directory = `_moldau/${topic}/${partition}`;
+    this.#directory = linkDirectory(topic, partition);
   }
 
   get end(): ArchiveEnd {
@@ -97,12 +49,6 @@ export class ArchiveChain {
     await this.#rename(link, names);
     this.#end = link;
     await this.#clean(names, newest);
-  }
-
-  /** Returns the newest link, and changes nothing. */
-  async peek(): Promise<Link | undefined> {
-    const newest = newestLink(await this.#store.list(this.#directory));
-    return newest === undefined ? undefined : await this.#read(newest);
   }
 
   /** Notes for the next link that the archive will lack a range of offsets, which can be empty. */
@@ -160,34 +106,11 @@ export class ArchiveChain {
   }
 
   async #read(name: string): Promise<Link> {
-    const path = `${this.#directory}/${name}`;
-    const text = Buffer.from(await this.#store.read(path)).toString();
+    const text = Buffer.from(await this.#store.read(`${this.#directory}/${name}`)).toString();
     try {
-      const link = JSON.parse(text) as Link;
-      if (link.format !== LINK_FORMAT)
-        throw new ConnectorFailure(
-          `The archive's commit file ${path} has format ${Number.isInteger(link.format) ? link.format : 0}, but this version supports ` +
-            `format ${LINK_FORMAT}. Nothing was changed. Use the Moldau version that wrote it, or another directory.`,
-        );
-      const isValid =
-        Number.isSafeInteger(link.next) &&
-        Number.isSafeInteger(link.generation ?? 0) &&
-        typeof (link.history ?? '') === 'string' &&
-        [link.fileCount, link.byteCount, link.skipped?.start ?? 0, link.skipped?.end ?? 0].every(
-          Number.isSafeInteger,
-        ) &&
-        link.contents.every(
-          ([from, { columns = [] }]) =>
-            /^\d+$/.test(from) && columns.every((text) => typeof text === 'string'),
-        ) &&
-        link.files.every(
-          ({ from, to }) => from.startsWith(`${this.#directory}/`) && !PARENT.test(`${from}/${to}`),
-        );
-      if (!isValid) throw new Error('The commit file has an invalid offset, or a path outside the archive.');
-      return link;
+      return parseLink(text, this.#directory, name);
     } catch (cause) {
-      if (cause instanceof ConnectorFailure) throw cause;
-      throw new ConnectorFailure(`The archive's commit file ${path} is corrupt. Restore it.`, { cause });
+      throw new ConnectorFailure((cause as Error).message, { cause });
     }
   }
 
@@ -210,20 +133,14 @@ export class ArchiveChain {
    * be in use.
    */
   async #clean(names: readonly string[], newest: string): Promise<void> {
-    const links = names.filter((name) => LINK.test(name)).sort();
-    const drafts = names.filter((name) => !LINK.test(name) && name < newest.slice(0, 20));
+    const links = selectLinks(names);
+    const drafts = names.filter((name) => !links.includes(name) && name < newest.slice(0, 20));
     const old = [...links.slice(0, -RETAINED_LINKS), ...drafts];
     if (old.length > 0) await this.#store.remove(old.map((name) => `${this.#directory}/${name}`));
   }
 }
 
 function newestLink(names: readonly string[]): string | undefined {
-  return names
-    .filter((name) => LINK.test(name))
-    .sort()
-    .at(-1);
+  return selectLinks(names).at(-1);
 }
 
-function linkName({ next, generation }: ArchiveEnd): string {
-  return String(uniqueOffset({ offset: next, generation })).padStart(20, '0');
-}

@@ -10,18 +10,14 @@
 // - Only sealed files are published. They never change, so a failed upload or rename is retried with the same
 //   files.
 // - After any other failure the writer is unusable, and the records must be read again.
+import type { Draft, FileContents } from '@moldau/archive-format/links';
 import type { TopicPartition } from '@moldau/client';
+import { uniqueOffset } from '@moldau/protocol/records/generations';
 import { type Clock, type Disk, DiskError } from '@moldau/runtime';
 import { DataError, describeValue } from '@moldau/schemas/data/data-error';
 import { RewindError } from '../api/connector.ts';
-import {
-  type PartitionWriter,
-  type RejectRecord,
-  type SinkRecord,
-  uniqueOffset,
-  type WriterStart,
-} from '../api/writer-api.ts';
-import { ArchiveChain, type Draft, type FileContents } from './archive-chain.ts';
+import type { PartitionWriter, RejectRecord, SinkRecord, WriterStart } from '../api/writer-api.ts';
+import { ArchiveChain } from './archive-chain.ts';
 import type { FileFormat } from './file-format.ts';
 import { classify, type FileStore, IncompleteFile, rethrowClassified } from './file-store.ts';
 import {

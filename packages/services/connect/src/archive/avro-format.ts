@@ -6,13 +6,14 @@
 // avsc library compiles field names into JavaScript and cannot represent names such as `__proto__`.
 
 import { crc32, deflateRawSync, zstdCompressSync } from 'node:zlib';
+import { identifier } from '@moldau/archive-format/column-names';
 import { hasDefault } from '@moldau/schemas/data/conform';
 import { bigIntToBytes } from '@moldau/schemas/data/exact-number';
 import { type DataSchema, getField } from '@moldau/schemas/data/schema';
 import { ByteWriter } from 'hyparquet-writer';
 import { snappyCompress } from 'hyparquet-writer/src/snappy.js';
 import type { SinkRecord } from '../api/writer-api.ts';
-import { identifier, type Table } from './columns.ts';
+import type { Table } from './columns.ts';
 import type { DrainMode, FileEncoder, FileFormat } from './file-format.ts';
 import { type StorageType, storageType } from './storage-type.ts';
 

@@ -7,6 +7,7 @@
 //
 // Invariants: a value that its column cannot hold exactly causes a DataError.
 
+import { splitColumn } from '@moldau/archive-format/column-names';
 import { conform, fromBase64 } from '@moldau/schemas/data/conform';
 import { atField, DataError, mismatch } from '@moldau/schemas/data/data-error';
 import {
@@ -61,10 +62,6 @@ const ISO_DATE = /^\d{4}-\d\d-\d\d$/;
 
 export const COLUMN_TYPES = `${[...TYPES.keys()].join(', ')} or decimal:PRECISION:SCALE`;
 
-/** Returns a name that Avro and Hive accept: letters, digits and underscores, and no leading digit. */
-export function identifier(name: string): string {
-  return name.replaceAll(/[^\p{L}\d_]/gu, '_').replace(/^(?=\d|$)/, '_');
-}
 
 /** Returns the table, or a message about the first invalid column. */
 export function parseColumns(texts: readonly string[]): Table | string {
@@ -92,15 +89,6 @@ export function parseColumns(texts: readonly string[]): Table | string {
   return { schema: { type: 'struct', name: 'Record', fields: columns.map(([, schema]) => schema) }, row };
 }
 
-/** Returns the parts of an entry of `columns`. `field` is the column's name in the files. */
-export function splitColumn(text: string): Readonly<Record<'path' | 'type' | 'field', string>> {
-  const [path = '', ...type] = text.split(':');
-  return {
-    path,
-    type: type.length === 0 ? 'string' : type.join(':'),
-    field: identifier(path.replace(/^@/, '')),
-  };
-}
 
 function parseType(text: string): DataSchema | undefined {
   const [, precision = 0, scale = 0] = /^decimal:(\d+):(\d+)$/.exec(text)?.map(Number) ?? [];

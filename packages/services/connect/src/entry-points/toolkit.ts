@@ -52,7 +52,6 @@ export {
   type RejectRecord,
   type SinkRecord,
   type UndoneInserts,
-  uniqueOffset,
   type WriterStart,
 } from '../api/writer-api.ts';
 export { LOOPBACK_HOST } from '../source/cluster-registry.ts';

@@ -1,9 +1,5 @@
-// The history of the log that a destination has received. The destination stores it as text:
-//
-//     POSITION BRANCH BRANCH ...      the position after the last record, and the offset of each rewind
-//
-// Each rewind of the log starts a generation. With the branches 100 and 80, the offsets before 80 belong to
-// generation 0 and the others to generation 2.
+// The history of the log that a destination has received. The destination stores it as text, in the
+// format of @moldau/protocol/records/generations.
 //
 // Invariants:
 // - Two different records of a partition never have the same generation and offset.
@@ -18,6 +14,7 @@ import {
   type LogReader,
   parsePosition,
 } from '@moldau/client/service';
+import { formatHistory, splitHistory } from '@moldau/protocol/records/generations';
 import { ConnectorFailure } from '../api/connector.ts';
 import type { PartitionWriter, SinkRecord } from '../api/writer-api.ts';
 
@@ -58,7 +55,7 @@ export class DestinationHistory {
     { position: offset, history }: Pick<PartitionWriter, 'position' | 'history'>,
     log: LogReader,
   ): Promise<DestinationHistory> {
-    const stored = parseHistory(history ?? '0/');
+    const stored = parseHistory(history);
     const position = { ...stored.position, offset: Math.max(offset, stored.position.offset) };
     if (position.offset === 0) return new DestinationHistory(position, stored.branches);
     const checked = await checkPosition(log, position);
@@ -87,7 +84,7 @@ export class DestinationHistory {
   }
 
   get text(): string {
-    return [formatPosition(this.#current), ...this.#branches].join(' ');
+    return formatHistory({ position: formatPosition(this.#current), branches: this.#branches });
   }
 
   /** Notes that the records before `offset` have been read from the log that `read` describes. */
@@ -106,16 +103,15 @@ export class DestinationHistory {
 }
 
 /** @throws ConnectorFailure if the text is invalid */
-export function parseHistory(text: string): {
+function parseHistory(text: string | undefined): {
   readonly position: LogPosition;
   readonly branches: readonly number[];
 } {
-  const [first = '', ...branches] = text.split(' ');
-  const position = parsePosition(first);
-  if (position !== undefined && branches.every((branch) => /^\d{1,15}$/.test(branch)))
-    return { position, branches: branches.map(Number) };
+  const stored = splitHistory(text);
+  const position = stored && parsePosition(stored.position);
+  if (position !== undefined) return { position, branches: stored!.branches };
   throw new ConnectorFailure(
-    `The destination's stored history ${JSON.stringify(text.slice(0, 100))} is invalid. Restore it, or ` +
+    `The destination's stored history ${JSON.stringify(text!.slice(0, 100))} is invalid. Restore it, or ` +
       'remove it to continue at the stored offset without a check.',
   );
 }

@@ -2,18 +2,8 @@
 // one buffering writer per partition). The runtime then needs only one code path for all sinks.
 
 import type { TopicPartition } from '@moldau/client';
-import {
-  type BufferingSinkWriter,
-  type InsertTracker,
-  type LostRecords,
-  type PartitionWriter,
-  type RejectRecord,
-  type SinkRecord,
-  type SinkWriter,
-  type UndoneInserts,
-  uniqueOffset,
-  type WriterStart,
-} from '../api/writer-api.ts';
+import { uniqueOffset } from '@moldau/protocol/records/generations';
+import type { BufferingSinkWriter, InsertTracker, LostRecords, PartitionWriter, RejectRecord, SinkRecord, SinkWriter, UndoneInserts, WriterStart } from '../api/writer-api.ts';
 import { bisectBatch } from '../toolkit/bisect-batch.ts';
 import { OverloadError, RequestLimit } from '../toolkit/request-limit.ts';
 

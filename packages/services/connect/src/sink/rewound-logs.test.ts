@@ -2,14 +2,10 @@
 // Tests running sinks while the broker is restored from a copy of its data directory, in simulated time.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { uniqueOffset } from '@moldau/protocol/records/generations';
 import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import { defineSink, type SinkDefinition } from '../api/connector.ts';
-import {
-  type PartitionWriter,
-  type SinkWriter,
-  type UndoneInserts,
-  uniqueOffset,
-} from '../api/writer-api.ts';
+import type { PartitionWriter, SinkWriter, UndoneInserts } from '../api/writer-api.ts';
 import { startConnectors, type RunningConnectors } from '../process/start-connectors.ts';
 
 /** A destination that stores its offset and history with the records, which are `value@uniqueOffset`. */

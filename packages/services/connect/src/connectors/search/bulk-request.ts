@@ -14,12 +14,13 @@
 
 import { crc32 } from 'node:zlib';
 import { findUnavailableFields, isEnvelope, readFormerKeyKind } from '@moldau/change-events';
+import { uniqueOffset } from '@moldau/protocol/records/generations';
 import { isNumeric } from '@moldau/schemas/data/exact-number';
 import { quoteJson, READABLE, toPayload } from '@moldau/schemas/data/payload';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RecordError, RetriableError } from '../../api/connector.ts';
 import { OverloadError } from '../../toolkit/request-limit.ts';
-import { type SinkRecord, uniqueOffset } from '../../api/writer-api.ts';
+import type { SinkRecord } from '../../api/writer-api.ts';
 
 export interface BulkOptions {
   readonly connector: string;

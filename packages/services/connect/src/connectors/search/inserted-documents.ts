@@ -5,9 +5,10 @@
 
 import { COPY_HEADER, INSERT_HEADER } from '@moldau/change-events';
 import type { TopicPartition } from '@moldau/client';
+import { uniqueOffset } from '@moldau/protocol/records/generations';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { RecordError } from '../../api/connector.ts';
-import { type InsertTracker, type LostRecords, type SinkRecord, uniqueOffset } from '../../api/writer-api.ts';
+import type { InsertTracker, LostRecords, SinkRecord } from '../../api/writer-api.ts';
 import { HEAD_PAGE, type InsertedRow, type InsertJournal, type JournalStore } from '../../toolkit/insert-journal.ts';
 import { type BulkOptions, formatItem, readResponse, toAction, toVersion } from './bulk-request.ts';
 import type { HistoryIndex } from './history-index.ts';

@@ -5,14 +5,9 @@
 // - An unreadable file fails the query. Offsets whose records can be missing give a notice.
 
 import { resolve } from 'node:path';
-import { formatPosition } from '@moldau/client/service';
-import {
-  type ArchivedFile,
-  type ArchivedPartition,
-  countRows,
-  listArchive,
-  readRows,
-} from '@moldau/connect/archive-reader';
+import { type ArchivedFile, type ArchivedPartition, listArchive } from '@moldau/archive-format/list-archive';
+import { countRows, readRows } from '@moldau/archive-format/read-rows';
+import { formatPosition, parsePosition } from '@moldau/client/service';
 import { binarySearch } from '@moldau/primitives';
 import type { Position } from '../../columns/notice-log.ts';
 import type { Notice } from '../../query.ts';
@@ -20,7 +15,7 @@ import { QueryError } from '../../query-error.ts';
 import type { OffsetRange, TopicSource } from '../../source/topic-source.ts';
 import { countOffsets } from '../read-records.ts';
 import type { ScanBounds, TableContext } from '../table.ts';
-import { planPartition, type Span } from './plan-partition.ts';
+import { type LocatedPartition, planPartition, type Span } from './plan-partition.ts';
 
 export interface FileRow extends Position {
   readonly file: ArchivedFile;
@@ -57,7 +52,7 @@ export class ArchivedRows {
       throw error;
     });
     const rows = new ArchivedRows(topic, context, extent !== undefined);
-    await rows.#plan(new Map(partitions.map((each) => [each.partition, each])), extent?.ranges ?? []);
+    await rows.#plan(new Map(partitions.map((each) => [each.partition, locate(each)])), extent?.ranges ?? []);
     return rows;
   }
 
@@ -118,7 +113,7 @@ export class ArchivedRows {
   }
 
   async #plan(
-    archives: ReadonlyMap<number, ArchivedPartition>,
+    archives: ReadonlyMap<number, LocatedPartition>,
     ranges: readonly OffsetRange[],
   ): Promise<void> {
     const positions = ranges.map(({ partition }) => {
@@ -206,4 +201,13 @@ function withoutRecords(source: TopicSource): TopicSource {
 
 function endsBefore(index: number, ranges: readonly OffsetRange[], offset: number): boolean {
   return ranges[index]!.end <= offset;
+}
+
+function locate(archive: ArchivedPartition): LocatedPartition {
+  const position = parsePosition(archive.position);
+  if (position !== undefined) return { ...archive, position: { ...position, offset: archive.next } };
+  throw new QueryError(
+    'INVALID_QUERY',
+    `Cannot read the archive. The newest commit file of partition ${archive.partition} is corrupt. Restore it.`,
+  );
 }

@@ -9,9 +9,14 @@
 //
 // Invariant: a record that both have is read from exactly one of them.
 
-import { hasUnreadOffsets } from '@moldau/client/service';
-import type { ArchivedFile, ArchivedPartition } from '@moldau/connect/archive-reader';
+import type { ArchivedFile, ArchivedPartition } from '@moldau/archive-format/list-archive';
+import { hasUnreadOffsets, type LogPosition } from '@moldau/client/service';
 import type { OffsetRange } from '../../source/topic-source.ts';
+
+export interface LocatedPartition extends Omit<ArchivedPartition, 'position'> {
+  /** How far the sink has read the log. */
+  readonly position: LogPosition;
+}
 
 /** Files whose offsets interleave, because a partitioner or a schema change has divided the records. */
 export interface Span extends OffsetRange {
@@ -37,7 +42,7 @@ interface PartitionPlan {
   readonly gaps: readonly OffsetRange[];
 }
 
-export function planPartition(archive: ArchivedPartition, log: LiveLog): PartitionPlan {
+export function planPartition(archive: LocatedPartition, log: LiveLog): PartitionPlan {
   const { partition, branches, position } = archive;
   const spans: Span[] = [];
   const gaps: OffsetRange[] = [];
@@ -88,7 +93,7 @@ function groupFiles(files: readonly ArchivedFile[]) {
 
 /** False if the sink has read every offset of the range, has written every record, and no file is gone. */
 function canLackRecords(
-  { hasAllFiles, position, skipped }: ArchivedPartition,
+  { hasAllFiles, position, skipped }: LocatedPartition,
   { canBeCompacted }: LiveLog,
   { start, end }: OffsetRange,
   nearbyFiles: readonly ArchivedFile[],

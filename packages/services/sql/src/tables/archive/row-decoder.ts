@@ -3,7 +3,8 @@
 //
 // Invariant: a value gets a schema of the topic only if it fits exactly. Otherwise it stays plain JSON.
 
-import { type ArchivedFile, splitColumn } from '@moldau/connect/archive-reader';
+import { splitColumn } from '@moldau/archive-format/column-names';
+import type { ArchivedFile } from '@moldau/archive-format/list-archive';
 import { fromBase64, fromPayload, mapValues } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { parseTimestamp } from '@moldau/schemas/data/iso-time';

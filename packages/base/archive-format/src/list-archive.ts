@@ -5,21 +5,14 @@
 // - A file is listed once, even if the directory has copies of it.
 
 import { existsSync, globSync, statSync } from 'node:fs';
+import { readdir, readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import type { LogPosition } from '@moldau/client/service';
-import { createArchiveDisk } from '../../toolkit/allowed-files.ts';
-import { ConnectorFailure } from '../../api/connector.ts';
-import { parseHistory } from '../../sink/destination-history.ts';
-import { uniqueOffset } from '../../api/writer-api.ts';
-import { ArchiveChain, type FileContents, type Link } from '../archive-chain.ts';
-import { DirectoryStore } from '../file-store.ts';
+import { MoldauError } from '@moldau/primitives';
+import { splitHistory, splitUniqueOffset, type StoredHistory, uniqueOffset } from '@moldau/protocol/records/generations';
+import { corruptLink, type FileContents, type Link, linkDirectory, METADATA_DIRECTORY, parseLink, selectLinks } from './links.ts';
 
-export interface ArchivedPartition extends Pick<Link, 'skipped'> {
+export interface ArchivedPartition extends Pick<Link, 'next' | 'skipped'>, StoredHistory {
   readonly partition: number;
-  /** How far the sink has read the log. */
-  readonly position: LogPosition;
-  /** The offset at which each generation after the first begins. */
-  readonly branches: readonly number[];
   /** Whether every file that the sink has published is known to be present, with its full size. */
   readonly hasAllFiles: boolean;
   /** Ordered by generation and start. */
@@ -42,16 +35,15 @@ export interface ArchivedFile {
 }
 
 const FORMATS = ['.jsonl', '.jsonl.gz', '.parquet'] as const;
-const OFFSETS_PER_GENERATION = uniqueOffset({ generation: 1, offset: 0 });
 /** What follows the topic in a file's name. Confluent's S3 sink omits the last offset. */
 const NAME = /^(\D+)(\d+)\1(\d+)(?:\1(\d+))?(?!\1?\d)(.*)$/;
 
-/** @throws ConnectorFailure if the directory is no readable archive of the topic */
+/** @throws MoldauError if the directory is no readable archive of the topic */
 export async function listArchive(directory: string, topic: string): Promise<ArchivedPartition[]> {
   const links = await readLinks(directory, topic);
   // A transform can send records to the directory of another topic.
   const hasTransforms = links.values().some((link) => link.contents.some(([, each]) => each.hasTransforms));
-  const pattern = `${hasTransforms ? '!(_moldau)' : topic}/**/${topic}*`;
+  const pattern = `${hasTransforms ? `!(${METADATA_DIRECTORY})` : topic}/**/${topic}*`;
   const paths = globSync(pattern, { cwd: directory });
   const listed = paths.toSorted().flatMap((path) => parsePath(join(directory, path), topic) ?? []);
   const byPartition = Map.groupBy(listed, ({ partition }) => partition);
@@ -62,25 +54,28 @@ export async function listArchive(directory: string, topic: string): Promise<Arc
       return file !== undefined && [draftPath, file.path].some(existsSync) ? { ...file, draftPath } : [];
     });
     const files = selectCommitted([...(byPartition.get(partition) ?? []), ...newest], link);
-    const { position, branches } = parseHistory(link.history ?? '0/');
-    const { next: offset, fileCount, byteCount, skipped } = link;
+    const history = splitHistory(link.history);
+    if (history === undefined) throw corruptLink(linkDirectory(topic, partition));
+    const { next, fileCount, byteCount, skipped } = link;
     const hasAllFiles =
       files.length === fileCount && files.reduce((sum, file) => sum + sizeOf(file), 0) === byteCount;
-    return { partition, position: { ...position, offset }, branches, skipped, hasAllFiles, files };
+    return { partition, ...history, next, skipped, hasAllFiles, files };
   });
 }
 
 async function readLinks(directory: string, topic: string): Promise<Map<number, Link>> {
-  const store = new DirectoryStore(createArchiveDisk(undefined), directory);
   const links = new Map<number, Link>();
-  const names = /^[\w.-]+$/.test(topic) ? await store.list(`_moldau/${topic}`) : [];
+  const names = /^[\w.-]+$/.test(topic) ? await list(join(directory, METADATA_DIRECTORY, topic)) : [];
   for (const partition of names.map(Number).sort((a, b) => a - b)) {
-    const link = await new ArchiveChain(store, { topic, partition }).peek();
-    if (link !== undefined) links.set(partition, link);
+    const relative = linkDirectory(topic, partition);
+    const newest = selectLinks(await list(join(directory, relative))).at(-1);
+    if (newest === undefined) continue;
+    const text = await readFile(join(directory, relative, newest), 'utf8');
+    links.set(partition, parseLink(text, relative, newest));
   }
   if (links.size > 0) return links;
-  throw new ConnectorFailure(
-    existsSync(join(directory, '_moldau'))
+  throw new MoldauError('INVALID_ARGUMENT', 
+    existsSync(join(directory, METADATA_DIRECTORY))
       ? `The sink has not published a file of "${topic}" in ${directory} yet.`
       : `${directory} has no subdirectory _moldau. Name the "directory" of a files sink.`,
   );
@@ -92,17 +87,12 @@ function parsePath(path: string, topic: string): ArchivedFile | undefined {
   if (first === undefined) return undefined;
   const format = FORMATS.find((each) => each === extension);
   if (format === undefined || last === undefined)
-    throw new ConnectorFailure(
+    throw new MoldauError('INVALID_ARGUMENT', 
       `${path} is not supported. The sink's "format.class" must be json or parquet, and its "file.conventions" moldau.`,
     );
-  return {
-    path,
-    format,
-    partition: Number(partition),
-    generation: Number(BigInt(first) / OFFSETS_PER_GENERATION),
-    start: Number(BigInt(first) % OFFSETS_PER_GENERATION),
-    end: Number(BigInt(last) % OFFSETS_PER_GENERATION) + 1,
-  };
+  const { generation, offset: start } = splitUniqueOffset(BigInt(first));
+  const end = splitUniqueOffset(BigInt(last)).offset + 1;
+  return { path, format, partition: Number(partition), generation, start, end };
 }
 
 function selectCommitted(files: readonly ArchivedFile[], link: Link): ArchivedFile[] {
@@ -128,6 +118,11 @@ function sizeOf({ path, draftPath = path }: ArchivedFile): number {
   return (statSync(draftPath, options) ?? statSync(path, options))?.size ?? 0;
 }
 
-function foreignFiles(evidence: string): ConnectorFailure {
-  return new ConnectorFailure(`${evidence}. Move the files of other archives out of the directory.`);
+function foreignFiles(evidence: string): MoldauError {
+  return new MoldauError('INVALID_ARGUMENT', `${evidence}. Move the files of other archives out of the directory.`);
 }
+
+async function list(directory: string): Promise<string[]> {
+  return existsSync(directory) ? await readdir(directory) : [];
+}
+

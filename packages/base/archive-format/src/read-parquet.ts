@@ -1,4 +1,4 @@
-// Reads the Parquet files of parquet-format.ts as JSON.
+// Reads the Parquet files of the archive sinks as JSON.
 //
 // Invariant: values are exact. The library would round decimals and times, and turn the keys of a map into
 // strings. It therefore gets a schema without annotations, and this module converts the physical values.

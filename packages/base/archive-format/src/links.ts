@@ -1,0 +1,119 @@
+// The commit files ("links") that record which offsets of a partition an archive contains.
+//
+//     _moldau/clicks/0/00000000000000000000.json   { format: 1, next: 5000, files: [...] }
+//     _moldau/clicks/0/00000000000000005000.json   { format: 1, next: 9300, files: [...] }
+//                      ^ the `next` of the previous link
+//
+// A link also has the history of the log. After a rewind, `next` can decrease, so a name is a unique offset.
+// For readers of the archive, each link counts the files so far, and says what they contain and lack.
+//
+// Invariant: a link is untrusted, because anything that can write into the archive can forge one. A link is
+// rejected if one of its paths could point outside the archive.
+
+import { MoldauError } from '@moldau/primitives';
+import { uniqueOffset } from '@moldau/protocol/records/generations';
+
+/** An uploaded file and its final path. */
+export interface Draft {
+  readonly from: string;
+  readonly to: string;
+}
+
+export interface ArchiveEnd {
+  /** The offset after the last record in the archive. */
+  readonly next: number;
+  /** See @moldau/protocol/records/generations. */
+  readonly generation?: number | undefined;
+  readonly history?: string | undefined;
+}
+
+/** The configs that make the rows of a file differ from the records of the topic. */
+export interface FileContents {
+  /** The config `value.converter`, if it is set. */
+  readonly valueConverter: string | undefined;
+  /** Whether transforms can change or drop records. */
+  readonly hasTransforms: boolean;
+  /** Whether a record can be omitted without failing the task, as with `errors.tolerance: all`. */
+  readonly skipsRecords: boolean;
+  readonly columns: readonly string[] | undefined;
+}
+
+export interface Inventory {
+  /** The number of files in this link and all earlier ones. */
+  readonly fileCount: number;
+  /** The total size of those files. */
+  readonly byteCount: number;
+  /** One range that covers all offsets, of any generation, that a writer has omitted when it started. */
+  readonly skipped?: { readonly start: number; readonly end: number } | undefined;
+  /** One entry for each change. It applies to the files from a unique offset on. */
+  readonly contents: readonly (readonly [from: string, contents: FileContents])[];
+}
+
+export interface Link extends ArchiveEnd, Inventory {
+  readonly format: number;
+  /**
+   * The id that was passed to `ArchiveChain.add()`. A worker that retries uses it to distinguish its own link from another
+   * worker's.
+   */
+  readonly by: string;
+  readonly files: readonly Draft[];
+}
+
+export const LINK_FORMAT = 1;
+/** Hive and Spark skip this directory, because its name starts with an underscore. */
+export const METADATA_DIRECTORY = '_moldau';
+
+const LINK = /^(\d{20})\.json$/;
+/** Matches a `..` path segment. */
+const PARENT = /(?:^|[/\\])\.\.(?:[/\\]|$)/;
+
+/** Returns the directory of a partition's links and drafts, relative to the archive. */
+export function linkDirectory(topic: string, partition: number): string {
+  return `${METADATA_DIRECTORY}/${topic}/${partition}`;
+}
+
+/** Returns the name of the link that follows `end`, without its extension. */
+export function linkName({ next, generation }: ArchiveEnd): string {
+  return String(uniqueOffset({ offset: next, generation })).padStart(20, '0');
+}
+
+/** Returns the links among the names in a partition's directory, oldest first. */
+export function selectLinks(names: readonly string[]): string[] {
+  return names.filter((name) => LINK.test(name)).sort();
+}
+
+/** @throws MoldauError if the text is not a valid link of the directory */
+export function parseLink(text: string, directory: string, name: string): Link {
+  const path = `${directory}/${name}`;
+  let link: Link;
+  try {
+    link = JSON.parse(text) as Link;
+    if (link.format === LINK_FORMAT && !isValid(link, directory))
+      throw new Error('The commit file has an invalid offset, or a path outside the archive.');
+  } catch (cause) {
+    throw corruptLink(path, cause);
+  }
+  if (link.format === LINK_FORMAT) return link;
+  throw new MoldauError(
+    'INVALID_DATA',
+    `The archive's commit file ${path} has format ${Number.isInteger(link.format) ? link.format : 0}, but this version supports ` +
+      `format ${LINK_FORMAT}. Nothing was changed. Use the Moldau version that wrote it, or another directory.`,
+  );
+}
+
+export function corruptLink(path: string, cause?: unknown): MoldauError {
+  return new MoldauError('INVALID_DATA', `The archive's commit file ${path} is corrupt. Restore it.`, { cause });
+}
+
+function isValid(link: Link, directory: string): boolean {
+  return (
+    Number.isSafeInteger(link.next) &&
+    Number.isSafeInteger(link.generation ?? 0) &&
+    typeof (link.history ?? '') === 'string' &&
+    [link.fileCount, link.byteCount, link.skipped?.start ?? 0, link.skipped?.end ?? 0].every(Number.isSafeInteger) &&
+    link.contents.every(
+      ([from, { columns = [] }]) => /^\d+$/.test(from) && columns.every((text) => typeof text === 'string'),
+    ) &&
+    link.files.every(({ from, to }) => from.startsWith(`${directory}/`) && !PARENT.test(`${from}/${to}`))
+  );
+}
