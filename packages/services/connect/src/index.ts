@@ -48,7 +48,6 @@ export {
   type LostRecords,
   type UndoneInserts,
   type StoredHistory,
-  uniqueOffset,
   type WriteContext,
   type WriterStart,
 } from './api/writer-api.ts';
@@ -121,3 +120,4 @@ export {
   type ConfigDef,
   type ParsedConfig,
 } from './config/config-def.ts';
+export { uniqueOffset } from '@moldau/protocol/records/generations';

@@ -26,7 +26,7 @@ import {
   tryDecodeUtf8,
 } from '@moldau/client/record-lines';
 import { MAX_RECORD_HEADERS } from '@moldau/protocol/records';
-import type { RecordPart } from '@moldau/schemas/client/wire-format';
+import { namesSchema, type RecordPart } from '@moldau/schemas/client/wire-format';
 import { type Command, Option } from 'commander';
 import type { ScalarTag } from 'yaml';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
@@ -43,7 +43,7 @@ import { globToRegExp, isPattern, resolveTopics } from '../topics/topic-argument
 import { createEndSignal, EndWatch } from './end-watch.ts';
 import { createOffsetsReader, findLastRecordOffsets, SHORT_WAIT_MS } from './last-records.ts';
 import { watchStdoutPipe } from './pipe-watch.ts';
-import type { SchemaDecoder } from './schema-decoding.ts';
+import type { SchemaDecoding } from './schema-decoding.ts';
 import { parseStartPosition, resolveStartOffset } from './start-position.ts';
 
 /** Makes the YAML library print the digits of a number that `parseExactJson` kept as raw JSON text. */
@@ -190,7 +190,7 @@ async function consume(
         const verdict = matchesFilter(shown);
         if (verdict === undefined) notJson.add(shown);
         if (verdict !== true) continue;
-        if (suggestsDecoding && seemsToHaveSchemaId(shown.value)) {
+        if (suggestsDecoding && hasSchemaId(shown)) {
           suggestsDecoding = false;
           context.note('The values seem to start with a schema id. Pass --decode to print them as JSON.');
         }
@@ -227,9 +227,10 @@ function reportNotJson(
 ): Disposable & { add(record: RecordBytes): void } {
   let count = 0;
   return {
-    add({ topic, partition, offset, value }) {
+    add(record) {
       if (count++ > 0) return;
-      const hint = decode !== true && seemsToHaveSchemaId(value) ? ' Pass --decode to apply its schema.' : '';
+      const { topic, partition, offset } = record;
+      const hint = decode !== true && hasSchemaId(record) ? ' Pass --decode to apply its schema.' : '';
       context.note(
         `The filter skipped the record at offset ${offset} of ${topic}-${partition}, because its value is not JSON.${hint}`,
       );
@@ -245,22 +246,16 @@ async function createDecoder(
   context: CommandContext,
   options: ConsumeOptions,
   parts: readonly RecordPart[],
-): Promise<SchemaDecoder | undefined> {
+): Promise<SchemaDecoding | undefined> {
   if (parts.length === 0) return undefined;
   const registry = await context.registry();
-  const { SchemaDecoder } = await import('./schema-decoding.ts');
-  return new SchemaDecoder(context, registry, parts, options.skipBadRecords === true);
+  const { SchemaDecoding } = await import('./schema-decoding.ts');
+  return new SchemaDecoding(context, registry, parts, options.skipBadRecords === true);
 }
 
-/** Looks for the magic byte 0 and an id from 1 to 2^24 - 1. A small 64-bit integer has four zeros instead. */
-function seemsToHaveSchemaId(value: Uint8Array | null): boolean {
-  return (
-    value !== null &&
-    value.length > 5 &&
-    value[0] === 0 &&
-    value[1] === 0 &&
-    value.subarray(2, 5).some(Boolean)
-  );
+
+function hasSchemaId({ value }: RecordBytes): boolean {
+  return value !== null && namesSchema(value, undefined);
 }
 
 async function finish(context: CommandContext, consumer: Consumer): Promise<ExitCode> {

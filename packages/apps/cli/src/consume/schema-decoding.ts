@@ -9,33 +9,26 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseExactJson, type RecordBytes } from '@moldau/client/record-lines';
 import { escapeControlChars } from '@moldau/primitives';
-import { loadDecoder, type RecordDecoder } from '@moldau/schemas/client/record-decoder';
-import { type RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
-import {
-  readFrame,
-  type RecordPart,
-  SCHEMA_ID_HEADERS,
-  type SchemaId,
-  writeFrame,
-} from '@moldau/schemas/client/wire-format';
+import { RecordDecoder } from '@moldau/schemas/client/record-decoder';
+import { type RegistryClient, RegistryError, type ResolvedSchema } from '@moldau/schemas/client/registry-client';
+import { createSchemaDecoder } from '@moldau/schemas/client/schema-decoder';
+import { type RecordPart, SCHEMA_ID_HEADERS, type SchemaId } from '@moldau/schemas/client/wire-format';
 import type { CommandContext } from '../command/client-command.ts';
 import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 import type { DecodedRecord } from '../record-lines/template.ts';
 
-const MAX_CACHED_SCHEMAS = 1000;
 const RETRY_INTERVAL_MS = 1000;
 
 /** Returns the value of a record's last header with this name. */
 type HeaderLookup = (name: string) => Uint8Array | null | undefined;
 
-export class SchemaDecoder {
+export class SchemaDecoding {
   readonly #context: CommandContext;
   readonly #registry: RegistryClient;
   readonly #parts: readonly RecordPart[];
   readonly #skipsBadRecords: boolean;
-  /** An error is cached for a schema that is unknown or unusable. */
-  readonly #decoders = new Map<SchemaId, RecordDecoder | Error>();
+  #decoder = this.#createDecoder();
 
   constructor(
     context: CommandContext,
@@ -58,20 +51,15 @@ export class SchemaDecoder {
     for (const part of this.#parts) {
       const bytes = record[part];
       if (bytes === null) continue;
-      const reject = (error: unknown): undefined => this.#reject(record, part, error as Error);
-      let frame: ReturnType<typeof readFrame>;
+      const idHeader = header(SCHEMA_ID_HEADERS[part]);
+      if (this.#decoder.isFull) this.#decoder = this.#createDecoder();
+      const loading = this.#decoder.prepare(bytes, idHeader);
+      if (loading !== undefined) await loading;
       try {
-        frame = readFrame(bytes, header(SCHEMA_ID_HEADERS[part]));
+        const { format, json } = this.#decoder.toJson(bytes, idHeader);
+        texts[part] = Buffer.from(format === 'json' ? JSON.stringify(parseExactJson(json)) : json);
       } catch (error) {
-        return reject(error);
-      }
-      const decoder = this.#decoders.get(frame.schemaId) ?? (await this.#load(frame.schemaId));
-      if (decoder instanceof Error) return reject(decoder);
-      try {
-        const text = decoder.decode(writeFrame(frame.schemaId, frame.body));
-        texts[part] = Buffer.from(decoder.format === 'json' ? JSON.stringify(parseExactJson(text)) : text);
-      } catch (error) {
-        return reject(error);
+        return this.#reject(record, part, error as Error);
       }
     }
     const { topic, partition, offset, timestamp } = record;
@@ -100,28 +88,23 @@ export class SchemaDecoder {
     return undefined;
   }
 
-  async #load(id: SchemaId): Promise<RecordDecoder | Error> {
+  #createDecoder(): RecordDecoder {
+    return new RecordDecoder(async (id) => createSchemaDecoder(await this.#fetchSchema(id)));
+  }
+
+  async #fetchSchema(id: SchemaId): Promise<ResolvedSchema> {
     const { signal, connection } = this.#context;
     const deadline = performance.now() + connection.timeout;
-    let result: RecordDecoder | Error | undefined;
-    for (let attempt = 0; result === undefined; attempt++)
+    for (let attempt = 0; ; attempt++)
       try {
-        result = await loadDecoder(this.#registry, id);
+        return await this.#registry.resolveId(id);
       } catch (error) {
         signal.throwIfAborted();
-        if (!(error instanceof RegistryError))
-          result = new Error(`Schema ${id} is unusable. ${(error as Error).message}`);
-        else if (error.code === 'NOT_FOUND' || error.code === 'REJECTED')
-          result = new Error(`The registry reports: ${error.detail}`);
-        else if (!error.retriable || performance.now() + RETRY_INTERVAL_MS >= deadline) throw error;
-        else {
-          if (attempt === 0)
-            this.#context.note(`Retrying, press Ctrl-C to stop: ${escapeControlChars(error.message)}`);
-          await pause(RETRY_INTERVAL_MS, undefined, { signal });
-        }
+        const isRetriable = error instanceof RegistryError && error.retriable;
+        if (!isRetriable || performance.now() + RETRY_INTERVAL_MS >= deadline) throw error;
+        if (attempt === 0)
+          this.#context.note(`Retrying, press Ctrl-C to stop: ${escapeControlChars(error.message)}`);
+        await pause(RETRY_INTERVAL_MS, undefined, { signal });
       }
-    if (this.#decoders.size >= MAX_CACHED_SCHEMAS) this.#decoders.delete(this.#decoders.keys().next().value!);
-    this.#decoders.set(id, result);
-    return result;
   }
 }

@@ -1,56 +1,43 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import avsc from 'avsc';
-import protobuf from 'protobufjs';
-import { createDecoder, withTimeout } from './record-decoder.ts';
+import { DataError } from '../data/data-error.ts';
+import { isText, RecordDecoder } from './record-decoder.ts';
+import { createSchemaDecoder } from './schema-decoder.ts';
+import { writeFrame, writePrefix } from './wire-format.ts';
 
-const AVRO =
-  '{"type":"record","name":"Order","fields":[{"name":"count","type":"int"},{"name":"note","type":"string"}]}';
-const PROTO =
-  'syntax = "proto3"; package shop; message Other { string a = 1; } message Order { int64 id = 1; }';
-const avroBytes = avsc.Type.forSchema(JSON.parse(AVRO) as avsc.Schema).toBuffer({ count: 0, note: 'kettle' });
-const Order = protobuf.parse(PROTO).root.lookupType('Order');
-const protoBytes = Order.encode(Order.fromObject({ id: '9223372036854775807' })).finish();
-const framed = (id: number, ...rest: Iterable<number>[]) =>
-  Buffer.from([0, 0, 0, 0, id, ...rest.flatMap((it) => [...it])]);
+const loadInt = () => createSchemaDecoder({ type: 'AVRO', text: '"int"', references: [] });
+const ONE = Buffer.of(2);
 
-test('decodes bare and framed data with a pasted schema', () => {
-  for (const bytes of [avroBytes, framed(1, avroBytes)])
-    assert.equal(createDecoder('avro', AVRO).decode(bytes), '{"count":0,"note":"kettle"}');
-  for (const bytes of [protoBytes, framed(1, [2, 2], protoBytes)])
-    assert.equal(createDecoder('protobuf', PROTO, 'shop.Order').decode(bytes), '{"id":9223372036854775807}');
-  assert.throws(() => createDecoder('protobuf', PROTO, 'Missing'), /no top-level message Missing/);
+test('decodes and encodes data with its schema id in the prefix or in a header', async () => {
+  const decoder = new RecordDecoder(loadInt);
+  for (const [bytes, header, edited] of [
+    [writeFrame(7, ONE), undefined, writeFrame(7, Buffer.of(4))],
+    [ONE, writePrefix(7), Buffer.of(4)],
+  ] as const) {
+    await decoder.prepare(bytes, header);
+    assert.equal(decoder.read(bytes, header).value, 1);
+    assert.deepEqual(decoder.toJson(bytes, header), { format: 'avro', json: '1' });
+    assert.deepEqual([...decoder.fromJson('2', bytes, header)], [...edited]);
+  }
 });
 
-test('rejects schemas and data that would expand without limit', () => {
-  const nulls = createDecoder('avro', '{"type":"array","items":"null"}');
-  assert.throws(() => nulls.decode(Buffer.from([0xfe, 0xff, 0xff, 0xff, 0x7f, 0])), /elements and fields/);
-  const endless = createDecoder('avro', '{"type":"record","name":"A","fields":[{"name":"a","type":"A"}]}');
-  assert.throws(() => endless.decode(Buffer.alloc(0)), /nested/);
-  assert.throws(() => createDecoder('protobuf', `${'message A {'.repeat(10_000)}${'}'.repeat(10_000)}`));
+test('looks a schema up again after a failure of the registry, but not if it is invalid', async () => {
+  const errors = [new Error('unreachable'), new DataError('invalid')];
+  const decoder = new RecordDecoder(() => Promise.reject(errors.shift()), { maxFailures: 1 });
+  const bytes = writeFrame(7, ONE);
+  await assert.rejects(decoder.prepare(bytes, undefined)!, /unreachable/);
+  await decoder.prepare(bytes, undefined);
+  assert.equal(decoder.prepare(bytes, undefined), undefined);
+  assert.throws(() => decoder.read(bytes, undefined), /invalid/);
+  assert.equal(decoder.prepare(writeFrame(8, ONE), undefined), undefined);
+  assert.throws(() => decoder.read(writeFrame(8, ONE), undefined), /too many schema ids/);
 });
 
-test('encodes edited JSON with the schema, message type and framing of the original', () => {
-  const edited = Order.encode(Order.fromObject({ id: '-9223372036854775808' })).finish();
-  const decoder = createDecoder('protobuf', PROTO, 'Order');
-  const json = '{"id": -9223372036854775808}';
-  assert.deepEqual([...decoder.encode(json, protoBytes)], [...edited]);
-  assert.deepEqual(decoder.encode(json, framed(9, [2, 2], protoBytes)), framed(9, [2, 2], edited));
-  assert.throws(() => decoder.encode('{"di":1}', protoBytes), /no such field/);
-
-  const fields = [
-    { name: 'blob', type: ['null', 'bytes'] },
-    { name: 'at', type: { type: 'long', logicalType: 'timestamp-millis' } },
-    { name: 'tags', type: { type: 'map', values: 'double' } },
-  ];
-  const schema = { type: 'record', name: 'Event', fields };
-  const value = { blob: Buffer.from([255]), at: 1_764_000_000_123, tags: { a: 0.1 } };
-  const original = framed(3, avsc.Type.forSchema(schema as avsc.Schema).toBuffer(value));
-  const avro = createDecoder('avro', JSON.stringify(schema));
-  assert.deepEqual(avro.encode(avro.decode(original), original), original);
-});
-
-test('interrupts a parser that does not finish', () => {
-  const hang = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60_000);
-  assert.throws(() => withTimeout(hang), { name: 'DataError', message: /took more than 2000 ms/ });
+test('takes UTF-8 for text unless it has a control character that text does not use', () => {
+  const ascii = Array.from({ length: 0x21 }, (_, byte) => byte);
+  assert.deepEqual(
+    ascii.filter((byte) => isText(Uint8Array.of(byte))),
+    [0x09, 0x0a, 0x0b, 0x0c, 0x0d, 0x1b, 0x20],
+  );
+  assert.equal(isText(Uint8Array.of(0xff)), false);
 });

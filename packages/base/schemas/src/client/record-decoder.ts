@@ -1,204 +1,154 @@
-// Decodes Avro, Protobuf and JSON Schema data to JSON text and back, for the console. Not a public API.
+// Decodes keys and values whose format the reader does not know, for the CLI, the console and SQL. Not a
+// public API. A key or value describes itself in one of these ways:
+//
+//     a schema id in its prefix or in a header     the registry has the schema; see wire-format.ts
+//     Kafka Connect's JSON envelope                the schema is next to the payload
+//     plain JSON, text or other bytes              only a guess distinguishes them
 //
 // Invariants:
-// - Numbers keep all their digits.
-// - The time to parse a schema and the memory of a decoder are limited, because both the schema and the data
-//   can be hostile.
+// - A missing or invalid schema is a DataError, which affects only its records. A failure of the registry
+//   is never remembered as a property of the schema.
+// - A decoder forgets no schema, so the same bytes always give the same result.
 
-import { runInNewContext } from 'node:vm';
-import { avroFormat } from '../avro/avro-codec.ts';
-import type { Codec } from '../codec/codec.ts';
+import { isUtf8 } from 'node:buffer';
+import { SchemaCache } from '../codec/schema-cache.ts';
+import { fromPayload } from '../data/conform.ts';
 import { DataError } from '../data/data-error.ts';
-import { parseJson } from '../data/json.ts';
-import { stringifyJson } from '../data/payload.ts';
-import { decodeUtf8 } from '../data/value-text.ts';
-import { createJsonValidator } from '../json-schema/json-schema-validator.ts';
-import { protobufFormat } from '../protobuf/protobuf-codec.ts';
-import { loadMessages } from '../protobuf/protobuf-messages.ts';
-import type { SchemaSource } from '../language.ts';
-import type { RegistryClient, ResolvedSchema } from './registry-client.ts';
-import {
-  prefixLength,
-  readMessageIndexes,
-  type SchemaId,
-  writeFrame,
-  writeMessageIndexes,
-} from './wire-format.ts';
+import { parseJsonBytes } from '../data/json.ts';
+import { isJsonEnvelope, readEnvelopeSchema } from '../data/json-envelope.ts';
+import { ValueBudget } from '../data/limits.ts';
+import type { Data } from '../data/schema.ts';
+import { RegistryError } from './registry-connection.ts';
+import type { SchemaDecoder } from './schema-decoder.ts';
+import { findSchemaId, type IdHeader, readFrame, type SchemaId } from './wire-format.ts';
 
-export interface RecordDecoder {
-  readonly format: 'avro' | 'protobuf' | 'json';
-  /** Returns the JSON text of a key or value. Throws if the bytes do not match the schema. */
-  decode(bytes: Uint8Array): string;
-  /** Encodes JSON text with the schema and framing of `original`. Throws if the text does not match it. */
-  encode(json: string, original: Uint8Array): Uint8Array;
+
+/** Binary data that merely starts with 0 looks like a different schema id in every record. */
+export interface LookupLimits {
+  /** The number of schema ids that are looked up. Default: 1,000. */
+  readonly maxSchemas?: number;
+  /** The number of missing or invalid schemas after which no id is looked up. Default: unlimited. */
+  readonly maxFailures?: number;
 }
 
-const PARSE_TIMEOUT_MS = 2000;
-/** The maximum number of message types of one .proto file that a decoder expands and caches. */
-const MAX_MESSAGE_TYPES = 64;
+const DEFAULT_MAX_SCHEMAS = 1000;
+/** A bit for each byte below 0x20 that text can have: the tab, the line and page breaks, and the escape. */
+const TEXT_CONTROLS = 0b0000_1000_0000_0000_0011_1110_0000_0000;
 
-/**
- * Loads the decoder for a schema id or GUID.
- *
- * @throws RegistryError, or Error if the schema is invalid or too complex
- */
-export async function loadDecoder(registry: RegistryClient, schemaId: SchemaId): Promise<RecordDecoder> {
-  return decoderOf(await registry.resolveId(schemaId));
-}
+export class RecordDecoder {
+  readonly #load: (id: SchemaId) => Promise<SchemaDecoder>;
+  readonly #maxSchemas: number;
+  readonly #maxFailures: number;
+  readonly #lookups = new Map<SchemaId, Promise<void>>();
+  readonly #decoders = new Map<SchemaId, SchemaDecoder | DataError>();
+  readonly #envelopeSchemas = new SchemaCache(DEFAULT_MAX_SCHEMAS);
+  #failures = 0;
 
-/**
- * Creates the decoder for a registered schema. The decoder expects Confluent's wire format.
- *
- * @throws Error if the schema is invalid or too complex
- */
-export function decoderOf(schema: ResolvedSchema): RecordDecoder {
-  if (schema.type === 'JSON') return withHeader(JSON_DECODER);
-  return withHeader(schema.type === 'AVRO' ? avroDecoder(schema) : protobufDecoder(schema));
-}
-
-/**
- * Encodes JSON text in Confluent's wire format. Protobuf uses the first message of the schema.
- *
- * @throws Error if the schema is invalid or too complex, or if the text does not match it
- */
-export function encodeWithSchema(schema: ResolvedSchema, schemaId: SchemaId, json: string): Uint8Array {
-  if (schema.type === 'JSON') {
-    withTimeout(() => createJsonValidator(schema))(json);
-    return writeFrame(schemaId, Buffer.from(json));
+  /** @param load fetches a schema as the reader's user, and creates its decoder */
+  constructor(load: (id: SchemaId) => Promise<SchemaDecoder>, limits: LookupLimits = {}) {
+    this.#load = load;
+    this.#maxSchemas = limits.maxSchemas ?? DEFAULT_MAX_SCHEMAS;
+    this.#maxFailures = limits.maxFailures ?? Infinity;
   }
-  const format = schema.type === 'AVRO' ? avroFormat() : protobufFormat();
-  return writeFrame(
-    schemaId,
-    writeJson(
-      withTimeout(() => format.createCodec(schema)),
-      json,
-      undefined,
-    ),
-  );
-}
 
-/**
- * Creates a decoder from the text of a schema. It accepts both bare data and Confluent's wire format.
- *
- * @param messageType the name of a top-level Protobuf message, for bare data. Default: the first message.
- * @throws Error if the schema is invalid or too complex
- */
-export function createDecoder(
-  format: 'avro' | 'protobuf',
-  text: string,
-  messageType?: string,
-): RecordDecoder {
-  const schema = { text, references: [] };
-  const mayHaveHeader = (bytes: Uint8Array): boolean => bytes[0] === 0 && prefixLength(bytes) > 0;
-  if (format === 'avro') {
-    const bare = avroDecoder(schema);
-    return choosing(format, (bytes) => {
-      if (!mayHaveHeader(bytes)) return bare;
-      // Bare Avro data can also start with 0. The decoder rejects trailing bytes, which distinguishes them.
-      try {
-        bare.decode(bytes);
-        return bare;
-      } catch {
-        return withHeader(bare);
+  /** Whether a limit prevents further lookups. */
+  get isFull(): boolean {
+    return this.#lookups.size >= this.#maxSchemas || this.#failures >= this.#maxFailures;
+  }
+
+  /** Whether a prepared key or value has a registered schema. */
+  get usesRegistry(): boolean {
+    return this.#decoders.size > this.#failures;
+  }
+
+  /**
+   * Loads the schema that the bytes name. Call it before the other methods. Returns undefined if there is
+   * nothing to wait for. The promise rejects if the registry fails, and the next call tries again.
+   */
+  prepare(bytes: Uint8Array, header: IdHeader): Promise<void> | undefined {
+    const id = findSchemaId(bytes, header);
+    if (id === undefined || this.#decoders.has(id)) return undefined;
+    if (!this.#lookups.has(id) && !this.isFull) this.#lookups.set(id, this.#lookUp(id));
+    return this.#lookups.get(id);
+  }
+
+  /**
+   * Decodes data with a schema id, or JSON with or without an envelope.
+   *
+   * @throws DataError
+   */
+  read(bytes: Uint8Array, header: IdHeader): Data {
+    if (findSchemaId(bytes, header) !== undefined) {
+      const { schemaId, body } = readFrame(bytes, header);
+      return this.#decoderOf(schemaId).read(body);
+    }
+    const json = parseJsonBytes(bytes);
+    if (!isJsonEnvelope(json)) return { schema: undefined, value: json };
+    if (json.schema === null) return { schema: undefined, value: json.payload };
+    const text = JSON.stringify(json.schema);
+    const schema = this.#envelopeSchemas.get(text, () => readEnvelopeSchema(json.schema));
+    return { schema, value: fromPayload(schema, json.payload, false, new ValueBudget(bytes.length)) };
+  }
+
+  /**
+   * Decodes data with a schema id to JSON text.
+   *
+   * @throws DataError, also if the data has no schema id
+   */
+  toJson(bytes: Uint8Array, header: IdHeader): { format: SchemaDecoder['format']; json: string } {
+    const { schemaId, body } = readFrame(bytes, header);
+    const decoder = this.#decoderOf(schemaId);
+    return { format: decoder.format, json: decoder.toJson(body) };
+  }
+
+  /**
+   * Encodes JSON text with the schema of `original`. A schema id that was in a header stays there.
+   *
+   * @throws DataError
+   */
+  fromJson(json: string, original: Uint8Array, header: IdHeader): Uint8Array {
+    const { schemaId, body } = readFrame(original, header);
+    const encoded = this.#decoderOf(schemaId).fromJson(json, body);
+    // The header can also have the message indexes, with which the body starts.
+    if (header) return encoded.subarray(body.length - original.length);
+    return Buffer.concat([original.subarray(0, original.length - body.length), encoded]);
+  }
+
+  #decoderOf(id: SchemaId): SchemaDecoder {
+    const decoder = this.#decoders.get(id);
+    if (decoder instanceof DataError) throw decoder;
+    if (decoder !== undefined) return decoder;
+    if (id === 0) throw new DataError('The record starts with the schema id 0, which no registry assigns.');
+    throw new DataError(`Schema ${id} was not loaded, because the records name too many schema ids.`);
+  }
+
+  async #lookUp(id: SchemaId): Promise<void> {
+    try {
+      this.#decoders.set(id, await this.#load(id));
+    } catch (error) {
+      const problem = toSchemaProblem(error);
+      if (problem === undefined) {
+        this.#lookups.delete(id);
+        throw error;
       }
-    });
+      this.#decoders.set(id, problem);
+      this.#failures++;
+    }
   }
-  const messages = withTimeout(() => loadMessages(schema));
-  const index = messages.findIndex(
-    ({ name, typeName }) => messageType === undefined || messageType === name || messageType === typeName,
-  );
-  if (index < 0) throw new DataError(`The schema has no top-level message ${messageType ?? 'at all'}.`);
-  const indexes = writeMessageIndexes([index]);
-  const indexed = protobufDecoder(schema);
-  const bare: RecordDecoder = {
-    format,
-    decode: (bytes) => indexed.decode(Buffer.concat([indexes, bytes])),
-    encode: (json, original) =>
-      indexed.encode(json, Buffer.concat([indexes, original])).subarray(indexes.length),
-  };
-  // A bare message never starts with 0, because field numbers start at 1.
-  return choosing(format, (bytes) => (mayHaveHeader(bytes) ? withHeader(indexed) : bare));
 }
 
-const JSON_DECODER: RecordDecoder = {
-  format: 'json',
-  decode: decodeUtf8,
-  encode(json) {
-    parseJson(json);
-    return Buffer.from(json);
-  },
-};
-
-const choosing = (
-  format: RecordDecoder['format'],
-  choose: (bytes: Uint8Array) => RecordDecoder,
-): RecordDecoder => ({
-  format,
-  decode: (bytes) => choose(bytes).decode(bytes),
-  encode: (json, original) => choose(original).encode(json, original),
-});
-
-const withHeader = (body: RecordDecoder): RecordDecoder => ({
-  format: body.format,
-  decode: (bytes) => body.decode(bytes.subarray(prefixLength(bytes))),
-  encode: (json, original) =>
-    Buffer.concat([
-      original.subarray(0, prefixLength(original)),
-      body.encode(json, original.subarray(prefixLength(original))),
-    ]),
-});
-
-function avroDecoder(schema: SchemaSource): RecordDecoder {
-  return fromCodec(
-    'avro',
-    withTimeout(() => avroFormat().createCodec(schema)),
-  );
+/** Returns the error for the records of a missing or invalid schema, or undefined for any other failure. */
+export function toSchemaProblem(error: unknown): DataError | undefined {
+  if (error instanceof DataError) return error;
+  const isMissing = error instanceof RegistryError && (error.code === 'NOT_FOUND' || error.code === 'REJECTED');
+  return isMissing ? new DataError(error.message, { cause: error }) : undefined;
 }
 
-function protobufDecoder(schema: SchemaSource): RecordDecoder {
-  const codec = withTimeout(() => protobufFormat().createCodec(schema));
-  const seenTypes = new Set<string>();
-  return fromCodec('protobuf', {
-    ...codec,
-    read(bytes) {
-      const indexes = readMessageIndexes(bytes).indexes.join();
-      if (!seenTypes.has(indexes) && seenTypes.size >= MAX_MESSAGE_TYPES)
-        throw new DataError(`The records use more than ${MAX_MESSAGE_TYPES} message types of one schema.`);
-      const data = codec.read(bytes);
-      seenTypes.add(indexes);
-      return data;
-    },
-  });
-}
 
-function fromCodec(format: RecordDecoder['format'], codec: Codec): RecordDecoder {
-  return {
-    format,
-    decode(bytes) {
-      const { value, schema } = codec.read(bytes);
-      return stringifyJson(value, schema);
-    },
-    encode: (json, original) => writeJson(codec, json, codec.read(original).schema?.name),
-  };
-}
 
-/** @param name selects the message type of a .proto file */
-function writeJson(codec: Codec, json: string, name: string | undefined): Uint8Array {
-  const value = parseJson(json);
-  const schema = { type: 'json', ...(name === undefined ? {} : { name }) } as const;
-  return codec.write({ value, schema: typeof value === 'object' ? schema : undefined });
-}
-
-/** Interrupts `parse` at the timeout. It covers the inputs that the limits of the parsers miss. */
-export function withTimeout<Result>(parse: () => Result): Result {
-  try {
-    return runInNewContext(
-      'parse()',
-      { parse },
-      { timeout: PARSE_TIMEOUT_MS, displayErrors: false },
-    ) as Result;
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error;
-    throw new DataError(`Parsing the schema took more than ${PARSE_TIMEOUT_MS} ms.`);
-  }
+/** A small binary integer is valid UTF-8 too, but has control characters. */
+export function isText(bytes: Uint8Array): boolean {
+  for (let at = 0; at < bytes.length; at++)
+    if (bytes[at]! < 0x20 && ((TEXT_CONTROLS >>> bytes[at]!) & 1) === 0) return false;
+  return isUtf8(bytes);
 }

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SchemaType } from '../language.ts';
-import { loadDecoder } from './record-decoder.ts';
 import { createJsonEncoder } from './record-encoder.ts';
-import type { RegistryClient, ResolvedSchema } from './registry-client.ts';
-import { writeFrame } from './wire-format.ts';
+import type { ResolvedSchema } from './registry-client.ts';
+import { createSchemaDecoder } from './schema-decoder.ts';
 
 const source = (type: SchemaType, schema: unknown): ResolvedSchema => ({
   type,
@@ -13,8 +12,7 @@ const source = (type: SchemaType, schema: unknown): ResolvedSchema => ({
 });
 
 async function roundTrip(schema: ResolvedSchema, json: string, message?: string): Promise<string> {
-  const decoder = await loadDecoder({ resolveId: async () => schema } as unknown as RegistryClient, 1);
-  return decoder.decode(writeFrame(1, createJsonEncoder(schema, message)(json)));
+  return (await createSchemaDecoder(schema)).toJson(createJsonEncoder(schema, message)(json));
 }
 
 const AVRO = source('AVRO', {

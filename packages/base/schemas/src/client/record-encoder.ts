@@ -1,4 +1,5 @@
-// Encodes JSON text with a schema, for the CLI. It accepts what record-decoder.ts prints. Not a public API.
+// Encodes JSON text with a schema, for the CLI and the console. It accepts what schema-decoder.ts prints.
+// Not a public API.
 //
 // Invariant: numbers keep all their digits. A value that the schema cannot hold exactly is rejected.
 
@@ -9,6 +10,8 @@ import { createJsonValidator } from '../json-schema/json-schema-validator.ts';
 import { InvalidSchemaError } from '../language.ts';
 import { protobufFormat } from '../protobuf/protobuf-codec.ts';
 import type { ResolvedSchema } from './registry-client.ts';
+import { withTimeout, writeJson } from './schema-decoder.ts';
+import { type SchemaId, writeFrame } from './wire-format.ts';
 
 /** The schema of a value inside a JSON document. With it, a string stays a string, and bytes are base64. */
 const JSON_VALUE = sourcePartSchema({ type: 'json' }, 'items');
@@ -31,4 +34,25 @@ export function createJsonEncoder(schema: ResolvedSchema, message?: string): (js
   }
   const codec = (schema.type === 'AVRO' ? avroFormat() : protobufFormat({ message })).createCodec(schema);
   return (json) => codec.write({ value: parseJson(json), schema: JSON_VALUE });
+}
+
+/**
+ * Encodes JSON text in Confluent's wire format. Protobuf uses the first message of the schema.
+ *
+ * @throws Error if the schema is invalid or too complex, or if the text does not match it
+ */
+export function encodeWithSchema(schema: ResolvedSchema, schemaId: SchemaId, json: string): Uint8Array {
+  if (schema.type === 'JSON') {
+    withTimeout(() => createJsonValidator(schema))(json);
+    return writeFrame(schemaId, Buffer.from(json));
+  }
+  const format = schema.type === 'AVRO' ? avroFormat() : protobufFormat();
+  return writeFrame(
+    schemaId,
+    writeJson(
+      withTimeout(() => format.createCodec(schema)),
+      json,
+      undefined,
+    ),
+  );
 }

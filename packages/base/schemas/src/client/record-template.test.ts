@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeWithSchema } from './record-decoder.ts';
+import { encodeWithSchema } from './record-encoder.ts';
 import { createTemplate } from './record-template.ts';
 import type { ResolvedSchema } from './registry-client.ts';
 

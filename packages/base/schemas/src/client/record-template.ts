@@ -11,8 +11,8 @@ import { getLogicalType, temporalValue } from '../data/logical-type.ts';
 import { READABLE, stringifyJson, toPayload } from '../data/payload.ts';
 import type { DataSchema } from '../data/schema.ts';
 import { protobufFormat } from '../protobuf/protobuf-codec.ts';
-import { withTimeout } from './record-decoder.ts';
 import type { ResolvedSchema } from './registry-client.ts';
+import { withTimeout } from './schema-decoder.ts';
 
 const MAX_VALUES = 2000;
 const MAX_CHARACTERS = 1_000_000;

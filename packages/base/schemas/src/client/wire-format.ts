@@ -22,12 +22,18 @@ export type RecordPart = 'key' | 'value';
 /** A schema's id, or its GUID in lower case with hyphens. */
 export type SchemaId = number | string;
 
+/** The value of the record's SCHEMA_ID_HEADERS header for the key or the value, if it has one. */
+export type IdHeader = Uint8Array | null | undefined;
+
 /** The names of the record headers that hold the schema id. If a header is repeated, the last one counts. */
 export const SCHEMA_ID_HEADERS = { key: '__key_schema_id', value: '__value_schema_id' } as const;
 
 const ID_PREFIX_BYTES = 5;
 const GUID_PREFIX_BYTES = 17;
 const MAX_VARINT_BYTES = 5;
+const MAX_LIKELY_SCHEMA_ID = 1_000_000;
+/** The sizes of a 64-bit integer and of a UUID. */
+const BINARY_ID_BYTES = new Set([8, 16]);
 
 /** Returns the length of the magic byte and the id or GUID, or 0 if `bytes` does not start with them. */
 export function prefixLength(bytes: Uint8Array): number {
@@ -50,6 +56,21 @@ export function peekSchemaId(bytes: Uint8Array): SchemaId | undefined {
   return id < 0 ? undefined : id;
 }
 
+/** Returns the schema id that a key or value seems to have. */
+export function findSchemaId(bytes: Uint8Array, header: IdHeader): SchemaId | undefined {
+  const id = peekSchemaId(header ?? bytes);
+  // Registries count from 1, and every small 64-bit integer starts like the id 0.
+  return id === 0 ? undefined : id;
+}
+
+/** Returns whether a key or value has a schema id that binary data is unlikely to have by chance. */
+export function namesSchema(bytes: Uint8Array, header: IdHeader): boolean {
+  const id = findSchemaId(bytes, header);
+  if (id === undefined) return false;
+  if (header) return true;
+  return typeof id === 'number' && id <= MAX_LIKELY_SCHEMA_ID && !BINARY_ID_BYTES.has(bytes.length);
+}
+
 export interface Framed {
   readonly schemaId: SchemaId;
   /** The data. For Protobuf, it starts with the message indexes, even if they were in the header. */
@@ -62,7 +83,7 @@ export interface Framed {
  * @param header the value of the record's SCHEMA_ID_HEADERS header for this part, if it has one
  * @throws DataError if there is no valid schema id
  */
-export function readFrame(bytes: Uint8Array, header?: Uint8Array | null): Framed {
+export function readFrame(bytes: Uint8Array, header?: IdHeader): Framed {
   const prefixed = header ?? bytes;
   const schemaId = peekSchemaId(prefixed);
   if (schemaId === undefined) {

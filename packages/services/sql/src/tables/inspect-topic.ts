@@ -1,5 +1,6 @@
 // Finds the format and the types of a topic's values, from a sample and from the versions of its subject.
 
+import { isText } from '@moldau/schemas/client/record-decoder';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { type Data, type DataSchema, isPlainObject } from '@moldau/schemas/data/schema';
 import { NoticeLog } from '../columns/notice-log.ts';
@@ -7,14 +8,14 @@ import { TypeInference } from '../columns/type-inference.ts';
 import { QueryError } from '../query-error.ts';
 import type { OffsetRange, TopicSource } from '../source/topic-source.ts';
 import { countOffsets, readRecords, type TopicRecord } from './read-records.ts';
-import { isText, RECORD_FORMATS, RecordDecoder, type RecordFormat } from './record-decoder.ts';
+import { RECORD_FORMATS, type RecordFormat, TopicDecoder } from './topic-decoder.ts';
 import { sampleRecords } from './sample-records.ts';
 import type { TableContext, TableReference } from './table.ts';
 
 export interface InspectedTopic {
   readonly ranges: readonly OffsetRange[];
-  readonly keys: RecordDecoder;
-  readonly values: RecordDecoder;
+  readonly keys: TopicDecoder;
+  readonly values: TopicDecoder;
   readonly inference: TypeInference;
   /** Whether the topic can have plain JSON that the inference has not seen. */
   readonly isSampled: boolean;
@@ -45,9 +46,9 @@ export async function inspectTopic(
   const { source } = context;
   const options = parseOptions(namedArguments);
   const { ranges } = await source.describeTopic(topic);
-  const keys = new RecordDecoder(source, topic, 'key', options.key_format);
+  const keys = new TopicDecoder(source, topic, 'key', options.key_format);
   const inference = new TypeInference();
-  let values = new RecordDecoder(source, topic, 'value', options.format);
+  let values = new TopicDecoder(source, topic, 'value', options.format);
   const sample = values.fixedSchema === undefined ? await sampleRecords(source, topic) : [];
   await values.prepare(sample);
   const decoded = sample.flatMap((record) => values.tryDecode(record) ?? []);
@@ -93,7 +94,7 @@ function parseOptions(options: TableReference['options']): TopicOptions {
 
 /** A line of text such as `404` is also JSON, so scalars count only if the whole sample is JSON. */
 function isStructured(
-  values: RecordDecoder,
+  values: TopicDecoder,
   sample: readonly TopicRecord[],
   decoded: readonly Data[],
 ): boolean {
@@ -104,8 +105,8 @@ function isStructured(
   return decoded.length === sample.length || count >= sample.length * MIN_STRUCTURED_FRACTION;
 }
 
-function plainDecoder(source: TopicSource, topic: string, sample: readonly TopicRecord[]): RecordDecoder {
-  return new RecordDecoder(
+function plainDecoder(source: TopicSource, topic: string, sample: readonly TopicRecord[]): TopicDecoder {
+  return new TopicDecoder(
     source,
     topic,
     'value',
@@ -114,9 +115,9 @@ function plainDecoder(source: TopicSource, topic: string, sample: readonly Topic
 }
 
 /** Of a .proto file, only the messages that the sample uses become columns. */
-async function describeVersions(values: RecordDecoder, decoded: readonly Data[]): Promise<Data[]> {
+async function describeVersions(values: TopicDecoder, decoded: readonly Data[]): Promise<Data[]> {
   const names = decoded.length === 0 ? [undefined] : [...new Set(decoded.map(({ schema }) => schema?.name))];
-  return (await values.loadVersions()).flatMap((version) => names.map((name) => version.describe(name)));
+  return await values.describeVersions(names);
 }
 
 function addAll(inference: TypeInference, values: readonly Data[]): void {

@@ -5,7 +5,7 @@ import { ExactNumber } from '@moldau/schemas/data/exact-number';
 import type { MetadataColumn } from '../columns/chunk-builder.ts';
 import { TypeInference } from '../columns/type-inference.ts';
 import type { TopicRecord } from './read-records.ts';
-import { readableText, type RecordDecoder } from './record-decoder.ts';
+import { readableText, type TopicDecoder } from './topic-decoder.ts';
 import type { ColumnType } from './table.ts';
 
 const TEXT: ColumnType = { kind: 'text' };
@@ -17,7 +17,7 @@ const HEADER: ColumnType = {
   ],
 };
 
-export function recordColumns(keys: RecordDecoder): MetadataColumn<TopicRecord>[] {
+export function recordColumns(keys: TopicDecoder): MetadataColumn<TopicRecord>[] {
   return [
     keyColumn(keys),
     { name: '_time', type: { kind: 'timestamptz' }, read: ({ timestamp }) => toMicros(timestamp) },
@@ -39,7 +39,7 @@ export function recordColumns(keys: RecordDecoder): MetadataColumn<TopicRecord>[
   ];
 }
 
-function keyColumn(keys: RecordDecoder): MetadataColumn<TopicRecord> {
+function keyColumn(keys: TopicDecoder): MetadataColumn<TopicRecord> {
   const schema = keys.fixedSchema;
   if (schema === undefined)
     return { name: '_key', type: TEXT, read: (record) => unquoteKey(keys.toText(record)) };

@@ -3,35 +3,19 @@
 // Invariant: a missing or invalid schema is a DataError, which affects only its records. Any other failure
 // of the registry fails the query.
 
+import { toSchemaProblem } from '@moldau/schemas/client/record-decoder';
 import { RegistryClient, RegistryError, type ResolvedSchema } from '@moldau/schemas/client/registry-client';
+import { createSchemaDecoder, type SchemaDecoder } from '@moldau/schemas/client/schema-decoder';
 import type { SchemaId } from '@moldau/schemas/client/wire-format';
-import type { SchemaFormat } from '@moldau/schemas/codec/codec';
 import { DataError } from '@moldau/schemas/data/data-error';
-import { parseJsonBytes } from '@moldau/schemas/data/json';
 import type { Data, DataSchema } from '@moldau/schemas/data/schema';
-import type { SchemaType } from '@moldau/schemas/language';
 import { QueryError } from '../query-error.ts';
 import type { TopicSource } from '../source/topic-source.ts';
 
-export interface SchemaReader {
-  /** @throws DataError */
-  read(body: Uint8Array): Data;
-  /**
-   * Returns what TypeInference needs to know of the schema.
-   *
-   * @param messageName selects a Protobuf message. Default: the first.
-   */
-  describe(messageName?: string): Data;
-}
 
 /** The source knows the real URL. */
 const BASE_URL = 'http://registry';
 const MAX_VERSIONS = 200;
-const FORMATS: Readonly<Record<SchemaType, () => Promise<SchemaFormat>>> = {
-  AVRO: async () => (await import('@moldau/schemas/avro/avro-codec')).avroFormat(),
-  PROTOBUF: async () => (await import('@moldau/schemas/protobuf/protobuf-codec')).protobufFormat(),
-  JSON: async () => (await import('@moldau/schemas/json-schema/json-schema-codec')).jsonSchemaFormat(),
-};
 
 export class RegistrySchemas {
   readonly #client: RegistryClient;
@@ -54,12 +38,14 @@ export class RegistrySchemas {
     });
   }
 
-  load(id: SchemaId): Promise<SchemaReader | DataError> {
-    return this.#client.resolveId(id).then(createReader, toDataError);
+  load(id: SchemaId): Promise<SchemaDecoder> {
+    return this.#client.resolveId(id).then(createDecoder, (error: unknown) => {
+      throw toDataError(error);
+    });
   }
 
-  /** Returns the valid versions of the subject, newest first. */
-  async loadVersions(): Promise<SchemaReader[]> {
+  /** Describes these Protobuf messages of each valid version of the subject, newest first. */
+  async describeVersions(messageNames: readonly (string | undefined)[]): Promise<Data[]> {
     // The caller may be denied a subject that the topic does not use. The records then give the columns.
     const versions = await this.#client
       .listVersions(this.#subject)
@@ -67,45 +53,42 @@ export class RegistrySchemas {
         error.cause instanceof QueryError && error.cause.code === 'ACCESS_DENIED' ? [] : toDataError(error),
       );
     if (versions instanceof DataError) return [];
-    const readers: SchemaReader[] = [];
+    const decoders: SchemaDecoder[] = [];
     for (const version of versions.toSorted((a, b) => b - a).slice(0, MAX_VERSIONS)) {
-      const reader = await this.#client
+      const decoder = await this.#client
         .getVersion(this.#subject, version)
         .then((schema) => this.#client.resolve(schema))
-        .then(createReader, toDataError);
-      if (!(reader instanceof DataError)) readers.push(reader);
+        .then(createDecoder)
+        .catch(toDataError);
+      if (!(decoder instanceof DataError)) decoders.push(decoder);
     }
-    return readers;
+    return decoders.flatMap((decoder) => messageNames.map((name) => describeSchema(decoder, name)));
   }
+}
+
+
+
+/**
+ * Returns what TypeInference needs to know of a schema.
+ *
+ * @param messageName selects a Protobuf message. Default: the first.
+ */
+function describeSchema(decoder: SchemaDecoder, messageName: string | undefined): Data {
+  const schema = decoder.dataSchema(messageName);
+  // A JSON Schema does not say whether a number is a price or a double, so the values refine its types.
+  return decoder.isTyped ? { schema, value: null } : { schema: undefined, value: schema ? exampleOf(schema) : null };
+}
+
+function createDecoder(schema: ResolvedSchema): Promise<SchemaDecoder> {
+  return createSchemaDecoder(schema, { isIsolated: true });
 }
 
 function toDataError(error: unknown): DataError {
+  const problem = toSchemaProblem(error);
+  if (problem !== undefined) return problem;
   if (!(error instanceof RegistryError)) throw error;
-  if (error.code === 'NOT_FOUND' || error.code === 'REJECTED') return new DataError(error.message);
   if (error.cause instanceof QueryError) throw error.cause;
   throw new QueryError('CLUSTER_UNAVAILABLE', error.message, { cause: error });
-}
-
-async function createReader(schema: ResolvedSchema): Promise<SchemaReader | DataError> {
-  if (!Object.hasOwn(FORMATS, schema.type))
-    return new DataError(`The schema type ${schema.type} is unknown.`);
-  const format = await FORMATS[schema.type]();
-  try {
-    const codec = format.createCodec(schema);
-    const declared = codec.dataSchema();
-    if (schema.type !== 'JSON' || schema.text.includes('"connect.type"'))
-      return {
-        read: (body) => codec.read(body),
-        describe: (name) => ({ schema: codec.dataSchema(name), value: null }),
-      };
-    // A JSON Schema does not say whether a number is a price or a double, so the values refine its types.
-    return {
-      read: (body) => ({ schema: undefined, value: parseJsonBytes(body) }),
-      describe: () => ({ schema: undefined, value: exampleOf(declared!) }),
-    };
-  } catch (error) {
-    return new DataError(`Its schema is invalid: ${(error as Error).message}`, { cause: error });
-  }
 }
 
 /** Returns a value from which the declared type is inferred. Null leaves the type to the records. */

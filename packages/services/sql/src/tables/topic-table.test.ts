@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { after, test } from 'node:test';
 import { connect } from '@moldau/client';
-import { encodeWithSchema } from '@moldau/schemas/client/record-decoder';
+import { encodeWithSchema } from '@moldau/schemas/client/record-encoder';
 import { RegistryClient, type SchemaDefinition } from '@moldau/schemas/client/registry-client';
 import { startBroker } from '@moldau/testing';
 import { KafkaSource } from '../source/kafka-source.ts';

@@ -9,12 +9,12 @@ import { QueryError } from '../query-error.ts';
 import { type InspectedTopic, inspectTopic } from './inspect-topic.ts';
 import { countOffsets, readRecords, type TopicRecord } from './read-records.ts';
 import { recordColumns } from './record-columns.ts';
-import type { RecordDecoder } from './record-decoder.ts';
+import type { TopicDecoder } from './topic-decoder.ts';
 import type { RowChunk, ScanRequest, Table, TableContext, TableReference } from './table.ts';
 
 /** It can also convert given records, for a table that has only some of them. */
 export interface TopicTable extends Table {
-  readonly keys: RecordDecoder;
+  readonly keys: TopicDecoder;
   readonly widen: (() => TopicTable | undefined) | undefined;
   toChunks(records: readonly TopicRecord[], request: ScanRequest): AsyncIterable<RowChunk>;
 }

@@ -6,21 +6,16 @@
 //   integer from 2^24 to 2^55 starts like Confluent's wire format.
 // - Keys and values have separate limits on failed lookups, so keys never keep values from being decoded.
 // - The codecs are loaded when the first schema is needed.
-import { isUtf8 } from 'node:buffer';
 import { hash } from 'node:crypto';
 import { inflateRawSync } from 'node:zlib';
 import type { RecordBytes } from '@moldau/client/record-lines';
 import { findOrigin } from '@moldau/client/service';
-import type { RecordDecoder } from '@moldau/schemas/client/record-decoder';
+import type { PastedSchema } from '@moldau/schemas/client/pasted-schema';
+import { isText, type LookupLimits, RecordDecoder } from '@moldau/schemas/client/record-decoder';
 import { type RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
-import {
-  peekSchemaId,
-  readFrame,
-  type RecordPart,
-  SCHEMA_ID_HEADERS,
-  type SchemaId,
-  writeFrame,
-} from '@moldau/schemas/client/wire-format';
+import { createSchemaDecoder, type SchemaDecoder } from '@moldau/schemas/client/schema-decoder';
+import { findSchemaId, type IdHeader, type RecordPart, SCHEMA_ID_HEADERS, type SchemaId } from '@moldau/schemas/client/wire-format';
+import { DataError } from '@moldau/schemas/data/data-error';
 import { ApiError } from '../api-error.ts';
 import type { DecodeQuery, Payload, RecordPreview } from './record-contract.ts';
 
@@ -28,17 +23,11 @@ import type { DecodeQuery, Payload, RecordPreview } from './record-contract.ts';
 export const MAX_PARSED_BYTES = 2 * 1024 * 1024;
 const MAX_SCHEMA_BYTES = 128 * 1024;
 const MAX_CACHED_SCHEMAS = 200;
-/** Binary data that merely starts with 0 looks like a different schema ID in every record. */
-const MAX_FAILED_LOOKUPS = 5;
-const MAX_SCHEMAS_PER_REQUEST = 200;
+/** The limits of each request. */
+const LOOKUP_LIMITS: LookupLimits = { maxSchemas: 200, maxFailures: 5 };
 const INT64_BYTES = 8;
 const MAX_ERROR_LENGTH = 300;
 const PREVIEW_LENGTH = 300;
-/** Valid UTF-8 with these characters is more likely a number or another binary encoding. */
-// oxlint-disable-next-line no-control-regex
-export const CONTROL_CHARACTER = /[\0-\x08\x0e-\x1a\x1c-\x1f]/;
-
-const loadCodecs = () => import('@moldau/schemas/client/record-decoder');
 
 /** The registry, as the user of one request may see it. */
 interface SchemaLookup {
@@ -49,12 +38,17 @@ interface SchemaLookup {
 /** `int64` is a key of eight bytes, which may be an integer. */
 type LookupKind = RecordPart | 'int64';
 
-/** A decoder, the reason why there is none, or null if the bytes turned out not to name a schema. */
-type Lookup = RecordDecoder | string | null;
+
+interface Frame {
+  readonly schemaId: SchemaId;
+  readonly kind: LookupKind;
+  readonly header: IdHeader;
+  readonly decoder: RecordDecoder;
+}
 
 /** The result of applying a schema. It has `json` or `error`, or neither if there is no schema. */
 interface Decoded {
-  readonly format?: RecordDecoder['format'];
+  readonly format?: SchemaDecoder['format'];
   readonly json?: string;
   readonly schemaId?: number;
   readonly error?: string;
@@ -64,14 +58,8 @@ interface Decoded {
 export class PayloadDecoder {
   readonly #format: DecodeQuery['format'];
   readonly #registry: SchemaLookup | undefined;
-  readonly #pasted: RecordDecoder | undefined;
-  readonly #lookups: Readonly<
-    Record<LookupKind, { readonly results: Map<SchemaId, Lookup>; failures: number }>
-  > = {
-    key: { results: new Map(), failures: 0 },
-    value: { results: new Map(), failures: 0 },
-    int64: { results: new Map(), failures: 0 },
-  };
+  readonly #pasted: PastedSchema | undefined;
+  readonly #decoders = new Map<string, RecordDecoder>();
 
   /** @throws ApiError 400 if the request's schema is missing or invalid */
   static async create(query: DecodeQuery, registry: SchemaLookup | undefined): Promise<PayloadDecoder> {
@@ -84,18 +72,19 @@ export class PayloadDecoder {
         'The formats avro and protobuf require a schema, and no other format takes one.',
       );
     if (!needsSchema) return new PayloadDecoder(format, format === 'auto' ? registry : undefined, undefined);
-    const { createDecoder } = await loadCodecs();
+    const { openPastedSchema } = await import('@moldau/schemas/client/pasted-schema');
     try {
-      return new PayloadDecoder(format, registry, createDecoder(format, inflateSchema(schema!), messageType));
+      const pasted = await openPastedSchema(format, inflateSchema(schema!), messageType);
+      return new PayloadDecoder(format, registry, pasted);
     } catch (error) {
-      throw new ApiError(400, 'INVALID_SCHEMA', `The schema is invalid: ${describe(error)}`);
+      throw new ApiError(400, 'INVALID_SCHEMA', `The schema is invalid: ${describe((error as Error).cause ?? error)}`);
     }
   }
 
   private constructor(
     format: DecodeQuery['format'],
     registry: SchemaLookup | undefined,
-    pasted: RecordDecoder | undefined,
+    pasted: PastedSchema | undefined,
   ) {
     this.#format = format;
     this.#registry = registry;
@@ -105,31 +94,25 @@ export class PayloadDecoder {
   /** Loads the record's schemas. Call it before the other methods. Returns undefined if they are loaded. */
   prepare(record: RecordBytes, parts: readonly RecordPart[] = ['value', 'key']): Promise<void> | undefined {
     for (const part of parts) {
-      const { schemaId, kind } = this.#frame(record, part) ?? {};
-      if (schemaId === undefined) continue;
-      const lookups = this.#lookups[kind!];
-      const { results, failures } = lookups;
-      if (results.has(schemaId) || failures >= MAX_FAILED_LOOKUPS || results.size >= MAX_SCHEMAS_PER_REQUEST)
-        continue;
-      return this.#lookUp(record.topic, schemaId, kind!).then((result) => {
-        results.set(schemaId, result);
-        if (result === null || typeof result === 'string') lookups.failures += 1;
-        return this.prepare(record, parts);
-      });
+      const frame = this.#frame(record, part);
+      const loading = frame?.decoder.prepare(record[part]!, frame.header);
+      if (loading !== undefined) return loading.then(() => this.prepare(record, parts));
     }
     return undefined;
   }
 
-  async #lookUp(topic: string, schemaId: SchemaId, kind: LookupKind): Promise<Lookup> {
+  /** Every failure is a DataError, which the records of the schema then show. */
+  async #lookUp(topic: string, schemaId: SchemaId, kind: LookupKind): Promise<SchemaDecoder> {
     const { client, decoders } = this.#registry!;
     try {
       if (kind === 'int64') {
         const usages = await client.listUsages(schemaId as number, { deleted: true });
-        if (!usages.some(({ subject }) => mayDescribeKeys(subject, topic))) return null;
+        if (!usages.some(({ subject }) => mayDescribeKeys(subject, topic)))
+          throw new DataError(`Schema ${schemaId} does not describe the keys of ${topic}.`);
       }
       return await decoders.load(client, schemaId);
-    } catch (error) {
-      return kind === 'int64' && error instanceof RegistryError && !error.retriable ? null : describe(error);
+    } catch (cause) {
+      throw new DataError(describe(cause), { cause });
     }
   }
 
@@ -153,18 +136,12 @@ export class PayloadDecoder {
    */
   encode(record: RecordBytes, json: string): Uint8Array {
     const frame = this.#frame(record, 'value');
-    const decoder = this.#pasted ?? (frame && this.#lookups.value.results.get(frame.schemaId));
-    if (
-      !decoder ||
-      typeof decoder === 'string' ||
-      record.value === null ||
-      record.value.length > MAX_PARSED_BYTES
-    )
+    if (this.decode(record, 'value').json === undefined)
       throw new ApiError(400, 'INVALID_SCHEMA', "The record's value cannot be decoded with a schema.");
     try {
-      const framed = frame?.bytes ?? record.value;
-      // A schema ID that was in a header stays there.
-      return decoder.encode(json, framed).subarray(framed.length - record.value.length);
+      return frame === undefined
+        ? this.#pasted!.fromJson(json, record.value!)
+        : frame.decoder.fromJson(json, record.value!, frame.header);
     } catch (error) {
       throw new ApiError(400, 'INVALID_VALUE', describe(error));
     }
@@ -202,7 +179,7 @@ export class PayloadDecoder {
     // Do not cut within a character.
     for (let back = 0; back < 3 && ((bytes[end] ?? 0) & 0xc0) === 0x80; back++) end--;
     const text = buffer.toString('utf8', 0, end);
-    if (format === 'text' || (format !== 'hex' && isUtf8(bytes) && !CONTROL_CHARACTER.test(text)))
+    if (format === 'text' || (format !== 'hex' && isText(bytes)))
       return { format: 'text', text, isTruncated: end < bytes.length, ...common };
     const shown = maxLength >> 1;
     return {
@@ -215,61 +192,56 @@ export class PayloadDecoder {
 
   /** Applies the schema of a key or value. */
   decode(record: RecordBytes, part: RecordPart): Decoded {
+    const bytes = record[part];
     const frame = this.#frame(record, part);
-    const bytes = frame?.bytes ?? record[part];
-    const mayBeInteger = frame?.kind === 'int64';
-    const decoder =
-      frame === undefined
-        ? part === 'value' && this.#pasted
-        : (this.#lookups[frame.kind].results.get(frame.schemaId) ??
-          (!mayBeInteger &&
-            `Schema ${frame.schemaId} was not loaded, because this request reached its limit of lookups.`));
-    if (bytes === null || !decoder) return {};
-    if (typeof decoder === 'string') return { error: decoder };
+    const pasted = part === 'value' ? this.#pasted : undefined;
+    if (bytes === null || (frame ?? pasted) === undefined) return {};
     if (bytes.length > MAX_PARSED_BYTES)
       return { error: `At most ${MAX_PARSED_BYTES} bytes can be decoded.` };
     try {
-      return {
-        format: decoder.format,
-        json: decoder.decode(bytes),
-        ...(typeof frame?.schemaId === 'number' ? { schemaId: frame.schemaId } : {}),
-      };
+      if (frame === undefined) return { format: pasted!.format, json: pasted!.toJson(bytes) };
+      const { decoder, header, schemaId } = frame;
+      return { ...decoder.toJson(bytes, header), ...(typeof schemaId === 'number' ? { schemaId } : {}) };
     } catch (error) {
-      return mayBeInteger ? {} : { error: describe(error) };
+      // Without the registry, it is unknown whether such a key is an integer.
+      const { cause } = error as Error;
+      const isInteger = frame?.kind === 'int64' && !(cause instanceof RegistryError && cause.retriable);
+      return isInteger ? {} : { error: describe(error) };
     }
   }
 
-  /**
-   * Returns the schema ID of Confluent's wire format, if the registry is responsible for this part. `bytes`
-   * starts with the ID even if the record has it in a header.
-   */
-  #frame(
-    record: RecordBytes,
-    part: RecordPart,
-  ): { schemaId: SchemaId; kind: LookupKind; bytes: Uint8Array } | undefined {
+  /** Returns undefined unless the part has a schema ID for which the registry is responsible. */
+  #frame(record: RecordBytes, part: RecordPart): Frame | undefined {
     const bytes = record[part];
     if (bytes === null || this.#registry === undefined || (part === 'value' && this.#pasted !== undefined))
       return undefined;
     const header = record.headers.findLast(([name]) => name === SCHEMA_ID_HEADERS[part])?.[1];
-    const schemaId = peekSchemaId(header ?? bytes);
-    if (schemaId === undefined || schemaId === 0) return undefined;
-    if (header) return { schemaId, kind: part, bytes: writeFrame(schemaId, readFrame(bytes, header).body) };
-    return { schemaId, kind: part === 'key' && bytes.length === INT64_BYTES ? 'int64' : part, bytes };
+    const schemaId = findSchemaId(bytes, header);
+    if (schemaId === undefined) return undefined;
+    const kind = part === 'key' && !header && bytes.length === INT64_BYTES ? 'int64' : part;
+    const { topic } = record;
+    // Whether a schema describes the keys depends on the topic.
+    const name = kind === 'int64' ? `${kind} ${topic}` : kind;
+    let decoder = this.#decoders.get(name);
+    if (decoder === undefined) {
+      decoder = new RecordDecoder((id) => this.#lookUp(topic, id, kind), LOOKUP_LIMITS);
+      this.#decoders.set(name, decoder);
+    }
+    return { schemaId, kind, header, decoder };
   }
 }
 
 /** The compiled decoders, by a hash of the schema. All requests share them. */
 export class DecoderCache {
-  readonly #decoders = new Map<string, RecordDecoder>();
+  readonly #decoders = new Map<string, SchemaDecoder>();
 
   /** Always fetches the schema, so that the registry checks the access of the client's user. */
-  async load(registry: RegistryClient, schemaId: SchemaId): Promise<RecordDecoder> {
+  async load(registry: RegistryClient, schemaId: SchemaId): Promise<SchemaDecoder> {
     const schema = await registry.resolveId(schemaId);
-    const { decoderOf } = await loadCodecs();
     const key = hash('sha256', JSON.stringify(schema));
     const cached = this.#decoders.get(key);
     if (cached !== undefined) return cached;
-    const decoder = decoderOf(schema);
+    const decoder = await createSchemaDecoder(schema);
     if (this.#decoders.size >= MAX_CACHED_SCHEMAS) this.#decoders.delete(this.#decoders.keys().next().value!);
     this.#decoders.set(key, decoder);
     return decoder;

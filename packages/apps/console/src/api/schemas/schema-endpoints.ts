@@ -254,7 +254,7 @@ export function schemaEndpoints(options: RegistryOptions | undefined): Endpoints
       const registry = await view(c.var);
       const stored = await registry.getVersion(subject, version);
       const schema = await registry.resolve(stored);
-      const { encodeWithSchema } = await import('@moldau/schemas/client/record-decoder');
+      const { encodeWithSchema } = await import('@moldau/schemas/client/record-encoder');
       try {
         const bytes = encodeWithSchema(schema, stored.id, c.req.valid('json').json);
         return c.json({ base64: Buffer.from(bytes).toString('base64') }, 200);

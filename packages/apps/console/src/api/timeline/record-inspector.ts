@@ -5,7 +5,8 @@ import { type RecordBytes, tryDecodeUtf8 } from '@moldau/client/record-lines';
 import { LazyHeaders } from '@moldau/client/records';
 import { findOrigin, restoreRetry, RETRY_TOPIC_PREFIX } from '@moldau/client/service';
 import { JOB_ID_HEADER } from '@moldau/protocol/records/job';
-import { CONTROL_CHARACTER, MAX_PARSED_BYTES, type PayloadDecoder } from '../records/payload-decoder.ts';
+import { isText } from '@moldau/schemas/client/record-decoder';
+import { MAX_PARSED_BYTES, type PayloadDecoder } from '../records/payload-decoder.ts';
 import type { Findings } from './findings.ts';
 import { KeyMatcher, parsePayload } from './key-matcher.ts';
 import { readRowEvent, RowChanges, shorten } from './row-changes.ts';
@@ -96,8 +97,8 @@ export class RecordInspector {
     if (this.#matcher.matchesBinary(bytes)) return { field: '', isId: part === 'key' };
     if (bytes.length > MAX_PARSED_BYTES) return this.reportUndecodable(record, TOO_LARGE);
     const { json, error } = this.#decoder.decode(record, part);
-    const text = json ?? tryDecodeUtf8(bytes);
-    if (text === undefined || error !== undefined || CONTROL_CHARACTER.test(text))
+    const text = json ?? (isText(bytes) ? tryDecodeUtf8(bytes) : undefined);
+    if (text === undefined || error !== undefined)
       return error === undefined && BINARY_ID_BYTES.has(bytes.length)
         ? undefined
         : this.reportUndecodable(record, error ?? `The ${part} is binary and has no schema.`);

@@ -6,7 +6,7 @@ import { NO_HEADERS } from '@moldau/client/records';
 import { DeadLetterDraft } from '@moldau/client/service';
 import { NodeClock } from '@moldau/runtime/node';
 import { eventually } from '@moldau/runtime/test-support';
-import { encodeWithSchema } from '@moldau/schemas/client/record-decoder';
+import { encodeWithSchema } from '@moldau/schemas/client/record-encoder';
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { readEvents } from '../../../test-support/server-events.ts';
 import { startTestConsole, type TestCaller } from '../../../test-support/test-console.ts';

@@ -13,7 +13,7 @@ import { type Data, type DataSchema, getField, isPlainObject, setField } from '@
 import type { FieldColumn } from '../../columns/type-inference.ts';
 import type { InspectedTopic } from '../inspect-topic.ts';
 import { unquoteKey } from '../record-columns.ts';
-import { RecordDecoder } from '../record-decoder.ts';
+import { TopicDecoder } from '../topic-decoder.ts';
 import type { TopicSource } from '../../source/topic-source.ts';
 import type { FileRow } from './archived-rows.ts';
 
@@ -27,7 +27,7 @@ const STRING_KINDS = /^(?:text|bytes|date|time)/;
 
 export class RowDecoder {
   readonly #topic: InspectedTopic;
-  readonly #json: RecordDecoder;
+  readonly #json: TopicDecoder;
   /** The topic's own columns, before the archive adds any. */
   readonly #fields: ReadonlyMap<string, FieldColumn>;
   readonly #hasScalars: boolean;
@@ -35,7 +35,7 @@ export class RowDecoder {
 
   constructor(source: TopicSource, name: string, topic: InspectedTopic) {
     this.#topic = topic;
-    this.#json = new RecordDecoder(source, name, 'value');
+    this.#json = new TopicDecoder(source, name, 'value');
     this.#fields = new Map(topic.inference.toFields().map((column) => [column.field, column]));
     this.#hasScalars = topic.inference.toNonObjectType() !== undefined;
   }

@@ -11,7 +11,7 @@ import { DataError } from '@moldau/schemas/data/data-error';
 import { valueKey } from '@moldau/schemas/data/value-key';
 import type { Problem } from '../../columns/notice-log.ts';
 import type { TopicRecord } from '../read-records.ts';
-import type { RecordDecoder } from '../record-decoder.ts';
+import type { TopicDecoder } from '../topic-decoder.ts';
 import type { ScanBounds } from '../table.ts';
 import { compareVersions, KeyIndex, type KeyVersion } from './key-index.ts';
 import { OmittedValues, positionId } from './omitted-values.ts';
@@ -48,8 +48,8 @@ export class ChangeHistory {
   readonly topic: StateTopic;
   readonly #index = new KeyIndex();
   readonly omitted = new OmittedValues(this.#index);
-  readonly #keys: RecordDecoder;
-  readonly #values: RecordDecoder;
+  readonly #keys: TopicDecoder;
+  readonly #values: TopicDecoder;
   /** The old rows of the events without a key, by their digest. */
   readonly #removals = new Map<string, KeyVersion[]>();
   /** The last event of each partition that has a row. */
@@ -59,7 +59,7 @@ export class ChangeHistory {
   #hasSeveralKeyShapes = false;
   #firstKeyShape: string | undefined;
 
-  constructor(topic: StateTopic, keys: RecordDecoder, values: RecordDecoder) {
+  constructor(topic: StateTopic, keys: TopicDecoder, values: TopicDecoder) {
     this.topic = topic;
     this.#keys = keys;
     this.#values = values;

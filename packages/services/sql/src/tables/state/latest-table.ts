@@ -3,7 +3,7 @@
 // Invariant: bounds apply only after the latest records are chosen, so they never reveal an earlier value.
 
 import type { Problem } from '../../columns/notice-log.ts';
-import type { RecordDecoder } from '../record-decoder.ts';
+import type { TopicDecoder } from '../topic-decoder.ts';
 import type { Table, TableContext, TableReference } from '../table.ts';
 import { openTopicTable, type TopicTable } from '../topic-table.ts';
 import { KeyIndex } from './key-index.ts';
@@ -39,7 +39,7 @@ function createTable(name: string, table: TopicTable, context: TableContext): Ta
   };
 }
 
-async function findLatest(topic: StateTopic, keys: RecordDecoder): Promise<Selection> {
+async function findLatest(topic: StateTopic, keys: TopicDecoder): Promise<Selection> {
   const index = new KeyIndex();
   for await (const records of topic.readHistory()) {
     await keys.prepare(records);

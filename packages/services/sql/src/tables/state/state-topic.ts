@@ -10,10 +10,11 @@
 import { crc32 } from 'node:zlib';
 import { FORMER_KEY_HEADER } from '@moldau/change-events';
 import { binarySearch } from '@moldau/primitives';
+import { isText } from '@moldau/schemas/client/record-decoder';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { NoticeLog, type Position, type Problem } from '../../columns/notice-log.ts';
 import { readRecords, type TopicRecord } from '../read-records.ts';
-import { isText, readableText, type RecordDecoder } from '../record-decoder.ts';
+import { readableText, type TopicDecoder } from '../topic-decoder.ts';
 import type { ScanBounds, TableContext } from '../table.ts';
 import { compareVersions, type KeyIndex, type KeyVersion } from './key-index.ts';
 
@@ -129,7 +130,7 @@ export function countSelected(selection: Selection): number {
 }
 
 /** Returns a text that is equal for equal keys, whatever their schema ids, or null if there is no key. */
-export function identifyKey(keys: RecordDecoder, record: TopicRecord): string | null {
+export function identifyKey(keys: TopicDecoder, record: TopicRecord): string | null {
   let text: string | null;
   try {
     text = keys.toText(record);

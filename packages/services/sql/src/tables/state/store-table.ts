@@ -14,7 +14,7 @@ import { TypeInference } from '../../columns/type-inference.ts';
 import { QueryError } from '../../query-error.ts';
 import type { TopicRecord } from '../read-records.ts';
 import { toMicros } from '../record-columns.ts';
-import { readableText } from '../record-decoder.ts';
+import { readableText } from '../topic-decoder.ts';
 import type { Table, TableContext, TableReference } from '../table.ts';
 import { KeyIndex } from './key-index.ts';
 import { findStore } from './list-stores.ts';

@@ -3,28 +3,17 @@
 //
 // Invariant: the same bytes give the same result throughout a query.
 
-import { isUtf8 } from 'node:buffer';
-import {
-  peekSchemaId,
-  readFrame,
-  type RecordPart,
-  SCHEMA_ID_HEADERS,
-  type SchemaId,
-} from '@moldau/schemas/client/wire-format';
-import { SchemaCache } from '@moldau/schemas/codec/schema-cache';
-import { fromPayload } from '@moldau/schemas/data/conform';
+import { isText, RecordDecoder } from '@moldau/schemas/client/record-decoder';
+import { findSchemaId, type IdHeader, namesSchema, type RecordPart, SCHEMA_ID_HEADERS } from '@moldau/schemas/client/wire-format';
 import { DataError, mismatch } from '@moldau/schemas/data/data-error';
 import { fromBigInt } from '@moldau/schemas/data/exact-number';
-import { parseJsonBytes } from '@moldau/schemas/data/json';
-import { readEnvelopeSchema } from '@moldau/schemas/data/json-envelope';
-import { ValueBudget } from '@moldau/schemas/data/limits';
 import { READABLE, toPayload } from '@moldau/schemas/data/payload';
-import { type Data, type DataSchema, isPlainObject, SCHEMA_TYPES } from '@moldau/schemas/data/schema';
+import type { Data, DataSchema } from '@moldau/schemas/data/schema';
 import { decodeUtf8 } from '@moldau/schemas/data/value-text';
 import type { TopicSource } from '../source/topic-source.ts';
 import { JsonPicker } from './json-picker.ts';
 import type { TopicRecord } from './read-records.ts';
-import type { RegistrySchemas, SchemaReader } from './registry-schemas.ts';
+import type { RegistrySchemas } from './registry-schemas.ts';
 
 export const RECORD_FORMATS = ['json', 'text', 'bytes', 'int32', 'int64', 'double'] as const;
 export type RecordFormat = (typeof RECORD_FORMATS)[number];
@@ -41,20 +30,13 @@ const FIXED_FORMATS: Record<
   int64: { schema: { type: 'int64' }, read: (bytes) => fromBigInt(viewOf(bytes, 8).getBigInt64(0)) },
   double: { schema: { type: 'double' }, read: (bytes) => viewOf(bytes, 8).getFloat64(0) },
 };
-/** Binary data can look like any number of schema ids. */
-const MAX_SCHEMAS = 1000;
-const MAX_LIKELY_SCHEMA_ID = 1_000_000;
-const INTEGER_BYTES = new Set([8, 16]);
-const TAB = 0x09;
 
-export class RecordDecoder {
+export class TopicDecoder {
   readonly #source: TopicSource;
   readonly #topic: string;
   readonly #part: RecordPart;
   readonly #fixed: (typeof FIXED_FORMATS)['text'] | undefined;
-  readonly #envelopeSchemas = new SchemaCache(MAX_SCHEMAS);
-  readonly #loads = new Map<SchemaId, Promise<void>>();
-  readonly #readers = new Map<SchemaId, SchemaReader | DataError>();
+  readonly #decoder = new RecordDecoder(async (id) => (await this.#openRegistry()).load(id));
   readonly #pickers = new WeakMap<readonly string[], JsonPicker>();
   #mayHaveEnvelopes = false;
 
@@ -72,23 +54,22 @@ export class RecordDecoder {
 
   /** Whether a prepared record has a registered schema. */
   get usesRegistry(): boolean {
-    return this.#readers.values().some((reader) => !(reader instanceof DataError));
+    return this.#decoder.usesRegistry;
   }
 
   /** Loads the schemas of the records. Call it before `decode` or `toText`. */
   async prepare(records: readonly Encoded[]): Promise<void> {
     if (this.#fixed !== undefined) return;
     for (const record of records) {
-      const id = this.#findSchemaId(record);
-      if (id === undefined || this.#readers.has(id)) continue;
-      if (!this.#loads.has(id) && this.#loads.size < MAX_SCHEMAS) this.#loads.set(id, this.#load(id));
-      await this.#loads.get(id);
+      const bytes = record[this.#part];
+      const loading = bytes === null ? undefined : this.#decoder.prepare(bytes, this.#findHeader(record));
+      if (loading !== undefined) await loading;
     }
   }
 
-  /** Returns the versions of the topic's subject, newest first. */
-  async loadVersions(): Promise<SchemaReader[]> {
-    return (await this.#openRegistry()).loadVersions();
+  /** Describes the versions of the topic's subject for TypeInference, newest first. */
+  async describeVersions(messageNames: readonly (string | undefined)[]): Promise<Data[]> {
+    return (await this.#openRegistry()).describeVersions(messageNames);
   }
 
   /**
@@ -101,13 +82,9 @@ export class RecordDecoder {
     const bytes = record[this.#part];
     if (bytes === null) return null;
     if (this.#fixed !== undefined) return { schema: this.#fixed.schema, value: this.#fixed.read(bytes) };
-    const id = this.#findSchemaId(record);
-    if (id === undefined)
-      return this.#pick(bytes, fields) ?? this.#unwrap(parseJsonBytes(bytes), bytes.length);
-    const reader =
-      this.#readers.get(id) ?? new DataError(`The topic has more than ${MAX_SCHEMAS} schema ids.`);
-    if (reader instanceof DataError) throw reader;
-    return reader.read(readFrame(bytes, this.#findHeader(record)).body);
+    const header = this.#findHeader(record);
+    const picked = findSchemaId(bytes, header) === undefined ? this.#pick(bytes, fields) : undefined;
+    return picked ?? this.#decoder.read(bytes, header);
   }
 
   /** Like `decode`, but returns undefined instead of throwing. */
@@ -122,12 +99,8 @@ export class RecordDecoder {
 
   /** Returns whether a record has a schema id that binary data is unlikely to have by chance. */
   namesSchema(record: Encoded): boolean {
-    const id = this.#findSchemaId(record);
-    if (id === undefined) return false;
-    if (this.#findHeader(record) instanceof Uint8Array) return true;
-    return (
-      typeof id === 'number' && id <= MAX_LIKELY_SCHEMA_ID && !INTEGER_BYTES.has(record[this.#part]!.length)
-    );
+    const bytes = record[this.#part];
+    return bytes !== null && namesSchema(bytes, this.#findHeader(record));
   }
 
   /**
@@ -139,7 +112,7 @@ export class RecordDecoder {
     const bytes = record[this.#part];
     if (bytes === null) return null;
     const text = readableText(bytes);
-    const mayHaveSchema = text.startsWith('{"schema":') || this.#findSchemaId(record) !== undefined;
+    const mayHaveSchema = text.startsWith('{"schema":') || findSchemaId(bytes, this.#findHeader(record)) !== undefined;
     const data = this.namesSchema(record)
       ? this.decode(record)
       : mayHaveSchema
@@ -150,21 +123,10 @@ export class RecordDecoder {
     return typeof payload === 'string' || payload === null ? payload : JSON.stringify(payload);
   }
 
-  #findHeader({ headers }: Encoded): Uint8Array | null | undefined {
+  #findHeader({ headers }: Encoded): IdHeader {
     return headers.length === 0
       ? undefined
       : headers.findLast(({ key }) => key === SCHEMA_ID_HEADERS[this.#part])?.value;
-  }
-
-  #findSchemaId(record: Encoded): SchemaId | undefined {
-    const bytes = record[this.#part];
-    const id = bytes === null ? undefined : peekSchemaId(this.#findHeader(record) ?? bytes);
-    // Registries count from 1, and every small 64-bit integer starts like the id 0.
-    return id === 0 ? undefined : id;
-  }
-
-  async #load(id: SchemaId): Promise<void> {
-    this.#readers.set(id, await (await this.#openRegistry()).load(id));
   }
 
   async #openRegistry(): Promise<RegistrySchemas> {
@@ -180,15 +142,6 @@ export class RecordDecoder {
     this.#mayHaveEnvelopes = typeof picked?.schema === 'object';
     return picked === undefined || this.#mayHaveEnvelopes ? undefined : { schema: undefined, value: picked };
   }
-
-  #unwrap(json: unknown, size: number): Data {
-    if (!isEnvelope(json)) return { schema: undefined, value: json };
-    if (json.schema === null) return { schema: undefined, value: json.payload };
-    const schema = this.#envelopeSchemas.get(JSON.stringify(json.schema), () =>
-      readEnvelopeSchema(json.schema),
-    );
-    return { schema, value: fromPayload(schema, json.payload, false, new ValueBudget(size)) };
-  }
 }
 
 /** Returns text unchanged, and other bytes in hexadecimal after `0x`. */
@@ -196,22 +149,7 @@ export function readableText(bytes: Uint8Array): string {
   return isText(bytes) ? decodeUtf8(bytes) : `0x${Buffer.from(bytes).toString('hex')}`;
 }
 
-/** A small binary integer is valid UTF-8, but has control characters. */
-export function isText(bytes: Uint8Array): boolean {
-  return bytes.every((byte) => byte >= TAB) && isUtf8(bytes);
-}
 
-function isEnvelope(json: unknown): json is { readonly schema: unknown; readonly payload: unknown } {
-  if (
-    !isPlainObject(json) ||
-    json.schema === undefined ||
-    json.payload === undefined ||
-    Object.keys(json).length !== 2
-  )
-    return false;
-  const { schema } = json;
-  return schema === null || (isPlainObject(schema) && SCHEMA_TYPES.some((type) => type === schema.type));
-}
 
 function viewOf(bytes: Uint8Array, length: number): DataView {
   if (bytes.length !== length) throw mismatch(`${length} bytes`, bytes);
