@@ -10,6 +10,7 @@ import { KillableService } from '../../harness/killable-service.ts';
 import { type CaseTable, type Fixture, type Json, QUERY_WAIT, WITH_SCHEMAS } from './fixture.ts';
 import { generatedMigrations } from './migrations/generated-migrations.ts';
 import { searchWriteCases } from './migrations/search-write-cases.ts';
+import { assertEqualsTable, captureChanges, type Variant, VARIANTS } from './readers/reader-contract.ts';
 import { moldau, startPair } from './recovery-cases.ts';
 import { openIndexes } from './migrations/table-copies.ts';
 
@@ -137,6 +138,12 @@ export const CASES: CaseTable = {
 
 export const SEARCH_CASES: CaseTable = {
   ...searchWriteCases(startSearch),
+  ...Object.fromEntries(
+    Object.entries(VARIANTS).map(([name, variant]) => [
+      `an index meets the contract of the readers, with ${name}`,
+      (f: Fixture) => checkIndexContract(f, variant),
+    ]),
+  ),
 
   async 'the indexes equal the tables after generated migrations, with JSON'(f) {
     const url = await startSearch();
@@ -262,6 +269,20 @@ let search: Promise<KillableService> | undefined;
 /** Returns the URL of one OpenSearch for all cases. It stops when the process exits. */
 async function startSearch(): Promise<string> {
   return `http://127.0.0.1:${(await (search ??= KillableService.start('opensearch'))).port}`;
+}
+
+async function checkIndexContract(f: Fixture, variant: Variant): Promise<void> {
+  const url = await startSearch();
+  const { topic, converters } = await captureChanges(f, variant);
+  const config = { 'connector.class': 'search', 'connection.url': url, 'write.method': 'replica' };
+  const connectors = { [`${f.name}_index`]: { ...config, ...converters, topics: topic } };
+  await using running = await startConnectors({ kafka: f.kafka, connectors, logger: recordInto([]) });
+  const compared = assertEqualsTable(f, async () => {
+    await (await fetch(`${url}/${topic}/_refresh`)).text();
+    const { hits }: Json = await (await fetch(`${url}/${topic}/_search?size=100`)).json();
+    return hits?.hits.map(({ _source }: Json) => _source) ?? [];
+  });
+  await Promise.race([compared, running.stopped]);
 }
 
 async function checkReplica(

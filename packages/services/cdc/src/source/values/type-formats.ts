@@ -35,10 +35,15 @@ import {
   type ValueFormat,
 } from './value-format.ts';
 
+type CreateFormat = (options: FormatOptions, modifier: number, isKey: boolean) => ValueFormat;
+
 const NO_BYTES = new Uint8Array(0);
 /** The types that Debezium writes as plain strings. */
-const TEXT_TYPES =
-  /^(?:text|varchar|bpchar|char|name|citext|inet|cidr|macaddr8?|(?:int[48]|num|ts|tstz|date)range|is[bms]n(?:13)?|ean13|upc)$/;
+const TEXT_TYPES: readonly string[] = [
+  'text', 'varchar', 'bpchar', 'char', 'name', 'citext', 'inet', 'cidr', 'macaddr', 'macaddr8',
+  'int4range', 'int8range', 'numrange', 'tsrange', 'tstzrange', 'daterange',
+  'isbn', 'ismn', 'issn', 'isbn13', 'ismn13', 'issn13', 'ean13', 'upc',
+];
 const NON_FINITE: Readonly<Record<string, string>> = {
   NaN: 'NAN',
   Infinity: 'POSITIVE_INFINITY',
@@ -61,101 +66,66 @@ const SPARSE_VECTOR = debeziumSchema('struct', 'data.SparseDoubleVector', {
 /** The type modifier of numeric includes the size of a varlena header. */
 const MODIFIER_OFFSET = 4;
 
+const BUILT_IN_FORMATS = new Map<string, CreateFormat>([
+  ['bool', () => ({ schema: { type: 'boolean' }, parse: (text) => text.startsWith('t'), zero: false })],
+  ['int2', () => ({ schema: { type: 'int16' }, parse: Number, zero: 0 })],
+  ['int4', () => ({ schema: { type: 'int32' }, parse: Number, zero: 0 })],
+  ['int8', int64Format],
+  ['oid', int64Format],
+  ['float4', () => ({ schema: { type: 'float' }, parse: parseFloat32, zero: 0 })],
+  ['float8', () => ({ schema: { type: 'double' }, parse: Number, zero: 0 })],
+  ['numeric', (options, modifier, isKey) => numericFormat(modifier, options, isKey)],
+  ['money', moneyFormat],
+  ['bytea', (options) => binaryFormat(options, (text) => Buffer.from(text.slice(2), 'hex'))],
+  ['bit', (_, modifier) => bitFormat(modifier, false)],
+  ['varbit', (_, modifier) => bitFormat(modifier, true)],
+  ['date', (options) => dateFormat(options['time.precision.mode'])],
+  ['time', (options, modifier) => timeFormat(options['time.precision.mode'], modifier)],
+  ['timetz', () => zonedTimeFormat()],
+  ['timestamp', (options, modifier) => timestampFormat(options['time.precision.mode'], modifier)],
+  ['timestamptz', (_, modifier) => zonedTimestampFormat(modifier)],
+  ['interval', (options) => intervalFormat(options['interval.handling.mode'])],
+  ['uuid', () => textFormat(debeziumSchema('string', 'data.Uuid'), '00000000-0000-0000-0000-000000000000')],
+  ['json', () => textFormat(debeziumSchema('string', 'data.Json'), '{}')],
+  ['jsonb', () => textFormat(debeziumSchema('string', 'data.Json'), '{}')],
+  ['xml', () => textFormat(debeziumSchema('string', 'data.Xml'))],
+  ['tsvector', () => textFormat(debeziumSchema('string', 'data.Tsvector'))],
+  ...Object.entries(GEOMETRIC_FORMATS).map(([name, format]) => [name, () => format] as const),
+]);
+const EXTENSION_FORMATS = new Map<string, CreateFormat>([
+  ['ltree', () => textFormat(debeziumSchema('string', 'data.Ltree'))],
+  ['hstore', (options) => hstoreFormat(options['hstore.handling.mode'])],
+  ['vector', () => vectorFormat('data.DoubleVector', 'double', Number)],
+  ['halfvec', () => vectorFormat('data.FloatVector', 'float', parseFloat32)],
+  [
+    'sparsevec',
+    () => ({ schema: SPARSE_VECTOR, parse: parseSparseVector, zero: { dimensions: 0, vector: new Map() } }),
+  ],
+]);
+
+/** The names of the types that have a mapping. The readers' contract test must have a column of each. */
+export const MAPPED_TYPES: readonly string[] = [
+  ...BUILT_IN_FORMATS.keys(),
+  ...EXTENSION_FORMATS.keys(),
+  ...TEXT_TYPES,
+];
+
 /** @param isKey true if the value must have exactly Debezium's bytes, which choose the partition */
 export function formatOfType(type: PostgresType, options: FormatOptions, isKey = false): ValueFormat {
   const { element, labels } = type;
   if (labels !== undefined)
     return textFormat(debeziumSchema('string', 'data.Enum', { parameters: { allowed: labels.join(',') } }));
   if (element !== undefined) return arrayFormat(formatOfType(element, options, isKey), element.delimiter);
-  const known =
-    type.origin === 'built-in'
-      ? builtInFormat(type, options, isKey)
-      : type.origin === 'extension'
-        ? extensionFormat(type, options)
-        : undefined;
-  if (known !== undefined) return known;
-  const isText = type.origin !== 'user' && TEXT_TYPES.test(type.name);
+  const formats = type.origin === 'built-in' ? BUILT_IN_FORMATS : EXTENSION_FORMATS;
+  const create = type.origin === 'user' ? undefined : formats.get(type.name);
+  if (create !== undefined) return create(options, type.modifier, isKey);
+  const isText = type.origin !== 'user' && TEXT_TYPES.includes(type.name);
   return isText || !options['include.unknown.datatypes']
     ? textFormat()
     : binaryFormat(options, (text) => Buffer.from(text));
 }
 
-function builtInFormat(
-  { name, modifier }: PostgresType,
-  options: FormatOptions,
-  isKey: boolean,
-): ValueFormat | undefined {
-  const timeMode = options['time.precision.mode'];
-  switch (name) {
-    case 'bool':
-      return { schema: { type: 'boolean' }, parse: (text) => text.startsWith('t'), zero: false };
-    case 'int2':
-    case 'int4':
-      return { schema: { type: name === 'int2' ? 'int16' : 'int32' }, parse: Number, zero: 0 };
-    case 'int8':
-    case 'oid':
-      return {
-        schema: { type: 'int64' },
-        parse: (text) => (text.length < 16 ? Number(text) : fromBigInt(BigInt(text))),
-        zero: 0,
-      };
-    case 'float4':
-      return { schema: { type: 'float' }, parse: parseFloat32, zero: 0 };
-    case 'float8':
-      return { schema: { type: 'double' }, parse: Number, zero: 0 };
-    case 'numeric':
-      return numericFormat(modifier, options, isKey);
-    case 'money': {
-      const format = decimalFormat(decimalSchema(options.moneyScale), options);
-      return { ...format, parse: (text) => format.parse(parseMoney(text, options.moneyScale)) };
-    }
-    case 'bytea':
-      return binaryFormat(options, (text) => Buffer.from(text.slice(2), 'hex'));
-    case 'bit':
-    case 'varbit':
-      return bitFormat(modifier, name === 'varbit');
-    case 'date':
-      return dateFormat(timeMode);
-    case 'time':
-      return timeFormat(timeMode, modifier);
-    case 'timetz':
-      return zonedTimeFormat();
-    case 'timestamp':
-      return timestampFormat(timeMode, modifier);
-    case 'timestamptz':
-      return zonedTimestampFormat(modifier);
-    case 'interval':
-      return intervalFormat(options['interval.handling.mode']);
-    case 'uuid':
-      return textFormat(debeziumSchema('string', 'data.Uuid'), '00000000-0000-0000-0000-000000000000');
-    case 'json':
-    case 'jsonb':
-      return textFormat(debeziumSchema('string', 'data.Json'), '{}');
-    case 'xml':
-      return textFormat(debeziumSchema('string', 'data.Xml'));
-    case 'tsvector':
-      return textFormat(debeziumSchema('string', 'data.Tsvector'));
-    default:
-      return GEOMETRIC_FORMATS[name];
-  }
-}
 
-function extensionFormat({ name }: PostgresType, options: FormatOptions): ValueFormat | undefined {
-  switch (name) {
-    case 'ltree':
-      return textFormat(debeziumSchema('string', 'data.Ltree'));
-    case 'hstore':
-      return hstoreFormat(options['hstore.handling.mode']);
-    case 'vector':
-      return vectorFormat('data.DoubleVector', 'double', Number);
-    case 'halfvec':
-      return vectorFormat('data.FloatVector', 'float', parseFloat32);
-    case 'sparsevec':
-      return { schema: SPARSE_VECTOR, parse: parseSparseVector, zero: { dimensions: 0, vector: new Map() } };
-    default:
-      return undefined;
-  }
-}
 
 function arrayFormat({ schema, parse, decimal }: ValueFormat, delimiter: string): ValueFormat {
   return {
@@ -165,6 +135,19 @@ function arrayFormat({ schema, parse, decimal }: ValueFormat, delimiter: string)
       mapItems(parseArrayLiteral(text, delimiter), (item) => (item === null ? null : parse(item as string))),
     zero: [],
   };
+}
+
+function int64Format(): ValueFormat {
+  return {
+    schema: { type: 'int64' },
+    parse: (text) => (text.length < 16 ? Number(text) : fromBigInt(BigInt(text))),
+    zero: 0,
+  };
+}
+
+function moneyFormat(options: FormatOptions): ValueFormat {
+  const format = decimalFormat(decimalSchema(options.moneyScale), options);
+  return { ...format, parse: (text) => format.parse(parseMoney(text, options.moneyScale)) };
 }
 
 function numericFormat(modifier: number, options: FormatOptions, isKey: boolean): ValueFormat {
