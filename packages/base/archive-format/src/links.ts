@@ -52,8 +52,8 @@ export interface Inventory {
 export interface Link extends ArchiveEnd, Inventory {
   readonly format: number;
   /**
-   * The id that was passed to `ArchiveChain.add()`. A worker that retries uses it to distinguish its own link from another
-   * worker's.
+   * The id that was passed to `ArchiveChain.add()`. A worker that retries uses it to distinguish its own
+   * link from another worker's.
    */
   readonly by: string;
   readonly files: readonly Draft[];
@@ -102,7 +102,9 @@ export function parseLink(text: string, directory: string, name: string): Link {
 }
 
 export function corruptLink(path: string, cause?: unknown): MoldauError {
-  return new MoldauError('INVALID_DATA', `The archive's commit file ${path} is corrupt. Restore it.`, { cause });
+  return new MoldauError('INVALID_DATA', `The archive's commit file ${path} is corrupt. Restore it.`, {
+    cause,
+  });
 }
 
 function isValid(link: Link, directory: string): boolean {
@@ -110,7 +112,9 @@ function isValid(link: Link, directory: string): boolean {
     Number.isSafeInteger(link.next) &&
     Number.isSafeInteger(link.generation ?? 0) &&
     typeof (link.history ?? '') === 'string' &&
-    [link.fileCount, link.byteCount, link.skipped?.start ?? 0, link.skipped?.end ?? 0].every(Number.isSafeInteger) &&
+    [link.fileCount, link.byteCount, link.skipped?.start ?? 0, link.skipped?.end ?? 0].every(
+      Number.isSafeInteger,
+    ) &&
     link.contents.every(
       ([from, { columns = [] }]) => /^\d+$/.test(from) && columns.every((text) => typeof text === 'string'),
     ) &&

@@ -8,8 +8,21 @@ import { existsSync, globSync, statSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { MoldauError } from '@moldau/primitives';
-import { splitHistory, splitUniqueOffset, type StoredHistory, uniqueOffset } from '@moldau/protocol/records/generations';
-import { corruptLink, type FileContents, type Link, linkDirectory, METADATA_DIRECTORY, parseLink, selectLinks } from './links.ts';
+import {
+  splitHistory,
+  splitUniqueOffset,
+  type StoredHistory,
+  uniqueOffset,
+} from '@moldau/protocol/records/generations';
+import {
+  corruptLink,
+  type FileContents,
+  type Link,
+  linkDirectory,
+  METADATA_DIRECTORY,
+  parseLink,
+  selectLinks,
+} from './links.ts';
 
 export interface ArchivedPartition extends Pick<Link, 'next' | 'skipped'>, StoredHistory {
   readonly partition: number;
@@ -74,7 +87,8 @@ async function readLinks(directory: string, topic: string): Promise<Map<number, 
     links.set(partition, parseLink(text, relative, newest));
   }
   if (links.size > 0) return links;
-  throw new MoldauError('INVALID_ARGUMENT', 
+  throw new MoldauError(
+    'INVALID_ARGUMENT',
     existsSync(join(directory, METADATA_DIRECTORY))
       ? `The sink has not published a file of "${topic}" in ${directory} yet.`
       : `${directory} has no subdirectory _moldau. Name the "directory" of a files sink.`,
@@ -87,7 +101,8 @@ function parsePath(path: string, topic: string): ArchivedFile | undefined {
   if (first === undefined) return undefined;
   const format = FORMATS.find((each) => each === extension);
   if (format === undefined || last === undefined)
-    throw new MoldauError('INVALID_ARGUMENT', 
+    throw new MoldauError(
+      'INVALID_ARGUMENT',
       `${path} is not supported. The sink's "format.class" must be json or parquet, and its "file.conventions" moldau.`,
     );
   const { generation, offset: start } = splitUniqueOffset(BigInt(first));
@@ -119,10 +134,12 @@ function sizeOf({ path, draftPath = path }: ArchivedFile): number {
 }
 
 function foreignFiles(evidence: string): MoldauError {
-  return new MoldauError('INVALID_ARGUMENT', `${evidence}. Move the files of other archives out of the directory.`);
+  return new MoldauError(
+    'INVALID_ARGUMENT',
+    `${evidence}. Move the files of other archives out of the directory.`,
+  );
 }
 
 async function list(directory: string): Promise<string[]> {
   return existsSync(directory) ? await readdir(directory) : [];
 }
-

@@ -32,8 +32,6 @@ import {
 } from '@moldau/schemas/data/schema';
 import { DECIMALS_HEADER, TYPES_HEADER, type WithHeaders } from './headers.ts';
 
-
-
 /** Empty if the column does not limit its digits. */
 export type DecimalSize = readonly [precision: number, scale: number] | readonly [];
 

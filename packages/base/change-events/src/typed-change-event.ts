@@ -12,7 +12,6 @@ import { type Data, type DataSchema, getField, memoizeBySchema } from '@moldau/s
 import { ChangeEvent } from './change-event.ts';
 import { readDecimalTypes, readFieldTypes, restoreType } from './field-types.ts';
 
-
 const DECIMAL_TEXT = /^-?(?:0|[1-9]\d*)(?:\.\d+)?$/;
 const STRING: DataSchema = { type: 'string' };
 const BOOLEAN: DataSchema = { type: 'boolean' };

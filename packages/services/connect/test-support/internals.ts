@@ -7,7 +7,6 @@ export { CONNECTORS } from '../src/plan/connector-registry.ts';
 export { planConversion } from '../src/runtime/conversion.ts';
 export { CONVERTERS } from '../src/converters/built-in-converters.ts';
 export type { Converter } from '../src/converters/converter.ts';
-export { envelopeSchemaText } from '../src/converters/json-converter.ts';
 export { REGISTRY_CONFIG_DEF } from '../src/converters/registry/registry-converters.ts';
 export { getDefault } from '@moldau/schemas/data/conform';
 export {

@@ -83,7 +83,9 @@ async function checkStreams(f: Fixture, { topic }: Capture, { format }: Variant)
   const registry = new SchemaRegistry({ url: f.broker.schemaRegistryUrl, requestTimeout: 120_000 });
   const value = format === 'Avro' ? registry.avro<Json>() : json<Json>();
   await using app = streams(f.kafka, { id: `${f.name}-app`, stateDirectory: f.options.scratch() });
-  const table = app.cdcTable({ name: topic, value } as { name: string }, { key: (row: Json): number => row.id });
+  const table = app.cdcTable({ name: topic, value } as { name: string }, {
+    key: (row: Json): number => row.id,
+  });
   await app.start();
   await assertEqualsTable(f, async () => {
     const rows = [];
@@ -120,7 +122,9 @@ async function checkConsole(f: Fixture, { topic }: Capture): Promise<void> {
     ],
   );
   const changes = COLUMN_NAMES.map((name) => `(a.${name}::text <> b.${name}::text)::int`);
-  const [{ count }]: Json = await f.sql(`select ${changes.join('+')} as count from t a, t b where a.id = 2 and b.id = 3`);
+  const [{ count }]: Json = await f.sql(
+    `select ${changes.join('+')} as count from t a, t b where a.id = 2 and b.id = 3`,
+  );
   for (const id of [2, 3]) {
     const [{ columns, omittedColumns }] = await readUpdates(id);
     assert.equal(columns.length + omittedColumns, count);

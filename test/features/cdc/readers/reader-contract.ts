@@ -134,7 +134,12 @@ export async function createTable(f: Fixture): Promise<void> {
 export async function captureChanges(f: Fixture, variant: Variant): Promise<Capture> {
   const plain = { 'key.converter': undefined, 'value.converter': undefined };
   const converters = { JSON: plain, 'JSON with schemas': WITH_SCHEMAS, Avro: f.avro }[variant.format];
-  const config = { 'connector.class': variant.className, 'slot.name': f.slot, ...converters, ...variant.config };
+  const config = {
+    'connector.class': variant.className,
+    'slot.name': f.slot,
+    ...converters,
+    ...variant.config,
+  };
   const dropHeader = {
     transforms: 'drop',
     'transforms.drop.type': 'DropHeaders',

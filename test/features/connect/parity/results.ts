@@ -3,9 +3,10 @@
 // Invariants: only a DataError is treated as a rejected record. Any other error from Moldau aborts the suite.
 
 import assert from 'node:assert/strict';
-import { type Data, envelopeSchemaText, planTransforms } from '@moldau/connect/test-support/internals';
+import { type Data, planTransforms } from '@moldau/connect/test-support/internals';
 import { DataError, parseJson } from '@moldau/connect';
 import { openConverter } from '@moldau/connect/test-support';
+import { envelopeSchemaText } from '@moldau/schemas/data/json-envelope';
 import type { JavaPrograms } from '../../../robustness/crash/java-programs.ts';
 import { type Case, JSON_CONVERTER } from './cases.ts';
 import { normalize, toNotation } from './notation.ts';

@@ -253,7 +253,6 @@ async function createDecoder(
   return new SchemaDecoding(context, registry, parts, options.skipBadRecords === true);
 }
 
-
 function hasSchemaId({ value }: RecordBytes): boolean {
   return value !== null && namesSchema(value, undefined);
 }

@@ -10,7 +10,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { parseExactJson, type RecordBytes } from '@moldau/client/record-lines';
 import { escapeControlChars } from '@moldau/primitives';
 import { RecordDecoder } from '@moldau/schemas/client/record-decoder';
-import { type RegistryClient, RegistryError, type ResolvedSchema } from '@moldau/schemas/client/registry-client';
+import {
+  type RegistryClient,
+  RegistryError,
+  type ResolvedSchema,
+} from '@moldau/schemas/client/registry-client';
 import { createSchemaDecoder } from '@moldau/schemas/client/schema-decoder';
 import { type RecordPart, SCHEMA_ID_HEADERS, type SchemaId } from '@moldau/schemas/client/wire-format';
 import type { CommandContext } from '../command/client-command.ts';

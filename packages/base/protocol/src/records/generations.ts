@@ -29,7 +29,10 @@ export function uniqueOffset({ generation = 0, offset }: GenerationOffset): bigi
 }
 
 export function splitUniqueOffset(unique: bigint): { readonly generation: number; readonly offset: number } {
-  return { generation: Number(unique / OFFSETS_PER_GENERATION), offset: Number(unique % OFFSETS_PER_GENERATION) };
+  return {
+    generation: Number(unique / OFFSETS_PER_GENERATION),
+    offset: Number(unique % OFFSETS_PER_GENERATION),
+  };
 }
 
 export function formatHistory({ position, branches }: StoredHistory): string {

@@ -19,14 +19,20 @@ test('decodes bare and framed data with a pasted schema', async () => {
   for (const bytes of [avroBytes, framed(1, avroBytes)])
     assert.equal((await openPastedSchema('avro', AVRO)).toJson(bytes), '{"count":0,"note":"kettle"}');
   for (const bytes of [protoBytes, framed(1, [2, 2], protoBytes)])
-    assert.equal((await openPastedSchema('protobuf', PROTO, 'shop.Order')).toJson(bytes), '{"id":9223372036854775807}');
+    assert.equal(
+      (await openPastedSchema('protobuf', PROTO, 'shop.Order')).toJson(bytes),
+      '{"id":9223372036854775807}',
+    );
   await assert.rejects(openPastedSchema('protobuf', PROTO, 'Missing'), /no top-level message Missing/);
 });
 
 test('rejects schemas and data that would expand without limit', async () => {
   const nulls = await openPastedSchema('avro', '{"type":"array","items":"null"}');
   assert.throws(() => nulls.toJson(Buffer.from([0xfe, 0xff, 0xff, 0xff, 0x7f, 0])), /elements and fields/);
-  const endless = await openPastedSchema('avro', '{"type":"record","name":"A","fields":[{"name":"a","type":"A"}]}');
+  const endless = await openPastedSchema(
+    'avro',
+    '{"type":"record","name":"A","fields":[{"name":"a","type":"A"}]}',
+  );
   assert.throws(() => endless.toJson(Buffer.alloc(0)), /nested/);
   await assert.rejects(openPastedSchema('protobuf', `${'message A {'.repeat(10_000)}${'}'.repeat(10_000)}`));
 });

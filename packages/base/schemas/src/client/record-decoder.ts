@@ -22,7 +22,6 @@ import { RegistryError } from './registry-connection.ts';
 import type { SchemaDecoder } from './schema-decoder.ts';
 import { findSchemaId, type IdHeader, readFrame, type SchemaId } from './wire-format.ts';
 
-
 /** Binary data that merely starts with 0 looks like a different schema id in every record. */
 export interface LookupLimits {
   /** The number of schema ids that are looked up. Default: 1,000. */
@@ -63,7 +62,7 @@ export class RecordDecoder {
 
   /**
    * Loads the schema that the bytes name. Call it before the other methods. Returns undefined if there is
-   * nothing to wait for. The promise rejects if the registry fails, and the next call tries again.
+   * nothing to wait for. The promise rejects if the registry fails, and the next call retries.
    */
   prepare(bytes: Uint8Array, header: IdHeader): Promise<void> | undefined {
     const id = findSchemaId(bytes, header);
@@ -140,11 +139,10 @@ export class RecordDecoder {
 /** Returns the error for the records of a missing or invalid schema, or undefined for any other failure. */
 export function toSchemaProblem(error: unknown): DataError | undefined {
   if (error instanceof DataError) return error;
-  const isMissing = error instanceof RegistryError && (error.code === 'NOT_FOUND' || error.code === 'REJECTED');
+  const isMissing =
+    error instanceof RegistryError && (error.code === 'NOT_FOUND' || error.code === 'REJECTED');
   return isMissing ? new DataError(error.message, { cause: error }) : undefined;
 }
-
-
 
 /** A small binary integer is valid UTF-8 too, but has control characters. */
 export function isText(bytes: Uint8Array): boolean {

@@ -5,7 +5,13 @@
 // or its value is unavailable. Every name in a change is a valid identifier that PostgreSQL does not
 // truncate.
 
-import { type EventPosition, findUnavailableFields, type FormerKeyKind, type Operation, readFormerKeyKind } from '@moldau/change-events';
+import {
+  type EventPosition,
+  findUnavailableFields,
+  type FormerKeyKind,
+  type Operation,
+  readFormerKeyKind,
+} from '@moldau/change-events';
 import { readFieldTypes, restoreType } from '@moldau/change-events/types';
 import { RecordError, type SinkRecord } from '@moldau/connect/toolkit';
 import { uniqueOffset } from '@moldau/protocol/records/generations';
@@ -47,7 +53,6 @@ export interface ReplicaEvent {
   /** Whether a snapshot has read the row. */
   readonly isCopy: boolean;
 }
-
 
 export interface ChangeRules {
   readonly tableName: (record: SinkRecord) => string;

@@ -4,7 +4,21 @@
 // Unlike the `postgres` sink, it reads Debezium's change event envelope without a transform.
 
 import { ChangeEvent, isEnvelope, TYPES_HEADER } from '@moldau/change-events';
-import { type AllowedPaths, boolean, ConnectorFailure, defineSink, important, integer, list, nonEmptyString, oneOf, optional, type ParsedConfig, RecordError, type SinkRecord } from '@moldau/connect/toolkit';
+import {
+  type AllowedPaths,
+  boolean,
+  ConnectorFailure,
+  defineSink,
+  important,
+  integer,
+  list,
+  nonEmptyString,
+  oneOf,
+  optional,
+  type ParsedConfig,
+  RecordError,
+  type SinkRecord,
+} from '@moldau/connect/toolkit';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { type Change, type ReplicaEvent, type ChangeRules, foldCase, tableFor, toChange } from './changes.ts';
 import { UTC } from './column-values.ts';

@@ -15,7 +15,24 @@
 // - A record is rejected at most once, and is never written afterwards.
 
 import { COPY_HEADER, INSERT_HEADER, NEW_KEY_HEADER } from '@moldau/change-events';
-import { bisectBatch, type BufferingSinkWriter, ConnectorFailure, type DryRun, InsertJournal, type LostRecords, type PartitionWriter, probeDestination, RecordError, type RejectRecord, RequestLimit, RetriableError, type SinkContext, type SinkRecord, type UndoneInserts, type WriterStart } from '@moldau/connect/toolkit';
+import {
+  bisectBatch,
+  type BufferingSinkWriter,
+  ConnectorFailure,
+  type DryRun,
+  InsertJournal,
+  type LostRecords,
+  type PartitionWriter,
+  probeDestination,
+  RecordError,
+  type RejectRecord,
+  RequestLimit,
+  RetriableError,
+  type SinkContext,
+  type SinkRecord,
+  type UndoneInserts,
+  type WriterStart,
+} from '@moldau/connect/toolkit';
 import { sqlState } from '@moldau/postgres';
 import { isDeepStrictEqual } from 'node:util';
 import type { Logger, TopicPartition } from '@moldau/client';

@@ -20,7 +20,18 @@
 // - Memory is bounded by a few batches, whatever the size of a transaction or a table.
 
 import { toUuid } from '@moldau/change-events';
-import { allowsFallback, ConnectorFailure, errorMessage, RetriableError, type SourceContext, type SourceProgress, type SourceTable, type SourceTransaction, type SourceTransactions, type WrittenRecord } from '@moldau/connect/toolkit';
+import {
+  allowsFallback,
+  ConnectorFailure,
+  errorMessage,
+  RetriableError,
+  type SourceContext,
+  type SourceProgress,
+  type SourceTable,
+  type SourceTransaction,
+  type SourceTransactions,
+  type WrittenRecord,
+} from '@moldau/connect/toolkit';
 import { invariant } from '@moldau/primitives';
 import { type CaptureConfig, qualify } from './capture-config.ts';
 import { ChangeProcessor } from './change-processor.ts';

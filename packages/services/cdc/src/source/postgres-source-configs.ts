@@ -2,7 +2,23 @@
 // the short name `postgres-source`, some defaults are replaced by ones that suit a new pipeline better.
 
 import { DEFAULT_PLACEHOLDER } from '@moldau/change-events';
-import { anchored, boolean, type ConfigDef, type ConfigKey, important, integer, javaPattern, list, nonEmptyString, oneOf, optional, type ParsedConfig, type RawConfig, readablePath, secret } from '@moldau/connect/toolkit';
+import {
+  anchored,
+  boolean,
+  type ConfigDef,
+  type ConfigKey,
+  important,
+  integer,
+  javaPattern,
+  list,
+  nonEmptyString,
+  oneOf,
+  optional,
+  type ParsedConfig,
+  type RawConfig,
+  readablePath,
+  secret,
+} from '@moldau/connect/toolkit';
 import { SSL_MODES } from '@moldau/postgres';
 import { POSTGRES_SOURCE } from '@moldau/protocol';
 import { tlsFiles } from '../database/connection-url.ts';

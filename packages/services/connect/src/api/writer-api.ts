@@ -166,4 +166,3 @@ export interface PartitionWriter {
   /** Drops the buffered records that have not been flushed. */
   discard(): Promise<void>;
 }
-

@@ -8,18 +8,23 @@
 // Invariants:
 // - The FileStore lets only one worker create a given link, so a zombie worker cannot publish the same
 //   records again. Old links are deleted, so a worker also checks that no newer link exists.
-import { type ArchiveEnd, type Draft, type FileContents, type Inventory, type Link, LINK_FORMAT, linkDirectory, linkName, parseLink, selectLinks } from '@moldau/archive-format/links';
+import {
+  type ArchiveEnd,
+  type Draft,
+  type FileContents,
+  type Inventory,
+  type Link,
+  LINK_FORMAT,
+  linkDirectory,
+  linkName,
+  parseLink,
+  selectLinks,
+} from '@moldau/archive-format/links';
 import type { TopicPartition } from '@moldau/client';
 import { ConnectorFailure, RewindError } from '../api/connector.ts';
 import type { FileStore } from './file-store.ts';
 
-
-
-
-
 const RETAINED_LINKS = 20;
-
-
 
 export class ArchiveChain {
   readonly #store: FileStore;
@@ -143,4 +148,3 @@ export class ArchiveChain {
 function newestLink(names: readonly string[]): string | undefined {
   return selectLinks(names).at(-1);
 }
-

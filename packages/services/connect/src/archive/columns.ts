@@ -62,7 +62,6 @@ const ISO_DATE = /^\d{4}-\d\d-\d\d$/;
 
 export const COLUMN_TYPES = `${[...TYPES.keys()].join(', ')} or decimal:PRECISION:SCALE`;
 
-
 /** Returns the table, or a message about the first invalid column. */
 export function parseColumns(texts: readonly string[]): Table | string {
   const columns: (readonly [path: string, schema: FieldSchema])[] = [];
@@ -88,7 +87,6 @@ export function parseColumns(texts: readonly string[]): Table | string {
   };
   return { schema: { type: 'struct', name: 'Record', fields: columns.map(([, schema]) => schema) }, row };
 }
-
 
 function parseType(text: string): DataSchema | undefined {
   const [, precision = 0, scale = 0] = /^decimal:(\d+):(\d+)$/.exec(text)?.map(Number) ?? [];

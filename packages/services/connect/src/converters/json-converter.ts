@@ -10,15 +10,18 @@ import { SchemaCache } from '@moldau/schemas/codec/schema-cache';
 import { fromPayload } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { parseJson, parseJsonBytes } from '@moldau/schemas/data/json';
-import { envelopeSchemaText, hasEnvelopeFields, type JsonEnvelope, numericEnvelopeSchemaText, readEnvelopeSchema } from '@moldau/schemas/data/json-envelope';
+import {
+  envelopeSchemaText,
+  hasEnvelopeFields,
+  type JsonEnvelope,
+  numericEnvelopeSchemaText,
+  readEnvelopeSchema,
+} from '@moldau/schemas/data/json-envelope';
 import { ValueBudget } from '@moldau/schemas/data/limits';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import type { Data } from '@moldau/schemas/data/schema';
 import { boolean, integer, nonEmptyString, oneOf, optional } from '../config/config-def.ts';
 import { defineConverter, NO_REGISTRY_CONFIGS } from './converter.ts';
-
-
-
 
 export const jsonConverter = defineConverter({
   name: 'json',
@@ -103,7 +106,3 @@ function requireEnvelope(json: unknown, part: string): JsonEnvelope {
     `With schemas.enable, a record must have exactly the fields "schema" and "payload". For plain JSON, set "${part}.converter.schemas.enable" to false.`,
   );
 }
-
-
-
-

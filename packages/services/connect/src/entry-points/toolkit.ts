@@ -38,11 +38,7 @@ export { RETRY_CONFIG_DEF, retryPolicy } from '../toolkit/retry-config.ts';
 export { type Conversion, type ConversionConfig, findConverter } from '../runtime/conversion.ts';
 export type { Converter } from '../converters/converter.ts';
 export { bisectBatch } from '../toolkit/bisect-batch.ts';
-export {
-  type InsertedRow,
-  InsertJournal,
-  type JournalStore,
-} from '../toolkit/insert-journal.ts';
+export { type InsertedRow, InsertJournal, type JournalStore } from '../toolkit/insert-journal.ts';
 export { RequestLimit } from '../toolkit/request-limit.ts';
 export { asSentence, errorMessage, probeDestination } from '../toolkit/retry.ts';
 export {

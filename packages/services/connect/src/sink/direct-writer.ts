@@ -3,7 +3,17 @@
 
 import type { TopicPartition } from '@moldau/client';
 import { uniqueOffset } from '@moldau/protocol/records/generations';
-import type { BufferingSinkWriter, InsertTracker, LostRecords, PartitionWriter, RejectRecord, SinkRecord, SinkWriter, UndoneInserts, WriterStart } from '../api/writer-api.ts';
+import type {
+  BufferingSinkWriter,
+  InsertTracker,
+  LostRecords,
+  PartitionWriter,
+  RejectRecord,
+  SinkRecord,
+  SinkWriter,
+  UndoneInserts,
+  WriterStart,
+} from '../api/writer-api.ts';
 import { bisectBatch } from '../toolkit/bisect-batch.ts';
 import { OverloadError, RequestLimit } from '../toolkit/request-limit.ts';
 

@@ -18,8 +18,6 @@ import type { Clock } from '@moldau/runtime';
 import { ConnectorFailure } from '../api/connector.ts';
 import type { LostRecords, UndoneInserts } from '../api/writer-api.ts';
 
-
-
 /**
  * The offset of a record, and what the sink needs to delete its row. Without an address, it stands for
  * records up to that offset that can have added rows. Those rows are never deleted.

@@ -12,7 +12,6 @@ import type { Data, DataSchema } from '@moldau/schemas/data/schema';
 import { QueryError } from '../query-error.ts';
 import type { TopicSource } from '../source/topic-source.ts';
 
-
 /** The source knows the real URL. */
 const BASE_URL = 'http://registry';
 const MAX_VERSIONS = 200;
@@ -66,8 +65,6 @@ export class RegistrySchemas {
   }
 }
 
-
-
 /**
  * Returns what TypeInference needs to know of a schema.
  *
@@ -76,7 +73,9 @@ export class RegistrySchemas {
 function describeSchema(decoder: SchemaDecoder, messageName: string | undefined): Data {
   const schema = decoder.dataSchema(messageName);
   // A JSON Schema does not say whether a number is a price or a double, so the values refine its types.
-  return decoder.isTyped ? { schema, value: null } : { schema: undefined, value: schema ? exampleOf(schema) : null };
+  return decoder.isTyped
+    ? { schema, value: null }
+    : { schema: undefined, value: schema ? exampleOf(schema) : null };
 }
 
 function createDecoder(schema: ResolvedSchema): Promise<SchemaDecoder> {

@@ -4,7 +4,13 @@
 // Invariant: the same bytes give the same result throughout a query.
 
 import { isText, RecordDecoder } from '@moldau/schemas/client/record-decoder';
-import { findSchemaId, type IdHeader, namesSchema, type RecordPart, SCHEMA_ID_HEADERS } from '@moldau/schemas/client/wire-format';
+import {
+  findSchemaId,
+  type IdHeader,
+  namesSchema,
+  type RecordPart,
+  SCHEMA_ID_HEADERS,
+} from '@moldau/schemas/client/wire-format';
 import { DataError, mismatch } from '@moldau/schemas/data/data-error';
 import { fromBigInt } from '@moldau/schemas/data/exact-number';
 import { READABLE, toPayload } from '@moldau/schemas/data/payload';
@@ -112,7 +118,8 @@ export class TopicDecoder {
     const bytes = record[this.#part];
     if (bytes === null) return null;
     const text = readableText(bytes);
-    const mayHaveSchema = text.startsWith('{"schema":') || findSchemaId(bytes, this.#findHeader(record)) !== undefined;
+    const mayHaveSchema =
+      text.startsWith('{"schema":') || findSchemaId(bytes, this.#findHeader(record)) !== undefined;
     const data = this.namesSchema(record)
       ? this.decode(record)
       : mayHaveSchema
@@ -148,8 +155,6 @@ export class TopicDecoder {
 export function readableText(bytes: Uint8Array): string {
   return isText(bytes) ? decodeUtf8(bytes) : `0x${Buffer.from(bytes).toString('hex')}`;
 }
-
-
 
 function viewOf(bytes: Uint8Array, length: number): DataView {
   if (bytes.length !== length) throw mismatch(`${length} bytes`, bytes);

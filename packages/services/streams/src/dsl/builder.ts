@@ -16,7 +16,14 @@ import { toMermaid } from '../topology/mermaid.ts';
 import type { Node, Source } from '../topology/node.ts';
 import { isAmbiguousFormat } from '../topology/topology.ts';
 import { withExactIntegers } from './change-event-json.ts';
-import { backdateEvent, backdateTimedEvent, EVENT_ROWS, readChangeEvents, readChangeTime, withKnownRows } from './change-events.ts';
+import {
+  backdateEvent,
+  backdateTimedEvent,
+  EVENT_ROWS,
+  readChangeEvents,
+  readChangeTime,
+  withKnownRows,
+} from './change-events.ts';
 import type { Graph } from './graph.ts';
 import { KEY_VERSIONS_KIND, withKeyVersions } from './key-versions.ts';
 import { KEY_WIDTHS_KIND, KeyWidths, readWidthsPartition, withKeyWidths } from './key-widths.ts';
@@ -126,8 +133,7 @@ export class Builder implements TopologyBuilder {
     const node = storedTableNode(placed, store);
     const versions = graph.defineStore(`${store.name}-key-versions`, KEY_VERSIONS_KIND);
     const versioned = withKeyVersions(withUnavailableColumns(withKnownRows(node, changeTime)), versions);
-    const table =
-      stores.length === 0 ? versioned : withKeyWidths(versioned, versions.name);
+    const table = stores.length === 0 ? versioned : withKeyWidths(versioned, versions.name);
     return storedTable(graph, table) as never;
   }
 

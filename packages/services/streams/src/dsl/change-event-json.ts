@@ -5,8 +5,7 @@
 import { unwrapPayload } from '@moldau/change-events';
 import { json, type Serde } from '@moldau/client';
 
-
-const PLAIN = json<unknown>();
+const PLAIN = json();
 const INTEGER = /^-?\d+$/;
 const TEXT = new TextDecoder();
 

@@ -55,7 +55,10 @@ it('keeps an omitted value of any type, and a value that only resembles a placeh
     assert.deepEqual(await rows.get(1), { ...stored, ...expected });
     assert.equal(driver.counters.incomplete, incomplete);
     const names = (await driver.read(copies)).flatMap((record) => [...record.headers].map(([name]) => name));
-    assert.deepEqual(names.filter((name) => name.includes('unavailable')), []);
+    assert.deepEqual(
+      names.filter((name) => name.includes('unavailable')),
+      [],
+    );
   }
 });
 

@@ -1,9 +1,18 @@
 // Converts the change events of `moldau cdc` and Debezium to the changes of a table.
 
 import { isDeepStrictEqual } from 'node:util';
-import { BIGINTS_HEADER, ChangeEvent, DELETE_HEADER, type EventHeaders, FORMER_VALUE_HEADER, IDENTITY_HEADER, KEY_VALUES_HEADER, REPAIR_HEADER, unwrapPayload } from '@moldau/change-events';
+import {
+  BIGINTS_HEADER,
+  ChangeEvent,
+  DELETE_HEADER,
+  type EventHeaders,
+  FORMER_VALUE_HEADER,
+  IDENTITY_HEADER,
+  KEY_VALUES_HEADER,
+  REPAIR_HEADER,
+  unwrapPayload,
+} from '@moldau/change-events';
 import { SerdeNotReadyError } from '@moldau/client';
-import { copy } from '../operators/copies.ts';
 import type { TableNode } from '../operators/tables.ts';
 import type { RowMapping } from '../state/omitted-fields.ts';
 import { backdateTimeZero, readBackdating, readHeader, withBackdating } from '../time/backdating.ts';
@@ -25,7 +34,6 @@ const NOT_AN_EVENT = 'the value is not a change event with `op`, `before` and `a
 const TRUNCATED =
   'the table was truncated, and the event does not name the deleted rows. Skipping it would keep them. Create ' +
   'the topic again with cleanup.policy=compact, copy the table with "moldau cdc --copy", and reset the application';
-
 
 /** Forwards each event as its row's key, and the row or null. */
 export function readChangeEvents(
@@ -218,7 +226,6 @@ export const EVENT_ROWS: RowMapping = {
     name.includes('json') && Object.keys(value as object).some((field) => !WRAPPED_FIELDS.includes(field)),
 };
 
-
 /** @throws TypeError if different rows could get this key */
 function checkKey(key: unknown, row: object): void {
   if (isIncomplete(key))
@@ -303,7 +310,9 @@ function parseJsonKey(bytes: unknown): object | undefined {
 function toEvent(value: unknown, headers?: EventHeaders): ChangeEvent | null {
   const envelope = unwrapPayload(value);
   try {
-    return envelope === null ? null : new ChangeEvent({ schema: undefined, value: envelope }, headers, 'envelope');
+    return envelope === null
+      ? null
+      : new ChangeEvent({ schema: undefined, value: envelope }, headers, 'envelope');
   } catch (cause) {
     throw new TypeError(NOT_AN_EVENT, { cause });
   }

@@ -14,7 +14,6 @@ import type { Forward, TaskContext } from '../topology/node.ts';
 import { getSourceRecord, SOURCE_RECORDS } from '../state/omitted-fields.ts';
 import { addHeader, takeHeader } from './key-versions.ts';
 
-
 /** A JSON array of the columns that the row takes from its previous version. */
 const COLUMNS_HEADER = 'moldau.unavailable';
 
@@ -47,7 +46,7 @@ export function withUnavailableColumns(table: TableNode): TableNode {
   };
 }
 
-/** Returns the current record's row with the omitted values that `previous` has. Only the others stay marked. */
+/** Returns the current record's row with the omitted values that `previous` has, and unmarks those. */
 export function completeRow(context: TaskContext, row: unknown, previous: unknown): unknown {
   const cells = new Map(Object.entries(row as object));
   const known = new Map(Object.entries(previous as object));
@@ -55,7 +54,8 @@ export function completeRow(context: TaskContext, row: unknown, previous: unknow
   for (const column of readColumns(context)) {
     const value: unknown = known.get(column);
     // The previous row can be incomplete too. If the source has its own placeholder, only the event shows it.
-    const isUnknown = value === undefined || isPlaceholder(value) || isDeepStrictEqual(value, cells.get(column));
+    const isUnknown =
+      value === undefined || isPlaceholder(value) || isDeepStrictEqual(value, cells.get(column));
     if (isUnknown) missing.push(column);
     else cells.set(column, value);
   }

@@ -14,7 +14,13 @@ import type { PastedSchema } from '@moldau/schemas/client/pasted-schema';
 import { isText, type LookupLimits, RecordDecoder } from '@moldau/schemas/client/record-decoder';
 import { type RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
 import { createSchemaDecoder, type SchemaDecoder } from '@moldau/schemas/client/schema-decoder';
-import { findSchemaId, type IdHeader, type RecordPart, SCHEMA_ID_HEADERS, type SchemaId } from '@moldau/schemas/client/wire-format';
+import {
+  findSchemaId,
+  type IdHeader,
+  type RecordPart,
+  SCHEMA_ID_HEADERS,
+  type SchemaId,
+} from '@moldau/schemas/client/wire-format';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { ApiError } from '../api-error.ts';
 import type { DecodeQuery, Payload, RecordPreview } from './record-contract.ts';
@@ -37,7 +43,6 @@ interface SchemaLookup {
 
 /** `int64` is a key of eight bytes, which may be an integer. */
 type LookupKind = RecordPart | 'int64';
-
 
 interface Frame {
   readonly schemaId: SchemaId;
@@ -77,7 +82,11 @@ export class PayloadDecoder {
       const pasted = await openPastedSchema(format, inflateSchema(schema!), messageType);
       return new PayloadDecoder(format, registry, pasted);
     } catch (error) {
-      throw new ApiError(400, 'INVALID_SCHEMA', `The schema is invalid: ${describe((error as Error).cause ?? error)}`);
+      throw new ApiError(
+        400,
+        'INVALID_SCHEMA',
+        `The schema is invalid: ${describe((error as Error).cause ?? error)}`,
+      );
     }
   }
 

@@ -11,7 +11,7 @@ test('finds an id only as a whole, and names its field', () => {
     ['주문:123', ''],
     ['{"id":123}', 'id'],
     ['{"amount":123,"lines":[{"orderId":"123"}]}', 'lines.orderId'],
-    ['{"schema":{"version":123},"payload":{"ORDER_NO":123}}', 'ORDER_NO'],
+    ['{"schema":{"type":"struct","version":123},"payload":{"ORDER_NO":123}}', 'ORDER_NO'],
     ['{"schema":null,"payload":123}', ''],
     ['{"paid":123}', 'paid', false],
   ] as const)

@@ -11,7 +11,6 @@ const MAX_COLUMNS = 30;
 const MAX_TEXT_LENGTH = 100;
 const MAX_REMEMBERED_ROWS = 8;
 
-
 type RowEvent = ChangeEvent & { readonly op: keyof typeof OPERATIONS };
 
 /** The JSON text of each column. */

@@ -75,7 +75,7 @@ test('shows the changed columns of change events in JSON and Avro', async () => 
     'avro-value',
     record('Envelope', { op: 'string', before: ['null', row], after: ['null', 'Row'] }),
   );
-  const envelope = (payload: object) => JSON.stringify({ schema: {}, payload });
+  const envelope = (payload: object) => JSON.stringify({ schema: { type: 'struct' }, payload });
   const events = [
     { op: 'c', before: null, after: { id: 123, state: 'new', note: 'long' } },
     { op: 'u', before: null, after: { id: 123, state: 'paid', note: '__debezium_unavailable_value' } },

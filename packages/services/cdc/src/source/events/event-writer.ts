@@ -9,8 +9,35 @@
 //
 // Invariant: the events without a key go to partition 0, so they stay in order.
 
-import { BIGINTS_HEADER, CONTEXT_HEADER_PREFIX, COPY_HEADER, DELETE_HEADER, formatSequence, FORMER_KEY_HEADER, FORMER_VALUE_HEADER, type FormerKeyKind, IDENTITY_HEADER, INSERT_HEADER, KEY_VALUES_HEADER, KEY_VERSION_HEADER, NEW_KEY_HEADER, OLD_KEY_HEADER, type Operation, REPAIR_HEADER, TYPES_HEADER, UNAVAILABLE_HEADER } from '@moldau/change-events';
-import { FORMAT_VERSION, HEARTBEAT_KEY, HEARTBEAT_VALUE, MESSAGE_KEY, MESSAGE_VALUES, TRANSACTION_KEY, TRANSACTION_VALUE } from '@moldau/change-events/schemas';
+import {
+  BIGINTS_HEADER,
+  CONTEXT_HEADER_PREFIX,
+  COPY_HEADER,
+  DELETE_HEADER,
+  formatSequence,
+  FORMER_KEY_HEADER,
+  FORMER_VALUE_HEADER,
+  type FormerKeyKind,
+  IDENTITY_HEADER,
+  INSERT_HEADER,
+  KEY_VALUES_HEADER,
+  KEY_VERSION_HEADER,
+  NEW_KEY_HEADER,
+  OLD_KEY_HEADER,
+  type Operation,
+  REPAIR_HEADER,
+  TYPES_HEADER,
+  UNAVAILABLE_HEADER,
+} from '@moldau/change-events';
+import {
+  FORMAT_VERSION,
+  HEARTBEAT_KEY,
+  HEARTBEAT_VALUE,
+  MESSAGE_KEY,
+  MESSAGE_VALUES,
+  TRANSACTION_KEY,
+  TRANSACTION_VALUE,
+} from '@moldau/change-events/schemas';
 import type { SourceRecord } from '@moldau/connect/toolkit';
 import { ExactNumber } from '@moldau/schemas/data/exact-number';
 import { stringifyJson } from '@moldau/schemas/data/payload';
@@ -207,10 +234,28 @@ export class EventWriter {
       name,
       stringifyJson(key, format.keySchema, PHYSICAL),
     ];
-    this.#add(format, 'd', oldKey, before, NO_ROW, source, block(), newKey && keyHeader(NEW_KEY_HEADER, newKey));
+    this.#add(
+      format,
+      'd',
+      oldKey,
+      before,
+      NO_ROW,
+      source,
+      block(),
+      newKey && keyHeader(NEW_KEY_HEADER, newKey),
+    );
     if (oldKey !== null) this.#addTombstone(this.records.at(-1)!);
     if (row !== undefined)
-      this.#add(format, 'c', newKey!, null, format.toRow(row), source, block(), keyHeader(OLD_KEY_HEADER, oldKey));
+      this.#add(
+        format,
+        'c',
+        newKey!,
+        null,
+        format.toRow(row),
+        source,
+        block(),
+        keyHeader(OLD_KEY_HEADER, oldKey),
+      );
   }
 
   /** Adds the delete of a row that a repair has found only in the topic. */

@@ -40,9 +40,30 @@ type CreateFormat = (options: FormatOptions, modifier: number, isKey: boolean) =
 const NO_BYTES = new Uint8Array(0);
 /** The types that Debezium writes as plain strings. */
 const TEXT_TYPES: readonly string[] = [
-  'text', 'varchar', 'bpchar', 'char', 'name', 'citext', 'inet', 'cidr', 'macaddr', 'macaddr8',
-  'int4range', 'int8range', 'numrange', 'tsrange', 'tstzrange', 'daterange',
-  'isbn', 'ismn', 'issn', 'isbn13', 'ismn13', 'issn13', 'ean13', 'upc',
+  'text',
+  'varchar',
+  'bpchar',
+  'char',
+  'name',
+  'citext',
+  'inet',
+  'cidr',
+  'macaddr',
+  'macaddr8',
+  'int4range',
+  'int8range',
+  'numrange',
+  'tsrange',
+  'tstzrange',
+  'daterange',
+  'isbn',
+  'ismn',
+  'issn',
+  'isbn13',
+  'ismn13',
+  'issn13',
+  'ean13',
+  'upc',
 ];
 const NON_FINITE: Readonly<Record<string, string>> = {
   NaN: 'NAN',
@@ -124,8 +145,6 @@ export function formatOfType(type: PostgresType, options: FormatOptions, isKey =
     ? textFormat()
     : binaryFormat(options, (text) => Buffer.from(text));
 }
-
-
 
 function arrayFormat({ schema, parse, decimal }: ValueFormat, delimiter: string): ValueFormat {
   return {

@@ -9,7 +9,12 @@ import { uniqueOffset } from '@moldau/protocol/records/generations';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { RecordError } from '../../api/connector.ts';
 import type { InsertTracker, LostRecords, SinkRecord } from '../../api/writer-api.ts';
-import { HEAD_PAGE, type InsertedRow, type InsertJournal, type JournalStore } from '../../toolkit/insert-journal.ts';
+import {
+  HEAD_PAGE,
+  type InsertedRow,
+  type InsertJournal,
+  type JournalStore,
+} from '../../toolkit/insert-journal.ts';
 import { type BulkOptions, formatItem, readResponse, toAction, toVersion } from './bulk-request.ts';
 import type { HistoryIndex } from './history-index.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';

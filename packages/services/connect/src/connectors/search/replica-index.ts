@@ -16,7 +16,15 @@ import { parseJson } from '@moldau/schemas/data/json';
 import { type DataSchema, type FieldSchema, getField, setField } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RecordError } from '../../api/connector.ts';
 import type { SinkRecord } from '../../api/writer-api.ts';
-import { type BulkAction, type BulkItem, type BulkOptions, type DocumentRecord, haveSameOrigin, indexName, toVersion } from './bulk-request.ts';
+import {
+  type BulkAction,
+  type BulkItem,
+  type BulkOptions,
+  type DocumentRecord,
+  haveSameOrigin,
+  indexName,
+  toVersion,
+} from './bulk-request.ts';
 import type { MappingNode } from './index-mapping.ts';
 import type { IndexCatalog, SearchEngine } from './search-engine.ts';
 import { StoredDocuments } from './stored-documents.ts';
@@ -110,8 +118,7 @@ export class ReplicaIndex {
       const previous = latest.get(item.id!) ?? {};
       latest.set(item.id!, document);
       if (item.type !== 'update') return item;
-      for (const name of item.record.unavailable ?? [])
-        setField(document, name, getField(previous, name));
+      for (const name of item.record.unavailable ?? []) setField(document, name, getField(previous, name));
       return { ...item, type: 'index', source: JSON.stringify(document) };
     });
   }

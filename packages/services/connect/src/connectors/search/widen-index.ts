@@ -115,7 +115,10 @@ export async function identifyIndex(
 }
 
 /** Returns the types that the rows need, by field, or else those of an unfinished copy. */
-export function findWiderTypes(mapping: MappingNode, records: readonly DocumentRecord[]): Map<string, string> {
+export function findWiderTypes(
+  mapping: MappingNode,
+  records: readonly DocumentRecord[],
+): Map<string, string> {
   const types = new Map(mapping['_meta']?.moldau_widened);
   // Without their sources, the documents cannot be copied.
   if (types.size > 0 || '_source' in mapping) return types;
