@@ -57,3 +57,9 @@ void test("decodes Debezium's VariableScaleDecimal, and bounds its scale", () =>
   assert.deepEqual(decimalValue(schema, { scale: 3, value: Uint8Array.of(0xff) }), new ExactNumber('-0.001'));
   assert.throws(() => decimalValue(schema, { scale: 2 ** 31 - 1, value: Uint8Array.of(1) }), /scale must be/);
 });
+
+test('reads the text that it writes for a duration', () => {
+  const schema = { type: 'int64', name: 'io.debezium.time.MicroDuration' } as const;
+  for (const micros of [0n, 1n, -500_000n, 14_706_780_000n, -(2n ** 63n)])
+    assert.equal(temporalCount(schema, temporalText(schema, micros)), micros);
+});

@@ -262,7 +262,8 @@ function toNanos(type: TemporalType, value: unknown): bigint {
     if (Number.isNaN(value.getTime())) throw mismatch(`a ${type.kind}`, value);
     return BigInt(value.getTime()) * NANOS_PER_UNIT.millis;
   }
-  if (typeof value !== 'string' || type.kind === 'duration') return toBigInt(value) * nanosPerUnit(type);
+  if (typeof value !== 'string') return toBigInt(value) * nanosPerUnit(type);
+  if (type.kind === 'duration') return parseDuration(value);
   if (type.kind === 'date') return parseDate(value) * NANOS_PER_DAY;
   return type.kind === 'time' ? parseTime(value) : parseTimestamp(value);
 }
@@ -273,4 +274,11 @@ function divideExactly(nanos: bigint, type: TemporalType, unit?: TimeUnit): bigi
   const text = type.kind === 'date' || type.kind === 'timestamp' ? formatTimestamp(nanos) : formatTime(nanos);
   const target = unit ?? (type.kind === 'date' ? 'days' : type.unit);
   throw new DataError(`The ${type.kind} ${text} cannot be stored in ${target} without losing precision.`);
+}
+
+/** Returns the nanoseconds of a duration that `temporalText()` has written. */
+function parseDuration(text: string): bigint {
+  const [, seconds, fraction = ''] = /^PT(-?\d{1,19})(?:\.(\d{1,9}))?S$/.exec(text) ?? [];
+  if (seconds === undefined) throw mismatch('a duration such as PT1.5S', text);
+  return BigInt(seconds + fraction.padEnd(9, '0'));
 }
