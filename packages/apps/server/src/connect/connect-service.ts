@@ -16,7 +16,7 @@ import type { BrokerHost, HostDeps } from '../brokers/broker-host.ts';
 import { isBrokerExposed, REGISTRY_MOUNT } from '../registry/registry-service.ts';
 import { type ConnectPlan, explainConnectOff } from './connect-plan.ts';
 import type { WorkerProcess, WorkerSetup } from './worker-process.ts';
-import { WorkerSupervisor } from './worker-supervisor.ts';
+import { WorkerSupervisor } from './worker-controller.ts';
 
 export const CONNECT_PREFIX = '/connect';
 

@@ -17,7 +17,7 @@ import { programPath } from '../program-path.ts';
 import { VERSION } from '../version.ts';
 import type { BrokerOperations, HostDeps } from '../brokers/broker-host.ts';
 import type { ProcessPlan } from './process-plan.ts';
-import type { ProcessEvents, SupervisedProcess } from './supervisor.ts';
+import type { ProcessEvents, SupervisedProcess } from './process-group.ts';
 
 /** A longer line is logged without waiting for its end. */
 const MAX_LINE_LENGTH = 1024 * 1024;

@@ -31,7 +31,7 @@ import type {
 } from '../brokers/broker-host.ts';
 import { BrokerChild } from './broker-child.ts';
 import type { ProcessPlan } from './process-plan.ts';
-import { type SlotStatus, Supervisor } from './supervisor.ts';
+import { type SlotStatus, Supervisor } from './process-group.ts';
 
 /** Half of Prometheus' default scrape timeout. */
 const RESPONSE_TIMEOUT_MS = 5000;

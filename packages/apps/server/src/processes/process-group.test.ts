@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { silentLogger } from '@moldau/broker/logger';
 import { SimulatedClock } from '@moldau/runtime/simulated';
-import { type ProcessEvents, Supervisor } from './supervisor.ts';
+import { type ProcessEvents, Supervisor } from './process-group.ts';
 
 function setUp(count: number) {
   const clock = new SimulatedClock();

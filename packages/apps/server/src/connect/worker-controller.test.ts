@@ -4,7 +4,7 @@ import { setImmediate as settle } from 'node:timers/promises';
 import { silentLogger } from '@moldau/broker/logger';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import type { SupervisorMessage, WorkerEvents } from './worker-process.ts';
-import { WorkerSupervisor } from './worker-supervisor.ts';
+import { WorkerSupervisor } from './worker-controller.ts';
 
 const MEMORY_BYTES = 2 ** 28;
 
