@@ -1,4 +1,4 @@
-// The program of the child process in which a broker runs the console. See console/console-supervisor.ts.
+// The program of the child process in which a broker runs the console. See console/console-child.ts.
 //
 // Invariants:
 // - It serves only requests that carry the supervisor's token, because it trusts their client address.
@@ -22,7 +22,7 @@ import {
   type SessionCall,
   type SupervisorMessage,
   TOKEN_HEADER,
-} from './console/console-relay.ts';
+} from './console/console-child.ts';
 
 /** How long responses in progress may take at shutdown. */
 const EXIT_TIMEOUT_MS = 1000;
@@ -104,13 +104,14 @@ async function serve({ access, options }: ConsoleSetup, token: Buffer): Promise<
   send({ type: 'listening', port: (server.address() as AddressInfo).port });
 }
 
-// Node.js would write the cache at exit, but a broker that stops kills this process.
+// Node.js would write the cache at exit, but this process can be killed.
 flushCompileCache();
 process.title = 'moldau-console';
 ignoreStopSignals();
 process.once('disconnect', () => setTimeout(() => process.exit(0), EXIT_TIMEOUT_MS).unref());
 process.on('message', (message: SupervisorMessage) => {
   if (message.type === 'start') void serve(message.setup, Buffer.from(message.token));
+  else if (message.type === 'stop') process.disconnect?.();
   else if (message.type === 'access') applyAccess(message.access);
   else if (message.type === 'host-restricted') hostRestrictedUsers = new Set(message.users);
   else if (message.error === undefined) calls.get(message.id)?.resolve(message.value);

@@ -1,4 +1,4 @@
-// Serves Kafka Connect's REST API under /connect on the HTTP listener of `moldau serve`.
+// Serves Kafka Connect's REST API under /connect on the HTTP listener of the server.
 //
 //   request ──> the listener authenticates ──> cluster ACLs ──loopback──> connect-process.ts ──> brokers
 //
@@ -16,11 +16,11 @@ import type { BrokerHost, HostDeps } from '../brokers/broker-host.ts';
 import { isBrokerExposed, REGISTRY_MOUNT } from '../registry/registry-service.ts';
 import { type ConnectPlan, explainConnectOff } from './connect-plan.ts';
 import type { WorkerProcess, WorkerSetup } from './worker-process.ts';
-import { WorkerSupervisor } from './worker-controller.ts';
+import { WorkerController } from './worker-controller.ts';
 
 export const CONNECT_PREFIX = '/connect';
 
-type Supervisor = WorkerSupervisor<WorkerProcess>;
+type Controller = WorkerController<WorkerProcess>;
 
 export interface ConnectService {
   readonly isEnabled: boolean;
@@ -44,34 +44,34 @@ export async function startConnectService(
 ): Promise<ConnectService> {
   const isExposed = listener.exposed || isBrokerExposed(running.config, running.addresses);
   const offReason = explainConnectOff(plan.mode, running.config, isExposed);
-  const supervisor = offReason === undefined ? supervise(running, plan, deps) : undefined;
+  const controller = offReason === undefined ? createController(running, plan, deps) : undefined;
   const isUnexpectedlyOff =
-    supervisor === undefined && plan.mode === 'auto' && (await running.describeConnectState()).hasConfigTopic;
+    controller === undefined && plan.mode === 'auto' && (await running.describeConnectState()).hasConfigTopic;
   if (isUnexpectedlyOff)
     deps.logger.warn({ event: 'connect.off', reason: offReason }, 'connectors do not run');
   const handler: NodeHandler =
-    supervisor === undefined
+    controller === undefined
       ? () => Promise.reject(new HttpError(403, offReason!))
-      : createHandler(supervisor, running);
+      : createHandler(controller, running);
   const mountAt = (target: HttpListener): void =>
     target.mount(CONNECT_PREFIX, async () => handler, REGISTRY_MOUNT);
   mountAt(listener);
   return {
-    isEnabled: supervisor !== undefined,
+    isEnabled: controller !== undefined,
     mountAt,
-    findProblem: () => (isUnexpectedlyOff ? offReason : supervisor?.problem),
-    close: async () => supervisor?.close(),
+    findProblem: () => (isUnexpectedlyOff ? offReason : controller?.problem),
+    close: async () => controller?.close(),
   };
 }
 
-function supervise(running: BrokerHost, plan: ConnectPlan, deps: ConnectDeps): Supervisor {
+function createController(running: BrokerHost, plan: ConnectPlan, deps: ConnectDeps): Controller {
   const setup = async () => ({
     clusterId: (await running.describeConnectState()).clusterId,
     directory: plan.directory,
     registry: await deps.openRegistry(),
   });
   const describeAccess = () => running.describeConnectAccess();
-  const supervisor: Supervisor = new WorkerSupervisor({
+  const controller: Controller = new WorkerController({
     ...plan,
     ...deps,
     random: new NodeRandom(),
@@ -81,11 +81,11 @@ function supervise(running: BrokerHost, plan: ConnectPlan, deps: ConnectDeps): S
       return (events) => new WorkerProcess({ ...plan, ...deps, ...events, setup, describeAccess });
     },
   });
-  running.addMetrics(() => collectMetrics(supervisor));
-  return supervisor;
+  running.addMetrics(() => collectMetrics(controller));
+  return controller;
 }
 
-function collectMetrics({ report, restarts }: Supervisor): readonly MetricFamily[] {
+function collectMetrics({ report, restarts }: Controller): readonly MetricFamily[] {
   if (report === undefined && restarts === 0) return [];
   const toFamily = (name: keyof typeof CONNECT_METRICS, value: number): MetricFamily => ({
     ...CONNECT_METRICS[name],
@@ -100,7 +100,7 @@ function collectMetrics({ report, restarts }: Supervisor): readonly MetricFamily
   ];
 }
 
-function createHandler(supervisor: Supervisor, running: BrokerHost): NodeHandler {
+function createHandler(controller: Controller, running: BrokerHost): NodeHandler {
   return async (request, response, clientHost, principal = 'ANONYMOUS') => {
     const isChange = request.method !== 'GET' && request.method !== 'HEAD';
     const operation = isChange ? 'alter' : 'describe';
@@ -121,12 +121,12 @@ function createHandler(supervisor: Supervisor, running: BrokerHost): NodeHandler
       });
     }
     const lookup = isChange ? null : /^\/connectors(?:$|\/([^/]+))/.exec(path);
-    if (lookup !== null && !(await supervisor.hasConnectors())) {
+    if (lookup !== null && !(await controller.hasConnectors())) {
       if (lookup[1] !== undefined) throw new HttpError(404, `Connector ${lookup[1]} not found`);
       return sendJson(response, new URLSearchParams(search).has('expand') ? {} : []);
     }
     const target = { path: path + search, prefix: CONNECT_PREFIX };
-    await supervisor.use(lookup === null, (worker) => worker.forward(request, response, target));
+    await controller.use(lookup === null, (worker) => worker.forward(request, response, target));
     const isAudited = isChange && running.config.authorizerEnabled && !path.startsWith('/connector-plugins/');
     if (!isAudited || response.statusCode >= 400) return;
     const resource = `${request.method} ${String(response.getHeader('location') ?? CONNECT_PREFIX + path)}`;

@@ -4,7 +4,7 @@ import { setImmediate as settle } from 'node:timers/promises';
 import { silentLogger } from '@moldau/broker/logger';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import type { SupervisorMessage, WorkerEvents } from './worker-process.ts';
-import { WorkerSupervisor } from './worker-controller.ts';
+import { WorkerController } from './worker-controller.ts';
 
 const MEMORY_BYTES = 2 ** 28;
 
@@ -13,20 +13,24 @@ function setUp({ hasConfigTopic = true, isCluster = false } = {}) {
   const state = { clusterId: 'c', hasConfigTopic, suspension: undefined as string | undefined };
   const worker = { connectors: 1, residentBytes: 0, hangs: false, crashes: false };
   const events: string[] = [];
-  const launch = ({ onReport, onExit }: WorkerEvents) => {
+  const launch = ({ onReport, onResponse, onExit }: WorkerEvents) => {
     const kill = (reason: string): void => {
       events.push(reason);
       queueMicrotask(() => onExit(reason, ''));
     };
     const send = ({ type }: SupervisorMessage): void => {
-      if (type !== 'probe') events.push(type);
-      else if (!worker.hangs) onReport({ ...worker, stallReason: undefined, metrics: [] });
+      events.push(type);
       if (type === 'join' && worker.crashes) kill('crash');
     };
+    const probe = (): void => {
+      if (worker.hangs) return;
+      onResponse();
+      onReport({ ...worker, stallReason: undefined, metrics: [] });
+    };
     events.push('start');
-    return { send, kill, load: async () => {}, stop: async () => kill('stop') };
+    return { send, probe, kill, load: async () => {}, stop: () => kill('stop') };
   };
-  const supervisor = new WorkerSupervisor({
+  const controller = new WorkerController({
     describeState: async () => ({ ...state }),
     loadLauncher: async () => launch,
     isCluster,
@@ -44,12 +48,12 @@ function setUp({ hasConfigTopic = true, isCluster = false } = {}) {
     }
     return [...new Set(events.splice(0))].join();
   };
-  return { supervisor, state, worker, run, request: () => supervisor.use(true, async () => {}) };
+  return { controller, state, worker, run, request: () => controller.use(true, async () => {}) };
 }
 
 test('runs a worker without connectors only for a request', async () => {
-  const { supervisor, run, request } = setUp({ hasConfigTopic: false });
-  assert.equal(await supervisor.hasConnectors(), false);
+  const { controller, run, request } = setUp({ hasConfigTopic: false });
+  assert.equal(await controller.hasConnectors(), false);
   assert.equal(await run(5), '');
   await request();
   assert.equal(await run(70), 'start,stop');
@@ -57,23 +61,23 @@ test('runs a worker without connectors only for a request', async () => {
 
 for (const isCluster of [false, true])
   test(`${isCluster ? 'a cluster keeps' : 'a single node stops'} its worker after the last deletion`, async () => {
-    const { supervisor, worker, run } = setUp({ isCluster });
+    const { controller, worker, run } = setUp({ isCluster });
     assert.equal(await run(70), 'start,join');
     worker.connectors = 0;
     assert.equal(await run(5), isCluster ? '' : 'stop');
-    assert.equal(await supervisor.hasConnectors(), isCluster);
+    assert.equal(await controller.hasConnectors(), isCluster);
   });
 
 test('backs off after crashes, and meanwhile serves requests without running tasks', async () => {
-  const { supervisor, worker, run, request } = setUp();
+  const { controller, worker, run, request } = setUp();
   worker.crashes = true;
   await run(40);
-  assert.match(supervisor.problem!, /exited 6 times.*crash/);
+  assert.match(controller.problem!, /exited 6 times.*crash/);
   await request();
   assert.equal(await run(5), 'start,hold');
   worker.crashes = false;
   assert.equal(await run(150), 'hold,join');
-  assert.equal(supervisor.problem, undefined);
+  assert.equal(controller.problem, undefined);
 });
 
 test('kills a worker that uses too much memory or hangs', async () => {
@@ -85,14 +89,14 @@ test('kills a worker that uses too much memory or hangs', async () => {
 });
 
 test('runs no worker while connectors are suspended, or after it has closed', async () => {
-  const { supervisor, state, run, request } = setUp();
+  const { controller, state, run, request } = setUp();
   await run(1);
   state.suspension = 'A standby.';
   await assert.rejects(request(), /A standby/);
   assert.equal(await run(5), 'stop');
   state.suspension = undefined;
   assert.equal(await run(2), 'start,join');
-  await supervisor.close();
+  await controller.close();
   await assert.rejects(request(), { status: 503 });
   assert.equal(await run(5), 'stop');
 });

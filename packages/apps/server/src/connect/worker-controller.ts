@@ -1,31 +1,39 @@
 // Decides when the process of the built-in Connect worker runs. It compares the broker's state with the
-// process once per CHECK_INTERVAL_MS, and around each request.
+// process once per CHECK_INTERVAL_MS, and around each request. A Supervisor watches the process.
 //
 //   no process ──a request, or connectors exist──> running ──idle, or suspended──> no process
 //                                                     └──crash──> backoff ──> running
 //
 // Invariants:
-// - At most one process exists, and none starts while connectors are suspended.
+// - No process starts while connectors are suspended.
 // - During a backoff, a request starts a process that runs no task. A connector that causes the crashes can
 //   therefore be changed or deleted.
 import type { ConnectState } from '@moldau/broker/connect-access';
 import { HttpError } from '@moldau/http';
-import { backoff, type JitterSource } from '@moldau/primitives';
+import type { JitterSource } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
 import type { HostDeps } from '../brokers/broker-host.ts';
+import { type Crash, Supervisor, type SupervisorPolicy } from '../supervisor/supervisor.ts';
 import type { WorkerEvents, WorkerProcess, WorkerReport } from './worker-process.ts';
 
 const CHECK_INTERVAL_MS = 1000;
 /** A worker without connectors exits this long after its last request. */
 const IDLE_TIMEOUT_MS = 60_000;
-const MAX_MISSED_PROBES = 120;
-const RESTART_BACKOFF = { initial: 1000, max: 60_000 };
-/** Crashes are forgotten once the tasks have run for this long. */
-const STABLE_AFTER_MS = 120_000;
+/** After a crash, even a request starts no process for this long. */
+const MIN_RESTART_DELAY_MS = 1000;
+/** Leaves the broker more than half of its shutdown timeout. */
+const STOP_TIMEOUT_MS = 8000;
+const POLICY: SupervisorPolicy = {
+  restart: 'on-demand',
+  backoff: { initial: MIN_RESTART_DELAY_MS, max: 60_000 },
+  stableMs: 120_000,
+  probeIntervalMs: 1000,
+  maxMissedProbes: 120,
+};
 
-type Process = Pick<WorkerProcess, 'load' | 'send' | 'kill' | 'stop'>;
+type Process = Pick<WorkerProcess, 'load' | 'send' | 'probe' | 'kill' | 'stop'>;
 
-interface SupervisorOptions<P> extends HostDeps {
+interface ControllerOptions<P> extends HostDeps {
   readonly describeState: () => Promise<ConnectState>;
   /** Imports the code that starts a process. */
   readonly loadLauncher: () => Promise<(events: WorkerEvents) => P>;
@@ -36,21 +44,21 @@ interface SupervisorOptions<P> extends HostDeps {
   readonly random: JitterSource;
 }
 
-interface Child<P> {
-  readonly process: P;
+/** What one process has done so far. */
+interface Progress {
+  /** A worker reads the connectors while it is `loading`, and runs their tasks once it has `joined`. */
   stage: 'started' | 'loading' | 'loaded' | 'joined';
-  missedProbes: number;
   report?: WorkerReport;
-  stopped?: Promise<void>;
 }
 
-export class WorkerSupervisor<P extends Process> {
+export class WorkerController<P extends Process> {
   /** How often a process has exited unexpectedly. */
   restarts = 0;
-  readonly #options: SupervisorOptions<P>;
-  #child: Child<P> | undefined;
+  readonly #options: ControllerOptions<P>;
+  readonly #supervisor: Supervisor<P>;
+  /** Undefined while there is no process. */
+  #progress: Progress | undefined;
   #state: ConnectState | undefined;
-  #crash: { reason: string; count: number; atMs: number; resumeAtMs: number } | undefined;
   /** True if the last process found no connector. */
   #isEmpty = false;
   #requests = 0;
@@ -58,21 +66,31 @@ export class WorkerSupervisor<P extends Process> {
   #timer: Timer | undefined;
   #isClosed = false;
 
-  constructor(options: SupervisorOptions<P>) {
+  constructor(options: ControllerOptions<P>) {
+    const { clock, random, logger } = options;
     this.#options = options;
+    this.#supervisor = new Supervisor({
+      policy: POLICY,
+      clock,
+      random,
+      onCrash: (crash) => this.#onCrash(crash),
+      onStopped: () => (this.#progress = undefined),
+      onStopTimeout: () =>
+        logger.warn({ event: 'connect.stop_timed_out' }, 'connect worker did not stop in time, killing it'),
+    });
     void this.#checkRegularly();
   }
 
   /** The latest report of the running process. */
   get report(): WorkerReport | undefined {
-    return this.#child?.report;
+    return this.#progress?.report;
   }
 
   /** Why connectors that should run do not, or have just been interrupted. */
   get problem(): string | undefined {
     if (!this.#mayHaveConnectors || this.#state?.suspension !== undefined) return undefined;
-    const crash = this.#crash;
-    const hasRecovered = crash === undefined || (crash.count === 1 && this.#child?.stage === 'joined');
+    const { crash } = this.#supervisor;
+    const hasRecovered = crash === undefined || (crash.count === 1 && this.#progress?.stage === 'joined');
     return hasRecovered ? this.report?.stallReason : this.#describeCrash();
   }
 
@@ -91,15 +109,15 @@ export class WorkerSupervisor<P extends Process> {
   async use(keepsAlive: boolean, request: (process: P) => Promise<void>): Promise<void> {
     this.#requests += 1;
     try {
-      await this.#child?.stopped;
+      if (this.#supervisor.state === 'stopping') await this.#supervisor.exited;
       await this.#reconcile();
-      const child = this.#child;
+      const { process, state } = this.#supervisor;
       const { suspension, hasConfigTopic } = this.#state!;
       if (suspension !== undefined) throw new HttpError(503, `Connectors do not run here. ${suspension}`);
-      if (child === undefined || child.stopped !== undefined)
+      if (process === undefined || state === 'stopping')
         throw new HttpError(503, this.#describeCrash() ?? 'The Connect worker is stopping.');
-      if (hasConfigTopic) await child.process.load();
-      await request(child.process);
+      if (hasConfigTopic) await process.load();
+      await request(process);
     } finally {
       this.#requests -= 1;
       if (keepsAlive) this.#lastUsedMs = this.#options.clock.monotonic();
@@ -112,7 +130,7 @@ export class WorkerSupervisor<P extends Process> {
     this.#isClosed = true;
     this.#timer?.cancel();
     this.#stop();
-    await this.#child?.stopped;
+    await this.#supervisor.exited;
   }
 
   get #mayHaveConnectors(): boolean {
@@ -120,10 +138,6 @@ export class WorkerSupervisor<P extends Process> {
   }
 
   async #checkRegularly(): Promise<void> {
-    const child = this.#child;
-    child?.process.send({ type: 'probe' });
-    if (child !== undefined && ++child.missedProbes > MAX_MISSED_PROBES)
-      child.process.kill('it stopped responding');
     // The state is unavailable only while no broker process runs, which the health report shows.
     await this.#reconcile().catch(() => {});
     if (!this.#isClosed)
@@ -131,7 +145,7 @@ export class WorkerSupervisor<P extends Process> {
   }
 
   async #reconcile(): Promise<void> {
-    const { describeState, loadLauncher, clock, logger } = this.#options;
+    const { describeState, loadLauncher, logger } = this.#options;
     const state = await describeState();
     const { suspension: reason, hasConfigTopic } = state;
     if (hasConfigTopic && reason !== undefined && reason !== this.#state?.suspension)
@@ -146,79 +160,76 @@ export class WorkerSupervisor<P extends Process> {
       const launch = await loadLauncher();
       if (this.#needsProcess) this.#start(launch);
     }
-    if (clock.monotonic() > (this.#crash?.resumeAtMs ?? 0) + STABLE_AFTER_MS) this.#crash = undefined;
-    if (this.#child !== undefined) this.#advance(this.#child);
+    this.#advance();
   }
 
   get #needsProcess(): boolean {
-    if (this.#isClosed || this.#child !== undefined || this.#state?.suspension !== undefined) return false;
-    const nowMs = this.#options.clock.monotonic();
-    const { atMs = -Infinity, resumeAtMs = -Infinity } = this.#crash ?? {};
-    if (this.#requests > 0 && nowMs >= atMs + RESTART_BACKOFF.initial) return true;
-    return this.#mayHaveConnectors && nowMs >= resumeAtMs;
+    const { state, crash, isBackingOff } = this.#supervisor;
+    if (this.#isClosed || state !== 'down' || this.#state?.suspension !== undefined) return false;
+    const sinceCrashMs = this.#options.clock.monotonic() - (crash?.atMs ?? -Infinity);
+    if (this.#requests > 0 && sinceCrashMs >= MIN_RESTART_DELAY_MS) return true;
+    return this.#mayHaveConnectors && !isBackingOff;
   }
 
-  #advance(child: Child<P>): void {
-    if (child.stopped !== undefined) return;
+  /** Moves the process to its next stage, or stops it if it has nothing to do. */
+  #advance(): void {
+    const { process, state, isBackingOff, missedProbes } = this.#supervisor;
+    const progress = this.#progress;
+    if (process === undefined || progress === undefined || state === 'stopping') return;
     const { clock, isCluster } = this.#options;
     const { hasConfigTopic } = this.#state!;
-    if (child.stage === 'started' && hasConfigTopic) {
-      child.stage = 'loading';
+    if (progress.stage === 'started' && hasConfigTopic) {
+      progress.stage = 'loading';
       const onLoaded = (): void => {
-        child.stage = 'loaded';
+        progress.stage = 'loaded';
         // An earlier report has counted no connectors.
-        delete child.report;
-        this.#advance(child);
+        delete progress.report;
+        this.#advance();
       };
-      child.process.load().then(onLoaded, () => {});
-    } else if (child.stage === 'loaded') {
-      if (clock.monotonic() < (this.#crash?.resumeAtMs ?? -Infinity))
-        return child.process.send({ type: 'hold', reason: this.#describeCrash()! });
-      child.stage = 'joined';
-      child.process.send({ type: 'join' });
+      process.load().then(onLoaded, () => {});
+    } else if (progress.stage === 'loaded') {
+      if (isBackingOff) return process.send({ type: 'hold', reason: this.#describeCrash()! });
+      progress.stage = 'joined';
+      process.send({ type: 'join' });
     }
-    const isEmpty = child.stage === 'joined' && !isCluster && child.report?.connectors === 0;
+    const isEmpty = progress.stage === 'joined' && !isCluster && progress.report?.connectors === 0;
     const isIdle = this.#requests === 0 && clock.monotonic() >= this.#lastUsedMs + IDLE_TIMEOUT_MS;
-    if (!isIdle || child.missedProbes > 1 || (hasConfigTopic && !isEmpty)) return;
+    if (!isIdle || missedProbes > 1 || (hasConfigTopic && !isEmpty)) return;
     this.#isEmpty = isEmpty;
     this.#stop();
   }
 
   #start(launch: (events: WorkerEvents) => P): void {
     const { memoryBytes, clock } = this.#options;
+    const progress: Progress = { stage: 'started' };
     const onReport = (report: WorkerReport): void => {
-      child.report = report;
-      child.missedProbes = 0;
+      progress.report = report;
       if (report.residentBytes > memoryBytes)
-        child.process.kill(`it used more than ${Math.round(memoryBytes / 2 ** 20)} MiB (--connect-memory)`);
+        process.kill(`it used more than ${Math.round(memoryBytes / 2 ** 20)} MiB (--connect-memory)`);
     };
-    const onExit = (reason: string, output: string): void => {
-      this.#child = undefined;
-      if (child.stopped === undefined) this.#onCrash(reason, output);
-    };
-    const child: Child<P> = { process: launch({ onReport, onExit }), stage: 'started', missedProbes: 0 };
-    this.#child = child;
+    const process = this.#supervisor.start((events) => launch({ ...events, onReport }));
+    this.#progress = progress;
     this.#isEmpty = false;
     this.#lastUsedMs = clock.monotonic();
   }
 
   #stop(): void {
-    if (this.#child !== undefined) this.#child.stopped ??= this.#child.process.stop();
+    this.#supervisor.stop(STOP_TIMEOUT_MS);
   }
 
-  #onCrash(reason: string, output: string): void {
-    const { clock, random, logger } = this.#options;
-    const count = (this.#crash?.count ?? 0) + 1;
-    const atMs = clock.monotonic();
-    const delayMs = Math.round(backoff(RESTART_BACKOFF, count, random));
-    this.#crash = { reason, count, atMs, resumeAtMs: atMs + delayMs };
+  #onCrash({ reason, output, backoffMs }: Crash): void {
+    this.#progress = undefined;
     this.restarts += 1;
-    logger.error({ event: 'connect.exited', reason, output, delayMs }, 'connect worker exited, will restart');
+    this.#options.logger.error(
+      { event: 'connect.exited', reason, output, delayMs: backoffMs },
+      'connect worker exited, will restart',
+    );
   }
 
   #describeCrash(): string | undefined {
-    if (this.#crash === undefined) return undefined;
-    const { count, reason } = this.#crash;
+    const { crash } = this.#supervisor;
+    if (crash === undefined) return undefined;
+    const { count, reason } = crash;
     return `The Connect worker has exited${count > 1 ? ` ${count} times` : ''} and restarts. Reason: ${reason}`;
   }
 }

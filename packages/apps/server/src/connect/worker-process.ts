@@ -1,9 +1,6 @@
 // One child process of the built-in Connect worker, whose program is connect-process.ts.
 //
-// Invariants:
-// - The child inherits only INHERITED_VARIABLES, and finds no credentials in a home directory.
-// - Secrets reach the child through IPC, never through its command line or environment.
-import { type ChildProcess, fork } from 'node:child_process';
+// Invariant: the child inherits only INHERITED_VARIABLES, and finds no credentials in a home directory.
 import { randomBytes } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -14,16 +11,14 @@ import type { ConnectAccess } from '@moldau/broker/connect-access';
 import type { BuiltInWorkerOptions } from '@moldau/connect/built-in';
 import { HttpError } from '@moldau/http';
 import type { MetricFamily } from '@moldau/metrics';
-import { killIfOrphaned, lowerPriority, sendToChild } from '@moldau/runtime/node/child-program';
-import { programPath } from '../program-path.ts';
 import type { HostDeps } from '../brokers/broker-host.ts';
+import { ForkedProcess } from '../supervisor/forked-process.ts';
 import { relayRequest } from '../supervisor/relay-request.ts';
+import type { ProcessEvents, SupervisedProcess } from '../supervisor/supervisor.ts';
 
 const INHERITED_VARIABLES = ['TZ', 'NODE_EXTRA_CA_CERTS', 'NODE_USE_SYSTEM_CA'];
 /** The broker gets about three quarters of a core that both want. */
 const NICENESS = 5;
-/** Leaves the broker more than half of its shutdown timeout. */
-const STOP_TIMEOUT_MS = 8000;
 /** The rest of the memory limit is for buffers and code. */
 const HEAP_FRACTION = 1 / 2;
 
@@ -58,10 +53,8 @@ export type ChildMessage =
       readonly message: string;
     };
 
-export interface WorkerEvents {
+export interface WorkerEvents extends ProcessEvents {
   readonly onReport: (report: WorkerReport) => void;
-  /** Called once. @param output the end of the child's stderr */
-  readonly onExit: (reason: string, output: string) => void;
 }
 
 interface WorkerProcessOptions extends HostDeps, WorkerEvents {
@@ -72,20 +65,18 @@ interface WorkerProcessOptions extends HostDeps, WorkerEvents {
   readonly memoryBytes: number;
 }
 
-export class WorkerProcess {
+export class WorkerProcess implements SupervisedProcess {
   readonly #options: WorkerProcessOptions;
-  readonly #child: ChildProcess;
+  readonly #child: ForkedProcess<SupervisorMessage, ChildMessage>;
   readonly #password = randomBytes(32).toString('hex');
   readonly #port = Promise.withResolvers<number>();
   readonly #loaded = Promise.withResolvers<void>();
-  readonly #exited = Promise.withResolvers<string>();
   #isLoading = false;
-  #failure: string | undefined;
 
   constructor(options: WorkerProcessOptions) {
     this.#options = options;
     const compileCache = getCompileCacheDir();
-    const child = (this.#child = fork(programPath('connect-process'), {
+    this.#child = new ForkedProcess('connect-process', {
       execArgv: [`--max-old-space-size=${Math.round((options.memoryBytes * HEAP_FRACTION) / 2 ** 20)}`],
       env: {
         ...Object.fromEntries(INHERITED_VARIABLES.map((name) => [name, process.env[name]])),
@@ -93,27 +84,19 @@ export class WorkerProcess {
         HOME: devNull,
         TMPDIR: options.temporaryDirectory,
       },
-      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
       serialization: 'advanced',
-    }));
-    lowerPriority(child, NICENESS);
-    killIfOrphaned(child);
-    let output = '';
-    child.stderr?.setEncoding('utf8').on('data', (text: string) => (output = (output + text).slice(-4000)));
-    child.on('error', (error) => this.#exited.resolve(error.message));
-    child.once('close', (code, signal) =>
-      this.#exited.resolve(this.#failure ?? signal ?? `exit code ${code}`),
-    );
-    child.on('message', (message: ChildMessage) => this.#onMessage(message));
-    void this.#exited.promise.then((reason) => {
-      for (const pending of [this.#port, this.#loaded]) {
-        pending.promise.catch(() => {});
-        pending.reject(new HttpError(503, `The Connect worker has exited: ${reason}`));
-      }
-      options.onExit(reason, output);
+      niceness: NICENESS,
+      onMessage: (message) => this.#onMessage(message),
+      onExit: (failure, output) => {
+        for (const pending of [this.#port, this.#loaded]) {
+          pending.promise.catch(() => {});
+          pending.reject(new HttpError(503, `The Connect worker has exited: ${failure ?? 'exit code 0'}`));
+        }
+        options.onExit(failure, output);
+      },
     });
     this.#start().catch((error: Error) => this.kill(error.message));
-    options.logger.info({ event: 'connect.started', workerPid: child.pid }, 'connect worker started');
+    options.logger.info({ event: 'connect.started', workerPid: this.#child.pid }, 'connect worker started');
   }
 
   /**
@@ -146,24 +129,20 @@ export class WorkerProcess {
   }
 
   send(message: SupervisorMessage): void {
-    sendToChild(this.#child, message);
+    this.#child.send(message);
+  }
+
+  probe(): void {
+    this.send({ type: 'probe' });
+  }
+
+  /** Lets the connectors flush and commit. */
+  stop(): void {
+    this.send({ type: 'stop' });
   }
 
   kill(reason: string): void {
-    this.#failure ??= reason;
-    this.#child.kill('SIGKILL');
-  }
-
-  /** Lets the connectors flush and commit, and resolves when the child has exited. */
-  async stop(): Promise<void> {
-    const { clock, logger } = this.#options;
-    this.send({ type: 'stop' });
-    const timer = clock.setTimer(STOP_TIMEOUT_MS, () => {
-      logger.warn({ event: 'connect.stop_timed_out' }, 'connect worker did not stop in time, killing it');
-      this.kill('it did not stop in time');
-    });
-    await this.#exited.promise;
-    timer.cancel();
+    this.#child.kill(reason);
   }
 
   async #start(): Promise<void> {
@@ -178,10 +157,12 @@ export class WorkerProcess {
   #onMessage(message: ChildMessage): void {
     switch (message.type) {
       case 'listening':
-        return this.#port.resolve(message.port);
+        this.#port.resolve(message.port);
+        return this.#options.onReady();
       case 'loaded':
         return this.#loaded.resolve();
       case 'report':
+        this.#options.onResponse();
         return this.#options.onReport(message.report);
       case 'failed':
         return this.kill(message.reason);

@@ -7,7 +7,7 @@ import type { Logger } from '@moldau/broker/logger';
 import { HttpListener } from '@moldau/http';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { waitUntil } from '@moldau/runtime/test-support';
-import { ConsoleSupervisor, HANG_TIMEOUT_MS, IDLE_TIMEOUT_MS, RESTART_DELAY_MS } from './console-relay.ts';
+import { ConsoleRelay, HANG_TIMEOUT_MS, IDLE_TIMEOUT_MS, RESTART_DELAY_MS } from './console-relay.ts';
 
 function isRunning(pid: number): boolean {
   try {
@@ -17,7 +17,7 @@ function isRunning(pid: number): boolean {
   }
 }
 
-async function startSupervisor(t: TestContext) {
+async function startRelay(t: TestContext) {
   const clock = new SimulatedClock();
   const pids: number[] = [];
   const errors: string[] = [];
@@ -28,7 +28,7 @@ async function startSupervisor(t: TestContext) {
   const address = { host: '127.0.0.1', port: 0 };
   const localBrokers = [{ bound: { ...address, port: 1 }, advertised: address }];
   const access = { localBrokers, tls: undefined, login: undefined, superUsers: [] };
-  const supervisor = new ConsoleSupervisor({
+  const relay = new ConsoleRelay({
     setup: () => Promise.resolve({ access, options: {} }),
     hostRestrictedUsers: () => [],
     sessions: { describe: () => assert.fail('no login'), logOut: () => assert.fail('no login') },
@@ -46,11 +46,8 @@ async function startSupervisor(t: TestContext) {
     clock,
     onError: assert.ifError,
   });
-  listener.mount('/', () => Promise.resolve(supervisor.forward.bind(supervisor)), { maxBodyBytes: Infinity });
-  t.after(() => {
-    supervisor.close();
-    return listener.close();
-  });
+  listener.mount('/', () => Promise.resolve(relay.forward.bind(relay)), { maxBodyBytes: Infinity });
+  t.after(() => Promise.all([relay.close(), listener.close()]));
   const status = async (): Promise<number> => {
     const response = await fetch(`${listener.url}/api/v1/session`);
     await response.text();
@@ -63,7 +60,7 @@ test(
   'stops an idle child, and replaces one that hangs',
   { skip: process.platform === 'win32' },
   async (t) => {
-    const { clock, pids, errors, status } = await startSupervisor(t);
+    const { clock, pids, errors, status } = await startRelay(t);
     assert.equal(await status(), 200);
     process.kill(pids[0]!, 'SIGSTOP');
     const pending = status();
@@ -81,7 +78,7 @@ test(
 );
 
 test('limits what an anonymous client can make the broker hold', async (t) => {
-  const { listener, status } = await startSupervisor(t);
+  const { listener, status } = await startRelay(t);
   const send = (text: string) => {
     const socket = connect(listener.address).on('error', () => {});
     const client = { socket, received: '' };

@@ -1,12 +1,13 @@
 // Serves the web console on the HTTP listener of the server.
 //
 // Invariants:
-// - The broker's process never loads the console or the client. It loads the supervisor at the first request.
+// - The broker's process never loads the console or the client. It loads the relay at the first request.
 // - Unless users log in, the console is served only on loopback or with `--console-allow anonymous`.
 import { type BrokerConfig, chooseConsoleListener } from '@moldau/broker/config';
 import type { HttpListener, NodeHandler } from '@moldau/http';
 import type { ServerOptions } from '../server-options.ts';
-import type { ConsoleSetup, ConsoleSupervisor } from './console-relay.ts';
+import type { ConsoleSetup } from './console-child.ts';
+import type { ConsoleRelay } from './console-relay.ts';
 import { availableMemoryBytes, type BrokerHost, type HostDeps } from '../brokers/broker-host.ts';
 
 const MAX_HEAP_MEGABYTES = 1024;
@@ -17,10 +18,10 @@ const HEAP_FRACTION = 1 / 6;
 export interface ConsoleService {
   /** Undefined if the console is not served. */
   readonly url: string | undefined;
-  close(): void;
+  close(): Promise<void>;
 }
 
-const NO_CONSOLE: ConsoleService = { url: undefined, close: () => {} };
+const NO_CONSOLE: ConsoleService = { url: undefined, close: async () => {} };
 
 interface ConsoleDeps extends HostDeps {
   /** Resolves to a URL at which the console's process reaches the built-in schema registry. */
@@ -50,12 +51,12 @@ export function mountConsole(
     listener.mount('/', () => Promise.resolve(respondUnavailable(rejection)), { ownAuthentication: true });
     return NO_CONSOLE;
   }
-  let supervisor: ConsoleSupervisor | undefined;
+  let relay: ConsoleRelay | undefined;
   const load = async (): Promise<NodeHandler> => {
-    const { ConsoleSupervisor } = await import('./console-relay.ts');
+    const { ConsoleRelay } = await import('./console-relay.ts');
     const checksHosts = options.consoleAllow?.includes('host-acls') !== true;
     const noUsers: readonly string[] = [];
-    const started = (supervisor = new ConsoleSupervisor({
+    const started = (relay = new ConsoleRelay({
       setup: async () => ({
         access: await running.describeConsoleAccess(),
         options: {
@@ -82,7 +83,7 @@ export function mountConsole(
   };
   // The console limits a body after authentication. The broker must not buffer one for an anonymous client.
   listener.mount('/', load, { ownAuthentication: true, maxBodyBytes: Infinity });
-  return { url: listener.url, close: () => supervisor?.close() };
+  return { url: listener.url, close: async () => relay?.close() };
 }
 
 async function chooseRegistry(

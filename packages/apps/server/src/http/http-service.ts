@@ -42,7 +42,7 @@ export interface HttpService {
   onStarted(running: BrokerHost, connectPlan: ConnectPlan): Promise<void>;
   /** Call it before the brokers stop and before `drain()`, so that the connectors can flush and commit. */
   stopConnectors(): Promise<void>;
-  /** Makes /readyz fail, ends streaming responses and closes the schema registry. */
+  /** Makes /readyz fail, ends streaming responses, and closes the console and the schema registry. */
   drain(): Promise<void>;
   close(): Promise<void>;
 }
@@ -143,8 +143,7 @@ export async function startHttpService(
     async drain() {
       listener?.drain();
       own?.drain();
-      webConsole?.close();
-      await registry?.close();
+      await Promise.all([webConsole?.close(), registry?.close()]);
     },
     close: () => listeners.disposeAsync(),
   };

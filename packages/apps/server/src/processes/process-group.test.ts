@@ -3,14 +3,15 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { silentLogger } from '@moldau/broker/logger';
 import { SimulatedClock } from '@moldau/runtime/simulated';
-import { type ProcessEvents, Supervisor } from './process-group.ts';
+import type { ProcessEvents } from '../supervisor/supervisor.ts';
+import { ProcessGroup } from './process-group.ts';
 
 function setUp(count: number) {
   const clock = new SimulatedClock();
   const actions: string[] = [];
   const events: ProcessEvents[] = [];
   const hung = new Set<number>();
-  const supervisor = new Supervisor({
+  const group = new ProcessGroup({
     count,
     launch: (index, processEvents) => {
       actions.push(`launch ${index}`);
@@ -28,13 +29,13 @@ function setUp(count: number) {
     random: { integer: (bound) => bound / 2 },
     logger: silentLogger(),
   });
-  const started = track(supervisor.start());
+  const started = track(group.start());
   /** Advances the clock, and returns the actions since the previous call. */
   const after = (ms = 0): string[] => {
     clock.advance(ms);
     return actions.splice(0);
   };
-  return { supervisor, clock, events, hung, started, after };
+  return { group, clock, events, hung, started, after };
 }
 
 function setUpRunning(count: number) {
@@ -81,7 +82,7 @@ test('fails the startup with the first error, after it has stopped or killed the
 });
 
 test('doubles the restart delay up to 30 s, and resets it after a stable minute', () => {
-  const { supervisor, events, after } = setUpRunning(2);
+  const { group, events, after } = setUpRunning(2);
   const assertRestart = (delayMs: number): void => {
     events[1]!.onExit('SIGKILL');
     assert.deepEqual([after(delayMs - 1), after(1)], [[], ['launch 1']]);
@@ -91,7 +92,7 @@ test('doubles the restart delay up to 30 s, and resets it after a stable minute'
   after(60_000);
   assertRestart(250);
   assert.deepEqual(
-    supervisor.slots.map(({ restarts }) => restarts),
+    group.slots.map(({ restarts }) => restarts),
     [0, 10],
   );
 });
@@ -117,9 +118,9 @@ test('kills a process that misses 60 probes in a row', () => {
 });
 
 test('stops one process at a time, and ignores a second request to stop', async () => {
-  const { supervisor, events, after } = setUpRunning(3);
-  const stopped = track(supervisor.stop());
-  void supervisor.stop();
+  const { group, events, after } = setUpRunning(3);
+  const stopped = track(group.stop());
+  void group.stop();
   for (const index of [2, 1, 0]) {
     assert.deepEqual(after(100), [`stop ${index}`]);
     assert.equal(await stopped(), 'pending');
@@ -129,18 +130,18 @@ test('stops one process at a time, and ignores a second request to stop', async 
 });
 
 test('has asked all of 16 slow processes to stop within 10 s', () => {
-  const { supervisor, after } = setUpRunning(16);
-  void supervisor.stop();
+  const { group, after } = setUpRunning(16);
+  void group.stop();
   assert.deepEqual(after(624), ['stop 15']);
   assert.equal(after(10_000 - 624).length, 15);
 });
 
 test('restarts nothing during shutdown, and reports a process that fails to stop', async () => {
-  const { supervisor, events, after } = setUpRunning(4);
+  const { group, events, after } = setUpRunning(4);
   events[1]!.onExit('SIGKILL');
   assert.deepEqual(after(250), ['launch 1']);
   events[2]!.onExit('SIGKILL');
-  const stopped = track(supervisor.stop());
+  const stopped = track(group.stop());
   assert.deepEqual(after(1000), ['stop 1', 'stop 3']);
   events[1]!.onReady();
   events[1]!.onExit(undefined);
@@ -149,4 +150,14 @@ test('restarts nothing during shutdown, and reports a process that fails to stop
   assert.deepEqual(after(), ['stop 0']);
   events[0]!.onExit(undefined);
   assert.equal(await stopped(), 'process 3: flush failed');
+});
+
+test('does not restart a process that crashes while it waits for its turn to stop', async () => {
+  const { group, events, after, clock } = setUpRunning(2);
+  const stopped = track(group.stop());
+  events[0]!.onExit('SIGKILL');
+  assert.deepEqual(after(1000), ['stop 1']);
+  events[1]!.onExit(undefined);
+  assert.equal(await stopped(), 'process 0: SIGKILL');
+  assert.equal(clock.pending, 0);
 });

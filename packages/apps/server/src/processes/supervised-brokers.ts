@@ -31,7 +31,7 @@ import type {
 } from '../brokers/broker-host.ts';
 import { BrokerChild } from './broker-child.ts';
 import type { ProcessPlan } from './process-plan.ts';
-import { type SlotStatus, Supervisor } from './process-group.ts';
+import { ProcessGroup, type SlotStatus } from './process-group.ts';
 
 /** Half of Prometheus' default scrape timeout. */
 const RESPONSE_TIMEOUT_MS = 5000;
@@ -203,7 +203,7 @@ export async function startSupervisedBrokers(
 ): Promise<BrokerHost> {
   const log = openLogStream(process.stderr.isTTY);
   const describeServices = (): ServiceFacts => host.describeServices();
-  const supervisor: Supervisor<BrokerChild> = new Supervisor({
+  const group: ProcessGroup<BrokerChild> = new ProcessGroup({
     count: plans.length,
     launch: (index, events) => {
       const onReady = (): void => {
@@ -226,10 +226,10 @@ export async function startSupervisedBrokers(
     onError: (err) => logger.error({ event: 'metrics.collector_failed', err }, 'metrics collector failed'),
   });
   const eventLoop = monitorProcess(ownMetrics, { clock, version: VERSION, engine: 'cluster' });
-  const host: SupervisedBrokers = new SupervisedBrokers(supervisor, config, ownMetrics, { clock, logger });
+  const host: SupervisedBrokers = new SupervisedBrokers(group, config, ownMetrics, { clock, logger });
   logger.info({ event: 'supervisor.starting', processes: plans.length }, 'starting broker processes');
-  supervisor.stopped.catch(() => {}).finally(() => eventLoop.close());
-  await supervisor.start();
+  void group.stopped.catch(() => {}).finally(() => eventLoop.close());
+  await group.start();
   return host;
 }
 
