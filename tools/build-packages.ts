@@ -9,8 +9,8 @@
 //     dist/modules/*.js                  ES modules for bundlers, which cannot tree-shake CommonJS
 //     dist/types/PACKAGE/*.d.ts          see collect-types.ts
 //
-// The CLI has only ES modules, directly in dist/. DIR defaults to .cache/packages, and its contents are
-// replaced. Inside the repository, everything runs from source without a build.
+// The CLI and the server have only ES modules, directly in dist/. DIR defaults to .cache/packages, and its
+// contents are replaced. Inside the repository, everything runs from source without a build.
 //
 // Invariants:
 // - A published package does not depend on any other @moldau package.
@@ -55,6 +55,7 @@ const DESCRIPTIONS = {
     'Connectors between Kafka topics and files, search engines and HDFS, compatible with Kafka ' +
     'Connect configs',
   cdc: 'PostgreSQL connectors for @moldau/connect: change data capture in the format of Debezium, and sinks',
+  server: 'An embeddable Kafka-compatible server, with a schema registry, connectors and a web console',
   cli: 'The moldau CLI: a Kafka-compatible broker and tools for any Kafka cluster',
 } as const;
 
@@ -95,7 +96,9 @@ export async function buildPackages(
     const source = join(root, findPackage(name));
     const manifest = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8')) as PackageJson;
     const fields =
-      name === 'cli' ? await buildCli(directory) : await buildLibrary(name, manifest, emitted, directory);
+      name === 'cli'
+        ? await buildCli(directory)
+        : await (name === 'server' ? buildServer : buildLibrary)(name, manifest, emitted, directory);
     const { name: fullName, version, license, engines } = manifest;
     const common = {
       name: fullName,
@@ -174,16 +177,12 @@ async function buildLibrary(
   const inputs = await bundlePackage(root, name, 'index', modules, external);
   writeFileSync(join(modules, 'package.json'), json({ type: 'module' }));
   writeCommonJs(modules, join(dist, 'commonjs'));
-  const versionCheck = nodeVersionCheck(manifest);
   writeFileSync(
     join(dist, 'index.js'),
-    `'use strict';\n${versionCheck}module.exports = require('./commonjs/index.js');\n`,
+    `'use strict';\n${nodeVersionCheck(manifest)}module.exports = require('./commonjs/index.js');\n`,
   );
-  // A user's bundle may run on another machine, so it needs the version check too. The check is a separate
-  // module, because imports run before the importing file.
-  writeFileSync(join(modules, 'node-version.js'), versionCheck);
-  const index = join(modules, 'index.js');
-  writeFileSync(index, `import './node-version.js';\n${readFileSync(index, 'utf8')}`);
+  // A user's bundle may run on another machine, so it needs the version check too.
+  importVersionCheck(modules, manifest);
   collectTypes(emitted, name, join(dist, 'types'), Object.keys(direct));
   writeLicenses(directory, inputs);
   const types = `./dist/types/${name}/index.d.ts`;
@@ -208,6 +207,13 @@ function writeLicenses(directory: string, inputs: readonly string[]): void {
   if (licenses !== '') writeFileSync(join(directory, 'LICENSES-OF-OTHERS.txt'), licenses);
 }
 
+/** The check is a separate module, because imports run before the importing file. */
+function importVersionCheck(modules: string, manifest: PackageJson): void {
+  writeFileSync(join(modules, 'node-version.js'), nodeVersionCheck(manifest));
+  const index = join(modules, 'index.js');
+  writeFileSync(index, `import './node-version.js';\n${readFileSync(index, 'utf8')}`);
+}
+
 /** Returns code that checks the Node.js version. It runs on any version, before anything else loads. */
 function nodeVersionCheck({ name, engines }: PackageJson): string {
   const [, olderMajor = '0', olderMinor = '0', minimum] =
@@ -223,9 +229,9 @@ if (major < ${minimum} && !(major === ${olderMajor} && minor >= ${olderMinor}))
 
 /**
  * Every broker loads the first three at startup, and their many small files would take longer than Moldau's
- * own code. The CLI uses only a small part of Amazon's libraries, and nothing of devalue.
+ * own code. The server uses only a small part of Amazon's libraries, and nothing of devalue.
  */
-const BUNDLED_INTO_CLI: ReadonlySet<string> = new Set([
+const BUNDLED_INTO_SERVER: ReadonlySet<string> = new Set([
   'commander',
   'pino',
   're2js',
@@ -237,27 +243,49 @@ const BUNDLED_INTO_CLI: ReadonlySet<string> = new Set([
 
 /** Builds the CLI and returns the fields for its package.json. */
 async function buildCli(directory: string): Promise<object> {
-  const dist = join(directory, 'dist');
-  const { direct, inherited, optional } = findThirdPartyDependencies(root, 'cli');
-  const webInputs = await buildWeb(join(dist, 'console-web'));
-  const browserLibraries = findPackageDirectories(webInputs);
-  const dependencies = Object.fromEntries(
-    Object.entries({ ...direct, ...inherited }).filter(
-      ([name]) => !BUNDLED_INTO_CLI.has(name) && !browserLibraries.includes(`node_modules/${name}`),
-    ),
-  );
-  const peers = findDuckDbPackages(root);
-  const external = Object.keys({ ...dependencies, ...optional, ...peers });
-  writeLicenses(directory, [...(await bundlePackage(root, 'cli', 'main', dist, external)), ...webInputs]);
-  const file = join(dist, 'main.js');
+  const fields = await bundleWithServer('cli', 'main', directory);
+  const file = join(directory, 'dist', 'main.js');
   const code = readFileSync(file, 'utf8');
   writeFileSync(file, code.startsWith('#!') ? code : SHEBANG + code);
   chmodSync(file, 0o755);
   copyFileSync(join(root, 'packages/apps/cli/moldau.schema.json'), join(directory, 'moldau.schema.json'));
+  return { ...fields, exports: { './package.json': './package.json' }, bin: { moldau: './dist/main.js' } };
+}
+
+/** Builds the server and returns the fields for its package.json. */
+async function buildServer(
+  name: string,
+  manifest: PackageJson,
+  emitted: string,
+  directory: string,
+): Promise<object> {
+  const dist = join(directory, 'dist');
+  const fields = await bundleWithServer(name, 'index', directory);
+  importVersionCheck(dist, manifest);
+  collectTypes(emitted, name, join(dist, 'types'), []);
+  const types = `./dist/types/${name}/index.d.ts`;
+  return {
+    ...fields,
+    exports: { '.': { types, default: './dist/index.js' }, './package.json': './package.json' },
+  };
+}
+
+/** Bundles a package that contains the server, with its child processes and the console's page. */
+async function bundleWithServer(name: string, entry: string, directory: string): Promise<object> {
+  const dist = join(directory, 'dist');
+  const { direct, inherited, optional } = findThirdPartyDependencies(root, name);
+  const webInputs = await buildWeb(join(dist, 'console-web'));
+  const browserLibraries = findPackageDirectories(webInputs);
+  const dependencies = Object.fromEntries(
+    Object.entries({ ...direct, ...inherited }).filter(
+      ([name]) => !BUNDLED_INTO_SERVER.has(name) && !browserLibraries.includes(`node_modules/${name}`),
+    ),
+  );
+  const peers = findDuckDbPackages(root);
+  const external = Object.keys({ ...dependencies, ...optional, ...peers });
+  writeLicenses(directory, [...(await bundlePackage(root, name, entry, dist, external)), ...webInputs]);
   return {
     type: 'module',
-    exports: { './package.json': './package.json' },
-    bin: { moldau: './dist/main.js' },
     dependencies,
     optionalDependencies: optional,
     // An exact version would conflict with a project's own DuckDB. The first query checks the version.

@@ -62,6 +62,7 @@ export async function bundlePackage(
     metafile: true,
     logLevel: 'error',
   } satisfies BuildOptions;
+  // @moldau/testing contains only the server's wiring, which starts no process.
   const programs = name === 'cli' || name === 'server' ? SERVER_PROGRAMS : [];
   const entryPoints = [join(sources, `${entry}.ts`), ...programs];
   const { metafile } = await esbuild({ ...options, entryPoints, entryNames: '[name]', splitting: true });

@@ -59,7 +59,7 @@ before(async () => {
   await install(...PUBLISHED.map(tarballFile));
   // A later install must not modify the packages.
   await install(...BUNDLER);
-  for (const name of ['runtime-program', 'installed-program', 'streams-program', 'cdc-program']) {
+  for (const name of ['runtime', 'installed', 'streams', 'cdc', 'server'].map((each) => `${each}-program`)) {
     const program = readFileSync(join(import.meta.dirname, `${name}.ts`), 'utf8');
     writeFileSync(join(project, `${name}.js`), stripTypeScriptTypes(program));
   }
@@ -108,9 +108,11 @@ void describe('the packages', { concurrency: 4 }, () => {
       const check = (command: string, ...args: readonly string[]): Promise<string> =>
         runCommand(process.execPath, [tool(command), ...args], { cwd: directory, deadlineMs: TIMEOUT_MS });
       await check('publint', 'run', tarballFile(name), '--strict');
-      const report = await check('attw', tarballFile(name), '--no-definitely-typed', '--no-color');
+      const profile = `--profile=${name === 'server' ? 'esm-only' : 'strict'}`;
+      const report = await check('attw', tarballFile(name), profile, '--no-definitely-typed', '--no-color');
       // arethetypeswrong also succeeds if it finds no types.
-      assert.match(report, name === 'cli' ? /does not contain types/ : /No problems found/);
+      if (name === 'server') assert.match(report, /node16 \(from ESM\)[^\n]*🟢/);
+      else assert.match(report, name === 'cli' ? /does not contain types/ : /No problems found/);
     });
 
   const pinned = { version: process.versions.node, command: process.execPath };
@@ -125,6 +127,14 @@ void describe('the packages', { concurrency: 4 }, () => {
   void test('the connectors of @moldau/cdc run in @moldau/connect', async () => {
     const options = { cwd: project, deadlineMs: TIMEOUT_MS };
     assert.equal(await runCommand(process.execPath, ['cdc-program.js'], options), 'verified\n');
+  });
+
+  void test('an embedded server runs its console and its Connect worker, and lets the process end', async () => {
+    const output = await runCommand(process.execPath, ['server-program.js'], {
+      cwd: project,
+      deadlineMs: TIMEOUT_MS,
+    });
+    assert.equal(output, '200\n200\n200\n');
   });
 
   void test('@moldau/streams has no internal entry points', () => {
@@ -166,6 +176,7 @@ void describe('the packages', { concurrency: 4 }, () => {
       'schemas-program.ts',
       'streams-program.ts',
       'cdc-program.ts',
+      'server-program.ts',
     ];
     for (const file of files) copyFileSync(join(import.meta.dirname, file), join(project, file));
     const config = {
