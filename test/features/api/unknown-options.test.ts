@@ -8,6 +8,7 @@ import * as client from '@moldau/client';
 import * as connectors from '@moldau/connect';
 import * as otel from '@moldau/otel';
 import * as registry from '@moldau/registry';
+import * as server from '@moldau/server';
 import * as streams from '@moldau/streams';
 import * as testing from '@moldau/testing';
 
@@ -505,6 +506,12 @@ void it('@moldau/testing rejects an unknown option', async () => {
   });
 });
 
+void it('@moldau/server rejects an unknown option', async () => {
+  await assertAllReject(server, {
+    startServer: [...nested({}, 'listen', 'advertise', 'http', 'schemaRegistry'), [{ users: [BAD] }]],
+  });
+});
+
 void it('@moldau/otel rejects an unknown option', async () => {
   await assertAllReject(otel, {
     instrument: [[BAD]],
@@ -514,7 +521,7 @@ void it('@moldau/otel rejects an unknown option', async () => {
 });
 
 void it('derives every exported error class from MoldauError', () => {
-  const exported = [client, connectors, otel, registry, streams, testing].flatMap((module) =>
+  const exported = [client, connectors, otel, registry, server, streams, testing].flatMap((module) =>
     Object.values<unknown>(module),
   );
   const classes = exported.filter((value) => typeof value === 'function' && value.prototype instanceof Error);
