@@ -3,14 +3,15 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname, join, posix } from 'node:path';
 import { after, before, test } from 'node:test';
 import { MessageChannel, Worker } from 'node:worker_threads';
 import { bundlePackage } from './bundle-package.ts';
 import { findDuckDbPackages, findThirdPartyDependencies } from './third-party.ts';
 
 const root = dirname(import.meta.dirname);
-const directory = mkdtempSync(join(tmpdir(), 'moldau-bundle-'));
+const scratch = mkdtempSync(join(tmpdir(), 'moldau-bundle-'));
+const directory = join(scratch, 'cli');
 const { direct, inherited, optional } = findThirdPartyDependencies(root, 'cli');
 const needed = { ...direct, ...inherited, ...optional, ...findDuckDbPackages(root) };
 
@@ -18,7 +19,7 @@ before(async () => {
   await bundlePackage(root, 'cli', 'main', directory, Object.keys(needed));
 });
 
-after(() => rmSync(directory, { recursive: true, force: true }));
+after(() => rmSync(scratch, { recursive: true, force: true }));
 
 /** Returns the static imports of a bundled file. */
 const staticImports = (file: string): string[] =>
@@ -73,6 +74,20 @@ test("the program of the broker's worker threads runs on its own", async () => {
   const worker = new Worker(join(directory, 'batch-worker.js'), { workerData: port2, transferList: [port2] });
   assert.deepEqual(await once(port1, 'message'), ['ready']);
   await worker.terminate();
+});
+
+test("the test broker contains the server's wiring, but no other service of the server", async () => {
+  const inputs = await bundlePackage(root, 'testing', 'index', join(scratch, 'testing'), Object.keys(needed));
+  const fromServer = inputs.filter((file) => file.startsWith('packages/apps/server/'));
+  assert.deepEqual(
+    [...new Set(fromServer.map((file) => posix.dirname(file)))],
+    ['packages/apps/server/src/wiring'],
+  );
+  const heavy = /^packages\/\w+\/(?:cli|console|connect|cdc|sql|mirror|streams|postgres)\//;
+  assert.deepEqual(
+    inputs.filter((file) => heavy.test(file)),
+    [],
+  );
 });
 
 /** Returns everything that Node.js loads when it imports the chunk that matches `text`. */

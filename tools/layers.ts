@@ -117,6 +117,7 @@ const modules: Record<string, readonly string[]> = {
     'supervisor',
     'program-path.ts',
     'version.ts',
+    'wiring', // shared with @moldau/testing
   ],
   sql: [
     'index.ts',

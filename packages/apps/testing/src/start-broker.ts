@@ -19,6 +19,7 @@ import type { SchemaValidator } from '@moldau/protocol/records/schema-validator'
 import { readUrl } from '@moldau/runtime/node/files';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { SimulatedDisk } from '@moldau/runtime/simulated';
+import { createBrokerServices } from '@moldau/server/wiring';
 import { createTopic, type NewTopic } from './create-topic.ts';
 import { Faults } from './faults.ts';
 import { createTestSecurity, type TestSecurity, type TestConnection } from './test-security.ts';
@@ -26,7 +27,7 @@ import { moveLeader } from './move-leader.ts';
 import { withSharePolling } from './share-polling.ts';
 import { TestClock, type ClockMode, type ControllableClock, type ProcessClock } from './test-clock.ts';
 import { TestNetwork } from './test-network.ts';
-import { TestRegistry } from './test-registry.ts';
+import { startTestRegistry, type TestRegistry } from './test-registry.ts';
 import { TestScheduler } from './test-scheduler.ts';
 
 export interface StartBrokerOptions {
@@ -251,6 +252,8 @@ export class TestBroker implements Service {
     if (this.#closed !== undefined) throw new MoldauError('INVALID_STATE', 'the broker has been closed');
     if (this.#run !== undefined) throw new MoldauError('INVALID_STATE', 'the broker is already running');
     const clock = this.#clock.forProcess();
+    const findRunning = (): RunningBrokers | undefined => this.#run?.running;
+    const services = createBrokerServices(this.#config, findRunning, this.#logger);
     const running = await startBrokers({
       runtime: {
         clock,
@@ -271,8 +274,8 @@ export class TestBroker implements Service {
         this.#stopped.reject(reason);
       },
       interceptor: this.#isClockManual ? withSharePolling(this.faults.interceptor) : this.faults.interceptor,
-      loadScheduler: this.#scheduler.load,
-      loadSchemaValidator: (workerThreads) => (this.#validator = this.#loadValidator(workerThreads)),
+      loadScheduler: (brokers) => this.#scheduler.watch(services.loadScheduler(brokers)),
+      loadSchemaValidator: (workerThreads) => (this.#validator = services.loadSchemaValidator(workerThreads)),
     });
     const [first] = running.brokers;
     if (this.#security !== undefined && first !== undefined) {
@@ -282,12 +285,7 @@ export class TestBroker implements Service {
     this.#run = { clock, running };
     this.#addresses = running.addresses.map(({ host, port }) => `${host}:${port}`);
     if (this.#config.schemaRegistry.enabled)
-      this.#registry ??= await TestRegistry.listen(
-        HOST,
-        this.#config,
-        () => this.#run?.running,
-        this.#logger,
-      );
+      this.#registry ??= await startTestRegistry(HOST, this.#config, findRunning, this.#logger);
   }
 
   /** Shuts the broker down and keeps its data. Until `start`, new connections are closed immediately. */
@@ -306,17 +304,6 @@ export class TestBroker implements Service {
     this.#validator = undefined;
     if (mode !== 'stop') await (await validator)?.close();
     await this.#scheduler.close();
-  }
-
-  async #loadValidator(workerThreads: number): Promise<SchemaValidator> {
-    const { internalClientOptions } = await import('@moldau/broker/internal-client');
-    const { createSchemaValidator } = await import('@moldau/registry/validation');
-    const connection = internalClientOptions(() => {
-      if (this.#run === undefined) throw new Error('the broker is not running');
-      return this.#run.running;
-    });
-    const { topic } = this.#config.schemaRegistry;
-    return createSchemaValidator({ connection, topic, workerThreads, logger: this.#logger });
   }
 
   /** Calls `stop` and then `start`. Clients must reconnect. */

@@ -15,8 +15,10 @@ export class TestScheduler {
   /** The targets that were not idle in time. They are not waited for until they have been idle again. */
   readonly #stalled = new Set<string>();
 
-  /** The `loadScheduler` option of the broker. */
-  readonly load = (running: RunningBrokers): Promise<Scheduler> => (this.#loading = this.#create(running));
+  /** Follows the scheduler that the broker is loading. */
+  watch(loading: Promise<Scheduler>): Promise<Scheduler> {
+    return (this.#loading = loading.then((scheduler) => (this.#loaded = scheduler)));
+  }
 
   /** Resolves when every schedule that is due has been delivered. Returns undefined if that is so already. */
   whenIdle(running: RunningBrokers): Promise<void> | undefined {
@@ -34,13 +36,6 @@ export class TestScheduler {
     this.#loading = this.#loaded = undefined;
     this.#stalled.clear();
     await (await loading)?.close({ timeout: 0 });
-  }
-
-  async #create(running: RunningBrokers): Promise<Scheduler> {
-    const { internalClientOptions } = await import('@moldau/broker/internal-client');
-    const { Scheduler } = await import('@moldau/scheduler');
-    const { clock, logger } = running.brokers[0]!.context;
-    return (this.#loaded = new Scheduler({ connection: internalClientOptions(running), clock, logger }));
   }
 
   async #waitUntilIdle(running: RunningBrokers): Promise<void> {

@@ -10,13 +10,14 @@ import type { BrokerConfig } from '@moldau/broker/config';
 import type { ConnectAccess, ConnectState } from '@moldau/broker/connect-access';
 import type { BrokerAccess, UserAccess } from '@moldau/broker/console-access';
 import type { HealthReport, ServiceFacts } from '@moldau/broker/health';
-import type { InternalClientOptions, MemberAccess } from '@moldau/broker/internal-client';
+import type { MemberAccess } from '@moldau/broker/internal-client';
 import type { Logger } from '@moldau/broker/logger';
 import type { Credentials } from '@moldau/http';
 import type { MetricFamily } from '@moldau/metrics';
 import type { Revocable } from '@moldau/primitives';
-import type { Acls, AclSource, RegistryAudit } from '@moldau/registry/server';
+import type { Acls, RegistryAudit } from '@moldau/registry/server';
 import type { Address, Clock } from '@moldau/runtime';
+import type { RegistryAccess } from '../wiring/lazy-registry.ts';
 import type { BackupLocation } from './backup-location.ts';
 
 /** The inputs of `parseBrokerConfig`. */
@@ -60,14 +61,6 @@ export interface BrokerDeps extends HostDeps {
 export interface HostDeps {
   readonly clock: Clock;
   readonly logger: Logger;
-}
-
-/** What the schema registry needs from the brokers. */
-export interface RegistryAccess {
-  readonly connection: InternalClientOptions;
-  readonly acls: AclSource['acls'];
-  readonly audit: RegistryAudit;
-  readonly isFormerPrimary?: () => boolean;
 }
 
 export interface AclSnapshot {

@@ -9,6 +9,8 @@ import type { ConsoleAccess } from '@moldau/broker/console-access';
 import { NodeNetwork, NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk, openFileLimit, readUrl } from '@moldau/runtime/node/files';
 import { describeVersion, VERSION } from '../version.ts';
+import { createBrokerServices } from '../wiring/broker-services.ts';
+import { openLocalRegistryAccess } from '../wiring/lazy-registry.ts';
 import { openBackupLocation } from './backup-location.ts';
 import type { AclSnapshot, BackupSpec, BrokerDeps, BrokerHost, BrokerSpec } from './broker-host.ts';
 import { scheduleStartupGc, tuneGarbageCollection } from './garbage-collection.ts';
@@ -53,28 +55,7 @@ export async function prepareLocalBrokers(
       processSecret: Buffer.from(random.bytes(32)).toString('hex'),
       config,
       logger,
-      async loadSchemaValidator(workerThreads) {
-        const { internalClientOptions } = await import('@moldau/broker/internal-client');
-        const { createSchemaValidator } = await import('@moldau/registry/validation');
-        // A batch can arrive before `startBrokers` resolves. The client then retries its connection.
-        const connection = internalClientOptions(() => {
-          if (started === undefined) throw new Error('the brokers are still starting');
-          return started;
-        });
-        return createSchemaValidator({
-          connection,
-          topic: config.schemaRegistry.topic,
-          workerThreads,
-          logger,
-        });
-      },
-      async loadScheduler(brokers) {
-        const { internalClientOptions } = await import('@moldau/broker/internal-client');
-        const { Scheduler } = await import('@moldau/scheduler');
-        const connection = internalClientOptions(brokers);
-        // In a cluster, the brokers' clock follows PostgreSQL's.
-        return new Scheduler({ connection, clock: brokers.brokers[0]!.context.clock, logger });
-      },
+      ...createBrokerServices(config, () => started, logger),
       async loadMirrors(brokers, target) {
         const { internalClientOptions } = await import('@moldau/broker/internal-client');
         const { MirrorService } = await import('@moldau/mirror');
@@ -91,9 +72,16 @@ export async function prepareLocalBrokers(
       },
     });
     started = running;
-    const metrics = await startProcessMetrics(running, { engine, clock, logger });
-    if (tuneGarbageCollector) scheduleStartupGc();
-    return await createHost(running, () => running.stop().finally(() => metrics.close()));
+    let metrics: { close(): void } | undefined;
+    const stop = (): Promise<void> => running.stop().finally(() => metrics?.close());
+    try {
+      metrics = await startProcessMetrics(running, { engine, clock, logger });
+      if (tuneGarbageCollector) scheduleStartupGc();
+      return await createHost(running, stop);
+    } catch (error) {
+      await stop();
+      throw error;
+    }
   };
 }
 
@@ -118,7 +106,6 @@ async function createHost(running: RunningBrokers, stop: () => Promise<void>): P
     (consoleAccess ??= import('@moldau/broker/console-access').then(
       ({ ConsoleAccess }) => new ConsoleAccess(running),
     ));
-  const loadInternalClient = () => import('@moldau/broker/internal-client');
   const { metadata, audit } = first.context;
   let aclSnapshot: AclSnapshot | undefined;
   return {
@@ -146,7 +133,8 @@ async function createHost(running: RunningBrokers, stop: () => Promise<void>): P
     describeConnectState: async () => describeConnectState(first.context),
     describeConnectAccess: () => describeConnectAccess(running),
     canUseConnectors: async (client, operation) => canUseConnectors(first.context, client, operation),
-    describeMemberAccess: async () => (await loadInternalClient()).describeMemberAccess(running),
+    describeMemberAccess: async () =>
+      (await import('@moldau/broker/internal-client')).describeMemberAccess(running),
     async describeAcls(knownVersion) {
       const { acls } = metadata.image;
       if (aclSnapshot?.acls !== acls) aclSnapshot = { version: crypto.randomUUID(), acls };
@@ -154,12 +142,7 @@ async function createHost(running: RunningBrokers, stop: () => Promise<void>): P
     },
     writeAudit: async (call) =>
       call.method === 'record' ? audit.record(...call.args) : audit.denied(...call.args),
-    openRegistryAccess: async () => ({
-      connection: (await loadInternalClient()).internalClientOptions(running),
-      acls: () => metadata.image.acls,
-      audit,
-      isFormerPrimary: () => first.context.fence.isFormerPrimary,
-    }),
+    openRegistryAccess: () => openLocalRegistryAccess(first.context.config, () => running),
     addMetrics: (collect) =>
       void running.metrics.register((out) => collect().forEach((each) => out.addFamily(each))),
     stop,

@@ -26,6 +26,7 @@ import {
   type RegistryService,
   toAdvertisedConfig,
 } from '../registry/registry-service.ts';
+import { createSaslAuthenticator } from '../wiring/sasl-authenticator.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
 
@@ -63,9 +64,11 @@ export async function startHttpService(
   let connect: ConnectService | undefined;
   let brokers: BrokerHost | undefined;
   let webConsole: ConsoleService | undefined;
-  const sasl = config.listeners.find((listener) => listener.sasl !== undefined)?.sasl;
   const clientAuth = findClientAuthTls(config);
-  const saslAuthenticator = sasl && createAuthenticator(sasl.oauth !== undefined, () => brokers);
+  const saslAuthenticator = createSaslAuthenticator(config, async (credentials, clientAddress) => {
+    if (brokers === undefined) throw new HttpError(503, 'The server is not ready: recovering.');
+    return await brokers.authenticate(credentials, clientAddress);
+  });
   const authenticator =
     saslAuthenticator ?? (clientAuth && (await createCertificateAuthenticator(clientAuth)));
   const currentConfig = (): BrokerConfig => brokers?.config ?? config;
@@ -75,7 +78,7 @@ export async function startHttpService(
     allowHostFlag: '--http-allow-host',
     secureContext: certificates && (() => certificates.context),
     authenticator,
-    requiresClientCertificate: sasl !== undefined && clientAuth !== undefined,
+    requiresClientCertificate: saslAuthenticator !== undefined && clientAuth !== undefined,
     notReadyReason: () => (brokers === undefined ? 'recovering' : brokers.notReadyReason),
     clock,
     onError: (err: unknown) => logger.error({ event: 'http.request_failed', err }, 'http request failed'),
@@ -167,21 +170,6 @@ function mountMonitoring(listener: HttpListener, running: BrokerHost, clock: Clo
   listener.mount('/health', async () => (await import('./health-app.ts')).createHealthApp(running), options);
   const metrics = { collect: () => running.collectMetrics() };
   listener.mount('/metrics', () => loadMetricsApp(metrics, clock), options);
-}
-
-/** @param brokers returns undefined until recovery has loaded the users */
-function createAuthenticator(acceptsTokens: boolean, brokers: () => BrokerHost | undefined): Authenticator {
-  return {
-    challenges: [
-      'Basic realm="moldau", charset="UTF-8"',
-      ...(acceptsTokens ? ['Bearer realm="moldau"'] : []),
-    ],
-    async authenticate(credentials, address) {
-      const current = brokers();
-      if (current === undefined) throw new HttpError(503, 'The server is not ready: recovering.');
-      return current.authenticate(credentials, address);
-    },
-  };
 }
 
 async function createCertificateAuthenticator({

@@ -22,13 +22,8 @@ import { monitorProcess } from '@moldau/metrics/process';
 import type { Address } from '@moldau/runtime';
 import { NodeRandom } from '@moldau/runtime/node';
 import { VERSION } from '../version.ts';
-import type {
-  BrokerDeps,
-  BrokerHost,
-  BrokerOperations,
-  HostDeps,
-  RegistryAccess,
-} from '../brokers/broker-host.ts';
+import type { BrokerDeps, BrokerHost, BrokerOperations, HostDeps } from '../brokers/broker-host.ts';
+import type { RegistryAccess } from '../wiring/lazy-registry.ts';
 import { BrokerChild } from './broker-child.ts';
 import type { ProcessPlan } from './process-plan.ts';
 import { ProcessGroup, type SlotStatus } from './process-group.ts';

@@ -8,7 +8,8 @@ import { cacheAcls } from '@moldau/registry/server';
 import type { Dialer } from '@moldau/runtime';
 import { NodeNetwork, NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk } from '@moldau/runtime/node/files';
-import type { AclSnapshot, BrokerOperations, HostDeps, RegistryAccess } from '../brokers/broker-host.ts';
+import type { AclSnapshot, BrokerOperations, HostDeps } from '../brokers/broker-host.ts';
+import type { RegistryAccess } from '../wiring/lazy-registry.ts';
 
 const ACL_MAX_AGE_MS = 1000;
 
@@ -23,8 +24,10 @@ export async function openSupervisedAccess(
     host.writeAudit(entry).catch((err: unknown) => {
       logger.error({ event: 'registry.audit_failed', entry, err }, 'no broker process took an audit entry');
     });
-  const dialer = await openPeerDialer(() => host.config, deps);
+  const { dialer, close } = await openPeerDialer(() => host.config, deps);
   return {
+    config: host.config,
+    close,
     connection: supervisorClientOptions(() => host.describeMemberAccess(), dialer, new NodeRandom()),
     acls: cacheAcls(loadAcls, clock, ACL_MAX_AGE_MS),
     audit: {
@@ -35,12 +38,15 @@ export async function openSupervisedAccess(
 }
 
 /** With TLS, the dialer presents the brokers' certificate, in case their listener requires one. */
-async function openPeerDialer(config: () => BrokerConfig, deps: HostDeps): Promise<Dialer> {
+async function openPeerDialer(
+  config: () => BrokerConfig,
+  deps: HostDeps,
+): Promise<{ dialer: Dialer; close: () => void }> {
   const network = new NodeNetwork();
   const { name, tls } = config().peerListener;
-  if (tls === undefined) return network;
+  if (tls === undefined) return { dialer: network, close: () => {} };
   const { ListenerCertificates } = await import('@moldau/broker/http-security');
   const currentTls = () => config().listeners.find((listener) => listener.name === name)?.tls ?? tls;
   const certificates = await ListenerCertificates.open(name, currentTls, { ...deps, disk: new NodeDisk() });
-  return network.tlsDialer(() => certificates.context);
+  return { dialer: network.tlsDialer(() => certificates.context), close: () => certificates.close() };
 }

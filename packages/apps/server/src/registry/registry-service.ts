@@ -1,18 +1,15 @@
 // Serves the schema registry of the server: under /schema-registry on the HTTP listener, and at the root
 // of its own listener with --schema-registry.
 //
-// Invariants:
-// - The registry and the client are loaded at the first request that passes authentication.
-// - Without authentication, the HTTP listener serves the registry to other machines only if the broker
-//   serves them too. An operator can expose that listener for metrics alone.
+// Invariant: without authentication, the HTTP listener serves the registry to other machines only if the
+// broker serves them too. An operator can expose that listener for metrics alone.
 import type { BrokerConfig } from '@moldau/broker/config';
 import { HttpError, type HttpListener, isLoopback, type MountOptions } from '@moldau/http';
-import { BUILT_IN_CONNECT } from '@moldau/protocol';
-import type { RegistryServer } from '@moldau/registry/server';
 import type { Address } from '@moldau/runtime';
 import { openFileLimit } from '@moldau/runtime/node/files';
 import type { ServerOptions } from '../server-options.ts';
 import type { BrokerHost, HostDeps } from '../brokers/broker-host.ts';
+import { LazyRegistry } from '../wiring/lazy-registry.ts';
 
 const PREFIX = '/schema-registry';
 /** Each instance of an application keeps a connection to the registry. */
@@ -63,35 +60,10 @@ export function mountRegistry(
   running: BrokerHost,
   { clock, logger }: HostDeps,
 ): RegistryService {
-  let server: Promise<RegistryServer> | undefined;
-  let opened: RegistryServer | undefined;
-  const open = async (): Promise<RegistryServer> => {
-    const { RegistryServer } = await import('@moldau/registry/server');
-    const { config } = running;
-    const { connection, acls, audit, isFormerPrimary } = await running.openRegistryAccess();
-    const superUsers = new Set([...config.superUsers, `User:${BUILT_IN_CONNECT.user}`]);
-    opened = new RegistryServer({
-      connection,
-      isFormerPrimary,
-      topic: config.schemaRegistry.topic,
-      // As in the broker, changes are audited only if there is an authorizer.
-      ...(config.authorizerEnabled && { authorization: { ...config, superUsers, acls }, audit }),
-      receiptSecret: config.tokens.secretKey ?? undefined,
-      clock,
-      logger,
-    });
-    running.addMetrics(() => opened!.collectMetrics());
-    return opened;
-  };
+  const registry = new LazyRegistry(() => running.openRegistryAccess(), clock, logger);
+  running.addMetrics(() => registry.server?.collectMetrics() ?? []);
   const mount = (listener: HttpListener, prefix: string): string => {
-    const load = async () => {
-      server ??= open().catch((error: unknown) => {
-        server = undefined;
-        throw error;
-      });
-      return (await server).handler(prefix);
-    };
-    listener.mount(prefix, load, REGISTRY_MOUNT);
+    listener.mount(prefix, () => registry.loadHandler(prefix), REGISTRY_MOUNT);
     return `${listener.url}${prefix}`;
   };
   const { shared, own } = listeners;
@@ -102,8 +74,8 @@ export function mountRegistry(
   return {
     url: own === undefined ? sharedUrl : mount(own, ''),
     mountAt: (listener) => void mount(listener, ''),
-    findProblem: () => opened?.findProblem(),
-    close: async () => (await server?.catch(() => undefined))?.close(),
+    findProblem: () => registry.server?.findProblem(),
+    close: () => registry.close(),
   };
 }
 

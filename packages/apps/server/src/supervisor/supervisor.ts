@@ -1,5 +1,5 @@
-// Supervises one child process: it detects a crash or a hang, computes the restart backoff, and limits the time
-// of a stop. It does no I/O, which is in forked-process.ts. Its owner decides when a process should run:
+// Supervises one child process: it detects a crash or a hang, computes the restart backoff, and limits the
+// time of a stop. It does no I/O, which is in forked-process.ts. Its owner decides when a process should run:
 //
 //   processes/process-group.ts       the brokers: always, with an order for startup and shutdown
 //   connect/worker-controller.ts     the Connect worker: while there are connectors or requests
@@ -16,7 +16,7 @@ import { backoff, type BackoffPolicy, invariant, type JitterSource } from '@mold
 import type { Clock, Timer } from '@moldau/runtime';
 
 export interface SupervisorPolicy {
-  /** With `automatic`, the supervisor restarts the process when the backoff ends. Otherwise the owner does. */
+  /** With `automatic`, the process restarts when the backoff ends. Otherwise the owner starts it. */
   readonly restart: 'automatic' | 'on-demand';
   readonly backoff: BackoffPolicy;
   /** Crashes are forgotten if there is no other one for this long after the backoff. */
