@@ -16,6 +16,7 @@ import {
 } from '@moldau/broker/cluster-storage';
 import { openPostgres } from '@moldau/broker/postgres';
 import {
+  bindToObject,
   CONFIG_KEY_OBJECT,
   DEFAULT_CLUSTER_LOG_CONFIG,
   OutageTracker,
@@ -32,7 +33,7 @@ import { verifyCluster } from './verify.ts';
 const server = await testDatabase('recovery');
 after(() => server.drop());
 
-/** Row `n` has offsets 10n to 10n + 9 in its own object. The object IDs use plain CRCs. */
+/** Row `n` has offsets 10n to 10n + 9 in its own object. */
 const ROWS = 8;
 const objectIdForRow = (row: number): string => `00000000-0000-4000-8000-00000000000${row}`;
 
@@ -58,10 +59,11 @@ describe('recovery commands', { skip: server.missing }, () => {
       ],
       response: undefined,
     }));
-    await sql('update partitions set next_offset = $1', ROWS * 10);
+    const [log] = await sql<{ id: number }>('update partitions set next_offset = $1 returning id', ROWS * 10);
     for (let row = 0; row < ROWS; row++) {
       const { bytes } = batchWithId(row, row * 10, 10, 100, 0, 0);
-      await bucket.put(objectKey(objectIdForRow(row)), [bytes]);
+      const body = bindToObject(objectIdForRow(row), [{ partition: log!.id, buffers: [bytes] }]);
+      await bucket.put(objectKey(objectIdForRow(row)), body);
       await sql(`insert into objects (id, state) values ($1, 'used')`, objectIdForRow(row));
       await sql(
         `insert into batches (partition_id, base_offset, next_offset, max_timestamp, length, object_id, position)

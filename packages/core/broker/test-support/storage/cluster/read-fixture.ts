@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { sleep } from '@moldau/primitives';
 import { SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
+import { bindToObject, type PartitionBatches } from '../../../src/storage/cluster/bound-checksum.ts';
 import { type ClusterLogConfig, DEFAULT_CLUSTER_LOG_CONFIG } from '../../../src/storage/cluster/config.ts';
 import { HedgedObjectStore } from '../../../src/storage/cluster/hedged-object-store.ts';
 import { objectKey } from '../../../src/storage/cluster/object-ids.ts';
@@ -75,16 +76,18 @@ export class ReadFixture {
   /** Writes one object that appends one row to each of the logs. */
   async write(logIds: readonly number[], { batches, batchBytes, isIndexed }: RowLayout): Promise<void> {
     const object = `object-${this.objects.requests.put}`;
-    const body: Uint8Array[] = [];
+    const rowBytes = batches * batchBytes;
+    const contents: PartitionBatches[] = [];
     for (const logId of logIds) {
       const log = (this.logs[logId] ??= { logId, firstOffset: 0, storedEnd: 0, rows: [] });
       const [baseOffset, nextOffset] = [log.storedEnd, log.storedEnd + batches];
-      const location = { object, position: body.length * batchBytes, length: batches * batchBytes };
+      const location = { object, position: contents.length * rowBytes, length: rowBytes };
       const builder = new RowPartsBuilder();
-      for (const offset of range(baseOffset, nextOffset)) {
-        body.push(batchAt(offset, { size: batchBytes }).bytes);
-        builder.add(body.at(-1)!, 0, batchBytes);
-      }
+      const buffers = range(baseOffset, nextOffset).map(
+        (offset) => batchAt(offset, { size: batchBytes }).bytes,
+      );
+      for (const batch of buffers) builder.add(batch, 0, batchBytes);
+      contents.push({ partition: logId, buffers });
       const parts = isIndexed === true ? builder.encode() : undefined;
       log.rows.push({
         baseOffset,
@@ -97,8 +100,8 @@ export class ReadFixture {
       });
       log.storedEnd = nextOffset;
     }
-    this.storedBytes += body.length * batchBytes;
-    await this.scheduler.run(this.objects.put(objectKey(object), body));
+    this.storedBytes += contents.length * rowBytes;
+    await this.scheduler.run(this.objects.put(objectKey(object), bindToObject(object, contents)));
   }
 
   /** Fetches as read-targets.ts does, and checks the offsets. Resolves to the rate in MB per second. */
