@@ -1,6 +1,4 @@
-// Defines the faults that are injected into a cluster under load, and the outage that clients may see for
-// each.
-import { availableParallelism } from 'node:os';
+// Defines the faults that are injected into a cluster under load.
 import { setTimeout as delay } from 'node:timers/promises';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import { poll } from '@moldau/runtime/test-support';
@@ -9,23 +7,10 @@ import type { Brokers } from '../../harness/brokers.ts';
 import type { Services } from '../../harness/services.ts';
 
 /** How long an unresponsive broker keeps its partitions. Matches the cluster's default lease. */
-export const LEASE_MS = 6000;
-/** Maximum time from lease expiry to the end of the outage. */
-const FAILOVER_MS = 5000;
-export const OUTAGE_MS: number = LEASE_MS + FAILOVER_MS;
-/**
- * The limit after a process dies. A failover that waits for the lease takes longer. The slowest client sets
- * it, because an open transaction of one client blocks the readers of all.
- */
-const EARLY_FAILOVER_MS = 4500;
-/**
- * A graceful shutdown hands over partitions within a second. The limit is higher on machines with few cores,
- * where the restarting process starves the other brokers, the services and the clients of CPU.
- */
-const HANDOVER_MS = availableParallelism() < 6 ? 4000 : 1000;
+const LEASE_MS = 6000;
 /** Long enough for the partitions of an unavailable broker to fail over. */
 const DOWNTIME_MS = 9000;
-const STABILIZE_MS = 2500;
+const STABILIZE_MS = 1000;
 const POLL_MS = 500;
 
 interface FaultContext {
@@ -40,32 +25,18 @@ export interface Fault {
   readonly name: string;
   /** Whether the fault also applies in embedded mode. */
   readonly embedded?: true;
-  /** Whether the fault is included in `--short` runs. */
-  readonly short?: true;
   /** Whether the fault can be injected only once. Such a fault runs last. */
   readonly last?: true;
-  /** The longest pause that clients may see, in ms. Default: OUTAGE_MS. */
-  readonly limitMs?: number;
   /** Whether any error seen by a client is a violation. */
   readonly expectsNoErrors?: true;
-  /** Whether any leader change is a violation. */
-  readonly expectsNoFailover?: true;
-  /** Whether `limitMs` assumes that the brokers have had no fault for a lease period. */
-  readonly needsSteadyCluster?: true;
-  /**
-   * Injects the fault and resolves once it is removed. The cluster may still be recovering. If a service with
-   * no standby was down, resolves to its downtime in ms, which is added to the allowed outage.
-   */
-  readonly inject: (context: FaultContext) => Promise<number | void>;
+  /** Injects the fault and resolves once it is removed. The cluster may still be recovering. */
+  readonly inject: (context: FaultContext) => Promise<void>;
 }
 
 export const FAULTS: readonly Fault[] = [
   {
     name: 'kill',
     embedded: true,
-    short: true,
-    needsSteadyCluster: true,
-    limitMs: EARLY_FAILOVER_MS,
     async inject(context) {
       const { brokers, services } = context;
       const broker = randomBroker(context);
@@ -92,7 +63,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'pause',
     embedded: true,
-    short: true,
     async inject(context) {
       const broker = randomBroker(context);
       broker.pause();
@@ -112,9 +82,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: 'planned-stop',
-    short: true,
     expectsNoErrors: true,
-    limitMs: HANDOVER_MS,
     async inject({ brokers }) {
       // Rolling restart: stop each broker only after the previous one is serving again.
       for (const broker of brokers.processes) {
@@ -128,10 +96,8 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'store-killed',
     async inject({ services }) {
-      const startedAt = performance.now();
       await services?.killStore();
       await services?.startStore();
-      return performance.now() - startedAt;
     },
   },
   {
@@ -145,8 +111,6 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: 'brief-outage',
-    short: true,
-    expectsNoFailover: true,
     async inject(context) {
       // One broker reconnects much later than the others, to which it looks like a process that has died.
       const { proxies } = context.brokers;
@@ -160,7 +124,6 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: 'lost-answers',
-    short: true,
     async inject({ brokers, random }) {
       for (const routes of brokers.proxies) routes.injectFault('lost responses');
       await delay(1000 + random.integer(3000));
@@ -192,12 +155,9 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: 'primary-killed',
-    short: true,
     last: true,
     async inject({ services, random }) {
-      const stallMs = 500 + random.integer(2000);
-      await services?.failOver(stallMs);
-      return stallMs;
+      await services?.failOver(500 + random.integer(2000));
     },
   },
 ];

@@ -8,12 +8,19 @@ import { FAULTS } from './faults.ts';
 import { CLIENTS, installClients } from './load/load.ts';
 import { ENGINES, startCluster } from '../../harness/broker-under-test.ts';
 import { StorageMonitor } from './storage-monitor.ts';
-import { NO_FAULT, FaultRun, type FaultImpact } from './fault-run.ts';
+import { FaultRun, type FaultImpact } from './fault-run.ts';
 import { configFlags } from '../../harness/serve-command.ts';
+
+/** The run ends by waiting for two garbage collection passes. Fewer partitions fail over with less work. */
+const SHORT_CONFIGS = [
+  'moldau.cluster.gc.interval.ms=3000',
+  'offsets.topic.num.partitions=6',
+  'transaction.state.log.num.partitions=6',
+];
 
 const suite = new Suite('cluster', {
   minutes: flag.number('the duration', 10),
-  short: flag.boolean('injects each of the most important faults once'),
+  short: flag.boolean('injects each fault once'),
   seed: flag.seed(),
   only: flag.choices(
     'injects only these faults',
@@ -31,12 +38,10 @@ const suite = new Suite('cluster', {
 const { only, short, on, seed, broker: command, brokers: count, set } = suite.flags;
 if (command !== undefined && on === 'cluster') suite.rejectFlags('--broker requires --on embedded');
 const faults = FAULTS.filter(
-  (fault) =>
-    (only.length > 0 ? only.includes(fault.name) : !short || fault.short === true) &&
-    (on === 'cluster' || fault.embedded),
+  (fault) => (only.length === 0 || only.includes(fault.name)) && (on === 'cluster' || fault.embedded),
 );
 if (faults.length < new Set(only).size) suite.rejectFlags('--only names a fault that needs --on cluster');
-const flags = configFlags(['group.initial.rebalance.delay.ms=0', ...set]);
+const flags = configFlags(['group.initial.rebalance.delay.ms=0', ...(short ? SHORT_CONFIGS : []), ...set]);
 const options = { ...suite.flags, command, count, flags };
 
 async function run(): Promise<{ violations: readonly string[] }> {
@@ -52,7 +57,7 @@ async function run(): Promise<{ violations: readonly string[] }> {
     await injectFaults(trial, random);
     await trial.finish();
     if (storage !== undefined) {
-      const { summary, violations } = await storage.orphans(!short);
+      const { summary, violations } = await storage.orphans();
       print(summary);
       trial.violations.push(...violations);
     }
@@ -85,7 +90,7 @@ async function injectFaults(trial: FaultRun, random: SeededRandom): Promise<void
 }
 
 function formatTable(outcomes: readonly FaultImpact[]): string {
-  const rows = [...FAULTS.map(({ name }) => name), NO_FAULT].flatMap((name) => {
+  const rows = FAULTS.flatMap(({ name }) => {
     const matching = outcomes.filter(({ fault }) => fault === name);
     if (matching.length === 0) return [];
     const max = (select: (outcome: FaultImpact) => number): string =>

@@ -56,27 +56,21 @@ export class StorageMonitor {
     return this.#table();
   }
 
-  /**
-   * Reports unreferenced objects that will never be deleted.
-   * @param awaitsGc also verify that the brokers delete every object that is currently unreferenced
-   */
-  async orphans(
-    awaitsGc: boolean,
-  ): Promise<{ readonly summary: string; readonly violations: readonly string[] }> {
+  /** Reports the objects that have no row, and the unreferenced objects that the brokers do not delete. */
+  async orphans(): Promise<{ readonly summary: string; readonly violations: readonly string[] }> {
     const found = await this.#bucket();
     const keys = (isReferenced: boolean | undefined): string[] =>
       found.filter((object) => object.isReferenced === isReferenced).map(({ key }) => key);
     const unreferenced = keys(false);
-    const remaining = awaitsGc ? await this.#remainingAfterGc(new Set(unreferenced)) : [];
+    const remaining = await this.#remainingAfterGc(new Set(unreferenced));
     const describe = (objectKeys: readonly string[], problem: string): string[] =>
       objectKeys.length === 0
         ? []
         : [`${objectKeys.length} objects ${problem}: ${objectKeys.slice(0, 5).join(', ')}`];
-    const end = awaitsGc ? `; ${remaining.length} of those remain after the grace period` : '';
     return {
       summary:
         `${found.length} objects: ${keys(true).length} referenced, ${unreferenced.length} awaiting garbage ` +
-        `collection${end}`,
+        `collection; ${remaining.length} of those remain after the grace period`,
       violations: [
         ...describe(keys(undefined), 'have no row'),
         ...describe(remaining, 'are unreferenced but were not deleted'),
