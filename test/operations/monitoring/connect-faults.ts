@@ -14,7 +14,6 @@ export const CONNECT_FAULTS: readonly Fault[] = [
     name: 'missing-topic',
     on: ['local'],
     job: 'connect',
-    fullFormOnly: true,
     fires: ['MoldauConnectorStalled'],
     consequences: [],
     async inject(_, { kafka }, { worker }) {
@@ -30,7 +29,6 @@ export const CONNECT_FAULTS: readonly Fault[] = [
     name: 'open-database-transaction',
     on: ['local'],
     job: 'connect',
-    fullFormOnly: true,
     fires: ['MoldauSourceRetainsWal'],
     consequences: [],
     async inject(deployment, _, { worker }) {
@@ -69,7 +67,6 @@ function destinationFault(name: string, status: number, alert: string): Fault {
     name,
     on: ['local'],
     job: 'connect',
-    fullFormOnly: true,
     fires: [alert],
     consequences: [],
     async inject(deployment, _, { worker }) {

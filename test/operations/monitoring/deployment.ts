@@ -26,6 +26,8 @@ const CONFIGS = [
   'offsets.topic.num.partitions=3',
   'transaction.state.log.num.partitions=3',
   'share.coordinator.state.topic.num.partitions=3',
+  // An outage of object storage shows as a failed maintenance only when garbage collection runs.
+  'moldau.cluster.gc.interval.ms=5000',
   // With verification, the broker rejects the write that would open a hanging transaction.
   'transaction.partition.verification.enable=false',
 ];

@@ -33,7 +33,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'only-broker-killed',
     on: ['local'],
-    fullFormOnly: true,
     fires: ['MoldauProcessDown', 'MoldauClusterDown'],
     consequences: DELAYED_CONSUMERS,
     inject: killBroker,
@@ -66,7 +65,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'unreachable-broker',
     on: ['cluster'],
-    fullFormOnly: true,
     fires: ['MoldauBrokerUnreachable'],
     consequences: [],
     async inject(deployment) {
@@ -117,7 +115,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'clients-of-offline-partition',
     on: ['local'],
-    fullFormOnly: true,
     fires: ['MoldauProduceErrors', 'MoldauFetchErrors'],
     consequences: [...RESTART, 'MoldauOfflinePartitions'],
     async inject(deployment, workload) {
@@ -140,7 +137,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'schemas-offline',
     on: ['local'],
-    fullFormOnly: true,
     fires: ['MoldauSchemaRegistryDown', 'MoldauSchemaValidationUnavailable'],
     consequences: [
       ...RESTART,
@@ -181,7 +177,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'unopened-partition',
     on: ['cluster'],
-    fullFormOnly: true,
     fires: ['MoldauOfflinePartitions', 'MoldauObjectStorageUnavailable'],
     consequences: [
       ...BLOCKED_WRITES,
@@ -265,7 +260,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'stopped-consumer',
     on: ['small-disk'],
-    fullFormOnly: true,
     fires: ['MoldauConsumerGroupStopped'],
     consequences: [],
     async inject(deployment, { kafka }, { prometheus }) {
@@ -287,7 +281,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'stuck-share-consumer',
     on: ['low-limits'],
-    fullFormOnly: true,
     fires: ['MoldauShareGroupStuck', 'MoldauShareGroupLagging'],
     consequences: [],
     async inject(_, workload) {
@@ -302,7 +295,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'dead-and-deleted-jobs',
     on: ['low-limits'],
-    fullFormOnly: true,
     fires: ['MoldauJobsDead', 'MoldauJobsLost'],
     consequences: [],
     async inject(deployment, { kafka }) {
@@ -324,7 +316,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'consumer-never-commits',
     on: ['low-limits'],
-    fullFormOnly: true,
     fires: ['MoldauConsumerGroupNeverCommitted'],
     consequences: [],
     async inject(_, workload) {
@@ -341,7 +332,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'dead-letters-disabled',
     on: ['small-disk'],
-    fullFormOnly: true,
     fires: ['MoldauDeadLettersFailing'],
     consequences: ['MoldauShareGroupStuck', 'MoldauShareGroupLagging'],
     async inject(deployment) {
@@ -356,7 +346,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'schedule-in-open-transaction',
     on: ['small-disk'],
-    fullFormOnly: true,
     fires: ['MoldauScheduledDeliveryLate'],
     consequences: ['MoldauTransactionHanging'],
     async inject(_, { kafka }) {
@@ -381,7 +370,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'schedule-too-large',
     on: ['small-disk'],
-    fullFormOnly: true,
     fires: ['MoldauSchedulesFailed'],
     consequences: ['MoldauProduceErrors'],
     async inject(deployment, { kafka }) {
@@ -397,7 +385,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'slow-postgres',
     on: ['cluster'],
-    fullFormOnly: true,
     fires: ['MoldauProduceLatencyHigh'],
     consequences: DELAYED_CONSUMERS,
     async inject({ services }, workload) {
@@ -409,7 +396,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'blocked-lease-renewal',
     on: ['cluster'],
-    fullFormOnly: true,
     fires: ['MoldauLeaseLost'],
     consequences: [
       ...BLOCKED_WRITES,
@@ -428,7 +414,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'long-object-store-outage',
     on: ['cluster'],
-    fullFormOnly: true,
     fires: ['MoldauMaintenanceFailing'],
     consequences: ['MoldauObjectStorageUnavailable', 'MoldauProduceErrors', 'MoldauProduceLatencyHigh'],
     async inject({ services }) {
@@ -439,7 +424,6 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'crash-loop',
     on: ['cluster'],
-    fullFormOnly: true,
     fires: ['MoldauRepeatedFailovers'],
     consequences: [...BLOCKED_WRITES, 'MoldauProcessDown', 'MoldauUnderReplicatedPartitions'],
     async inject({ brokers, services }, workload) {

@@ -17,7 +17,7 @@ import { serveStreamsMetrics } from './streams-faults.ts';
 import { Workload } from './workload.ts';
 
 const suite = new Suite('monitoring', {
-  short: flag.boolean('runs each important fault on one engine'),
+  short: flag.boolean('runs each fault on one engine, and only until its alerts are pending'),
   speedup: flag.integer("divides the rules' durations (default: 10, or 20 with --short)", undefined),
   only: flag.choices(
     'runs only these faults, and no other check',
@@ -32,26 +32,22 @@ const ONLY_FAULTS = options.only.length > 0;
 const DEPLOYMENTS = (['cluster', 'local', 'small-disk', 'low-limits'] as const).filter(
   (name) => selectFaults(name).length > 0,
 );
-const selected = DEPLOYMENTS.flatMap(selectFaults).map(({ name }) => name);
-if (!options.only.every((name) => selected.includes(name)))
-  suite.rejectFlags('--only names a fault that --short omits');
 const SPEEDUP = options.speedup ?? (options.short ? 20 : 10);
+/** The short form keeps the real pending periods, so that a stall of a loaded machine fires no alert. */
+const PENDING_SPEEDUP = options.short ? 1 : SPEEDUP;
 const RECORDS = options.short ? 10_000 : 200_000;
 /** Converts minutes of the rules' time to real milliseconds. */
 const ruleMinutes = (minutes: number): number => (minutes * 60_000) / SPEEDUP;
-/**
- * The full form outlasts the longest pending period. The short form outlasts those of the critical alerts.
- */
-const HEALTHY_MS = ruleMinutes(options.short ? 6 : 32);
+/** The full form outlasts the longest pending period. The short form fills the range of a rate. */
+const HEALTHY_MS = ruleMinutes(options.short ? 3 : 32);
 /** It only ends a wait that fails, so it allows for a loaded machine. */
 const POLLING = { timeoutMs: ruleMinutes(40) + 90_000, intervalMs: 250 };
 
-const isFiring = ({ alertstate }: Sample['labels']): boolean => alertstate === 'firing';
+const isRaised = ({ alertstate }: Sample['labels']): boolean => options.short || alertstate === 'firing';
 
 function selectFaults(deployment: DeploymentName): Fault[] {
-  return FAULTS.filter(({ name }) => !ONLY_FAULTS || options.only.includes(name)).filter(
-    ({ on, fullFormOnly }) =>
-      options.short ? on[0] === deployment && fullFormOnly !== true : on.includes(deployment),
+  return FAULTS.filter(({ name }) => !ONLY_FAULTS || options.only.includes(name)).filter(({ on }) =>
+    options.short ? on[0] === deployment : on.includes(deployment),
   );
 }
 
@@ -59,6 +55,26 @@ async function checkExposition(instance: string): Promise<void> {
   const response = await fetch(`http://${instance}/metrics`);
   assert.equal(response.status, 200);
   await promtool(['check', 'metrics'], await response.text());
+}
+
+/**
+ * Waits until each of the job's alerts has been neither pending nor firing. They need not clear at the same
+ * time, because a loaded machine makes alerts about delays pending again and again.
+ * @param names only these alerts
+ */
+async function waitUntilCleared(
+  prometheus: Prometheus,
+  job: string,
+  names?: readonly string[],
+): Promise<void> {
+  let remaining = names;
+  await eventually(async () => {
+    // The alerts of a process also clear while it is down.
+    assert.deepEqual(await prometheus.query(`up{job="${job}"} == 0`), []);
+    const active = (await prometheus.alerts(job)).map(({ alertname }) => alertname!);
+    remaining = (remaining ?? active).filter((name) => active.includes(name));
+    assert.ok(remaining.length === 0, `alerts did not clear: ${remaining.join(', ')}`);
+  }, POLLING);
 }
 
 /** Checks that the fault raises its alerts and no others, and that all alerts clear once it is removed. */
@@ -70,28 +86,25 @@ async function checkFault(
 ): Promise<string> {
   const { prometheus } = monitors;
   const job = fault.job ?? deployment.name;
+  // A consequence of the previous fault must not pass for this fault's alert.
+  await waitUntilCleared(prometheus, job, fault.fires);
   const injectedAt = Date.now();
   const leftOver = await prometheus.alerts(job);
   const { labels: required, remove } = await fault.inject(deployment, workload, monitors);
   const expected = fault.fires.map((alertname) => ({ alertname, ...required?.[alertname] }));
   await eventually(async () => {
-    const firing = (await prometheus.alerts(job)).filter(isFiring);
+    const raised = (await prometheus.alerts(job)).filter(isRaised);
     for (const alert of expected)
       assert.ok(
-        firing.some((labels) => Object.entries(alert).every(([name, value]) => labels[name] === value)),
-        `${JSON.stringify(alert)} did not fire. Firing: ${JSON.stringify(firing)}`,
+        raised.some((labels) => Object.entries(alert).every(([name, value]) => labels[name] === value)),
+        `${JSON.stringify(alert)} was not raised. Raised: ${JSON.stringify(raised)}`,
       );
   }, POLLING);
   // Give wrong alerts with a longer pending period the time to fire.
   if (!options.short) await delay(ruleMinutes(8));
   await remove();
-  await eventually(async () => {
-    // The alerts of a process also clear while it is down.
-    assert.deepEqual(await prometheus.query(`up{job="${job}"} == 0`), []);
-    // The short form does not wait for pending alerts. The next fault finds them as `leftOver`.
-    const alerts = (await prometheus.alerts(job)).filter((alert) => isFiring(alert) || !options.short);
-    assert.ok(alerts.length === 0, `alerts did not clear: ${JSON.stringify(alerts)}`);
-  }, POLLING);
+  // The short form does not wait for the consequences. The next fault finds them as `leftOver`.
+  await waitUntilCleared(prometheus, job, options.short ? fault.fires : undefined);
   const fired = await prometheus.firedSince(job, injectedAt);
   const allowed = [...fault.consequences, ...[...expected, ...leftOver].map(({ alertname }) => alertname)];
   const unexpected = fired.filter((name) => !allowed.includes(name));
@@ -108,14 +121,15 @@ async function checkDeployment(deployment: Deployment, monitors: Monitors, start
     await suite.test(`${name}: metrics equal Kafka's tools`, () =>
       checkAccuracy(deployment, prometheus, RECORDS),
     );
-  // The faults of `small-disk` take the longest, and `local` has the same engine.
-  if (!ONLY_FAULTS && (name !== 'small-disk' || !options.short))
+  if (!ONLY_FAULTS)
     await suite.test(`${name}: a healthy run fires no alert`, async () => {
       await healthyPeriod;
-      assert.equal(
-        (await prometheus.query(`max_over_time(up{job="${name}"}[1h]) == 1`)).length,
-        brokers.length,
+      const scraped = `max_over_time(up{job="${name}"}[1h]) == 1`;
+      await eventually(
+        async () => assert.equal((await prometheus.query(scraped)).length, brokers.length),
+        POLLING,
       );
+      await waitUntilCleared(prometheus, name);
       assert.deepEqual(await prometheus.firedSince(name, startedAt), []);
     });
   await suite.test(`${name}: promtool check metrics`, async () => {
@@ -159,7 +173,7 @@ await suite.run(async () => {
   const prometheus = await Prometheus.start(
     directory,
     { ...Object.fromEntries(jobs), connect: [worker], streams: [await serveStreamsMetrics()] },
-    SPEEDUP,
+    { expressions: SPEEDUP, pendingPeriods: PENDING_SPEEDUP },
   );
   print(`Prometheus: ${prometheus.url}, logs: ${directory}`);
 

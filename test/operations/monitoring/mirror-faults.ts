@@ -8,7 +8,6 @@ export const MIRROR_FAULTS: readonly Fault[] = [
   {
     name: 'mirror-source-down',
     on: ['local', 'cluster'],
-    fullFormOnly: true,
     fires: ['MoldauMirrorLagging', 'MoldauMirrorIncomplete'],
     consequences: [],
     async inject(_, { kafka }) {
@@ -24,7 +23,6 @@ export const MIRROR_FAULTS: readonly Fault[] = [
   {
     name: 'mirrored-topic-deleted',
     on: ['local', 'cluster'],
-    fullFormOnly: true,
     fires: ['MoldauMirrorStopped'],
     consequences: [],
     async inject(_, { kafka }) {

@@ -6,7 +6,7 @@ import { freePort } from '@moldau/runtime/test-support';
 import { cacheDirectory, installOnce, root } from '../../harness/install-cache.ts';
 import { requireCommand } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';
-import { speedUpRules } from './time-scale.ts';
+import { type Speedup, speedUpRules } from './time-scale.ts';
 
 const SCRIPT = join(root, 'test', 'services', 'prometheus.sh');
 const INSTALL_DIRECTORY = join(cacheDirectory, 'prometheus');
@@ -30,20 +30,19 @@ export class Prometheus {
   }
 
   /**
-   * Starts a server that evaluates the shipped rules `speedup` times as fast. It stops when this process
-   * exits.
+   * Starts a server that evaluates the shipped rules faster. It stops when this process exits.
    * @param jobs the `host:port` targets of each job
    */
   static async start(
     directory: string,
     jobs: Readonly<Record<string, readonly string[]>>,
-    speedup: number,
+    speedup: Speedup,
   ): Promise<Prometheus> {
     const home = join(directory, 'prometheus');
     mkdirSync(home);
     symlinkSync(PROGRAMS, join(home, 'lib'));
     writeFileSync(join(home, 'alerts.yml'), speedUpRules(readFileSync(RULES_FILE, 'utf8'), speedup));
-    const intervalMs = Math.round(SCRAPE_INTERVAL_MS / speedup);
+    const intervalMs = Math.round(SCRAPE_INTERVAL_MS / speedup.expressions);
     const config = {
       global: { scrape_interval: `${intervalMs}ms`, evaluation_interval: `${Math.round(intervalMs / 2)}ms` },
       rule_files: ['alerts.yml'],

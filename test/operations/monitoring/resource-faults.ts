@@ -6,15 +6,14 @@ import { connect, type Socket } from 'node:net';
 import { runCommand } from '../../harness/run-command.ts';
 import type { Fault } from './fault.ts';
 
-const LOW_LIMITS = { on: ['low-limits'], fullFormOnly: true } as const;
 const LEAKED_CONNECTIONS = 400;
 /** A Metadata request: size, API key, version, correlation id, no client id, all topics. */
 const METADATA_REQUEST = ['0000000e', '0003', '0001', '00000001', 'ffff', 'ffffffff'].join('');
 
 export const RESOURCE_FAULTS: readonly Fault[] = [
   {
-    ...LOW_LIMITS,
     name: 'expiring-certificate',
+    on: ['low-limits'],
     fires: ['MoldauCertificateExpiring'],
     consequences: [],
     async inject(deployment) {
@@ -26,8 +25,8 @@ export const RESOURCE_FAULTS: readonly Fault[] = [
     },
   },
   {
-    ...LOW_LIMITS,
     name: 'unwritable-backup',
+    on: ['low-limits'],
     fires: ['MoldauBackupStale'],
     consequences: [],
     async inject(deployment) {
@@ -39,8 +38,8 @@ export const RESOURCE_FAULTS: readonly Fault[] = [
     },
   },
   {
-    ...LOW_LIMITS,
     name: 'connection-limit',
+    on: ['low-limits'],
     fires: ['MoldauConnectionsRejected'],
     consequences: [],
     async inject(deployment, workload) {
@@ -59,8 +58,8 @@ export const RESOURCE_FAULTS: readonly Fault[] = [
     },
   },
   {
-    ...LOW_LIMITS,
     name: 'leaked-connections',
+    on: ['low-limits'],
     fires: ['MoldauOpenFilesNearLimit'],
     consequences: [],
     async inject({ brokers }) {
@@ -81,8 +80,8 @@ export const RESOURCE_FAULTS: readonly Fault[] = [
     },
   },
   {
-    ...LOW_LIMITS,
     name: 'too-many-series',
+    on: ['low-limits'],
     fires: ['MoldauMetricsIncomplete'],
     consequences: [],
     async inject(_, { kafka }) {
@@ -91,8 +90,8 @@ export const RESOURCE_FAULTS: readonly Fault[] = [
     },
   },
   {
-    ...LOW_LIMITS,
     name: 'request-flood',
+    on: ['low-limits'],
     fires: ['MoldauEventLoopSaturated'],
     consequences: [],
     async inject({ brokers }) {
@@ -113,8 +112,8 @@ export const RESOURCE_FAULTS: readonly Fault[] = [
     },
   },
   {
-    ...LOW_LIMITS,
     name: 'memory-leak',
+    on: ['low-limits'],
     fires: ['MoldauHeapNearLimit'],
     consequences: [],
     async inject({ brokers }) {

@@ -15,7 +15,6 @@ export const STREAMS_FAULTS: readonly Fault[] = [
     name: 'delayed-stream-input',
     on: ['local'],
     job: 'streams',
-    fullFormOnly: true,
     fires: ['MoldauStreamsRecordsLate', 'MoldauStreamsWatermarkHeld'],
     consequences: [],
     async inject(_, { kafka }, { prometheus }) {
