@@ -22,8 +22,6 @@ const CONSUMERS = ['java-classic', 'java', 'librdkafka', 'kafkajs', 'franz-go', 
 );
 const ALL = [...PRODUCERS, ...TRANSACTIONAL, ...CONSUMERS, STREAMS];
 const RECORDS_PER_PHASE = 20;
-/** A client that has made no progress this long after the move counts as stalled. */
-const STALL_MS = 90_000;
 
 interface Layout {
   readonly keepsClusterId: boolean;
@@ -197,7 +195,7 @@ async function awaitOutcomes(
     }
     return ALL.every((name) => outcomes.has(name) || findFailure(name) !== undefined);
   };
-  await poll(hasAll, { timeoutMs: STALL_MS, intervalMs: 1000 });
+  await poll(hasAll, { ...WAIT, intervalMs: 1000 });
   for (const name of ALL) {
     const failure = findFailure(name);
     outcomes.set(name, failure === undefined ? (outcomes.get(name) ?? 'stalls') : `fails with ${failure}`);

@@ -9,7 +9,6 @@ import assert from 'node:assert/strict';
 import { truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '@moldau/runtime/test-support';
-import { KafkaProcess } from '../../harness/kafka-process.ts';
 import { COMPACTION, compareTopic } from './checks.ts';
 import type { Fixture } from './fixture.ts';
 import { WAIT } from './site.ts';
@@ -18,9 +17,9 @@ const LATER_BATCHES = { partial: ['c'], replaced: ['cd'], restored: ['xy', 'xy']
 const TOPICS = Object.keys(LATER_BATCHES);
 
 export async function compaction(fixture: Fixture): Promise<void> {
-  const { source, nodes } = await fixture.startKafka(1);
+  const { source, node: kafka, logDir } = await fixture.useSharedKafka();
   const { target, processes } = await fixture.startTarget(1);
-  const [kafka, moldau] = [nodes[0]!, processes[0]!];
+  const moldau = processes[0]!;
   const write = async (topic: string, keys: string): Promise<void> => {
     // Kafka would keep the header of an idempotent producer's last batch.
     await using producer = source.kafka.producer({ idempotent: false, compression: 'gzip' });
@@ -35,7 +34,6 @@ export async function compaction(fixture: Fixture): Promise<void> {
   assert.equal(batches.length, 2);
   await moldau.kill();
   await kafka.kill();
-  const logDir = KafkaProcess.logDir(fixture.kafkaDirectory(0));
   truncateSync(join(logDir, 'restored-0', `${'0'.repeat(20)}.log`), batches[0]!.length);
   await kafka.start();
   for (const [topic, later] of Object.entries(LATER_BATCHES)) {

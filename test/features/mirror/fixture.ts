@@ -1,14 +1,14 @@
 // Starts the servers of one case, and stops them when it ends.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort, freePorts } from '@moldau/runtime/test-support';
+import { freePort, freePorts, waitUntil } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { Brokers } from '../../harness/brokers.ts';
 import { KafkaProcess } from '../../harness/kafka-process.ts';
 import { configFlags } from '../../harness/serve-command.ts';
 import { Services } from '../../harness/services.ts';
 import { installKafka } from '../../compatibility/interop/java/tools.ts';
-import { Site } from './site.ts';
+import { Site, WAIT } from './site.ts';
 
 export const AUTHORIZER = 'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer';
 const TARGET_CONFIGS = ['group.initial.rebalance.delay.ms=0'];
@@ -19,15 +19,25 @@ export interface Restartable {
   start(): Promise<void>;
 }
 
+interface SingleKafka {
+  readonly source: Site;
+  readonly node: Restartable;
+  readonly logDir: string;
+}
+
 export class Fixture implements AsyncDisposable {
   /** Receives the data and the logs. */
   readonly directory: string;
   readonly cleanup = new AsyncDisposableStack();
   readonly #engine: 'embedded' | 'cluster';
+  readonly #parent: Fixture;
+  #sharedKafka: SingleKafka | undefined;
 
-  constructor(directory: string, engine: 'embedded' | 'cluster') {
+  /** @param parent the fixture of the whole suite, which owns the servers that cases share */
+  constructor(directory: string, engine: 'embedded' | 'cluster', parent?: Fixture) {
     this.directory = directory;
     this.#engine = engine;
+    this.#parent = parent ?? this;
     mkdirSync(directory, { recursive: true });
   }
 
@@ -78,6 +88,23 @@ export class Fixture implements AsyncDisposable {
     });
     for (const node of nodes) await node.start();
     return { source: this.connect(addresses.join()), nodes };
+  }
+
+  /** Returns a single node with default configs that cases use in turn. It has no topics. */
+  async useSharedKafka(): Promise<SingleKafka> {
+    const parent = this.#parent;
+    if (parent.#sharedKafka === undefined) {
+      const { source, nodes } = await parent.startKafka(1);
+      parent.#sharedKafka = {
+        source,
+        node: nodes[0]!,
+        logDir: KafkaProcess.logDir(parent.kafkaDirectory(0)),
+      };
+    }
+    const { topics } = parent.#sharedKafka.source.admin;
+    for (const { name } of await topics.list()) await topics.delete(name);
+    await waitUntil(async () => (await topics.list()).length === 0, WAIT);
+    return parent.#sharedKafka;
   }
 
   kafkaDirectory(node: number): string {

@@ -42,9 +42,10 @@ const suite = new Suite('mirror', {
 
 await suite.run(async () => {
   const directory = suite.scratchDirectory({ keepOnFailure: true });
+  const shared = suite.cleanup.use(new Fixture(directory, suite.flags.on));
   for (const only of suite.flags.only) {
     const run = async () => {
-      await using fixture = suite.cleanup.use(new Fixture(join(directory, only), suite.flags.on));
+      await using fixture = suite.cleanup.use(new Fixture(join(directory, only), suite.flags.on, shared));
       return await CASES[only]!(fixture);
     };
     await suite.test(only, run, { only });

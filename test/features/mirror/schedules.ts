@@ -7,7 +7,7 @@ import type { Fixture } from './fixture.ts';
 const SCHEDULES = '_schedules.orders';
 
 export async function schedules(fixture: Fixture): Promise<void> {
-  const { source } = await fixture.startKafka(1);
+  const { source } = await fixture.useSharedKafka();
   const { target } = await fixture.startTarget(1);
   const configs = { 'cleanup.policy': 'compact', 'message.timestamp.type': 'LogAppendTime' };
   await source.admin.topics.create({ topic: 'orders', partitions: 1 });

@@ -11,7 +11,7 @@ const register = (url: string, subject: string, field: string) =>
 const readSchemas = (url: string) => restJson<{ id: number }[]>(`${url}/schemas?deleted=true`);
 
 export async function schemas(fixture: Fixture): Promise<string> {
-  const { source } = await fixture.startKafka(1);
+  const { source } = await fixture.useSharedKafka();
   const original = await fixture.cleanup.use(new RegistryProcess(['-b', source.bootstrap])).start();
   const address = `127.0.0.1:${await freePort()}`;
   const target = fixture.connect((await fixture.startBroker([], ['--schema-registry', address])).bootstrap);

@@ -9,7 +9,6 @@ import assert from 'node:assert/strict';
 import { truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '@moldau/runtime/test-support';
-import { KafkaProcess } from '../../harness/kafka-process.ts';
 import { compareTopic } from './checks.ts';
 import type { Fixture } from './fixture.ts';
 import { WAIT } from './site.ts';
@@ -18,9 +17,9 @@ const CUT = ['rewritten', 'shorter'];
 const TOPICS = ['intact', ...CUT];
 
 export async function truncation(fixture: Fixture): Promise<void> {
-  const { source, nodes } = await fixture.startKafka(1);
+  const { source, node: kafka, logDir } = await fixture.useSharedKafka();
   const { target, processes } = await fixture.startTarget(1);
-  const [kafka, moldau] = [nodes[0]!, processes[0]!];
+  const moldau = processes[0]!;
   (await source.admin.topics.create(TOPICS.map((topic) => ({ topic, partitions: 1 })))).orThrow();
   for (const topic of TOPICS) for (const value of 'abc') await source.write(topic, [value]);
   await target.mirror(['create', 'old', '--from', source.bootstrap]);
@@ -28,7 +27,6 @@ export async function truncation(fixture: Fixture): Promise<void> {
   const firstBatches = await Promise.all(CUT.map(async (topic) => (await source.batches(topic, 0, 0))[0]!));
   await moldau.kill();
   await kafka.kill();
-  const logDir = KafkaProcess.logDir(fixture.kafkaDirectory(0));
   for (const [index, topic] of CUT.entries())
     truncateSync(join(logDir, `${topic}-0`, `${'0'.repeat(20)}.log`), firstBatches[index]!.length);
   await kafka.start();
