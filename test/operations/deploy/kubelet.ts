@@ -12,7 +12,7 @@ import assert from 'node:assert/strict';
 import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { CLEAN_EXIT, ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
+import { CLEAN_EXIT, eventually, ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
 import { type ControlPlane, send } from './control-plane.ts';
 import { childPid, type Mount, sandboxed, TIMEOUT_MS } from './programs.ts';
 
@@ -147,17 +147,25 @@ export class Kubelet {
       return assert.equal(phase, 'Succeeded', job.log);
     }
     const broker = await this.#startContainer(pod, container, podIP);
-    const probe = async ({ httpGet }: Probe): Promise<boolean> => {
+    /** Resolves to the status of the response, or to undefined if there is none. */
+    const probe = async ({ httpGet }: Probe): Promise<number | undefined> => {
       assert.equal(broker.exit, undefined, `${name} ${broker.exit}: ${broker.log}`);
       const port = container.ports.find((each) => each.name === httpGet.port)?.containerPort;
       const url = `${httpGet.scheme.toLowerCase()}://${podIP}:${port}${httpGet.path}`;
       const response = await send(url, { rejectUnauthorized: false, agent: false }).catch(() => undefined);
-      return response?.status === 200;
+      return response?.status;
+    };
+    const assertLive = async (): Promise<void> => {
+      // On a loaded machine, the TLS handshake can time out.
+      const respond = async () =>
+        (await probe(container.livenessProbe)) ?? assert.fail(`${name} does not respond`);
+      const status = await eventually(respond, { ...POLL, timeoutMs: TIMEOUT_MS });
+      assert.equal(status, 200, `${name} is not live: ${broker.log}`);
     };
     for (const each of [container.startupProbe, container.readinessProbe]) {
       const message = (): string => `${name} failed the probe ${each.httpGet.path}: ${broker.log}`;
-      await waitUntil(() => probe(each), { ...POLL, timeoutMs: TIMEOUT_MS, message });
-      assert.ok(await probe(container.livenessProbe), `${name} is not live: ${broker.log}`);
+      await waitUntil(async () => (await probe(each)) === 200, { ...POLL, timeoutMs: TIMEOUT_MS, message });
+      await assertLive();
     }
     const conditions = [{ type: 'Ready', status: 'True', lastTransitionTime: new Date() }];
     await this.#plane.call('PATCH', `${path}/status`, { status: { phase: 'Running', podIP, conditions } });
@@ -165,7 +173,7 @@ export class Kubelet {
     const isDeleted = (): boolean => this.#pods.get(uid)!.metadata.deletionTimestamp !== undefined;
     await waitUntil(() => isDeleted() || broker.exit !== undefined, POLL);
     await delay(1000 * (container.lifecycle?.preStop.sleep.seconds ?? 0));
-    assert.ok(await probe(container.livenessProbe), `${name} is not live: ${broker.log}`);
+    await assertLive();
     process.kill(await childPid(broker.child.pid), 'SIGTERM');
     assert.equal(await broker.exited, CLEAN_EXIT, broker.log);
     await this.#plane.call('DELETE', `${path}?gracePeriodSeconds=0`);

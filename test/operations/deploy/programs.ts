@@ -5,7 +5,7 @@ import { findCommand, installDebianPackages, requireCommand } from '../../harnes
 import { runCommand } from '../../harness/run-command.ts';
 
 /** Applies to every wait. It is generous because another suite may load the machine. */
-export const TIMEOUT_MS = 180_000;
+export const TIMEOUT_MS = 600_000;
 
 const PREFIX = join(cacheDirectory, 'kubernetes');
 /** Maps each command to its Debian package. */

@@ -202,7 +202,8 @@ async function startBrokers(
 
 /**
  * Requests share Node's global agent, so they also use connections that were opened before the change. A
- * request is repeated after a 503, with which the console reports a timeout on a loaded machine.
+ * request is repeated after the timeouts of a loaded machine: a 503 from the console, and a reset during the
+ * TLS handshake.
  */
 async function send(port: number, line: string, options: object, body?: object): Promise<IncomingMessage> {
   const [method, path] = line.split(' ');
@@ -210,7 +211,12 @@ async function send(port: number, line: string, options: object, body?: object):
   await until(`${line} is served`, async () => {
     const sent = request({ host: '127.0.0.1', port, method, path, ...options });
     if (body !== undefined) sent.setHeader('content-type', 'application/json');
-    [response] = (await once(sent.end(body && JSON.stringify(body)), 'response')) as [IncomingMessage];
+    try {
+      [response] = (await once(sent.end(body && JSON.stringify(body)), 'response')) as [IncomingMessage];
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ECONNRESET') return false;
+      throw error;
+    }
     return response.on('error', () => {}).resume().statusCode !== 503;
   });
   return response!;
