@@ -38,7 +38,11 @@ export const COVERAGE_SECTIONS: Readonly<Record<string, () => string>> = {
   tests: () =>
     markdownTable(
       ['Test', 'Modes', 'Mode in CI'],
-      PROCEDURES.map(({ name, modes, short }) => [`\`${name}\``, modes.join(', '), short ?? '']),
+      PROCEDURES.map(({ name, modes, fullFormOnly }) => [
+        `\`${name}\``,
+        modes.join(', '),
+        fullFormOnly ? '' : modes[0]!,
+      ]),
     ),
 };
 

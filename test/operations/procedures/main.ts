@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { forEachConcurrent } from '@moldau/primitives';
 import { findCommand, installDebianPackages, MissingToolError } from '../../harness/missing-tool.ts';
+import { Services } from '../../harness/services.ts';
 import { buildUnpackedRelease } from '../../harness/unpacked-release.ts';
 import { flag } from '../../harness/flags.ts';
 import { print, Suite } from '../../harness/suite.ts';
@@ -25,7 +26,7 @@ const DEBIAN_PACKAGES = {
 };
 
 const suite = new Suite('procedures', {
-  short: flag.boolean('runs the tests that CI runs, each in one mode'),
+  short: flag.boolean('runs the tests of CI, each in its first mode'),
   only: flag.choices(
     'the tests',
     PROCEDURES.map(({ name }) => name),
@@ -36,7 +37,9 @@ const suite = new Suite('procedures', {
 });
 const { flags } = suite;
 const tests = PROCEDURES.flatMap((procedure) => procedure.modes.map((mode) => ({ procedure, mode })))
-  .filter(({ procedure, mode }) => !flags.short || mode === procedure.short)
+  .filter(
+    ({ procedure, mode }) => !flags.short || (mode === procedure.modes[0] && procedure.fullFormOnly !== true),
+  )
   .filter(({ procedure, mode }) => flags.only.includes(procedure.name) && flags.mode.includes(mode));
 if (tests.length === 0) suite.rejectFlags('No test matches these flags.');
 
@@ -54,6 +57,8 @@ async function installPrograms(): Promise<void> {
     findCommand([command]) === undefined ? [name] : [],
   );
   if (missing.length > 0) await installDebianPackages(missing);
+  // The hosts cannot download PostgreSQL. Its first start installs it.
+  await (await Services.start({ store: false, standby: false })).stop();
 }
 
 async function runTest(procedure: Procedure, mode: Mode, release: string): Promise<void> {

@@ -8,17 +8,16 @@ import type { Mode, Site } from './fixture/site.ts';
 export interface Procedure {
   /** Lower case, with hyphens. */
   readonly name: string;
-  /** The test runs once in each of these modes. */
+  /** The test runs once in each of these modes. `--short` uses only the first. */
   readonly modes: readonly Mode[];
-  /** The mode in which `--short` runs the test. Without it, only the full form does. */
-  readonly short: Mode | undefined;
+  /** Excludes the test from `--short`, because it is too expensive for CI. */
+  readonly fullFormOnly?: true;
   readonly blocks: readonly Block[];
   /** Fails by throwing. */
   run(site: Site): Promise<void>;
 }
 
-interface Definition<Key extends string> extends Pick<Procedure, 'name' | 'modes'> {
-  readonly short?: Mode;
+interface Definition<Key extends string> extends Pick<Procedure, 'name' | 'modes' | 'fullFormOnly'> {
   /** References in the format that blocks.ts describes. */
   readonly blocks: Readonly<Record<Key, string>>;
   run(site: Site, blocks: Readonly<Record<Key, Block>>): Promise<void>;
@@ -36,9 +35,7 @@ export function defineProcedure<Key extends string>(definition: Definition<Key>)
     Object.entries<string>(definition.blocks).map(([key, reference]) => [key, findBlock(reference)]);
   let blocks: readonly Block[] | undefined;
   return {
-    name: definition.name,
-    modes: definition.modes,
-    short: definition.short,
+    ...definition,
     get blocks() {
       return (blocks ??= resolve().map(([, block]) => block));
     },

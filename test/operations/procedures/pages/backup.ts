@@ -4,7 +4,7 @@ import { eventually } from '@moldau/runtime/test-support';
 import { UPLOAD_LARGE_BATCHES } from '../../../harness/services.ts';
 import { POLLING } from '../fixture/host.ts';
 import { DATA, DATABASE_URL } from '../fixture/site.ts';
-import { CLUSTER, defineProcedure, LOCAL, type Procedure } from '../procedure.ts';
+import { CLUSTER, defineProcedure, type Procedure } from '../procedure.ts';
 import { assertShows } from './runbook.ts';
 
 const PAGE = 'backup-and-restore.md';
@@ -13,8 +13,7 @@ const ORDERS = ['small', 'large'.padEnd(500_000, '.')];
 
 const singleProcess = defineProcedure({
   name: 'restore-a-single-process',
-  modes: LOCAL,
-  short: 'local-secure',
+  modes: ['local-secure', 'local'],
   blocks: { backup: `${PAGE}#a-single-process tar -czf`, restore: `${PAGE}#a-single-process tar -xzf` },
   async run(site, { backup, restore }) {
     await site.startBroker();
@@ -127,6 +126,7 @@ const cluster = defineProcedure({
 const secrets = defineProcedure({
   name: 'back-up-the-secrets',
   modes: ['cluster-secure'],
+  fullFormOnly: true,
   blocks: {
     copy: `${PAGE}#secrets-that-a-new-machine-needs mkdir`,
     verify: `${PAGE}#secrets-that-a-new-machine-needs --data secrets`,
@@ -152,6 +152,7 @@ const secrets = defineProcedure({
 const migrate = defineProcedure({
   name: 'migrate-to-a-cluster',
   modes: CLUSTER,
+  fullFormOnly: true,
   blocks: { migrate: 'cluster.md#migrating-to-or-from-a-cluster' },
   async run(site, blocks) {
     const { host } = site;

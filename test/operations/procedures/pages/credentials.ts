@@ -29,6 +29,7 @@ async function assertReplaced(
 const kafkaTools = defineProcedure({
   name: 'password-with-kafka-tools',
   modes: SECURE,
+  fullFormOnly: true,
   blocks: { set: 'security.md#scram-users kafka-configs.sh' },
   async run(site, { set }) {
     await site.installKafkaTool('kafka-configs.sh');
@@ -125,6 +126,7 @@ const adminPassword = defineProcedure({
 const rotateCa = defineProcedure({
   name: 'rotate-the-ca',
   modes: SECURE,
+  fullFormOnly: true,
   blocks: {
     prepare: 'security.md#rotating-the-ca prepare',
     activate: 'security.md#rotating-the-ca activate',
@@ -170,6 +172,7 @@ const rotateCa = defineProcedure({
 const identity = defineProcedure({
   name: 'cluster-identity',
   modes: ['cluster-secure'],
+  fullFormOnly: true,
   blocks: { show: 'security.md#the-clusters-identity' },
   async run(site, { show }) {
     await site.startBroker();
@@ -193,6 +196,7 @@ const identity = defineProcedure({
 const postgresPassword = defineProcedure({
   name: 'rotate-the-postgres-password',
   modes: CLUSTER,
+  fullFormOnly: true,
   blocks: {
     change: 'cluster.md#the-postgresql-password alter role',
     store: 'cluster.md#the-postgresql-password pgpass',
@@ -223,6 +227,7 @@ const postgresPassword = defineProcedure({
 const s3Key = defineProcedure({
   name: 'rotate-the-s3-key',
   modes: CLUSTER,
+  fullFormOnly: true,
   blocks: { store: 'cluster.md#the-s3-key printf', check: 'cluster.md#the-s3-key cluster status' },
   async run(site, { store, check }) {
     const { host } = site;

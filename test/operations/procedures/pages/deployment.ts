@@ -13,6 +13,7 @@ const NEW_VERSION = { replace: { NEW_VERSION: 'next' } };
 const install = defineProcedure({
   name: 'install',
   modes: ['local'],
+  fullFormOnly: true,
   blocks: { build: 'installing.md#installing npm run release', unpack: 'installing.md#installing sha256sum' },
   async run(site, { build, unpack }) {
     const { host } = site;
@@ -147,6 +148,7 @@ const upgradeCluster = defineProcedure({
 const everyCore = defineProcedure({
   name: 'every-core',
   modes: CLUSTER,
+  fullFormOnly: true,
   blocks: { serve: 'processes.md#using-every-core' },
   async run(site, { serve }) {
     const { host } = site;
@@ -165,6 +167,7 @@ const clusterOnOneMachine = defineProcedure({
   name: 'cluster-on-one-machine',
   // The block starts the services itself.
   modes: ['local'],
+  fullFormOnly: true,
   blocks: { demo: 'processes.md#trying-it-on-one-machine' },
   async run(site, { demo }) {
     const { host } = site;

@@ -23,6 +23,7 @@ async function startKubernetes({ host }: Site): Promise<void> {
 const oneBroker = defineProcedure({
   name: 'kubernetes-one-broker',
   modes: ['local'],
+  fullFormOnly: true,
   blocks: { install: 'kubernetes.md#one-broker' },
   async run(site, { install }) {
     await startKubernetes(site);
@@ -36,6 +37,7 @@ const oneBroker = defineProcedure({
 const cluster = defineProcedure({
   name: 'kubernetes-cluster',
   modes: ['cluster-secure'],
+  fullFormOnly: true,
   blocks: {
     secrets: 'kubernetes.md#a-cluster kubectl create',
     values: 'kubernetes.md#a-cluster engine: cluster',

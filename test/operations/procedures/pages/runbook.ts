@@ -33,6 +33,7 @@ export async function assertShows(
 const lostBroker = defineProcedure({
   name: 'runbook-lost-broker',
   modes: CLUSTER,
+  fullFormOnly: true,
   blocks: {
     clusterDown: 'runbook.md#moldauclusterdown',
     unreachable: 'runbook.md#moldaubrokerunreachable',
@@ -71,6 +72,7 @@ const lostBroker = defineProcedure({
 const outages = defineProcedure({
   name: 'runbook-outages',
   modes: CLUSTER,
+  fullFormOnly: true,
   blocks: {
     postgres: 'runbook.md#moldaupostgresunavailable',
     lease: 'runbook.md#moldauleaselost',
@@ -157,6 +159,7 @@ const consumers = defineProcedure({
 const stuckGroups = defineProcedure({
   name: 'runbook-stuck-groups',
   modes: EVERY_MODE,
+  fullFormOnly: true,
   blocks: {
     neverCommitted: 'runbook.md#moldauconsumergroupnevercommitted',
     shareStuck: 'runbook.md#moldausharegroupstuck',
@@ -304,6 +307,7 @@ const connectors = defineProcedure({
 const retainedWal = defineProcedure({
   name: 'runbook-retained-wal',
   modes: ['cluster'],
+  fullFormOnly: true,
   blocks: { slots: 'runbook.md#moldausourceretainswal' },
   async run(site, { slots }) {
     await site.startBroker();

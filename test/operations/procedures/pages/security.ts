@@ -38,7 +38,6 @@ const secureClone = defineProcedure({
 const secureServer = defineProcedure({
   name: 'secure-a-server',
   modes: SECURE,
-  short: 'local-secure',
   blocks: { serve: `${FIVE_MINUTES} --advertise`, users: `${FIVE_MINUTES} topics create` },
   async run(site, { serve, users }) {
     await site.host.start(serve);
@@ -60,6 +59,7 @@ export function connectWithToken(site: Site, created: string, status = 0): Promi
 const tokens = defineProcedure({
   name: 'delegation-tokens',
   modes: SECURE,
+  fullFormOnly: true,
   blocks: { tokens: 'security.md#delegation-tokens' },
   async run(site, blocks) {
     const { host } = site;
@@ -223,6 +223,7 @@ const auditLog = defineProcedure({
 const quotas = defineProcedure({
   name: 'quotas',
   modes: EVERY_MODE,
+  fullFormOnly: true,
   blocks: { quotas: 'quotas.md#setting-quotas' },
   async run(site, blocks) {
     const { host } = site;

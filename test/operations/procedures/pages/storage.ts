@@ -9,8 +9,7 @@ import { assertShows } from './runbook.ts';
 
 const runCluster = defineProcedure({
   name: 'run-a-cluster',
-  modes: CLUSTER,
-  short: 'cluster-secure',
+  modes: ['cluster-secure', 'cluster'],
   blocks: {
     serve: 'cluster.md#running-a-cluster',
     decommission: 'cluster.md#replacing-and-removing-brokers',
@@ -47,6 +46,7 @@ const runCluster = defineProcedure({
 const repairCluster = defineProcedure({
   name: 'repair-a-cluster-partition',
   modes: CLUSTER,
+  fullFormOnly: true,
   blocks: {
     offline: 'runbook.md#moldauofflinepartitions',
     repair: 'cluster.md#repairing-a-partition',
