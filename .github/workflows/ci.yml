@@ -30,7 +30,7 @@ jobs:
     # .ci/run needs root on Debian. The image provides Node.js, npm, git and a C++ compiler.
     container:
       image: node:22-bookworm
-      # The deploy suite creates user and mount namespaces.
+      # The suites deploy, image, monitoring and procedures create namespaces, mounts and cgroups.
       options: --init --privileged
     env:
       TIER: ${{ inputs.tier || 'ci' }}
@@ -61,8 +61,9 @@ jobs:
           micromamba-version: 2.9.0-0
           init-shell: none
       - run: .ci/run --tier "$TIER" --shard "$SHARD"
-        # A job ends after 360 minutes. A limit on this step leaves time for the uploads.
-        timeout-minutes: ${{ inputs.tier == 'nightly' && 330 || 60 }}
+        # A runner has no caches, so the steps also install their tools. A job ends after 360 minutes, and a
+        # limit on this step leaves time for the uploads.
+        timeout-minutes: ${{ inputs.tier == 'nightly' && 330 || 90 }}
       - name: Keep report.json and the output of each step
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: ${{ !cancelled() }}
