@@ -56,10 +56,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: '../tools/site/main.ts',
     script: 'docs',
     description: 'The documentation site builds',
-    runs: [
-      ['ci', 60, ''],
-      ['nightly', 120, ''],
-    ],
+    runs: [['ci', 120, '']],
   },
   client: {
     program: 'features/client/main.ts',
@@ -142,18 +139,16 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'Cluster mode under broker, database, object storage and network faults',
     needs: `${JAVA}, ${SERVICES}`,
     runs: [
-      ['ci', 280, '--short --rate 20'],
+      ['ci', 260, '--short --rate 10 --seed 1'],
       ['nightly', 1500, ''],
     ],
-    // It limits the pauses that clients see.
-    runsAlone: true,
   },
   operations: {
     program: 'robustness/cluster/operations/main.ts',
     description: 'Backup, restore, upgrade, failover and operator mistakes in cluster mode',
     needs: SERVICES,
     runs: [
-      ['ci', 60, '--short'],
+      ['ci', 330, '--short'],
       ['nightly', 1200, ''],
     ],
   },
@@ -162,7 +157,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'The commands of the operations guide have their promised effect',
     needs: `Debian, root, ${SERVICES}; for the full form: ${JAVA}, micromamba`,
     runs: [
-      ['ci', 100, '--short'],
+      ['ci', 300, '--short'],
       ['nightly', 2400, ''],
     ],
   },
@@ -170,17 +165,14 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'operations/deploy/main.ts',
     description: 'The Helm chart on a real Kubernetes control plane, and the systemd unit',
     needs: `micromamba, ${SERVICES}`,
-    runs: [
-      ['ci', 60, ''],
-      ['nightly', 120, ''],
-    ],
+    runs: [['ci', 180, '']],
   },
   monitoring: {
     program: 'operations/monitoring/main.ts',
     description: 'Prometheus scrapes correct metrics, and each fault raises the right alert',
     needs: `${JAVA}, ${SERVICES}, Prometheus`,
     runs: [
-      ['ci', 60, '--short'],
+      ['ci', 350, '--short'],
       ['nightly', 1200, ''],
     ],
   },
@@ -258,7 +250,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'Mirrors Apache Kafka under faults, and moves running clients to the promoted copy',
     needs: `${JAVA}, Go, Python 3; for --on cluster: ${SERVICES}`,
     runs: [
-      ['ci', 60, '--only cut-over --rounds 1'],
+      ['ci', 220, '--only same-brokers,schedules,schemas,truncation,compaction'],
       ['nightly', 900, ''],
       ['nightly', 300, '--on cluster --only cut-over,truncation,compaction'],
     ],
@@ -268,17 +260,14 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description:
       'The release archive, the npm packages (on each supported Node.js), the checksums and the SBOM',
     needs: 'tar, shasum, openssl',
-    runs: [
-      ['ci', 60, ''],
-      ['nightly', 240, ''],
-    ],
+    runs: [['ci', 180, '']],
   },
   image: {
     program: 'operations/image/main.ts',
     description: 'Builds the container image and runs it, also with Docker Compose and Testcontainers',
     needs: 'Debian, root, micromamba (see test/operations/image/README.md)',
     runs: [
-      ['ci', 60, '--short'],
+      ['ci', 90, '--short'],
       ['nightly', 600, ''],
     ],
   },

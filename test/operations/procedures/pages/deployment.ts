@@ -114,6 +114,7 @@ const upgradeSingleProcess = defineProcedure({
 const upgradeCluster = defineProcedure({
   name: 'upgrade-cluster',
   modes: CLUSTER,
+  fullFormOnly: true,
   blocks: {
     status: 'upgrading.md#a-cluster moldau cluster status',
     restart: 'upgrading.md#a-cluster ln -sfn',

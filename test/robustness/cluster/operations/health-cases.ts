@@ -36,7 +36,7 @@ async function startProxiedBroker(deployment: Deployment, name: string, flags: r
 export const HEALTH_CASES: readonly OperationsCase[] = [
   {
     name: 'health-during-outages',
-    short: false,
+    short: true,
     async run(deployment) {
       await using a = await startProxiedBroker(deployment, 'a');
       await using b = await startProxiedBroker(deployment, 'b');

@@ -15,7 +15,7 @@ import { dump, restore } from './ownership-cases.ts';
 
 export const IDENTITY_CASES: readonly OperationsCase[] = [
   { name: 'rotate-ca', short: false, run: rotateCa },
-  { name: 'foreign-ca', short: false, run: foreignCa },
+  { name: 'foreign-ca', short: true, run: foreignCa },
   { name: 'secure-restore', short: false, run: secureRestore },
   { name: 'lost-config-key', short: false, run: lostConfigKey },
 ];

@@ -18,7 +18,7 @@ export const OWNERSHIP_CASES: readonly OperationsCase[] = [
   { name: 'cluster-db-copy', short: true, run: clusterDbCopy },
   { name: 'standby-beside-primary', short: false, dedicatedPostgres: true, run: standbyBesidePrimary },
   { name: 'failover-without-witness', short: false, dedicatedPostgres: true, run: failoverWithoutWitness },
-  { name: 'failover-synchronous', short: false, dedicatedPostgres: true, run: failoverSynchronous },
+  { name: 'failover-synchronous', short: true, dedicatedPostgres: true, run: failoverSynchronous },
   { name: 'logical-reader', short: false, dedicatedPostgres: true, run: logicalReader },
   { name: 'read-only-original', short: false, run: readOnlyOriginal },
   { name: 'planned-move', short: false, run: plannedMove },
