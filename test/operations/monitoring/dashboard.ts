@@ -35,11 +35,13 @@ const PANEL_QUERIES = DASHBOARD.panels.flatMap((entry, index, all) => {
 /**
  * Checks that every variable has values, and that every query for the deployment's engine returns a finite
  * number. A graph needs one at any time since `sinceMs` (Unix time). Returns a summary.
+ * @param alertState the state that the faults' alerts have reached
  */
 export async function checkDashboard(
   { name, services }: Deployment,
   prometheus: Prometheus,
   sinceMs: number,
+  alertState: 'pending' | 'firing',
 ): Promise<string> {
   const stepMs = prometheus.scrapeIntervalMs;
   const variables = new Map(DASHBOARD.templating.list.map((variable) => [variable.name, variable.allValue]));
@@ -58,7 +60,7 @@ export async function checkDashboard(
   const otherEngine = services === undefined ? '(cluster engine only)' : '(local engine only)';
   const queries = PANEL_QUERIES.filter(({ row }) => !row.endsWith(otherEngine));
   for (const { row, title, expr, instant } of queries) {
-    const finite = `abs(${expand(expr)}) < Inf`;
+    const finite = `abs(${expand(expr).replace('alertstate="firing"', `alertstate="${alertState}"`)}) < Inf`;
     const query = instant ? finite : `count_over_time((${finite})[${Date.now() - sinceMs}ms:${stepMs}ms])`;
     if ((await prometheus.query(query)).length === 0) empty.push(`${row} / ${title}: ${expr}`);
   }

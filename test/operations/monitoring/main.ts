@@ -17,7 +17,7 @@ import { serveStreamsMetrics } from './streams-faults.ts';
 import { Workload } from './workload.ts';
 
 const suite = new Suite('monitoring', {
-  short: flag.boolean('runs each fault on one engine, and only until its alerts are pending'),
+  short: flag.boolean('runs the faults on one engine, and only until their alerts are pending'),
   speedup: flag.integer("divides the rules' durations (default: 10, or 20 with --short)", undefined),
   only: flag.choices(
     'runs only these faults, and no other check',
@@ -46,8 +46,9 @@ const POLLING = { timeoutMs: ruleMinutes(40) + 90_000, intervalMs: 250 };
 const isRaised = ({ alertstate }: Sample['labels']): boolean => options.short || alertstate === 'firing';
 
 function selectFaults(deployment: DeploymentName): Fault[] {
-  return FAULTS.filter(({ name }) => !ONLY_FAULTS || options.only.includes(name)).filter(({ on }) =>
-    options.short ? on[0] === deployment : on.includes(deployment),
+  return FAULTS.filter(({ name }) => !ONLY_FAULTS || options.only.includes(name)).filter(
+    ({ on, fullFormOnly }) =>
+      options.short ? on[0] === deployment && fullFormOnly !== true : on.includes(deployment),
   );
 }
 
@@ -147,7 +148,7 @@ async function checkDeployment(deployment: Deployment, monitors: Monitors, start
       const scraped = `count_over_time(moldau_mirror_lag_seconds{job="${name}",mirror="shown"}[1h]) > 3`;
       await eventually(async () => assert.notDeepEqual(await prometheus.query(scraped), []), POLLING);
       for (const { instance } of brokers) await checkExposition(instance);
-      return await checkDashboard(deployment, prometheus, startedAt);
+      return await checkDashboard(deployment, prometheus, startedAt, options.short ? 'pending' : 'firing');
     });
   workload.stop();
 }

@@ -85,13 +85,15 @@ export const RESOURCE_FAULTS: readonly Fault[] = [
     fires: ['MoldauMetricsIncomplete'],
     consequences: [],
     async inject(_, { kafka }) {
-      await kafka.admin.topics.create({ topic: 'wide', partitions: 500 });
-      return { remove: () => kafka.admin.topics.delete('wide') };
+      // The retry of a slow request finds its work done. The forms for several topics do not throw then.
+      await kafka.admin.topics.create([{ topic: 'wide', partitions: 500 }]);
+      return { remove: () => kafka.admin.topics.delete(['wide']) };
     },
   },
   {
     name: 'request-flood',
     on: ['low-limits'],
+    fullFormOnly: true,
     fires: ['MoldauEventLoopSaturated'],
     consequences: [],
     async inject({ brokers }) {
@@ -114,6 +116,7 @@ export const RESOURCE_FAULTS: readonly Fault[] = [
   {
     name: 'memory-leak',
     on: ['low-limits'],
+    fullFormOnly: true,
     fires: ['MoldauHeapNearLimit'],
     consequences: [],
     async inject({ brokers }) {
