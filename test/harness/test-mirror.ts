@@ -2,6 +2,10 @@
 import type { Kafka } from '@moldau/client';
 import { alterMirror } from '@moldau/mirror/admin';
 import { startBroker, type TestBroker } from '@moldau/testing';
+import { DEFAULT_TIMEOUT_MS } from './wait.ts';
+
+/** The first request makes the broker load the mirror's code, which is slow on a loaded machine. */
+const CALL = { timeout: DEFAULT_TIMEOUT_MS };
 
 /** Disposal removes the mirror and its copies. */
 export interface TestMirror extends AsyncDisposable {
@@ -13,18 +17,22 @@ export async function startTestMirror({ cluster, admin }: Kafka, name: string): 
   const topics = [`${name}.sales`, `${name}.returns`];
   const source = await startBroker({ topics: Object.fromEntries(topics.map((topic) => [topic, 3])) });
   const extras = { acls: false, schemas: false, standby: false };
-  await alterMirror(cluster, {
-    name,
-    operation: 'create',
-    source: { brokers: source.brokers, tls: null, sasl: null },
-    definition: { topics, excludedTopics: [], groups: [], maxBytesPerSecond: 0, ...extras },
-  });
+  await alterMirror(
+    cluster,
+    {
+      name,
+      operation: 'create',
+      source: { brokers: source.brokers, tls: null, sasl: null },
+      definition: { topics, excludedTopics: [], groups: [], maxBytesPerSecond: 0, ...extras },
+    },
+    CALL,
+  );
   return {
     source,
     async [Symbol.asyncDispose]() {
       await source[Symbol.asyncDispose]();
       for (const operation of ['failover', 'delete'] as const)
-        await alterMirror(cluster, { name, operation });
+        await alterMirror(cluster, { name, operation }, CALL);
       // The test may have deleted a copy, and this form reports that without throwing.
       await admin.topics.delete(topics);
     },
