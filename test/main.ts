@@ -250,7 +250,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'Mirrors Apache Kafka under faults, and moves running clients to the promoted copy',
     needs: `${JAVA}, Go, Python 3; for --on cluster: ${SERVICES}`,
     runs: [
-      ['ci', 220, '--only same-brokers,schedules,schemas,truncation,compaction'],
+      ['ci', 130, '--only schedules,schemas,truncation,compaction'],
       ['nightly', 900, ''],
       ['nightly', 300, '--on cluster --only cut-over,truncation,compaction'],
     ],
