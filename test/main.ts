@@ -63,8 +63,9 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'The client and the CLI, against Moldau and Apache Kafka, under faults and in long runs',
     needs: `${JAVA}, ${SERVICES}`,
     runs: [
-      ['ci', 260, '--on moldau --parallel 3'],
-      ['ci', 200, '--on isolated'],
+      ['ci', 250, '--on moldau --parallel 3'],
+      ['ci', 300, '--on isolated --only docs/ --only admin/'],
+      ['ci', 130, '--on isolated --except docs/ --except admin/'],
       [
         'ci',
         90,
@@ -103,7 +104,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: "librdkafka's own integration tests",
     needs: `${JAVA}, a C++ compiler (see test/compatibility/conformance/librdkafka/README.md)`,
     runs: [
-      ['ci', 100, '--tests 0012,0015,0017,0031,0054,0073,0090,0099,0129'],
+      ['ci', 40, '--tests 0012,0015,0017,0031,0054,0073,0090,0099,0129'],
       ['nightly', 2400, ''],
     ],
   },
@@ -298,7 +299,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'robustness/hostile/main.ts',
     description: 'Expensive but valid requests must not stall other clients',
     runs: [
-      ['ci', 150, '--short'],
+      ['ci', 200, '--short'],
       ['nightly', 1000, '--minutes 15'],
     ],
   },

@@ -25,6 +25,7 @@ type Target = (typeof TARGETS)[number];
 const suite = new Suite('client', {
   part: flag.choices('the parts', ['files', 'faults', 'soak', 'long-run'], ['files']),
   only: flag.texts('runs only the files whose path contains this text'),
+  except: flag.texts('skips the files whose path contains this text'),
   on: flag.choices('where to run (default: all but cluster)', TARGETS, []),
   kafka: flag.text('uses a running Kafka instead of starting one', 'HOST:PORT'),
   'kafka-version': flag.custom(
@@ -39,7 +40,7 @@ const suite = new Suite('client', {
   minutes: flag.number('long-run: the duration', 30),
   seed: flag.seed(),
 });
-const { only, kafka, 'kafka-version': release, limit, parallel } = suite.flags;
+const { only, except, kafka, 'kafka-version': release, limit, parallel } = suite.flags;
 const { part: parts, rounds, records, minutes, seed } = suite.flags;
 if (release !== undefined && kafka !== undefined)
   suite.rejectFlags('--kafka and --kafka-version cannot be combined');
@@ -56,6 +57,7 @@ const totals = { files: 0, passedTests: 0 };
 function findFiles(pattern: string): string[] {
   return globSync(pattern, { cwd: `${root}/test/features/client` })
     .filter((file) => only.length === 0 || only.some((text) => file.includes(text)))
+    .filter((file) => !except.some((text) => file.includes(text)))
     .sort();
 }
 
@@ -73,7 +75,7 @@ async function runFiles(files: readonly string[], on: Target, cluster?: StartedC
       totals.passedTests += passed;
       return passed === 0 ? { skipped: summary } : summary;
     };
-    await suite.test(`${on} ${file}`, run, { part: 'files', on, only: file });
+    await suite.test(`${on} ${file}`, run, { part: 'files', on, only: file, except: undefined });
   });
 }
 
