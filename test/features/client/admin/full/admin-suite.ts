@@ -7,8 +7,6 @@ import { openCluster, type OpenCluster } from '@moldau/client/cluster';
 import { isSkippable } from '../../../../harness/missing-tool.ts';
 import { type KafkaCluster, PASSWORDS } from './kafka-cluster.ts';
 
-/** The test timeout, which is reached only if a test hangs. */
-
 /** The bootstrap addresses of the plaintext and SASL listeners. */
 export interface ClusterEndpoints {
   readonly plain: string[];
