@@ -22,6 +22,8 @@ it('distinguishes an envelope from a row with columns of the same names', () => 
     { id: 1, op: 'd', before: {}, after: {} },
     { id: 1, op: 'd', source: {} },
     { op: 'u', before: 'a', after: 'b' },
+    { op: 'c', source: 'ads' },
+    { op: 'view', ts_ms: 1 },
   ])
     assert.deepEqual(read(row).after, row);
 });

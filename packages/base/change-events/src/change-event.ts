@@ -3,12 +3,9 @@
 
 import { mismatch } from '@moldau/schemas/data/data-error';
 import type { Data, DataSchema } from '@moldau/schemas/data/schema';
-import { DELETED_FIELD, isEnvelope, isRow, type Row } from './envelope.ts';
+import { DELETED_FIELD, isEnvelope, isOperation, isRow, type Operation, type Row } from './envelope.ts';
 import type { EventHeaders } from './headers.ts';
 import { findUnavailableFields } from './unavailable-values.ts';
-
-/** An insert, a read of a snapshot, an update, a delete or a truncation. */
-export type Operation = (typeof OPERATIONS)[number];
 
 /** The value of an `unwrapped` event is its row, as ExtractNewRecordState writes it. */
 export type EventForm = 'envelope' | 'unwrapped';
@@ -21,7 +18,6 @@ export interface EventPosition {
   readonly sentAtMs: number;
 }
 
-const OPERATIONS = ['c', 'r', 'u', 'd', 't'] as const;
 const NO_SOURCE: Row = {};
 const NO_HEADERS: EventHeaders = { has: () => false, text: () => undefined };
 
@@ -58,8 +54,8 @@ export class ChangeEvent {
       return;
     }
     const { op, before, after, source } = value;
-    if (!OPERATIONS.includes(op as Operation)) throw mismatch('the operation c, r, u, d or t', op);
-    this.op = op as Operation;
+    if (!isOperation(op)) throw mismatch('the operation c, r, u, d or t', op);
+    this.op = op;
     this.rowSchema = schema?.fields?.find(({ field }) => field === 'after');
     this.#sentAt = value.ts_ms;
     if (isRow(source)) this.source = source;

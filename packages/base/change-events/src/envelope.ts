@@ -16,9 +16,13 @@ export interface Envelope {
   readonly ts_ms?: unknown;
 }
 
+/** An insert, a read of a snapshot, an update, a delete or a truncation. */
+export type Operation = (typeof OPERATIONS)[number];
+
 /** The field with which ExtractNewRecordState marks the last state of a deleted row. */
 export const DELETED_FIELD = '__deleted';
 
+const OPERATIONS = ['c', 'r', 'u', 'd', 't'] as const;
 const FIELDS = new Set(['op', 'before', 'after', 'source', 'transaction', 'ts_ms', 'ts_us', 'ts_ns']);
 
 /**
@@ -29,8 +33,13 @@ export function isEnvelope(value: unknown): value is Envelope {
   if (!isRow(value) || typeof value.op !== 'string') return false;
   const { before, after, source } = value;
   if (isRow(source) && (before !== undefined || after !== undefined)) return true;
-  const hasRows = [before, after].every((row) => row === undefined || row === null || isRow(row));
-  return hasRows && Object.keys(value).every((name) => FIELDS.has(name));
+  const parts = [before, after, source].filter((part) => part !== undefined && part !== null);
+  const isPlausible = parts.length === 0 ? isOperation(value.op) : parts.every(isRow);
+  return isPlausible && Object.keys(value).every((name) => FIELDS.has(name));
+}
+
+export function isOperation(op: unknown): op is Operation {
+  return OPERATIONS.includes(op as Operation);
 }
 
 /**
