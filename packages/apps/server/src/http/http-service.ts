@@ -16,7 +16,6 @@ import type { BrokerHost } from '../brokers/broker-host.ts';
 import type { ConnectPlan } from '../connect/connect-plan.ts';
 import { CONNECT_PREFIX, type ConnectService, startConnectService } from '../connect/connect-service.ts';
 import { LoopbackListeners } from './loopback-listeners.ts';
-import { loadMetricsApp } from './metrics-app.ts';
 import { findClientAuthTls, openHttpCertificates } from './http-tls.ts';
 import { type ConsoleService, mountConsole } from '../console/console-service.ts';
 import {
@@ -169,7 +168,11 @@ function mountMonitoring(listener: HttpListener, running: BrokerHost, clock: Clo
   const options = monitoringOptions(running);
   listener.mount('/health', async () => (await import('./health-app.ts')).createHealthApp(running), options);
   const metrics = { collect: () => running.collectMetrics() };
-  listener.mount('/metrics', () => loadMetricsApp(metrics, clock), options);
+  listener.mount(
+    '/metrics',
+    async () => (await import('./metrics-app.ts')).loadMetricsApp(metrics, clock),
+    options,
+  );
 }
 
 async function createCertificateAuthenticator({
