@@ -228,7 +228,8 @@ function rebind(intact: Uint8Array, corrupt: Uint8Array, ownSeeds: number[], all
     return result;
   }
   const actual = allSeeds.find((seed) => unmask(corrupt, 0, seed) !== undefined);
-  for (let at = 0; actual !== undefined;) {
+  if (actual === undefined) return result;
+  for (let at = 0; at < result.length;) {
     const batch = unmask(corrupt, at, actual);
     if (batch === undefined) break;
     toggleMask(batch, 0, expected);
