@@ -30,8 +30,9 @@ const CONFIGURE = [
   '--disable-zlib',
   '--disable-zstd',
   '--disable-lz4-ext',
+  '--disable-debug-symbols',
 ];
-const BUILD_TIMEOUT_MS = 900_000;
+const BUILD_TIMEOUT_MS = 1_800_000;
 const LOAD_TIMEOUT_MS = 300_000;
 /** librdkafka's default. The generator's default is 1,000. */
 const LINGER_MS = 5;
