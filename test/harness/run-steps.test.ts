@@ -13,10 +13,11 @@ async function run(t: TestContext, ...scripts: string[]) {
   t.after(() => rmSync(directory, { recursive: true }));
   const printed: string[] = [];
   const passed = await runSteps(
-    scripts.map((script) => ({ suite: 'x', args: [script], seconds: 1, runsAlone: true })),
+    scripts.map((script) => ({ suite: 'x', args: [script], seconds: 1 })),
     {
       command: [process.execPath, '-e'],
       directory,
+      concurrency: 1,
       timeoutMs: ({ args }) => (args[0] === HANG ? 1 : 600_000),
       print: (text) => printed.push(text),
     },

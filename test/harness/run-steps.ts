@@ -26,6 +26,8 @@ export interface RunStepsOptions {
   readonly command: readonly [string, ...string[]];
   /** Receives the logs and the report. It is emptied first. */
   readonly directory: string;
+  /** The number of steps that run at a time. Default: CONCURRENCY. */
+  readonly concurrency?: number;
   readonly timeoutMs: (step: Step) => number;
   readonly print: (text: string) => void;
 }
@@ -57,9 +59,7 @@ export async function runSteps(steps: readonly Step[], options: RunStepsOptions)
     print(`\n=== ${result.replay}\n${readFileSync(result.log, 'utf8')}${formatResult(result)}`);
     writeFileSync(join(directory, 'report.json'), `${JSON.stringify({ steps: results }, undefined, 2)}\n`);
   };
-  const concurrent = steps.filter((step) => !step.runsAlone);
-  await forEachConcurrent(concurrent, CONCURRENCY, run);
-  for (const step of steps) if (step.runsAlone) await run(step);
+  await forEachConcurrent(steps, options.concurrency ?? CONCURRENCY, run);
 
   const failed = results.filter(({ failure }) => failure !== undefined);
   print(`\n${results.map(formatResult).join('\n')}\ntotal   ${elapsed()}`);

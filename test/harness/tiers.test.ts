@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { selectShard, selectSteps, type SuiteEntry, type Tier } from './tiers.ts';
+import { selectAffectedSteps, selectShard, selectSteps, type SuiteEntry, type Tier } from './tiers.ts';
 
-const suite = (runs: SuiteEntry['runs']): SuiteEntry => ({ program: '', description: '', runs });
+const suite = (runs: SuiteEntry['runs']): SuiteEntry => ({ program: '', description: '', covers: [], runs });
 const SUITES = {
   unit: { ...suite([['quick', 30, '']]), script: 'test' },
   crash: suite([
@@ -22,4 +22,22 @@ test('the shards contain each step once, and have about the same duration', () =
   const steps = selectSteps(SUITES, 'nightly');
   const seconds = [1, 2].map((shard) => selectShard(steps, shard, 2).map((step) => step.seconds));
   assert.deepEqual(seconds, [[50], [30, 20]]);
+});
+
+test('a change selects the checks, its test files, and the suites that cover it or import it', () => {
+  const suites = {
+    unit: SUITES.unit,
+    check: suite([['ci', 10, '']]),
+    crash: { ...SUITES.crash, program: 'crash/main.ts', covers: ['packages/core/log/'] },
+  };
+  const select = (changed: string[], ...importers: string[]): string[] =>
+    selectAffectedSteps(suites, changed, new Set(importers)).map(({ args }) => args.join(' '));
+  assert.deepEqual(select(['packages/core/log/a.ts']), [
+    'run suite -- check',
+    'test -- --affected-by packages/core/log/a.ts',
+    'run suite -- crash --kills 2',
+  ]);
+  assert.equal(select(['test/harness/a.ts'], 'test/crash/main.ts').length, 3);
+  assert.equal(select(['packages/core/log/a.test.ts', 'packages/core/logger/a.ts']).length, 2);
+  assert.deepEqual(select([]), []);
 });

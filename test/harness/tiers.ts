@@ -1,15 +1,16 @@
-// Selects the steps of a tier from the table of suites, and divides them into shards.
+// Selects the steps of a tier or of a change from the table of suites, and divides them into shards.
 //
 //   quick  ⊂  ci  ⊂  nightly
 //
 // Invariants:
 // - A tier includes every step of the tiers below it.
 // - Each step of a tier is in exactly one shard.
+import { posix } from 'node:path';
 
 export const TIERS = ['quick', 'ci', 'nightly'] as const;
 export type Tier = (typeof TIERS)[number];
 
-/** A row of the table in test/main.ts. */
+/** A row of the table in test/suites.ts. */
 export interface SuiteEntry {
   /** Path of the suite's program, relative to test/. */
   readonly program: string;
@@ -18,10 +19,13 @@ export interface SuiteEntry {
   readonly description: string;
   /** What the suite needs in addition to Node.js. */
   readonly needs?: string;
+  /**
+   * The files, and the directories with a trailing slash, for whose changes `npm run affected` runs the
+   * suite. A change of the suite's own code needs no entry.
+   */
+  readonly covers: readonly string[];
   /** The runs of the suite: the lowest tier, the approximate seconds within that tier's run, the flags. */
   readonly runs: readonly (readonly [tier: Tier, seconds: number, flags: string])[];
-  /** True if the suite's nightly runs must not share the CPU with another suite. */
-  readonly runsAlone?: boolean;
 }
 
 export interface Step {
@@ -30,7 +34,6 @@ export interface Step {
   readonly args: readonly string[];
   /** The expected duration. */
   readonly seconds: number;
-  readonly runsAlone: boolean;
 }
 
 /** Returns the steps of a tier, longest first, so that the last steps of a run are short. */
@@ -39,14 +42,38 @@ export function selectSteps(suites: Readonly<Record<string, SuiteEntry>>, tier: 
     .flatMap(([name, suite]) =>
       suite.runs
         .filter(([lowest]) => TIERS.indexOf(lowest) <= TIERS.indexOf(tier))
-        .map(([lowest, seconds, flags]) => ({
+        .map(([, seconds, flags]) => ({
           suite: name,
           args: npmArguments(name, suite, flags),
           seconds,
-          runsAlone: suite.runsAlone === true && lowest === 'nightly',
         })),
     )
     .sort((a, b) => b.seconds - a.seconds);
+}
+
+/**
+ * Returns the static checks, the affected test files, and the short forms of the suites that cover a change.
+ * @param changed the changed files, relative to the repository root
+ * @param importers the files that use changed test code
+ */
+export function selectAffectedSteps(
+  { unit, check, ...suites }: Readonly<Record<string, SuiteEntry>>,
+  changed: readonly string[],
+  importers: ReadonlySet<string>,
+): Step[] {
+  if (changed.length === 0) return [];
+  // A package's tests and pages do not change what a suite runs.
+  const relevant = changed.filter((file) => !/^packages\/.*\.(?:test\.ts|md)$/.test(file));
+  const isAffected = ({ program, covers }: SuiteEntry): boolean =>
+    importers.has(posix.join('test', program)) ||
+    covers.some((path) => relevant.some((file) => file.startsWith(path)));
+  const affected = Object.entries(suites).filter(([, suite]) => isAffected(suite));
+  const tests = {
+    suite: 'unit',
+    args: ['test', '--', '--affected-by', ...changed],
+    seconds: unit!.runs[0]![1],
+  };
+  return [...selectSteps({ check: check! }, 'ci'), tests, ...selectSteps(Object.fromEntries(affected), 'ci')];
 }
 
 /**

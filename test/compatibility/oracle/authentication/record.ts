@@ -1,4 +1,4 @@
-// `node tools/run.mjs test/compatibility/oracle/authentication/main.ts`: runs the authentication scenario
+// `node tools/run.mjs test/compatibility/oracle/authentication/record.ts`: runs the authentication scenario
 // against a real Kafka and records its responses in kafka-responses.txt.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-// `node tools/run.mjs test/compatibility/oracle/acls/main.ts --kafka HOST:PORT [--prepare]`
+// `node tools/run.mjs test/compatibility/oracle/acls/record.ts --kafka HOST:PORT [--prepare]`
 //
 // Sends every request under every set of ACLs to a real Kafka, and records the responses in
 // kafka-responses.txt. Run it with `--prepare` first, restart Kafka, and run it again without. README.md
@@ -14,7 +14,7 @@ const FLAGS = { kafka: flag.text('the address of Kafka'), prepare: flag.boolean(
 const values = parseFlags(FLAGS, process.argv.slice(2));
 if (values.kafka === undefined) {
   process.stderr.write(
-    'usage: node tools/run.mjs test/compatibility/oracle/acls/main.ts --kafka HOST:PORT [--prepare]\n',
+    'usage: node tools/run.mjs test/compatibility/oracle/acls/record.ts --kafka HOST:PORT [--prepare]\n',
   );
   process.exit(2);
 }

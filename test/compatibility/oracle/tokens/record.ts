@@ -1,5 +1,5 @@
-// `node tools/run.mjs test/compatibility/oracle/tokens/main.ts`: runs the delegation token scenario against a
-// real Kafka and records its responses in kafka-responses.txt.
+// `node tools/run.mjs test/compatibility/oracle/tokens/record.ts`: runs the delegation token scenario against
+// a real Kafka and records its responses in kafka-responses.txt.
 import { writeResponses } from '../recorded-responses.ts';
 import { withSecuredKafka } from '../secured-kafka.ts';
 import { connectPrincipals, runScenario } from './scenario.ts';

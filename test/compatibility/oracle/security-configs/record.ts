@@ -1,7 +1,7 @@
 // Records Kafka's results for cases.ts in kafka-results.txt. With --random N it instead compares N generated
 // JAAS configs and N generated mapping rules.
 //
-//   node tools/run.mjs test/compatibility/oracle/security-configs/main.ts --classpath 'KAFKA/libs/*'
+//   node tools/run.mjs test/compatibility/oracle/security-configs/record.ts --classpath 'KAFKA/libs/*'
 //   [--random 20000]
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';

@@ -1,0 +1,373 @@
+// The table of all suites. See docs/decisions/test-tiers.md.
+//
+// Invariants:
+// - Every suite has a short form, which runs before each merge.
+// - A nightly run is only a longer or wider run of its suite.
+import { findPackage } from '../tools/packages.ts';
+import type { SuiteEntry } from './harness/tiers.ts';
+
+const JAVA = 'Java 17, Maven';
+const SERVICES = 'PostgreSQL, S3';
+const CLIENT_ON_CLUSTER =
+  '--only consumer/ --only transactions/ --only producer/ --only group/membership --only admin/';
+/** See docs/reference/client-kafka-versions.md. */
+const CLIENT_ON_OLDEST_KAFKA =
+  '--only connection/requests --only producer/producer --only consumer/group-consumer ' +
+  '--only transactions/transactions --only admin/topics --only group/membership --only share/';
+const CRASH_IN_CI = '--seed 1 --records 10000 --copy-kills 2';
+const CDC_WITH_OWN_PROCESSES = 'faults,debezium,recovery,search,replicas,servers,urls,commands,safety';
+/** Together, the two sequences have every operation, sink and kind of worker. */
+const APPLICATION_ON_SEARCH_AND_HDFS =
+  '--seed 1 --workers built-in --sinks search,hdfs --rewinds --queries-after restore --operations ' +
+  'kill-services,kill-worker,kill-primary,failover,failback,switch,restore';
+const APPLICATION_ON_OTHER_SINKS =
+  '--seed 1 --workers separate --sinks table,files,bucket --rewinds --queries-after deploy,migrate --operations ' +
+  'kill-shop,kill-standby,deploy,alter-table,recreate-topic,idle,restore-without-wal,migrate';
+const APPLICATION_ON_ALL_SINKS =
+  '--sinks table,files,bucket,search,hdfs --events 500 --operations ' +
+  'kill-worker,kill-services,kill-primary,deploy,failover,failback,switch,recreate-topic,idle,restore,' +
+  'restore-without-wal,migrate';
+
+export const SUITES: Readonly<Record<string, SuiteEntry>> = {
+  unit: {
+    program: '../tools/test.ts',
+    script: 'test',
+    description: 'The test files beside the sources. A slow file names its tier in its first line.',
+    needs: `for --tier ci: Python 3, ${JAVA}, ${SERVICES}`,
+    covers: [],
+    runs: [
+      ['quick', 740, ''],
+      ['ci', 880, '--tier ci'],
+    ],
+  },
+  check: {
+    program: '../tools/check.ts',
+    script: 'check',
+    description: 'Formatting, lint, types, layers, unused code and generated files',
+    covers: [],
+    runs: [['ci', 220, '']],
+  },
+  docs: {
+    program: '../tools/site/main.ts',
+    script: 'docs',
+    description: 'The documentation site builds',
+    covers: ['docs/', 'site/'],
+    runs: [['ci', 120, '']],
+  },
+  client: {
+    program: 'features/client/main.ts',
+    description: 'The client and the CLI, against Moldau and Apache Kafka, under faults and in long runs',
+    needs: `${JAVA}, ${SERVICES}`,
+    covers: [
+      ...packages('client', 'kafkajs', 'otel', 'cli', 'testing', 'project', 'scheduler'),
+      'docs/guides/client/',
+      'examples/',
+    ],
+    runs: [
+      ['ci', 250, '--on moldau --parallel 3'],
+      ['ci', 300, '--on isolated --only docs/ --only admin/'],
+      ['ci', 130, '--on isolated --except docs/ --except admin/'],
+      [
+        'ci',
+        90,
+        '--part faults,soak,long-run --on moldau --seed 1 --rounds 1 --records 500000 --minutes 0.2',
+      ],
+      ['nightly', 300, '--on kafka'],
+      ['nightly', 80, `--on cluster ${CLIENT_ON_CLUSTER}`],
+      ['nightly', 45, `--kafka-version 2.1.1 ${CLIENT_ON_OLDEST_KAFKA}`],
+      ['nightly', 700, '--part faults,soak --on moldau'],
+      ['nightly', 2000, '--part long-run'],
+    ],
+  },
+  interop: {
+    program: 'compatibility/interop/main.ts',
+    description: 'Third-party clients against Moldau',
+    needs: `${JAVA}, Go, Python 3`,
+    covers: [...packages('protocol', 'storage-tools'), ...brokerModules('api', 'network', 'security')],
+    runs: [
+      ['ci', 150, '--short --seed 1'],
+      ['ci', 40, '--short --secured'],
+      ['nightly', 380, ''],
+      ['nightly', 400, '--on cluster'],
+      ['nightly', 70, '--secured'],
+    ],
+  },
+  conformance: {
+    program: 'compatibility/conformance/main.ts',
+    description: "Apache Kafka's own integration tests, unchanged",
+    needs: JAVA,
+    covers: [...brokerModules('api', 'coordinator', 'share', 'config', 'metadata/controller')],
+    runs: [
+      ['ci', 130, '--short --jobs 2'],
+      ['nightly', 2400, '--jobs 2'],
+    ],
+  },
+  librdkafka: {
+    program: 'compatibility/conformance/librdkafka/main.ts',
+    description: "librdkafka's own integration tests",
+    needs: `${JAVA}, a C++ compiler (see test/compatibility/conformance/librdkafka/README.md)`,
+    covers: [...brokerModules('api', 'coordinator')],
+    runs: [
+      ['ci', 40, '--tests 0012,0015,0017,0031,0054,0073,0090,0099,0129'],
+      ['nightly', 2400, ''],
+    ],
+  },
+  oracle: {
+    program: 'compatibility/oracle/main.ts',
+    description: "Compares responses, Kafka's group tools and Java's API on Moldau and Apache Kafka",
+    needs: JAVA,
+    covers: [...brokerModules('api', 'coordinator', 'share', 'security', 'config', 'metadata/controller')],
+    runs: [['ci', 240, '']],
+  },
+  crash: {
+    program: 'robustness/crash/main.ts',
+    description: 'Acknowledged data, transactions, groups, Kafka Streams and Kafka Connect survive SIGKILL',
+    needs: `${JAVA}, Python 3`,
+    covers: [...brokerModules('storage/local', 'partition', 'coordinator', 'process')],
+    runs: [
+      ['ci', 200, `${CRASH_IN_CI} --only kill,exactly-once,readers,connect --kills 2`],
+      ['ci', 50, `${CRASH_IN_CI} --only streams --application join --protocol classic`],
+      ['ci', 60, `${CRASH_IN_CI} --only streams --application word-count --protocol streams`],
+      ['nightly', 2000, ''],
+    ],
+  },
+  simulate: {
+    program: 'simulation/main.ts',
+    script: 'simulate',
+    description: 'All deterministic simulations, with fresh seeds',
+    needs: 'for --branches: PostgreSQL',
+    covers: [
+      ...packages(
+        'primitives',
+        'runtime',
+        'broker',
+        'storage-tools',
+        'client',
+        'scheduler',
+        'mirror',
+        'streams',
+        'registry',
+      ),
+      'packages/services/cdc/src/source/',
+    ],
+    runs: [
+      ['ci', 250, '--regressions'],
+      ['nightly', 1300, '--minutes 20 --branches'],
+    ],
+  },
+  cluster: {
+    program: 'robustness/cluster/main.ts',
+    description: 'Cluster mode under broker, database, object storage and network faults',
+    needs: `${JAVA}, ${SERVICES}`,
+    covers: [
+      ...packages('postgres'),
+      ...brokerModules('storage/cluster', 'storage/postgres', 'metadata/postgres', 'peers'),
+    ],
+    runs: [
+      ['ci', 260, '--short --rate 10 --seed 1'],
+      ['nightly', 1500, ''],
+    ],
+  },
+  operations: {
+    program: 'robustness/cluster/operations/main.ts',
+    description: 'Backup, restore, upgrade, failover and operator mistakes in cluster mode',
+    needs: SERVICES,
+    covers: [
+      ...packages('storage-tools', 'server'),
+      ...brokerModules('storage/cluster', 'storage/postgres', 'metadata/postgres'),
+    ],
+    runs: [
+      ['ci', 330, '--short'],
+      ['nightly', 1200, ''],
+    ],
+  },
+  procedures: {
+    program: 'operations/procedures/main.ts',
+    description: 'The commands of the operations guide have their promised effect',
+    needs: `Debian, root, ${SERVICES}; for the full form: ${JAVA}, micromamba`,
+    covers: [
+      ...packages('cli', 'server', 'storage-tools'),
+      ...brokerModules('backup'),
+      'docs/operations/',
+      'docs/guides/migrating-from-kafka.md',
+    ],
+    runs: [
+      ['ci', 300, '--short'],
+      ['nightly', 2400, ''],
+    ],
+  },
+  deploy: {
+    program: 'operations/deploy/main.ts',
+    description: 'The Helm chart on a real Kubernetes control plane, and the systemd unit',
+    needs: `micromamba, ${SERVICES}`,
+    covers: ['deploy/helm/', 'deploy/systemd/'],
+    runs: [['ci', 180, '']],
+  },
+  monitoring: {
+    program: 'operations/monitoring/main.ts',
+    description: 'Prometheus scrapes correct metrics, and each fault raises the right alert',
+    needs: `${JAVA}, ${SERVICES}, Prometheus`,
+    covers: [
+      ...packages('metrics', 'http'),
+      ...brokerModules('collectors', 'instrumentation'),
+      'deploy/prometheus/',
+      'deploy/grafana/',
+    ],
+    runs: [
+      ['ci', 350, '--short'],
+      ['nightly', 1200, ''],
+    ],
+  },
+  registry: {
+    program: 'features/registry/main.ts',
+    description: 'The schema registry, with third-party clients and while its processes are killed',
+    needs: `${JAVA}, Go, Python 3, ${SERVICES}`,
+    covers: [...packages('registry', 'schemas')],
+    runs: [
+      ['ci', 300, '--short'],
+      ['nightly', 900, ''],
+    ],
+  },
+  streams: {
+    program: 'features/streams/main.ts',
+    description: '@moldau/streams matches Kafka Streams, and is exactly-once while it is killed',
+    needs: JAVA,
+    covers: [...packages('streams', 'store-format'), 'docs/guides/streams/'],
+    runs: [
+      ['ci', 100, '--seed 1 --cases 60 --kills 2 --only differential,sql,snapshots,moldau,guide'],
+      ['nightly', 1100, ''],
+    ],
+  },
+  sql: {
+    program: 'features/sql/main.ts',
+    description: 'SQL over topics gives the same results as PostgreSQL, and its guides work',
+    needs: `micromamba, Python 3, ${JAVA}`,
+    covers: [...packages('sql', 'change-events', 'archive-format', 'store-format'), 'docs/guides/sql/'],
+    runs: [
+      ['ci', 280, '--short --seed 1 --only moldau,command-line,hostile'],
+      ['nightly', 900, ''],
+    ],
+  },
+  connect: {
+    program: 'features/connect/main.ts',
+    description: 'The worker matches Kafka Connect, and every sink stores each value exactly or rejects it',
+    needs: `${JAVA}, Python 3, ${SERVICES}, OpenSearch, HDFS`,
+    covers: [...packages('connect', 'schemas', 'archive-format'), 'packages/services/cdc/src/sink/'],
+    runs: [
+      ['ci', 300, '--seed 1 --cases 50 --random 1 --seconds 0 --inputs-per-sink 1'],
+      ['nightly', 1300, ''],
+    ],
+  },
+  application: {
+    program: 'robustness/application/main.ts',
+    description:
+      'A whole application stays exact through kills, switches, failovers, restores and migrations',
+    needs: 'micromamba, S3, OpenSearch, HDFS',
+    covers: [
+      ...packages('mirror', 'project', 'server'),
+      ...brokerModules('backup'),
+      'packages/services/connect/src/sink/',
+    ],
+    runs: [
+      ['ci', 300, APPLICATION_ON_SEARCH_AND_HDFS],
+      ['ci', 300, APPLICATION_ON_OTHER_SINKS],
+      ['nightly', 3000, '--sequences 20'],
+      ['nightly', 900, `${APPLICATION_ON_ALL_SINKS} --rewinds`],
+    ],
+  },
+  cdc: {
+    program: 'features/cdc/main.ts',
+    description: 'The PostgreSQL source: events, snapshots and faults, and a comparison with Debezium',
+    needs: `micromamba, ${JAVA}`,
+    covers: [...packages('cdc', 'change-events', 'postgres'), 'packages/services/connect/src/source/'],
+    runs: [
+      ['ci', 300, `--short --seed 1 --only ${CDC_WITH_OWN_PROCESSES}`],
+      ['ci', 300, `--short --seed 1 --except ${CDC_WITH_OWN_PROCESSES}`],
+      ['nightly', 2400, ''],
+      ['nightly', 120, '--postgres 14 --only stream,snapshots,ddl,safety,outbox'],
+    ],
+  },
+  console: {
+    program: 'features/console/main.ts',
+    description: 'Walks every view and action of the web console in a browser',
+    needs: `Chromium, ${SERVICES}; for --on kafka: ${JAVA}`,
+    covers: [...packages('console')],
+    runs: [
+      ['ci', 300, ''],
+      ['ci', 60, '--on cluster --only cluster,shared-session'],
+      ['nightly', 900, '--on local --on cluster --on kafka'],
+    ],
+  },
+  mirror: {
+    program: 'features/mirror/main.ts',
+    description: 'Mirrors Apache Kafka under faults, and moves running clients to the promoted copy',
+    needs: `${JAVA}, Go, Python 3; for --on cluster: ${SERVICES}`,
+    covers: [...packages('mirror'), ...brokerModules('process/mirrors')],
+    runs: [
+      ['ci', 130, '--only schedules,schemas,truncation,compaction'],
+      ['nightly', 900, ''],
+      ['nightly', 300, '--on cluster --only cut-over,truncation,compaction'],
+    ],
+  },
+  release: {
+    program: 'operations/release/main.ts',
+    description:
+      'The release archive, the npm packages (on each supported Node.js), the checksums and the SBOM',
+    needs: 'tar, shasum, openssl',
+    covers: ['package-lock.json'],
+    runs: [['ci', 180, '']],
+  },
+  image: {
+    program: 'operations/image/main.ts',
+    description: 'Builds the container image and runs it, also with Docker Compose and Testcontainers',
+    needs: 'Debian, root, micromamba (see test/operations/image/README.md)',
+    covers: [...packages('testcontainers'), 'packages/apps/cli/src/container/', 'deploy/docker/'],
+    runs: [
+      ['ci', 90, '--short'],
+      ['nightly', 600, ''],
+    ],
+  },
+  mutants: {
+    program: 'mutation/main.ts',
+    description: 'Measures how many random mutants of storage, the scheduler and the mirror the tests kill',
+    needs: 'Linux, git, and PostgreSQL for the cluster engine',
+    covers: [],
+    runs: [
+      ['ci', 50, '--only wal --count 6 --seconds 2 --seed 1'],
+      ['nightly', 1200, ''],
+    ],
+  },
+  bench: {
+    program: '../bench/smoke.ts',
+    description: 'Each benchmark runs to its end with a tiny load',
+    needs: `${JAVA}, Go, a C compiler, micromamba, Debian, root`,
+    covers: [],
+    runs: [['ci', 300, '']],
+  },
+  fuzz: {
+    program: 'robustness/fuzz/main.ts',
+    description: 'Sends malformed requests to a running broker',
+    covers: [...packages('protocol'), ...brokerModules('network')],
+    runs: [
+      ['ci', 25, '--seed 1 --rounds 10'],
+      ['nightly', 310, '--rounds 300'],
+    ],
+  },
+  hostile: {
+    program: 'robustness/hostile/main.ts',
+    description: 'Expensive but valid requests must not stall other clients',
+    covers: [...brokerModules('network', 'resources')],
+    runs: [
+      ['ci', 200, '--short'],
+      ['nightly', 1000, '--minutes 15'],
+    ],
+  },
+};
+
+function packages(...names: string[]): string[] {
+  return names.map((name) => `${findPackage(name)}/`);
+}
+
+function brokerModules(...modules: string[]): string[] {
+  return modules.map((module) => `${findPackage('broker')}/src/${module}/`);
+}
