@@ -19,7 +19,7 @@ import { startChild } from '../child.ts';
 import { median } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
 import { log, page, table, today, writeReport } from '../report.ts';
-import { startMoldauServer } from '../systems/moldau.ts';
+import { moldau } from '../systems/moldau.ts';
 
 interface Cost {
   readonly seconds: number;
@@ -52,7 +52,7 @@ export async function sqlBench(args: readonly string[], dataDir: string): Promis
     args,
   );
   await debianCommand('kcat');
-  const server = await startMoldauServer(root, ['--data', dataDir]);
+  const server = await moldau(root).start(dataDir);
   try {
     const { address } = server;
     const sql = (from: string): string[] => [...CLI, 'sql', '-b', address, '-o', 'json', groupBy(from)];

@@ -7,7 +7,7 @@ import { poll } from '@moldau/runtime/test-support';
 import { buildPackages } from '../../tools/build-packages.ts';
 import { requestCost, storeCounts } from './latency-proxy.ts';
 import { type ClusterStorage, type Server, startServer, type StorageUsage, type System } from './system.ts';
-import { configFlags, NODE_FLAGS, serveCommand } from '../../test/harness/serve-command.ts';
+import { configFlags, serveCommand } from '../../test/harness/serve-command.ts';
 
 /** A file in a cluster's data directory that contains its ClusterStorage as JSON. */
 export const STORAGE_FILE = 'storage.json';
@@ -157,40 +157,6 @@ async function queryDirectly<Row extends object>(
   }
 }
 
-interface ServerOptions {
-  /** Replaces the single core that `startServer` selects. */
-  readonly cores?: string;
-  readonly nodeFlags?: readonly string[] | undefined;
-  /** The result of `installedCommand`, which runs instead of the sources. */
-  readonly program?: string;
-}
-
-/** Starts the broker of a checkout for a benchmark that measures only Moldau. */
-export function startMoldauServer(
-  checkout: string,
-  serveFlags: readonly string[],
-  { cores, nodeFlags = [], program }: ServerOptions = {},
-): Promise<Server> {
-  const serve = [
-    ...(cores === undefined ? [] : ['taskset', '-c', cores]),
-    ...(program === undefined
-      ? serveCommand(checkout, nodeFlags)
-      : [process.execPath, ...NODE_FLAGS, ...nodeFlags, program, 'serve']),
-  ];
-  return startServer('Moldau', {
-    command: (port) => [...serve, '--listen', `127.0.0.1:${port}`, ...serveFlags],
-    cwd: checkout,
-    timeoutMs: 120_000,
-  });
-}
-
 function flags(port: number, dir: string, durability = DURABILITY): string[] {
   return ['--listen', `127.0.0.1:${port}`, '--data', dir, '--durability', durability];
-}
-
-/** Returns the URL of the HTTP listener of a broker that has just started. */
-export function httpUrl(server: Server): string {
-  const url = /"event":"http.listening","url":"([^"]+)"/.exec(server.tail())?.[1];
-  if (url === undefined) throw new Error('the broker did not log the URL of its HTTP listener');
-  return url;
 }

@@ -161,4 +161,4 @@ export interface System {
 }
 
 /** Returns configs that depend on the server's port. */
-export type ConfigsForPort = (port: number) => readonly string[];
+type ConfigsForPort = (port: number) => readonly string[];

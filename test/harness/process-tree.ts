@@ -160,7 +160,7 @@ function kib(status: string, name: string): number {
 }
 
 /** Returns the TCP ports on which the process listens. */
-export function listeningPorts(pid: number): number[] {
+function listeningPorts(pid: number): number[] {
   const sockets = new Set(readdirSync(`/proc/${pid}/fd`).map((fd) => readLink(`/proc/${pid}/fd/${fd}`)));
   const listens = /^ *\d+: [\dA-F]+:[\dA-F]+ [\dA-F]+:0000 0A .*/gm;
   return ['tcp', 'tcp6']

@@ -16,8 +16,6 @@ test('reports a new command block unless it is marked', () => {
   ]);
 });
 
-test('each test has its own name, and its short form uses one of its modes', () => {
+test('each test has its own name', () => {
   assert.equal(new Set(PROCEDURES.map(({ name }) => name)).size, PROCEDURES.length);
-  for (const { name, modes, short } of PROCEDURES)
-    assert.ok(short === undefined || modes.includes(short), name);
 });

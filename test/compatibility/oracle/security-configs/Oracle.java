@@ -1,4 +1,4 @@
-// Evaluates cases with Kafka's and Java's own classes. See main.ts.
+// Evaluates cases with Kafka's and Java's own classes. See record.ts.
 //
 // Each input line is a kind followed by its arguments. Each output line is "ok" followed by the results, or
 // "error". Arguments and results are Base64-encoded UTF-8.

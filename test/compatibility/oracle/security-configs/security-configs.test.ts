@@ -1,4 +1,4 @@
-// Compares Moldau with the results that main.ts recorded from Kafka 4.3.1 on Java 17.
+// Compares Moldau with the results that record.ts recorded from Kafka 4.3.1 on Java 17.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import test from 'node:test';

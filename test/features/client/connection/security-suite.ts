@@ -242,11 +242,7 @@ describe('SASL', () => {
     ),
   );
   secured('reports that SASL is required', ({ sasl: saslAddress }) =>
-    assertFails(
-      { brokers: [saslAddress] },
-      'CONNECTION_FAILED',
-      /requires authentication, set `sasl`/,
-    ),
+    assertFails({ brokers: [saslAddress] }, 'CONNECTION_FAILED', /requires authentication, set `sasl`/),
   );
   secured('reports that SASL is not enabled', ({ plain }) =>
     assertFails(
