@@ -153,6 +153,19 @@ export const CASES: CaseTable = {
     }
   },
 
+  async 'a key WITHOUT OVERLAPS is the same in the snapshot and in the stream'(f) {
+    await f.useOwnServer();
+    await f.sql(`create extension btree_gist;
+      create table t (id int, period int4range, price int, primary key (id, period without overlaps));
+      insert into t select i % 4, int4range(i, i + 1) from generate_series(1, 400) i`);
+    await f.start();
+    await f.sql("update t set price = 1 where period = '[1,2)'; delete from t where period = '[2,3)'");
+    const events = (await f.events('t', 403)).map(brief);
+    const reads = Array.from({ length: 400 }, (_, i) => `r${(i + 1) % 4}/[${i + 1},${i + 2})`);
+    assert.deepEqual(events.slice(0, 400).sort(), reads.sort());
+    assert.deepEqual(events.slice(400), ['u1/[1,2)', 'd2/[2,3)', '-2/[2,3)']);
+  },
+
   async "a snapshot has only the publication's columns and rows"(f) {
     await f.useOwnServer();
     await f.sql(`create table t (id int primary key, secret text, twice int generated always as (id * 2) stored);

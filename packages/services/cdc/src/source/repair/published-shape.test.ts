@@ -27,6 +27,6 @@ void test('an event with another key diverges, also with REPLICA IDENTITY FULL',
 
 void test('a key that always differs from the definition causes no repair', () => {
   assert.equal(findExtent({ key: ['id'], identity: ['id', 'a'] }, { ...TABLE, key: ['a', 'id'] }), undefined);
-  assert.equal(findExtent({ key: [], identity: [] }, { ...TABLE, hasIrregularKey: true }), undefined);
+  assert.equal(findExtent({ key: [], identity: [] }, { ...TABLE, hasInvalidKeyIndex: true }), undefined);
   assert.equal(findExtent({ key: [] }, { ...TABLE, key: ['id', 'unpublished'] }), undefined);
 });

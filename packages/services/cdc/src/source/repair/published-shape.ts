@@ -88,7 +88,7 @@ function fitsKey({ key, identity }: PublishedShape, definition: TableDefinition)
   if (!key.every(exists)) return false;
   // Events have no key if the publication omits a part of it.
   const isKeyPublished = definition.key.every(exists);
-  if (!isKeyPublished || definition.hasIrregularKey === true) return true;
+  if (!isKeyPublished || definition.hasInvalidKeyIndex === true) return true;
   const isDefinedKey = (names: readonly string[]): boolean =>
     new Set(names).symmetricDifference(new Set(definition.key)).size === 0;
   // If the replica identity is an index that includes the primary key, the definition has the columns of that

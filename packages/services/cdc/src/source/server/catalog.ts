@@ -76,13 +76,18 @@ interface TypeRow extends Pick<PostgresType, 'name' | 'origin' | 'cast' | 'modif
   readonly labels: readonly string[] | null;
 }
 
-/** A deferrable key can have duplicates within a transaction, so it does not identify a row. */
+/**
+ * A deferrable key can have duplicates within a transaction, so it does not identify a row. A key WITHOUT
+ * OVERLAPS has a GiST index. Its operator classes are in the schema of btree_gist, but its operators are not.
+ */
 const indexColumns = (flag: string): string => `(
-  select coalesce(json_agg(json_build_object('name', a.attname, 'operators', o.opcnamespace::regnamespace)
+  select coalesce(json_agg(json_build_object('name', a.attname, 'operators', coalesce(
+      (select oprnamespace from pg_constraint x join pg_operator p on p.oid = x.conexclop[k + 1]
+        where x.conrelid = c.oid and x.conindid = i.indexrelid), o.opcnamespace)::regnamespace)
     order by k), '[]')
   from pg_index i, generate_series(0, i.indnkeyatts - 1) k, pg_attribute a, pg_opclass o
   where i.indrelid = c.oid and i.${flag} and i.indimmediate and a.attrelid = c.oid and a.attnum = i.indkey[k]
-    and o.oid = i.indclass[k] and not i.indisexclusion)`;
+    and o.oid = i.indclass[k])`;
 
 /** With the table's OID, pg_get_expr would wait for the table's lock. */
 const TABLE_QUERY = `

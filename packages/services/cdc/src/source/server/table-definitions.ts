@@ -49,8 +49,8 @@ export interface TableDefinition {
   readonly file: number;
   /** The names of the columns in the key of an event. */
   readonly key: readonly string[];
-  /** True if the key is `WITHOUT OVERLAPS`, or its index is not valid. A copy can then have another key. */
-  readonly hasIrregularKey?: boolean;
+  /** True if the index of the key is not valid. A copy can then have another key. */
+  readonly hasInvalidKeyIndex?: boolean;
   /** The columns in the key or the value of an event. */
   readonly columns: readonly ColumnDefinition[];
   /** The highest number of any column, including the omitted and the dropped ones. */
@@ -145,7 +145,7 @@ select c.oid, c.relfilenode as file, c.relnatts as "lastColumn", coalesce(rows, 
   coalesce(partitions, '[]') as partitions, coalesce(children, '[]') as children,
   (pg_current_wal_insert_lsn() - '0/0')::float8 as lsn, ${MEMBERSHIP} as membership,
   exists (select from pg_index where indrelid = c.oid and (indisprimary or indisreplident)
-    and (indisexclusion or not indisvalid)) as "hasIrregularKey",
+    and not indisvalid) as "hasInvalidKeyIndex",
   case when not p.listed then coalesce(nullif(c.reltoastrelid, 0), c.relfilenode) end as storage,
   (select coalesce(max(attnum), 0) from pg_attribute where attrelid = c.oid and attisdropped) as "lastDroppedColumn",
   (select coalesce(json_agg(json_build_object('number', attnum, 'name', attname, 'typeOid', atttypid::int8,
