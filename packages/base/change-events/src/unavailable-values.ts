@@ -9,12 +9,13 @@
 //
 //     text, json       "__debezium_unavailable_value"
 //     bytea            the bytes of that text, which are Base64 in JSON
-//     int[], bigint[]  those bytes as the items: [95, 95, 100, ...], or [95n, 95n, 100n, ...] from Avro
+//     numeric arrays   those bytes as the items: [95, 95, 100, ...], [95n, ...], [95.0, ...] or ["JRw=", ...]
 //     uuid[]           one item, the name-based UUID of those bytes
 //     other arrays     one item, the placeholder of its type
-//     hstore           a map from that text to itself
+//     hstore           a map from that text to itself, which is JSON text by default
 
 import { createHash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { type DataSchema, getField } from '@moldau/schemas/data/schema';
 import { isRow } from './envelope.ts';
 import { OLD_KEY_HEADER, UNAVAILABLE_HEADER, type WithHeaders } from './headers.ts';
@@ -23,8 +24,13 @@ export const DEFAULT_PLACEHOLDER = '__debezium_unavailable_value';
 
 const NO_FIELDS: readonly string[] = [];
 const BYTES = Buffer.from(DEFAULT_PLACEHOLDER);
-/** The placeholder of strings and of UUIDs, and that of bytes in JSON without a schema. */
-const TEXTS: ReadonlySet<unknown> = new Set([DEFAULT_PLACEHOLDER, toUuid(BYTES), BYTES.toString('base64')]);
+/** The placeholders of strings, of UUIDs, of bytes in JSON without a schema, and of hstore. */
+const TEXTS = [
+  DEFAULT_PLACEHOLDER,
+  toUuid(BYTES),
+  BYTES.toString('base64'),
+  JSON.stringify({ [DEFAULT_PLACEHOLDER]: DEFAULT_PLACEHOLDER }),
+];
 
 /**
  * Returns the names of the row's fields whose values are unknown.
@@ -49,15 +55,24 @@ export function findUnavailableFields(
 
 /** Returns whether a value equals the default placeholder of its type. */
 export function isPlaceholder(value: unknown): boolean {
-  if (typeof value === 'string') return value.length <= 40 && value.length >= 28 && TEXTS.has(value);
+  if (typeof value === 'string') return TEXTS.includes(value);
   if (typeof value !== 'object' || value === null) return false;
   if (value instanceof Uint8Array) return BYTES.equals(value);
   if (value instanceof Map) return value.get(DEFAULT_PLACEHOLDER) === DEFAULT_PLACEHOLDER;
   if (!Array.isArray(value)) return getField(value, DEFAULT_PLACEHOLDER) === DEFAULT_PLACEHOLDER;
   if (value.length === 1) return isPlaceholder(value[0]);
-  const isByte = (item: unknown, index: number): boolean =>
-    (typeof item === 'bigint' ? Number(item) : item) === BYTES[index];
-  return value.length === BYTES.length && value.every(isByte);
+  return value.length === BYTES.length && repeatsLikeBytes(value);
+}
+
+/**
+ * Returns whether two items are equal exactly where the placeholder's bytes are. That holds however a reader
+ * represents a number, and without the scale of a decimal, which JSON without a schema lacks.
+ */
+function repeatsLikeBytes(items: readonly unknown[]): boolean {
+  return items.every(
+    (item, index) =>
+      items.findIndex((other) => isDeepStrictEqual(other, item)) === BYTES.indexOf(BYTES[index]!),
+  );
 }
 
 /** Returns Debezium's placeholder for a schema, or undefined if it has none. */
