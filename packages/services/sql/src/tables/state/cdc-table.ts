@@ -81,8 +81,8 @@ async function inferColumns(
 ): Promise<TypeInference> {
   const inference = new TypeInference();
   const unknown = new Set(Object.keys(newest.row!));
-  const add = (event: TypedChangeEvent): void => {
-    for (const field of unknown)
+  const add = (event: TypedChangeEvent, fields: Iterable<string> = unknown): void => {
+    for (const field of fields)
       try {
         const { schema, value } = event.readColumn(field);
         if (schema !== undefined && (schema.items ?? schema).name !== VARIABLE_SCALE_DECIMAL)
@@ -104,6 +104,8 @@ async function inferColumns(
   if (unknown.size > 0)
     for await (const records of history.read(rows)) {
       for (const { event } of records) if (event) add(event);
+      for (const field of unknown)
+        for await (const { event } of readOmitted(history, records, field)) add(event!, [field]);
       if (unknown.size === 0) break;
     }
   return inference;
@@ -118,27 +120,39 @@ async function readCells(
   const { field } = column;
   const { notices } = history.topic;
   const toCell = createCellReader(column, notices);
-  const earlier = new Map<ChangeRecord, Position | undefined>();
-  for (const record of records)
-    if (record.event?.unavailable.includes(field) === true)
-      earlier.set(record, history.omitted.find(record, field));
   const earlierCells = new Map<string, unknown>();
-  for await (const group of history.read(toSelection(earlier.values().filter((each) => each !== undefined))))
-    for (const record of group)
-      if (Object.hasOwn(record.event?.after ?? {}, field) && !record.event!.unavailable.includes(field))
-        // A view would keep its whole fetch in memory.
-        earlierCells.set(positionId(record), copyBytes(toCell(record)));
+  for await (const record of readOmitted(history, records, field))
+    // A view would keep its whole fetch in memory.
+    earlierCells.set(positionId(record), copyBytes(toCell(record)));
   return records.map((record) => {
     const row = record.event?.after;
     if (row === undefined) return null;
     if (!Object.hasOwn(row, field) && !isAddedAsNull(field, row, newest))
       notices.add(OUTDATED, record, `Its column "${field}" reads as null.`);
-    if (!earlier.has(record)) return toCell(record);
-    const position = earlier.get(record);
+    if (!omits(record, field)) return toCell(record);
+    const position = history.omitted.find(record, field);
     const cell = position && earlierCells.get(positionId(position));
     if (cell === undefined) notices.add(UNAVAILABLE, record, `Its column "${field}" reads as null.`);
     return cell ?? null;
   });
+}
+
+/** Yields the earlier events that have the values of a column that these records omit. */
+async function* readOmitted(
+  history: ChangeHistory,
+  records: readonly ChangeRecord[],
+  field: string,
+): AsyncGenerator<ChangeRecord> {
+  const positions = records
+    .filter((record) => omits(record, field))
+    .flatMap((record) => history.omitted.find(record, field) ?? []);
+  if (positions.length === 0) return;
+  for await (const group of history.read(toSelection(positions)))
+    yield* group.filter((record) => Object.hasOwn(record.event?.after ?? {}, field) && !omits(record, field));
+}
+
+function omits({ event }: ChangeRecord, field: string): boolean {
+  return event?.unavailable.includes(field) === true;
 }
 
 /** A column that a row lacks has a value if it is required, or if it is another column under a new name. */

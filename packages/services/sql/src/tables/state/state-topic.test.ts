@@ -224,6 +224,12 @@ describe('current state', () => {
         [{ id: 2, text: 'long' }],
       ));
 
+    it('takes the type of a column from an earlier event if every row omits its value', () =>
+      assertRows(
+        [change('c', { id: 1, tags: ['a', 'b'] }), change('u', { id: 1, tags: [TOAST] })],
+        [{ id: 1, tags: ['a', 'b'] }],
+      ));
+
     it('applies a truncate to all partitions, by the LSN within a millisecond', () =>
       assertRows(
         [
