@@ -215,6 +215,10 @@ function checkValues(options: ServerOptions): void {
   check('consoleAllow', `an array of ${CHOICES.consoleAllow.join(' or ')}`, (values) =>
     isArrayOf(values, (value) => isOneOf(CHOICES.consoleAllow, value)),
   );
+  // An empty `data`, as from an unset variable, would fill the working directory.
+  for (const name of ['data', 'configFile'] as const)
+    check(name, 'a path, as a string that is not empty', isText);
+  check('onFatal', 'a function', (value) => typeof value === 'function');
   for (const name of ['httpAllowHost', 'secretFiles'] as const)
     check(name, 'an array of strings', (values) => isArrayOf(values, isText));
   for (const name of ['listen', 'advertise'] as const) check(name, '{ host, port }', isAddress);
@@ -224,7 +228,11 @@ function checkValues(options: ServerOptions): void {
     "{ host, port }, 'on' or 'off'",
     (value) => isOneOf(['on', 'off'], value) || isAddress(value),
   );
-  check('config', 'an object or an array', (value) => typeof value === 'object');
+  check('config', 'a plain object, or an array of strings', (value) =>
+    Array.isArray(value)
+      ? value.every((item) => typeof item === 'string')
+      : Object.prototype.toString.call(value) === '[object Object]',
+  );
   check('users', 'an array of { name, password }, with neither empty', (users) =>
     isArrayOf(users, (user) => isText(user.name) && isText(user.password)),
   );

@@ -169,6 +169,10 @@ test('closes after a failed fsync, and keeps the acknowledged records', async (t
 test('rejects invalid values, conflicts and configs', async () => {
   const cases: readonly (readonly [object, RegExp])[] = [
     [{ listen: 'localhost:9092' }, /`listen` of startServer\(\) must be \{ host, port \}/],
+    [{ data: '' }, /`data` .* a path/],
+    [{ configFile: 0 }, /`configFile` .* a path/],
+    [{ config: new Map([['num.partitions', 3]]) }, /`config` .* a plain object/],
+    [{ onFatal: 'exit' }, /`onFatal` .* a function/],
     [{ console: false }, /`console` .* one of on, read-only, off/],
     [{ consoleAllow: 'anonymous' }, /`consoleAllow` .* an array/],
     [{ brokers: 0 }, /`brokers` .* from 1 to 100/],
