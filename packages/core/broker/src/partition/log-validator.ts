@@ -8,16 +8,16 @@
 // Add a rule about a whole batch to `validateProducedBatch`, and a rule about each record to
 // `BatchRecordValidator`. It then applies to every way in which a new record enters a topic:
 //
-// Produce, through Partition.append clients, HTTP and the console, connectors, the delivery of a schedule,
-//                                         dead letters, and the commands for job ids
+//   Produce, through Partition.append     clients, HTTP and the console, connectors, the delivery of a
+//                                         schedule, dead letters, and the commands for job ids
 //   validateFutureRecord                  the acceptance of a schedule, so that its producer gets the error
 //
 // The other ways are exempt on purpose:
 //
-// appendFromCoordinator, appendMarker the broker's own state: groups, transactions, job ids and markers. A
-//                                         rule must not block a commit.
-// appendCopy, importBatch mirrors, restores and migrations. They copy records that a topic has already
-// accepted, and must keep every offset. So does `moldau adopt`.
+//   appendFromCoordinator, appendMarker   the broker's own state: groups, transactions, job ids and markers.
+//                                         A rule must not block a commit.
+//   appendCopy, importBatch               mirrors, restores, migrations and `moldau adopt`. They copy records
+//                                         that a topic has already accepted, and must keep every offset.
 //
 // Schema validation needs the registry, so it wraps these rules (schema-validation.ts) at the same entrances.
 import { codecId, type CodecName } from '@moldau/protocol/compression';
@@ -302,7 +302,7 @@ export class BatchRecordValidator implements RecordRules {
 
   onViolation(index: number, reason: RecordViolation, timestamp: number): void {
     this.#invalidCount += 1;
-    if (reason !== 'no-key') this.#hasTimestampError = true;
+    if (reason === 'too-old' || reason === 'too-new') this.#hasTimestampError = true;
     this.#errors ??= [];
     if (this.#errors.length < MAX_RECORD_ERRORS)
       this.#errors.push({ index, message: this.#explain(reason, timestamp) });
