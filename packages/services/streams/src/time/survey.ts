@@ -145,7 +145,11 @@ export class Survey {
     for (const [partition, { offset, end, progress }] of partitions.entries()) {
       if (offset < end || progress?.isBusy === true) {
         const times = parseTimes(progress?.times);
-        outlook = combine({ ...UNLIMITED, ...times, heldBy: `${topic}-${partition}` }, outlook);
+        // The task can have committed while the partition seemed quiet, and then be unable to fetch from it.
+        // No timeout may pass the records that the partition has received since.
+        const hasUnreadInput = !isLink && offset < end;
+        const ceiling = hasUnreadInput ? Math.min(times.ceiling, times.watermark) : times.ceiling;
+        outlook = combine({ ...UNLIMITED, ...times, ceiling, heldBy: `${topic}-${partition}` }, outlook);
       } else if (!isLink && kind !== 'table') {
         const own = progress?.highest ?? NO_TIME;
         const name = `${topic}-${partition}`;
