@@ -114,7 +114,8 @@ class KcatClient implements InteropClient {
     const mode =
       startAt === undefined ? ['-G', group, topic] : ['-C', '-t', topic, '-o', `s@${startAt.timestamp}`];
     const configs = [
-      `enable.auto.commit=${commits}`,
+      // kcat applies enable.auto.commit to a legacy topic config of that name, and then commits anyway.
+      `enable.auto.offset.store=${commits}`,
       'auto.offset.reset=earliest',
       `session.timeout.ms=${SESSION_TIMEOUT_MS}`,
       'heartbeat.interval.ms=500',
