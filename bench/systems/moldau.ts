@@ -6,7 +6,7 @@ import { NodeClock } from '@moldau/runtime/node';
 import { poll } from '@moldau/runtime/test-support';
 import { buildPackages } from '../../tools/build-packages.ts';
 import { requestCost, storeCounts } from './latency-proxy.ts';
-import { type ClusterStorage, type Server, startServer, type StorageUsage, type System } from './system.ts';
+import { type ClusterStorage, startServer, type StorageUsage, type System } from './system.ts';
 import { configFlags, serveCommand } from '../../test/harness/serve-command.ts';
 
 /** A file in a cluster's data directory that contains its ClusterStorage as JSON. */

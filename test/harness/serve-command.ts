@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 
 /** The flags with which `npm start` and a release archive start Node.js. */
-export const NODE_FLAGS = ['--v8-pool-size=0'];
+const NODE_FLAGS = ['--v8-pool-size=0'];
 
 /** Returns the command that `npm start` runs in the checkout at `root`. */
 export function serveCommand(root: string, nodeFlags: readonly string[] = []): string[] {
