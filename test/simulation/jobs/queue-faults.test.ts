@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { queue } from '@moldau/client';
+import { KafkaError, queue } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
 import { produceRequest } from '@moldau/protocol/messages/produce';
 import { updateJobsRequest } from '@moldau/protocol/messages/update-jobs';
@@ -163,3 +163,14 @@ for (const [attempts, expected] of [
       await world.sleep(MINUTE);
       assert.deepEqual([calls, (await mails.get('a'))?.state], [['healthy'], expected]);
     }));
+
+test('add() succeeds if a broker has not learned of the new topics yet', (t) =>
+  simulate({}, async (world) => {
+    const kafka = world.connect();
+    const unknown = new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', {
+      message: 'no such topic',
+      retriable: true,
+    });
+    t.mock.method(kafka.admin.configs, 'describe', () => Promise.reject(unknown), { times: 1 });
+    assert.equal((await queue(kafka, 'mails').add(1)).isDuplicate, false);
+  }));

@@ -106,7 +106,11 @@ export class QueueTopics {
     const { partitions } = (await cluster.topics([name])).get(name)!;
     try {
       const names = [...Object.keys(configs), FINISHED_RETENTION];
-      const current = await admin.configs.describe({ type: 'topic', name }, { names });
+      // Any broker can receive these requests, and it may not have learned of a new topic yet.
+      const topic = new StateTopic(cluster, name, { signal: cluster.closed });
+      const deadline = cluster.clock.monotonic() + CREATE_TOPIC_TIMEOUT_MS;
+      const resource = { type: 'topic', name } as const;
+      const current = await topic.retry(deadline, () => admin.configs.describe(resource, { names }));
       const wanted = { ...configs };
       if (RETENTION_GROUP in configs && current.get(RETENTION_GROUP)?.source !== 'topic') {
         const formerMs = current.get('retention.ms')!.value!;
@@ -115,8 +119,8 @@ export class QueueTopics {
       const missing = Object.entries(wanted).filter(
         ([key, value]) => current.get(key)?.source !== 'topic' && current.get(key)?.value !== value,
       );
-      if (missing.length > 0)
-        await admin.configs.alter({ type: 'topic', name, set: Object.fromEntries(missing) });
+      const set = Object.fromEntries(missing);
+      if (missing.length > 0) await topic.retry(deadline, () => admin.configs.alter({ ...resource, set }));
     } catch (error) {
       if (!(error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED')) throw error;
       cluster.logger.warn(
