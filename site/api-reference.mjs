@@ -1,6 +1,7 @@
 // Generates the API reference with TypeDoc. `npm run docs` runs this file (see tools/site/main.ts).
 //
 // It also writes a site page per package that lists the exports, so that the site's search finds them.
+import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { Application, ReflectionKind } from 'typedoc';
 import settings from './.cache/settings.json' with { type: 'json' };
@@ -25,7 +26,10 @@ const app = await Application.bootstrap({
 });
 const project = await app.convert();
 if (project === undefined) process.exit(1);
-for (const module of project.children) module.name = `@moldau/${module.name.split('/')[0]}`;
+// TypeDoc names a module after its directory, as in core/client/src.
+const packageOf = ({ name }) => name.split('/')[1];
+assert.deepEqual(project.children.map(packageOf).toSorted(), settings.libraries.toSorted());
+for (const module of project.children) module.name = `@moldau/${packageOf(module)}`;
 app.validate(project);
 let router;
 app.renderer.on('beginRender', () => (router = app.renderer.router));
