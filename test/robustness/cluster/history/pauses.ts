@@ -1,7 +1,7 @@
 // Tracks gaps in progress. Reports the longest time between two marks of the same key (such as a partition)
 // since the last `reset`.
 
-export interface Pause {
+interface Pause {
   readonly key: string;
   readonly ms: number;
 }
