@@ -16,7 +16,7 @@ import { signalGroup } from '@moldau/runtime/test-support';
 import type { Step } from './tiers.ts';
 
 /** Most steps spend much of their time waiting. More would need more ports and memory. */
-const CONCURRENCY = 3;
+const CONCURRENCY = 4;
 /** Shared by all failed steps. */
 const MAX_SUMMARY_LINES = 60;
 const KILL_AFTER_MS = 30_000;
