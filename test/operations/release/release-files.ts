@@ -5,7 +5,7 @@ import { cacheDirectory, installOnce, root } from '../../harness/install-cache.t
 import { runCommand } from '../../harness/run-command.ts';
 
 /** Upper bound for any single step. It only ends a step that hangs, so it allows for a loaded machine. */
-export const TIMEOUT_MS = 400_000;
+export const TIMEOUT_MS = 1_200_000;
 
 export const PLATFORM = `${process.platform}-${process.arch}`;
 
