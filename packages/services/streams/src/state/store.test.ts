@@ -110,3 +110,19 @@ it('frees the memory of deleted entries before the cache is full', () => {
   }
   assert.deepEqual(store.prefetch('', AFTER_ALL, 9), ['09998', '09999']);
 });
+
+it('does not accept a changelog whose header has another format', () => {
+  const writer = new Store(new StateDatabase(), 'test/0');
+  writer.put('key', { value: 1, timestamp: 0 }, NO_UNDO);
+  const [entry, header] = toChangelogRecords(writer.seal()!, 0);
+  const { format, ...fields } = JSON.parse(header!.value!) as { format: number };
+  const isAccepted = (marks: object): boolean => {
+    const store = new Store(new StateDatabase(), 'test/0');
+    applyChangelogRecord(store, entry!.key, entry!.value);
+    applyChangelogRecord(store, header!.key, JSON.stringify({ ...fields, ...marks }));
+    return store.isConsistent;
+  };
+  assert.equal(isAccepted({ format }), true);
+  for (const marks of [{}, { arrayOrder: 'elements' }, { format: format + 1 }])
+    assert.equal(isAccepted(marks), false);
+});
