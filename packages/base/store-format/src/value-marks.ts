@@ -3,7 +3,7 @@
 //   VALUE                 version 1, in the encoding of encoding.ts
 //   ^VERSION VALUE        a later version
 //   #SCHEMA VALUE         the value of an input, and a hash of the schema that has decoded it
-//   #SCHEMA:RECORD VALUE  with the record in Base64, if the value omits some of its fields
+//   #SCHEMA:RECORD VALUE  with its records, if the value omits some of their fields (see omitted-fields.ts)
 
 import { decodeValue, type Encoded } from './encoding.ts';
 
@@ -37,7 +37,7 @@ export function readVersion(encoded: Encoded): number {
   return hasMark ? Number(encoded.slice(1, encoded.indexOf(' '))) : FIRST_VERSION;
 }
 
-/** Returns the record in the mark of a schema, in Base64. */
+/** Returns the records in the mark of a schema. */
 export function readRecord(encoded: Encoded): string | undefined {
   if (typeof encoded === 'number' || encoded[0] !== SCHEMA_MARK) return undefined;
   const mark = encoded.slice(0, encoded.indexOf(' '));

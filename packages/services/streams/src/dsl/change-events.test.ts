@@ -62,6 +62,72 @@ it('keeps an omitted value of any type, and a value that only resembles a placeh
   }
 });
 
+/** A table whose schema has the columns in `names`, which the test changes as a deployment would. */
+function createEvolvingTable(names: string[], rename = (name: string) => name) {
+  const plain = json<{ op: string; after: Record<string, unknown> }>();
+  const value: typeof plain = {
+    ...plain,
+    deserialize(bytes) {
+      const { op, after } = plain.deserialize(bytes);
+      return { op, after: Object.fromEntries(names.map((name) => [rename(name), after[name]])) };
+    },
+    applyDefaults: (event) => event,
+    deserializeAll: (bytes) => ({ value: plain.deserialize(bytes), bytes }),
+  };
+  const typed = topic('typed', { key: string(), value });
+  const driver = testDriver();
+  return {
+    driver,
+    rows: driver.cdcTable(typed, { key: (row: Record<string, unknown>) => row[rename('id')] }),
+    send: (op: string, columns: object, headers = {}) =>
+      driver.send(typed, { key: '1', value: { op, after: { id: 1, ...columns } }, headers }),
+  };
+}
+
+const PLACEHOLDER = '__debezium_unavailable_value';
+
+it('reads a large column that the schema gains from the last event that had its value', async () => {
+  for (const [omitted, isListed, rename] of [
+    [PLACEHOLDER, false, String],
+    [PLACEHOLDER, true, (name: string) => name.toUpperCase()],
+    ['our own placeholder', true, String],
+  ] as const) {
+    const names = ['id'];
+    const { driver, rows, send } = createEvolvingTable(names, rename);
+    const list = (...columns: string[]) =>
+      isListed ? { '__moldau.unavailable': JSON.stringify(columns) } : {};
+    await send('c', { name: 'a', photo: 'first photo', bio: 'first bio' });
+    await send('u', { name: 'b', photo: omitted, bio: 'second bio' }, list('photo'));
+    for (const name of ['c', 'd'])
+      await send('u', { name, photo: omitted, bio: omitted }, list('photo', 'bio'));
+    names.push('name', 'photo', 'bio');
+    assert.deepEqual(Object.values((await rows.get(1))!), [1, 'd', 'first photo', 'second bio']);
+    await send('u', { name: 'e', photo: omitted, bio: 'third bio' }, list('photo'));
+    assert.deepEqual(Object.values((await rows.get(1))!), [1, 'e', 'first photo', 'third bio']);
+    assert.equal(driver.counters.incomplete, 0);
+  }
+});
+
+it('counts a row as incomplete if no event had a large column that the schema lacks', async () => {
+  const names = ['id'];
+  const { driver, rows, send } = createEvolvingTable(names);
+  for (const photo of [PLACEHOLDER, PLACEHOLDER]) await send('u', { photo });
+  assert.equal(driver.counters.incomplete, 2);
+  for (const photo of ['large', PLACEHOLDER]) await send('u', { photo });
+  names.push('photo');
+  assert.deepEqual([await rows.get(1), driver.counters.incomplete], [{ id: 1, photo: 'large' }, 2]);
+});
+
+it('adds no part of a placeholder to an array or a map when the schema changes', async () => {
+  const names = ['id', 'list', 'map'];
+  const { rows, send } = createEvolvingTable(names);
+  const large = { list: [7], map: { a: 'b' } };
+  await send('c', large);
+  await send('u', { list: [...Buffer.from(PLACEHOLDER)], map: { [PLACEHOLDER]: PLACEHOLDER }, name: 'Ada' });
+  names.push('name');
+  assert.deepEqual(await rows.get(1), { id: 1, ...large, name: 'Ada' });
+});
+
 it('deletes a row of which compaction has left only the tombstone', async () => {
   const { users, send } = createDriver();
   await send({ op: 'r', after: { id: 1, name: 'Ada' } });

@@ -61,7 +61,7 @@ export function readChangeEvents(
     widths?.observe(key);
     if (event.op === 'r') takeHeader(context, REPAIR_HEADER);
     if (source.changeTime === 'option') addHeader(context, SENT_HEADER, String(event.sentAtMs));
-    markUnavailableColumns(context, event);
+    markUnavailableColumns(context, event, source.value);
     const partitions =
       event.op === 'c' ? widths?.listKnownPartitions(key) : widths?.listPossiblePartitions(key);
     deleteOtherWidths(key, partitions, timestamp);

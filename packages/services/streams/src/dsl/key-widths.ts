@@ -111,7 +111,7 @@ export function withKeyWidths(table: TableNode, widthsStore: string): TableNode 
           const former = rows.get(rows.keyOf(other));
           if (former === undefined) continue;
           if (row !== null && rows.get(rows.keyOf(key)) === undefined)
-            row = completeRow(context, row, values.decode(former.value));
+            row = completeRow(context, row, values, former.value);
           const { headers } = context;
           addHeader(context, OTHER_WIDTH_HEADER, '1');
           write(other, null, timestamp);

@@ -7,20 +7,40 @@
 // Invariant: the outputs of a table have neither header. A sink would skip the columns that they list.
 
 import { isDeepStrictEqual } from 'node:util';
-import { type ChangeEvent, isPlaceholder, UNAVAILABLE_HEADER } from '@moldau/change-events';
+import {
+  type ChangeEvent,
+  findUnavailableFields,
+  isPlaceholder,
+  UNAVAILABLE_HEADER,
+  unwrapPayload,
+} from '@moldau/change-events';
+import { type Serde, SerdeNotReadyError } from '@moldau/client';
+import type { Encoded } from '@moldau/store-format/encoding';
+import { readRecord } from '@moldau/store-format/value-marks';
 import type { TableNode } from '../operators/tables.ts';
 import { readHeader } from '../time/backdating.ts';
 import type { Forward, TaskContext } from '../topology/node.ts';
-import { getSourceRecord, SOURCE_RECORDS } from '../state/omitted-fields.ts';
+import { getSourceRecord, inheritRecords, noteUnavailableFields } from '../state/omitted-fields.ts';
+import type { ValueFormat } from '../state/value-format.ts';
 import { addHeader, takeHeader } from './key-versions.ts';
 
 /** A JSON array of the columns that the row takes from its previous version. */
 const COLUMNS_HEADER = 'moldau.unavailable';
 
-/** Tells the table's task which columns the event omits. */
-export function markUnavailableColumns(context: TaskContext, { unavailable, headers }: ChangeEvent): void {
-  if (headers.has(UNAVAILABLE_HEADER)) takeHeader(context, UNAVAILABLE_HEADER);
-  setColumns(context, unavailable);
+/** Tells the table's task which columns the event omits, including those that the schema of `serde` lacks. */
+export function markUnavailableColumns(
+  context: TaskContext,
+  event: ChangeEvent,
+  serde: Serde<unknown>,
+): void {
+  const record = getSourceRecord(event.after);
+  let columns = event.unavailable;
+  if (record !== undefined) {
+    columns = [...new Set([...columns, ...findInRecord(event, record, serde)])];
+    noteUnavailableFields(event.after!, record, columns);
+  }
+  if (event.headers.has(UNAVAILABLE_HEADER)) takeHeader(context, UNAVAILABLE_HEADER);
+  setColumns(context, columns);
 }
 
 /** Makes a table complete each row from its previous version, and count the rows that stay incomplete. */
@@ -35,7 +55,7 @@ export function withUnavailableColumns(table: TableNode): TableNode {
       const input: Forward = (key, row, timestamp) => {
         if (readHeader(context.headers, COLUMNS_HEADER) === undefined) return write(key, row, timestamp);
         const previous = row === null ? undefined : rows.get(rows.keyOf(key));
-        const completed = previous ? completeRow(context, row, values.decode(previous.value)) : row;
+        const completed = previous ? completeRow(context, row, values, previous.value) : row;
         const isIncomplete = row !== null && readColumns(context).length > 0;
         setColumns(context, []);
         write(key, completed, timestamp);
@@ -47,9 +67,14 @@ export function withUnavailableColumns(table: TableNode): TableNode {
 }
 
 /** Returns the current record's row with the omitted values that `previous` has, and unmarks those. */
-export function completeRow(context: TaskContext, row: unknown, previous: unknown): unknown {
+export function completeRow(
+  context: TaskContext,
+  row: unknown,
+  values: ValueFormat,
+  previous: Encoded,
+): unknown {
   const cells = new Map(Object.entries(row as object));
-  const known = new Map(Object.entries(previous as object));
+  const known = new Map(Object.entries(values.decode(previous) as object));
   const missing: string[] = [];
   for (const column of readColumns(context)) {
     const value: unknown = known.get(column);
@@ -59,11 +84,27 @@ export function completeRow(context: TaskContext, row: unknown, previous: unknow
     if (isUnknown) missing.push(column);
     else cells.set(column, value);
   }
-  setColumns(context, missing);
   const completed = Object.fromEntries(cells);
-  const record = getSourceRecord(row);
-  if (record !== undefined) SOURCE_RECORDS.set(completed, record);
+  // A column that the schema lacks is complete if a later schema will find its value in a record.
+  const inRecords = new Set(inheritRecords(completed, getSourceRecord(row), readRecord(previous)));
+  setColumns(
+    context,
+    missing.filter((column) => cells.has(column) || !inRecords.has(column)),
+  );
   return completed;
+}
+
+function findInRecord(event: ChangeEvent, base64: string, serde: Serde<unknown>): readonly string[] {
+  // The rows of a snapshot are complete, so most of them need no further decoding.
+  if (event.op === 'r' && !event.headers.has(UNAVAILABLE_HEADER)) return [];
+  try {
+    const whole = serde.deserializeAll!(Buffer.from(base64, 'base64'));
+    return findUnavailableFields(event, unwrapPayload(whole?.value)?.after, event.op);
+  } catch (error) {
+    // A column that the application does not read must not fail the record.
+    if (error instanceof SerdeNotReadyError) throw error;
+    return [];
+  }
 }
 
 function readColumns({ headers }: TaskContext): readonly string[] {

@@ -3,8 +3,14 @@
 //
 //   source --notes the record--> value --ValueFormat.encode()--> store or repartition topic, with the record
 //
-// Invariant: a field that a stored value has is never replaced.
+// A change event can have a placeholder instead of a large column. Its row then also keeps the earlier record
+// that has the value. After the third event below, the row keeps the third record and the first:
+//
+//   { name: 'a', photo: LARGE }   { name: 'b', photo: PLACEHOLDER }   { name: 'c', photo: PLACEHOLDER }
+//
+// Invariant: a field that a stored value has is never replaced, and gets no part of a placeholder.
 
+import { isPlaceholder } from '@moldau/change-events';
 import { type Serde, SerdeNotReadyError } from '@moldau/client';
 
 /** How the rows that the operators of an input store relate to the values of its serde. */
@@ -24,7 +30,16 @@ export interface RowSource extends RowMapping {
 
 type Fields = Record<string, unknown>;
 
-/** The record of each value that omits fields, in Base64, until the value is stored. */
+interface KeptRecord {
+  readonly base64: string;
+  /** The fields for which the record has only a placeholder. */
+  readonly unavailable: readonly string[];
+}
+
+/**
+ * The records of each value that omits fields, until the value is stored. The text is `RECORD[:UNAVAILABLE]`
+ * for each record, from the newest, separated by commas. Both parts are Base64.
+ */
 export const SOURCE_RECORDS = new WeakMap<object, string>();
 
 /** Notes the record from which `serde` has decoded `value`, if the value's row omits some of its fields. */
@@ -50,22 +65,86 @@ export function noteOmittedFields(
   SOURCE_RECORDS.set(row, Buffer.from(buffer, byteOffset, byteLength).toString('base64'));
 }
 
+/** Notes the fields for which the row's record has only a placeholder. */
+export function noteUnavailableFields(row: object, base64: string, unavailable: readonly string[]): void {
+  SOURCE_RECORDS.set(row, formatRecords([{ base64, unavailable }]));
+}
+
 /**
- * Adds the fields that `serde` finds in the row's record. It modifies the row.
+ * Gives `row` its `own` records, and those `earlier` ones that have the values of their placeholders. Returns
+ * the fields whose values it has found.
+ */
+export function inheritRecords(row: object, own: string | undefined, earlier: string | undefined): string[] {
+  if (own === undefined) return [];
+  const [newest, ...older] = parseRecords(earlier === undefined ? own : `${own},${earlier}`);
+  const kept = [newest!];
+  const missing = new Set(newest!.unavailable);
+  for (const record of older) {
+    const found = missing.difference(new Set(record.unavailable));
+    if (found.size > 0) kept.push(record);
+    for (const name of found) missing.delete(name);
+  }
+  SOURCE_RECORDS.set(row, formatRecords(kept));
+  return newest!.unavailable.filter((name) => !missing.has(name));
+}
+
+/**
+ * Adds the fields that `serde` finds in the row's records. It modifies the row.
  *
  * @throws SerdeNotReadyError
  */
-export function addOmittedFields({ topic, serde, select }: RowSource, row: unknown, record: string): void {
-  try {
-    addMissing(row, select(serde.deserialize(Buffer.from(record, 'base64'), topic, 'value')));
-  } catch (error) {
-    // The new schema rejects the record. If the row failed too, no later record could replace it.
-    if (error instanceof SerdeNotReadyError) throw error;
+export function addOmittedFields(source: RowSource, row: unknown, records: string): void {
+  const [newest, ...older] = parseRecords(records);
+  const whole = decodeRow(source, newest!);
+  const missing = listUnavailable(newest!, whole);
+  if (missing.size === 0 || !hasFields(row)) return addMissing(row, whole);
+  const fields = new Map(Object.entries(whole));
+  for (const record of older) {
+    const earlier = decodeRow(source, record);
+    for (const name of missing.difference(listUnavailable(record, earlier))) {
+      missing.delete(name);
+      if (Object.hasOwn(earlier, name)) fields.set(name, earlier[name]);
+    }
   }
+  for (const name of missing) if (Object.hasOwn(row, name)) fields.delete(name);
+  addMissing(row, Object.fromEntries(fields));
 }
 
 export function getSourceRecord(value: unknown): string | undefined {
   return typeof value === 'object' && value !== null ? SOURCE_RECORDS.get(value) : undefined;
+}
+
+function decodeRow({ topic, serde, select }: RowSource, { base64 }: KeptRecord): Fields {
+  try {
+    const row = select(serde.deserialize(Buffer.from(base64, 'base64'), topic, 'value'));
+    return hasFields(row) ? row : {};
+  } catch (error) {
+    // The new schema rejects the record. If the row failed too, no later record could replace it.
+    if (error instanceof SerdeNotReadyError) throw error;
+    return {};
+  }
+}
+
+/** If the row lacks a listed field, the serde can have renamed it. */
+function listUnavailable({ unavailable }: KeptRecord, row: Fields): Set<string> {
+  if (unavailable.every((name) => Object.hasOwn(row, name))) return new Set(unavailable);
+  return new Set([...unavailable, ...Object.keys(row).filter((name) => isPlaceholder(row[name]))]);
+}
+
+function formatRecords(records: readonly KeptRecord[]): string {
+  const format = ({ base64, unavailable }: KeptRecord): string =>
+    unavailable.length === 0
+      ? base64
+      : `${base64}:${Buffer.from(JSON.stringify(unavailable)).toString('base64')}`;
+  return records.map(format).join(',');
+}
+
+function parseRecords(text: string): KeptRecord[] {
+  return text.split(',').map((record) => {
+    const [base64 = '', names] = record.split(':');
+    const json = names === undefined ? '[]' : Buffer.from(names, 'base64').toString();
+    return { base64, unavailable: JSON.parse(json) as string[] };
+  });
 }
 
 function omitsFields(value: unknown, whole: unknown): boolean {

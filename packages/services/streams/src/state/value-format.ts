@@ -28,7 +28,7 @@ import {
 /**
  * Converts a value that is not null from the version with which it was written. It may modify the value.
  *
- * @param record the value's record in Base64, if the value omits some of its fields
+ * @param record the value's text in SOURCE_RECORDS, if the value omits some of its fields
  */
 type Upgrade = (value: unknown, version: number, record?: string) => unknown;
 
