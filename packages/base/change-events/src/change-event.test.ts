@@ -48,3 +48,22 @@ it('reads the position that the source has written', () => {
   assert.deepEqual(positionOf('u'), { previousLsn: 20, lsn: 30, sentAtMs: 5 });
   assert.deepEqual(positionOf('r'), { previousLsn: 30, lsn: 0, sentAtMs: 5 });
 });
+
+it('takes a time or a position that is an object for unknown', () => {
+  const hostile = { valueOf: 1, toString: 1 };
+  const source = { connector: 'postgresql', lsn: hostile, sequence: hostile, ts_ms: [hostile] };
+  const event = read({ op: 'u', after: {}, source, ts_ms: hostile });
+  assert.deepEqual(event.position, { previousLsn: 0, lsn: Number.NaN, sentAtMs: Number.NaN });
+  assert.equal(event.committedAtMs, Number.NaN);
+});
+
+it('reads a column of any depth, and one that is named __proto__', () => {
+  const deep = `${'['.repeat(50_000)}1${']'.repeat(50_000)}`;
+  const after: unknown = JSON.parse(`{"deep":${deep},"__proto__":"${PLACEHOLDER}"}`);
+  assert.deepEqual(read({ op: 'u', after }).unavailable, ['__proto__']);
+});
+
+it('lists a column once, however often the header repeats it', () => {
+  const event = read({ op: 'u', after: { note: 1 } }, { '__moldau.unavailable': '["note","note"]' });
+  assert.deepEqual(event.unavailable, ['note']);
+});

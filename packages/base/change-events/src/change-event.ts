@@ -77,12 +77,12 @@ export class ChangeEvent {
 
   /** The time of the commit or of the snapshot, in ms since the Unix epoch. NaN if the event has none. */
   get committedAtMs(): number {
-    return Number(this.source.ts_ms);
+    return toNumber(this.source.ts_ms);
   }
 
   /** When the connector has sent the event, in ms since the Unix epoch. NaN if the event does not say. */
   get sentAtMs(): number {
-    return Number(this.#sentAt);
+    return toNumber(this.#sentAt);
   }
 
   /** Whether the event is from a copy that runs beside the stream, and so can follow others of its row. */
@@ -100,14 +100,24 @@ export class ChangeEvent {
   get position(): EventPosition | undefined {
     const { source, sentAtMs } = this;
     if (source.connector !== 'postgresql') return undefined;
-    const lsn = Number(source.lsn);
+    const lsn = toNumber(source.lsn);
     // A snapshot's events are between two transactions.
     if (this.op === 'r' || this.isIncremental) return { previousLsn: lsn, lsn: 0, sentAtMs };
-    return { previousLsn: Number(/^\["(\d+)"/.exec(String(source.sequence))?.[1] ?? 0), lsn, sentAtMs };
+    const sequence = typeof source.sequence === 'string' ? source.sequence : '';
+    return { previousLsn: Number(/^\["(\d+)"/.exec(sequence)?.[1] ?? 0), lsn, sentAtMs };
   }
 }
 
 /** Returns the `source.sequence` from which `ChangeEvent.position` is read. */
 export function formatSequence(previousLsn: number | null, lsn: number): string {
   return `[${previousLsn === null ? null : `"${previousLsn}"`},"${lsn}"]`;
+}
+
+/** `Number()` throws for an object such as `{"valueOf":1,"toString":1}`. */
+function toNumber(value: unknown): number {
+  try {
+    return Number(value);
+  } catch {
+    return Number.NaN;
+  }
 }

@@ -44,23 +44,23 @@ export function findUnavailableFields(
 ): readonly string[] {
   if (!isRow(row)) return NO_FIELDS;
   const listed = headers.has(UNAVAILABLE_HEADER) ? parseNames(headers.text(UNAVAILABLE_HEADER)) : undefined;
-  if (listed?.every((name) => Object.hasOwn(row, name)) === true) return listed;
+  if (listed?.values().every((name) => Object.hasOwn(row, name)) === true) return [...listed];
   const isComplete = operation === 'r' || (operation === 'c' && !headers.has(OLD_KEY_HEADER));
   if (listed === undefined && isComplete) return NO_FIELDS;
   // Debezium has written the event, or a transform has renamed a field.
-  return Object.keys(row).filter(
-    (name) => listed?.includes(name) === true || isPlaceholder(getField(row, name)),
-  );
+  return Object.keys(row).filter((name) => listed?.has(name) === true || isPlaceholder(getField(row, name)));
 }
 
 /** Returns whether a value equals the default placeholder of its type. */
-export function isPlaceholder(value: unknown): boolean {
+export function isPlaceholder(column: unknown): boolean {
+  let value = column;
+  // A record can nest arrays deeper than the stack allows.
+  while (Array.isArray(value) && value.length === 1) value = value[0];
   if (typeof value === 'string') return TEXTS.includes(value);
   if (typeof value !== 'object' || value === null) return false;
   if (value instanceof Uint8Array) return BYTES.equals(value);
   if (value instanceof Map) return value.get(DEFAULT_PLACEHOLDER) === DEFAULT_PLACEHOLDER;
   if (!Array.isArray(value)) return getField(value, DEFAULT_PLACEHOLDER) === DEFAULT_PLACEHOLDER;
-  if (value.length === 1) return isPlaceholder(value[0]);
   return value.length === BYTES.length && repeatsLikeBytes(value);
 }
 
@@ -90,10 +90,10 @@ export function toPlaceholder(schema: DataSchema, text: string): unknown {
   return item === undefined ? undefined : [item];
 }
 
-function parseNames(text = ''): readonly string[] | undefined {
+function parseNames(text = ''): ReadonlySet<string> | undefined {
   try {
     const names: unknown = JSON.parse(text);
-    return Array.isArray(names) ? names.map(String) : undefined;
+    return Array.isArray(names) ? new Set(names.map(String)) : undefined;
   } catch {
     return undefined;
   }
