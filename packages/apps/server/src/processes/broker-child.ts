@@ -16,6 +16,11 @@ import { ForkedProcess } from '../supervisor/forked-process.ts';
 import type { ProcessEvents, SupervisedProcess } from '../supervisor/supervisor.ts';
 import type { ProcessPlan } from './process-plan.ts';
 
+/**
+ * Only one process can listen on the debugger's port. With the other flags, the child would run the program
+ * that embeds the server, or the test runner, instead of the brokers.
+ */
+const PARENT_FLAG = /^(?:-(?:e|p|pe)$|--(?:inspect|eval|print|input-type|test))/;
 /** A longer line is logged without waiting for its end. */
 const MAX_LINE_LENGTH = 1024 * 1024;
 const MAX_OUTPUT_LENGTH = 8000;
@@ -72,8 +77,7 @@ export class BrokerChild implements SupervisedProcess {
     const { logger, log } = deps;
     const { index, heapMegabytes } = plan;
     this.#deps = deps;
-    // Only one process can listen on the debugger's port.
-    const flags = process.execArgv.filter((flag) => !flag.startsWith('--inspect'));
+    const flags = listInheritedFlags(process.execArgv);
     const setsHeap = /--max.old.space.size/.test(`${flags.join(' ')} ${process.env['NODE_OPTIONS']}`);
     const readLog = splitLog(
       (line) => log.write(line),
@@ -170,4 +174,13 @@ export function splitLog(onLine: (line: string) => void, onOutput: (text: string
     if (isLast || rest.length > MAX_LINE_LENGTH) [output, rest] = [output + rest, ''];
     if (output.trim() !== '') onOutput(output.trim().slice(0, MAX_OUTPUT_LENGTH));
   };
+}
+
+/** Returns the flags of Node.js, with their values, that a broker process takes from this process. */
+export function listInheritedFlags(execArgv: readonly string[]): string[] {
+  let flag = '';
+  return execArgv.filter((argument) => {
+    if (argument.startsWith('-')) flag = argument;
+    return !PARENT_FLAG.test(flag);
+  });
 }
