@@ -8,6 +8,7 @@ import { resolve, sep } from 'node:path';
 import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config';
 import type { LogLevel } from '@moldau/broker/log-level';
 import { type Address, formatAddress } from '@moldau/runtime';
+import { NodeDisk } from '@moldau/runtime/node/files';
 import { isBucketUrl } from './brokers/backup-location.ts';
 import type { BrokerDeps, BrokerHost, BrokerSpec, ConfigSource, HostDeps } from './brokers/broker-host.ts';
 import { type ConnectPlan, explainExposureLock, planConnect } from './connect/connect-plan.ts';
@@ -43,6 +44,7 @@ interface PlanDeps extends BrokerDeps {
 /**
  * @throws Error if a config is invalid or conflicts with the options, or if the security directory is
  *   unusable. The message has one line for each problem.
+ * @throws DataDirectoryError `UNSUPPORTED_FORMAT`
  */
 export async function planServer(options: ServerOptions, deps: PlanDeps): Promise<ServerPlan> {
   const userConfig = readConfig(options, deps);
@@ -52,6 +54,9 @@ export async function planServer(options: ServerOptions, deps: PlanDeps): Promis
     const { findSecureModeConflict, createSecureMode } = await import('./secure/secure-mode.ts');
     const conflict = findSecureModeConflict(userConfig.config);
     if (conflict !== undefined) throw new Error(conflict);
+    // The broker checks this too, but only after the security directory has been written.
+    const { checkDataFormat } = await import('@moldau/broker/data-directory');
+    await checkDataFormat(new NodeDisk(), location.data);
     secureMode = createSecureMode({ ...location, ...deps, advertise: options.advertise });
   }
   const loaded = secureMode === undefined ? userConfig : readConfig(options, deps, secureMode.config);

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -132,6 +132,13 @@ test('releases the HTTP port and the data directory if the startup fails', async
   other.close();
   await (await startServer(options)).close();
   await assertNoLeaks();
+});
+
+test('creates no security directory in a data directory of another format', async () => {
+  const options = { ...createOptions(), secure: true };
+  writeFileSync(join(options.data!, 'moldau.json'), '{"format":1}');
+  await assert.rejects(startServer(options), { code: 'STARTUP_FAILED', message: /has format 1/ });
+  assert.deepEqual(readdirSync(options.data!), ['moldau.json']);
 });
 
 test('closes after a failed fsync, and keeps the acknowledged records', async (t) => {

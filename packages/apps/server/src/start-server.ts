@@ -113,7 +113,9 @@ class RunningServer implements Server {
       });
     } catch (cause) {
       clearInterval(this.#keepAlive);
-      throw new MoldauError('INVALID_ARGUMENT', (cause as Error).message, { cause });
+      const { code, message } = cause as NodeJS.ErrnoException;
+      if (code === 'UNSUPPORTED_FORMAT') throw startupFailure(cause);
+      throw new MoldauError('INVALID_ARGUMENT', message, { cause });
     }
     try {
       await this.#startParts(this.#plan);
@@ -121,8 +123,7 @@ class RunningServer implements Server {
       this.#deps.logger.debug({ event: 'broker.startup_failed', err: cause }, 'broker startup failed');
       this.#plan.secureMode?.onStartupFailed();
       await this.#release().catch(() => {});
-      const message = `the broker could not start: ${describeStartupError(cause as Error)}`;
-      throw new MoldauError('STARTUP_FAILED', message, { cause });
+      throw startupFailure(cause);
     }
     this.status = { state: 'running' };
     if (signal?.aborted === true) this.#onAbort();
@@ -212,4 +213,9 @@ class RunningServer implements Server {
       await this.#http?.close();
     }
   }
+}
+
+function startupFailure(cause: unknown): MoldauError {
+  const message = `the broker could not start: ${describeStartupError(cause as Error)}`;
+  return new MoldauError('STARTUP_FAILED', message, { cause });
 }

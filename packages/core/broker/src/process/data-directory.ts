@@ -51,12 +51,12 @@ export async function openDataDirectory(
   // This also syncs the parent directories. Otherwise a crash could lose the new directory, and with it all
   // acknowledged data.
   await makeDurableDirectory(disk, directory);
-  await checkVersion(disk, directory);
+  await checkDataFormat(disk, directory);
   const lock = await acquireLock(disk, directory);
   try {
     await checkNoRestore(disk, directory);
     // Another process can have used the directory between the first check and the lock.
-    if ((await checkVersion(disk, directory)) === 'new') await writeVersion(disk, directory);
+    if ((await checkDataFormat(disk, directory)) === 'new') await writeVersion(disk, directory);
     await checkEngine(disk, directory, isCluster);
     await disk.removeTree(`${directory}/adopting`);
     return { metadata: `${directory}/metadata`, logs: `${directory}/logs`, release: () => lock.release() };
@@ -107,7 +107,12 @@ async function checkNoRestore(disk: Disk, directory: string): Promise<void> {
   );
 }
 
-async function checkVersion(disk: Disk, directory: string): Promise<'new' | 'supported'> {
+/**
+ * Writes nothing, so it needs no lock.
+ *
+ * @throws DataDirectoryError `UNSUPPORTED_FORMAT`, or DiskError
+ */
+export async function checkDataFormat(disk: Disk, directory: string): Promise<'new' | 'supported'> {
   const path = `${directory}/${VERSION_FILE}`;
   if (!(await disk.exists(path))) {
     if (await disk.exists(`${directory}/meta.properties`)) {
