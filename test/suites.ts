@@ -315,7 +315,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
       'The release archive, the npm packages (on each supported Node.js), the checksums and the SBOM',
     needs: 'tar, shasum, openssl',
     covers: ['package-lock.json'],
-    runs: [['ci', 180, '']],
+    runs: [['ci', 330, '']],
   },
   image: {
     program: 'operations/image/main.ts',
