@@ -118,7 +118,8 @@ export function toChange(original: SinkRecord, rules: ChangeRules, operation?: O
   const written = valueFields(record, rules).filter(
     ([name]) => !keyNames.has(name) && rules.includes(name, record.topic),
   );
-  const known = unavailable.length === 0 ? written : written.filter(([name]) => !unavailable.includes(name));
+  const omitted = unavailable.length === 0 ? undefined : new Set(unavailable);
+  const known = omitted === undefined ? written : written.filter(([name]) => !omitted.has(name));
   const fields = toColumns(known, rules, types);
   for (const name of key.keys()) if (fields.has(name)) throw duplicateColumn(name);
   return { table, action: known.length < written.length ? 'update' : 'write', key, fields, isCaptured };
