@@ -60,7 +60,8 @@ it('all examples type-check', async () => {
         noUnusedLocals: false,
         tsBuildInfoFile: join(directory, 'types.tsbuildinfo'),
       },
-      include: [],
+      // The sources of @moldau/server need the declarations of packages that have none.
+      include: [join(root, 'packages/*/*/src/**/*.d.ts')],
       files,
     }),
   );

@@ -103,6 +103,12 @@ export function groupTests(suite: AdminSuite): void {
       await admin.groups.delete(group);
     });
 
+    suite.test("rejects the methods that need Moldau's own APIs", async ({ admin }) => {
+      const unsupported = { code: 'UNSUPPORTED_BY_BROKER' };
+      await assert.rejects(admin.shareGroups.backlog('jobs', [RECORDS]), unsupported);
+      await assert.rejects(admin.shareGroups.purge('jobs', [RECORDS]), unsupported);
+    });
+
     suite.test('lists and describes a streams group', async (running) => {
       const { admin } = running;
       const group = 'streams';
