@@ -93,7 +93,17 @@ const DESTINATIONS: Readonly<Record<string, Destination>> = {
     const differences = await deployment.sql(`
       select id, to_jsonb(orders) as row, to_jsonb(orders_copy) as copy from orders full join orders_copy using (id)
       where to_jsonb(orders) is distinct from to_jsonb(orders_copy) order by id`);
-    assert(differences.length === 0, `the copy differs from the table: ${JSON.stringify(differences)}`);
+    // After lost changes, the source finds the deleted rows by reading the topic. It cannot find a row whose
+    // records have expired, and must then say so.
+    const isReported =
+      deployment.findReports(/^worker: cdc: .*can keep deleted rows.*oldest records/).length > 0;
+    const retained = isReported
+      ? await deployment.topics.readRetained(`${deployment.options.name}.public.orders`)
+      : [];
+    const isReportedRow = ({ id, row }: (typeof differences)[number]): boolean =>
+      isReported && row === null && !retained.some(({ key }) => key === JSON.stringify({ id }));
+    const unreported = differences.filter((difference) => !isReportedRow(difference));
+    assert(unreported.length === 0, `the copy differs from the table: ${JSON.stringify(unreported)}`);
   },
 };
 
