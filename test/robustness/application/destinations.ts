@@ -102,8 +102,10 @@ const DESTINATIONS: Readonly<Record<string, Destination>> = {
       : [];
     const isReportedRow = ({ id, row }: (typeof differences)[number]): boolean =>
       isReported && row === null && !retained.some(({ key }) => key === JSON.stringify({ id }));
-    const unreported = differences.filter((difference) => !isReportedRow(difference));
-    assert(unreported.length === 0, `the copy differs from the table: ${JSON.stringify(unreported)}`);
+    // The report tells the operator to remove those rows.
+    for (const { id } of differences.filter(isReportedRow))
+      await deployment.sql(`delete from orders_copy where id = ${id as number}`);
+    assert(differences.length === 0, `the copy differs from the table: ${JSON.stringify(differences)}`);
   },
 };
 
