@@ -16,6 +16,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
 import manifest from '../package.json' with { type: 'json' };
+import { GROUPS } from './packages.ts';
 
 const CLI = 'packages/apps/cli/src/main.ts';
 const PINNED_NODE = `node_modules/node-${process.platform}-${process.arch}/bin/node`;
@@ -43,7 +44,8 @@ function createProject(t: TestContext, npm: string): { root: string; env: NodeJS
   const bin = join(root, 'bin');
   for (const directory of ['bin', 'node_modules/.bin', 'node_modules/a', 'tools', 'packages/apps/cli/src'])
     mkdirSync(join(root, directory), { recursive: true });
-  for (const file of ['run.mjs', 'own-imports.ts'])
+  for (const group of GROUPS) mkdirSync(join(root, 'packages', group), { recursive: true });
+  for (const file of ['run.mjs', 'own-imports.ts', 'packages.ts'])
     cpSync(join(import.meta.dirname, file), join(root, 'tools', file));
   symlinkSync(process.execPath, join(bin, 'node'));
   writeFileSync(join(bin, 'npm'), npm, { mode: 0o755 });
