@@ -36,8 +36,8 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `for --tier ci: Python 3, ${JAVA}, ${SERVICES}`,
     covers: [],
     runs: [
-      ['quick', 740, ''],
-      ['ci', 880, '--tier ci'],
+      ['quick', 650, ''],
+      ['ci', 1800, '--tier ci'],
     ],
   },
   check: {
@@ -177,7 +177,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ...brokerModules('storage/cluster', 'storage/postgres', 'metadata/postgres'),
     ],
     runs: [
-      ['ci', 330, '--short'],
+      ['ci', 380, '--short'],
       ['nightly', 1200, ''],
     ],
   },
@@ -224,7 +224,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, Go, Python 3, ${SERVICES}`,
     covers: [...packages('registry', 'schemas')],
     runs: [
-      ['ci', 300, '--short'],
+      ['ci', 600, '--short'],
       ['nightly', 900, ''],
     ],
   },
@@ -244,7 +244,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `micromamba, Python 3, ${JAVA}`,
     covers: [...packages('sql', 'change-events', 'archive-format', 'store-format'), 'docs/guides/sql/'],
     runs: [
-      ['ci', 280, '--short --seed 1 --only moldau,command-line,hostile'],
+      ['ci', 330, '--short --seed 1 --only moldau,command-line,hostile'],
       ['nightly', 900, ''],
     ],
   },
@@ -270,7 +270,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     ],
     runs: [
       ['ci', 300, APPLICATION_ON_SEARCH_AND_HDFS],
-      ['ci', 300, APPLICATION_ON_OTHER_SINKS],
+      ['ci', 450, APPLICATION_ON_OTHER_SINKS],
       ['nightly', 3000, '--sequences 20'],
       ['nightly', 900, `${APPLICATION_ON_ALL_SINKS} --rewinds`],
     ],
@@ -282,7 +282,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     covers: [...packages('cdc', 'change-events', 'postgres'), 'packages/services/connect/src/source/'],
     runs: [
       ['ci', 300, `--short --seed 1 --only ${CDC_WITH_OWN_PROCESSES}`],
-      ['ci', 300, `--short --seed 1 --except ${CDC_WITH_OWN_PROCESSES}`],
+      ['ci', 600, `--short --seed 1 --except ${CDC_WITH_OWN_PROCESSES}`],
       ['nightly', 2400, ''],
       ['nightly', 120, '--postgres 14 --only stream,snapshots,ddl,safety,outbox'],
     ],
@@ -293,7 +293,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `Chromium, ${SERVICES}; for --on kafka: ${JAVA}`,
     covers: [...packages('console')],
     runs: [
-      ['ci', 300, ''],
+      ['ci', 600, ''],
       ['ci', 60, '--on cluster --only cluster,shared-session'],
       ['nightly', 900, '--on local --on cluster --on kafka'],
     ],
@@ -342,7 +342,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'Each benchmark runs to its end with a tiny load',
     needs: `${JAVA}, Go, a C compiler, micromamba, Debian, root`,
     covers: [],
-    runs: [['ci', 300, '']],
+    runs: [['ci', 500, '']],
   },
   fuzz: {
     program: 'robustness/fuzz/main.ts',

@@ -15,8 +15,8 @@ import { forEachConcurrent } from '@moldau/primitives';
 import { signalGroup } from '@moldau/runtime/test-support';
 import type { Step } from './tiers.ts';
 
-/** Most steps spend much of their time waiting. More would need more ports and memory. */
-const CONCURRENCY = 4;
+/** Two steps leave a core idle at times. With four, their background loads run longer, which costs CPU. */
+const CONCURRENCY = 3;
 /** Shared by all failed steps. */
 const MAX_SUMMARY_LINES = 60;
 const KILL_AFTER_MS = 30_000;

@@ -102,7 +102,7 @@ const DESTINATIONS: Readonly<Record<string, Destination>> = {
       : [];
     const isReportedRow = ({ id, row }: (typeof differences)[number]): boolean =>
       isReported && row === null && !retained.some(({ key }) => key === JSON.stringify({ id }));
-    // The report tells the operator to remove those rows.
+    // The report's remedy is to remove those rows.
     for (const { id } of differences.filter(isReportedRow))
       await deployment.sql(`delete from orders_copy where id = ${id as number}`);
     assert(differences.length === 0, `the copy differs from the table: ${JSON.stringify(differences)}`);

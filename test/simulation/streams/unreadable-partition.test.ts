@@ -18,7 +18,7 @@ for (const errorCode of FETCH_ERRORS)
   test(`windows wait for a partition whose fetches fail with error ${errorCode}`, () =>
     simulate({}, (world) => hideClick(world, (faults) => faults.failPartition(UNREADABLE, errorCode))));
 
-test('windows wait for a partition whose leader does not answer fetches', () =>
+test('windows wait for a partition whose leader does not respond to fetches', () =>
   simulate({ brokers: 2 }, (world) =>
     hideClick(world, (faults, leader) => faults.stallBroker(world.brokers.addresses[leader]!)),
   ));

@@ -1,4 +1,4 @@
-// Tells the operator of `moldau serve --secure` how to connect: with a profile, and with instructions.
+// Shows the operator of `moldau serve --secure` how to connect: with a profile, and with instructions.
 import type { Logger } from '@moldau/broker/logger';
 import type { Server } from '@moldau/server';
 import {

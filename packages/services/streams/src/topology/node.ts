@@ -12,9 +12,9 @@
 // Records alone cannot close a window, because an operator also needs to know what is yet to come. Event time
 // therefore has three further parts, which only operators that wait for something use:
 //
-//   Flow            the task tells an operator how far the records on their way to it have come
-//   OperatorClock   an operator tells the task when it next has work without a record
-//   hold()          an operator tells those after it that it has yet to emit an earlier result
+//   Flow            from the task to an operator: how far the records on their way to it have come
+//   OperatorClock   from an operator to the task: when it next has work without a record
+//   hold()          from an operator to those after it: that it has yet to emit an earlier result
 //
 // If the window from 10:00 to 10:01 is open, its clock is due at 10:01 plus the grace period. Until then,
 // `hold()` keeps the flow of the next operator from passing the timestamp of that window's result.

@@ -1,6 +1,6 @@
 // How far a flow of records has come in event time, and the header that passes this through a topic.
 //
-// One number is not enough, because it would have to answer three questions. Suppose that a task merges:
+// One number is not enough, because three decisions need different ones. Suppose that a task merges:
 //
 //   input A, with unread records   ... 10:05  10:03 <- the current record
 //   input B, which is quiet        ... 10:01

@@ -1,4 +1,4 @@
-// Tells the user how the topics can differ from the database, where the source cannot correct that. It logs
+// Reports how the topics can differ from the database, where the source cannot correct that. It logs
 // each finding, and keeps a warning for the connector's status.
 //
 // A log line is not enough. After a failover at night, the source is `running` again within seconds, and only

@@ -102,7 +102,7 @@ export class SetAsideTables {
     return new RetriableError(problem, { cause: error });
   }
 
-  /** Tells the new session's plan which tables are set aside. */
+  /** Passes the tables that are set aside to the new session's plan. */
   onSessionStart({ plan, repairs }: Session): void {
     for (const [oid, { state, mode }] of this.#tables) if (state === 'set-aside') plan.setAside(oid, mode);
     for (const table of plan.tables) if (plan.isSetAside(table.oid)) repairs.report.onSetAside(table);
