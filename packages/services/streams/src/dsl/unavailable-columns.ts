@@ -27,7 +27,7 @@ import { addHeader, takeHeader } from './key-versions.ts';
 /** A JSON array of the columns that the row takes from its previous version. */
 const COLUMNS_HEADER = 'moldau.unavailable';
 
-/** Gives the table's task the columns that the event omits, including those that the schema of `serde` lacks. */
+/** Gives the table's task the columns that the event omits, also those that the schema of `serde` lacks. */
 export function markUnavailableColumns(
   context: TaskContext,
   event: ChangeEvent,
