@@ -1,5 +1,6 @@
 // Fills schedule topics with records that are expensive for the scheduler, which runs in the broker's
 // process. The scheduler must still deliver the schedule of another topic.
+import { connect } from '@moldau/client';
 import { ErrorCode } from '@moldau/protocol';
 import { buildBatch } from '@moldau/protocol/records';
 import {
@@ -24,6 +25,8 @@ interface Flood {
   /** The number of records in each batch. */
   readonly records: number;
   readonly schedule: Partial<ScheduleRecord>;
+  /** The targets get these configs after they have accepted the schedules. */
+  readonly laterConfigs?: Readonly<Record<string, string>>;
   /** Default: the index of the record in its topic. */
   readonly id?: (index: number) => string;
 }
@@ -57,12 +60,13 @@ const FLOODS: Readonly<Record<string, Flood>> = {
     records: 450,
     schedule: { headers: Array.from({ length: MAX_SCHEDULE_HEADERS - 2 }, () => ({ key: '', value: null })) },
   },
-  // The target checks a timestamp only at the delivery, so the scheduler marks each schedule as failed.
+  // The target accepts these schedules, and then gets a limit. The scheduler marks each one as failed.
   'schedules that the target rejects': {
     topics: 1,
     batches: 1,
     records: 200,
-    schedule: { timestamp: 2 ** 52 },
+    schedule: { timestamp: 0, due: { delayMs: 2000 } },
+    laterConfigs: { 'message.timestamp.before.max.ms': '3600000' },
   },
 };
 
@@ -94,21 +98,33 @@ async function sendFlood(harness: AttackHarness, where: string, flood: Flood): P
     'CreateTopics',
     await createTopics(client, all.map(scheduleTopicOf), 1, SCHEDULE_TOPIC_CONFIGS),
   );
-  const deliver = (offset: number): Promise<number> =>
-    deliverNormalSchedule(client, `${prefix}-normal`, offset);
+  const deliver = (offset: number, delayMs = 0): Promise<number> =>
+    deliverNormalSchedule(client, `${prefix}-normal`, offset, delayMs);
   // The first delivery loads the scheduler's code, which is not part of the attack.
   const offset = await deliver(0);
   await harness.discardLatencies();
   for (const batch of batches)
     for (const target of targets)
       checkErrors('Produce', await produceBatch(client, scheduleTopicOf(target), [0], batch));
-  await deliver(offset);
+  if (flood.laterConfigs !== undefined) {
+    await using kafka = connect({ brokers: [`127.0.0.1:${harness.broker.port}`] });
+    for (const name of targets)
+      await kafka.admin.configs.alter({ type: 'topic', name, set: flood.laterConfigs });
+  }
+  // With the same delay, the normal schedule is due after the flood.
+  const { due } = flood.schedule;
+  await deliver(offset, due !== undefined && 'delayMs' in due ? due.delayMs : 0);
   await harness.checkHealth(label);
 }
 
 /** Waits until the scheduler has committed a record after `offset`. Returns the topic's new end offset. */
-async function deliverNormalSchedule(client: WireClient, target: string, offset: number): Promise<number> {
-  const batch = encodeBatch({ records: 1, schedule: {} }, 0);
+async function deliverNormalSchedule(
+  client: WireClient,
+  target: string,
+  offset: number,
+  delayMs: number,
+): Promise<number> {
+  const batch = encodeBatch({ records: 1, schedule: { due: { delayMs } } }, 0);
   checkErrors('Produce', await produceBatch(client, scheduleTopicOf(target), [0], batch));
   const { lastStableOffset } = await pollUntil(
     'the delivery of a normal schedule',
