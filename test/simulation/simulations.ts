@@ -142,7 +142,11 @@ export const SIMULATIONS = {
   queues: {
     description: 'A job queue with every option, during deployments, resets, restarts and crashes',
     weight: 2,
-    seeds: [1, 1_000_001],
+    seeds: [
+      1, 1_000_001,
+      // A worker crashes, or gives up in a shutdown, before it has reconnected after a network partition.
+      1_075_658_215, 3_764_190_205,
+    ],
     run: async (swarm) => {
       await (await import('./jobs/queue-simulation.ts')).runQueueSimulation(swarm);
       return [];

@@ -12,8 +12,10 @@ import type { Journal } from '../applications/journal.ts';
 import { SECOND } from '../world.ts';
 
 export const ATTEMPTS = 3;
-/** For this long after a call, its worker may not have acknowledged the result. */
+/** A worker that can reach the brokers acknowledges the result of a call within this time. */
 const ACKNOWLEDGE_MS = 5 * SECOND;
+/** A connection attempt that has begun in a network partition fails only after this time. */
+const CONNECT_TIMEOUT_MS = 10 * SECOND;
 
 export interface PlannedJob {
   readonly name: string;
@@ -38,11 +40,19 @@ interface Call {
   mayRepeat: boolean;
 }
 
+/** A time in which a worker may be unable to send a result. */
+interface Outage {
+  readonly host: string;
+  readonly startMs: number;
+  readonly endMs: number;
+}
+
 export class QueueLedger {
   readonly jobs = new Map<string, LedgerJob>();
   pausedAtMs: number | undefined;
   readonly #clock: Clock;
   readonly #journal: Journal;
+  readonly #outages: Outage[] = [];
 
   constructor(clock: Clock, journal: Journal) {
     this.#clock = clock;
@@ -75,9 +85,21 @@ export class QueueLedger {
 
   /** Allows the repetition of the calls that a worker may not have acknowledged. */
   excuse(host: string): void {
-    const sinceMs = this.#clock.now() - ACKNOWLEDGE_MS;
+    const now = this.#clock.now();
     for (const call of this.jobs.values().flatMap(({ calls }) => calls))
-      call.mayRepeat ||= call.host === host && call.endedMs >= sinceMs;
+      call.mayRepeat ||= call.host === host && now <= this.#acknowledgedByMs(call);
+  }
+
+  /** Records a network partition that has just healed. It delays acknowledgements, but excuses no call. */
+  notePartition(host: string, startMs: number): void {
+    this.#outages.push({ host, startMs, endMs: this.#clock.now() + CONNECT_TIMEOUT_MS });
+  }
+
+  #acknowledgedByMs(call: Call): number {
+    let byMs = call.endedMs + ACKNOWLEDGE_MS;
+    for (const { host, startMs, endMs } of this.#outages)
+      if (host === call.host && startMs <= byMs) byMs = Math.max(byMs, endMs + ACKNOWLEDGE_MS);
+    return byMs;
   }
 
   checkDeadLetter(name: string): void {

@@ -230,10 +230,12 @@ class QueueSystem {
     };
     const cutOff = async (ms: number, onSecond?: (host: string) => void): Promise<void> => {
       const { host } = pick(random, this.#workers).process;
+      const startMs = world.clock.now();
       for (const broker of brokers.hosts) network.partition(host, broker);
       for (let leftMs = ms; leftMs > 0; leftMs -= SECOND)
         await world.sleep(SECOND).then(() => onSecond?.(host));
       for (const broker of brokers.hosts) network.heal(host, broker);
+      ledger.notePartition(host, startMs);
       await world.sleep(5 * SECOND);
     };
     return {
