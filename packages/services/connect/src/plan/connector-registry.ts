@@ -6,7 +6,7 @@ import { closestName } from '@moldau/primitives';
 import type { ConnectorDefinition } from '../api/connector.ts';
 import { files } from '../connectors/files.ts';
 import { hdfs } from '../connectors/hdfs.ts';
-import { httpSource } from '../connectors/http-source.ts';
+import { httpSource } from '../connectors/http/http-source.ts';
 import { lines } from '../connectors/lines.ts';
 import { s3 } from '../connectors/s3.ts';
 import { search } from '../connectors/search/search.ts';

@@ -13,7 +13,7 @@ import { trustedAccess } from '../plan/connector-access.ts';
 import { planConnectors } from '../plan/connector-plan.ts';
 import { defineSink, defineSource, RetriableError } from '../api/connector.ts';
 import type { SinkWriter } from '../api/writer-api.ts';
-import { httpSource } from '../connectors/http-source.ts';
+import { httpSource } from '../connectors/http/http-source.ts';
 import { Loggers } from '../rest/loggers.ts';
 import { createRestApp } from '../rest/rest-app.ts';
 import { createRoutes } from '../rest/routes.ts';

@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
-import { startConnectors, type RunningConnectors } from '../process/start-connectors.ts';
+import { startConnectors, type RunningConnectors } from '../../process/start-connectors.ts';
 
 function startCollector(broker: TestBroker, overrides: object = {}): Promise<RunningConnectors> {
   const config = { 'connector.class': 'http', topic: 'clicks', port: 0, ...overrides };

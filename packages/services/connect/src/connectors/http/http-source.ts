@@ -23,10 +23,10 @@ import { limitConnections } from '@moldau/http';
 import type { Clock } from '@moldau/runtime';
 import { parseJsonBytes } from '@moldau/schemas/data/json';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
-import { integer, list, nonEmptyString, optional } from '../config/config-def.ts';
-import { ConnectorFailure, defineSource } from '../api/connector.ts';
-import { errorMessage } from '../toolkit/retry.ts';
-import { classifyRecordError } from '../source/source-record.ts';
+import { integer, list, nonEmptyString, optional } from '../../config/config-def.ts';
+import { ConnectorFailure, defineSource } from '../../api/connector.ts';
+import { errorMessage } from '../../toolkit/retry.ts';
+import { classifyRecordError } from '../../source/source-record.ts';
 
 /**
  * Maximum number of records per request. A record can be as small as three bytes of JSON, but takes far more
