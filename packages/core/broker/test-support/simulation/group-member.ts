@@ -24,6 +24,7 @@ import { NoResponseError, type BrokerConnections } from './broker-connections.ts
 import { checkRetriable, recordViolation, type ClusterRun } from './run-state.ts';
 
 const SESSION_TIMEOUT_MS = 1500;
+const HEARTBEAT_INTERVAL_MS = SESSION_TIMEOUT_MS / 3;
 const REBALANCE_TIMEOUT_MS = 2000;
 /** A join may wait for the whole rebalance. */
 const JOIN_TIMEOUT_MS = REBALANCE_TIMEOUT_MS + SESSION_TIMEOUT_MS + 1000;
@@ -46,6 +47,8 @@ export class GroupMember {
   #coordinator = 0;
   /** The fetch position of each assigned partition. */
   readonly #positions = new Map<string, number>();
+  /** The fetch in progress, which can outlast a generation. */
+  #fetching: Promise<void> | undefined;
 
   constructor(state: ClusterRun, name: string, connections: BrokerConnections, records: BrokerConnections) {
     this.#state = state;
@@ -155,7 +158,8 @@ export class GroupMember {
     const { cluster } = this.#state;
     while (!this.#state.finished) {
       if (!(await this.#sendHeartbeat(membership))) return;
-      for (const key of this.#positions.keys()) await this.#read(key);
+      for (const key of this.#positions.keys())
+        if (!(await this.#readWithHeartbeats(key, membership))) return;
       if (this.#random.chance(0.5) && !(await this.#commit(membership))) return;
       if (!this.#state.draining && this.#random.chance(0.02)) return this.#depart(membership);
       await cluster.sleep(this.#random.integer(100));
@@ -168,27 +172,36 @@ export class GroupMember {
     return error === ErrorCode.NONE;
   }
 
+  /**
+   * With small limits, a fetch from object storage can take longer than the session. A real consumer sends
+   * heartbeats meanwhile (KIP-62). Returns false if the member must rejoin.
+   */
+  async #readWithHeartbeats(key: string, membership: GroupMembership): Promise<boolean> {
+    this.#fetching ??= this.#read(key).finally(() => (this.#fetching = undefined));
+    const fetched = this.#fetching.then(() => true);
+    while ((await Promise.race([fetched, this.#state.cluster.sleep(HEARTBEAT_INTERVAL_MS)])) !== true)
+      if (!(await this.#sendHeartbeat(membership))) return false;
+    return true;
+  }
+
   async #read(key: string): Promise<void> {
+    const position = this.#positions.get(key)!;
     const { topic, index: partition } = this.#state.partitions.get(key)!;
     try {
       const leader = await this.#records.leader(topic, partition);
       const data = await this.#records.use(leader, (client) =>
-        fetch(client, topic, this.#positions.get(key)!, { partition, maxWaitMs: 20 }),
+        fetch(client, topic, position, { partition, maxWaitMs: 20 }),
       );
       if (data.errorCode !== ErrorCode.NONE) {
-        checkRetriable(
-          this.#state,
-          `Fetch of ${key} at ${this.#positions.get(key)} by ${this.#name}`,
-          data.errorCode,
-        );
+        checkRetriable(this.#state, `Fetch of ${key} at ${position} by ${this.#name}`, data.errorCode);
         this.#records.invalidateLeaders();
         return;
       }
-      const position = this.#positions.get(key)!;
       const records = recordsIn(data.records).filter(({ offset }) => offset >= position);
       for (const violation of this.#state.partitions.get(key)!.read(records))
         recordViolation(this.#state, violation);
-      if (records.length > 0) this.#positions.set(key, records.at(-1)!.offset + 1);
+      if (records.length > 0 && this.#positions.get(key) === position)
+        this.#positions.set(key, records.at(-1)!.offset + 1);
     } catch (error) {
       if (!(error instanceof NoResponseError)) throw error;
     }
