@@ -30,6 +30,13 @@ it('follows inserts, updates and deletions, with or without the schema envelope'
   assert.equal(await users.get(1), undefined);
 });
 
+it('deletes the row of the record key if a delete event has no `before`', async () => {
+  const { users, send } = createDriver();
+  await send({ op: 'c', after: { id: 1, name: 'Ada' } });
+  await send({ op: 'd', before: null, after: null });
+  assert.equal(await users.get(1), undefined);
+});
+
 it('keeps an omitted value of any type, and a value that only resembles a placeholder', async () => {
   const text = '__debezium_unavailable_value';
   const bytes = [...Buffer.from(text)];

@@ -122,6 +122,12 @@ export function readChangeEvents(
     deleteOtherWidths(key, widths?.listPossiblePartitions(key), timestamp);
     forward(key, null, timestamp);
   };
+  /** Older versions of Debezium write a delete without `before`. Its record key has the row's key. */
+  const withDeletedRow = (event: ChangeEvent, recordKey: unknown): ChangeEvent => {
+    if (event.op !== 'd' || event.row !== undefined || !(recordKey instanceof Uint8Array)) return event;
+    const before = decodeKey(source, recordKey);
+    return toEvent({ op: 'd', before, source: event.source, ts_ms: event.sentAtMs }, event.headers)!;
+  };
   return (recordKey, value, timestamp) => {
     const event = toEvent(value, headersOf(context));
     // A tombstone follows the event of each deletion, and remains when compaction has removed that.
@@ -133,7 +139,7 @@ export function readChangeEvents(
     const keyValues = isDeletion ? takeHeader(context, KEY_VALUES_HEADER) : undefined;
     if (keyValues !== undefined) deleteFormerKey(keyValues, timestamp);
     else if (event === null) applyTombstone(recordKey, deletion, timestamp);
-    else applyEvent(recordKey, event, timestamp);
+    else applyEvent(recordKey, withDeletedRow(event, recordKey), timestamp);
     deletedKey = isDeletion ? recordKey : undefined;
   };
 }
