@@ -1,10 +1,11 @@
 // Tier: ci, because it starts a simulated cluster for each derived ACL.
-// Each intent works without a warning under exactly its derived ACLs, and does not without any one of them.
+// Each intent works without a warning or a denial under exactly its derived ACLs, and does not without any
+// one of them.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { json, type Kafka, queue, string, topic } from '@moldau/client';
-import type { Acl } from '@moldau/client/admin';
+import { type Acl, describeActivity } from '@moldau/client/admin';
 import { createLogger } from '@moldau/client/logger';
 import { Application, StateDatabase } from '@moldau/streams/test-support';
 import { HOUR, MINUTE, SECOND } from '../world.ts';
@@ -129,7 +130,7 @@ async function waitForOutput({ kafka }: SecuredProject, key: string): Promise<vo
   for await (const record of kafka.consumer({ assign, from: 'earliest' })) if (record.key === key) return;
 }
 
-/** Returns the derived ACLs, and the errors and warnings of the service. */
+/** Returns the derived ACLs, and the errors, warnings and denials of the service. */
 function run(intent: string, removed?: Acl) {
   return simulateProject(async (operator) => {
     const { admin } = operator.kafka;
@@ -143,6 +144,10 @@ function run(intent: string, removed?: Acl) {
     await operator.world
       .within(8 * MINUTE, USAGES[intent]!(operator.logIn('s', { logger }), operator))
       .catch((error: unknown) => failures.push(String(error)));
+    // A denial that the client ignores still reaches the operator's audit log and alerts.
+    const activity = await describeActivity(operator.kafka.cluster, { includeAudit: true }, {});
+    for (const { action, operation, resource } of activity.orThrow().flatMap((each) => each!.audit))
+      if (action === 'denied') failures.push(`denied ${operation} ${resource}`);
     return { acls, failures };
   });
 }

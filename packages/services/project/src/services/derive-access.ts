@@ -142,7 +142,7 @@ function* deriveForQueues(service: Service, { queues }: Project, isMoldau: boole
       yield* allow(['read'], 'topic', jobs);
       yield* allow(['write', 'describe-configs'], 'topic', ids);
       yield* allow(['read', 'describe-configs'], 'group', [name]);
-      yield `write topic ${defaultDeadLetterTopic(name)}`;
+      yield* allow(['write', 'describe-configs'], 'topic', [defaultDeadLetterTopic(name)]);
       yield* allowRetries(name, isMoldau);
     }
     if (repeats) {
