@@ -95,12 +95,12 @@ export function inheritRecords(row: object, own: string | undefined, earlier: st
  */
 export function addOmittedFields(source: RowSource, row: unknown, records: string): void {
   const [newest, ...older] = parseRecords(records);
-  const whole = decodeRow(source, newest!);
+  const whole = decodeRow(source, newest!, row);
   const missing = listUnavailable(newest!, whole);
   if (missing.size === 0 || !hasFields(row)) return addMissing(row, whole);
   const fields = new Map(Object.entries(whole));
   for (const record of older) {
-    const earlier = decodeRow(source, record);
+    const earlier = decodeRow(source, record, row);
     for (const name of missing.difference(listUnavailable(record, earlier))) {
       missing.delete(name);
       if (Object.hasOwn(earlier, name)) fields.set(name, earlier[name]);
@@ -114,15 +114,38 @@ export function getSourceRecord(value: unknown): string | undefined {
   return typeof value === 'object' && value !== null ? SOURCE_RECORDS.get(value) : undefined;
 }
 
-function decodeRow({ topic, serde, select }: RowSource, { base64 }: KeptRecord): Fields {
-  try {
-    const row = select(serde.deserialize(Buffer.from(base64, 'base64'), topic, 'value'));
-    return hasFields(row) ? row : {};
-  } catch (error) {
-    // The new schema rejects the record. If the row failed too, no later record could replace it.
-    if (error instanceof SerdeNotReadyError) throw error;
-    return {};
-  }
+function decodeRow(
+  { topic, serde, select, wrap }: RowSource,
+  { base64 }: KeptRecord,
+  stored: unknown,
+): Fields {
+  const bytes = Buffer.from(base64, 'base64');
+  const decode = (): unknown => select(serde.deserialize(bytes, topic, 'value'));
+  // The new schema can reject the record. If the row failed too, no later record could replace it. A default
+  // would falsify the row, so such a field gets its value as it was written.
+  const decodeRejected = (): unknown =>
+    replaceValues(
+      select(serde.applyDefaults?.(wrap(structuredClone(stored)))),
+      select(serde.deserializeAll?.(bytes)?.value),
+    );
+  for (const attempt of [decode, decodeRejected])
+    try {
+      const row = attempt();
+      return hasFields(row) ? row : {};
+    } catch (error) {
+      if (error instanceof SerdeNotReadyError) throw error;
+    }
+  return {};
+}
+
+/** Returns the fields of `value`, with the values that `written` has for them. */
+function replaceValues(value: unknown, written: unknown): unknown {
+  if (written === undefined) return value;
+  if (!hasFields(value) || !hasFields(written) || Object.keys(value).length === 0) return written;
+  if (Array.isArray(written)) return written.map((item, index) => replaceValues(value[index], item));
+  return Object.fromEntries(
+    Object.keys(value).map((name) => [name, replaceValues(value[name], written[name])]),
+  );
 }
 
 /** If the row lacks a listed field, the serde can have renamed it. */

@@ -49,6 +49,24 @@ it('applies defaults only to the values of another schema, or of an unknown one'
   for (const schemas of [['a', 'b'], ['a'], [undefined, 'a'], []]) assert.equal(read(...schemas), 'upgraded');
 });
 
+it('gives no default for a value of a record that the new schema rejects', () => {
+  type Order = { total: number; tip?: number; tax?: number; fee?: number };
+  const format = (read: (order: Order) => Order | undefined) => {
+    const validate = (input: unknown) => {
+      const value = read(input as Order);
+      return value === undefined ? { issues: [{ message: 'invalid' }] } : { value };
+    };
+    return inputFormat('orders', json({ '~standard': { version: 1, vendor: 'test', validate } }));
+  };
+  const older = format(({ total }) => ({ total }));
+  const newer = format(({ total, tip = 0, tax = 0, fee = 0 }) =>
+    tax < 0 ? undefined : { total, tip, tax, fee },
+  );
+  const record = Buffer.from('{"total":9,"tip":2,"tax":-1,"card":"secret"}');
+  const stored = older.values.markStored().encode(older.serde.deserialize(record));
+  assert.deepEqual(newer.values.decode(stored), { total: 9, tip: 2, tax: -1, fee: 0 });
+});
+
 it('describes a shape by its fields and types, and not by its values or their order', () => {
   assert.equal(
     shapeOf({ tags: ['a'], last: null, sums: { total: 3, big: 1n }, seen: new Set() }),
