@@ -260,8 +260,16 @@ function conformance(disk: Disk, directory: () => string): void {
   it('grants an exclusive lock to one holder at a time', async () => {
     const path = uniquePath();
     const lock = await disk.lock(path);
-    await assertDiskError(disk.lock(path), 'LOCKED', /another process .* holds it/);
-    await assertDiskError(disk.lock(path), 'LOCKED', /another process .* holds it/);
+    await assertDiskError(
+      disk.lock(path),
+      'LOCKED',
+      /(this process .*|another process \(simulated\)) holds it/,
+    );
+    await assertDiskError(
+      disk.lock(path),
+      'LOCKED',
+      /(this process .*|another process \(simulated\)) holds it/,
+    );
     await lock.release();
     await lock.release();
     const reopened = await disk.lock(path);

@@ -237,17 +237,20 @@ class NodeLock implements DiskLock {
  */
 async function writeOwner(path: string): Promise<string | undefined> {
   const ownerPath = `${path}.owner`;
-  const text = `process ${process.pid}, started ${new Date(performance.timeOrigin).toISOString()}\n`;
   try {
     // Replace a leftover file instead of opening it, because it could be a link to another file.
     await fs.promises.rm(ownerPath, { force: true });
     await diskCall(ownerPath, 'write', (done) =>
-      fs.writeFile(ownerPath, text, { flag: 'wx' }, (error) => done(error, undefined)),
+      fs.writeFile(ownerPath, describeProcess(), { flag: 'wx' }, (error) => done(error, undefined)),
     );
     return ownerPath;
   } catch {
     return undefined;
   }
+}
+
+function describeProcess(): string {
+  return `process ${process.pid}, started ${new Date(performance.timeOrigin).toISOString()}\n`;
 }
 
 async function lockError(path: string, error: unknown): Promise<DiskError> {
@@ -260,7 +263,7 @@ async function lockError(path: string, error: unknown): Promise<DiskError> {
   try {
     const ownerPath = `${path}.owner`;
     const text = await diskCall<string>(ownerPath, 'read', (done) => fs.readFile(ownerPath, 'utf8', done));
-    owner = `another process (${text.trim()})`;
+    owner = `${text === describeProcess() ? 'this' : 'another'} process (${text.trim()})`;
   } catch {
     // The owner file is missing or unreadable. It only adds detail to the message.
   }

@@ -91,8 +91,8 @@ async function acquireLock(disk: Disk, directory: string): Promise<DiskLock> {
     if (!(error instanceof DiskError) || error.code !== 'LOCKED') throw error;
     throw new DataDirectoryError(
       'LOCKED',
-      `the data directory ${directory} belongs to another process (${error.message}). Stop that ` +
-        'process, or choose another directory with --data.',
+      `the data directory ${directory} is in use (${error.message}). Stop the server that uses ` +
+        'it, or choose another directory with --data.',
       { cause: error },
     );
   }

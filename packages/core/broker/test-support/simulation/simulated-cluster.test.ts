@@ -37,7 +37,7 @@ test('a request in flight when the process dies gets no response', () =>
 
 test('a second process cannot open the data directory', () =>
   simulate({}, async (cluster) => {
-    assert.match((await cluster.startSecond()).message, /belongs to another process/);
+    assert.match((await cluster.startSecond()).message, /is in use .*another process/);
     const client = await cluster.connect();
     assert.equal((await createTopic(client, 'still-served')).errorCode, ErrorCode.NONE);
   }));
