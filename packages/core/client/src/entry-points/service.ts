@@ -25,6 +25,7 @@ export {
   findOrigin,
   type RecordContent,
   redrive,
+  REDRIVE_FOR_HEADER,
 } from '@moldau/protocol/records/dead-letter';
 export {
   defaultDeadLetterTopic,

@@ -1,0 +1,74 @@
+// The topic in which a connector stores the records that it has rejected. It is created at the first of them.
+//
+// Invariant: the default topic is limited in size and age, because anonymous requests can fill it.
+
+import type { Kafka, Producer } from '@moldau/client';
+import { createTopicIfMissing, type DeadLetterDraft, sendDeadLetter } from '@moldau/client/service';
+
+export interface DeadLetterTopicOptions {
+  readonly kafka: Kafka;
+  readonly connector: string;
+  /** Default: `defaultDeadLetterTopic(connector)`. Any other topic is created with the broker's retention. */
+  readonly topic?: string | undefined;
+  /** Default: -1, which uses the broker's default. */
+  readonly replicationFactor?: number | undefined;
+}
+
+/** The source of a regular expression that matches the default topic of every connector. */
+export const DEFAULT_DEAD_LETTER_TOPICS = String.raw`dlq\.connect-.*`;
+
+const MAX_CONNECTOR_NAME_LENGTH = 200;
+const MIB = 1024 * 1024;
+const DAY_MS = 86_400_000;
+const DEFAULT_TOPIC_CONFIGS = {
+  'cleanup.policy': 'delete',
+  'retention.bytes': String(64 * MIB),
+  'segment.bytes': String(16 * MIB),
+  'retention.ms': String(14 * DAY_MS),
+  // With the record's own timestamp, the dead letter of an old record would expire at once.
+  'message.timestamp.type': 'LogAppendTime',
+};
+
+export class DeadLetterTopic {
+  readonly name: string;
+  readonly #options: DeadLetterTopicOptions;
+  readonly #producer: Producer;
+  #created: Promise<void> | undefined;
+
+  constructor(options: DeadLetterTopicOptions) {
+    this.name = options.topic ?? defaultDeadLetterTopic(options.connector);
+    this.#options = options;
+    // The broker would create the topic without limits.
+    this.#producer = options.kafka.producer({ autoCreateTopics: false });
+  }
+
+  /**
+   * Stores a dead letter, and shrinks it if it is too large for the topic.
+   *
+   * @throws KafkaError
+   */
+  async send(draft: DeadLetterDraft): Promise<void> {
+    // An operator can delete the topic to empty it, so every call checks the client's cached metadata.
+    await (this.#created ??= this.#createIfMissing().finally(() => (this.#created = undefined)));
+    await sendDeadLetter(this.#producer, this.name, draft);
+  }
+
+  close(): Promise<void> {
+    return this.#producer.close();
+  }
+
+  async #createIfMissing(): Promise<void> {
+    const { kafka, connector, replicationFactor = -1 } = this.#options;
+    await createTopicIfMissing(kafka, {
+      topic: this.name,
+      partitions: 1,
+      ...(replicationFactor > 0 && { replicationFactor }),
+      ...(this.name === defaultDeadLetterTopic(connector) && { configs: DEFAULT_TOPIC_CONFIGS }),
+    });
+  }
+}
+
+/** Returns `dlq.connect-NAME`. A connector's name can have characters that a topic's name cannot. */
+export function defaultDeadLetterTopic(connector: string): string {
+  return `dlq.connect-${connector.replaceAll(/[^\w.-]/g, '-').slice(0, MAX_CONNECTOR_NAME_LENGTH)}`;
+}
