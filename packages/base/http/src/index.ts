@@ -13,3 +13,4 @@ export {
   type MountOptions,
   type NodeHandler,
 } from './http-listener.ts';
+export { parseAddress, TrustedProxies } from './trusted-proxies.ts';
