@@ -1,6 +1,7 @@
 // Checks a record against the limits of its topic before it joins a transaction. In the commit, the broker's
 // rejection would fail the whole transaction, and would do so again after every restart.
 
+import { MAX_RECORD_HEADERS } from '@moldau/client/records';
 import type { Output } from '../topology/node.ts';
 
 /** Durations are in ms. */
@@ -60,7 +61,11 @@ export function checkOutput(topic: string, output: Output, limits: RecordLimits,
     throw new RangeError(`the timestamp ${timestamp} exceeds ${config} of the topic ${topic}`);
   }
   checkSize(topic, output, limits);
-  return memoryOf(output);
+  const bytes = memoryOf(output);
+  // Each header adds RECORD_BYTES, so the headers of a smaller record need no count.
+  if (bytes > MAX_RECORD_HEADERS * RECORD_BYTES && [...(output.headers ?? [])].length > MAX_RECORD_HEADERS)
+    throw new RangeError(`a record for ${topic} has more than ${MAX_RECORD_HEADERS} headers`);
+  return bytes;
 }
 
 /** @throws RangeError if the record, with `extraBytes` more, is too large */

@@ -54,6 +54,26 @@ it('stops at a record that cannot be decoded, and names it', async () => {
   });
 });
 
+it('fails a record that has no room for the header of a repartition', async () => {
+  const driver = testDriver({ onFailure: 'skip' });
+  const counts = driver.stream(clicks).groupBy(String).count({ name: 'counts' });
+  for (const length of [65_535, 65_536])
+    await driver.send(clicks, {
+      key: 'a',
+      value: 1,
+      headers: Array.from({ length }, () => ['h', ''] as const),
+    });
+  assert.deepEqual([await counts.get('1'), driver.counters.failed], [1, 1]);
+});
+
+it('does not count a record again when it is redriven for a sink', async () => {
+  const driver = testDriver();
+  const counts = driver.stream(clicks).groupByKey().count({ name: 'counts' });
+  const click = { key: 'a', value: 1 };
+  await driver.send(clicks, click, { ...click, headers: { 'moldau.redrive.for': 'index' } }, click);
+  assert.equal(await counts.get('a'), 2);
+});
+
 it('fails a record whose state would be too large for the changelog', async () => {
   const driver = testDriver({ maxRecordBytes: 1024 });
   driver

@@ -12,8 +12,8 @@
 //   would otherwise get ahead of them.
 
 import { type OnFailure, SerdeNotReadyError } from '@moldau/client';
-import { NO_HEADERS, type RawRecord } from '@moldau/client/records';
-import { draftDeadLetter } from '@moldau/client/service';
+import { MAX_RECORD_HEADERS, NO_HEADERS, type RawRecord } from '@moldau/client/records';
+import { draftDeadLetter, REDRIVE_FOR_HEADER } from '@moldau/client/service';
 import { changelogTopic } from '@moldau/store-format/changelog';
 import { type Encoded, encodeValue } from '@moldau/store-format/encoding';
 import { toTimestamp } from '../operators/callbacks.ts';
@@ -392,10 +392,15 @@ export class Task implements TaskContext {
     return hasWorked || this.#dueWork === 'requested';
   }
 
-  /** Returns false if the first record has failed, or must wait for its serde. */
+  /** Returns false if the first record has failed, is skipped, or must wait for its serde. */
   #decode(input: Input): boolean {
     const record = input.first!;
     const { topic, kind, key, value, backdate } = input.source;
+    // A stream has had the original. A table needs the copy, because compaction keeps only that.
+    if (kind === 'stream' && isRedrivenForSink(record)) {
+      input.shift();
+      return false;
+    }
     try {
       // A table needs no serde that accepts null.
       const isTable = kind === 'table';
@@ -490,6 +495,12 @@ export class Task implements TaskContext {
   #limitsOf(topic: string): RecordLimits {
     return this.#host.topicLimits.get(topic) ?? this.#limits;
   }
+}
+
+function isRedrivenForSink({ headers }: RawRecord): boolean {
+  return (
+    headers.size > 0 && headers.size <= MAX_RECORD_HEADERS && headers.text(REDRIVE_FOR_HEADER) !== undefined
+  );
 }
 
 /** The key and the value must be decoded. */
