@@ -25,6 +25,7 @@ export interface DevOptions {
   readonly yes?: boolean;
   readonly listen?: string;
   readonly http?: string;
+  readonly collector?: string;
   readonly connectDir: string;
   readonly set?: readonly string[];
 }
@@ -77,12 +78,12 @@ export class DevBroker implements AsyncDisposable {
     });
   }
 
-  /** Returns whether the cluster matches the file. The command prints its plan, questions and errors. */
-  async apply(signal: AbortSignal): Promise<boolean> {
+  /** Returns the exit status. The command prints its plan, questions and errors. */
+  async apply(signal: AbortSignal): Promise<number> {
     const args = [MAIN_PROGRAM, 'apply', '--env-dir', DEV_PATHS.services];
     if (this.#confirmsRisks) args.push('--yes');
     const child = spawn(process.execPath, args, { env: this.#environment, stdio: 'inherit', signal });
-    return (await once(child, 'exit'))[0] === EXIT.ok;
+    return (await once(child, 'exit'))[0] as number;
   }
 
   registry(signal: AbortSignal): RegistryClient {
@@ -99,8 +100,8 @@ export class DevBroker implements AsyncDisposable {
   }
 }
 
-function toServeArguments({ secure, listen, http, connectDir, set = [] }: DevOptions): string[] {
-  const flags = Object.entries({ data: DEV_PATHS.data, 'connect-dir': connectDir, listen, http });
+function toServeArguments({ secure, listen, http, collector, connectDir, set = [] }: DevOptions): string[] {
+  const flags = Object.entries({ data: DEV_PATHS.data, 'connect-dir': connectDir, listen, http, collector });
   return [
     ...flags.flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, value])),
     // A service has one instance here, so its group need not wait for others.

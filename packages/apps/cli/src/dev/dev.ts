@@ -20,7 +20,6 @@ import { CreatedSlots } from './created-slots.ts';
 import { DevBroker, type DevOptions } from './dev-broker.ts';
 import { DEV_PATHS, lockDevDirectory, PROJECT_FILE } from './dev-directory.ts';
 import { addDevReset } from './reset.ts';
-import { waitForConnectors } from './wait-for-connectors.ts';
 import { writeTypes } from './write-types.ts';
 
 /** Reading the project again also notices files that it refers to, including those that were missing. */
@@ -43,6 +42,10 @@ export function addDev(parent: Command): void {
     .option('--secure', "enable TLS and authentication, and enforce the services' permissions")
     .option('--listen <host:port>', 'address of the broker (default: 127.0.0.1:9092)')
     .option('--http <host:port>', 'address of the console (default: 127.0.0.1:9080, or a free port)')
+    .option(
+      '--collector <host:port>',
+      'address that receives clicks (default: port 9070 on the host of --http)',
+    )
     .option('--connect-dir <dir>', 'the only directory that connectors may use', DEV_PATHS.files)
     .option('--set <key=value>', 'set a broker config; may be repeated', collect)
     .action(commandAction<DevOptions>(runDev));
@@ -99,12 +102,11 @@ async function applyProject(
   project: Project,
   signal: AbortSignal,
 ): Promise<void> {
-  if (!(await broker.apply(signal))) return context.note(`Save ${PROJECT_FILE} to retry.`);
-  await writeTypes(project, DEV_PATHS.types, () => broker.registry(signal), context);
-  const names = project.connectors.filter(({ absent }) => !absent).map(({ name }) => name);
-  const problems = names.length === 0 ? [] : await waitForConnectors(broker.worker(signal), names, signal);
-  for (const problem of problems) context.note(problem);
-  context.note(`${problems.length === 0 ? 'Ready. ' : ''}Watching ${PROJECT_FILE}.`);
+  const exitCode = await broker.apply(signal);
+  // The code needs its types even if a connector has failed.
+  if (exitCode === EXIT.ok || exitCode === EXIT.failed)
+    await writeTypes(project, DEV_PATHS.types, () => broker.registry(signal), context);
+  context.note(exitCode === EXIT.ok ? `Ready. Watching ${PROJECT_FILE}.` : `Save ${PROJECT_FILE} to retry.`);
 }
 
 /** Yields the project now, and after each change. */

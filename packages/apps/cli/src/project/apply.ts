@@ -6,10 +6,10 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Plan } from '@moldau/project';
+import type { Plan, Project, Target } from '@moldau/project';
 import type { Command } from 'commander';
 import { addYesOption, commandAction, type CommandContext } from '../command/client-command.ts';
-import { explainError, isRetriable, usageFailure } from '../command/command-failure.ts';
+import { CommandFailure, explainError, isRetriable, usageFailure } from '../command/command-failure.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
 import { parseDuration } from '../command/option-values.ts';
 import type { WorkerOptions } from '../connect/worker-options.ts';
@@ -17,6 +17,7 @@ import { pluralize } from '../output/format.ts';
 import { formatPlan, needsConfirmation } from './plan-view.ts';
 import { createServiceTarget } from './service-target.ts';
 import { createTarget, targetCommand } from './target.ts';
+import { type Outcome, waitForConnectors } from './wait-for-connectors.ts';
 
 interface ApplyOptions extends WorkerOptions {
   readonly file: string;
@@ -26,12 +27,15 @@ interface ApplyOptions extends WorkerOptions {
 }
 
 const RETRY_INTERVAL_MS = 1000;
+/** How long connectors may take to start, unless --wait is longer. */
+const START_TIMEOUT_MS = 60_000;
 
 export function addApply(parent: Command): void {
   addYesOption(targetCommand(parent, 'apply'))
     .description(
       'Make the topics, schemas, queues, connectors and services of a cluster match a project file. Shows ' +
-        'the plan, and asks before a change that can delete data or break a running application.',
+        'the plan, and asks before a change that can delete data or break a running application. Fails if ' +
+        'a connector does not start.',
     )
     .option('-f, --file <file>', 'the project file; - for standard input', 'moldau.yaml')
     .option('--dry-run', `only show the plan, and exit with ${EXIT.different} if it has changes`)
@@ -40,7 +44,11 @@ export function addApply(parent: Command): void {
       "for the services' env files and passwords (default: .moldau/services beside the file)",
     )
     .option('--no-env-dir', 'write no files, so that each service needs a password')
-    .option('--wait <duration>', 'keep trying for this long while the cluster is unavailable', parseDuration)
+    .option(
+      '--wait <duration>',
+      'keep trying for this long while the cluster is unavailable or a connector starts',
+      parseDuration,
+    )
     .action(
       commandAction<ApplyOptions>(async (context, options) => {
         const { file, dryRun = false, wait = 0 } = options;
@@ -56,9 +64,14 @@ export function addApply(parent: Command): void {
           const { envDir = join(project.directory, '.moldau', 'services') } = options;
           const services = createServiceTarget(context, options, envDir);
           const target = { ...(await createTarget(context, options)), services };
-          return await retryWhileUnavailable(context, wait, async () =>
-            showAndApply(context, await planProject(project, target), dryRun),
-          );
+          const changed = new Set<string>();
+          const exitCode = await retryWhileUnavailable(context, wait, async () => {
+            const plan = await planProject(project, target);
+            for (const { kind, name } of plan.changes) if (kind === 'connector') changed.add(name);
+            return showAndApply(context, plan, dryRun);
+          });
+          if (dryRun) return exitCode;
+          return await checkConnectors(context, project, target, changed, Math.max(wait, START_TIMEOUT_MS));
         } catch (error) {
           if (!(error instanceof ProjectError)) throw error;
           for (const problem of error.problems) context.reportError(usageFailure(problem));
@@ -96,6 +109,49 @@ async function showAndApply(context: CommandContext, plan: Plan, dryRun: boolean
   }
   context.note(`Applied ${total}.`);
   return EXIT.ok;
+}
+
+async function checkConnectors(
+  context: CommandContext,
+  { connectors }: Project,
+  target: Target,
+  changed: ReadonlySet<string>,
+  timeoutMs: number,
+): Promise<ExitCode> {
+  const names = connectors.filter(({ absent }) => !absent).map(({ name }) => name);
+  if (names.length === 0) return EXIT.ok;
+  const { hideSecrets } = await import('@moldau/project');
+  const describe = ({ name, reason }: Outcome, predicate: string): string =>
+    `The connector ${name} ${predicate}${reason === undefined ? '.' : `: ${hideSecrets(reason, ...connectors)}`}`;
+  const outcomes = await waitForConnectors({
+    worker: await target.connect(),
+    names,
+    changed,
+    timeoutMs,
+    monotonic: () => performance.now(),
+    sleep: (ms) => sleep(ms, undefined, { signal: context.signal }),
+    onDelay: (outcome) => context.note(describe(outcome, 'is still starting')),
+  });
+  let exitCode: ExitCode = EXIT.ok;
+  const fail = (message: string, hint: string): void => {
+    exitCode = EXIT.failed;
+    context.reportError(new CommandFailure(exitCode, message, hint));
+  };
+  for (const outcome of outcomes) {
+    const { name, state } = outcome;
+    if (state === 'failed')
+      fail(
+        describe(outcome, 'has failed'),
+        `Correct its config, or remove the cause and run "moldau connect restart ${name}".`,
+      );
+    else if (state === 'starting')
+      fail(
+        describe(outcome, `has not started within ${timeoutMs / 1000} s`),
+        'It keeps trying. To wait longer, use --wait.',
+      );
+    else if (state !== 'running') context.note(describe(outcome, `is ${state}`));
+  }
+  return exitCode;
 }
 
 async function retryWhileUnavailable(
