@@ -157,10 +157,10 @@ async function moldauWorker(
 ): Promise<Worker> {
   const name = `${kind}-${side}-${round}`;
   const port = await freePort();
-  const configs = connectorConfigs({ port, searchPort, index: name, directory: join(directory, name) });
+  const configs = connectorConfigs({ searchPort, index: name, directory: join(directory, name) });
   return {
     name: `Moldau${side === 'before' ? ' before the change' : ''}, ${kind}`,
-    command: workerCommand(checkout, address, { [name]: configs[kind] }),
+    command: workerCommand(checkout, address, { [name]: configs[kind] }, port),
     started: waitForWorker,
     work: (child) =>
       kind === 'http' ? postClicks(port, records) : waitForCommit(kafka, `connect-${name}`, records, child),

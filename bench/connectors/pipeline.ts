@@ -16,27 +16,28 @@ const CLICKS_PER_REQUEST = 50;
 const CONCURRENT_REQUESTS = 32;
 
 interface Destinations {
-  /** The port of the HTTP source. */
-  readonly port: number;
   readonly searchPort: number | undefined;
   readonly index: string;
   readonly directory: string;
 }
 
-export function connectorConfigs({ port, searchPort, index, directory }: Destinations) {
+export function connectorConfigs({ searchPort, index, directory }: Destinations) {
   const sink = { topics: TOPIC, 'offset.flush.interval.ms': COMMIT_MS };
   const url = `http://127.0.0.1:${searchPort}`;
   return {
-    http: { 'connector.class': 'http', topic: TOPIC, port, 'max.rate': 1_000_000 },
+    http: { 'connector.class': 'http', topic: TOPIC, 'max.rate': 1_000_000 },
     search: { 'connector.class': 'search', ...sink, 'connection.url': url, 'key.ignore': true, index },
     files: { 'connector.class': 'files', ...sink, directory, 'rotate.interval.ms': COMMIT_MS },
   };
 }
 
-/** @param connectors the configs by name */
-export function workerCommand(checkout: string, address: string, connectors: object): string[] {
+/**
+ * @param connectors the configs by name
+ * @param port the port of the HTTP source
+ */
+export function workerCommand(checkout: string, address: string, connectors: object, port: number): string[] {
   const script = join(import.meta.dirname, 'moldau-worker.ts');
-  return [process.execPath, script, checkout, address, JSON.stringify(connectors)];
+  return [process.execPath, script, checkout, address, JSON.stringify(connectors), String(port)];
 }
 
 export async function waitForWorker(worker: Child): Promise<void> {

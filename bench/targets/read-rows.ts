@@ -75,13 +75,12 @@ const pipeline: Row = {
     const port = await freePort();
     const directory = join(setup.dataDir, `archive-${system.name}`);
     const configs = connectorConfigs({
-      port,
       directory,
       searchPort: await setup.startSearch(),
       index: system.name,
     });
     await using kafka = connect({ brokers: [address] });
-    const worker = startChild(onLoadCore(...workerCommand(setup.checkoutOf(system), address, configs)));
+    const worker = startChild(onLoadCore(...workerCommand(setup.checkoutOf(system), address, configs, port)));
     const records = session.scaled(PIPELINE_RECORDS);
     let total = 0;
     const load = async (): Promise<Values> => {

@@ -11,6 +11,8 @@ export interface LocalBroker {
   readonly address: string;
   /** The URL of the console. Kafka Connect's REST API is under /connect. */
   readonly url: string;
+  /** The URL that receives clicks. */
+  readonly collector: string;
   /** Applies a project file of the example, with the values of its placeholders. */
   apply(file: string, variables: NodeJS.ProcessEnv): Promise<void>;
   close(): Promise<void>;
@@ -20,11 +22,13 @@ export async function startBroker(directory: string): Promise<LocalBroker> {
   // Each group has one member, so the broker need not wait for others.
   const config = 'group.initial.rebalance.delay.ms=0';
   const http = `127.0.0.1:${await findFreePort()}`;
+  const collector = `127.0.0.1:${await findFreePort()}`;
+  const addresses = ['--listen', '127.0.0.1:0', '--http', http, '--collector', collector];
   // The user's variables can name another cluster.
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MOLDAU_')));
   const broker = spawn(
     process.execPath,
-    [CLI, 'serve', '--listen', '127.0.0.1:0', '--http', http, '--data', directory, '--set', config],
+    [CLI, 'serve', ...addresses, '--data', directory, '--set', config],
     // Use a separate process group, so that Ctrl-C reaches only this process and the broker outlives its
     // clients. The broker also exits when the IPC channel closes.
     { env, stdio: ['ignore', 'pipe', 'pipe', 'ipc'], detached: true },
@@ -44,6 +48,7 @@ export async function startBroker(directory: string): Promise<LocalBroker> {
   return {
     address,
     url,
+    collector: `http://${collector}/collect`,
     async apply(file, variables) {
       const apply = spawn(process.execPath, [CLI, 'apply', '--yes', '-f', join(import.meta.dirname, file)], {
         env: { ...env, ...variables, MOLDAU_BROKERS: address, MOLDAU_CONNECT_URL: `${url}/connect` },
@@ -58,7 +63,7 @@ export async function startBroker(directory: string): Promise<LocalBroker> {
   };
 }
 
-export async function findFreePort(): Promise<number> {
+async function findFreePort(): Promise<number> {
   await using server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   return (server.address() as AddressInfo).port;

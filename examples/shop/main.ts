@@ -14,7 +14,7 @@ import { parseArgs } from 'node:util';
 import { connect, json, type Kafka, string, topic } from '@moldau/client';
 import { streams } from '@moldau/streams';
 import { runCartReminders } from './cart-reminders.ts';
-import { findFreePort, startBroker } from './local-broker.ts';
+import { startBroker } from './local-broker.ts';
 import { storeOrders } from './orders.ts';
 import { PageServer } from './page-server.ts';
 import { querySearchEngine } from './search-stats.ts';
@@ -50,7 +50,8 @@ const clicks = topic('clicks', { key: string(), value: json<ShopEvent>() });
 const broker = await startBroker(join(values.data, 'broker'));
 /** The only directory that the connectors may use. */
 const files = join(values.data, 'broker', 'connect');
-const collector = await applyProject();
+const { collector } = broker;
+await applyProject();
 const kafka = connect({ brokers: [broker.address] });
 if ((await describeSink('archive')).end === 0) await produceHistory(kafka);
 const endAtStartup = (await describeSink('archive')).end;
@@ -90,10 +91,8 @@ if (values.postgres !== undefined)
 process.once('SIGINT', () => void shutDown());
 process.once('SIGTERM', () => void shutDown());
 
-/** Returns the URL of the collector, once it accepts requests. */
-async function applyProject(): Promise<string> {
+async function applyProject(): Promise<void> {
   const variables = {
-    COLLECTOR_PORT: String(await findFreePort()),
     SEARCH_URL: values.search,
     HDFS_URL: values.hdfs,
     HDFS_USER: values['hdfs-user'],
@@ -107,10 +106,6 @@ async function applyProject(): Promise<string> {
       await fetch(`${broker.url}/connect/connectors/${connector}`, { method: 'DELETE' });
     else await broker.apply(`options/${flag}.yaml`, variables);
   }
-  const url = `http://127.0.0.1:${variables.COLLECTOR_PORT}/collect`;
-  print(`Waiting for the collector. Its status is at ${broker.url}/connectors.`);
-  while (!(await fetch(url, { method: 'OPTIONS' }).catch(() => false))) await delay(UPDATE_INTERVAL_MS);
-  return url;
 }
 
 /** `end` is the number of clicks that the topic has received. */

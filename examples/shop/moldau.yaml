@@ -13,7 +13,6 @@ connectors:
   collect:
     connector.class: http
     topic: clicks
-    port: ${env:COLLECTOR_PORT}
     key.field: visitor
     max.rate: 10000
   archive:

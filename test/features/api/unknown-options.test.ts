@@ -450,7 +450,7 @@ void it('@moldau/registry rejects an unknown option', async () => {
 void it('@moldau/connect rejects an unknown option', async () => {
   const config = [['The description', BAD]];
   await assertAllReject(connectors, {
-    startConnectors: nested({ connectors: {} }, 'kafka'),
+    startConnectors: nested({ connectors: {} }, 'kafka', 'collector'),
     releaseSources: nested({ connectors: {} }, 'kafka'),
     checkConnectors: [[BAD]],
     verifySources: [[BAD]],
@@ -458,6 +458,7 @@ void it('@moldau/connect rejects an unknown option', async () => {
       { listen: { host: '127.0.0.1', port: 0 } },
       'kafka',
       'listen',
+      'collector',
       'tls',
       'credentials',
       'allow',
@@ -508,7 +509,10 @@ void it('@moldau/testing rejects an unknown option', async () => {
 
 void it('@moldau/server rejects an unknown option', async () => {
   await assertAllReject(server, {
-    startServer: [...nested({}, 'listen', 'advertise', 'http', 'schemaRegistry'), [{ users: [BAD] }]],
+    startServer: [
+      ...nested({}, 'listen', 'advertise', 'http', 'schemaRegistry', 'collector'),
+      [{ users: [BAD] }],
+    ],
   });
 });
 

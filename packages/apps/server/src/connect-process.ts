@@ -88,11 +88,13 @@ async function stop(): Promise<void> {
 }
 
 async function report(started: BuiltInWorker): Promise<void> {
-  const { status, connectors } = started.worker;
+  const { status, connectors, failedConnectors, isStarting } = started.worker;
   send({
     type: 'report',
     report: {
       connectors: connectors.names.length,
+      failedConnectors,
+      isStarting,
       stallReason: status.state === 'stalled' ? status.reason : undefined,
       residentBytes: process.memoryUsage.rss(),
       metrics: await started.collectMetrics(),

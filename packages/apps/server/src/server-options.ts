@@ -112,6 +112,13 @@ export interface ServerOptions {
   readonly connectDir?: string | undefined;
   /** The memory limit of all connectors, in MiB. Default: a third of the memory, from 384 to 4096. */
   readonly connectMemory?: number | undefined;
+  /**
+   * The address that the collectors (`connector.class: http`) share. It is bound only while there is one.
+   * Default: port 9070 on the host of `http`.
+   */
+  readonly collector?: Address | undefined;
+  /** The proxies whose X-Forwarded-For the collectors use: addresses, ranges or `private`. Default: none. */
+  readonly collectorTrustedProxies?: readonly string[] | undefined;
   /** The paths of further files that `connectDir` must not contain. */
   readonly secretFiles?: readonly string[] | undefined;
 
@@ -188,6 +195,8 @@ export function checkServerOptions(options: ServerOptions): void {
     connect: true,
     connectDir: true,
     connectMemory: true,
+    collector: address,
+    collectorTrustedProxies: true,
     secretFiles: true,
     logLevel: true,
     tuneGarbageCollector: 'boolean',
@@ -219,9 +228,9 @@ function checkValues(options: ServerOptions): void {
   for (const name of ['data', 'configFile'] as const)
     check(name, 'a path, as a string that is not empty', isText);
   check('onFatal', 'a function', (value) => typeof value === 'function');
-  for (const name of ['httpAllowHost', 'secretFiles'] as const)
+  for (const name of ['httpAllowHost', 'secretFiles', 'collectorTrustedProxies'] as const)
     check(name, 'an array of strings', (values) => isArrayOf(values, isText));
-  for (const name of ['listen', 'advertise'] as const) check(name, '{ host, port }', isAddress);
+  for (const name of ['listen', 'advertise', 'collector'] as const) check(name, '{ host, port }', isAddress);
   check('http', "{ host, port } or 'off'", (value) => value === 'off' || isAddress(value));
   check(
     'schemaRegistry',
@@ -265,6 +274,9 @@ function findConflict(options: ServerOptions): string | undefined {
     return '--http-tls-cert cannot be used with --http-tls off.';
   if (options.connect === 'on' && options.http === 'off')
     return '--connect on cannot be used with --http off';
+  const hasWorker = options.connect !== 'off' && options.http !== 'off';
+  if (!hasWorker && (options.collector ?? options.collectorTrustedProxies) !== undefined)
+    return '--collector and --collector-trusted-proxies cannot be used with --connect off or --http off';
   if (backup === undefined && (options.backupRetention ?? options.backupKey) !== undefined)
     return '--backup-retention and --backup-key-file require --backup';
   if (cluster !== undefined) {

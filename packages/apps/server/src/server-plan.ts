@@ -89,7 +89,11 @@ async function prepareBrokers(
   });
   if (processes !== 1) {
     const { describeMachine, planProcesses } = await import('./processes/process-plan.ts');
-    const addresses = { http: httpAddress(options), registry: registryAddress(options) };
+    const addresses = {
+      http: httpAddress(options),
+      registry: registryAddress(options),
+      collector: options.collector,
+    };
     const request = { processes, spec, config, source, logLevel: deps.logLevel, ...addresses };
     const machine = describeMachine();
     if (planProcesses(request, machine).length > 1)

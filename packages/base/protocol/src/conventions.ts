@@ -105,3 +105,6 @@ export const SCHEMA_ID_FLOOR_KEY = '{"keytype":"NOOP","subject":":.__GLOBAL:__mo
 
 /** The size of a range of producer ids. A cluster with a mirror takes its ids from a range of its own. */
 export const PRODUCER_ID_RANGE = 2 ** 32;
+
+/** The port that the collectors of a Connect worker share, unless it has `--collector`. */
+export const DEFAULT_COLLECTOR_PORT = 9070;

@@ -55,6 +55,8 @@ export type {
   SourceOffset,
   SourceOffsets,
   SourcePartition,
+  CollectorPort,
+  ServedPath,
   SourceRecord,
   SourceTransaction,
   SourceTransactions,

@@ -16,9 +16,12 @@ import {
   parseAddress,
 } from '../command/option-values.ts';
 import { VERSION } from '@moldau/server/version';
+import { addCollectorOptions } from './collector-options.ts';
 
 interface ServeOptions {
   readonly listen: Address;
+  readonly collector?: Address;
+  readonly collectorTrustedProxies?: readonly string[];
   readonly restCert?: string;
   readonly restKey?: string;
   readonly restCredentialsFile?: string;
@@ -37,7 +40,7 @@ interface ServeOptions {
 }
 
 export function addConnectServe(parent: Command): void {
-  clientCommand(parent, 'serve')
+  const command = clientCommand(parent, 'serve')
     .description('Run a worker until Ctrl-C. Connectors are managed through the Kafka Connect REST API.')
     .addOption(
       new Option(
@@ -119,6 +122,8 @@ export function addConnectServe(parent: Command): void {
         await using worker = await startConnectWorker({
           kafka: await context.kafka(),
           listen: options.listen,
+          collector: options.collector,
+          collectorTrustedProxies: options.collectorTrustedProxies,
           ...(restCert === undefined
             ? {}
             : { tls: { cert: readTextFile(restCert), key: readTextFile(restKey!) } }),
@@ -149,6 +154,7 @@ export function addConnectServe(parent: Command): void {
         await Promise.race([worker.stopped, waitForAbort(context.signal)]);
       }),
     );
+  addCollectorOptions(command, '--listen');
 }
 
 function readTextFile(file: string): string {

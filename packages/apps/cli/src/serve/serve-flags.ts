@@ -13,6 +13,7 @@ import {
   readPasswordFile,
   tryParseAddress,
 } from '../command/option-values.ts';
+import { addCollectorOptions } from '../connect/collector-options.ts';
 import { connectUrlOption } from '../console/connect-url-option.ts';
 
 const DAY_MS = 86_400_000;
@@ -85,6 +86,7 @@ export function addServeFlags(command: Command): void {
   addConsoleOptions(command);
   addRegistryOptions(command);
   addConnectOptions(command);
+  addCollectorOptions(command, '--http');
 }
 
 function parseBrokers(text: string): number {

@@ -5,7 +5,10 @@
 // - The connectors' directory contains none of the broker's data, configs, keys or code.
 import { join, resolve } from 'node:path';
 import type { BrokerConfig } from '@moldau/broker/config';
+import { TrustedProxies } from '@moldau/http';
 import { isAllowedPath } from '@moldau/primitives/config';
+import { DEFAULT_COLLECTOR_PORT } from '@moldau/protocol';
+import type { Address } from '@moldau/runtime';
 import type { ServerOptions } from '../server-options.ts';
 import { availableMemoryBytes } from '../brokers/broker-host.ts';
 
@@ -19,11 +22,13 @@ export interface ConnectPlan {
   readonly directory: string | undefined;
   readonly temporaryDirectory: string;
   readonly memoryBytes: number;
+  readonly collector: Address;
+  readonly collectorTrustedProxies: readonly string[] | undefined;
 }
 
 /**
  * @param data the data directory
- * @throws Error if --connect-dir would expose the broker's files
+ * @throws Error if --connect-dir would expose the broker's files, or if a trusted proxy is invalid
  */
 export function planConnect(options: ServerOptions, config: BrokerConfig, data: string): ConnectPlan {
   const { connect: mode = 'auto', connectDir, connectMemory } = options;
@@ -46,10 +51,14 @@ export function planConnect(options: ServerOptions, config: BrokerConfig, data: 
     if (exposed !== undefined)
       throw new Error(`--connect-dir would give connectors access to ${exposed}. Use a separate directory`);
   }
+  // The worker starts much later, and would then exit again and again.
+  void new TrustedProxies(options.collectorTrustedProxies ?? []);
   const { fraction, min, max } = DEFAULT_MEMORY;
   return {
     mode,
     isCluster,
+    collector: collectorAddress(options),
+    collectorTrustedProxies: options.collectorTrustedProxies,
     // The data directory of a cluster's broker is disposable, and a task can move to another machine.
     directory: connectDir ? resolve(connectDir) : isCluster ? undefined : standard,
     temporaryDirectory: join(data, 'connect-tmp'),
@@ -58,6 +67,12 @@ export function planConnect(options: ServerOptions, config: BrokerConfig, data: 
         ? Math.min(Math.max(availableMemoryBytes() * fraction, min), max)
         : connectMemory * MIB,
   };
+}
+
+function collectorAddress({ collector, http }: ServerOptions): Address {
+  return (
+    collector ?? { host: typeof http === 'object' ? http.host : '127.0.0.1', port: DEFAULT_COLLECTOR_PORT }
+  );
 }
 
 /**

@@ -28,6 +28,9 @@ export interface ConnectService {
   mountAt(listener: HttpListener): void;
   /** Returns why the connectors do not run, or undefined if they do or if there are none. */
   findProblem(): string | undefined;
+  listFailedConnectors(): readonly string[];
+  /** Returns why a load balancer must not send clicks to this server, during its startup and shutdown. */
+  findNotReadyReason(): string | undefined;
   /** Resolves when the connectors have stopped. They need the brokers and the registry until then. */
   close(): Promise<void>;
 }
@@ -45,6 +48,8 @@ export async function startConnectService(
   const isExposed = listener.exposed || isBrokerExposed(running.config, running.addresses);
   const offReason = explainConnectOff(plan.mode, running.config, isExposed);
   const controller = offReason === undefined ? createController(running, plan, deps) : undefined;
+  // A server without connectors must be ready as soon as its startup returns.
+  await controller?.hasConnectors().catch(() => {});
   const isUnexpectedlyOff =
     controller === undefined && plan.mode === 'auto' && (await running.describeConnectState()).hasConfigTopic;
   if (isUnexpectedlyOff)
@@ -60,6 +65,8 @@ export async function startConnectService(
     isEnabled: controller !== undefined,
     mountAt,
     findProblem: () => (isUnexpectedlyOff ? offReason : controller?.problem),
+    listFailedConnectors: () => controller?.report?.failedConnectors ?? [],
+    findNotReadyReason: () => controller?.notReadyReason,
     close: async () => controller?.close(),
   };
 }
@@ -68,6 +75,8 @@ function createController(running: BrokerHost, plan: ConnectPlan, deps: ConnectD
   const setup = async () => ({
     clusterId: (await running.describeConnectState()).clusterId,
     directory: plan.directory,
+    collector: plan.collector,
+    collectorTrustedProxies: plan.collectorTrustedProxies,
     registry: await deps.openRegistry(),
   });
   const describeAccess = () => running.describeConnectAccess();

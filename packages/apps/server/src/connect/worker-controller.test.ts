@@ -11,7 +11,7 @@ const MEMORY_BYTES = 2 ** 28;
 function setUp({ hasConfigTopic = true, isCluster = false } = {}) {
   const clock = new SimulatedClock();
   const state = { clusterId: 'c', hasConfigTopic, suspension: undefined as string | undefined };
-  const worker = { connectors: 1, residentBytes: 0, hangs: false, crashes: false };
+  const worker = { connectors: 1, residentBytes: 0, isStarting: false, hangs: false, crashes: false };
   const events: string[] = [];
   const launch = ({ onReport, onResponse, onExit }: WorkerEvents) => {
     const kill = (reason: string): void => {
@@ -25,7 +25,7 @@ function setUp({ hasConfigTopic = true, isCluster = false } = {}) {
     const probe = (): void => {
       if (worker.hangs) return;
       onResponse();
-      onReport({ ...worker, stallReason: undefined, metrics: [] });
+      onReport({ ...worker, stallReason: undefined, failedConnectors: [], metrics: [] });
     };
     events.push('start');
     return { send, probe, kill, load: async () => {}, stop: () => kill('stop') };
@@ -78,6 +78,31 @@ test('backs off after crashes, and meanwhile serves requests without running tas
   worker.crashes = false;
   assert.equal(await run(150), 'hold,join');
   assert.equal(controller.problem, undefined);
+});
+
+test('is ready once its collectors have started, and then until it closes', async () => {
+  const { controller, worker, run } = setUp();
+  worker.isStarting = true;
+  await run(5);
+  assert.equal(controller.notReadyReason, 'starting the connectors');
+  for (const isStarting of [false, true]) {
+    worker.isStarting = isStarting;
+    await run(2);
+    assert.equal(controller.notReadyReason, undefined);
+  }
+  await controller.close();
+  assert.equal(controller.notReadyReason, 'draining');
+});
+
+test('becomes ready without connectors, as a standby, and if the worker crashes or hangs', async () => {
+  const cases = { empty: setUp({ hasConfigTopic: false }), standby: setUp(), crash: setUp(), hang: setUp() };
+  cases.standby.state.suspension = 'A standby.';
+  cases.crash.worker.crashes = true;
+  for (const [name, { controller, worker, run }] of Object.entries(cases)) {
+    worker.hangs = true;
+    await run(name === 'hang' ? 30 : 2);
+    assert.equal(controller.notReadyReason, undefined, name);
+  }
 });
 
 test('kills a worker that uses too much memory or hangs', async () => {

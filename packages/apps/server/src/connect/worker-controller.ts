@@ -8,6 +8,7 @@
 // - No process starts while connectors are suspended.
 // - During a backoff, a request starts a process that runs no task. A connector that causes the crashes can
 //   therefore be changed or deleted.
+// - Only the first start delays readiness. A connector fails on all brokers at once, and Kafka must stay up.
 import type { ConnectState } from '@moldau/broker/connect-access';
 import { HttpError } from '@moldau/http';
 import type { JitterSource } from '@moldau/primitives';
@@ -23,6 +24,8 @@ const IDLE_TIMEOUT_MS = 60_000;
 const MIN_RESTART_DELAY_MS = 1000;
 /** Leaves the broker more than half of its shutdown timeout. */
 const STOP_TIMEOUT_MS = 8000;
+/** A worker that cannot start must not keep the broker out of service for longer than this. */
+const READY_TIMEOUT_MS = 30_000;
 const POLICY: SupervisorPolicy = {
   restart: 'on-demand',
   backoff: { initial: MIN_RESTART_DELAY_MS, max: 60_000 },
@@ -65,10 +68,13 @@ export class WorkerController<P extends Process> {
   #lastUsedMs = 0;
   #timer: Timer | undefined;
   #isClosed = false;
+  /** The monotonic time at which the server stops waiting for its collectors. */
+  #readyAtMs: number;
 
   constructor(options: ControllerOptions<P>) {
     const { clock, random, logger } = options;
     this.#options = options;
+    this.#readyAtMs = clock.monotonic() + READY_TIMEOUT_MS;
     this.#supervisor = new Supervisor({
       policy: POLICY,
       clock,
@@ -92,6 +98,11 @@ export class WorkerController<P extends Process> {
     const { crash } = this.#supervisor;
     const hasRecovered = crash === undefined || (crash.count === 1 && this.#progress?.stage === 'joined');
     return hasRecovered ? this.report?.stallReason : this.#describeCrash();
+  }
+
+  get notReadyReason(): string | undefined {
+    if (this.#isClosed) return 'draining';
+    return this.#options.clock.monotonic() < this.#readyAtMs ? 'starting the connectors' : undefined;
   }
 
   /** Resolves to false if there is certainly no connector. It starts no process in that case. */
@@ -151,6 +162,7 @@ export class WorkerController<P extends Process> {
     if (hasConfigTopic && reason !== undefined && reason !== this.#state?.suspension)
       logger.info({ event: 'connect.suspended', reason }, 'connectors do not run on this broker');
     this.#state = state;
+    if (!hasConfigTopic || reason !== undefined) this.#becomeReady();
     if (reason !== undefined) {
       // A mirror can add connectors.
       this.#isEmpty = false;
@@ -204,6 +216,7 @@ export class WorkerController<P extends Process> {
     const progress: Progress = { stage: 'started' };
     const onReport = (report: WorkerReport): void => {
       progress.report = report;
+      if (!report.isStarting) this.#becomeReady();
       if (report.residentBytes > memoryBytes)
         process.kill(`it used more than ${Math.round(memoryBytes / 2 ** 20)} MiB (--connect-memory)`);
     };
@@ -213,6 +226,10 @@ export class WorkerController<P extends Process> {
     this.#lastUsedMs = clock.monotonic();
   }
 
+  #becomeReady(): void {
+    this.#readyAtMs = -Infinity;
+  }
+
   #stop(): void {
     this.#supervisor.stop(STOP_TIMEOUT_MS);
   }
@@ -220,6 +237,7 @@ export class WorkerController<P extends Process> {
   #onCrash({ reason, output, backoffMs }: Crash): void {
     this.#progress = undefined;
     this.restarts += 1;
+    this.#becomeReady();
     this.#options.logger.error(
       { event: 'connect.exited', reason, output, delayMs: backoffMs },
       'connect worker exited, will restart',

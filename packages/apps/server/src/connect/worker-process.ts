@@ -22,13 +22,19 @@ const NICENESS = 5;
 /** The rest of the memory limit is for buffers and code. */
 const HEAP_FRACTION = 1 / 2;
 
-export interface WorkerSetup extends Pick<BuiltInWorkerOptions, 'clusterId' | 'directory' | 'registry'> {
+export interface WorkerSetup extends Pick<
+  BuiltInWorkerOptions,
+  'clusterId' | 'directory' | 'registry' | 'collector' | 'collectorTrustedProxies'
+> {
   /** The base of relative paths. */
   readonly workingDirectory: string;
 }
 
 export interface WorkerReport {
   readonly connectors: number;
+  readonly failedConnectors: readonly string[];
+  /** True until the worker has tried to start each of its collectors. */
+  readonly isStarting: boolean;
   /** Why the worker cannot join its group. */
   readonly stallReason: string | undefined;
   readonly residentBytes: number;

@@ -78,7 +78,8 @@ export async function startHttpService(
     secureContext: certificates && (() => certificates.context),
     authenticator,
     requiresClientCertificate: saslAuthenticator !== undefined && clientAuth !== undefined,
-    notReadyReason: () => (brokers === undefined ? 'recovering' : brokers.notReadyReason),
+    notReadyReason: () =>
+      brokers === undefined ? 'recovering' : (brokers.notReadyReason ?? connect?.findNotReadyReason()),
     clock,
     onError: (err: unknown) => logger.error({ event: 'http.request_failed', err }, 'http request failed'),
   };
@@ -127,6 +128,7 @@ export async function startHttpService(
         httpValidUntilMs: certificates?.validUntilMs,
         registryError: registry?.findProblem(),
         connectError: connect?.findProblem(),
+        failedConnectors: connect?.listFailedConnectors(),
       }));
       registry = mountRegistry({ shared: listener, own }, running, { clock, logger });
       if (listener !== undefined) {

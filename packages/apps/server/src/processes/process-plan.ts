@@ -56,6 +56,7 @@ export interface ProcessRequest {
   readonly http: Address | undefined;
   /** The address of the schema registry's own listener, if there is one. */
   readonly registry?: Address | undefined;
+  readonly collector?: Address | undefined;
 }
 
 export interface ProcessPlan {
@@ -124,10 +125,11 @@ interface PortUse extends Address {
 }
 
 /** @throws Error if a port is out of range, or if two listeners would bind or advertise the same address */
-function checkPorts({ spec, config, http, registry }: ProcessRequest, count: number): void {
+function checkPorts({ spec, config, http, registry, collector }: ProcessRequest, count: number): void {
   const { listeners } = config;
   const bound: PortUse[] = http === undefined ? [] : [{ ...http, user: 'the HTTP listener' }];
   if (registry !== undefined) bound.push({ ...registry, user: 'the schema registry' });
+  if (collector !== undefined) bound.push({ ...collector, user: 'the collectors' });
   const advertised: PortUse[] = [];
   for (let broker = 0; broker < count * spec.brokers; broker++) {
     const addresses = listBindAddresses(config, spec.listen, broker);

@@ -141,6 +141,7 @@ export class ProcessHealth {
       isFenced: isFrozen(metadata.image),
       registryError: this.#services().registryError,
       connectError: this.#services().connectError,
+      failedConnectors: this.#services().failedConnectors,
     });
   }
 

@@ -111,6 +111,9 @@ export function openCapture(
   });
   return Promise.resolve({
     ended: sessions.ended,
+    get isStarting() {
+      return status.isFirstSession;
+    },
     get lastError() {
       return sessions.lastError ?? status.setAside.problem ?? status.findProblem();
     },

@@ -28,7 +28,7 @@ import type { Clock, Random } from '@moldau/runtime';
 import type { RawConfig } from '../config/parse-config.ts';
 import type { ConfigDef, ParsedConfig } from '../config/config-def.ts';
 import type { BufferingSinkWriter, RejectRecord, SinkRecord, SinkWriter } from './writer-api.ts';
-import type { SourceOffsets, SourceRecord, SourceTransactions } from './source-api.ts';
+import type { CollectorPort, SourceOffsets, SourceRecord, SourceTransactions } from './source-api.ts';
 
 export interface ConnectorContext<S extends ConfigDef> {
   /** The connector's name in the configuration. */
@@ -165,6 +165,8 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> extends BaseDef
 }
 
 export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> {
+  /** Only a source that has `collectorPath` can use it. */
+  readonly collector: CollectorPort;
   /** Aborted when the connector is stopping. */
   readonly signal: AbortSignal;
   /**
@@ -196,6 +198,11 @@ export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> 
 
 export interface SourceDefinition<S extends ConfigDef = ConfigDef> extends BaseDefinition<S> {
   readonly kind: 'source';
+  /**
+   * Makes the source a collector, and returns the URL path at which it receives HTTP requests. Every worker
+   * runs a collector at the same time, so it must not use `offsets` or `transactions`.
+   */
+  collectorPath?(config: ParsedConfig<S>): string;
   /**
    * Checks the external system without changing it. Returns one message for each problem that would stop the
    * source. A message names the responsible config in double quotes.
@@ -246,6 +253,8 @@ export interface RunningSource {
    * source failed. Omit it if the source cannot stop on its own.
    */
   readonly ended?: Promise<void>;
+  /** True while the source still checks its input after `open`. `moldau apply` waits for that to end. */
+  readonly isStarting?: boolean;
   /** The error that the source is currently retrying, if any. The task is then reported as `stalled`. */
   readonly lastError?: string | undefined;
   /** How the topics can differ from the external system, although the source is running. */
@@ -306,6 +315,7 @@ export function defineSource<const S extends ConfigDef>(
 ): SourceDefinition<S> {
   checkOptions('defineSource()', definition as unknown as Omit<SourceDefinition, 'kind'>, {
     ...DEFINITION_RULES,
+    collectorPath: true,
     verify: true,
     resources: { describe: true, release: true },
   });

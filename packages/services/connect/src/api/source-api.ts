@@ -1,5 +1,6 @@
 // The part of the connector SDK through which a source writes records and offsets, and reads them back.
 
+import type { RequestListener } from 'node:http';
 import type { HeadersToSend } from '@moldau/client';
 import type { Data, DataSchema } from '@moldau/schemas/data/schema';
 import type { ConverterRegistry } from './converter-registry.ts';
@@ -42,6 +43,24 @@ export interface SourceRecord {
   readonly fallback?: ((error: Error, converted?: SourceRecord) => readonly SourceRecord[]) | undefined;
   /** True if even the first rejection must use `fallback`. Each record then costs a round trip. */
   readonly isSentSingly?: boolean;
+}
+
+/** The HTTP port that the collectors of a process share. */
+export interface CollectorPort {
+  /** The proxies whose X-Forwarded-For header is trusted: addresses, CIDR ranges or `private`. */
+  readonly trustedProxies: readonly string[];
+  /**
+   * Passes the requests for the source's `collectorPath` to `handle`. Call it at the end of `open`.
+   *
+   * @throws ConnectorFailure if the port cannot be bound, or if another collector has the path
+   */
+  serve(handle: RequestListener): Promise<ServedPath>;
+}
+
+export interface ServedPath {
+  readonly url: string;
+  /** Passes on no further request. Resolves when the earlier ones have their responses, or after 4 s. */
+  close(): Promise<void>;
 }
 
 /** A position within a source partition, for example `{ position: 1024 }`. */

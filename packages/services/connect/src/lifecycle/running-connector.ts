@@ -16,6 +16,7 @@ import { sinkGroupId } from '../sink/sink-config.ts';
 import { rewindWarning } from '../sink/rewind-warning.ts';
 import { SinkTask } from '../sink/sink-task.ts';
 import type { SourceRecord } from '../api/source-api.ts';
+import type { CollectorListener } from '../source/collector-listener.ts';
 import type { OffsetsTopic } from '../source/source-offsets.ts';
 import { SourceProducer, toTransactionalId } from '../source/source-producer.ts';
 import { rejectControlTopic } from '../source/control-topics.ts';
@@ -45,6 +46,8 @@ interface ConnectorProgress {
   readonly lag: number;
   /** The address that a source listens on, if any. */
   readonly address?: string;
+  /** Present until a source has checked its input. */
+  readonly isStarting?: true;
   /** The progress of a source's snapshot, while it takes one. */
   readonly progress?: SourceProgress;
   /** The bytes of its log that a source's database retains for it. */
@@ -74,6 +77,7 @@ export interface ConnectorDeps {
   /** The topics that decide what runs and where it resumes. A source cannot send records to them. */
   readonly internalTopics: readonly string[];
   readonly offsetBackup: OffsetBackup;
+  readonly collectors: CollectorListener;
   readonly scope: TaskScope;
   /** The id of the connector's first task. Default: 0. */
   readonly firstTask?: number;
@@ -295,7 +299,7 @@ function describeFailure(error: unknown): string {
 
 async function openSource(
   { name, definition, common, config, conversion, allowedPaths, maskValues, registry }: PlannedSource,
-  { kafka, producer, offsets, transactionalIdPrefix, internalTopics, scope }: ConnectorDeps,
+  { kafka, producer, offsets, transactionalIdPrefix, internalTopics, collectors, scope }: ConnectorDeps,
 ): Promise<RunningConnector> {
   const { clock, random } = kafka.cluster;
   const pipeline = conversion(clock, kafka.cluster.credentials());
@@ -349,6 +353,18 @@ async function openSource(
       allowedPaths,
       signal: scope.signal,
       logger: scope.logger,
+      collector: {
+        trustedProxies: collectors.trustedProxies,
+        async serve(handle) {
+          const path = definition.collectorPath?.(config);
+          if (path === undefined)
+            throw new ConnectorFailure('Define collectorPath to receive HTTP requests.');
+          const served = await scope.callRuntime(() => collectors.serve(name, path, scope.confine(handle)));
+          // The next instance needs the path, even if this one fails to open or to close.
+          void whenAborted(scope.signal).then(() => served.close());
+          return served;
+        },
+      },
       offsets: () =>
         scope.callRuntime(async () => {
           const { topic, store } = await offsets();
@@ -391,6 +407,7 @@ async function openSource(
       lag: 0,
       ...(source.warning === undefined ? {} : { warning: maskValues(source.warning) }),
       ...(source.address === undefined ? {} : { address: source.address }),
+      ...(source.isStarting === true && { isStarting: true }),
       ...(source.progress === undefined ? {} : { progress: source.progress }),
       ...(source.retainedBytes === undefined ? {} : { retainedBytes: source.retainedBytes }),
       ...(source.slot === undefined ? {} : { slot: maskValues(source.slot) }),

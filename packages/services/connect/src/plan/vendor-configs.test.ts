@@ -147,7 +147,7 @@ void test('warns if a runtime config requests different behaviour, and rejects a
   };
   assert.equal((await plan({ ...INDEX, ...other })).warnings.length, 4);
   assert.match((await validationErrors({ ...INDEX, 'errors.log.enable': 'yes' })).join(), /true or false/);
-  const source = { 'connector.class': 'http', topic: 'a', port: 1, 'tasks.max': 2 };
+  const source = { 'connector.class': 'http', topic: 'a', 'tasks.max': 2 };
   assert.deepEqual((await plan(source)).warnings, ['"tasks.max" has no effect: a source has one task.']);
   const handler = { transforms: 'a', 'transforms.a.type': 'TombstoneHandler' };
   assert.match((await plan({ ...INDEX, ...handler })).warnings.join(), /"transforms.a.behavior" is warn/);

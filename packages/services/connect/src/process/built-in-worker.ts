@@ -21,12 +21,13 @@ import type { ConnectorDefinition } from '../api/connector.ts';
 import { Loggers } from '../rest/loggers.ts';
 import { createRestApp, createRestAuthenticator } from '../rest/rest-app.ts';
 import { createRoutes } from '../rest/routes.ts';
+import type { CollectorOptions } from '../source/collector-listener.ts';
 import { errorMessage } from '../toolkit/retry.ts';
 import { workerOptions } from './start-connect-worker.ts';
 import { collectWorkerMetrics, CONNECT_METRICS, MAX_METRIC_SERIES } from '../worker/worker-metrics.ts';
 import { ConnectWorker } from '../worker/worker.ts';
 
-export interface BuiltInWorkerOptions {
+export interface BuiltInWorkerOptions extends CollectorOptions {
   readonly kafka: Kafka;
   readonly clusterId: string;
   /** The worker id, which must be unique in the cluster. */
@@ -46,7 +47,7 @@ export interface BuiltInWorker {
   readonly port: number;
   readonly worker: Pick<
     ConnectWorker,
-    'load' | 'join' | 'hold' | 'close' | 'ended' | 'connectors' | 'status'
+    'load' | 'join' | 'hold' | 'close' | 'ended' | 'connectors' | 'status' | 'failedConnectors' | 'isStarting'
   >;
   /** Omits the metrics of the process, whose names the broker uses. */
   collectMetrics(): Promise<readonly MetricFamily[]>;
@@ -54,7 +55,7 @@ export interface BuiltInWorker {
 
 /** Requires a process of its own, which exits after the worker has closed. */
 export async function startBuiltInWorker(options: BuiltInWorkerOptions): Promise<BuiltInWorker> {
-  const { kafka, credentials, plugins, logger } = options;
+  const { kafka, credentials, plugins, logger, collector, collectorTrustedProxies } = options;
   const { clock } = kafka.cluster;
   const { group, configTopic: configs, statusTopic: states } = BUILT_IN_CONNECT;
   reserveDiskSpace();
@@ -62,7 +63,7 @@ export async function startBuiltInWorker(options: BuiltInWorkerOptions): Promise
   const access = builtInAccess(options.directory, options.registry);
   const worker = new ConnectWorker(
     workerOptions(
-      { kafka, logger, plugins, group, topics: { configs, states } },
+      { kafka, logger, plugins, group, topics: { configs, states }, collector, collectorTrustedProxies },
       kafka,
       options.id,
       loggers,

@@ -22,6 +22,7 @@ import { type HttpEnv, HttpListener } from '@moldau/http';
 import { MetricRegistry } from '@moldau/metrics';
 import { monitorProcess } from '@moldau/metrics/process';
 import { checkOptions, MoldauError, type OptionRules } from '@moldau/primitives';
+import { DEFAULT_COLLECTOR_PORT } from '@moldau/protocol';
 import { NodeClock } from '@moldau/runtime/node';
 import { Hono } from 'hono';
 import { formatAddress } from '@moldau/runtime';
@@ -32,11 +33,12 @@ import { type Level, Loggers } from '../rest/loggers.ts';
 import { createRestApp, createRestAuthenticator } from '../rest/rest-app.ts';
 import { createRoutes } from '../rest/routes.ts';
 import { resolveClient } from './start-connectors.ts';
+import type { CollectorOptions } from '../source/collector-listener.ts';
 import { errorMessage } from '../toolkit/retry.ts';
 import { collectWorkerMetrics, CONNECT_METRICS, MAX_METRIC_SERIES } from '../worker/worker-metrics.ts';
 import { ConnectWorker, type WorkerOptions } from '../worker/worker.ts';
 
-export interface ConnectWorkerOptions {
+export interface ConnectWorkerOptions extends CollectorOptions {
   /**
    * Connection options, or an existing client. The caller remains responsible for closing an existing client.
    */
@@ -126,6 +128,8 @@ const RULES: OptionRules<ConnectWorkerOptions> = {
   topics: { configs: true, offsets: true, states: true },
   replicationFactor: true,
   sessionTimeout: 'duration',
+  collector: { host: true, port: true },
+  collectorTrustedProxies: true,
   plugins: 'opaque',
   converters: true,
   environment: true,
@@ -297,6 +301,8 @@ export function workerOptions(
     },
     replicationFactor: options.replicationFactor,
     sessionTimeout: options.sessionTimeout ?? 10_000,
+    collector: options.collector ?? { ...(options.listen ?? DEFAULT_LISTEN), port: DEFAULT_COLLECTOR_PORT },
+    collectorTrustedProxies: options.collectorTrustedProxies,
     plugins: options.plugins ?? [],
     converters: options.converters ?? {},
     access,

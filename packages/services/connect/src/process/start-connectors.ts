@@ -31,6 +31,7 @@ import {
 import type { RawConfig } from '../config/parse-config.ts';
 import { consumesTopic, sinkGroupId } from '../sink/sink-config.ts';
 import { releaseSource, verifySource } from '../lifecycle/source-calls.ts';
+import { CollectorListener, type CollectorOptions } from '../source/collector-listener.ts';
 import { type OffsetsTopic, SourceOffsetStore } from '../source/source-offsets.ts';
 import { TaskScope } from '../runtime/task-scope.ts';
 import { CompactedTopic, OFFSETS_TOPIC } from '../runtime/compacted-topic.ts';
@@ -43,6 +44,8 @@ const OFFSET_BACKUP_NAME = 'moldau.sink-offsets';
 const RULES: OptionRules<ConnectorsOptions> = {
   connectors: true,
   kafka: 'opaque',
+  collector: { host: true, port: true },
+  collectorTrustedProxies: true,
   plugins: 'opaque',
   directory: true,
   environment: true,
@@ -50,7 +53,7 @@ const RULES: OptionRules<ConnectorsOptions> = {
   signal: true,
 };
 
-export interface ConnectorsOptions {
+export interface ConnectorsOptions extends CollectorOptions {
   /** The config of each connector, by connector name. The keys are those of Kafka Connect. */
   readonly connectors: Readonly<Record<string, RawConfig>>;
   /**
@@ -85,7 +88,7 @@ export async function startConnectors(options: ConnectorsOptions): Promise<Runni
   const offsetsReader = planned.find(
     (item) => item.kind === 'sink' && consumesTopic(item.common, OFFSETS_TOPIC.topic),
   );
-  const running = new RunningConnectors(kafka, ownsClient, logger, offsetsReader?.name);
+  const running = new RunningConnectors(kafka, ownsClient, logger, options, offsetsReader?.name);
   try {
     for (const item of planned) await running.open(item);
   } catch (error) {
@@ -110,6 +113,7 @@ export class RunningConnectors extends BaseService {
   readonly #scopes: TaskScope[] = [];
   readonly #sinks: SinkGroup[] = [];
   readonly #offsetBackup: OffsetBackup;
+  readonly #collectors: CollectorListener;
   #producer: Producer | undefined;
   #offsetsProducer: Producer | undefined;
   readonly #offsets = new SourceOffsetStore();
@@ -120,11 +124,19 @@ export class RunningConnectors extends BaseService {
    *
    * @param offsetsReader the name of a sink that consumes the offsets topic, if there is one
    */
-  constructor(kafka: Kafka, ownsClient: boolean, logger: Logger, offsetsReader?: string) {
+  constructor(
+    kafka: Kafka,
+    ownsClient: boolean,
+    logger: Logger,
+    options: CollectorOptions,
+    offsetsReader?: string,
+  ) {
     super();
     this.#kafka = kafka;
     this.#ownsClient = ownsClient;
     this.#logger = logger;
+    this.#collectors = new CollectorListener(options, kafka.cluster.clock);
+    this.#collectors.setState('starting');
     this.#offsetBackup = new OffsetBackup({
       kafka,
       sinks: () => this.#sinks,
@@ -175,6 +187,7 @@ export class RunningConnectors extends BaseService {
 
   async #shutDown(): Promise<void> {
     const { clock, closeTimeout } = this.#kafka.cluster;
+    this.#collectors.setState('none');
     const closed = Promise.all(this.#running.map((item) => item.close()));
     await waitAtMost(clock, closeTimeout, closed, () => this.#scopes.forEach((scope) => scope.abandon()));
     await closed;
@@ -193,6 +206,7 @@ export class RunningConnectors extends BaseService {
    * @internal
    */
   watch(signal: AbortSignal | undefined): void {
+    if (this.#collectors.state === 'starting') this.#collectors.setState('running');
     this.closeWith(this.#kafka.cluster.closed);
     this.closeWith(signal);
     if (this.#running.length === 0) return;
@@ -201,6 +215,7 @@ export class RunningConnectors extends BaseService {
 
   #onAllEnded(): void {
     if (this.closing.aborted) return;
+    this.#collectors.setState('none');
     const { state, reason } = this.currentStatus();
     if (state === 'failed') this.#failed.reject(new ConnectorFailure(reason));
     else this.close().catch(() => {});
@@ -213,6 +228,10 @@ export class RunningConnectors extends BaseService {
       this.#sinks.push({ connector, group: sinkGroupId(connector, planned.common['group.id']) });
     const scope = new TaskScope(this.#kafka.cluster.clock, withFields(this.#logger, { connector }));
     this.#scopes.push(scope);
+    if (planned.kind === 'source' && planned.definition.collectorPath !== undefined)
+      scope.signal.addEventListener('abort', () => {
+        if (this.#collectors.state !== 'none') this.#collectors.setState('interrupted');
+      });
     this.#running.push(
       await openConnector(planned, {
         kafka: this.#kafka,
@@ -221,6 +240,7 @@ export class RunningConnectors extends BaseService {
         transactionalIdPrefix: 'connect',
         internalTopics: ['connect-configs', 'connect-offsets', 'connect-status'],
         offsetBackup: this.#offsetBackup,
+        collectors: this.#collectors,
         scope,
       }),
     );

@@ -2,7 +2,7 @@
 // Crosses the timers of Connect that the tests of their own modules do not cross.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { type AddressInfo, createServer } from 'node:net';
 import { after, test, type TestContext } from 'node:test';
 import { testDatabase } from '@moldau/broker/test-support/database';
 import { parseConnectionUrl, PostgresDatabase } from '@moldau/cdc/test-support/internals';
@@ -14,6 +14,7 @@ import { planConnectors } from '../plan/connector-plan.ts';
 import { defineSink, defineSource, RetriableError } from '../api/connector.ts';
 import type { SinkWriter } from '../api/writer-api.ts';
 import { httpSource } from '../connectors/http/http-source.ts';
+import { CollectorListener } from '../source/collector-listener.ts';
 import { Loggers } from '../rest/loggers.ts';
 import { createRestApp } from '../rest/rest-app.ts';
 import { createRoutes } from '../rest/routes.ts';
@@ -204,25 +205,25 @@ test('a request that is forwarded to an unresponsive leader fails', async (t) =>
   });
 });
 
-test('the http source admits an address again after a second, and stops during an upload', async () => {
+test('the http source admits an address again after a second', async () => {
   const clock = new SimulatedClock();
-  const raw = { 'connector.class': 'http', port: 0, 'max.rate': 1 };
+  const raw = { 'connector.class': 'http', 'max.rate': 1 };
   const [planned] = await planConnectors({ collect: raw }, { access: trustedAccess({}) });
-  const source = await httpSource.open({ config: planned!.config, clock, sendMany: async () => {} } as never);
+  const listener = new CollectorListener({ collector: { host: '127.0.0.1', port: 0 } }, clock);
+  listener.setState('running');
+  const collector = { serve: listener.serve.bind(listener, 'collect', '/collect') };
+  const source = await httpSource.open({
+    config: planned!.config,
+    clock,
+    collector,
+    sendMany: async () => {},
+  } as never);
   const post = async (): Promise<number> =>
     (await fetch(source.address!, { method: 'POST', body: '{}' })).status;
   assert.deepEqual([await post(), await post()], [204, 429]);
   clock.advance(SECOND);
   assert.equal(await post(), 204);
-
-  clock.advance(SECOND);
-  const socket = connect(Number(new URL(source.address!).port), '127.0.0.1').on('error', () => {});
-  socket.write('POST /collect HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\nExpect: 100-continue\r\n\r\n');
-  await once(socket, 'data');
-  const closed = source.close();
-  clock.advance(2 * SECOND);
-  await closed;
-  socket.destroy();
+  listener.setState('none');
 });
 
 test('a destination that does not respond in time causes a retry', async (t) => {

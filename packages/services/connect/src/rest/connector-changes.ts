@@ -9,6 +9,7 @@ import { toDisplayText } from '@moldau/schemas/data/json';
 import { type RawConfig, toConfigString } from '../config/parse-config.ts';
 import type { PlannedSource } from '../plan/connector-plan.ts';
 import { maskConnectorConfig } from '../plan/secrets.ts';
+import { describePathConflict } from '../source/collector-listener.ts';
 import { errorMessage } from '../toolkit/retry.ts';
 import { releaseSource } from '../lifecycle/source-calls.ts';
 import {
@@ -20,6 +21,7 @@ import {
   type TargetState,
   tasksRecord,
 } from '../worker/config-store.ts';
+import { findTaskDemand } from '../worker/task-placement.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import type { ConnectorPlugins } from './connector-plugins.ts';
 import type { ConnectorViews } from './connector-views.ts';
@@ -66,8 +68,34 @@ export class ConnectorChanges {
       );
     if (existing !== undefined && !replace) throw new RestError(409, `Connector ${name} already exists`);
     const targets = target === undefined ? [] : [targetRecord(name, target)];
-    await this.#worker.writeConfigs(...targets, configRecord(name, stringifyValues(config)));
+    const stored = stringifyValues(config);
+    await this.#checkCollectorPath(name, stored);
+    // A counter would repeat the revision of a deleted connector, whose status can still exist.
+    const nextRevision = Math.max(this.#worker.clock.now(), (existing?.revision ?? 0) + 1);
+    const isUnchanged = JSON.stringify(stored) === JSON.stringify(existing?.config);
+    await this.#worker.writeConfigs(
+      ...targets,
+      configRecord(name, stored, isUnchanged ? existing?.revision : nextRevision),
+    );
     return existing === undefined;
+  }
+
+  /**
+   * With two collectors on one path, the order in which a worker starts them would choose a click's topic.
+   * This is no part of the validation, because `moldau apply` validates before it deletes a predecessor.
+   */
+  async #checkCollectorPath(name: string, config: ConnectorConfig): Promise<void> {
+    const path = await this.#findCollectorPath(name, config);
+    if (path === undefined) return;
+    for (const other of this.#worker.connectors.all)
+      if (other.name !== name && (await this.#findCollectorPath(other.name, other.config)) === path)
+        throw new RestError(400, describePathConflict(other.name));
+  }
+
+  async #findCollectorPath(name: string, config: ConnectorConfig): Promise<string | undefined> {
+    if (findTaskDemand({ config }, this.#worker.options.plugins).kind !== 'every-worker') return undefined;
+    const planned = await this.#worker.plan(name, config).catch(() => undefined);
+    return planned?.kind === 'source' ? planned.definition.collectorPath?.(planned.config) : undefined;
   }
 
   /**

@@ -55,8 +55,8 @@ export class ConnectorViews {
    */
   status(name: string, restart?: RestartRequest): object {
     const { states, connectors } = this.#worker;
-    const state = states.connector(name);
     const connector = connectors.get(name);
+    const state = connector && states.currentConnector(connector);
     if (state === undefined || connector === undefined)
       throw new RestError(404, `No status found for connector ${name}`);
     const toView = (stored: StoredState, restarts: boolean): object => {
@@ -91,12 +91,13 @@ export class ConnectorViews {
   }
 }
 
-function stateView({ state, worker_id, trace, condition, warning, capture }: StoredState): object {
+function stateView({ state, worker_id, trace, starting, condition, warning, capture }: StoredState): object {
   return {
     state,
     worker_id,
     version: CONNECT_API_VERSION,
     ...(trace === null ? {} : { trace }),
+    starting,
     condition: condition === undefined ? undefined : 'stalled',
     warning,
     capture,

@@ -58,8 +58,15 @@ export function createRoutes(
     {
       method: 'GET',
       path: '/health',
-      handle: () =>
-        ok({ status: 'healthy', message: 'Worker has completed startup and is ready to handle requests.' }),
+      handle: () => {
+        // Probes use this route, and restarting the worker does not repair a connector.
+        const problems = worker.failedConnectors.map((name) => ({
+          id: 'connector',
+          message: `The connector ${name} has failed.`,
+        }));
+        const message = 'Worker has completed startup and is ready to handle requests.';
+        return ok({ status: 'healthy', message, ...(problems.length > 0 && { problems }) });
+      },
     },
     ...readRoutes(worker, views),
     ...configRoutes(views, changes),
@@ -111,7 +118,15 @@ function readRoutes(worker: ConnectWorker, views: ConnectorViews): readonly Rout
     },
     getRoute('', (name) => views.info(views.requireConnector(name))),
     getRoute('/config', (name) => views.config(views.requireConnector(name))),
-    getRoute('/status', (name) => views.status(name)),
+    {
+      method: 'GET',
+      path: '/connectors/:name/status',
+      handle: async ({ params: { name = '' }, query }) => {
+        // Behind a load balancer, another worker can have stored the caller's change.
+        if (query.get('refresh') === 'true') await worker.refreshConfigs();
+        return ok(views.status(name));
+      },
+    },
     getRoute('/topics', (name) => views.topics(name)),
     getRoute('/tasks', (name) => views.tasks(views.requireConnector(name))),
     getRoute('/tasks/:task/status', (name, task) => views.task(name, parseTaskId(task))),

@@ -50,18 +50,11 @@ export class TaskScope {
     listenForUnhandledErrors();
     this.logger = logger;
     this.#clock = clock;
-    const inScope = (callback: () => void) => (): void => {
-      try {
-        currentScope.run(this, callback);
-      } catch (error) {
-        this.reportUnhandled('exception', error);
-      }
-    };
     this.clock = {
       now: () => clock.now(),
       monotonic: () => clock.monotonic(),
-      setTimer: (delayMs, callback) => clock.setTimer(delayMs, inScope(callback)),
-      defer: (callback) => clock.defer(inScope(callback)),
+      setTimer: (delayMs, callback) => clock.setTimer(delayMs, this.confine(callback)),
+      defer: (callback) => clock.defer(this.confine(callback)),
     };
   }
 
@@ -111,6 +104,17 @@ export class TaskScope {
     // A hung connector must not block the rest of the stop.
     if (this.#isOver) reject(new Abandoned(`${name} was started after the task had stopped.`));
     return promise;
+  }
+
+  /** Returns a function that runs the connector's callback in this scope. An exception fails the task. */
+  confine<Args extends unknown[]>(callback: (...args: Args) => void): (...args: Args) => void {
+    return (...args) => {
+      try {
+        currentScope.run(this, callback, ...args);
+      } catch (error) {
+        this.reportUnhandled('exception', error);
+      }
+    };
   }
 
   /** Runs the runtime's code on behalf of the connector. A rejection belongs to the calling scope again. */

@@ -2,7 +2,7 @@
 // values have Kafka Connect's format, so a Moldau worker can resume from the state that Kafka Connect's
 // workers stored:
 //
-//     connector-NAME           { properties: { … } }         null deletes the connector
+//     connector-NAME           { properties, revision }      null deletes the connector
 //     target-state-NAME        { state, "state.v2" }         STARTED if absent
 //     commit-NAME              { tasks: 2, slots: [0, 3] }   task count, and each task's slot (Moldau only)
 //     restart-connector-NAME   a restart request to all running workers, ignored on replay
@@ -10,6 +10,7 @@
 //     leader                   { worker_id }                 the leader, as host:port (Moldau only)
 //
 // A slot is a partition of the offsets topic. The worker that owns the partition runs the slot's tasks.
+// A collector has a task on every worker, so its slots are the ids of the workers instead.
 //
 // Invariant: the same records in the same order give the same state on every worker. This module does no I/O.
 
@@ -19,12 +20,17 @@ import type { TopicEntry } from '../runtime/compacted-topic.ts';
 export type TargetState = 'STARTED' | 'PAUSED' | 'STOPPED';
 export type ConnectorConfig = Readonly<Record<string, string>>;
 
+/** A partition of the offsets topic, or the id of a worker. */
+export type Slot = number | string;
+
 export interface StoredConnector {
   readonly name: string;
   readonly config: ConnectorConfig;
+  /** Changes with the config. Undefined if a worker of Kafka Connect has stored it. */
+  readonly revision?: number | undefined;
   readonly targetState: TargetState;
   /** The slot of each task, indexed by task id. */
-  readonly slots: readonly number[];
+  readonly slots: readonly Slot[];
 }
 
 export interface RestartRequest {
@@ -35,9 +41,9 @@ export interface RestartRequest {
   readonly task?: number;
 }
 
-export const configRecord = (name: string, config: ConnectorConfig | null): TopicEntry => [
+export const configRecord = (name: string, config: ConnectorConfig | null, revision?: number): TopicEntry => [
   `connector-${name}`,
-  config === null ? null : { properties: config },
+  config === null ? null : { properties: config, revision },
 ];
 
 /**
@@ -49,7 +55,7 @@ export const targetRecord = (name: string, target: TargetState | null): TopicEnt
   target === null ? null : { state: target === 'STOPPED' ? 'PAUSED' : target, 'state.v2': target },
 ];
 
-export const tasksRecord = (name: string, slots: readonly number[] | null): TopicEntry => [
+export const tasksRecord = (name: string, slots: readonly Slot[] | null): TopicEntry => [
   `commit-${name}`,
   slots === null ? null : { tasks: slots.length, slots },
 ];
@@ -74,8 +80,9 @@ export interface WorkerRequests {
 /** The stored parts of one connector. Each part is set and deleted by a separate record. */
 interface ConnectorRecords {
   readonly config?: ConnectorConfig | undefined;
+  readonly revision?: number | undefined;
   readonly target?: TargetState | undefined;
-  readonly slots?: readonly number[] | undefined;
+  readonly slots?: readonly Slot[] | undefined;
 }
 
 export class StoredConnectors {
@@ -101,8 +108,10 @@ export class StoredConnectors {
   }
 
   get(name: string): StoredConnector | undefined {
-    const { config, target: targetState = 'STARTED', slots = [] } = this.#records.get(name) ?? {};
-    return config === undefined ? undefined : { name, config, targetState, slots };
+    const { config, revision, target: targetState = 'STARTED', slots = [] } = this.#records.get(name) ?? {};
+    return config === undefined
+      ? undefined
+      : { name, config, targetState, slots, ...(revision !== undefined && { revision }) };
   }
 
   apply(key: string, value: unknown, isReplay: boolean): void {
@@ -110,7 +119,11 @@ export class StoredConnectors {
     if (key === 'leader') this.#leader = textOr(fields?.worker_id, undefined);
     const [, kind, name = ''] =
       /^(connector|target-state|commit|restart-connector|logger-cluster)-(.+)$/s.exec(key) ?? [];
-    if (kind === 'connector') this.#update(name, { config: parseStoredConfig(fields?.properties) });
+    if (kind === 'connector')
+      this.#update(name, {
+        config: parseStoredConfig(fields?.properties),
+        revision: typeof fields?.revision === 'number' ? fields.revision : undefined,
+      });
     else if (kind === 'target-state')
       this.#update(name, { target: parseTargetState(fields?.['state.v2'] ?? fields?.state) });
     else if (kind === 'commit') this.#update(name, { slots: parseSlots(fields?.slots) });
@@ -147,9 +160,9 @@ function parseTargetState(value: unknown): TargetState | undefined {
  * Parses the `slots` field. Returns undefined for a record from a Kafka Connect worker, which has only a task
  * count.
  */
-function parseSlots(value: unknown): readonly number[] | undefined {
-  return Array.isArray(value) && value.every((slot) => Number.isInteger(slot))
-    ? (value as number[])
+function parseSlots(value: unknown): readonly Slot[] | undefined {
+  return Array.isArray(value) && value.every((slot) => Number.isInteger(slot) || typeof slot === 'string')
+    ? (value as Slot[])
     : undefined;
 }
 

@@ -12,6 +12,7 @@
 import { isObject } from '@moldau/schemas/data/json';
 import type { TopicEntry } from '../runtime/compacted-topic.ts';
 import type { CaptureReport } from './capture-report.ts';
+import type { StoredConnector } from './config-store.ts';
 
 export type State = 'RUNNING' | 'PAUSED' | 'STOPPED' | 'FAILED' | 'UNASSIGNED' | 'RESTARTING';
 
@@ -30,6 +31,10 @@ export interface StoredState {
   readonly warning?: string | undefined;
   /** Moldau only. Present for a running source that has a replication slot. */
   readonly capture?: CaptureReport | undefined;
+  /** Moldau only. See ConnectorStatus.isStarting. */
+  readonly starting?: true | undefined;
+  /** Moldau only. The revision of the config that this status describes. */
+  readonly revision?: number | undefined;
   /** The worker's address, as host:port. */
   readonly worker_id: string;
   /** The group generation. Moldau does not use it, but Kafka Connect's workers require a number. */
@@ -76,6 +81,20 @@ export class StoredStates {
     return this.#state(taskKey(connector, task));
   }
 
+  /** Like `connector`, but without the failure of an earlier config. */
+  currentConnector({ name, revision }: StoredConnector): StoredState | undefined {
+    const stored = this.connector(name);
+    return stored?.state === 'FAILED' && stored.revision !== revision ? unassigned(stored.worker_id) : stored;
+  }
+
+  /** Like `task`, but UNASSIGNED if the status is that of an earlier config, or of another collector task. */
+  currentTask({ name, revision, slots }: StoredConnector, task: number): StoredState | undefined {
+    const stored = this.task(name, task);
+    const slot = slots[task];
+    if (typeof slot === 'string' && stored?.worker_id !== slot) return unassigned(slot);
+    return stored === undefined || stored.revision === revision ? stored : unassigned(stored.worker_id);
+  }
+
   sinkOffsets(connector: string): unknown {
     return this.#values.get(offsetsKey(connector));
   }
@@ -102,4 +121,8 @@ export class StoredStates {
     const value = this.#values.get(key);
     return isObject(value) ? (value as unknown as StoredState) : undefined;
   }
+}
+
+function unassigned(worker: string): StoredState {
+  return { state: 'UNASSIGNED', trace: null, worker_id: worker, generation: 0 };
 }

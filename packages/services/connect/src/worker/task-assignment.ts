@@ -13,8 +13,15 @@
 // - The functions that compute the leader's records are pure. Once the records that they return are stored,
 //   the next call returns no records.
 
+import { isDeepStrictEqual } from 'node:util';
 import type { TopicEntry } from '../runtime/compacted-topic.ts';
-import { leaderRecord, type StoredConnector, type StoredConnectors, tasksRecord } from './config-store.ts';
+import {
+  leaderRecord,
+  type Slot,
+  type StoredConnector,
+  type StoredConnectors,
+  tasksRecord,
+} from './config-store.ts';
 import {
   connectorFromTopicKey,
   connectorKey,
@@ -25,6 +32,7 @@ import {
   type StoredStates,
   taskKey,
 } from './status-store.ts';
+import type { TaskDemand } from './task-placement.ts';
 
 /** A slot that has tasks. */
 export interface SlotLoad {
@@ -97,8 +105,7 @@ export interface Leader {
   /** The leader's address, which is also the leader's worker id. */
   readonly worker: string;
   readonly assignment: SlotAssignment;
-  /** Returns the number of tasks that a connector needs, or an error message if the connector cannot run. */
-  readonly taskCount: (connector: StoredConnector) => number | string;
+  readonly findDemand: (connector: StoredConnector) => TaskDemand;
 }
 
 /** Returns the records that the leader still has to write to the config topic. */
@@ -106,19 +113,23 @@ export function missingConfigRecords(connectors: StoredConnectors, leader: Leade
   const { all } = connectors;
   const tasks = new Map<number, number>();
   const addTaskToSlot = (slot: number): unknown => tasks.set(slot, (tasks.get(slot) ?? 0) + 1);
-  for (const { slots } of all) slots.forEach(addTaskToSlot);
-  const missing: TopicEntry[] = connectors.leader === leader.worker ? [] : [leaderRecord(leader.worker)];
-  for (const connector of all) {
-    const requested = leader.taskCount(connector);
-    const targetTaskCount =
-      connector.targetState === 'STOPPED' || typeof requested === 'string' ? 0 : requested;
-    const slots = connector.slots.slice(0, targetTaskCount);
-    for (let task = slots.length; task < targetTaskCount; task++) {
+  for (const { slots } of all) slots.filter(isPartition).forEach(addTaskToSlot);
+  const chooseSlots = (connector: StoredConnector): readonly Slot[] => {
+    const demand = leader.findDemand(connector);
+    if (connector.targetState === 'STOPPED' || demand.kind === 'invalid') return [];
+    if (demand.kind === 'every-worker') return [...leader.assignment.keys()].sort();
+    const slots = connector.slots.filter(isPartition).slice(0, demand.count);
+    while (slots.length < demand.count) {
       const slot = slotForTask(leader.assignment, tasks);
       slots.push(slot);
       addTaskToSlot(slot);
     }
-    if (slots.length !== connector.slots.length) missing.push(tasksRecord(connector.name, slots));
+    return slots;
+  };
+  const missing: TopicEntry[] = connectors.leader === leader.worker ? [] : [leaderRecord(leader.worker)];
+  for (const connector of all) {
+    const slots = chooseSlots(connector);
+    if (!isDeepStrictEqual(slots, connector.slots)) missing.push(tasksRecord(connector.name, slots));
   }
   return missing;
 }
@@ -132,13 +143,13 @@ export function missingStatusRecords(
   const expectedKeys = new Set<string>();
   const connectorStatuses: TopicEntry[] = [];
   for (const connector of connectors.all) {
-    const { name, slots } = connector;
-    const countOrError = leader.taskCount(connector);
-    const state = typeof countOrError === 'string' ? 'FAILED' : toConnectorState(connector);
-    const trace = typeof countOrError === 'string' ? countOrError : null;
+    const { name, revision, slots } = connector;
+    const demand = leader.findDemand(connector);
+    const state = demand.kind === 'invalid' ? 'FAILED' : toConnectorState(connector);
+    const trace = demand.kind === 'invalid' ? demand.reason : null;
     connectorStatuses.push([
       connectorKey(name),
-      { state, trace, worker_id: leader.worker, generation: 0 } satisfies StoredState,
+      { state, trace, worker_id: leader.worker, generation: 0, revision } satisfies StoredState,
     ]);
     expectedKeys.add(connectorKey(name)).add(offsetsKey(name)).add(resetKey(name));
     for (const task of slots.keys()) expectedKeys.add(taskKey(name, task));
@@ -151,6 +162,8 @@ export function missingStatusRecords(
   return [...connectorStatuses.filter((record) => !states.isStored(record)), ...tombstones];
 }
 
+const isPartition = (slot: Slot): slot is number => typeof slot === 'number';
+
 function toConnectorState({ targetState }: StoredConnector): State {
   return targetState === 'STARTED' ? 'RUNNING' : targetState;
 }
@@ -160,6 +173,7 @@ export function slotLoads(connectors: StoredConnectors, states: StoredStates): r
   const loads = new Map<number, SlotLoad>();
   for (const { name, slots } of connectors.all)
     for (const [task, slot] of slots.entries()) {
+      if (!isPartition(slot)) continue;
       const worker = states.task(name, task)?.worker_id;
       loads.set(slot, { slot, tasks: (loads.get(slot)?.tasks ?? 0) + 1, worker });
     }

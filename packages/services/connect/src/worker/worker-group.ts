@@ -8,7 +8,7 @@
 // assignment gives that partition to itself, because only that member knows the full assignment.
 //
 // Invariant: a source task is stopped before another worker can own its slot. Sink tasks keep running during
-// a rebalance, because their own consumer groups guarantee one owner per partition.
+// a rebalance, because their own consumer groups guarantee one owner per partition. So do collectors.
 
 import type { CustomAssignor, Kafka, SubscribedMember } from '@moldau/client';
 import { createMembership, type Membership } from '@moldau/client/service';

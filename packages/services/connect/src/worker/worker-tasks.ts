@@ -18,6 +18,9 @@ interface TaskId {
 
 export interface TaskSpec extends TaskId {
   readonly config: ConnectorConfig;
+  readonly revision: number | undefined;
+  /** A collector's task number follows the list of workers, and changes without a restart. */
+  readonly isCollector: boolean;
 }
 
 export type TaskState = 'UNASSIGNED' | 'RUNNING' | 'FAILED';
@@ -44,15 +47,20 @@ export class WorkerTasks {
     return [...this.#tasks.values()];
   }
 
-  get(id: TaskId): WorkerTask | undefined {
-    return this.#tasks.get(taskId(id));
+  get({ connector, task }: TaskId): WorkerTask | undefined {
+    const collector = this.#tasks.get(taskId({ connector, task, isCollector: true }));
+    if (collector?.spec.task === task) return collector;
+    return this.#tasks.get(taskId({ connector, task, isCollector: false }));
   }
 
   reconcile(specs: readonly TaskSpec[]): void {
     const specsById = new Map(specs.map((task) => [taskId(task), task]));
-    for (const [name, { spec: current }] of this.#tasks)
-      if (JSON.stringify(specsById.get(name)?.config) !== JSON.stringify(current.config))
-        this.#stopTask(name);
+    for (const [name, task] of this.#tasks) {
+      const spec = specsById.get(name);
+      if (spec !== undefined && JSON.stringify(spec.config) === JSON.stringify(task.spec.config))
+        task.spec = spec;
+      else this.#stopTask(name);
+    }
     for (const [name, task] of specsById) if (!this.#tasks.has(name)) this.#startTask(name, task);
   }
 
@@ -69,6 +77,7 @@ export class WorkerTasks {
       this.#stopTask(name);
       this.#startTask(name, workerTask.spec);
     }
+    this.#options.onStateChange();
   }
 
   /**
@@ -104,12 +113,13 @@ export class WorkerTasks {
 }
 
 export class WorkerTask {
-  readonly spec: TaskSpec;
+  spec: TaskSpec;
   readonly #scope: TaskScope;
   /** Resolves when the task has stopped. It never rejects. */
   readonly #ended: Promise<void>;
   #running: RunningConnector | undefined;
   #openError: string | undefined;
+  #isClosed = false;
 
   /** @param previousStopped resolves when the task's earlier instances have stopped */
   constructor(spec: TaskSpec, options: WorkerTasksOptions, previousStopped: Promise<unknown>) {
@@ -150,6 +160,7 @@ export class WorkerTask {
   }
 
   close(): Promise<void> {
+    this.#isClosed = true;
     this.#scope.stop();
     return this.#ended;
   }
@@ -164,7 +175,7 @@ export class WorkerTask {
       if (!scope.signal.aborted) this.#running = await open(this.spec, scope);
     } catch (error) {
       this.#openError = errorMessage(error);
-      scope.fail(this.#openError);
+      if (!this.#isClosed) scope.fail(this.#openError);
     }
     onStateChange();
     await this.#running?.ended;
@@ -173,4 +184,5 @@ export class WorkerTask {
   }
 }
 
-const taskId = ({ connector, task }: TaskId): string => `${connector}-${task}`;
+const taskId = ({ connector, task, isCollector }: TaskId & Pick<TaskSpec, 'isCollector'>): string =>
+  `${connector}-${isCollector ? 'collector' : task}`;

@@ -6,7 +6,7 @@
 //     REST <── any worker <── connect-status <──── task status ───────┘
 //
 // Each task has a slot, which is a partition of the offsets topic. A worker runs the tasks whose partitions
-// the worker group assigns to it (see task-assignment.ts).
+// the worker group assigns to it (see task-assignment.ts). It also runs every collector (task-placement.ts).
 //
 // Invariant: no behaviour depends on receiving one particular message. `#reconcile` repeatedly compares the
 // topics with the running tasks, and acts only on the difference.
@@ -16,10 +16,9 @@ import { waitAtMost } from '@moldau/client/cluster';
 import { withFields } from '@moldau/client/logger';
 import { resolvePlaceholders } from '@moldau/primitives/config';
 import type { Timer } from '@moldau/runtime';
-import { SECRET_MASK } from '@moldau/primitives/config';
 import { type RawConfig, toConfigString } from '../config/parse-config.ts';
 import type { ConnectorAccess } from '../plan/connector-access.ts';
-import { getConfigDef, planConnectors, type PlannedSink } from '../plan/connector-plan.ts';
+import { planConnectors, type PlannedSink } from '../plan/connector-plan.ts';
 import { findRegisteredConnector } from '../plan/connector-registry.ts';
 import { type ConnectorDefinition, ConnectorFailure } from '../api/connector.ts';
 import {
@@ -27,9 +26,9 @@ import {
   openConnector,
   type RunningConnector,
 } from '../lifecycle/running-connector.ts';
-import { changedDestination, maskConnectorConfig } from '../plan/secrets.ts';
 import { errorMessage } from '../toolkit/retry.ts';
 import { resolveConfigAliases, sinkGroupId } from '../sink/sink-config.ts';
+import { CollectorListener, type CollectorOptions } from '../source/collector-listener.ts';
 import { type OffsetsTopic, SourceOffsetStore } from '../source/source-offsets.ts';
 import { fenceSource, toTransactionalId } from '../source/source-producer.ts';
 import { TaskScope } from '../runtime/task-scope.ts';
@@ -52,11 +51,13 @@ import {
   topicRecord,
 } from './status-store.ts';
 import { captureReport } from './capture-report.ts';
+import { inheritConverters } from './inherit-converters.ts';
 import { type Leader, missingConfigRecords, missingStatusRecords, slotLoads } from './task-assignment.ts';
+import { findTaskDemand, type PlacedTask, placeTasks, summarizeCollectors } from './task-placement.ts';
 import { WorkerGroup } from './worker-group.ts';
 import { type TaskSpec, type WorkerTask, WorkerTasks } from './worker-tasks.ts';
 
-export interface WorkerOptions {
+export interface WorkerOptions extends CollectorOptions {
   readonly kafka: Kafka;
   /** The host:port at which other workers reach this worker's REST API. It is also the worker id. */
   readonly worker: string;
@@ -92,8 +93,6 @@ const STATE_PARTITIONS = 5;
 const RECONCILE_INTERVAL_MS = 1000;
 /** How long a REST request waits for a rebalance to complete. */
 const REBALANCE_WAIT_MS = 30_000;
-/** The upper limit of `tasks.max`. */
-const MAX_TASKS = 100;
 
 export class ConnectWorker {
   readonly options: WorkerOptions;
@@ -103,6 +102,7 @@ export class ConnectWorker {
   readonly offsets = new SourceOffsetStore();
   /** Rejects when the worker fails permanently. */
   readonly ended: Promise<never>;
+  readonly collectors: CollectorListener;
   readonly #fail: (error: Error) => void;
   readonly #producer: Producer;
   readonly #tasks: WorkerTasks;
@@ -115,6 +115,7 @@ export class ConnectWorker {
   readonly #group: WorkerGroup;
   #offsetBackup!: OffsetBackup;
   #timer: Timer | undefined;
+  #hasJoined = false;
   #closing = false;
   #loading: Promise<void> | undefined;
   /** Why the worker does not join its group yet. */
@@ -125,6 +126,7 @@ export class ConnectWorker {
   /** Creates a worker that only validates configs, until `load()` and `join()` are called. */
   constructor(options: WorkerOptions) {
     this.options = options;
+    this.collectors = new CollectorListener(options, this.clock);
     this.#producer = options.kafka.producer();
     const { promise, reject } = Promise.withResolvers<never>();
     promise.catch(() => {});
@@ -151,7 +153,11 @@ export class ConnectWorker {
     const worker = new ConnectWorker(options);
     await worker.load();
     worker.join();
-    await Promise.race([worker.#group.waitUntilStable(), worker.ended]);
+    await Promise.race([worker.#group.waitUntilStable(), worker.ended]).catch(async (error: unknown) => {
+      // The collectors have already bound their port.
+      await worker.close().catch(() => {});
+      throw error;
+    });
     return worker;
   }
 
@@ -174,7 +180,9 @@ export class ConnectWorker {
   /** Joins the group, which assigns tasks to this worker. Call it once, after `load()` has resolved. */
   join(): void {
     this.#holdReason = undefined;
+    this.#hasJoined = true;
     this.#group.join();
+    this.#reconcile();
     this.#schedulePeriodicReconcile();
   }
 
@@ -197,15 +205,30 @@ export class ConnectWorker {
     return this.#offsetBackup;
   }
 
+  /** The names of the connectors that have failed, or that have a failed task on any worker. */
+  get failedConnectors(): readonly string[] {
+    return this.connectors.all.flatMap((connector) => {
+      const tasks = connector.slots.map((_, task) => this.taskState(connector.name, task));
+      const states = [this.states.currentConnector(connector), ...tasks];
+      return states.some((each) => each?.state === 'FAILED') ? connector.name : [];
+    });
+  }
+
+  /** True until the worker has tried to start each of its collectors. */
+  get isStarting(): boolean {
+    return !this.#hasJoined || this.collectors.state === 'starting';
+  }
+
   /** The tasks of this worker, including paused ones. */
   get assignedTasks(): AssignedTask[] {
-    const paused = this.connectors.all
-      .filter(({ targetState }) => targetState === 'PAUSED')
-      .flatMap(({ name, slots }) =>
-        [...slots.entries()]
-          .filter(([, slot]) => this.#group.slots.has(slot))
-          .map(([task]) => ({ connector: name, task, state: 'PAUSED' as const, status: undefined })),
-      );
+    const paused = this.#placeTasks()
+      .filter(({ connector }) => connector.targetState === 'PAUSED')
+      .map(({ spec: { connector, task } }) => ({
+        connector,
+        task,
+        state: 'PAUSED' as const,
+        status: undefined,
+      }));
     const started = this.#tasks.all
       .filter(({ spec }) => this.connectors.get(spec.connector)?.targetState !== 'PAUSED')
       .map(({ spec: { connector, task }, state, condition, status }) => ({
@@ -239,7 +262,11 @@ export class ConnectWorker {
    */
   taskState(connector: string, task: number): StoredState | undefined {
     const local = this.#tasks.get({ connector, task });
-    const stored = this.states.task(connector, task);
+    const current = this.connectors.get(connector);
+    const stored = current && this.states.currentTask(current, task);
+    if (local !== undefined && local.spec.revision !== current?.revision) return stored;
+    // A collector can start before its worker has joined the group, and then cannot store its status.
+    if (local?.spec.isCollector === true) return this.#liveState(local);
     // The stored status follows a recovery only at the next reconciliation.
     const hasRecovered = local?.state === 'RUNNING' && stored?.condition === 'stalled';
     if (hasRecovered || local?.condition === 'stalled' || local?.state === 'FAILED')
@@ -306,6 +333,7 @@ export class ConnectWorker {
     this.#timer?.cancel();
     if (this.#offsetBackup === undefined) return await this.#producer.close();
     const unassignedRecords = this.#tasks.all.map(({ spec }) => this.#stateRecord(spec, 'UNASSIGNED'));
+    this.collectors.setState('none');
     const stopped = this.#tasks.close();
     await waitAtMost(this.clock, cluster.closeTimeout, stopped, () => this.#tasks.abandon());
     await stopped;
@@ -355,7 +383,7 @@ export class ConnectWorker {
       configTopic: topics.configs,
       offsetsTopic: topics.offsets,
       loads: () => slotLoads(this.connectors, this.states),
-      stopSources: () => this.#tasks.stop((task) => task.kind !== 'sink'),
+      stopSources: () => this.#tasks.stop((task) => task.kind !== 'sink' && !task.spec.isCollector),
       onStable: () => this.#reconcile(),
       onDuplicateId: () =>
         this.options.logger.warn(
@@ -417,21 +445,29 @@ export class ConnectWorker {
 
   /** Brings the running tasks and their stored status in line with the config topic. */
   #reconcile(): void {
-    if (this.#closing || !this.#group.running) return;
-    const assigned = this.connectors.all.flatMap((connector) =>
-      [...connector.slots.entries()].flatMap(([task, slot]) =>
-        this.#group.slots.has(slot)
-          ? [{ connector, spec: { connector: connector.name, task, config: connector.config } }]
-          : [],
-      ),
+    if (this.#closing || !this.#hasJoined) return;
+    const placed = this.#placeTasks();
+    const collectors = placed.filter(({ spec }) => spec.isCollector);
+    const isStable = this.#group.running;
+    // During a rebalance, the slots are unknown, so only the collectors follow their configs.
+    const kept = isStable ? [] : this.#tasks.all.filter(({ spec }) => !spec.isCollector);
+    const started = (isStable ? placed : collectors).filter(
+      (task) => task.connector.targetState === 'STARTED',
     );
-    this.#tasks.reconcile(
-      assigned.flatMap(({ connector, spec }) => (connector.targetState === 'STARTED' ? [spec] : [])),
-    );
-    for (const task of this.#tasks.all) this.#reportTaskStatus(task);
-    for (const { connector, spec } of assigned)
+    this.#tasks.reconcile([...kept, ...started].map(({ spec }) => spec));
+    this.collectors.setState(summarizeCollectors(collectors.map(({ spec }) => this.#tasks.get(spec))));
+    if (!isStable) return;
+    for (const { connector, spec } of placed) {
+      // The leader would delete the status of a collector task that it has not listed yet.
+      if (spec.task >= connector.slots.length) continue;
+      if (connector.targetState === 'STARTED') this.#reportTaskStatus(this.#tasks.get(spec)!);
       if (connector.targetState === 'PAUSED') this.#reportStatus(this.#stateRecord(spec, 'PAUSED'));
+    }
     if (this.#group.isLeader) this.#performLeaderDuties();
+  }
+
+  #placeTasks(): readonly PlacedTask[] {
+    return placeTasks(this.connectors.all, this.options, this.#group.slots);
   }
 
   #performLeaderDuties(): void {
@@ -439,7 +475,7 @@ export class ConnectWorker {
     const leader: Leader = {
       worker,
       assignment: this.#group.assignment,
-      taskCount: (connector) => this.#taskCount(connector),
+      findDemand: (connector) => findTaskDemand(connector, this.options.plugins),
     };
     for (const record of missingConfigRecords(this.connectors, leader))
       void this.#write(this.#topics.configs, record);
@@ -456,21 +492,29 @@ export class ConnectWorker {
         this.#reportStatus(topicRecord(topic, connector, number, this.clock.now()));
   }
 
-  #liveState({ state, reason, condition, status }: WorkerTask): StoredState {
+  #liveState({ spec, state, reason, condition, status }: WorkerTask): StoredState {
     const { worker } = this.options;
     return {
       state,
       trace: reason ?? null,
       worker_id: worker,
       generation: 0,
+      revision: spec.revision,
+      starting: state === 'RUNNING' ? status?.isStarting : undefined,
       condition,
       warning: status?.warning,
       capture: status && state === 'RUNNING' ? captureReport(status) : undefined,
     };
   }
 
-  #stateRecord({ connector, task }: TaskSpec, state: State): TopicEntry {
-    const value: StoredState = { state, trace: null, worker_id: this.options.worker, generation: 0 };
+  #stateRecord({ connector, task, revision }: TaskSpec, state: State): TopicEntry {
+    const value: StoredState = {
+      state,
+      trace: null,
+      worker_id: this.options.worker,
+      generation: 0,
+      revision,
+    };
     return [taskKey(connector, task), value];
   }
 
@@ -500,14 +544,6 @@ export class ConnectWorker {
     }
   }
 
-  /** Returns the number of tasks that a connector needs, or an error message if the connector cannot run. */
-  #taskCount({ config }: StoredConnector): number | string {
-    const found = findRegisteredConnector(config['connector.class'], this.options.plugins);
-    if (typeof found === 'string') return found;
-    const tasksMax = Number(config['tasks.max'] ?? 1);
-    return found.kind === 'source' || !(tasksMax >= 1) ? 1 : Math.min(tasksMax, MAX_TASKS);
-  }
-
   async #open({ connector, task, config }: TaskSpec, scope: TaskScope): Promise<RunningConnector> {
     const { kafka, sessionTimeout } = this.options;
     const planned = await this.plan(connector, { ...config, 'tasks.max': '1' });
@@ -521,6 +557,7 @@ export class ConnectWorker {
       firstTask: task,
       sessionTimeout,
       offsetBackup: this.#offsetBackup,
+      collectors: this.collectors,
       findLostOffsets: (sink) => this.#findLostOffsets(sink, scope.signal),
     }).catch((error: unknown) => {
       throw new Error(planned.maskValues(scope.failure ?? errorMessage(error)));
@@ -554,26 +591,7 @@ export class ConnectWorker {
    */
   async plan(name: string, config: RawConfig): Promise<Awaited<ReturnType<typeof planConnectors>>[number]> {
     const { access, plugins, converters } = this.options;
-    const found = findRegisteredConnector(config['connector.class'], plugins);
-    const configDef = typeof found === 'string' ? {} : getConfigDef(found);
-    const inherited = Object.entries(converters).filter(([key]) => {
-      const converter = /^(?:key|value)\.converter/.exec(key)?.[0] ?? key;
-      return converter in configDef && !(converter in config);
-    });
-    const defaults = Object.fromEntries(inherited);
-    const masked = maskConnectorConfig(defaults, plugins);
-    // If the connector points a converter at another schema registry, it does not inherit the worker's
-    // secrets for that converter.
-    const effectiveConfig = {
-      ...Object.fromEntries(
-        inherited.filter(
-          ([key]) =>
-            masked[key] !== SECRET_MASK ||
-            changedDestination(key, defaults, { ...defaults, ...config }) === undefined,
-        ),
-      ),
-      ...config,
-    };
+    const effectiveConfig = inheritConverters(config, converters, plugins);
     const [planned] = await planConnectors({ [name]: effectiveConfig }, { access, plugins });
     return planned!;
   }

@@ -16,6 +16,7 @@ export const HEALTH_CHECKS = [
   'certificate',
   'schema_registry',
   'connect',
+  'connector',
   'backup',
   'fence',
 ] as const;
@@ -34,6 +35,7 @@ const CERTIFICATE_WARNING_MS = 14 * DAY_MS;
 const MAX_BACKUP_AGE_MS = 60_000;
 const MAX_NAMED_PARTITIONS = 5;
 const MAX_NAMED_BROKERS = 3;
+const MAX_NAMED_CONNECTORS = 20;
 
 export interface CertificateExpiry {
   readonly listener: string;
@@ -60,6 +62,8 @@ export interface ServiceFacts {
   readonly registryError?: string | undefined;
   /** Why the built-in worker does not run its connectors. Undefined if it does, or has none. */
   readonly connectError?: string | undefined;
+  /** The built-in worker's connectors that have failed on any broker. */
+  readonly failedConnectors?: readonly string[] | undefined;
 }
 
 export interface BackupFacts {
@@ -75,7 +79,10 @@ export interface BackupFacts {
   readonly fullCopyError?: string | undefined;
 }
 
-export interface HealthFacts extends Pick<ServiceFacts, 'registryError' | 'connectError'> {
+export interface HealthFacts extends Pick<
+  ServiceFacts,
+  'registryError' | 'connectError' | 'failedConnectors'
+> {
   readonly nowMs: number;
   /** Why the last probe of PostgreSQL failed. Undefined if it succeeded, and for the local engine. */
   readonly postgresError: string | undefined;
@@ -131,6 +138,7 @@ export function assessHealth(facts: HealthFacts): HealthReport {
     ...(facts.identity ?? []).map(toIdentityProblem),
     checkRegistry(facts),
     checkConnect(facts),
+    checkConnectors(facts),
     checkBackup(facts),
     checkFence(facts),
   ];
@@ -275,6 +283,19 @@ function checkConnect({ connectError }: HealthFacts): HealthProblem | undefined 
     severity: 'warning',
     message: `The connectors are interrupted. ${connectError}`,
     action: 'Find the cause in the log. If a connector crashes the worker, pause or correct that connector.',
+  };
+}
+
+/** Omits the errors, which can quote configs and records, and need more permissions than this report. */
+function checkConnectors({ failedConnectors: names = [] }: HealthFacts): HealthProblem | undefined {
+  if (names.length === 0) return undefined;
+  const omitted = names.length - MAX_NAMED_CONNECTORS;
+  const list = names.slice(0, MAX_NAMED_CONNECTORS).join(', ') + (omitted > 0 ? ` and ${omitted} more` : '');
+  return {
+    id: 'connector',
+    severity: 'warning',
+    message: names.length === 1 ? `The connector ${list} has failed.` : `The connectors ${list} have failed.`,
+    action: 'Find the cause with "moldau connect status". Correct it, and run "moldau connect restart NAME".',
   };
 }
 

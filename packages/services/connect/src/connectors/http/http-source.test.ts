@@ -10,8 +10,12 @@ import { startBroker, type TestBroker } from '@moldau/testing';
 import { startConnectors, type RunningConnectors } from '../../process/start-connectors.ts';
 
 function startCollector(broker: TestBroker, overrides: object = {}): Promise<RunningConnectors> {
-  const config = { 'connector.class': 'http', topic: 'clicks', port: 0, ...overrides };
-  return startConnectors({ kafka: { brokers: broker.brokers }, connectors: { collect: config } });
+  const config = { 'connector.class': 'http', topic: 'clicks', ...overrides };
+  return startConnectors({
+    kafka: { brokers: broker.brokers },
+    connectors: { collect: config },
+    collector: { host: '127.0.0.1', port: 0 },
+  });
 }
 
 async function post(running: RunningConnectors, body: string, headers = {}): Promise<Response> {
@@ -116,7 +120,7 @@ void test('responds with 413, not with a retriable 503, to a record that the bro
 
 void test('serves a client while idle connections and slow uploads hold every slot', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
-  const limits = { 'max.connections': 6, 'max.requests': 2, 'address.header': 'x-client' };
+  const limits = { 'max.requests': 2, 'address.header': 'x-client' };
   await using running = await startCollector(broker, limits);
   const url = new URL(running.status.connectors[0]!.address!);
   for (let index = 0; index < 12; index++) {

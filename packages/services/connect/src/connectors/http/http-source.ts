@@ -20,14 +20,15 @@ import { getField } from '@moldau/schemas/data/schema';
 import { integer, list, nonEmptyString, optional } from '../../config/config-def.ts';
 import { defineSource } from '../../api/connector.ts';
 import { createCollector } from './collector.ts';
-import { openListener } from './listener.ts';
+
+const ADDRESS_REASON =
+  'all collectors share port 9070. Remove this config. For another address, start the broker or the worker ' +
+  'with --collector HOST:PORT';
 
 export const httpSource = defineSource({
   name: 'http',
   doc: 'receives JSON events that web pages send with navigator.sendBeacon or POST',
   configDef: {
-    port: integer('the port to listen on; 0 picks a free port', { max: 65_535 }),
-    host: nonEmptyString('the address to listen on', { default: '127.0.0.1' }),
     path: nonEmptyString('the URL path that accepts events', { default: '/collect' }),
     'key.field': optional(nonEmptyString('the field to use as the record key')),
     'cors.origins': list('the allowed CORS origins, such as https://shop.example; * allows all', {
@@ -41,14 +42,6 @@ export const httpSource = defineSource({
         min: 1,
       },
     ),
-    'max.connections': integer(
-      'maximum number of open connections; at the limit, the client address with the most ' +
-        'connections loses its oldest idle one',
-      {
-        default: 4000,
-        min: 1,
-      },
-    ),
     'max.rate': integer('maximum number of requests per second from one client address', {
       default: 100,
       min: 1,
@@ -59,8 +52,10 @@ export const httpSource = defineSource({
       ),
     ),
   },
+  unsupported: { port: ADDRESS_REASON, host: ADDRESS_REASON },
+  collectorPath: ({ path }) => path,
   check: ({ path }) => (path.startsWith('/') ? [] : ['"path" must start with /.']),
-  async open({ config, clock, sendMany }) {
+  async open({ config, clock, collector, sendMany }) {
     const field = config['key.field'];
     const handle = createCollector({
       path: config.path,
@@ -75,7 +70,7 @@ export const httpSource = defineSource({
           values.map((value) => ({ key: field === undefined ? null : getField(value, field), value })),
         ),
     });
-    const { host, port, path } = config;
-    return openListener({ host, port, path, maxConnections: config['max.connections'], clock }, handle);
+    const served = await collector.serve(handle);
+    return { address: served.url, close: () => served.close() };
   },
 });

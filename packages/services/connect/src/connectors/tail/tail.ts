@@ -80,6 +80,9 @@ export const tail = defineSource({
     });
     return Promise.resolve({
       ended: sessions.ended,
+      get isStarting() {
+        return follower === undefined;
+      },
       get lastError() {
         return sessions.lastError ?? follower?.lastError;
       },

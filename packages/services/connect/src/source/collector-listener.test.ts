@@ -1,0 +1,96 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import type { RequestListener, ServerResponse } from 'node:http';
+import { connect } from 'node:net';
+import { test, type TestContext } from 'node:test';
+import { SimulatedClock } from '@moldau/runtime/simulated';
+import { CollectorListener } from './collector-listener.ts';
+
+const accept: RequestListener = (_, response) => response.writeHead(204).end();
+
+async function setUp(t: TestContext, handle = accept, maxConnections?: number) {
+  const clock = new SimulatedClock();
+  const listener = new CollectorListener(
+    { collector: { host: '127.0.0.1', port: 0 } },
+    clock,
+    maxConnections,
+  );
+  listener.setState('running');
+  t.after(() => listener.setState('none'));
+  const served = await listener.serve('first', '/collect', handle);
+  const address = { host: '127.0.0.1', port: Number(new URL(served.url).port) };
+  const post = async (path = '/collect'): Promise<number> =>
+    (await fetch(new URL(path, served.url), { method: 'POST', body: '{}' })).status;
+  /** Resolves when the listener has dispatched a request whose body never arrives. */
+  const startUpload = async () => {
+    const socket = connect(address).setEncoding('utf8');
+    socket.write('POST /collect HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\nexpect: 100-continue\r\n\r\n');
+    await once(socket, 'data');
+    return socket;
+  };
+  return { clock, listener, served, address, post, startUpload };
+}
+
+test('routes by path, and responds with 404 only while every collector runs', async (t) => {
+  const { listener, post } = await setUp(t);
+  await listener.serve('second', '/other', (_, response) => response.writeHead(202).end());
+  await assert.rejects(listener.serve('third', '/other', accept), /path of the collector second/);
+  assert.deepEqual([await post('/collect?a=1'), await post('/other'), await post('/')], [204, 202, 404]);
+  listener.setState('interrupted');
+  assert.deepEqual([await post(), await post('/paused')], [204, 503]);
+});
+
+for (const [outcome, status] of [
+  ['starts', 204],
+  ['fails', 503],
+  ['hangs', 503],
+] as const)
+  test(`a request between two instances gets ${status} if the second ${outcome}`, async (t) => {
+    const { clock, listener, served, startUpload } = await setUp(t);
+    listener.setState('starting');
+    await served.close();
+    const response = once(await startUpload(), 'data');
+    if (outcome === 'starts') await listener.serve('first', '/collect', accept);
+    else if (outcome === 'fails') listener.setState('interrupted');
+    else clock.advance(8000);
+    assert.match(String(await response), new RegExp(`^HTTP/1.1 ${status}`));
+  });
+
+test('a shutdown refuses connections, finishes requests, and ends an upload that stalls', async (t) => {
+  const responses: ServerResponse[] = [];
+  const { clock, listener, served, address, startUpload } = await setUp(t, (_, each) => responses.push(each));
+  const finishing = await startUpload();
+  const stalled = await startUpload();
+  listener.setState('none');
+  const closed = served.close();
+  await assert.rejects(once(connect(address), 'data'), { code: /ECONNREFUSED|ECONNRESET/ });
+  responses[0]!.writeHead(204).end();
+  assert.match(String(await once(finishing, 'data')), /^HTTP\/1.1 204.*connection: close/is);
+  clock.advance(4000);
+  await Promise.all([closed, once(stalled, 'close')]);
+});
+
+test('names the flag if the port is in use, and binds it at the next attempt', async (t) => {
+  const { clock, listener, address, post } = await setUp(t);
+  const other = new CollectorListener({ collector: address }, clock);
+  other.setState('running');
+  t.after(() => other.setState('none'));
+  await assert.rejects(other.serve('first', '/collect', accept), /EADDRINUSE.*--collector/s);
+  listener.setState('none');
+  await assert.rejects(post());
+  await other.serve('first', '/collect', accept);
+  assert.equal(await post(), 204);
+});
+
+test('closes an idle connection for a new client at the limit', async (t) => {
+  const { address, post } = await setUp(t, accept, 1);
+  const idle = connect(address).resume();
+  await once(idle, 'connect');
+  const [status] = await Promise.all([post(), once(idle, 'close')]);
+  assert.equal(status, 204);
+});
+
+test('rejects an invalid address or proxy', () => {
+  for (const options of [{ collector: { host: 'a', port: 70_000 } }, { collectorTrustedProxies: ['nginx'] }])
+    assert.throws(() => new CollectorListener(options, new SimulatedClock()), { code: 'INVALID_ARGUMENT' });
+});
