@@ -45,8 +45,7 @@ export async function createSchemaDecoder(
   schema: ResolvedSchema,
   { isIsolated = false }: DecoderOptions = {},
 ): Promise<SchemaDecoder> {
-  if (!Object.hasOwn(FORMATS, schema.type)) throw new DataError(`The schema type ${schema.type} is unknown.`);
-  const format = await FORMATS[schema.type]();
+  const format = await loadFormat(schema.type);
   let codec: Codec;
   try {
     codec = isIsolated ? format.createCodec(schema) : withTimeout(() => format.createCodec(schema));
@@ -58,6 +57,12 @@ export async function createSchemaDecoder(
   if (schema.type === 'JSON') return jsonDecoder(codec, schema.text.includes('"connect.type"'));
   if (schema.type === 'AVRO') return binaryDecoder('avro', codec);
   return binaryDecoder('protobuf', isIsolated ? codec : limitMessageTypes(codec));
+}
+
+/** @throws DataError if the type is unknown */
+export async function loadFormat(type: SchemaType): Promise<SchemaFormat> {
+  if (!Object.hasOwn(FORMATS, type)) throw new DataError(`The schema type ${type} is unknown.`);
+  return await FORMATS[type]();
 }
 
 function jsonDecoder(codec: Codec | undefined, isTyped: boolean): SchemaDecoder {
