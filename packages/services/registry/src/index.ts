@@ -23,3 +23,4 @@ export type {
   ProtobufOptions,
   SerdeOptions,
 } from './serde/serde-options.ts';
+export { validatedJson, type ValidatedJsonOptions } from './serde/validated-json.ts';

@@ -35,7 +35,13 @@ import {
 import { DataError } from '@moldau/schemas/data/data-error';
 import type { SchemaSource, SchemaType } from '@moldau/schemas/language';
 import type { NativeCodec, NativeFormat } from '@moldau/schemas/native/native-codec';
-import type { JsonSchemaOptions, LocalReference, ProtobufOptions, SerdeOptions } from './serde-options.ts';
+import {
+  type JsonSchemaOptions,
+  type LocalReference,
+  type ProtobufOptions,
+  type SerdeOptions,
+  toSchemaText,
+} from './serde-options.ts';
 
 /** A serde for the key or value of a typed topic. `encode()` and `decode()` use it without the client. */
 export interface RegistrySerde<T> extends Serde<T> {
@@ -137,7 +143,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
       registry: this.#context.url,
       subject: this.#subject(topic, part, codec.recordName),
       schemaType: this.#context.type,
-      schema: toText(schema),
+      schema: toSchemaText(schema),
       autoRegister,
       normalize,
       body: codec.encode(value),
@@ -291,13 +297,13 @@ export class CachingSerde<T> implements RegistrySerde<T> {
       const { version } = await client.lookup(subject, definition, { normalize }).catch(explainUnregistered);
       registered.push({ name, subject, version });
     }
-    return { schema: toText(schema), schemaType: type, references: registered };
+    return { schema: toSchemaText(schema), schemaType: type, references: registered };
   }
 
   async #loadOwn(): Promise<NativeCodec | undefined> {
     const { schema, references = [] } = this.#options;
     if (schema === undefined || this.#own !== undefined) return this.#own;
-    const source = { text: toText(schema), references: await this.#referencedTexts(references) };
+    const source = { text: toSchemaText(schema), references: await this.#referencedTexts(references) };
     const Format = await this.#context.loadFormat();
     try {
       return (this.#own ??= new Format(source, this.#options));
@@ -318,7 +324,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
       const resolved = isLocal(reference)
         ? [
             ...(await this.#referencedTexts(reference.references ?? [])),
-            { name: reference.name, text: toText(reference.schema) },
+            { name: reference.name, text: toSchemaText(reference.schema) },
           ]
         : (await this.#context.client.resolve({ schema: '', references: [reference] })).references;
       for (const { name, text } of resolved) if (!texts.has(name)) texts.set(name, text);
@@ -352,7 +358,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
       const decode = writer.decoder(reader);
       // A JSON Schema removes no properties.
       if (own?.applyDefaults === undefined) return { decode };
-      const isOwn = schema.references.length === 0 && schema.text === toText(this.#options.schema!);
+      const isOwn = schema.references.length === 0 && schema.text === toSchemaText(this.#options.schema!);
       return isOwn ? { decode } : { decode, decodeAll: writer.decoder() };
     } catch (cause) {
       return this.#rejectingDecoder(id, cause as Error);
@@ -394,8 +400,4 @@ function explainUnregistered(error: unknown): never {
 
 function isLocal(reference: SchemaReference | LocalReference): reference is LocalReference {
   return 'schema' in reference;
-}
-
-function toText(schema: string | object): string {
-  return typeof schema === 'string' ? schema : JSON.stringify(schema);
 }

@@ -159,3 +159,7 @@ function checkSchemas({ schema, references = [] }: Pick<SerdeOptions, 'schema' |
     );
   for (const reference of references) if ('schema' in reference) checkSchemas(reference);
 }
+
+export function toSchemaText(schema: string | object): string {
+  return typeof schema === 'string' ? schema : JSON.stringify(schema);
+}
