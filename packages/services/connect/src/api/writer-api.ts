@@ -21,6 +21,11 @@ export interface SinkRecord extends TopicPartition {
   /** The schema of the key, if the converter provides one. The same applies to `valueSchema`. */
   readonly keySchema?: DataSchema | undefined;
   readonly valueSchema?: DataSchema | undefined;
+  /**
+   * For plain JSON, the types that the topic's JSON Schema declares, after the transforms. It is one object for
+   * each version. The value is not validated, so it can have undeclared properties and other types.
+   */
+  readonly declaredSchema?: DataSchema | undefined;
   readonly headers: Headers;
   /** For a tombstone of the PostgreSQL source, its delete event, if compaction can have removed it. */
   readonly deleteEvent?: Data | undefined;

@@ -22,6 +22,7 @@ import { SourceProducer, toTransactionalId } from '../source/source-producer.ts'
 import { rejectControlTopic } from '../source/control-topics.ts';
 import { serializeRecords } from '../source/source-record.ts';
 import { SourceWrites } from '../source/source-writes.ts';
+import type { Conversion } from '../runtime/conversion.ts';
 import type { TaskScope } from '../runtime/task-scope.ts';
 import type { OffsetBackup } from './offset-backup.ts';
 
@@ -140,7 +141,7 @@ async function openSink(
   const { name, definition, common, config, conversion, allowedPaths, maskValues } = planned;
   const { clock, random } = kafka.cluster;
   const { logger } = scope;
-  const pipeline = conversion(clock, kafka.cluster.credentials());
+  const pipeline = conversion(clock, kafka.cluster.credentials(), { kafka, scope });
   const batchSize = definition.batchSize?.(config) ?? 1000;
   const retryPolicy = definition.retryPolicy?.(config);
   const opened = await openInScope(scope, () =>
@@ -236,7 +237,7 @@ async function openSink(
           restoreError ??
           tasks.find((task) => task.stallReason !== undefined)?.stallReason,
       ),
-      ...describeWarning(tasks, writer),
+      ...describeWarning(findSinkWarnings(tasks, writer), pipeline, maskValues),
       records: sum((task) => task.counts.records),
       skipped: sum((task) => task.counts.skipped),
       deadLetters: sum((task) => task.counts.deadLetters),
@@ -245,14 +246,19 @@ async function openSink(
   };
 }
 
-function describeWarning(
-  tasks: readonly SinkTask[],
-  writer: BufferingSinkWriter,
-): Pick<ConnectorStatus, 'warning'> {
+function findSinkWarnings(tasks: readonly SinkTask[], writer: BufferingSinkWriter): (string | undefined)[] {
   const rewinds = rewindWarning(tasks.flatMap((task) => task.logRewinds));
   const [missedDeletes] = tasks.flatMap((task) => task.missedDeletes ?? []);
-  const warnings = [rewinds, missedDeletes, writer.findWarning?.()].filter((text) => text !== undefined);
-  return warnings.length === 0 ? {} : { warning: warnings.join(' ') };
+  return [rewinds, missedDeletes, writer.findWarning?.()];
+}
+
+function describeWarning(
+  own: readonly (string | undefined)[],
+  { topicSchemas }: Conversion,
+  maskValues: (message: string) => string,
+): Pick<ConnectorStatus, 'warning'> {
+  const warnings = [...own, topicSchemas?.warning].filter((text) => text !== undefined);
+  return warnings.length === 0 ? {} : { warning: maskValues(warnings.join(' ')) };
 }
 
 /** Makes each call of a sink's writers run in `scope`. */
@@ -302,7 +308,7 @@ async function openSource(
   { kafka, producer, offsets, transactionalIdPrefix, internalTopics, collectors, scope }: ConnectorDeps,
 ): Promise<RunningConnector> {
   const { clock, random } = kafka.cluster;
-  const pipeline = conversion(clock, kafka.cluster.credentials());
+  const pipeline = conversion(clock, kafka.cluster.credentials(), { kafka, scope });
   const writes = new SourceWrites(scope);
   const topics = new Set<string>();
   let records = 0;
@@ -405,7 +411,7 @@ async function openSource(
       skipped: 0,
       deadLetters: 0,
       lag: 0,
-      ...(source.warning === undefined ? {} : { warning: maskValues(source.warning) }),
+      ...describeWarning([source.warning], pipeline, maskValues),
       ...(source.address === undefined ? {} : { address: source.address }),
       ...(source.isStarting === true && { isStarting: true }),
       ...(source.progress === undefined ? {} : { progress: source.progress }),

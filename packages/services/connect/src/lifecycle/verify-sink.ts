@@ -76,7 +76,7 @@ async function findProblems(
         `${hint}The task would fail at offset ${offset} of ${topic}-${partition}: ${asSentence(errorMessage(reason))}`,
       );
   };
-  const conversion = planned.conversion(clock, kafka.cluster.credentials());
+  const conversion = planned.conversion(clock, kafka.cluster.credentials(), { kafka, scope });
   const records: SinkRecord[] = [];
   for (const { name: topic, partitions } of described.values.slice(0, MAX_SAMPLED_TOPICS))
     await withLastRecord(kafka, topic, partitions, async (record, toRaw) => {

@@ -177,7 +177,8 @@ function planConnector(
   };
   const warnings = [...vendorConfigs.warnings];
   const warn = (warning: string): void => void warnings.push(warning);
-  const warnUnknown = hasAlias(definition, raw['connector.class']) ? warn : undefined;
+  const hasJavaClass = hasAlias(definition, raw['connector.class']);
+  const warnUnknown = hasJavaClass ? warn : undefined;
   const checkPaths = (config: ConfigDef, values: ParsedConfig<ConfigDef>): readonly string[] =>
     validatePaths({ configDef: config }, values, values, access);
   const resolvedValues = new Set<string>();
@@ -201,7 +202,7 @@ function planConnector(
   };
   const parsed = parseConfig(configDef, omitConversionConfigs(raw), options, errors);
   const common = parsed as SinkConfig | PlannedSource['common'];
-  const conversion = planConversion(common, raw, options, errors);
+  const conversion = planConversion(common, raw, options, errors, hasJavaClass);
   if (errors.length === initialErrorCount) {
     const crossFieldErrors = [
       ...(isSink ? validateSinkConfig(parsed as SinkConfig) : validateTopicGroups(parsed as SourceConfig)),

@@ -48,11 +48,16 @@ export async function findRecoveryPoints(kafka: Kafka, signal: AbortSignal): Pro
   }));
 }
 
+/** @throws KafkaError */
+export async function isMoldau({ cluster }: Kafka, call: Pick<RecoveryQuery, 'signal'>): Promise<boolean> {
+  return (await cluster.version('any', API, call)) !== undefined;
+}
+
 async function describeRecovery(
-  { cluster }: Kafka,
+  kafka: Kafka,
   { topic = '', ...call }: RecoveryQuery,
 ): Promise<DescribeMirrorsResponse> {
-  if ((await cluster.version('any', API, call)) === undefined) return newDescribeMirrorsResponse();
+  if (!(await isMoldau(kafka, call))) return newDescribeMirrorsResponse();
   const request = newDescribeMirrorsRequest({ onlyRecoveryPoints: true, connectorTopic: topic });
-  return (await cluster.request('any', API, request, call)).message;
+  return (await kafka.cluster.request('any', API, request, call)).message;
 }

@@ -3,9 +3,12 @@
 //     topic ── key.converter, value.converter ──> data ── transforms ──> sink
 //     source ── transforms ──> data ── key.converter, value.converter ──> topic
 //
+// Without `value.converter`, values follow the schema of their topic, if it has one.
+//
 // Invariant: every converter, transform or predicate config is applied, rejected, or reported as having no
 // effect.
 
+import type { Kafka } from '@moldau/client';
 import { closestName } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import type { KafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
@@ -18,8 +21,12 @@ import {
 } from '../config/parse-config.ts';
 import { CONVERTERS } from '../converters/built-in-converters.ts';
 import type { Converter } from '../converters/converter.ts';
+import { openRegistryClient, REGISTRY_CONNECTION } from '../converters/registry/registry-converters.ts';
 import { planTransforms, type TransformAliases, type TransformChain } from '../transforms/transform-chain.ts';
 import type { Part } from '../transforms/transform.ts';
+import { createRegistryFinder } from './registry-finder.ts';
+import type { TaskScope } from './task-scope.ts';
+import { TopicSchemas } from './topic-schemas.ts';
 
 export interface Conversion {
   /**
@@ -29,6 +36,8 @@ export interface Conversion {
   readonly key: Converter | undefined;
   readonly value: Converter | undefined;
   readonly transform: TransformChain | undefined;
+  /** Undefined if the config chooses the format of the values. */
+  readonly topicSchemas?: TopicSchemas | undefined;
 }
 
 export interface ConversionConfig extends TransformAliases {
@@ -36,7 +45,13 @@ export interface ConversionConfig extends TransformAliases {
   readonly 'value.converter': string | undefined;
 }
 
-export type PlannedConversion = (clock: Clock, credentials?: KafkaCredentials) => Conversion;
+interface TaskDeps {
+  readonly kafka: Kafka;
+  readonly scope: Pick<TaskScope, 'signal' | 'logger'>;
+}
+
+/** Without `task`, the conversion ignores the schemas of the topics. */
+export type PlannedConversion = (clock: Clock, credentials?: KafkaCredentials, task?: TaskDeps) => Conversion;
 
 type PlannedConverter = (clock: Clock, credentials: KafkaCredentials | undefined) => Converter | undefined;
 
@@ -45,6 +60,8 @@ const BINARY_DATA_CONVERTERS = [
   'io.debezium.converters.BinaryDataConverter',
   'io.debezium.converters.ByteBufferConverter',
 ];
+
+const VALUE_PREFIX = 'value.converter.';
 
 const CONVERSION_CONFIG_NAME =
   /^(?:(?:transforms|predicates|(?:key|value|header)\.converter)\.|header\.converter$)/;
@@ -67,23 +84,56 @@ export function omitConversionConfigs(raw: RawConfig): RawConfig {
 /**
  * Validates the converter and transform configs, and returns a function that builds the pipeline. Appends
  * validation errors to `errors`. Do not call the returned function if validation failed.
+ *
+ * @param hasJavaClass whether the config was written for Kafka Connect, which knows no schemas of topics
  */
 export function planConversion(
   config: ConversionConfig,
   raw: RawConfig,
   options: ValidationOptions,
   errors: string[],
+  hasJavaClass = false,
 ): PlannedConversion {
+  const topicSchemas = hasJavaClass ? undefined : planTopicSchemas(raw, options, errors);
   const transform = planTransforms(config, raw, options, errors);
   const [key, value] = (['key', 'value'] as const).map((part) =>
-    planConverter(part, config[`${part}.converter`], raw, options, errors),
+    planConverter(
+      part,
+      config[`${part}.converter`],
+      part === 'value' && topicSchemas ? {} : raw,
+      options,
+      errors,
+    ),
   );
   checkHeaderConverter(raw, options, errors);
-  return (clock, credentials) => ({
+  return (clock, credentials, task) => ({
     key: key!(clock, credentials),
     value: value!(clock, credentials),
     transform,
+    topicSchemas: task && topicSchemas?.(task),
   });
+}
+
+/** Returns undefined if the config names a value converter, or has configs for the default one. */
+function planTopicSchemas(
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
+): ((task: TaskDeps) => TopicSchemas) | undefined {
+  const isSet = (name: string): boolean => (raw[name] ?? '') !== '';
+  if (isSet('value.converter')) return undefined;
+  if (!isSet(`${VALUE_PREFIX}schema.registry.url`)) {
+    if (Object.keys(raw).some((name) => name.startsWith(VALUE_PREFIX) && isSet(name))) return undefined;
+    return ({ kafka, scope: { signal, logger } }) =>
+      new TopicSchemas(createRegistryFinder(kafka, options.registry, signal), kafka.cluster.clock, logger);
+  }
+  const config = parseConfigSection(VALUE_PREFIX, REGISTRY_CONNECTION, raw, options, errors);
+  checkCredentialsSource(VALUE_PREFIX, config, options, errors);
+  return ({ kafka: { cluster }, scope }) => {
+    const { allowedPaths } = options;
+    const client = openRegistryClient(config, { allowedPaths, kafkaCredentials: cluster.credentials() });
+    return new TopicSchemas(async () => ({ state: 'found', client }), cluster.clock, scope.logger);
+  };
 }
 
 function planConverter(
@@ -129,12 +179,21 @@ function planConverter(
       if (key.startsWith(prefix) && raw[key] !== '' && /\.(?:auth|ssl|proxy)\./.test(key))
         errors.push(`${options.connector}: "${key}" requires "${urlName}".`);
   const context = { part, selectedByClassName: name !== found.name, allowedPaths: options.allowedPaths };
+  checkCredentialsSource(prefix, config, options, errors);
+  return (clock, kafkaCredentials) => found.open(config, { ...context, clock, kafkaCredentials, registry });
+}
+
+function checkCredentialsSource(
+  prefix: string,
+  config: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
+): void {
   if (config['basic.auth.credentials.source'] === 'SASL_INHERIT' && options.sharesKafkaCredentials !== true)
     errors.push(
       `${options.connector}: "${prefix}basic.auth.credentials.source" cannot be SASL_INHERIT on a worker, because ` +
         "any user of the REST API could obtain the worker's password. Use USER_INFO.",
     );
-  return (clock, kafkaCredentials) => found.open(config, { ...context, clock, kafkaCredentials, registry });
 }
 
 /** Returns the converter that has this name, or that replaces this Java class. */

@@ -6,7 +6,9 @@
 import { DELETE_HEADER } from '@moldau/change-events';
 import type { ConsumerRecord, Headers, HeaderValue } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/records';
-import type { Data } from '@moldau/schemas/data/schema';
+import { findSchemaId, SCHEMA_ID_HEADERS } from '@moldau/schemas/client/wire-format';
+import { conform } from '@moldau/schemas/data/conform';
+import { type Data, type DataSchema, memoizeBySchema } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RetriableError } from '../api/connector.ts';
 import type { SinkRecord } from '../api/writer-api.ts';
 import type { Conversion } from '../runtime/conversion.ts';
@@ -32,11 +34,21 @@ const NULL_DATA: Data = { schema: undefined, value: null };
 export async function convertRecords(
   records: readonly RawConsumerRecord[],
   from: number,
-  { key: keyConverter, value: valueConverter, transform }: Conversion,
+  { key: keyConverter, value: valueConverter, transform, topicSchemas }: Conversion,
   toRawRecord: (record: RawConsumerRecord) => RawRecord,
 ): Promise<ConvertedBatch> {
   const converted: SinkRecord[] = [];
   const rejected: RejectedRecord[] = [];
+  // The records belong to one partition.
+  const topicSchema = records[0] && (await topicSchemas?.get(records[0].topic));
+  const declared = topicSchema?.type === 'JSON' ? topicSchema.dataSchema : undefined;
+  const readValue = (bytes: Uint8Array | null, record: RawConsumerRecord): Data | Promise<Data> => {
+    if (topicSchema !== undefined && bytes !== null) {
+      const header = record.headers.get(SCHEMA_ID_HEADERS.value);
+      if (findSchemaId(bytes, header) !== undefined) return topicSchemas!.decode(bytes, header);
+    }
+    return read(valueConverter, bytes, record.topic);
+  };
   for (const record of records) {
     if (record.offset < from) continue;
     let stage: RejectedRecord['stage'] = 'KEY_CONVERTER';
@@ -45,16 +57,16 @@ export async function convertRecords(
       const maybeKey = read(keyConverter, record.key, record.topic);
       const key = maybeKey instanceof Promise ? await maybeKey : maybeKey;
       stage = 'VALUE_CONVERTER';
-      const maybeValue = read(valueConverter, record.value, record.topic);
+      const maybeValue = readValue(record.value, record);
       const value = maybeValue instanceof Promise ? await maybeValue : maybeValue;
       const isLoneTombstone = record.value === null && converted.at(-1)?.offset !== record.offset - 1;
       const event = isLoneTombstone ? record.headers.get(DELETE_HEADER) : undefined;
-      const deleteEvent = event && (await read(valueConverter, event, record.topic));
+      const deleteEvent = event && (await readValue(event, record));
       stage = 'TRANSFORMATION';
       const output =
         transform === undefined
-          ? sinkRecord(record, key, value)
-          : applyTransform(record, key, value, transform);
+          ? sinkRecord(record, key, value, declared)
+          : applyTransform(record, key, value, declared, transform);
       if (output !== undefined) converted.push(deleteEvent ? { ...output, deleteEvent } : output);
     } catch (error) {
       if (error instanceof RetriableError || error instanceof ConnectorFailure) throw error;
@@ -125,6 +137,7 @@ function sinkRecord(
   }: Pick<SinkRecord, 'topic' | 'partition' | 'offset' | 'timestamp' | 'headers'>,
   key: Data,
   value: Data,
+  declared: DataSchema | undefined,
 ): SinkRecord {
   return {
     topic,
@@ -136,6 +149,7 @@ function sinkRecord(
     value: value.value,
     keySchema: key.schema,
     valueSchema: value.schema,
+    ...(declared !== undefined && value.schema === undefined && { declaredSchema: declared }),
   };
 }
 
@@ -143,11 +157,12 @@ function applyTransform(
   record: RawConsumerRecord,
   key: Data,
   value: Data,
+  declared: DataSchema | undefined,
   transform: Transform,
 ): SinkRecord | undefined {
   const { topic, partition, offset, timestamp } = record;
   const headers = [...record.headers];
-  const output = transform({
+  const input = {
     topic,
     partition,
     offset,
@@ -155,7 +170,8 @@ function applyTransform(
     key,
     value,
     headers,
-  });
+  };
+  const output = transform(input);
   if (output === undefined) return undefined;
   const headersUnchanged = output.headers === headers;
   const result = sinkRecord(
@@ -166,6 +182,23 @@ function applyTransform(
     },
     output.key,
     output.value,
+    declared && output.value !== value ? transformSchema(declared, input, transform) : declared,
   );
   return output.topic === topic ? result : { ...result, originalTopic: topic };
+}
+
+const emptyData = memoizeBySchema((schema): Data => ({ schema, value: conform(schema, {}) }));
+
+/** Finds out what the transforms do to the declared types, from a typed value whose fields are all null. */
+function transformSchema(
+  declared: DataSchema,
+  record: Parameters<Transform>[0],
+  transform: Transform,
+): DataSchema | undefined {
+  try {
+    return transform({ ...record, value: emptyData(declared) })?.value.schema;
+  } catch {
+    // A transform needs a value, or an undeclared property. The sink then infers the types.
+    return undefined;
+  }
 }

@@ -40,7 +40,7 @@ import type {
 import type { Conversion } from '../runtime/conversion.ts';
 import { errorMessage, isRejection } from '../toolkit/retry.ts';
 import type { TaskScope } from '../runtime/task-scope.ts';
-import { ClusterRegistry } from './cluster-registry.ts';
+import { ClusterRegistry } from '../runtime/cluster-registry.ts';
 import { CommittedOffsets } from './committed-offsets.ts';
 import { findLastFailover, findRecoveryPoints, rejectDrill } from '../runtime/cluster-recovery.ts';
 import { MissingTopics } from './missing-topics.ts';

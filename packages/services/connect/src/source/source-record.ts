@@ -1,5 +1,6 @@
 // Turns a source's record into a Kafka record by applying the transforms and then the converters. Without a
-// converter, text is encoded as UTF-8, bytes are unchanged, and everything else is JSON.
+// converter, text is encoded as UTF-8, bytes are unchanged, and everything else is JSON. If the topic has a
+// schema, that schema validates and encodes the value.
 //
 // Invariants:
 // - Values are normalized to their schema with conform() before transforms and converters see them, unless
@@ -8,9 +9,11 @@
 
 import { type HeadersToSend, type HeaderValue, KafkaError } from '@moldau/client';
 import { checkOptions, MoldauError, type OptionRules } from '@moldau/primitives';
+import type { TopicSchema } from '@moldau/schemas/client/topic-schema';
+import { prefixLength } from '@moldau/schemas/client/wire-format';
 import { conform } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
-import { parseJsonBytes } from '@moldau/schemas/data/json';
+import { parseJson, parseJsonBytes } from '@moldau/schemas/data/json';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import { type Data, type DataSchema, isPlainObject } from '@moldau/schemas/data/schema';
 import { encodeUtf8 } from '@moldau/schemas/data/value-text';
@@ -57,7 +60,7 @@ const RECORD_RULES: OptionRules<SourceRecord> = {
 
 /**
  * Transforms and serializes a record. Returns undefined if a transform drops the record. A transform can also
- * change the topic. It returns a promise only if a converter must call its schema registry.
+ * change the topic. It returns a promise only if it must wait for a schema registry.
  */
 export function serializeRecord(
   record: SourceRecord,
@@ -100,8 +103,16 @@ export function serializeRecord(
   if (output === undefined) return undefined;
   const isExternal = record.hasExternalSchemas === true;
   const key = record.keyBytes ?? serialize(conversion.key, output.key, output.topic, isExternal);
-  const writeValue = (): Bytes | Promise<Bytes> =>
-    serialize(conversion.value, output.value, output.topic, isExternal);
+  const writeValue = (): Bytes | Promise<Bytes> => {
+    const write = (schema: TopicSchema | undefined): Bytes | Promise<Bytes> =>
+      schema === undefined
+        ? serialize(conversion.value, output.value, output.topic, isExternal)
+        : encodeWith(schema, output.value);
+    // The schema of a change event is that of its table.
+    if (isExternal || output.value.value === null) return write(undefined);
+    const schema = conversion.topicSchemas?.get(output.topic);
+    return schema instanceof Promise ? schema.then(write) : write(schema);
+  };
   if (key instanceof Promise)
     return key.then(async (bytes) => toSerialized(output, bytes, await writeValue()));
   const value = writeValue();
@@ -203,6 +214,14 @@ function serialize(
   const { schema, value } = data;
   if (value === null || value instanceof Uint8Array) return value;
   return encodeUtf8(typeof value === 'string' ? value : stringifyJson(value, schema));
+}
+
+/** Text and bytes are serialized already: as a JSON document, or by a serializer that has validated them. */
+function encodeWith(schema: TopicSchema, data: Data): Uint8Array {
+  const { value } = data;
+  if (typeof value === 'string') return schema.encode({ schema: undefined, value: parseJson(value) });
+  if (!(value instanceof Uint8Array)) return schema.encode(data);
+  return prefixLength(value) > 0 ? value : schema.encode({ schema: undefined, value: parseJsonBytes(value) });
 }
 
 function toHeaderPairs(headers: HeadersToSend): readonly (readonly [string, HeaderValue])[] {

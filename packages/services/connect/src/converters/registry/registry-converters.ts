@@ -39,8 +39,7 @@ function subjectStrategy(part: string) {
 
 const TRANSPORT = { tls: 'schema.registry.ssl.', proxy: 'proxy.' };
 
-/** The configs that the Avro, Protobuf and JSON Schema converters share. */
-export const REGISTRY_CONFIG_DEF = {
+const CONNECTION_CONFIG_DEF = {
   'schema.registry.url': urls('the URLs of the schema registry. If one fails, the next is tried'),
   'basic.auth.credentials.source': optional(
     oneOf(
@@ -56,6 +55,16 @@ export const REGISTRY_CONFIG_DEF = {
     ]),
   ),
   'bearer.auth.token': optional(secret(nonEmptyString('a bearer token, instead of a user and password'))),
+  'request.timeout.ms': integer('the timeout of a request to the registry, in ms', {
+    default: 10_000,
+    min: 1,
+  }),
+  ...transportConfigDef(TRANSPORT),
+};
+
+/** The configs that the Avro, Protobuf and JSON Schema converters share. */
+export const REGISTRY_CONFIG_DEF = {
+  ...CONNECTION_CONFIG_DEF,
   'auto.register.schemas': boolean("whether a source's schema is registered if it is new", { default: true }),
   'normalize.schemas': boolean('whether the registry normalizes a schema when it registers or looks it up', {
     default: false,
@@ -79,11 +88,6 @@ export const REGISTRY_CONFIG_DEF = {
     'keys and values, unless key.subject.name.strategy or value.subject.name.strategy is set',
   ),
   'schemas.cache.config': integer('the maximum number of cached schemas', { default: 1000, min: 1 }),
-  'request.timeout.ms': integer('the timeout of a request to the registry, in ms', {
-    default: 10_000,
-    min: 1,
-  }),
-  ...transportConfigDef(TRANSPORT),
 };
 
 const COMPATIBILITY_IGNORED_REASON = 'each record is checked against the schema that it is written with';
@@ -102,7 +106,7 @@ const COMMON = {
     'latest.compatibility.strict': COMPATIBILITY_IGNORED_REASON,
     'id.compatibility.strict': COMPATIBILITY_IGNORED_REASON,
   },
-  check(config: ParsedConfig<typeof REGISTRY_CONFIG_DEF>): readonly string[] {
+  check(this: void, config: ParsedConfig<typeof CONNECTION_CONFIG_DEF>): readonly string[] {
     const { 'basic.auth.user.info': user, 'bearer.auth.token': token } = config;
     if (user !== undefined && token !== undefined)
       return ['Set either "basic.auth.user.info" or "bearer.auth.token", not both.'];
@@ -117,23 +121,24 @@ const COMMON = {
   },
 };
 
+/** The configs that name the registry of a connector without a value converter. */
+export const REGISTRY_CONNECTION = { configDef: CONNECTION_CONFIG_DEF, check: COMMON.check };
+
 const IGNORE_DEFAULT = {
   'ignore.default.for.nullables': boolean('whether null is written as null even if the field has a default', {
     default: false,
   }),
 };
 
-function open(
-  type: SchemaType,
-  config: ParsedConfig<typeof REGISTRY_CONFIG_DEF>,
-  { part, clock, allowedPaths, kafkaCredentials = {}, registry: defaultRegistry }: ConverterContext,
-  loadFormat: () => Promise<SchemaFormat>,
-): Converter {
-  const {
-    'basic.auth.user.info': credentials,
-    'bearer.auth.token': token,
-    'use.schema.id': schemaId,
-  } = config;
+export function openRegistryClient(
+  config: ParsedConfig<typeof CONNECTION_CONFIG_DEF>,
+  {
+    allowedPaths,
+    kafkaCredentials = {},
+    registry: defaultRegistry,
+  }: Pick<ConverterContext, 'allowedPaths' | 'kafkaCredentials' | 'registry'>,
+): RegistryClient {
+  const { 'basic.auth.user.info': credentials, 'bearer.auth.token': token } = config;
   const [username, ...password] = credentials?.split(':') ?? [];
   const options = {
     url: config['schema.registry.url'],
@@ -148,9 +153,19 @@ function open(
     ...(defaultRegistry && { auth: defaultRegistry.auth }),
   };
   const inherits = config['basic.auth.credentials.source'] === 'SASL_INHERIT';
-  const registry = new RegistryClient(inherits ? withKafkaCredentials(options, kafkaCredentials) : options);
-  return new RegistryConverter(registry, loadFormat, {
-    urls: options.url,
+  return new RegistryClient(inherits ? withKafkaCredentials(options, kafkaCredentials) : options);
+}
+
+function open(
+  type: SchemaType,
+  config: ParsedConfig<typeof REGISTRY_CONFIG_DEF>,
+  context: ConverterContext,
+  loadFormat: () => Promise<SchemaFormat>,
+): Converter {
+  const { part, clock } = context;
+  const schemaId = config['use.schema.id'];
+  return new RegistryConverter(openRegistryClient(config, context), loadFormat, {
+    urls: config['schema.registry.url'],
     type,
     part,
     register: config['auto.register.schemas'],

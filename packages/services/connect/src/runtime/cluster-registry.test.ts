@@ -14,7 +14,7 @@ test("credentials go only over HTTPS, and another cluster's registry is never us
     advertised: 'http://127.0.0.1:81/schema-registry,https://proxy,file:///etc',
     credentials: { tls: true, sasl: { mechanism: 'PLAIN', username: 'a', password: 'b' } },
   });
-  await assert.rejects(registry.connect(), /serves the source's cluster/);
+  await assert.rejects(registry.connect(), /serves the connector's cluster/);
   assert.deepEqual(requests, ['http://broker:81 false', 'http://127.0.0.1:81 false', 'https://proxy true']);
 });
 

@@ -1,4 +1,4 @@
-// Finds the built-in schema registry of a source's cluster, from the config in which a broker advertises it.
+// Finds the built-in schema registry of a cluster, from the config in which a broker advertises it.
 //
 // Invariants:
 // - An address is used only after it has responded with the cluster's id.
@@ -19,7 +19,8 @@ import type { DefaultRegistry } from '../config/parse-config.ts';
 import { isRejection } from '../toolkit/retry.ts';
 
 const CONFIG = 'moldau.schema.registry.advertised.urls';
-/** For a source that may not read the broker's configs. */
+const TOPIC_CONFIG = 'moldau.schema.registry.topic';
+/** For a connector that may not read the broker's configs. */
 const DEFAULT_HTTPS_URL = 'https://127.0.0.1:9080/schema-registry';
 const DEFAULT_URLS = `${DEFAULT_HTTPS_URL},http://127.0.0.1:9080/schema-registry`;
 export const LOOPBACK_HOST = /^(?:localhost|127\.0\.0\.1|\[::1\])$/;
@@ -29,6 +30,8 @@ export interface ClusterFacts {
   readonly brokerHosts: readonly string[];
   /** The value of the broker's config. Undefined if it is unknown. */
   readonly advertised: string | undefined;
+  /** The registry's topic. Undefined if the broker's configs are unknown. */
+  readonly topic?: string | undefined;
   readonly credentials: KafkaCredentials;
   /** The built-in worker gets this from its broker, and needs no search. */
   readonly registry?: DefaultRegistry | undefined;
@@ -57,6 +60,15 @@ export class ClusterRegistry {
     this.urls = [...new Set(urls)];
   }
 
+  get topic(): string | undefined {
+    return this.#facts.topic;
+  }
+
+  /** True if the broker is known to advertise no registry. */
+  get isAbsent(): boolean {
+    return this.topic !== undefined && (this.#facts.advertised ?? '') === '';
+  }
+
   /** @throws KafkaError */
   static async find(
     { admin, cluster }: Kafka,
@@ -65,7 +77,7 @@ export class ClusterRegistry {
   ): Promise<ClusterRegistry> {
     const { brokers, clusterId } = await admin.cluster.describe({ signal });
     const configs = await admin.configs
-      .describe({ type: 'broker', name: String(brokers[0]!.id) }, { signal, names: [CONFIG] })
+      .describe({ type: 'broker', name: String(brokers[0]!.id) }, { signal, names: [CONFIG, TOPIC_CONFIG] })
       .catch((error: unknown) => {
         if (!isRejection(error)) throw error;
         return undefined;
@@ -74,6 +86,7 @@ export class ClusterRegistry {
       clusterId,
       brokerHosts: brokers.map(({ host }) => host),
       advertised: configs?.get(CONFIG)?.value ?? undefined,
+      topic: configs?.get(TOPIC_CONFIG)?.value ?? undefined,
       credentials: cluster.credentials(),
       registry,
     });
@@ -90,7 +103,10 @@ export class ClusterRegistry {
 
   async #probe(): Promise<RegistryClient> {
     if (this.#facts.registry !== undefined) return new RegistryClient(this.#facts.registry);
-    let failure = new RegistryError('ACCESS_DENIED', `No address in ${CONFIG} serves the source's cluster`);
+    let failure = new RegistryError(
+      'ACCESS_DENIED',
+      `No address in ${CONFIG} serves the connector's cluster`,
+    );
     for (const url of this.urls)
       try {
         const options = this.#toOptions(url);
