@@ -55,10 +55,17 @@ export async function exportProject(target: Target, options: ExportOptions): Pro
     ofQueues.has(name) ||
     topics.has(`${STREAMS_TOPIC.exec(name)?.[1]}.streams.internal`);
   const project = await exportServices(target, options.name);
+  const schemas = options.schemas ? await exportSchemas(await target.registry()) : undefined;
+  const ownTopics = new Map<string, object>();
+  for (const [name, topic] of topics) {
+    if (isInternal(name)) continue;
+    ownTopics.set(name, { ...topic, schema: schemas?.get(`${name}-value`) });
+    schemas?.delete(`${name}-value`);
+  }
   return toYaml({
     name: project.name,
-    topics: new Map(topics.entries().filter(([name]) => !isInternal(name))),
-    schemas: options.schemas ? await exportSchemas(await target.registry()) : undefined,
+    topics: ownTopics,
+    schemas,
     queues,
     connectors: options.connectors ? await exportConnectors(await target.connect()) : undefined,
     services: project.services,

@@ -19,16 +19,6 @@ export const configValue = z.union(
   'must be a single value or a list. Write a dotted name as one key, as in "retention.ms: 1"',
 );
 
-const topic = z.strictObject({
-  partitions: count
-    .exactOptional()
-    .describe("Can only grow. Default: the current number, or the broker's default."),
-  replicationFactor: count.exactOptional().describe("Default: the current number, or the broker's default."),
-  configs: orEmpty(z.record(z.string(), configValue)).describe('Topic configs. null resets a config.'),
-  removeOtherConfigs: z.boolean().exactOptional().describe('Resets the configs that are not listed.'),
-  absent: absent('the topic with its records'),
-});
-
 const schema = z.strictObject({
   file: z.string().optional().describe('The path of the schema, relative to this file.'),
   schema: z.string().optional().describe('The text of the schema, instead of a file.'),
@@ -48,6 +38,21 @@ const schema = z.strictObject({
   references: orEmpty(z.record(z.string(), z.string())).describe(
     'The SUBJECT or SUBJECT@VERSION of each name that the schema refers to.',
   ),
+});
+
+const schemaEntry = z.union([z.string(), schema], 'must be a path or a map');
+
+const topic = z.strictObject({
+  partitions: count
+    .exactOptional()
+    .describe("Can only grow. Default: the current number, or the broker's default."),
+  replicationFactor: count.exactOptional().describe("Default: the current number, or the broker's default."),
+  schema: schemaEntry
+    .exactOptional()
+    .describe('The schema of the values, as a path or a map. Its subject is TOPIC-value.'),
+  configs: orEmpty(z.record(z.string(), configValue)).describe('Topic configs. null resets a config.'),
+  removeOtherConfigs: z.boolean().exactOptional().describe('Resets the configs that are not listed.'),
+  absent: absent('the topic with its records'),
 });
 
 const queue = z.strictObject({
@@ -70,9 +75,7 @@ const connector = z
 export const fileDefinition = z.strictObject({
   name: resourceName.optional().describe('Identifies the project in the cluster. Required with services.'),
   topics: orEmpty(z.record(resourceName, orEmpty(topic))).describe('Topics, by name.'),
-  schemas: orEmpty(z.record(anyName, z.union([z.string(), schema], 'must be a path or a map'))).describe(
-    'Schemas, by subject. Each is a path or a map.',
-  ),
+  schemas: orEmpty(z.record(anyName, schemaEntry)).describe('Schemas, by subject. Each is a path or a map.'),
   queues: orEmpty(z.record(queueName, orEmpty(queue))).describe('Job queues, by name.'),
   connectors: orEmpty(
     z.record(anyName, z.union([z.string(), connector], 'must be a path or a map of configs')),

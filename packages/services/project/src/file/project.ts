@@ -3,7 +3,7 @@
 import { MoldauError } from '@moldau/primitives';
 import { SECRET_MASK } from '@moldau/primitives/config';
 import type { CompatibilityLevel } from '@moldau/schemas/client/registry-client';
-import type { SchemaType } from '@moldau/schemas/language';
+import type { CompatibilityPolicy, SchemaType } from '@moldau/schemas/language';
 import type { FileContent } from './file-definition.ts';
 
 /** The keys that lead to a value, such as `['topics', 'clicks', 'partitions']`. */
@@ -20,9 +20,13 @@ type Named<Section extends 'topics' | 'queues' | 'services'> = Readonly<
 
 export interface ProjectSchema {
   readonly subject: string;
+  /** Where the file declares it: on its topic, or in `schemas:`. */
+  readonly path: Path;
   readonly type: SchemaType;
   readonly text: string;
   readonly compatibility: CompatibilityLevel | undefined;
+  /** The compatibility policy for a subject that neither has nor inherits one. */
+  readonly defaultPolicy: CompatibilityPolicy | undefined;
   /** A reference without a version means the project's schema of that subject, or else the latest version. */
   readonly references: readonly { name: string; subject: string; version: number | undefined }[];
 }
@@ -43,8 +47,8 @@ export interface Project {
   readonly directory: string;
   /** The absolute paths of the project file, its `.env`, and its schema and connector files. */
   readonly files: readonly string[];
-  readonly topics: readonly Named<'topics'>[];
-  /** Each schema follows those that it refers to. */
+  readonly topics: readonly Omit<Named<'topics'>, 'schema'>[];
+  /** Includes the schemas of the topics. Each follows those that it refers to. */
   readonly schemas: readonly ProjectSchema[];
   readonly queues: readonly Named<'queues'>[];
   readonly connectors: readonly ProjectConnector[];

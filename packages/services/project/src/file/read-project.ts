@@ -28,6 +28,11 @@ interface ReadOptions {
   readonly skipSecrets?: boolean;
 }
 
+interface SchemaDeclaration {
+  readonly entry: FileContent['schemas'][string];
+  readonly path: Path;
+}
+
 const configs = z.record(z.string(), configValue);
 /** The bodies of POST /connectors and of PUT /connectors/NAME/config. */
 const connectorJson = z.union([
@@ -50,8 +55,11 @@ export function readProject(file: string, options: ReadOptions = {}): Project {
   const project: Project = {
     name: content.name,
     directory: directory.path,
-    topics: withNames(content.topics),
-    schemas: reader.readSchemas(content.schemas),
+    topics: withNames(content.topics).map((entry) => {
+      const { schema: _, ...topic } = entry;
+      return topic;
+    }),
+    schemas: reader.readSchemas(content),
     queues: withNames(content.queues),
     connectors: reader.readConnectors(content.connectors),
     services: reader.readServices(content.services),
@@ -88,22 +96,25 @@ class SectionReader {
     this.#directory = directory;
   }
 
-  readSchemas(section: FileContent['schemas']): ProjectSchema[] {
+  readSchemas(content: FileContent): ProjectSchema[] {
+    const declarations = this.#findSchemas(content);
     const schemas: ProjectSchema[] = [];
     const visited = new Set<string>();
     const visit = (subject: string, referrers: readonly string[]): void => {
-      const path = ['schemas', subject];
+      const declaration = declarations.get(subject);
+      if (declaration === undefined) return;
+      const { path } = declaration;
       const chain = [...referrers, subject];
       if (referrers.includes(subject))
         this.problems.push({ path, message: `the references form a cycle: ${chain.join(' → ')}` });
-      if (visited.has(subject) || !Object.hasOwn(section, subject)) return;
+      if (visited.has(subject)) return;
       visited.add(subject);
-      const schema = this.#attempt(path, () => this.#readSchema(subject, section[subject]!));
+      const schema = this.#attempt(path, () => this.#readSchema(subject, declaration));
       if (schema === undefined) return;
       for (const each of schema.references) if (each.version === undefined) visit(each.subject, chain);
       schemas.push(schema);
     };
-    for (const subject of Object.keys(section)) visit(subject, []);
+    for (const subject of declarations.keys()) visit(subject, []);
     return schemas;
   }
 
@@ -122,7 +133,22 @@ class SectionReader {
     });
   }
 
-  #readSchema(subject: string, entry: FileContent['schemas'][string]): ProjectSchema {
+  /** Returns the declarations by subject. */
+  #findSchemas({ schemas, topics }: FileContent): Map<string, SchemaDeclaration> {
+    const declarations = new Map<string, SchemaDeclaration>(
+      Object.entries(schemas).map(([subject, entry]) => [subject, { entry, path: ['schemas', subject] }]),
+    );
+    for (const [name, { schema: entry, absent }] of Object.entries(topics)) {
+      if (entry === undefined || absent === true) continue;
+      const [subject, path] = [`${name}-value`, ['topics', name, 'schema']];
+      if (declarations.has(subject))
+        this.problems.push({ path, message: `"schemas" declares ${subject} too. Remove that entry` });
+      declarations.set(subject, { entry, path });
+    }
+    return declarations;
+  }
+
+  #readSchema(subject: string, { entry, path }: SchemaDeclaration): ProjectSchema {
     const fields = typeof entry === 'string' ? { file: entry, references: {} } : entry;
     const { file, schema, compatibility } = fields;
     if ((file === undefined) === (schema === undefined))
@@ -135,7 +161,9 @@ class SectionReader {
       const [, referenced = target, version] = /^(.+)@(\d{1,10})$/.exec(target) ?? [];
       return { name, subject: referenced, version: version === undefined ? undefined : Number(version) };
     });
-    return { subject, type, text, compatibility, references };
+    // The registry's default rejects a new optional property, unless the schema forbids undeclared ones.
+    const defaultPolicy = type === 'JSON' && path[0] === 'topics' ? 'LENIENT' : undefined;
+    return { subject, path, type, text, compatibility, defaultPolicy, references };
   }
 
   #readConnector(name: string, entry: FileContent['connectors'][string]): ProjectConnector {

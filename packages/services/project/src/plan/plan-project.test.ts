@@ -38,7 +38,7 @@ void test('a project with all sections', async (t) => {
   await t.test('is exported without secrets, internal topics or drift', async () => {
     const text = await exportProject(target, ALL);
     assert.doesNotMatch(text, /hunter2|mails\.|stats\.|connect-/);
-    assert.match(text, /db\.public\.orders.*Money: money\n.*max: 5/s);
+    assert.match(text, /Money: money\n.*db\.public\.orders.*max: 5/s);
     assert.deepEqual(summarize(await plan(text)), []);
     await assert.rejects(plan(text.replace('hook:', 'copy:')), /copy\.http\.url: has no stored value/);
   });

@@ -13,8 +13,8 @@ import { planQueues } from './plan-queues.ts';
 import { planSchemas } from './plan-schemas.ts';
 import { planTopics } from './plan-topics.ts';
 
-/** Each section can depend on the previous ones. */
-const PLANNERS: readonly Planner[] = [planTopics, planQueues, planSchemas, planServices, planConnectors];
+/** Each section can depend on the previous ones. A topic that enforces its schema needs it at once. */
+const PLANNERS: readonly Planner[] = [planSchemas, planTopics, planQueues, planServices, planConnectors];
 
 /** @throws ProjectError if the cluster would reject a change, or the error of a request that failed */
 export async function planProject(project: Project, target: Target): Promise<Plan> {

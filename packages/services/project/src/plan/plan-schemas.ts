@@ -1,4 +1,4 @@
-// Plans the `schemas:` section. It only adds versions and sets compatibility levels.
+// Plans the schemas of the topics and of the `schemas:` section. It only adds versions and sets compatibility.
 //
 // The registry checks a new version if it can. It cannot check against a level or a referenced version that
 // the same plan has yet to store, so this process runs those checks.
@@ -28,7 +28,7 @@ export async function planSchemas({ schemas }: Project, target: Target): Promise
       const isRejected = error instanceof RegistryError && ['REJECTED', 'NOT_FOUND'].includes(error.code);
       if (!isRejected && !(error instanceof InvalidSchemaError)) throw error;
       const message = error instanceof RegistryError ? error.detail : error.message;
-      plans.push({ problems: [{ path: ['schemas', schema.subject], message }] });
+      plans.push({ problems: [{ path: schema.path, message }] });
     }
   return mergePlans(plans);
 }
@@ -41,6 +41,10 @@ export async function ifFound<Result>(request: Promise<Result>): Promise<Result 
     if (error instanceof RegistryError && error.code === 'NOT_FOUND') return undefined;
     throw error;
   }
+}
+
+function findNewPolicy(schema: ProjectSchema, config: SubjectConfig): ProjectSchema['defaultPolicy'] {
+  return config.compatibilityPolicy === undefined ? schema.defaultPolicy : undefined;
 }
 
 class SchemaPlanner {
@@ -77,17 +81,20 @@ class SchemaPlanner {
     const mode = await ifFound(registry.getMode(subject, { defaultToGlobal: true }));
     const reasons = mode === undefined || mode === 'READWRITE' ? [] : [`the subject is in ${mode} mode`];
     if (version === undefined) reasons.push(...(await this.#check(schema, versions, config)));
-    if (reasons.length > 0)
-      return { problems: reasons.map((message) => ({ path: ['schemas', subject], message })) };
+    if (reasons.length > 0) return { problems: reasons.map((message) => ({ path: schema.path, message })) };
 
+    // Without a new version, a missing policy is no drift. An exported file must change nothing.
+    const newPolicy = version === undefined ? findNewPolicy(schema, config) : undefined;
     const evolves = version === undefined && versions.length > 0;
     const details = [
       ...(newLevel === undefined ? [] : [`compatibility: ${config.compatibilityLevel} → ${newLevel}`]),
+      ...(evolves && newPolicy !== undefined ? [`compatibility policy: ${newPolicy}`] : []),
       ...(evolves ? [`add a version after ${versions.at(-1)}`] : []),
     ];
     const apply = async (): Promise<void> => {
       if (newLevel !== undefined) await registry.setConfig(subject, { compatibilityLevel: newLevel });
       if (version !== undefined) return;
+      if (newPolicy !== undefined) await registry.setConfig(subject, { compatibilityPolicy: newPolicy });
       await registry.register(subject, this.#toDefinition(schema)!);
       await this.#lookUp(schema);
     };
@@ -139,7 +146,8 @@ class SchemaPlanner {
     const next = this.#sources.get(subject)!;
     await this.#analyzer.analyze(next, { isNew: true });
     const definition = this.#toDefinition(schema);
-    if (definition !== undefined && versions.length > 0 && level === config.compatibilityLevel) {
+    const keepsConfig = level === config.compatibilityLevel && findNewPolicy(schema, config) === undefined;
+    if (definition !== undefined && versions.length > 0 && keepsConfig) {
       const { isCompatible, messages } = await this.#registry.checkCompatibility(subject, definition);
       return isCompatible ? [] : [`is not ${level} compatible. ${messages.join(' ')}`];
     }
@@ -149,7 +157,7 @@ class SchemaPlanner {
     const directions = (['BACKWARD', 'FORWARD'] as const).filter(
       (each) => level.startsWith(each) || level.startsWith('FULL'),
     );
-    const policy = config.compatibilityPolicy ?? 'STRICT';
+    const policy = config.compatibilityPolicy ?? schema.defaultPolicy ?? 'STRICT';
     const violations = await this.#analyzer.compare({ next, previous, directions, policy });
     return violations.map(
       ({ path, change, fix }) => `is not ${level} compatible. ${path && `${path}: `}${change} ${fix}`,
