@@ -53,6 +53,8 @@ raw bytes b'\x01\x02'
 tags list ['😀', None]
 구매자 dict {'city': None}
 __proto__ float nan
+_key NoneType None
+_time datetime 2026-12-20 23:59:00+00:00
 `;
 
 for (const [format, codec] of [

@@ -1,7 +1,7 @@
 // The commit files ("links") that record which offsets of a partition an archive contains.
 //
-//     _moldau/clicks/0/00000000000000000000.json   { format: 1, next: 5000, files: [...] }
-//     _moldau/clicks/0/00000000000000005000.json   { format: 1, next: 9300, files: [...] }
+//     _moldau/clicks/0/00000000000000000000.json   { format: 2, next: 5000, files: [...] }
+//     _moldau/clicks/0/00000000000000005000.json   { format: 2, next: 9300, files: [...] }
 //                      ^ the `next` of the previous link
 //
 // A link also has the history of the log. After a rewind, `next` can decrease, so a name is a unique offset.
@@ -33,8 +33,6 @@ export interface FileContents {
   readonly valueConverter: string | undefined;
   /** Whether transforms can change or drop records. */
   readonly hasTransforms: boolean;
-  /** Whether a record can be omitted without failing the task, as with `errors.tolerance: all`. */
-  readonly skipsRecords: boolean;
   readonly columns: readonly string[] | undefined;
 }
 
@@ -43,8 +41,10 @@ export interface Inventory {
   readonly fileCount: number;
   /** The total size of those files. */
   readonly byteCount: number;
-  /** One range that covers all offsets, of any generation, that a writer has omitted when it started. */
+  /** One range that covers all offsets, of any generation, whose records a writer has omitted. */
   readonly skipped?: { readonly start: number; readonly end: number } | undefined;
+  /** One range that covers all offsets that had expired when a writer found their files to be lost. */
+  readonly lost?: { readonly start: number; readonly end: number; readonly foundAtMs: number } | undefined;
   /** One entry for each change. It applies to the files from a unique offset on. */
   readonly contents: readonly (readonly [from: string, contents: FileContents])[];
 }
@@ -59,7 +59,7 @@ export interface Link extends ArchiveEnd, Inventory {
   readonly files: readonly Draft[];
 }
 
-export const LINK_FORMAT = 1;
+export const LINK_FORMAT = 2;
 /** Hive and Spark skip this directory, because its name starts with an underscore. */
 export const METADATA_DIRECTORY = '_moldau';
 
@@ -115,6 +115,8 @@ function isValid(link: Link, directory: string): boolean {
     [link.fileCount, link.byteCount, link.skipped?.start ?? 0, link.skipped?.end ?? 0].every(
       Number.isSafeInteger,
     ) &&
+    (link.lost === undefined ||
+      [link.lost.start, link.lost.end, link.lost.foundAtMs].every(Number.isFinite)) &&
     link.contents.every(
       ([from, { columns = [] }]) => /^\d+$/.test(from) && columns.every((text) => typeof text === 'string'),
     ) &&

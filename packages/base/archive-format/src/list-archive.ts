@@ -4,38 +4,23 @@
 // - A partition is listed as of its newest link. That includes the link's drafts, and no later file.
 // - A file is listed once, even if the directory has copies of it.
 
-import { existsSync, globSync, statSync } from 'node:fs';
-import { readdir, readFile } from 'node:fs/promises';
-import { basename, join } from 'node:path';
 import { MoldauError } from '@moldau/primitives';
-import {
-  splitHistory,
-  splitUniqueOffset,
-  type StoredHistory,
-  uniqueOffset,
-} from '@moldau/protocol/records/generations';
-import {
-  corruptLink,
-  type FileContents,
-  type Link,
-  linkDirectory,
-  METADATA_DIRECTORY,
-  parseLink,
-  selectLinks,
-} from './links.ts';
+import { splitHistory, splitUniqueOffset, type StoredHistory } from '@moldau/protocol/records/generations';
+import type { ArchiveFiles } from './archive-directory.ts';
+import { parseFileName, type TimeRange } from './file-name.ts';
+import { type FilePaths, FileReader } from './file-reader.ts';
+import { corruptLink, type FileContents, type Link, linkDirectory, parseLink } from './links.ts';
 
-export interface ArchivedPartition extends Pick<Link, 'next' | 'skipped'>, StoredHistory {
+export interface ArchivedPartition
+  extends Pick<Link, 'next' | 'skipped' | 'lost' | 'byteCount'>, StoredHistory {
   readonly partition: number;
-  /** Whether every file that the sink has published is known to be present, with its full size. */
+  /** Whether every file that the sink has published is present. */
   readonly hasAllFiles: boolean;
   /** Ordered by generation and start. */
   readonly files: readonly ArchivedFile[];
 }
 
-export interface ArchivedFile {
-  readonly path: string;
-  /** Where the file is until the sink renames it. */
-  readonly draftPath?: string | undefined;
+export interface ArchivedFile extends FilePaths {
   readonly format: (typeof FORMATS)[number];
   readonly partition: number;
   readonly generation: number;
@@ -43,94 +28,113 @@ export interface ArchivedFile {
   readonly start: number;
   /** The offset after the last record. */
   readonly end: number;
+  /** Undefined with Confluent's conventions. */
+  readonly times: TimeRange | undefined;
+  /** Whether the rows are those of record-row.ts. */
+  readonly hasRecordRows: boolean;
   /** Undefined if the writer has not described them. */
   readonly contents?: FileContents | undefined;
 }
 
 const FORMATS = ['.jsonl', '.jsonl.gz', '.parquet'] as const;
-/** What follows the topic in a file's name. Confluent's S3 sink omits the last offset. */
-const NAME = /^(\D+)(\d+)\1(\d+)(?:\1(\d+))?(?!\1?\d)(.*)$/;
 
 /** @throws MoldauError if the directory is no readable archive of the topic */
-export async function listArchive(directory: string, topic: string): Promise<ArchivedPartition[]> {
-  const links = await readLinks(directory, topic);
-  // A transform can send records to the directory of another topic.
+export async function listArchive(archive: ArchiveFiles, topic: string): Promise<ArchivedPartition[]> {
+  const links = await readLinks(archive, topic);
   const hasTransforms = links.values().some((link) => link.contents.some(([, each]) => each.hasTransforms));
-  const pattern = `${hasTransforms ? `!(${METADATA_DIRECTORY})` : topic}/**/${topic}*`;
-  const paths = globSync(pattern, { cwd: directory });
-  const listed = paths.toSorted().flatMap((path) => parsePath(join(directory, path), topic) ?? []);
+  const paths = new TextDecoder()
+    .decode(await archive.listFiles(hasTransforms ? 'all' : 'topic'))
+    .split('\0');
+  const listed = paths
+    .map((path) => describeFile({ path }, topic, links))
+    .filter((file) => file !== undefined);
+  for (const { from, to } of links.values().flatMap((link) => link.files)) {
+    const file = describeFile({ path: to, draftPath: from }, topic, links);
+    if (file !== undefined && (await new FileReader(archive, file).size()) !== undefined) listed.push(file);
+  }
   const byPartition = Map.groupBy(listed, ({ partition }) => partition);
   return Array.from(links, ([partition, link]) => {
-    const newest = link.files.flatMap(({ from, to }) => {
-      const draftPath = join(directory, from);
-      const file = parsePath(join(directory, to), topic);
-      return file !== undefined && [draftPath, file.path].some(existsSync) ? { ...file, draftPath } : [];
-    });
-    const files = selectCommitted([...(byPartition.get(partition) ?? []), ...newest], link);
+    const files = selectCommitted(byPartition.get(partition) ?? [], link);
     const history = splitHistory(link.history);
     if (history === undefined) throw corruptLink(linkDirectory(topic, partition));
-    const { next, fileCount, byteCount, skipped } = link;
-    const hasAllFiles =
-      files.length === fileCount && files.reduce((sum, file) => sum + sizeOf(file), 0) === byteCount;
-    return { partition, ...history, next, skipped, hasAllFiles, files };
+    const { next, fileCount, byteCount, skipped, lost } = link;
+    return {
+      partition,
+      ...history,
+      next,
+      skipped,
+      lost,
+      byteCount,
+      hasAllFiles: files.length === fileCount,
+      files,
+    };
   });
 }
 
-async function readLinks(directory: string, topic: string): Promise<Map<number, Link>> {
+/** Returns whether the files have all bytes that the sink has published. It opens each of them. */
+export async function hasAllBytes(
+  archive: ArchiveFiles,
+  { files, byteCount }: Pick<ArchivedPartition, 'files' | 'byteCount'>,
+): Promise<boolean> {
+  let total = 0;
+  for (const file of files) total += (await new FileReader(archive, file).size()) ?? 0;
+  return total === byteCount;
+}
+
+async function readLinks(archive: ArchiveFiles, topic: string): Promise<Map<number, Link>> {
   const links = new Map<number, Link>();
-  const names = /^[\w.-]+$/.test(topic) ? await list(join(directory, METADATA_DIRECTORY, topic)) : [];
-  for (const partition of names.map(Number).sort((a, b) => a - b)) {
-    const relative = linkDirectory(topic, partition);
-    const newest = selectLinks(await list(join(directory, relative))).at(-1);
-    if (newest === undefined) continue;
-    const text = await readFile(join(directory, relative, newest), 'utf8');
-    links.set(partition, parseLink(text, relative, newest));
+  for (const [partition, name] of await archive.listLinks()) {
+    const directory = linkDirectory(topic, partition);
+    const bytes = await new FileReader(archive, { path: `${directory}/${name}` }).slice();
+    links.set(partition, parseLink(bytes.toString(), directory, name));
   }
   if (links.size > 0) return links;
   throw new MoldauError(
     'INVALID_ARGUMENT',
-    existsSync(join(directory, METADATA_DIRECTORY))
-      ? `The sink has not published a file of "${topic}" in ${directory} yet.`
-      : `${directory} has no subdirectory _moldau. Name the "directory" of a files sink.`,
+    `It has no commit file in _moldau/${topic}. Name the "directory" of a files sink, or wait for its first file.`,
   );
 }
 
 /** Returns undefined unless the sink would give this name to a file of the topic. */
-function parsePath(path: string, topic: string): ArchivedFile | undefined {
-  const [, , partition, first, last, extension] = NAME.exec(basename(path).slice(topic.length)) ?? [];
-  if (first === undefined) return undefined;
+function describeFile(
+  { path, draftPath }: FilePaths,
+  topic: string,
+  links: ReadonlyMap<number, Link>,
+): ArchivedFile | undefined {
+  const name = parseFileName(path.slice(path.lastIndexOf('/') + 1), topic);
+  if (name === undefined) return undefined;
+  const { partition, first, last, times, extension } = name;
   const format = FORMATS.find((each) => each === extension);
   if (format === undefined || last === undefined)
     throw new MoldauError(
       'INVALID_ARGUMENT',
       `${path} is not supported. The sink's "format.class" must be json or parquet, and its "file.conventions" moldau.`,
     );
-  const { generation, offset: start } = splitUniqueOffset(BigInt(first));
-  const end = splitUniqueOffset(BigInt(last)).offset + 1;
-  return { path, format, partition: Number(partition), generation, start, end };
+  const { generation, offset: start } = splitUniqueOffset(first);
+  const end = start + Number(last - first) + 1;
+  const contents = links.get(partition)?.contents.findLast(([from]) => BigInt(from) <= first)?.[1];
+  const hasRecordRows = times !== undefined && contents?.columns === undefined;
+  return { path, draftPath, format, partition, generation, start, end, times, hasRecordRows, contents };
 }
 
 function selectCommitted(files: readonly ArchivedFile[], link: Link): ArchivedFile[] {
-  const end = uniqueOffset({ generation: link.generation, offset: link.next });
-  const committed = new Map<bigint, ArchivedFile>();
-  for (const file of files) {
-    const start = uniqueOffset({ generation: file.generation, offset: file.start });
-    if (start >= end) continue;
-    const other = committed.get(start) ?? file;
-    if (other.end !== file.end) throw foreignFiles(`${file.path} overlaps ${other.path}`);
-    const contents = link.contents.findLast(([from]) => BigInt(from) <= start)?.[1];
-    committed.set(start, { ...file, contents });
+  const end = { generation: link.generation ?? 0, start: link.next };
+  const compare = (a: typeof end, b: typeof end): number => a.generation - b.generation || a.start - b.start;
+  const committed: ArchivedFile[] = [];
+  for (const file of files.toSorted(compare)) {
+    if (compare(file, end) >= 0) break;
+    const other = committed.at(-1);
+    if (other !== undefined && compare(other, file) === 0) {
+      if (other.end !== file.end) throw foreignFiles(`${file.path} overlaps ${other.path}`);
+      committed.pop();
+    }
+    committed.push(file);
   }
-  if (committed.size > link.fileCount)
+  if (committed.length > link.fileCount)
     throw foreignFiles(
-      `Partition ${files[0]!.partition} has ${committed.size} files instead of ${link.fileCount}`,
+      `Partition ${files[0]!.partition} has ${committed.length} files instead of ${link.fileCount}`,
     );
-  return [...committed.values()].sort((a, b) => a.generation - b.generation || a.start - b.start);
-}
-
-function sizeOf({ path, draftPath = path }: ArchivedFile): number {
-  const options = { throwIfNoEntry: false } as const;
-  return (statSync(draftPath, options) ?? statSync(path, options))?.size ?? 0;
+  return committed;
 }
 
 function foreignFiles(evidence: string): MoldauError {
@@ -138,8 +142,4 @@ function foreignFiles(evidence: string): MoldauError {
     'INVALID_ARGUMENT',
     `${evidence}. Move the files of other archives out of the directory.`,
   );
-}
-
-async function list(directory: string): Promise<string[]> {
-  return existsSync(directory) ? await readdir(directory) : [];
 }

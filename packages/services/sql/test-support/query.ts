@@ -12,6 +12,11 @@ import {
   type ResultValue,
 } from '../src/index.ts';
 
+interface QueryOptions extends Partial<QueryRequest> {
+  readonly registry?: RegistryClient;
+  readonly connectDirectory?: string;
+}
+
 interface QueryResult {
   columns: readonly ResultColumn[];
   rows: (readonly ResultValue[])[];
@@ -22,10 +27,10 @@ interface QueryResult {
 export async function query(
   kafka: Kafka,
   sql: string,
-  { registry, ...request }: Partial<QueryRequest> & { readonly registry?: RegistryClient } = {},
+  { registry, connectDirectory, ...request }: QueryOptions = {},
 ): Promise<QueryResult> {
   const runner = new QueryRunner({ clock: new NodeClock(), maxQueries: 1 });
-  const source = new KafkaSource({ kafka, registry });
+  const source = new KafkaSource({ kafka, registry, connectDirectory });
   const result: QueryResult = { columns: [], rows: [], notices: [], scannedOffsets: 0 };
   for await (const event of runner.run({ sql, limits: { memoryBytes: 2 ** 30 }, ...request }, { source })) {
     if (event.type === 'columns') result.columns = event.columns;

@@ -54,9 +54,15 @@ def read(location):
             if not path.is_file() or any(part[0] in "_." for part in path.relative_to(root).parts):
                 continue
             if sink == "json":
-                yield from (Stored(row, {}) for row in read_lines(path))
+                yield from (Stored(value_of(row), {}) for row in read_lines(path))
             else:
                 yield from (read_parquet if sink == "parquet" else read_avro)(path)
+
+
+def value_of(row):
+    """Removes the key and the time, which every row of a file must have."""
+    del row["_key"], row["_time"]
+    return row.get("_value", row)
 
 
 def read_lines(path):
@@ -138,7 +144,7 @@ def read_parquet(path):
     table = pyarrow.parquet.ParquetFile(path).read()
     types = {field.name: type_name(field.type) for field in table.schema}
     for at in range(table.num_rows):
-        yield Stored({name: plain(column[at]) for name, column in zip(table.column_names, table.columns)}, types)
+        yield Stored(value_of({name: plain(column[at]) for name, column in zip(table.column_names, table.columns)}), types)
 
 
 def read_avro(path):
@@ -176,7 +182,7 @@ def read_avro(path):
     with open(path, "rb") as file:
         reader = fastavro.reader(file)
         types = {field["name"]: type_name(field["type"]) for field in reader.writer_schema.get("fields", [])}
-        yield from (Stored(with_nano_times(reader.writer_schema, row), types) for row in reader)
+        yield from (Stored(value_of(with_nano_times(reader.writer_schema, row)), types) for row in reader)
 
 
 def days_from_civil(year, month, day):

@@ -1,10 +1,12 @@
 // Queries that try to read what their user may not.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
+import { existsSync, globSync, rmSync, symlinkSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { startConnectors } from '@moldau/connect';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { root } from '../../../harness/install-cache.ts';
 import { allow, SECRET, type SecuredConsole } from './secured-console.ts';
 
@@ -27,6 +29,39 @@ export const ACCESS_CASES = {
     const timeZone = `UTC'; copy (select 1) to ${written}; --`.slice(0, 100);
     assert.match(await site.call('sql', { sql: 'select 1', timeZone }), /^400.*not a time zone/);
     assert.equal(existsSync(join(site.data, 'written')), false);
+  },
+
+  async 'reads an archive only with READ on its topic, and follows no link'(site: SecuredConsole) {
+    const { kafka } = site;
+    const topics = ['open_old', 'described_old', 'described_deleted'];
+    await kafka.admin.topics.create(topics);
+    await kafka.admin.acls.create(allow('mallory', 'describe', 'described'));
+    await using producer = kafka.producer();
+    for (const topic of topics)
+      await producer.send(topic, { key: topic === 'open_old' ? 'ada' : SECRET, value: '{}', partition: 0 });
+    const directory = join(site.data, 'connect/old');
+    const sink = await startConnectors({
+      kafka,
+      connectors: { old: { 'connector.class': 'files', topics: topics.join(), directory } },
+    });
+    await waitUntil(() => sink.status.connectors[0]!.records === topics.length);
+    await sink.close();
+    for (const topic of topics) await kafka.admin.topics.deleteRecords({ topic, partition: 0, before: 1 });
+    await kafka.admin.topics.delete('described_deleted');
+
+    assert.match(await site.query("select _key from archive(open_old, 'old')"), /^200.*"ada"/);
+    await expectNoLeak(site, /^403/, [
+      "from archive(described_old, 'old')",
+      "from archive(described_old, 'none')",
+    ]);
+    await expectNoLeak(site, /^404/, ["from archive(described_deleted, 'old')"]);
+    await expectNoLeak(site, /^400.*outside/, ["from archive(open_old, '../security')"]);
+    const [denied, allowed] = globSync('*_old/*', { cwd: directory })
+      .sort()
+      .map((path) => join(directory, path));
+    rmSync(allowed!);
+    symlinkSync(denied!, allowed!);
+    await expectNoLeak(site, /^400.*symbolic link/, ["from archive(open_old, 'old')"]);
   },
 
   async 'shows no environment variable and no host path'(site: SecuredConsole) {

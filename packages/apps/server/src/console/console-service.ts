@@ -28,6 +28,7 @@ interface ConsoleDeps extends HostDeps {
   readonly openRegistry: () => Promise<string>;
   /** The same for the built-in Connect worker. Resolves to undefined if it is off. */
   readonly openConnect: () => Promise<string | undefined>;
+  readonly connectDirectory: string | undefined;
 }
 
 /** @throws Error if single sign-on is configured but cannot work */
@@ -35,7 +36,7 @@ export function mountConsole(
   listener: HttpListener,
   running: BrokerHost,
   options: ServerOptions,
-  { clock, logger, openRegistry, openConnect }: ConsoleDeps,
+  { clock, logger, openRegistry, openConnect, connectDirectory }: ConsoleDeps,
 ): ConsoleService {
   if (options.console === 'off') return NO_CONSOLE;
   const config = running.config.console;
@@ -61,7 +62,7 @@ export function mountConsole(
         access: await running.describeConsoleAccess(),
         options: {
           readOnly: options.console === 'read-only',
-          sql: config.sql,
+          sql: { ...config.sql, connectDirectory },
           schemaRegistry: await chooseRegistry(running.config, openRegistry),
           connectUrl: options.connectUrl ?? (await openConnect()),
           isConnectBuiltIn: options.connectUrl === undefined,

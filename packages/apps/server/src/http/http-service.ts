@@ -138,7 +138,13 @@ export async function startHttpService(
           logger,
           openRegistry: async () => (config.schemaRegistry.enabled ? openWorkerRegistry() : undefined),
         });
-        webConsole = mountConsole(listener, running, options, { clock, logger, openRegistry, openConnect });
+        webConsole = mountConsole(listener, running, options, {
+          clock,
+          logger,
+          openRegistry,
+          openConnect,
+          connectDirectory: connectPlan.directory,
+        });
       }
       if (webConsole?.url !== undefined) await running.recordHistory();
       brokers = running;

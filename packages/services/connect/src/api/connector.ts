@@ -70,8 +70,6 @@ export interface SinkInput {
   readonly valueConverter: string | undefined;
   /** Whether transforms can change or drop records. */
   readonly hasTransforms: boolean;
-  /** Whether a record can be omitted without failing the task, as with `errors.tolerance: all`. */
-  readonly skipsRecords: boolean;
 }
 
 /** What a sink would receive, for checking that the destination can store it. */

@@ -115,6 +115,8 @@ export interface BufferingSinkWriter {
   openPartition(partition: TopicPartition, signal: AbortSignal): Promise<PartitionWriter>;
   /** If true, a partition is opened for `undoInserts` even if it has no new record. */
   readonly undoesInserts?: boolean | undefined;
+  /** If true, the runtime reads a partition again when its writer's `position` has decreased. */
+  readonly refills?: boolean | undefined;
   /** Returns how the destination can differ from the records, for the `warning` of the status. */
   findWarning?(): string | undefined;
   close?(): Promise<void> | void;
@@ -134,6 +136,13 @@ export interface PartitionWriter {
    * when the log ends before that position.
    */
   start?(start: WriterStart): void;
+  /**
+   * Called after start() if the destination has lost records, and the sink `refills`. If the log starts after
+   * `position`, store that gap and advance `position`.
+   */
+  prepareRefill?(logStartOffset: number): Promise<void>;
+  /** Called before put() for each record that the runtime has skipped because it could not be converted. */
+  onSkipped?(offset: number): void;
   /**
    * Stores the history, and deletes the rows that lost records have inserted, if their source sends them
    * again. It is called between start() and the first put(), possibly several times for the same records.

@@ -31,6 +31,8 @@ export class ArchiveChain {
   readonly #directory: string;
   readonly #contents: FileContents | undefined;
   #end: ArchiveEnd & Inventory = { next: 0, fileCount: 0, byteCount: 0, contents: [] };
+  /** The name of the link that has `#end`. */
+  #lastLink = '';
 
   constructor(store: FileStore, { topic, partition }: TopicPartition, contents?: FileContents) {
     this.#contents = contents;
@@ -38,7 +40,7 @@ export class ArchiveChain {
     this.#directory = linkDirectory(topic, partition);
   }
 
-  get end(): ArchiveEnd {
+  get end(): ArchiveEnd & Inventory {
     return this.#end;
   }
 
@@ -53,16 +55,23 @@ export class ArchiveChain {
     const names = await this.#store.list(this.#directory);
     await this.#rename(link, names);
     this.#end = link;
+    this.#lastLink = newest;
     await this.#clean(names, newest);
   }
 
   /** Notes for the next link that the archive will lack a range of offsets, which can be empty. */
   skip(start: number, end: number): void {
-    // A new archive may begin at any offset.
-    if (start >= end || this.#end.next === 0) return;
+    if (start >= end) return;
     const earlier = this.#end.skipped ?? { start, end };
     const skipped = { start: Math.min(start, earlier.start), end: Math.max(end, earlier.end) };
     this.#end = { ...this.#end, skipped };
+  }
+
+  /** Notes for the next link that the files of a range of offsets are lost, and that the log lacks it too. */
+  markLost(start: number, end: number, foundAtMs: number): void {
+    const earlier = this.#end.lost ?? { start, end };
+    const lost = { start: Math.min(start, earlier.start), end: Math.max(end, earlier.end), foundAtMs };
+    this.#end = { ...this.#end, lost };
   }
 
   /** Returns the draft path to which a file is uploaded. */
@@ -74,7 +83,7 @@ export class ArchiveChain {
    * Commits uploaded drafts as the records up to `end`, and renames them. After a failure, call it again
    * with the same arguments.
    *
-   * @throws RewindError if another worker has committed these offsets
+   * @throws RewindError if another worker has committed these offsets, or the archive was lost
    */
   async add(id: string, end: ArchiveEnd, files: readonly Draft[], bytes: number): Promise<void> {
     const name = `${linkName(this.#end)}.json`;
@@ -82,6 +91,7 @@ export class ArchiveChain {
     const newest = newestLink(names);
     if (newest !== undefined && newest > name)
       throw new RewindError('another worker has written later records');
+    if ((newest ?? '') < this.#lastLink) throw new RewindError('the commit files have disappeared');
     const link: Link = { format: LINK_FORMAT, ...end, ...this.#inventoryWith(files, bytes), by: id, files };
     const missing = files.find((file) => !this.#isListed(file, names));
     if (newest !== name && missing !== undefined)
@@ -95,10 +105,11 @@ export class ArchiveChain {
     for (const { from, to } of files) await this.#store.move(from, to);
     await this.#clean(names, name);
     this.#end = link;
+    this.#lastLink = name;
   }
 
   #inventoryWith(files: readonly Draft[], bytes: number): Inventory {
-    const { fileCount, byteCount, skipped, contents } = this.#end;
+    const { fileCount, byteCount, skipped, lost, contents } = this.#end;
     const current = this.#contents;
     const hasChanged =
       current !== undefined && JSON.stringify(current) !== JSON.stringify(contents.at(-1)?.[1]);
@@ -106,6 +117,7 @@ export class ArchiveChain {
       fileCount: fileCount + files.length,
       byteCount: byteCount + bytes,
       skipped,
+      lost,
       contents: hasChanged ? [...contents, [linkName(this.#end), current]] : contents,
     };
   }

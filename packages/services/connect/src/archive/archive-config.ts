@@ -43,7 +43,7 @@ export const ARCHIVE_CONFIG_DEF = {
   }),
   columns: optional(
     list(
-      `the fields to write, such as page, amount:long, @offset:long. The types are ${COLUMN_TYPES}. Default: all fields of the value's schema`,
+      `the fields to write, such as page, amount:long, @offset:long. The types are ${COLUMN_TYPES}. Default: the value's fields, _key and _time`,
     ),
   ),
   gzip: boolean('compress JSON, CSV, text and bytes files', { default: false }),
@@ -67,9 +67,8 @@ export const ARCHIVE_CONFIG_DEF = {
     { default: 'NONE' },
   ),
   'behavior.on.null.values': oneOf(
-    'how to handle a null value. `ignore` skips the record, and `fail` rejects it. `write` ' +
-      'writes the null to text files, and to JSON files if "columns" is not set. With other formats, ' +
-      '`write` rejects the record',
+    'how to handle a null value. `ignore` skips the record, and `fail` rejects it. `write` rejects it ' +
+      'only if the file cannot hold it, as with "columns"',
     ['write', 'ignore', 'fail'],
     { default: 'write' },
   ),
@@ -147,7 +146,7 @@ export const ARCHIVE_CONFIG_DEF = {
     max: 20,
   }),
   'file.conventions': oneOf(
-    "whether file names, times in JSON and rotate.interval.ms follow Moldau's conventions " +
+    "whether file names, rows, the refill of a lost archive and rotate.interval.ms follow Moldau's conventions " +
       "(`moldau`) or those of Confluent's sinks (`confluent-s3`, `confluent-hdfs`)",
     ['moldau', 'confluent-s3', 'confluent-hdfs'],
     { default: 'moldau' },
@@ -200,11 +199,9 @@ export const ARCHIVE_SINK = {
 
 /** Whether the configured converter yields JSON values without a schema. */
 function isSchemalessJson(raw: RawConfig): boolean {
-  // A config that was written for Kafka Connect often relies on the default converter of its Kafka Connect
-  // worker, which is unknown here. Such a config is recognized by `file.conventions`, which
-  // `archiveDefaults()` sets for Confluent's class names.
-  if (raw['value.converter'] === undefined && raw['file.conventions'] !== undefined) return false;
-  const converter = toConfigString(raw['value.converter'] ?? 'json') ?? '';
+  // The default converter uses the topic's schema, or is that of a Kafka Connect worker. Neither is known here.
+  if (raw['value.converter'] === undefined) return false;
+  const converter = toConfigString(raw['value.converter']) ?? '';
   const schemasEnabled = raw['value.converter.schemas.enable'] ?? converter !== 'json';
   return (
     /(?:^json|\.JsonConverter)$/.test(converter) && toConfigString(schemasEnabled)?.toLowerCase() !== 'true'

@@ -1,13 +1,13 @@
 // Turns the validated config of an archive sink (files, S3 or HDFS) into the options of its writers.
 //
-// If `columns` is not set, the file schema is the schema of the record's value.
+// If `columns` is not set, the file schema comes from the schema of the record's value or of its topic.
 //
 // Records with different schemas go to different files. `schema.compatibility` reduces the number of files by
 // writing a record with another version of its schema, but only if that loses no value.
 //
-// Schemaless records are rejected, because types inferred from the first records of a file might not fit
-// later records.
+// Columns are never inferred, because the types of a file's first records might not fit later records.
 
+import { formatFileName } from '@moldau/archive-format/file-name';
 import type { Clock, Random } from '@moldau/runtime';
 import { conform } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
@@ -15,10 +15,11 @@ import { type DataSchema, memoizeBySchema } from '@moldau/schemas/data/schema';
 import type { SinkInput } from '../api/connector.ts';
 import type { SinkRecord } from '../api/writer-api.ts';
 import type { ArchiveConfig } from './archive-config.ts';
-import type { ArchiveOptions, Rotation } from './archive-writer.ts';
+import type { ArchiveSinkOptions } from './archive.ts';
+import type { Rotation } from './archive-writer.ts';
 import { parseColumns, type Table } from './columns.ts';
 import type { FileFormat } from './file-format.ts';
-import { byteLines, csv, jsonLines, textLines } from './line-format.ts';
+import { byteLines, csv, jsonLines, recordLines, textLines } from './line-format.ts';
 import {
   byFields,
   byKafkaPartition,
@@ -31,6 +32,7 @@ import {
   type TimestampExtractor,
   TimeZone,
 } from './partitioner.ts';
+import { plainJsonTable, recordTable } from './record-table.ts';
 
 /**
  * Size limit of the schema caches, in characters of schema JSON. The caches need a limit because every record
@@ -39,9 +41,18 @@ import {
 const MAX_CACHED_CHARS = 1_000_000;
 
 export type ArchivePlan = Pick<
-  ArchiveOptions,
-  'getFormat' | 'partitioner' | 'fileName' | 'nulls' | 'rotation' | 'contents'
+  ArchiveSinkOptions,
+  | 'getFormat'
+  | 'partitioner'
+  | 'fileName'
+  | 'nulls'
+  | 'rotation'
+  | 'contents'
+  | 'refills'
+  | 'findFormatWarning'
 >;
+
+type FormatChoice = Pick<ArchivePlan, 'getFormat' | 'findFormatWarning'>;
 
 const DEFAULT_ROTATE_MS = 60_000;
 
@@ -62,16 +73,13 @@ export async function createArchivePlan(
   const zone = new TimeZone(config.timezone);
   const extract = createExtractor(config, clock);
   return {
-    getFormat: await selectFormat(config, random, config.gzip ? gzipLevel : undefined),
+    ...(await selectFormat(config, random, config.gzip ? gzipLevel : undefined)),
     partitioner: createPartitioner(config, zone, extract),
     fileName: createFileName(config),
     nulls: config['behavior.on.null.values'],
     rotation: createRotation(config, zone, extract),
-    contents: input && {
-      ...input,
-      skipsRecords: input.skipsRecords || config['behavior.on.null.values'] === 'ignore',
-      columns: config.columns,
-    },
+    contents: input && { ...input, columns: config.columns },
+    refills: config['file.conventions'] === 'moldau',
   };
 }
 
@@ -125,6 +133,30 @@ export function formatBySchema(
   };
 }
 
+/** Chooses among formats whose rows have the record's key and time. They also accept plain JSON. */
+function recordFormats(
+  createFormat: (table: Table) => FileFormat,
+  compatibility: Compatibility,
+): FormatChoice {
+  const forOwnSchema = formatBySchema((table) => createFormat(recordTable(table)), compatibility);
+  const forTopicSchema = memoizeBySchema((schema) => createFormat(plainJsonTable(schema)));
+  const withoutSchema = createFormat(plainJsonTable(undefined));
+  let schemalessTopic: string | undefined;
+  return {
+    getFormat(record) {
+      const { topic, value, valueSchema, declaredSchema } = record;
+      if (value !== null && (valueSchema ?? declaredSchema) === undefined) schemalessTopic = topic;
+      else if (value !== null && topic === schemalessTopic) schemalessTopic = undefined;
+      if (value !== null && valueSchema !== undefined) return forOwnSchema(record);
+      return declaredSchema === undefined ? withoutSchema : forTopicSchema(declaredSchema);
+    },
+    findFormatWarning: () =>
+      schemalessTopic &&
+      `The topic ${schemalessTopic} has no schema, so its values are stored as JSON text in the column ` +
+        '_value. Declare a schema for the topic, or set "columns".',
+  };
+}
+
 /**
  * Whether both schemas interpret values the same way. False if, for example, microseconds would be read as
  * milliseconds.
@@ -161,17 +193,25 @@ async function selectFormat(
   config: ArchiveConfig,
   random: Random,
   gzipLevel: number | undefined,
-): Promise<ArchivePlan['getFormat']> {
+): Promise<FormatChoice> {
   const { columns, 'file.conventions': conventions } = config;
   const table = columns === undefined ? undefined : (parseColumns(columns) as Table);
-  const always = (format: FileFormat) => (): FileFormat => format;
-  const withColumns = (create: (table: Table) => FileFormat): ArchivePlan['getFormat'] =>
-    table === undefined ? formatBySchema(create, config['schema.compatibility']) : always(create(table));
+  const isMoldau = conventions === 'moldau';
+  const always = (format: FileFormat): FormatChoice => ({ getFormat: () => format });
+  const withColumns = (create: (table: Table) => FileFormat): FormatChoice => {
+    if (table !== undefined) return always(create(table));
+    const compatibility = config['schema.compatibility'];
+    return isMoldau
+      ? recordFormats(create, compatibility)
+      : { getFormat: formatBySchema(create, compatibility) };
+  };
   switch (config['format.class']) {
     case 'json': {
-      const isMoldau = conventions === 'moldau';
       const style = { plainDecimals: config['json.decimal.format'] === 'NUMERIC', isoTimes: isMoldau };
-      return always(jsonLines({ extension: isMoldau ? '.jsonl' : '.json', gzipLevel }, style, table));
+      const options = { extension: isMoldau ? '.jsonl' : '.json', gzipLevel };
+      return always(
+        isMoldau && table === undefined ? recordLines(options, style) : jsonLines(options, style, table),
+      );
     }
     case 'text':
       return always(textLines({ extension: '.txt', gzipLevel }));
@@ -222,16 +262,20 @@ function createPartitioner(config: ArchiveConfig, zone: TimeZone, extract: Times
   }
 }
 
-/**
- * Returns the function that names files. A name has the file's first and last offset, except with the
- * conventions of Confluent's S3 sink, which uses only the first.
- */
 function createFileName(config: ArchiveConfig): ArchivePlan['fileName'] {
-  const pad = (offset: bigint): string =>
-    String(offset).padStart(config['filename.offset.zero.pad.width'], '0');
-  const includesLastOffset = config['file.conventions'] !== 'confluent-s3';
-  return ({ topic, partition }, first, last) =>
-    [topic, partition, pad(first), ...(includesLastOffset ? [pad(last)] : [])].join(config['file.delim']);
+  const { 'file.conventions': conventions, 'file.delim': delimiter } = config;
+  return ({ topic, partition }, first, last, times) =>
+    formatFileName(
+      {
+        topic,
+        delimiter,
+        partition,
+        first,
+        last: conventions === 'confluent-s3' ? undefined : last,
+        times: conventions === 'moldau' ? times : undefined,
+      },
+      config['filename.offset.zero.pad.width'],
+    );
 }
 
 function createRotation(config: ArchiveConfig, zone: TimeZone, extract: TimestampExtractor): Rotation {

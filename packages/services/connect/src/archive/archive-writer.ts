@@ -10,12 +10,13 @@
 // - Only sealed files are published. They never change, so a failed upload or rename is retried with the same
 //   files.
 // - After any other failure the writer is unusable, and the records must be read again.
-import type { Draft, FileContents } from '@moldau/archive-format/links';
+import { parseFileName, type TimeRange } from '@moldau/archive-format/file-name';
+import type { Draft, FileContents, Inventory } from '@moldau/archive-format/links';
 import type { TopicPartition } from '@moldau/client';
 import { uniqueOffset } from '@moldau/protocol/records/generations';
 import { type Clock, type Disk, DiskError } from '@moldau/runtime';
 import { DataError, describeValue } from '@moldau/schemas/data/data-error';
-import { RewindError } from '../api/connector.ts';
+import { ConnectorFailure, RewindError } from '../api/connector.ts';
 import type { PartitionWriter, RejectRecord, SinkRecord, WriterStart } from '../api/writer-api.ts';
 import { ArchiveChain } from './archive-chain.ts';
 import type { FileFormat } from './file-format.ts';
@@ -61,7 +62,7 @@ export interface ArchiveOptions {
   readonly newId: () => string;
   readonly partitioner: Partitioner;
   /** Returns a file name without its extension, from the unique offsets of its first and last record. */
-  readonly fileName: (partition: TopicPartition, first: bigint, last: bigint) => string;
+  readonly fileName: (partition: TopicPartition, first: bigint, last: bigint, times: TimeRange) => string;
   readonly rotation: Rotation;
   readonly contents?: FileContents | undefined;
   /** Returns how much heap this writer is allowed to use, in bytes. */
@@ -88,6 +89,7 @@ const MAX_PATH_BYTES = 900;
  * The offset with the most digits, used to check the length of a path before the file's offsets are known.
  */
 const MAX_OFFSET = Number.MAX_SAFE_INTEGER;
+const MAX_TIMES: TimeRange = { minMs: Infinity, maxMs: Infinity };
 
 export class ArchiveWriter implements PartitionWriter {
   readonly #options: ArchiveOptions;
@@ -114,6 +116,8 @@ export class ArchiveWriter implements PartitionWriter {
   #durableOffset = 0;
   #position = 0;
   #start: WriterStart | undefined;
+  /** Set until the first put(). The writer never receives the offsets from its position up to this one. */
+  #readFrom: number | undefined;
   #failure: { readonly error: unknown } | undefined;
 
   constructor(options: ArchiveOptions, partition: TopicPartition) {
@@ -136,10 +140,31 @@ export class ArchiveWriter implements PartitionWriter {
     return this.#chain.end.history;
   }
 
+  get lost(): Inventory['lost'] {
+    return this.#chain.end.lost;
+  }
+
   start(start: WriterStart): void {
     this.#start = start;
     this.#next = this.#durableOffset = this.#position = start.position;
-    this.#chain.skip(start.position, start.readFrom ?? start.position);
+    // A new archive may begin at any offset.
+    this.#readFrom = this.#chain.end.next === 0 ? undefined : start.readFrom;
+  }
+
+  onSkipped(offset: number): void {
+    this.#chain.skip(offset, offset + 1);
+  }
+
+  async prepareRefill(logStartOffset: number): Promise<void> {
+    const { clock, newId } = this.#options;
+    await this.#rejectUncommittedFiles().catch(rethrowClassified);
+    if (logStartOffset <= this.#position) return;
+    // A link without files keeps the loss known, even if the partition never gets another record.
+    this.#chain.markLost(this.#position, logStartOffset, clock.now());
+    await this.#publish({ id: newId(), next: logStartOffset, files: [], drafts: [] }).catch(
+      rethrowClassified,
+    );
+    this.#next = this.#durableOffset = this.#position = logStartOffset;
   }
 
   put(records: readonly SinkRecord[], next: number, reject: RejectRecord): Promise<void> {
@@ -147,8 +172,13 @@ export class ArchiveWriter implements PartitionWriter {
       const { rotation, memoryLimit, nulls } = this.#options;
       const limit = memoryLimit();
       const sealedBefore = this.#sealed.length;
+      this.#chain.skip(this.#position, this.#readFrom ?? 0);
+      this.#readFrom = undefined;
       for (const record of records) {
-        if (record.value === null && nulls === 'ignore') continue;
+        if (record.value === null && nulls === 'ignore') {
+          this.onSkipped(record.offset);
+          continue;
+        }
         try {
           const time = rotation.span?.extract(record) ?? 0;
           if (this.#records > 0 && time - this.#firstRecordTime >= (rotation.span?.ms ?? Infinity))
@@ -156,6 +186,7 @@ export class ArchiveWriter implements PartitionWriter {
           this.#add(record, time);
         } catch (error) {
           if (!(error instanceof DataError) || this.#failure !== undefined) throw error;
+          this.onSkipped(record.offset);
           reject(record, error);
         }
         if (this.#records >= rotation.records || this.#files.length >= MAX_OPEN_FILES)
@@ -189,10 +220,25 @@ export class ArchiveWriter implements PartitionWriter {
 
   async discard(): Promise<void> {
     this.#failure ??= { error: new Error('The writer was discarded.') };
+    this.#byDirectory.clear();
     await this.#removeStaged([
       ...this.#files.splice(0),
       ...this.#sealed.splice(0).flatMap(({ files }) => files),
     ]);
+  }
+
+  /** If only the commit files are lost, a refill would store the records of the remaining files twice. */
+  async #rejectUncommittedFiles(): Promise<void> {
+    const { topic, partition } = this.#partition;
+    const { next: offset, generation } = this.#chain.end;
+    for await (const path of this.#options.store.listTree(topic)) {
+      const name = parseFileName(path.slice(path.lastIndexOf('/') + 1), topic);
+      if (name?.partition !== partition || name.first < uniqueOffset({ offset, generation })) continue;
+      throw new ConnectorFailure(
+        `The archive has ${path}, but has lost its commit file. Restore the directory _moldau. Or move the ` +
+          `partition's files from offset ${offset} on elsewhere, so that the sink can refill the archive.`,
+      );
+    }
   }
 
   /** Runs work that changes the staged files. If the work fails, the writer becomes unusable. */
@@ -216,7 +262,7 @@ export class ArchiveWriter implements PartitionWriter {
     let file = siblings?.find((item) => item.format === format);
     const before = file?.memory ?? 0;
     if (file === undefined) {
-      checkPath(this.#path({ directory, format, first: MAX_OFFSET, last: MAX_OFFSET }));
+      checkPath(this.#path({ directory, format, first: MAX_OFFSET, last: MAX_OFFSET, times: MAX_TIMES }));
       file = new StagedFile(disk, `${staging}/${newId()}`, directory, format);
       // The file is registered only if the record is accepted, so no file is empty.
       file.add(record);
@@ -246,9 +292,10 @@ export class ArchiveWriter implements PartitionWriter {
     format,
     first,
     last,
-  }: Pick<StagedFile, 'directory' | 'format' | 'first' | 'last'>): string {
+    times,
+  }: Pick<StagedFile, 'directory' | 'format' | 'first' | 'last' | 'times'>): string {
     const unique = (offset: number): bigint => uniqueOffset({ offset, generation: this.#start?.generation });
-    const name = this.#options.fileName(this.#partition, unique(first), unique(last));
+    const name = this.#options.fileName(this.#partition, unique(first), unique(last), times);
     return `${directory}/${name}${format.extension}`;
   }
 

@@ -33,19 +33,30 @@ export interface ArchiveSinkOptions extends Omit<ArchiveOptions, 'store' | 'stag
   /** The local directory under which files are staged. */
   readonly stagingParent: string;
   readonly closeStore?: () => Promise<void>;
+  readonly refills?: boolean;
+  readonly findFormatWarning?: () => string | undefined;
 }
 
 /** The heap budget for records that are not encoded yet, shared by all partitions. */
 const MEMORY_BUDGET = 32 * 1024 * 1024;
 const MIN_MEMORY_PER_PARTITION = 512 * 1024;
+/** Nothing can repair a loss, so its warning ends after this time. SQL continues to report the gap. */
+const LOSS_WARNING_MS = 30 * 86_400_000;
 
 export class Archive implements BufferingSinkWriter {
+  readonly refills: boolean;
   readonly #options: ArchiveSinkOptions;
+  readonly #lastWriters = new Map<string, ArchiveWriter>();
   #staging: Promise<StagingDirectory> | undefined;
   #writerCount = 0;
 
   constructor(options: ArchiveSinkOptions) {
     this.#options = options;
+    this.refills = options.refills ?? false;
+  }
+
+  findWarning(): string | undefined {
+    return [this.#describeLoss(), this.#options.findFormatWarning?.()].filter(Boolean).join(' ') || undefined;
   }
 
   /**
@@ -55,9 +66,23 @@ export class Archive implements BufferingSinkWriter {
    */
   async openPartition(partition: TopicPartition, signal?: AbortSignal): Promise<ArchiveWriter> {
     const writer = await this.#openWriter(partition).catch(rethrowClassified);
+    this.#lastWriters.set(`${partition.topic}-${partition.partition}`, writer);
     if (signal?.aborted !== true) this.#writerCount++;
     signal?.addEventListener('abort', () => this.#writerCount--, { once: true });
     return writer;
+  }
+
+  #describeLoss(): string | undefined {
+    const sinceMs = this.#options.clock.now() - LOSS_WARNING_MS;
+    const [first, ...others] = [...this.#lastWriters].flatMap(([name, { lost }]) =>
+      lost !== undefined && lost.foundAtMs > sinceMs ? { name, ...lost } : [],
+    );
+    if (first === undefined) return undefined;
+    const more = others.length === 0 ? '' : `, and records of ${others.length} more partitions`;
+    return (
+      `The archive was lost or replaced. It lacks the offsets ${first.start} to ${first.end - 1} of ` +
+      `${first.name}${more}, which the topic no longer has. The sink writes the later records again.`
+    );
   }
 
   async #openWriter(partition: TopicPartition): Promise<ArchiveWriter> {

@@ -29,6 +29,8 @@ export interface FileStore {
   read(path: string): Promise<Uint8Array>;
   /** Returns the names in a directory, or an empty list if the directory is missing. */
   list(directory: string): Promise<readonly string[]>;
+  /** Yields the paths of the files in a directory and its subdirectories. */
+  listTree(directory: string): AsyncIterable<string>;
   /** Removes files. Missing files are ignored. */
   remove(paths: readonly string[]): Promise<void>;
 }
@@ -137,6 +139,13 @@ export class DirectoryStore implements FileStore {
     const path = this.#path(directory);
     if (!(await this.#disk.exists(path))) return [];
     return (await this.#disk.list(path)).map(({ name }) => name);
+  }
+
+  async *listTree(directory: string): AsyncIterable<string> {
+    if (!(await this.#disk.exists(this.#path(directory)))) return;
+    for (const { name, kind } of await this.#disk.list(this.#path(directory)))
+      if (kind === 'directory') yield* this.listTree(`${directory}/${name}`);
+      else yield `${directory}/${name}`;
   }
 
   async remove(paths: readonly string[]): Promise<void> {

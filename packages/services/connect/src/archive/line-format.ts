@@ -10,6 +10,7 @@ import { getField } from '@moldau/schemas/data/schema';
 import type { SinkRecord } from '../api/writer-api.ts';
 import { asStruct, type Table } from './columns.ts';
 import type { DrainMode, FileEncoder, FileFormat } from './file-format.ts';
+import { recordLine } from './record-table.ts';
 import { wellFormed } from './storage-type.ts';
 
 export interface LineOptions {
@@ -25,9 +26,16 @@ const MEMBER_BYTES = 262_144;
 export function jsonLines(options: LineOptions, style: PayloadStyle = READABLE, table?: Table): FileFormat {
   if (table !== undefined)
     return lines(options, '', (record) => `${stringifyJson(table.row(record), table.schema, style)}\n`);
-  return lines(options, '', ({ value, valueSchema }) => {
-    return value === null ? 'null\n' : `${stringifyJson(value, valueSchema, style)}\n`;
-  });
+  return lines(options, '', (record) => `${valueJson(record, style)}\n`);
+}
+
+/** Like jsonLines(), but each line also has the record's key and time. */
+export function recordLines(options: LineOptions, style: PayloadStyle): FileFormat {
+  return lines(options, '', (record) => `${recordLine(record, valueJson(record, style))}\n`);
+}
+
+function valueJson({ value, valueSchema }: SinkRecord, style: PayloadStyle): string {
+  return value === null ? 'null' : stringifyJson(value, valueSchema, style);
 }
 
 /**

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { after, test } from 'node:test';
+import { ArchiveDirectory } from '@moldau/archive-format/archive-directory';
 import type { ArchivedFile } from '@moldau/archive-format/list-archive';
 import { countRows, readRows } from '@moldau/archive-format/read-rows';
 import { fromPayload } from '@moldau/schemas/data/conform';
@@ -31,6 +32,7 @@ const STRUCT: DataSchema = {
 const SAMPLES: readonly (readonly [DataSchema, ...json: string[]])[] = [
   [LONG, '9223372036854775807', '-1'],
   [TEXT, '"\uFEFF책\\n"', '""'],
+  [{ type: 'array', items: { type: 'json' } }, '["1",1,{"a":[]}]'],
   [{ type: 'bytes' }, '"/wA="'],
   [{ type: 'float' }, '0.1', '"NaN"'],
   [decimalSchema(2), '-123456789012345678901234567890.10'],
@@ -55,12 +57,20 @@ async function checkRoundTrip(
     for (const line of lines) encoder.add(sinkRecord(0, null, fromPayload(schema, parseJson(line))));
     return encoder.drain(mode);
   });
-  const file = { path: join(directory.path, 'file'), format: format.extension as ArchivedFile['format'] };
-  writeFileSync(file.path, Buffer.concat(parts));
-  assert.deepEqual((await Readable.from(readRows(file)).toArray()).flat().map(String), [...lines, ...lines]);
-  assert.equal(await countRows(file), 2 * lines.length);
-  writeFileSync(file.path, Buffer.concat(parts).subarray(0, -1));
-  await assert.rejects(Readable.from(readRows(file)).toArray());
+  const archive = await ArchiveDirectory.open(directory.path, 'clicks');
+  const file = {
+    path: 'clicks+0+0',
+    hasRecordRows: false,
+    format: format.extension as ArchivedFile['format'],
+  };
+  writeFileSync(join(directory.path, file.path), Buffer.concat(parts));
+  assert.deepEqual((await Readable.from(readRows(archive, file)).toArray()).flat().map(String), [
+    ...lines,
+    ...lines,
+  ]);
+  assert.equal(await countRows(archive, file), 2 * lines.length);
+  writeFileSync(join(directory.path, file.path), Buffer.concat(parts).subarray(0, -1));
+  await assert.rejects(Readable.from(readRows(archive, file)).toArray());
 }
 
 for (const [index, [type, ...values]] of SAMPLES.entries()) {

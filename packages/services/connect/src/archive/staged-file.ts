@@ -24,6 +24,7 @@ export class StagedFile {
   /** Offsets of the first and last record, or -1 while the file is empty. */
   first = -1;
   last = -1;
+  readonly times = { minMs: Infinity, maxMs: -Infinity };
   /** Number of bytes written so far. */
   bytes = 0;
   readonly #disk: Disk;
@@ -53,6 +54,8 @@ export class StagedFile {
     this.#encoder!.add(record);
     if (this.first < 0) this.first = record.offset;
     this.last = record.offset;
+    this.times.minMs = Math.min(this.times.minMs, record.timestamp);
+    this.times.maxMs = Math.max(this.times.maxMs, record.timestamp);
     this.#records++;
   }
 

@@ -37,7 +37,7 @@ function archive(broker: TestBroker, directory: string, overrides: object = {}):
   });
 }
 
-/** Returns the names of the published files and the numbers in them, ordered by file name. */
+/** Returns the names of the published files without their times, and the numbers in them, in order. */
 function read(directory: string): { readonly names: string[]; readonly numbers: number[] } {
   const names = globSync('clicks/**/*.jsonl', { cwd: directory }).sort();
   const numbers = names.flatMap((name) =>
@@ -46,7 +46,7 @@ function read(directory: string): { readonly names: string[]; readonly numbers: 
       .split('\n')
       .map((line) => (JSON.parse(line) as { n: number }).n),
   );
-  return { names, numbers };
+  return { names: names.map((name) => name.replace(/\+\d+\+\d+\./, '.')), numbers };
 }
 
 void test('stores each record once, in partition order, in files named by offsets', async (t) => {
@@ -108,7 +108,7 @@ void test('rejects an archive in another format, and leaves it unchanged', async
   writeFileSync(path, link);
   await send(broker, 0, 5);
   const running = await archive(broker, directory);
-  await assert.rejects(running.stopped, /has format 0, but this version supports format 1/);
+  await assert.rejects(running.stopped, /has format 0, but this version supports format 2/);
   await running.close();
   const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((each) =>
     each.isFile(),
@@ -136,8 +136,8 @@ void test('a number that Parquet cannot hold rejects one record, not the whole f
   const tolerant = await archive(broker, directory, { ...config, 'errors.tolerance': 'all' });
   await waitUntil(() => tolerant.status.connectors[0]!.records === 501);
   await tolerant.close();
-  const file = new Uint8Array(readFileSync(join(directory, 'clicks/clicks+0+0000000000+0000000500.parquet')))
-    .buffer;
+  const [name] = globSync('clicks/clicks+0+0000000000+0000000500+*.parquet', { cwd: directory });
+  const file = new Uint8Array(readFileSync(join(directory, name!))).buffer;
   assert.deepEqual(
     [(await parquetReadObjects({ file })).length, tolerant.status.connectors[0]!.skipped],
     [500, 1],

@@ -207,6 +207,11 @@ interface Operation {
   readonly query?: Readonly<Record<string, string>>;
 }
 
+interface FileStatus {
+  readonly pathSuffix: string;
+  readonly type: 'FILE' | 'DIRECTORY' | 'SYMLINK';
+}
+
 interface Reply {
   readonly status: number;
   readonly location?: string | null;
@@ -263,16 +268,26 @@ export class WebHdfsStore implements FileStore {
   }
 
   async list(directory: string): Promise<readonly string[]> {
-    const listing = await this.#json<{ FileStatuses: { FileStatus: { pathSuffix: string }[] } }>({
-      method: 'GET',
-      path: directory,
-      op: 'LISTSTATUS',
-    });
-    return listing?.FileStatuses.FileStatus.map(({ pathSuffix }) => pathSuffix) ?? [];
+    return (await this.#listStatus(directory)).map(({ pathSuffix }) => pathSuffix);
+  }
+
+  async *listTree(directory: string): AsyncIterable<string> {
+    for (const { pathSuffix, type } of await this.#listStatus(directory))
+      if (type === 'DIRECTORY') yield* this.listTree(`${directory}/${pathSuffix}`);
+      else yield `${directory}/${pathSuffix}`;
   }
 
   async remove(paths: readonly string[]): Promise<void> {
     for (const path of paths) await this.#json({ method: 'DELETE', path, op: 'DELETE' });
+  }
+
+  async #listStatus(path: string): Promise<readonly FileStatus[]> {
+    const listing = await this.#json<{ FileStatuses: { FileStatus: FileStatus[] } }>({
+      method: 'GET',
+      path,
+      op: 'LISTSTATUS',
+    });
+    return listing?.FileStatuses.FileStatus ?? [];
   }
 
   /** Returns the file's length in bytes, or undefined if the file is missing. */

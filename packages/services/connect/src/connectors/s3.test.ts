@@ -68,10 +68,13 @@ void test(
     });
     const keys = (await store.list('clicks/')).map(({ key }) => key);
     assert.deepEqual(keys, [
-      'clicks/year=2026/month=12/day=20/hour=09/clicks+0+0000000000+0000000006.jsonl',
-      'clicks/year=2026/month=12/day=20/hour=09/clicks+0+0000000007+0000000013.jsonl',
+      'clicks/year=2026/month=12/day=20/hour=09/clicks+0+0000000000+0000000006+1797757200000+1797757200000.jsonl',
+      'clicks/year=2026/month=12/day=20/hour=09/clicks+0+0000000007+0000000013+1797757200000+1797757200000.jsonl',
     ]);
-    assert.match(Buffer.from(await store.get(keys[1]!)).toString(), /^"other 0"\n[^]*"other 6"\n$/);
+    assert.match(
+      Buffer.from(await store.get(keys[1]!)).toString(),
+      /^\{"_value":"other 0","_key":null,"_time":"2026-12-20T09:00:00.000Z"\}\n[^]*"other 6".*\n$/,
+    );
     store.close();
   },
 );
@@ -99,7 +102,12 @@ void test(
     t.after(() => store.close());
     const files = await Promise.all((await store.list('rewound/clicks/')).map(({ key }) => store.get(key)));
     const expected = DELIVERED_ACROSS_REWINDS.map(([n]) => `{"n":${n}}\n`);
-    assert.equal(Buffer.concat(files).toString(), expected.join(''));
+    assert.equal(
+      Buffer.concat(files)
+        .toString()
+        .replaceAll(/,"_key".*/g, '}'),
+      expected.join(''),
+    );
   },
 );
 

@@ -97,7 +97,7 @@ export const s3 = defineSink({
     's3.send.digest': 'every upload has a CRC32 checksum',
     's3.path.style.access.enabled':
       'path-style URLs are used if "store.url" is set, and virtual-hosted-style URLs otherwise',
-    'keys.format.class': 'keys are not stored',
+    'keys.format.class': 'keys are not stored in separate files',
     'headers.format.class': 'headers are not stored',
   },
   unsupported: {
@@ -249,11 +249,16 @@ export class BucketStore implements FileStore {
 
   async list(directory: string): Promise<readonly string[]> {
     const names: string[] = [];
+    for await (const path of this.listTree(directory)) names.push(path.slice(directory.length + 1));
+    return names;
+  }
+
+  async *listTree(directory: string): AsyncIterable<string> {
     let after: string | undefined;
     for (;;) {
       const page = await this.#bucket.list(`${directory}/`, after);
-      if (page.length === 0) return names;
-      names.push(...page.map(({ key }) => key.slice(directory.length + 1)));
+      if (page.length === 0) return;
+      yield* page.map(({ key }) => key);
       after = page.at(-1)!.key;
     }
   }

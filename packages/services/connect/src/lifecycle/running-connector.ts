@@ -155,7 +155,6 @@ async function openSink(
       input: {
         valueConverter: common['value.converter'],
         hasTransforms: pipeline.transform !== undefined,
-        skipsRecords: common['errors.tolerance'] === 'all',
       },
       async countPartitions(topic) {
         try {
@@ -265,6 +264,7 @@ function describeWarning(
 function confineWriter(writer: BufferingSinkWriter, scope: TaskScope): BufferingSinkWriter {
   return {
     undoesInserts: writer.undoesInserts,
+    refills: writer.refills,
     findWarning: () => writer.findWarning?.(),
     async openPartition(partition, signal): Promise<PartitionWriter> {
       const writing = `Writing ${partition.topic}-${partition.partition} to the destination`;
@@ -275,6 +275,8 @@ function confineWriter(writer: BufferingSinkWriter, scope: TaskScope): Buffering
         },
         history: opened.history,
         ...(opened.start && { start: (start) => opened.start!(start) }),
+        prepareRefill: (offset) => scope.call(writing, () => opened.prepareRefill?.(offset)),
+        onSkipped: (offset) => opened.onSkipped?.(offset),
         undoInserts: (lost) => scope.call(writing, () => opened.undoInserts?.(lost)),
         put: (records, nextOffset, reject, flushDeadLetters) =>
           scope.call(writing, () =>

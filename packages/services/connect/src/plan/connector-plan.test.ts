@@ -79,6 +79,7 @@ void test('rejects invalid combinations of configs', async () => {
       topics: 'x',
       directory: 'x',
       'format.class': 'csv',
+      'value.converter': 'json',
       'partitioner.class': 'time',
       'path.format': 'QQ',
     },

@@ -12,6 +12,7 @@ import { ConnectorFailure } from '../api/connector.ts';
 import { STALL_AFTER_MS } from '../runtime/task-scope.ts';
 import type { PartitionPipeline } from './partition-pipeline.ts';
 import { errorMessage } from '../toolkit/retry.ts';
+import type { Refills } from './refills.ts';
 import type { SinkConfig } from './sink-config.ts';
 
 export interface OffsetCommitterOptions {
@@ -19,6 +20,7 @@ export interface OffsetCommitterOptions {
   readonly clock: Clock;
   readonly config: SinkConfig;
   readonly storesOffsets: boolean;
+  readonly refills: Refills | undefined;
   readonly backup: TaskOffsetBackup;
   /** Fails the task. */
   readonly onFailure: (error: ConnectorFailure) => void;
@@ -118,7 +120,12 @@ export class OffsetCommitter {
       topic,
       partition,
       offset: position.offset,
-      metadata: [prefix, this.#startTimes.get(partitionKey({ topic, partition })), toCommitMetadata(position)]
+      metadata: [
+        prefix,
+        this.#startTimes.get(partitionKey({ topic, partition })),
+        this.#options.refills?.commitMetadata({ topic, partition }),
+        toCommitMetadata(position),
+      ]
         .filter(Boolean)
         .join(' '),
     }));

@@ -137,6 +137,7 @@ export class PartitionPipeline {
       const reject: RejectRecord = (record, reason) =>
         void this.#rejected.push({ record: raw(record), reason, stage: 'TASK_PUT' });
       const accepted = firstFatal === undefined ? records : records.filter(({ offset }) => offset < end);
+      for (const { record } of rejected) if (record.offset < end) writer.onSkipped?.(record.offset);
       history.advance(end, read);
       try {
         await writer.put(history.withGenerations(accepted), end, reject, () => this.#flushDeadLetters());

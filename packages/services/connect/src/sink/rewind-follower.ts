@@ -11,10 +11,12 @@ import { Mutex, partitionKey } from '@moldau/primitives';
 import { RetriableError, RewindError } from '../api/connector.ts';
 import type { PartitionPipeline } from './partition-pipeline.ts';
 import { errorMessage, retry, type RetryOptions } from '../toolkit/retry.ts';
+import type { Refills } from './refills.ts';
 import type { CheckedWriter, RewoundLogs } from './rewound-logs.ts';
 
 export interface RewindFollowerOptions {
   readonly logs: RewoundLogs;
+  readonly refills: Refills | undefined;
   readonly consumer: Pick<Consumer, 'commit' | 'committed' | 'position' | 'seek'>;
   readonly pipelines: ReadonlyMap<string, PartitionPipeline>;
   readonly commitMetadata: string;
@@ -88,7 +90,9 @@ export class RewindFollower {
 
   async #open(partition: TopicPartition, signal: AbortSignal, readFrom?: number): Promise<CheckedWriter> {
     signal.throwIfAborted();
-    const opened = await this.#options.logs.open(partition, signal, readFrom);
+    const { logs, refills } = this.#options;
+    const openWriter = (): Promise<CheckedWriter> => logs.open(partition, signal, readFrom);
+    const opened = await (refills?.open(partition, { signal, readFrom }, openWriter) ?? openWriter());
     if (opened.rereadOffset === undefined) return opened;
     try {
       await this.#reread(partition, opened.rereadOffset, signal);

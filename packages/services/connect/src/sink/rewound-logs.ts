@@ -25,6 +25,8 @@ export interface RewoundLogsOptions {
 }
 
 export interface CheckedWriter extends OpenedWriter {
+  /** The writer's position before a rewind of the log has lowered it. */
+  readonly storedPosition: number;
   /** If set, the destination lacks the rows of the records from this offset on, whatever was committed. */
   readonly rereadOffset: number | undefined;
 }
@@ -82,11 +84,12 @@ export class RewoundLogs {
         );
       if (rewind !== undefined) this.report(partition, rewind);
       if (generation > 0) this.#withStoredRewind.add(partitionKey(partition));
-      const position = Math.min(writer.position, history.checkedOffset);
+      const storedPosition = writer.position;
+      const position = Math.min(storedPosition, history.checkedOffset);
       writer.start?.({ position, readFrom, generation, history: () => history.text });
       const undone = await this.#undoInserts(partition, { writer, history }, signal);
       const rereads = history.isAtRewind && undone?.hasEverDeleted === true;
-      return { writer, history, rereadOffset: rereads ? history.checkedOffset : undefined };
+      return { writer, history, storedPosition, rereadOffset: rereads ? history.checkedOffset : undefined };
     } catch (error) {
       await writer.discard();
       throw toSinkError(error);

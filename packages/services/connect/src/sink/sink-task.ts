@@ -26,6 +26,7 @@ import { DeadLetters, type DeadLettersOptions, type RejectedRecord } from './dea
 import { OffsetCommitter, type TaskOffsetBackup } from './offset-committer.ts';
 import { PartitionPipeline } from './partition-pipeline.ts';
 import { createRetryLoop, errorMessage, retry, type RetryOptions } from '../toolkit/retry.ts';
+import { Refills } from './refills.ts';
 import { RewindFollower } from './rewind-follower.ts';
 import type { RewindReport } from './rewind-warning.ts';
 import { RewoundLogs } from './rewound-logs.ts';
@@ -125,7 +126,11 @@ export class SinkTask {
       onRebalance: { assigned: () => this.#onAssigned() },
       onOffsetReset: (reset) => this.#onOffsetReset(reset),
     });
+    const refills = options.writer.refills
+      ? new Refills({ kafka, consumer: this.#consumer, logger })
+      : undefined;
     this.#committer = new OffsetCommitter({
+      refills,
       consumer: this.#consumer,
       clock: kafka.cluster.clock,
       config,
@@ -135,6 +140,7 @@ export class SinkTask {
     });
     this.#follower = new RewindFollower({
       logs: this.#rewoundLogs,
+      refills,
       consumer: this.#consumer,
       pipelines: this.#pipelines,
       commitMetadata: this.#committer.metadataPrefix,
@@ -356,7 +362,7 @@ export class SinkTask {
       void pipeline.discard();
       void this.#checkBufferedRecords(pipeline);
     }
-    this.#checkForLostInserts(this.#consumer.assignment);
+    this.#checkDestination(this.#consumer.assignment);
   }
 
   async #checkForMissedDeletes({ topic, partition }: TopicPartition, signal: AbortSignal): Promise<void> {
@@ -383,8 +389,9 @@ export class SinkTask {
       "that the sink had not read. Empty the destination, and reset the sink's offsets.";
   }
 
-  #checkForLostInserts(partitions: readonly TopicPartition[]): void {
-    if (this.#options.writer.undoesInserts !== true) return;
+  #checkDestination(partitions: readonly TopicPartition[]): void {
+    const { undoesInserts = false, refills = false } = this.#options.writer;
+    if (!undoesInserts && !refills) return;
     this.#follower.check(partitions).catch((error: unknown) => {
       if (!this.#abortController.signal.aborted) this.#fail(error);
     });
@@ -414,7 +421,7 @@ export class SinkTask {
     const { logger, config, topicsWithLostOffsets } = this.#options;
     const partition = { topic, partition: index };
     const pipeline = this.#pipelines.get(partitionKey(partition));
-    this.#checkForLostInserts([partition]);
+    this.#checkDestination([partition]);
     const wasReading = pipeline !== undefined && hasMoved(pipeline.partition);
     if (reason === 'topic-recreated' && wasReading && pipeline.position.marks.length > 0) {
       // After a failback, the topic has another id but the same records.

@@ -34,6 +34,7 @@ const source: TopicSource = {
   fetch: (topic, ranges) => call('fetch', topic, ranges),
   checkPositions: (topic, positions) => call('checkPositions', topic, positions),
   readRegistry: (path) => call('readRegistry', path),
+  readArchive: (topic, request) => call('readArchive', topic, request),
 };
 
 function call<Result>(method: keyof TopicSource, ...args: unknown[]): Promise<Result> {

@@ -10,7 +10,7 @@ import { Mutex } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import type { QueryEvent, QueryRequest } from '../query.ts';
 import { QueryError } from '../query-error.ts';
-import type { FetchedBatches, OffsetRange, TopicSource } from '../source/topic-source.ts';
+import type { ArchiveRequest, FetchedBatches, OffsetRange, TopicSource } from '../source/topic-source.ts';
 import { announceBatches } from './batch-pipe.ts';
 import { type ChildMessage, MEMORY_CHECK_INTERVAL_MS, type SourceCall, toErrorFields } from './messages.ts';
 import type { QueryProcess, startQueryProcess } from './query-process.ts';
@@ -145,7 +145,8 @@ function callSource(source: TopicSource, { method, args: [name, detail] }: Sourc
     if (method === 'findOffsets' && typeof detail === 'number') return source.findOffsets(name, detail);
     if (method === 'checkPositions' && Array.isArray(detail))
       return source.checkPositions(name, detail.map(String));
-    // The source checks the ranges against the topic.
+    // The source checks the paths and the ranges against the topic.
+    if (method === 'readArchive') return source.readArchive(name, detail as ArchiveRequest);
     if (method === 'fetch' && Array.isArray(detail)) return source.fetch(name, detail as OffsetRange[]);
   }
   throw processError('has sent an invalid request.');

@@ -8,8 +8,10 @@ import { type RegistryClient, RegistryError } from '@moldau/schemas/client/regis
 import type { Notice } from '../query.ts';
 import { QueryError } from '../query-error.ts';
 import { readRegistry } from './read-registry.ts';
+import { ServedArchives } from './served-archives.ts';
 import { TopicSnapshot } from './topic-snapshot.ts';
 import type {
+  ArchiveRequest,
   CheckedPositions,
   FetchedBatches,
   OffsetRange,
@@ -22,6 +24,8 @@ interface KafkaSourceOptions {
   readonly kafka: Kafka;
   /** Default: no schema is found. */
   readonly registry?: RegistryClient | undefined;
+  /** The directory whose archives a query without file access may read. Default: none. */
+  readonly connectDirectory?: string | undefined;
   readonly signal?: AbortSignal | undefined;
   /** Called with the size of the batches of each fetch. The fetch waits for the result. */
   readonly onBytes?: ((bytes: number) => void | Promise<void>) | undefined;
@@ -34,10 +38,17 @@ export class KafkaSource implements TopicSource {
   readonly #signal: AbortSignal;
   readonly #snapshots = new Map<string, Promise<TopicSnapshot>>();
   readonly #notices: Notice[] = [];
+  readonly #archives: ServedArchives;
 
   constructor(options: KafkaSourceOptions) {
     this.#options = options;
     this.#signal = options.signal ?? options.kafka.cluster.closed;
+    this.#archives = new ServedArchives({
+      root: options.connectDirectory,
+      clock: options.kafka.cluster.clock,
+      checkReadAccess: (topic) => this.#withSnapshot(topic, (snapshot) => snapshot.checkReadAccess()),
+      onBytes: options.onBytes,
+    });
   }
 
   async listTopics(): Promise<readonly string[]> {
@@ -65,6 +76,10 @@ export class KafkaSource implements TopicSource {
 
   readRegistry(path: string): Promise<string | undefined> {
     return this.#translate(readRegistry(this.#options.registry, path));
+  }
+
+  readArchive(topic: string, request: ArchiveRequest): Promise<unknown> {
+    return this.#translate(this.#archives.serve(topic, request));
   }
 
   /** Returns a notice for each reason why committed records could not be fetched. */

@@ -137,6 +137,13 @@ export class TopicSnapshot {
     return { commonEnds, canBeCompacted: (await this.#isCompacted()) ?? true };
   }
 
+  /** Only a fetch needs READ, and opening the snapshot of an empty topic sends none. */
+  async checkReadAccess(): Promise<void> {
+    const { kafka, signal } = this.#context;
+    const log = openLogReader(kafka.cluster, { topic: this.#offsets.topic.name, partition: 0 }, { signal });
+    await this.#offsets.retry(() => log.batchAt(this.ranges[0]!.end));
+  }
+
   /** A cursor checks only what it has read, and a restore can keep both the end and the leader epoch. */
   async #readLastBatches(): Promise<void> {
     let unread = this.ranges

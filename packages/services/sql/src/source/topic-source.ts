@@ -17,7 +17,15 @@ export interface TopicSource {
   checkPositions(topic: string, positions: readonly string[]): Promise<CheckedPositions>;
   /** Returns the body of a GET request to the schema registry, or undefined if there is no such resource. */
   readRegistry(path: string): Promise<string | undefined>;
+  /** Calls a method of `ArchiveFiles`, for a query that has no file access. */
+  readArchive(topic: string, request: ArchiveRequest): Promise<unknown>;
 }
+
+export type ArchiveRequest = { readonly directory: string } & (
+  | { readonly method: 'listLinks' }
+  | { readonly method: 'listFiles'; readonly scope: 'topic' | 'all' }
+  | { readonly method: 'read'; readonly path: string; readonly position: number; readonly length: number }
+);
 
 export interface TopicExtent {
   /** By partition. The end is the last stable offset. */

@@ -63,7 +63,14 @@ export function sqlEndpoints(options: SqlOptions, deps: SqlDeps): Endpoints {
           'moldau.console.sql.max.queries, or pass --sql-max-queries to "moldau console".',
       );
     return (loading ??= import('./user-queries.ts').then(
-      ({ UserQueries }) => new UserQueries({ ...deps, schemaRegistry, maxQueries, limits }),
+      ({ UserQueries }) =>
+        new UserQueries({
+          ...deps,
+          schemaRegistry,
+          maxQueries,
+          limits,
+          connectDirectory: options.connectDirectory,
+        }),
     ));
   };
 

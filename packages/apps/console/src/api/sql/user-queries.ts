@@ -1,7 +1,8 @@
 // Runs queries as the requesting user. Import it with `import()`, because it loads @moldau/sql.
 //
 // Invariants:
-// - A query has no file access, and reads only through the user's own clients.
+// - A query has no file access, and reads only through the user's own clients. The exception is the built-in
+//   worker's archive of a topic that the user may read.
 // - A query ends with its request: on a disconnect, at the end of the session, and at shutdown.
 import type { Clock } from '@moldau/runtime';
 import {
@@ -36,6 +37,7 @@ interface UserQueriesOptions {
   readonly limits: QueryLimits;
   readonly maxQueries: number;
   readonly schemaRegistry: RegistryOptions | undefined;
+  readonly connectDirectory?: string | undefined;
 }
 
 export class UserQueries {
@@ -78,10 +80,11 @@ export class UserQueries {
   }
 
   #openSource(context: ApiEnv['Variables'], signal: AbortSignal): KafkaSource {
-    const { clock, limiter, schemaRegistry } = this.#options;
+    const { clock, limiter, schemaRegistry, connectDirectory } = this.#options;
     limiter.admit('scan', context.user || context.kafka, signal);
     return new KafkaSource({
       kafka: context.kafka,
+      connectDirectory,
       registry: schemaRegistry && createRegistryClient(schemaRegistry, context, signal),
       signal,
       // The query's own process decodes the records.

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { cpSync, globSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, relative } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { connect } from '@moldau/client';
 import { startConnectors } from '@moldau/connect';
@@ -29,11 +29,11 @@ async function setUp(t: TestContext, configs: object = {}, partitions = 1) {
   });
   const kafka = connect({ brokers: broker.brokers });
   const registry = new RegistryClient({ url: broker.schemaRegistryUrl });
-  const directory = mkdtempSync(join(tmpdir(), 'moldau [archive] '));
+  const directory = join(mkdtempSync(join(tmpdir(), 'moldau [archive] ')), 'archive');
   t.after(async () => {
     await kafka.close();
     await broker[Symbol.asyncDispose]();
-    rmSync(directory, { recursive: true });
+    rmSync(dirname(directory), { recursive: true });
   });
   const producer = kafka.producer();
   const open = (path = directory, hasFileAccess = true) =>
@@ -102,6 +102,7 @@ for (const config of [
   { gzip: true, 'flush.size': 4, 'partitioner.class': 'hourly', 'file.delim': '-' },
   { 'flush.size': 5, 'partitioner.class': 'field', 'partition.field.name': 'page' },
   { 'flush.size': 4, 'format.class': 'parquet', columns: 'n, page, buyer:json' },
+  { 'format.class': 'parquet' },
   { 'value.converter': 'string' },
   { 'value.converter': 'bytes', 'format.class': 'parquet' },
 ])
@@ -123,12 +124,12 @@ void test('reports the metadata and the fields that the files lack, only if a qu
   await f.send(0, 2);
   await f.archive(2);
   await f.expire(1);
-  const plain = await f.select('_offset _key _time');
+  const plain = await f.select('_offset _key _time _headers');
   assert.deepEqual(plain.rows, [
-    [0, null, null],
-    [1, 'k1', 1_001_000],
+    [0, 'k0', 1_000_000, null],
+    [1, 'k1', 1_001_000, []],
   ]);
-  assert.match(plain.notices, /^1 record .* of _key, _time, which/);
+  assert.match(plain.notices, /^1 record .* of _headers, which/);
 
   await f.send(2, 6);
   const columns = 'n:long, buyer.country, @key, @timestamp:timestamp, @offset:long';
@@ -248,7 +249,7 @@ void test('reports a file that was truncated at the end of a line', async (t) =>
   await f.send(0, 4);
   await f.archive(4, { 'flush.size': 2 });
   await f.expire(4);
-  writeFileSync(f.files()[0]!, `${click(0).value}\n`);
+  writeFileSync(f.files()[0]!, readFileSync(f.files()[0]!, 'utf8').replace(/\n.*/, ''));
   await f.expect([0, 2, 3], /offsets 0 to 1 of partition 0/);
   await f.expect([2, 3], /^$/, { minOffset: 2 });
 });
@@ -264,6 +265,56 @@ void test('reports a deleted file, unless it is the oldest or the topic has its 
   await f.expire(10);
   await f.expect([2, 3, 6, 7], /offsets 4 to 5/);
   await f.expect([6, 7], /offsets 8 to 9/, { minOffset: 6 });
+});
+
+void test('opens only the files that a period can be in, although timestamps do not ascend', async (t) => {
+  const f = await setUp(t, { 'message.timestamp.after.max.ms': 2 ** 52 });
+  const times = [10, 90, 11, 20, 21, 22, 30, 5, 31, 40, 1e14, 41];
+  await f.producer.sendMany(
+    'clicks',
+    times.map((timestamp, n) => ({ ...click(n), timestamp })),
+  );
+  await f.archive(12, { 'flush.size': 3 });
+  await f.expire(12);
+  // The engine discards the other rows of a file.
+  await f.expect([0, 1, 2, 9, 10, 11], /^$/, { minTimeMs: 90 });
+  await f.expect([9, 10, 11], /^$/, { minTimeMs: 1e14 });
+  await f.expect([6, 7, 8], /^$/, { maxTimeMs: 5 });
+  await f.expect([0, 1, 2, 6, 7, 8], /^$/, { minTimeMs: 23, maxTimeMs: 39 });
+});
+
+void test('reports what a refill could not restore, until the oldest file is pruned', async (t) => {
+  const f = await setUp(t);
+  await f.send(0, 6);
+  await f.archive(6);
+  await f.expire(2);
+  rmSync(f.directory, { recursive: true });
+  await f.archive(4, { 'flush.size': 2 });
+  await f.expect(range(2, 6), /offsets 0 to 1 of partition 0/);
+  await f.expire(6);
+  await f.expect(range(2, 6), /offsets 0 to 1 of partition 0/);
+  await f.expect([], /^$/, { minTimeMs: 2 * Date.now() });
+  rmSync(f.files()[0]!);
+  await f.expect([4, 5]);
+});
+
+void test('reports the partitions and offsets that another broker has archived on its own disk', async (t) => {
+  const f = await setUp(t, {}, 2);
+  const send = (n: number, partition: number) => f.producer.send('clicks', { ...click(n), partition });
+  await send(0, 0);
+  await f.archive(1);
+  await send(1, 0);
+  await send(2, 1);
+  await f.archive(3, { directory: `${f.directory}-2` });
+  await f.expect([0, 1, 2]);
+  await f.expire(2, 0);
+  await f.expire(1, 1);
+  await send(3, 0);
+  await f.expect([0, 3], /offsets 1 to 1 of partition 0/, { partitions: [0] });
+  await f.expect([], /offsets 0 to 0 of partition 1/, { partitions: [1] });
+  await f.archive(1);
+  await f.expect([0, 3], /offsets 1 to 1 of partition 0/, { partitions: [0] });
+  await f.expect([], /offsets 0 to 0 of partition 1/, { partitions: [1] });
 });
 
 void test('reports records that the sink has skipped or transformed', async (t) => {
@@ -290,7 +341,7 @@ void test('reads a committed draft, and neither a copy nor an uncommitted file',
   const [first, last] = f.files();
   const { files } = JSON.parse(readFileSync(f.files('_moldau/clicks/0/*.json').at(-1)!, 'utf8'));
   renameSync(last!, join(f.directory, files[0].from));
-  for (const name of ['copy/clicks+0+0+1', 'clicks+0+4+5'])
+  for (const name of ['copy/clicks+0+0+1+1000+1001', 'clicks+0+4+5'])
     cpSync(first!, join(f.directory, `clicks/${name}.jsonl`));
   await f.expect(range(0, 5));
   cpSync(first!, join(f.directory, 'clicks/clicks+0+1+2.jsonl'));
@@ -311,7 +362,7 @@ void test('reads a compacted topic from the files, which have the superseded rec
   await f.send(0, 4);
   await f.archive(4);
   await f.send(4, 5);
-  assert.deepEqual((await f.select('n _key')).rows, [...range(0, 4).map((n) => [n, null]), [4, 'k0']]);
+  assert.deepEqual((await f.select('n _headers')).rows, [...range(0, 4).map((n) => [n, null]), [4, []]]);
 });
 
 void test('keeps the records of a deleted topic apart from those of its successor', async (t) => {
@@ -346,11 +397,11 @@ void test('has each record once after failovers, whether or not the sink has see
 void test('explains why it cannot read a directory', async (t) => {
   const f = await setUp(t);
   await assert.rejects(f.open(f.directory, false), { code: 'ACCESS_DENIED' });
-  await assert.rejects(f.open(), /has no subdirectory _moldau/);
+  await assert.rejects(f.open(), /has no commit file in _moldau/);
   await f.send(0, 2);
   await f.archive(2);
   await f.expire(2);
-  writeFileSync(f.files()[0]!, '{"n":0}\n{"n"');
+  writeFileSync(f.files()[0]!, readFileSync(f.files()[0]!).subarray(0, -5));
   await assert.rejects(f.select('n'), /clicks\+0.*truncated/);
   for (const config of [
     { 'format.class': 'csv' },
@@ -369,10 +420,9 @@ void test("runs the guide's queries with the guide's configs", async (t) => {
     'utf8',
   );
   const [byPage, byDay] = guide.match(/(?<=moldau sql ").*(?=")/g)!;
-  const columns = /^ +columns: (.*)/m.exec(guide)![1];
   for (const [sql, config, expected] of [
     [byPage, { 'rotate.interval.ms': 5000 }, range(0, 3).map((n) => [`/${n}`, '4'])],
-    [byDay!, { 'format.class': 'parquet', columns }, [['1970-01-01', '12']]],
+    [byDay!, {}, [['1970-01-01', '12']]],
   ] as const) {
     const f = await setUp(t, {}, 3);
     await f.producer.sendMany(
@@ -385,6 +435,8 @@ void test("runs the guide's queries with the guide's configs", async (t) => {
     const text = sql.replace('./archive', relative('.', f.directory));
     const { rows, notices } = await query(f.kafka, text, { hasFileAccess: true });
     assert.deepEqual([rows, notices], [expected, []]);
+    const served = await query(f.kafka, sql, { connectDirectory: dirname(f.directory) });
+    assert.deepEqual([served.rows, served.notices], [expected, []]);
     await assert.rejects(query(f.kafka, text), { code: 'ACCESS_DENIED' });
   }
 });

@@ -29,7 +29,7 @@ export async function openArchiveTable(
   reference: TableReference,
   tableContext: TableContext,
 ): Promise<Table> {
-  const { topic, directory } = parseArguments(reference, tableContext);
+  const { topic, directory } = parseArguments(reference);
   const archive = await ArchivedRows.open(topic, directory, tableContext);
   const { context } = archive;
   const inspected = await inspectTopic(topic, reference.options, context);
@@ -44,7 +44,7 @@ export async function openArchiveTable(
     inference,
     notices,
     metadata: recordColumns(keys).map((column) => withFileRows(column, decoder)),
-    getValue: (row, fields) => ('file' in row ? decoder.decode(row) : values.decode(row, fields)),
+    getValue: (row, fields) => ('file' in row ? decoder.decode(row, fields) : values.decode(row, fields)),
     remedies: {
       misfit:
         "To infer the columns from all records, add sample := 'all'. The column _value has the whole value as JSON.",
@@ -59,6 +59,7 @@ export async function openArchiveTable(
     const isStored = (index: number): boolean => {
       const { name } = columns[index]!;
       if (name === '_partition' || (name === '_offset' && hasOffset)) return true;
+      if (file.hasRecordRows && (name === '_key' || name === '_time')) return true;
       if (paths === undefined) return !METADATA_PATHS.has(name) && !KEY_AND_HEADERS.has(name);
       return paths.includes(fields[index]?.field ?? METADATA_PATHS.get(name) ?? '');
     };
@@ -76,10 +77,12 @@ export async function openArchiveTable(
     async *scan(request) {
       const { bounds } = request;
       const needsValues = builder.needsValues(request);
-      for await (const rows of archive.read(bounds)) {
+      const names = new Set(request.columns.map((index) => columns[index]!.name));
+      for await (const rows of archive.read(bounds, names.has('_offset'))) {
         const detail = `It is in ${rows[0]!.file.path}.`;
         for (const problem of findProblems(rows[0]!, request))
           for (const row of rows) notices.add(problem, row, detail);
+        if (names.has('_key')) await decoder.prepareKeys(rows);
         if (needsValues) await decoder.prepare(rows);
         yield* builder.toChunks(rows, request);
       }
@@ -95,9 +98,7 @@ export async function openArchiveTable(
   };
 }
 
-function parseArguments(reference: TableReference, { hasFileAccess }: TableContext) {
-  if (!hasFileAccess)
-    throw new QueryError('ACCESS_DENIED', 'archive() reads local files, so it works only in "moldau sql".');
+function parseArguments(reference: TableReference) {
   const [topic, directory, ...others] = reference.arguments;
   if (topic === undefined || directory === undefined || others.length > 0)
     throw new QueryError(

@@ -3,25 +3,42 @@
 // Invariants:
 // - The files are listed once, so every scan has the same rows.
 // - An unreadable file fails the query. Offsets whose records can be missing give a notice.
+// - A scan opens no file of a span whose time range is outside its bounds.
 
-import { resolve } from 'node:path';
-import { type ArchivedFile, type ArchivedPartition, listArchive } from '@moldau/archive-format/list-archive';
+import { ArchiveDirectory, type ArchiveFiles } from '@moldau/archive-format/archive-directory';
+import {
+  type ArchivedFile,
+  type ArchivedPartition,
+  hasAllBytes,
+  listArchive,
+} from '@moldau/archive-format/list-archive';
 import { countRows, readRows } from '@moldau/archive-format/read-rows';
 import { formatPosition, parsePosition } from '@moldau/client/service';
 import { binarySearch } from '@moldau/primitives';
 import type { Position } from '../../columns/notice-log.ts';
 import type { Notice } from '../../query.ts';
 import { QueryError } from '../../query-error.ts';
-import type { OffsetRange, TopicSource } from '../../source/topic-source.ts';
+import type { ArchiveRequest, OffsetRange, TopicSource } from '../../source/topic-source.ts';
 import { countOffsets } from '../read-records.ts';
 import type { ScanBounds, TableContext } from '../table.ts';
-import { type LocatedPartition, planPartition, type Span } from './plan-partition.ts';
+import {
+  ANY_TIME,
+  type LocatedPartition,
+  planPartition,
+  type Span,
+  type TimedRange,
+} from './plan-partition.ts';
 
 export interface FileRow extends Position {
   readonly file: ArchivedFile;
-  readonly json: Uint8Array;
+  readonly json: Buffer;
   /** If false, `offset` only numbers the rows of the span. */
   readonly hasOffset: boolean;
+}
+
+interface ListedArchive {
+  readonly files: ArchiveFiles;
+  readonly partitions: ReadonlyMap<number, LocatedPartition>;
 }
 
 const SAMPLE_FILES = 16;
@@ -32,31 +49,33 @@ export class ArchivedRows {
   readonly context: TableContext;
   readonly #topic: string;
   readonly #exists: boolean;
+  readonly #archive: ListedArchive;
   readonly #spans: Span[] = [];
-  readonly #gaps: OffsetRange[] = [];
+  readonly #gaps: TimedRange[] = [];
   readonly #scannedGaps = new Set<OffsetRange>();
-  /** The spans whose overlap is read from the topic. */
-  readonly #divided = new Set<Span>();
-  /** The overlaps of the other spans, by partition and in order. */
-  readonly #replaced = new Map<number, OffsetRange[]>();
+  /** The spans that overlap the topic, by partition and in order. */
+  readonly #overlapping = new Map<number, Span[]>();
+  /** The scanned spans whose overlap comes from the files. Any other overlap comes from the topic. */
+  readonly #undivided = new Set<Span>();
+  readonly #hasAllBytes = new Map<number, Promise<boolean>>();
+  #canBeCompacted = false;
 
   /** @throws QueryError */
   static async open(topic: string, directory: string, context: TableContext): Promise<ArchivedRows> {
-    const partitions = await listArchive(resolve(directory), topic).catch((cause: unknown) => {
-      throw new QueryError('INVALID_QUERY', `Cannot read the archive. ${(cause as Error).message}`, {
-        cause,
-      });
+    const archive = await list(topic, directory, context).catch((cause: unknown) => {
+      throw withContext(`Cannot read the archive ${directory}.`, cause);
     });
     const extent = await context.source.describeTopic(topic).catch((error: unknown) => {
       if (error instanceof QueryError && error.code === 'TABLE_NOT_FOUND') return undefined;
       throw error;
     });
-    const rows = new ArchivedRows(topic, context, extent !== undefined);
-    await rows.#plan(new Map(partitions.map((each) => [each.partition, locate(each)])), extent?.ranges ?? []);
+    const rows = new ArchivedRows(topic, archive, context, extent !== undefined);
+    await rows.#plan(extent?.ranges ?? []);
     return rows;
   }
 
-  private constructor(topic: string, context: TableContext, exists: boolean) {
+  private constructor(topic: string, archive: ListedArchive, context: TableContext, exists: boolean) {
+    this.#archive = archive;
     this.#topic = topic;
     this.#exists = exists;
     this.context = exists ? context : { ...context, source: withoutRecords(context.source) };
@@ -66,22 +85,37 @@ export class ArchivedRows {
     return countOffsets(this.#spans);
   }
 
-  /** Returns whether a record of the topic is read from a file instead. */
+  /** Returns whether a record of the topic was read from a file instead. Call it after `read`. */
   replaces({ partition, offset }: Position): boolean {
-    const ranges = this.#replaced.get(partition) ?? [];
-    const at = binarySearch(0, ranges.length, endsBefore, ranges, offset);
-    return at < ranges.length && ranges[at]!.start <= offset;
+    const spans = this.#overlapping.get(partition) ?? [];
+    const span = spans[binarySearch(0, spans.length, overlapEndsBefore, spans, offset)];
+    return span !== undefined && span.overlap.start <= offset && this.#undivided.has(span);
   }
 
-  /** Yields groups of at least one row, each from one file. */
-  async *read({ partitions, minOffset = 0, maxOffset = Infinity }: ScanBounds): AsyncGenerator<FileRow[]> {
-    const isInBounds = ({ partition, start, end }: OffsetRange): boolean =>
-      (partitions?.includes(partition) ?? true) && end > minOffset && start <= maxOffset;
+  /**
+   * Yields groups of at least one row, each from one file.
+   *
+   * @param needsOffsets whether to find the rows' offsets, which takes another pass over each JSON file
+   */
+  async *read(bounds: ScanBounds, needsOffsets = false): AsyncGenerator<FileRow[]> {
+    const {
+      partitions,
+      minOffset = 0,
+      maxOffset = Infinity,
+      minTimeMs = -Infinity,
+      maxTimeMs = Infinity,
+    } = bounds;
+    const isInBounds = ({ partition, start, end, times }: TimedRange): boolean =>
+      (partitions?.includes(partition) ?? true) &&
+      end > minOffset &&
+      start <= maxOffset &&
+      times.maxMs >= minTimeMs &&
+      times.minMs <= maxTimeMs;
     for (const gap of this.#gaps.filter(isInBounds)) this.#scannedGaps.add(gap);
     const spans = this.#spans.filter(isInBounds);
     this.context.addProgress(0, countOffsets(spans));
     for (const span of spans) {
-      yield* this.#readSpan(span);
+      yield* this.#readSpan(span, needsOffsets);
       this.context.addProgress(span.end - span.start, 0);
     }
   }
@@ -91,7 +125,7 @@ export class ArchivedRows {
     const files = this.#spans.flatMap((span) => span.files);
     const step = Math.ceil(files.length / SAMPLE_FILES);
     for (const file of files.filter((_, index) => index % step === 0))
-      for await (const rows of readFile(file)) {
+      for await (const rows of this.#readFile(file)) {
         yield rows.slice(0, SAMPLE_ROWS_PER_FILE).map((json) => ({ file, json }));
         break;
       }
@@ -106,23 +140,23 @@ export class ArchivedRows {
     if (gap !== undefined)
       messages.push(
         `Records of "${topic}" can be missing, for example within the offsets ${gap.start} to ${gap.end - 1} of ` +
-          `partition ${gap.partition}. Either files were deleted or truncated, or the sink has not stored ` +
+          `partition ${gap.partition}. Either files were lost, deleted or truncated, or the sink has not stored ` +
           'these records. Restore the files, or add bounds on _partition and _offset.',
       );
     return messages.map((message) => ({ kind: 'missing-records', topic, message }));
   }
 
-  async #plan(
-    archives: ReadonlyMap<number, LocatedPartition>,
-    ranges: readonly OffsetRange[],
-  ): Promise<void> {
+  async #plan(ranges: readonly OffsetRange[]): Promise<void> {
+    const archives = this.#archive.partitions;
     const positions = ranges.map(({ partition }) => {
       const archive = archives.get(partition);
       return archive === undefined ? '' : formatPosition(archive.position);
     });
     const { commonEnds, canBeCompacted } = await this.context.source.checkPositions(this.#topic, positions);
+    this.#canBeCompacted = canBeCompacted;
     for (const { partition, start } of ranges)
-      if (!archives.has(partition) && start > 0) this.#gaps.push({ partition, start: 0, end: start });
+      if (!archives.has(partition) && start > 0)
+        this.#gaps.push({ partition, start: 0, end: start, times: ANY_TIME });
     for (const [partition, archive] of archives) {
       const log = {
         start: ranges[partition]?.start ?? 0,
@@ -130,25 +164,25 @@ export class ArchivedRows {
         canBeCompacted,
       };
       const { spans, gaps } = planPartition(archive, log);
-      const replaced: OffsetRange[] = [];
-      this.#replaced.set(partition, replaced);
       for (const gap of gaps) this.#gaps.push(gap);
-      for (const span of spans) {
-        this.#spans.push(span);
-        if (span.overlap.start >= span.overlap.end) continue;
-        if (!canBeCompacted && (await hasEveryOffset(span))) this.#divided.add(span);
-        else replaced.push(span.overlap);
-      }
+      for (const span of spans) this.#spans.push(span);
+      this.#overlapping.set(
+        partition,
+        spans.filter(({ overlap }) => overlap.start < overlap.end),
+      );
     }
   }
 
-  async *#readSpan(span: Span): AsyncGenerator<FileRow[]> {
+  async *#readSpan(span: Span, needsOffsets: boolean): AsyncGenerator<FileRow[]> {
     const { partition, overlap } = span;
-    const isDivided = this.#divided.has(span);
-    const hasOffset = await hasEveryOffset(span);
+    const hasOverlap = overlap.start < overlap.end;
+    const prefersTopic = hasOverlap && !this.#canBeCompacted;
+    const hasOffset = (needsOffsets || prefersTopic) && (await this.#hasEveryOffset(span));
+    const isDivided = prefersTopic && hasOffset;
+    if (hasOverlap && !isDivided) this.#undivided.add(span);
     let next = span.start;
     for (const file of span.files)
-      for await (const group of readFile(file)) {
+      for await (const group of this.#readFile(file)) {
         const rows = group
           .map((json, index) => ({ file, json, partition, offset: next + index, hasOffset }))
           .filter(({ offset }) => !isDivided || offset < overlap.start || offset >= overlap.end);
@@ -157,34 +191,61 @@ export class ArchivedRows {
           throw unreadable(file, new Error('It has too many rows, or overlaps another file.'));
         if (rows.length > 0) yield rows;
       }
-    if (next < span.end && span.canLackRecords) this.#scannedGaps.add(span);
+    if (next < span.end && (span.canLackRecords || (await this.#canBeTruncated(partition))))
+      this.#scannedGaps.add(span);
+  }
+
+  async #canBeTruncated(partition: number): Promise<boolean> {
+    const { files, partitions } = this.#archive;
+    if (!this.#hasAllBytes.has(partition))
+      this.#hasAllBytes.set(partition, hasAllBytes(files, partitions.get(partition)!));
+    return !(await this.#hasAllBytes.get(partition));
+  }
+
+  /** If so, the position of a row in its file gives its offset. */
+  async #hasEveryOffset({ files, start, end }: Span): Promise<boolean> {
+    if (files.length > 1) return false;
+    try {
+      return (await countRows(this.#archive.files, files[0]!)) === end - start;
+    } catch (error) {
+      throw unreadable(files[0]!, error);
+    }
+  }
+
+  async *#readFile(file: ArchivedFile): AsyncGenerator<Buffer[]> {
+    try {
+      yield* readRows(this.#archive.files, file);
+    } catch (error) {
+      throw unreadable(file, error);
+    }
   }
 }
 
-/** If so, the position of a row in its file gives its offset. */
-async function hasEveryOffset({ files, start, end }: Span): Promise<boolean> {
-  if (files.length > 1) return false;
-  try {
-    return (await countRows(files[0]!)) === end - start;
-  } catch (error) {
-    throw unreadable(files[0]!, error);
-  }
+async function list(topic: string, directory: string, context: TableContext): Promise<ListedArchive> {
+  const files = context.hasFileAccess
+    ? await ArchiveDirectory.open(directory, topic)
+    : servedFiles(context.source, topic, directory);
+  const listed = await listArchive(files, topic);
+  return { files, partitions: new Map(listed.map((each) => [each.partition, locate(each)])) };
 }
 
-async function* readFile(file: ArchivedFile): AsyncGenerator<Uint8Array[]> {
-  try {
-    yield* readRows(file);
-  } catch (error) {
-    throw unreadable(file, error);
-  }
+function servedFiles(source: TopicSource, topic: string, directory: string): ArchiveFiles {
+  const call = <Result>(request: ArchiveRequest) => source.readArchive(topic, request) as Promise<Result>;
+  return {
+    listLinks: () => call({ directory, method: 'listLinks' }),
+    listFiles: (scope) => call({ directory, method: 'listFiles', scope }),
+    read: (path, position, length) => call({ directory, method: 'read', path, position, length }),
+  };
 }
 
 function unreadable({ path }: ArchivedFile, cause: unknown): QueryError {
-  return new QueryError(
-    'INVALID_QUERY',
-    `Cannot read ${path}. Restore or remove it. ${(cause as Error).message}`,
-    { cause },
-  );
+  return withContext(`Cannot read ${path}. Restore or remove it.`, cause);
+}
+
+/** A denial or an unavailable cluster says nothing about the files, and keeps its code. */
+function withContext(context: string, cause: unknown): QueryError {
+  if (cause instanceof QueryError && cause.code !== 'INVALID_QUERY') return cause;
+  return new QueryError('INVALID_QUERY', `${context} ${(cause as Error).message}`, { cause });
 }
 
 /** The registry can still have the schemas of a deleted topic. */
@@ -196,11 +257,12 @@ function withoutRecords(source: TopicSource): TopicSource {
     fetch: async () => [],
     checkPositions: async () => ({ commonEnds: [], canBeCompacted: false }),
     readRegistry: (path) => source.readRegistry(path),
+    readArchive: (topic, request) => source.readArchive(topic, request),
   };
 }
 
-function endsBefore(index: number, ranges: readonly OffsetRange[], offset: number): boolean {
-  return ranges[index]!.end <= offset;
+function overlapEndsBefore(index: number, spans: readonly Span[], offset: number): boolean {
+  return spans[index]!.overlap.end <= offset;
 }
 
 function locate(archive: ArchivedPartition): LocatedPartition {
@@ -208,6 +270,6 @@ function locate(archive: ArchivedPartition): LocatedPartition {
   if (position !== undefined) return { ...archive, position: { ...position, offset: archive.next } };
   throw new QueryError(
     'INVALID_QUERY',
-    `Cannot read the archive. The newest commit file of partition ${archive.partition} is corrupt. Restore it.`,
+    `The newest commit file of partition ${archive.partition} is corrupt. Restore it.`,
   );
 }

@@ -4,11 +4,12 @@
 //     topic                          [═══════════════════]
 //     read    ├──────── files ───────┼────── topic ──────┤
 //
-// The topic is preferred, because it has the keys, times and headers. A file's name has only its first and
+// The topic is preferred, because it also has the headers. A file's name has only its first and
 // last offset, so a span can be divided only if it has a row for each offset.
 //
 // Invariant: a record that both have is read from exactly one of them.
 
+import type { TimeRange } from '@moldau/archive-format/file-name';
 import type { ArchivedFile, ArchivedPartition } from '@moldau/archive-format/list-archive';
 import { hasUnreadOffsets, type LogPosition } from '@moldau/client/service';
 import type { OffsetRange } from '../../source/topic-source.ts';
@@ -18,9 +19,14 @@ export interface LocatedPartition extends Omit<ArchivedPartition, 'position'> {
   readonly position: LogPosition;
 }
 
+type Offsets = Pick<OffsetRange, 'start' | 'end'>;
+
+export interface TimedRange extends OffsetRange {
+  readonly times: TimeRange;
+}
+
 /** Files whose offsets interleave, because a partitioner or a schema change has divided the records. */
-export interface Span extends OffsetRange {
-  readonly generation: number;
+export interface Span extends TimedRange {
   readonly files: readonly ArchivedFile[];
   /** The offsets that the topic has too. The range can be empty. */
   readonly overlap: OffsetRange;
@@ -39,13 +45,15 @@ interface PartitionPlan {
   /** The spans that can have records that the topic lacks. */
   readonly spans: readonly Span[];
   /** The offsets outside the spans whose records neither has. */
-  readonly gaps: readonly OffsetRange[];
+  readonly gaps: readonly TimedRange[];
 }
+
+export const ANY_TIME: TimeRange = { minMs: -Infinity, maxMs: Infinity };
 
 export function planPartition(archive: LocatedPartition, log: LiveLog): PartitionPlan {
   const { partition, branches, position } = archive;
   const spans: Span[] = [];
-  const gaps: OffsetRange[] = [];
+  const gaps: TimedRange[] = [];
   const groups = groupFiles(archive.files);
   // An empty group at the sink's position reveals a gap after the last file.
   groups.push({ generation: branches.length, start: position.offset, end: position.offset, files: [] });
@@ -58,24 +66,59 @@ export function planPartition(archive: LocatedPartition, log: LiveLog): Partitio
     const overlap = { partition, start: Math.max(start, log.start), end: Math.min(end, commonEnd) };
     if (isNeeded(range))
       spans.push({
-        ...group,
         partition,
+        start,
+        end,
+        files,
+        times: joinTimes(files),
         overlap,
         canLackRecords: canLackRecords(archive, log, range, files),
       });
 
     const previous = groups[index - 1];
-    // Deleting the oldest files is the archive's retention.
-    if (previous === undefined) continue;
-    const hole = {
-      partition,
-      start: Math.min(previous.end, ...branches.slice(previous.generation, generation)),
-      end: start,
-    };
-    if (isNeeded(hole) && canLackRecords(archive, log, hole, [...previous.files, ...files])) gaps.push(hole);
+    const holeStart =
+      previous === undefined
+        ? findFirstOmitted(archive)
+        : Math.min(previous.end, ...branches.slice(previous.generation, generation));
+    const hole = { partition, start: holeStart, end: start };
+    if (!isNeeded(hole)) continue;
+    if (canLackRecords(archive, log, hole, [...(previous?.files ?? []), ...files]))
+      gaps.push({ ...hole, times: estimateTimes(archive, hole, previous?.files ?? [], files) });
   }
-  if (log.commonEnd < log.start) gaps.push({ partition, start: log.commonEnd, end: log.start });
+  if (log.commonEnd < log.start)
+    gaps.push({ partition, start: log.commonEnd, end: log.start, times: ANY_TIME });
   return { spans, gaps };
+}
+
+/** Deleting the oldest files is the archive's retention, which also covers any omission before them. */
+function findFirstOmitted({ hasAllFiles, lost, skipped }: LocatedPartition): number {
+  return hasAllFiles ? Math.min(lost?.start ?? Infinity, skipped?.start ?? Infinity) : Infinity;
+}
+
+/** Without an upper bound, one dead letter or one lost disk would give a notice to every future query. */
+function estimateTimes(
+  { lost, skipped }: LocatedPartition,
+  { start, end }: OffsetRange,
+  before: readonly ArchivedFile[],
+  after: readonly ArchivedFile[],
+): TimeRange {
+  if (intersects(lost, { start, end }))
+    return { ...ANY_TIME, maxMs: Math.max(lost!.foundAtMs, joinTimes(after).maxMs) };
+  const isBounded = intersects(skipped, { start, end }) && after.length > 0;
+  return isBounded ? { ...ANY_TIME, maxMs: joinTimes([...before, ...after]).maxMs } : ANY_TIME;
+}
+
+function joinTimes(files: readonly ArchivedFile[]): TimeRange {
+  const joined = { minMs: Infinity, maxMs: -Infinity };
+  for (const { times = ANY_TIME } of files) {
+    joined.minMs = Math.min(joined.minMs, times.minMs);
+    joined.maxMs = Math.max(joined.maxMs, times.maxMs);
+  }
+  return joined;
+}
+
+function intersects(a: Offsets | undefined, b: Offsets): boolean {
+  return a !== undefined && a.start < b.end && b.start < a.end;
 }
 
 function groupFiles(files: readonly ArchivedFile[]) {
@@ -93,17 +136,16 @@ function groupFiles(files: readonly ArchivedFile[]) {
 
 /** False if the sink has read every offset of the range, has written every record, and no file is gone. */
 function canLackRecords(
-  { hasAllFiles, position, skipped }: LocatedPartition,
+  { hasAllFiles, position, skipped, lost }: LocatedPartition,
   { canBeCompacted }: LiveLog,
   { start, end }: OffsetRange,
   nearbyFiles: readonly ArchivedFile[],
 ): boolean {
   return (
     !hasAllFiles ||
-    (skipped !== undefined && skipped.start < end && start < skipped.end) ||
-    nearbyFiles.some(
-      ({ contents }) => contents === undefined || contents.skipsRecords || contents.hasTransforms,
-    ) ||
+    intersects(skipped, { start, end }) ||
+    intersects(lost, { start, end }) ||
+    nearbyFiles.some(({ contents }) => contents === undefined || contents.hasTransforms) ||
     (!canBeCompacted && hasUnreadOffsets(position, start, end))
   );
 }

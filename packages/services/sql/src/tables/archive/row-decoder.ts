@@ -5,14 +5,15 @@
 
 import { splitColumn } from '@moldau/archive-format/column-names';
 import type { ArchivedFile } from '@moldau/archive-format/list-archive';
-import { fromBase64, fromPayload, mapValues } from '@moldau/schemas/data/conform';
+import { readKeyAndTime, readValueJson } from '@moldau/archive-format/record-row';
+import { fromBase64, fromPayload } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { parseTimestamp } from '@moldau/schemas/data/iso-time';
 import { parseJson, parseJsonBytes } from '@moldau/schemas/data/json';
-import { type Data, type DataSchema, getField, isPlainObject, setField } from '@moldau/schemas/data/schema';
+import { type Data, getField, isPlainObject, setField } from '@moldau/schemas/data/schema';
 import type { FieldColumn } from '../../columns/type-inference.ts';
 import type { InspectedTopic } from '../inspect-topic.ts';
-import { unquoteKey } from '../record-columns.ts';
+import { toMicros, unquoteKey } from '../record-columns.ts';
 import { TopicDecoder } from '../topic-decoder.ts';
 import type { TopicSource } from '../../source/topic-source.ts';
 import type { FileRow } from './archived-rows.ts';
@@ -24,6 +25,8 @@ const STRING_CONVERTER = /(?:^string|\.StringConverter)$/;
 const BYTES_CONVERTER = /(?:^bytes|\.ByteArrayConverter)$/;
 /** The column types whose values are strings in JSON. */
 const STRING_KINDS = /^(?:text|bytes|date|time)/;
+/** A key in the registry's wire format starts with a control character. */
+const ESCAPED_CONTROL = Buffer.from(String.raw`"\u000`);
 
 export class RowDecoder {
   readonly #topic: InspectedTopic;
@@ -51,6 +54,14 @@ export class RowDecoder {
     return this.#topic.values.prepare(rows.flatMap((row) => attempt(() => toOriginalRecord(row)) ?? []));
   }
 
+  /** Loads the schemas of the rows' keys. Call it before `readMetadata`. */
+  prepareKeys(rows: readonly Row[]): Promise<void> {
+    const withSchemaId = rows.filter(
+      ({ file, json }) => file.hasRecordRows && json.includes(ESCAPED_CONTROL),
+    );
+    return this.#topic.keys.prepare(withSchemaId.flatMap((row) => attempt(() => toOriginalKey(row)) ?? []));
+  }
+
   /** Adds a row to the topic's inference. It can add a column, but the file format never changes a type. */
   sample(row: Row): void {
     attempt(() => {
@@ -68,20 +79,25 @@ export class RowDecoder {
   /**
    * Returns null for a tombstone.
    *
+   * @param fields as for `TopicDecoder.decode`
    * @throws DataError
    */
-  decode(row: Row): Data | null {
+  decode(row: Row, fields?: readonly string[]): Data | null {
     const original = toOriginalRecord(row);
     if (original !== undefined) return this.#topic.values.decode(original);
-    const data = this.#json.decode({ key: null, value: row.json, headers: [] })!;
+    const columns = this.columnsOf(row.file);
+    const canPick = columns === undefined && this.#topic.schemas.length === 0 && !this.#hasScalars;
+    const data = this.#json.decode(
+      { key: null, value: valueJson(row), headers: [] },
+      canPick ? fields : undefined,
+    )!;
     if (data.schema !== undefined) return data;
     if (data.value === null) return null;
     const value = data.value as object;
-    const columns = this.columnsOf(row.file);
     const isParquet = row.file.format === '.parquet';
-    if (columns !== undefined) return this.#withSchema(this.#fromColumns(columns, value, isParquet), false);
+    if (columns !== undefined) return this.#withSchema(this.#fromColumns(columns, value));
     const isWrapped = isParquet && this.#hasScalars && Object.keys(value).join() === 'value';
-    return this.#withSchema(isWrapped ? getField(value, 'value') : value, isParquet);
+    return this.#withSchema(isWrapped ? getField(value, 'value') : value);
   }
 
   /**
@@ -89,7 +105,10 @@ export class RowDecoder {
    *
    * @throws DataError
    */
-  readMetadata({ file, json }: Row, path: string): unknown {
+  readMetadata(row: Row, path: string): unknown {
+    const { file, json } = row;
+    if (file.hasRecordRows && path === '@key') return unquoteKey(this.#topic.keys.toText(toOriginalKey(row)));
+    if (file.hasRecordRows && path === '@timestamp') return parseTime(readKeyAndTime(json).time);
     const column = this.columnsOf(file)?.find((each) => each.path === path);
     const cell = (column && getField(parseJsonBytes(json) ?? {}, column.field)) ?? null;
     if (cell === null) return null;
@@ -98,24 +117,21 @@ export class RowDecoder {
     return typeof cell === 'string' ? parseTimestamp(cell) / 1000n : Number(cell) * 1000;
   }
 
-  #fromColumns(columns: readonly SinkColumn[], row: object, isParquet: boolean): object {
+  #fromColumns(columns: readonly SinkColumn[], row: object): object {
     const value = {};
     for (const { path, type, field } of columns) {
       if (path.startsWith('@')) continue;
       const cell = getField(row, field);
       const kind = this.#fields.get(path)?.type.kind;
-      const isJsonText =
-        type === 'json' ? isParquet : type === 'string' && !STRING_KINDS.test(kind ?? 'text');
+      const isJsonText = type === 'string' && !STRING_KINDS.test(kind ?? 'text');
       setNested(value, kind === undefined ? path.split('.') : [path], isJsonText ? fromJsonText(cell) : cell);
     }
     return value;
   }
 
-  #withSchema(value: unknown, isParquet: boolean): Data {
+  #withSchema(value: unknown): Data {
     for (const schema of this.#topic.schemas) {
-      const typed = attempt(() =>
-        fromPayload(schema, isParquet ? parseJsonParts(schema, value) : value, false),
-      );
+      const typed = attempt(() => fromPayload(schema, value, false));
       if (typed !== undefined) return { schema, value: typed };
     }
     return { schema: undefined, value };
@@ -123,14 +139,31 @@ export class RowDecoder {
 }
 
 /** Returns undefined unless the sink's converter has left the value undecoded. */
-function toOriginalRecord({ file: { contents }, json }: Row) {
+function toOriginalRecord({ file, json }: Row) {
+  const { contents } = file;
   const converter = contents?.valueConverter ?? '';
   const isBytes = BYTES_CONVERTER.test(converter);
   if (!(isBytes || STRING_CONVERTER.test(converter)) || contents?.columns !== undefined) return undefined;
-  const row = parseJsonBytes(json);
+  const row = parseJsonBytes(valueJson({ file, json }));
   const text = isPlainObject(row) ? getField(row, 'value') : row;
   if (typeof text !== 'string') return undefined;
   return { key: null, value: isBytes ? fromBase64(text) : Buffer.from(text), headers: [] };
+}
+
+function toOriginalKey({ json }: Row) {
+  const { key } = readKeyAndTime(json);
+  return { key: key === null ? null : Buffer.from(key), value: null, headers: [] };
+}
+
+function valueJson({ file, json }: Row): Uint8Array {
+  return file.hasRecordRows ? readValueJson(json) : json;
+}
+
+/** Returns microseconds. Date.parse() is much faster than the exact parser, but has a smaller range. */
+function parseTime(text: string | null): number | bigint | null {
+  if (text === null) return null;
+  const ms = Date.parse(text);
+  return Number.isNaN(ms) ? parseTimestamp(text) / 1000n : toMicros(ms);
 }
 
 function setNested(object: object, [name, ...rest]: readonly string[], value: unknown): object {
@@ -138,19 +171,6 @@ function setNested(object: object, [name, ...rest]: readonly string[], value: un
   const item = rest.length === 0 ? value : setNested(isPlainObject(child) ? child : {}, rest, value);
   setField(object as Record<string, unknown>, name!, item);
   return object;
-}
-
-/** Parquet files have JSON text in place of the types that Parquet lacks. */
-function parseJsonParts(schema: DataSchema | undefined, value: unknown): unknown {
-  if (schema === undefined) return value;
-  if (typeof value === 'string')
-    return schema.type === 'json' || schema.type === 'struct' ? fromJsonText(value) : value;
-  if (Array.isArray(value)) return value.map((item) => parseJsonParts(schema.items, item));
-  if (!isPlainObject(value)) return value;
-  const result = mapValues(value, (item) => parseJsonParts(schema.values, item));
-  for (const field of schema.fields ?? [])
-    setField(result, field.field, parseJsonParts(field, getField(value, field.field)));
-  return result;
 }
 
 function fromJsonText(cell: unknown): unknown {
