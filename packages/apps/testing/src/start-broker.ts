@@ -153,6 +153,8 @@ export class TestBroker implements Service {
   #disk = new SimulatedDisk();
   #run: Run | undefined;
   #registry: TestRegistry | undefined;
+  /** Part of the broker's config. It is filled later, because the listener needs the broker's certificate. */
+  readonly #registryUrls: string[] = [];
   #validator: Promise<SchemaValidator> | undefined;
   #addresses: readonly string[] = [];
   #servicePasswords: ReadonlyMap<string, string> = new Map();
@@ -169,7 +171,9 @@ export class TestBroker implements Service {
       (nowMs) => this.#scheduler.nextDueMs(nowMs),
     );
     this.#security = options.secure === true ? createTestSecurity(HOST) : undefined;
-    this.#config = parseTestConfig({ ...this.#security?.config, ...options.config });
+    const config = parseTestConfig({ ...this.#security?.config, ...options.config });
+    const advertisedUrls = config.schemaRegistry.advertisedUrls ?? this.#registryUrls;
+    this.#config = { ...config, schemaRegistry: { ...config.schemaRegistry, advertisedUrls } };
     this.#isClockManual = options.clock === 'manual';
     this.#count = options.brokers ?? 1;
     this.#logger = createLogger(options.log ?? 'silent', false, this.#clock);
@@ -284,8 +288,9 @@ export class TestBroker implements Service {
     }
     this.#run = { clock, running };
     this.#addresses = running.addresses.map(({ host, port }) => `${host}:${port}`);
-    if (this.#config.schemaRegistry.enabled)
-      this.#registry ??= await startTestRegistry(HOST, this.#config, findRunning, this.#logger);
+    if (!this.#config.schemaRegistry.enabled || this.#registry !== undefined) return;
+    this.#registry = await startTestRegistry(HOST, this.#config, findRunning, this.#logger);
+    this.#registryUrls.push(this.#registry.url);
   }
 
   /** Shuts the broker down and keeps its data. Until `start`, new connections are closed immediately. */

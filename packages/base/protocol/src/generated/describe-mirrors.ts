@@ -97,6 +97,8 @@ export interface DescribeMirrorsResponse extends Flexible {
   recoveryPoints: DescribedRecoveryPoint[];
   lastFailoverMs: number;
   drillReason: string | null;
+  schemaRegistryUrls: string[];
+  isSchemaRegistryUsed: boolean;
 }
 
 export interface ListenerEndpoint extends Flexible {
@@ -198,6 +200,8 @@ export function newDescribeMirrorsResponse(
     recoveryPoints: init.recoveryPoints ?? [],
     lastFailoverMs: init.lastFailoverMs ?? 0,
     drillReason: init.drillReason ?? null,
+    schemaRegistryUrls: init.schemaRegistryUrls ?? [],
+    isSchemaRegistryUsed: init.isSchemaRegistryUsed ?? false,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -373,6 +377,8 @@ function readDescribeMirrorsResponse(r: Reader, v: number): DescribeMirrorsRespo
     ),
     lastFailoverMs: 0,
     drillReason: null,
+    schemaRegistryUrls: [],
+    isSchemaRegistryUsed: false,
   };
   for (let count = r.tagCount(); count > 0; count--) {
     const tag = r.uvarint('tag');
@@ -385,6 +391,18 @@ function readDescribeMirrorsResponse(r: Reader, v: number): DescribeMirrorsRespo
       case 1:
         m.drillReason = r.compactNullableString('drillReason');
         r.expectTagEnd(end, 'drillReason');
+        break;
+      case 2:
+        m.schemaRegistryUrls = r.stringArray(
+          r.compactArrayLength('schemaRegistryUrls', 1),
+          'schemaRegistryUrls',
+          true,
+        );
+        r.expectTagEnd(end, 'schemaRegistryUrls');
+        break;
+      case 3:
+        m.isSchemaRegistryUsed = r.bool('isSchemaRegistryUsed');
+        r.expectTagEnd(end, 'isSchemaRegistryUsed');
         break;
       default:
         m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
@@ -411,11 +429,15 @@ function writeDescribeMirrorsResponse(w: Writer, m: DescribeMirrorsResponse, v: 
   w.compactArrayLength(m.recoveryPoints, 'recoveryPoints');
   writeArray(w, v, writeDescribedRecoveryPoint, m.recoveryPoints, 'recoveryPoints');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1, 2, 3]);
   const has0 = m.lastFailoverMs !== 0;
   if (has0) count++;
   const has1 = m.drillReason !== null;
   if (has1) count++;
+  const has2 = m.schemaRegistryUrls.length > 0;
+  if (has2) count++;
+  const has3 = m.isSchemaRegistryUsed;
+  if (has3) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
   if (has0) {
@@ -429,7 +451,20 @@ function writeDescribeMirrorsResponse(w: Writer, m: DescribeMirrorsResponse, v: 
     w.compactNullableString(m.drillReason, 'drillReason');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, 2);
+  if (has2) {
+    const tag = w.beginTag(2);
+    w.compactArrayLength(m.schemaRegistryUrls, 'schemaRegistryUrls');
+    w.stringArray(m.schemaRegistryUrls, 'schemaRegistryUrls', true);
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 2, 3);
+  if (has3) {
+    const tag = w.beginTag(3);
+    w.bool(m.isSchemaRegistryUsed, 'isSchemaRegistryUsed');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 3, Infinity);
 }
 
 function readListenerEndpoint(r: Reader, _v: number): ListenerEndpoint {

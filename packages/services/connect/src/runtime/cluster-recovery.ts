@@ -1,5 +1,5 @@
-// Asks a Moldau cluster whether it is a drill (docs/decisions/drills.md), when it has failed over, and how
-// recent a state its standbys and its backup hold. Apache Kafka gets no request.
+// Asks a Moldau cluster whether it is a drill (docs/decisions/drills.md), when it has failed over, how recent
+// a state its standbys and its backup hold, and where its schema registry is. Apache Kafka gets no request.
 
 import type { Kafka } from '@moldau/client';
 import {
@@ -49,15 +49,19 @@ export async function findRecoveryPoints(kafka: Kafka, signal: AbortSignal): Pro
 }
 
 /** @throws KafkaError */
-export async function isMoldau({ cluster }: Kafka, call: Pick<RecoveryQuery, 'signal'>): Promise<boolean> {
-  return (await cluster.version('any', API, call)) !== undefined;
+export async function describeRegistry(
+  kafka: Kafka,
+  signal: AbortSignal,
+): Promise<{ readonly urls: readonly string[]; readonly isUsed: boolean }> {
+  const { schemaRegistryUrls, isSchemaRegistryUsed } = await describeRecovery(kafka, { signal });
+  return { urls: schemaRegistryUrls, isUsed: isSchemaRegistryUsed };
 }
 
 async function describeRecovery(
-  kafka: Kafka,
+  { cluster }: Kafka,
   { topic = '', ...call }: RecoveryQuery,
 ): Promise<DescribeMirrorsResponse> {
-  if (!(await isMoldau(kafka, call))) return newDescribeMirrorsResponse();
+  if ((await cluster.version('any', API, call)) === undefined) return newDescribeMirrorsResponse();
   const request = newDescribeMirrorsRequest({ onlyRecoveryPoints: true, connectorTopic: topic });
-  return (await kafka.cluster.request('any', API, request, call)).message;
+  return (await cluster.request('any', API, request, call)).message;
 }

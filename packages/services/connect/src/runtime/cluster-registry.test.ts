@@ -11,15 +11,15 @@ test("credentials go only over HTTPS, and another cluster's registry is never us
   const registry = new ClusterRegistry({
     clusterId: 'ours',
     brokerHosts: ['broker'],
-    advertised: 'http://127.0.0.1:81/schema-registry,https://proxy,file:///etc',
+    advertised: ['http://127.0.0.1:81/schema-registry', 'https://proxy', 'file:///etc'],
     credentials: { tls: true, sasl: { mechanism: 'PLAIN', username: 'a', password: 'b' } },
   });
   await assert.rejects(registry.connect(), /serves the connector's cluster/);
   assert.deepEqual(requests, ['http://broker:81 false', 'http://127.0.0.1:81 false', 'https://proxy true']);
 });
 
-test('a client with TLS guesses only HTTPS addresses', () => {
-  const facts = { clusterId: 'ours', brokerHosts: ['broker'], advertised: undefined };
+test('guesses no address if the broker advertises none', () => {
+  const facts = { clusterId: 'ours', brokerHosts: ['broker'], advertised: [] };
   const { urls } = new ClusterRegistry({ ...facts, credentials: { tls: true } });
-  assert.deepEqual(urls, ['https://broker:9080/schema-registry', 'https://127.0.0.1:9080/schema-registry']);
+  assert.deepEqual(urls, []);
 });

@@ -3,7 +3,7 @@
 // Invariants:
 // - An address is used only after it has responded with the cluster's id.
 // - The Kafka client's credentials go only over HTTPS, to a server that the client's CAs vouch for.
-// - A client with TLS never guesses an HTTP address, at which any local user could assign the schema ids.
+// - No address is guessed. Any local user could listen at it, and assign the schema ids.
 
 import type { Kafka } from '@moldau/client';
 import { MoldauError } from '@moldau/primitives';
@@ -16,22 +16,15 @@ import {
 import { RegistryConnection } from '@moldau/schemas/client/registry-connection';
 import { isPlainObject } from '@moldau/schemas/data/schema';
 import type { DefaultRegistry } from '../config/parse-config.ts';
-import { isRejection } from '../toolkit/retry.ts';
+import { describeRegistry } from './cluster-recovery.ts';
 
 const CONFIG = 'moldau.schema.registry.advertised.urls';
-const TOPIC_CONFIG = 'moldau.schema.registry.topic';
-/** For a connector that may not read the broker's configs. */
-const DEFAULT_HTTPS_URL = 'https://127.0.0.1:9080/schema-registry';
-const DEFAULT_URLS = `${DEFAULT_HTTPS_URL},http://127.0.0.1:9080/schema-registry`;
 export const LOOPBACK_HOST = /^(?:localhost|127\.0\.0\.1|\[::1\])$/;
 
 export interface ClusterFacts {
   readonly clusterId: string | null;
   readonly brokerHosts: readonly string[];
-  /** The value of the broker's config. Undefined if it is unknown. */
-  readonly advertised: string | undefined;
-  /** The registry's topic. Undefined if the broker's configs are unknown. */
-  readonly topic?: string | undefined;
+  readonly advertised: readonly string[];
   readonly credentials: KafkaCredentials;
   /** The built-in worker gets this from its broker, and needs no search. */
   readonly registry?: DefaultRegistry | undefined;
@@ -49,8 +42,7 @@ export class ClusterRegistry {
   constructor(facts: ClusterFacts) {
     this.#facts = facts;
     const hosts = facts.brokerHosts.map((host) => (host.includes(':') ? `[${host}]` : host));
-    const guessed = (facts.credentials.tls ?? false) === false ? DEFAULT_URLS : DEFAULT_HTTPS_URL;
-    const urls = (facts.advertised ?? guessed).split(',').flatMap((text) => {
+    const urls = facts.advertised.flatMap((text) => {
       const url = URL.parse(text.trim());
       if (url === null || !/^https?:$/.test(url.protocol)) return [];
       // A listener on all interfaces advertises a loopback address too.
@@ -60,34 +52,18 @@ export class ClusterRegistry {
     this.urls = [...new Set(urls)];
   }
 
-  get topic(): string | undefined {
-    return this.#facts.topic;
-  }
-
-  /** True if the broker is known to advertise no registry. */
-  get isAbsent(): boolean {
-    return this.topic !== undefined && (this.#facts.advertised ?? '') === '';
-  }
-
   /** @throws KafkaError */
   static async find(
-    { admin, cluster }: Kafka,
+    kafka: Kafka,
     signal: AbortSignal,
     registry: DefaultRegistry | undefined,
   ): Promise<ClusterRegistry> {
-    const { brokers, clusterId } = await admin.cluster.describe({ signal });
-    const configs = await admin.configs
-      .describe({ type: 'broker', name: String(brokers[0]!.id) }, { signal, names: [CONFIG, TOPIC_CONFIG] })
-      .catch((error: unknown) => {
-        if (!isRejection(error)) throw error;
-        return undefined;
-      });
+    const { brokers, clusterId } = await kafka.admin.cluster.describe({ signal });
     return new ClusterRegistry({
       clusterId,
       brokerHosts: brokers.map(({ host }) => host),
-      advertised: configs?.get(CONFIG)?.value ?? undefined,
-      topic: configs?.get(TOPIC_CONFIG)?.value ?? undefined,
-      credentials: cluster.credentials(),
+      advertised: (await describeRegistry(kafka, signal)).urls,
+      credentials: kafka.cluster.credentials(),
       registry,
     });
   }

@@ -7,7 +7,7 @@
 import type { Kafka } from '@moldau/client';
 import { type RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
 import type { DefaultRegistry } from '../config/parse-config.ts';
-import { isMoldau } from './cluster-recovery.ts';
+import { describeRegistry } from './cluster-recovery.ts';
 import { ClusterRegistry } from './cluster-registry.ts';
 
 export type RegistrySearch =
@@ -19,8 +19,8 @@ export type RegistrySearch =
   /** The brokers respond, but this process has no route to their registry or no credentials for it. */
   | { readonly state: 'unreachable'; readonly reason: string };
 
-/** How long each result stays valid, in ms. A search without access writes to the broker's audit log. */
-const VALID_MS = { found: Infinity, absent: Infinity, unused: 0, unreachable: 60_000 } as const;
+/** How long each result stays valid, in ms. */
+const VALID_MS = { found: Infinity, absent: Infinity, unused: 0, unreachable: 10_000 } as const;
 
 /**
  * The returned function rejects with a KafkaError or a RegistryError if a later search can succeed.
@@ -33,19 +33,14 @@ export function createRegistryFinder(
   signal: AbortSignal,
 ): () => Promise<RegistrySearch> {
   const { clock } = kafka.cluster;
-  let registry: ClusterRegistry | undefined;
   const search = async (): Promise<RegistrySearch> => {
-    if (!(await isMoldau(kafka, { signal }))) return { state: 'absent' };
-    registry ??= await ClusterRegistry.find(kafka, signal, given);
-    if (given === undefined && registry.isAbsent) return { state: 'absent' };
-    if (registry.topic !== undefined) {
-      const { errors } = await kafka.admin.topics.describe([registry.topic], { signal });
-      if (errors[0]?.code === 'UNKNOWN_TOPIC_OR_PARTITION') return { state: 'unused' };
-    }
+    const { urls, isUsed } = await describeRegistry(kafka, signal);
+    if (given === undefined && urls.length === 0) return { state: 'absent' };
+    if (!isUsed) return { state: 'unused' };
+    const registry = await ClusterRegistry.find(kafka, signal, given);
     try {
       return { state: 'found', client: await registry.connect() };
     } catch (error) {
-      registry = undefined;
       if (!(error instanceof RegistryError) || (error.retriable && error.status !== undefined)) throw error;
       return { state: 'unreachable', reason: error.message };
     }

@@ -31,6 +31,8 @@ const MAX_WAIT_MS = 1000;
 const MAX_TOPICS = 10_000;
 const MAX_DECODERS = 1000;
 
+type Timers = Pick<Clock, 'monotonic' | 'setTimer'>;
+
 interface Entry {
   /** Undefined until a lookup has succeeded. */
   result?: { readonly schema: TopicSchema | undefined };
@@ -43,14 +45,14 @@ interface Entry {
 
 export class TopicSchemas {
   readonly #findRegistry: () => Promise<RegistrySearch>;
-  readonly #clock: Clock;
+  readonly #clock: Timers;
   readonly #logger: Logger;
   readonly #entries = new Map<string, Entry>();
   readonly #decoders: SchemaCache<SchemaId, SchemaDecoder>;
   #registry: { readonly client: RegistryClient; readonly lostIds: LostIdWait } | undefined;
   #isAbsent = false;
 
-  constructor(findRegistry: () => Promise<RegistrySearch>, clock: Clock, logger: Logger) {
+  constructor(findRegistry: () => Promise<RegistrySearch>, clock: Timers, logger: Logger) {
     this.#findRegistry = findRegistry;
     this.#clock = clock;
     this.#logger = logger;

@@ -31,7 +31,10 @@ export const SINK_CONFIG_DEF = {
     default: 'earliest',
   }),
   'key.converter': nonEmptyString('the converter for record keys', { default: 'string' }),
-  'value.converter': nonEmptyString('the converter for record values', { default: 'json' }),
+  'value.converter': nonEmptyString(
+    "the converter for record values. If it is not set, the topic's schema applies",
+    { default: 'json' },
+  ),
   ...TRANSFORM_CONFIG_DEF,
   'errors.tolerance': oneOf(
     'whether a rejected record fails the connector (`none`) or is skipped (`all`)',

@@ -13,7 +13,7 @@ export const SOURCE_CONFIG_DEF = {
   ),
   'value.converter': optional(
     nonEmptyString(
-      'the converter for record values. Default: strings as UTF-8, bytes unchanged, and other values as JSON',
+      "the converter for record values. Default: the topic's schema if it has one, else as for keys",
     ),
   ),
   ...TRANSFORM_CONFIG_DEF,

@@ -50,11 +50,15 @@ function* writeDescribeMirrorsResponse(
   w.compactArrayLength(m.recoveryPoints, 'recoveryPoints');
   yield* writeArray(w, v, writeDescribedRecoveryPoint, m.recoveryPoints, 'recoveryPoints');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1, 2, 3]);
   const has0 = m.lastFailoverMs !== 0;
   if (has0) count++;
   const has1 = m.drillReason !== null;
   if (has1) count++;
+  const has2 = m.schemaRegistryUrls.length > 0;
+  if (has2) count++;
+  const has3 = m.isSchemaRegistryUsed;
+  if (has3) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
   if (has0) {
@@ -68,7 +72,20 @@ function* writeDescribeMirrorsResponse(
     w.compactNullableString(m.drillReason, 'drillReason');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, 2);
+  if (has2) {
+    const tag = w.beginTag(2);
+    w.compactArrayLength(m.schemaRegistryUrls, 'schemaRegistryUrls');
+    yield* writeElements(m.schemaRegistryUrls, (chunk) => w.stringArray(chunk, 'schemaRegistryUrls', true));
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 2, 3);
+  if (has3) {
+    const tag = w.beginTag(3);
+    w.bool(m.isSchemaRegistryUsed, 'isSchemaRegistryUsed');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 3, Infinity);
 }
 
 function* writeDescribedDefinition(

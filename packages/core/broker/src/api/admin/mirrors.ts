@@ -6,8 +6,9 @@
 //   ... `announce-failover`       CLUSTER_ACTION on the cluster, and the principal of a stored standby
 //   DescribeMirrors               DESCRIBE on the cluster, and on each topic and group that it reports
 //   ... with `includeUsers`       CLUSTER_ACTION on the cluster, and an authorizer that enforces it
-//   ... with `onlyRecoveryPoints` nothing, because every connector needs it. It reports only times, and
-//                                 whether this is a drill. `connectorTopic` counts only with DESCRIBE on it.
+//   ... with `onlyRecoveryPoints` nothing, because every connector needs it. It reports only times, whether
+//                                 this is a drill, and where the schema registry is. `connectorTopic` counts
+//                                 only with DESCRIBE on it.
 //
 // Invariants:
 // - No response contains the credentials for a source.
@@ -137,6 +138,8 @@ export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrors
         drillReason: isCopy ? explainCopy(topic) : await explainDrill(broker),
         lastFailoverMs: metadata.image.lastFailoverMs,
         recoveryPoints: listRecoveryPoints(mirrors),
+        schemaRegistryUrls: [...(config.schemaRegistry.advertisedUrls ?? [])],
+        isSchemaRegistryUsed: metadata.image.topics.has(config.schemaRegistry.topic),
       });
     }
     const { host } = mirrors;
