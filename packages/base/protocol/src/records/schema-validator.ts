@@ -14,6 +14,8 @@ export interface PartRules {
   readonly id: 'reject' | 'log';
   /** The action for a record that has a valid schema id, but does not match that schema. */
   readonly payload: 'reject' | 'log' | 'off';
+  /** If the subject's latest version is a JSON Schema, records must match it as JSON without a schema id. */
+  readonly isPlainJson?: boolean;
 }
 
 export interface SchemaRules {

@@ -14,7 +14,10 @@ export function readSchemaRules(lookup: ConfigLookup): SchemaRules | undefined {
   const { idAction, context, ...parts } = readTable(SCHEMA_VALIDATION_CONFIGS, lookup);
   const [key, value] = PARTS.map((part): PartRules | undefined => {
     const { enabled, strategy, payload } = parts[part];
-    return enabled ? { strategy, id: idAction, payload } : undefined;
+    if (enabled) return { strategy, id: idAction, payload };
+    return payload === 'off'
+      ? undefined
+      : { strategy, id: payload, payload, isPlainJson: strategy === 'topic' };
   });
   if (key === undefined && value === undefined) return undefined;
   return { key, value, context: context === 'default' ? '.' : context.replace(/^\.?/, '.') };
@@ -33,17 +36,13 @@ export interface RulesTarget {
 
 /** Returns the reason why the topic's validation configs cannot be applied, if there is one. */
 export function findSchemaRulesError(lookup: ConfigLookup, target?: RulesTarget): string | undefined {
-  for (const part of PARTS) {
-    const { enabled, payload } = SCHEMA_VALIDATION_CONFIGS[part];
-    if (payload.read(lookup) !== 'off' && !enabled.read(lookup))
-      return `${payload.name}=${payload.read(lookup)} requires ${enabled.name}=true.`;
-  }
   const { context } = SCHEMA_VALIDATION_CONFIGS;
   if (!CONTEXT_NAME.test(context.read(lookup)))
     return `${context.name} must have at most 255 letters, digits, periods, underscores and hyphens.`;
   const rules = readSchemaRules(lookup);
   if (rules === undefined) return undefined;
-  const { name } = SCHEMA_VALIDATION_CONFIGS[rules.value === undefined ? 'key' : 'value'].enabled;
+  const { enabled, payload } = SCHEMA_VALIDATION_CONFIGS[rules.value === undefined ? 'key' : 'value'];
+  const { name } = enabled.read(lookup) ? enabled : payload;
   if (TOPIC_CONFIGS.acceptsDeadLetters.read(lookup) && canReject(rules, 'id'))
     return (
       `A topic with ${TOPIC_CONFIGS.acceptsDeadLetters.name}=true cannot reject records by their schema, ` +
@@ -51,7 +50,7 @@ export function findSchemaRulesError(lookup: ConfigLookup, target?: RulesTarget)
     );
   if (target === undefined) return undefined;
   if (!target.registry.enabled)
-    return `${name}=true requires the built-in schema registry, which moldau.schema.registry.enable=false disables.`;
+    return `${name} requires the built-in schema registry, which moldau.schema.registry.enable=false disables.`;
   if (isInternalTarget(target)) return `${name} cannot be enabled for the internal topic ${target.topic}.`;
   return undefined;
 }

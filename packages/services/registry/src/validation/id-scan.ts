@@ -43,6 +43,8 @@ interface Finding {
 interface PartScan {
   readonly part: RecordPart;
   readonly rules: PartRules;
+  /** The subject's latest version, if the rules apply it to plain JSON. */
+  readonly latest: KnownSchema | undefined;
   readonly findings: Map<SchemaId, Finding>;
   /** The results of lookups. The cost of a lookup grows with the number of subjects that have the schema. */
   readonly known: Map<SchemaId, KnownSchema | undefined>;
@@ -81,6 +83,10 @@ export class IdScan {
         this.parts.push({
           part,
           rules,
+          latest:
+            rules.isPlainJson === true
+              ? KnownSchema.findLatest(state, `${batch.topic}-${part}`, batch.rules.context)
+              : undefined,
           findings: new Map(),
           known: new Map(),
           accepted: new Map(),
@@ -94,6 +100,10 @@ export class IdScan {
     for (const scan of this.parts) {
       const { part, last } = scan;
       if (!(part === 'key' ? record.hasKey : record.hasValue)) continue;
+      if (scan.latest?.type === 'JSON') {
+        scan.accepted.set(scan.latest.id, scan.latest);
+        continue;
+      }
       const header = record.headerCount === 0 ? null : (record.findHeader(HEADER_KEYS[part]) ?? null);
       const isRepeated =
         last !== undefined &&
@@ -108,6 +118,10 @@ export class IdScan {
   #check(scan: PartScan, bytes: Uint8Array, header: Uint8Array | null): Problem | undefined {
     const { part, rules, findings } = scan;
     const schemaId = peekSchemaId(header ?? bytes);
+    if (schemaId === undefined && rules.isPlainJson === true) {
+      this.hasMisses = true;
+      if (scan.latest === undefined) return NO_SUBJECT[part];
+    }
     if (schemaId === undefined) return (header === null ? NO_PREFIX : BAD_HEADER)[part];
     const known = this.#find(scan, schemaId);
     const rest = (header ?? bytes).subarray(prefixLength(header ?? bytes));
@@ -200,6 +214,9 @@ function missingId(describe: (part: RecordPart) => string): Record<RecordPart, P
 
 const NO_PREFIX = missingId(
   (part) => `The ${part} does not start with a magic byte and a schema id. Use a schema registry serializer.`,
+);
+const NO_SUBJECT = missingId(
+  (part) => `The topic validates each ${part}, but has no schema. Register one under TOPIC-${part}.`,
 );
 const BAD_HEADER = missingId(
   (part) => `The header ${SCHEMA_ID_HEADERS[part]} contains no schema id or GUID.`,

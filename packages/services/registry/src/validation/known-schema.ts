@@ -26,10 +26,20 @@ export class KnownSchema {
     return versions.length === 0 ? undefined : new KnownSchema(state, versions);
   }
 
+  /** Returns undefined if the subject has no live version. */
+  static findLatest(state: RegistryState, subject: string, context: string): KnownSchema | undefined {
+    const latest = state.versions(followAlias(state, subject, context)).findLast(isLive);
+    return latest && new KnownSchema(state, [latest]);
+  }
+
   private constructor(state: RegistryState, versions: readonly SubjectVersion[]) {
     this.identity = versions[0]!.schema;
     this.#state = state;
     this.#versions = versions;
+  }
+
+  get id(): number {
+    return this.#versions[0]!.id;
   }
 
   get type(): SchemaType {
@@ -38,9 +48,7 @@ export class KnownSchema {
 
   /** Returns `deleted` if all versions of the subject that have this schema are soft-deleted. */
   statusIn(subject: string): 'active' | 'deleted' | 'absent' {
-    const { context } = this.identity;
-    const name = qualify(subject, context);
-    const target = qualify(this.#state.config(name)?.alias || name, context);
+    const target = followAlias(this.#state, subject, this.identity.context);
     const versions = this.#versions.filter((version) => version.subject === target);
     if (versions.length === 0) return 'absent';
     return versions.some(isLive) ? 'active' : 'deleted';
@@ -59,4 +67,9 @@ export class KnownSchema {
       throw new InvalidSchemaError((cause as Error).message, { cause });
     }
   }
+}
+
+function followAlias(state: RegistryState, subject: string, context: string): string {
+  const name = qualify(subject, context);
+  return qualify(state.config(name)?.alias || name, context);
 }

@@ -72,8 +72,9 @@ export class PayloadChecker {
     violations: Violations,
     signal: { readonly aborted: boolean },
   ): Promise<void> {
-    const parts = scanned.map(({ part, accepted }) => ({
+    const parts = scanned.map(({ part, accepted, latest }) => ({
       part,
+      plainId: latest?.type === 'JSON' ? latest.id : undefined,
       keys: new Map([...accepted].map(([schemaId, schema]) => [schemaId, this.#keyOf(schema)])),
     }));
     // Posting a view would copy the whole buffer of its request.

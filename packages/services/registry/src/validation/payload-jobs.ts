@@ -32,11 +32,18 @@ const MAX_CACHED_CHARACTERS = 4 * 1024 * 1024;
 
 const HEADER_KEYS = { key: Buffer.from(SCHEMA_ID_HEADERS.key), value: Buffer.from(SCHEMA_ID_HEADERS.value) };
 
+interface PartToDecode {
+  readonly part: RecordPart;
+  /** The cache keys of the part's schemas. A record with another id is skipped. */
+  readonly keys: ReadonlyMap<SchemaId, number>;
+  /** The schema of all records, if they are JSON without a schema id. */
+  readonly plainId: number | undefined;
+}
+
 export interface PayloadJob {
   /** A well-formed record batch. */
   readonly batch: Uint8Array;
-  /** The parts to decode, each with the cache keys of its schemas. A record with another id is skipped. */
-  readonly parts: readonly { readonly part: RecordPart; readonly keys: ReadonlyMap<SchemaId, number> }[];
+  readonly parts: readonly PartToDecode[];
   /** The first step. The step of a key or value is `recordIndex * parts.length + partIndex`. */
   readonly from: number;
   /** The schema that the previous job asked for, or the reason why it has no source. */
@@ -89,11 +96,12 @@ export class PayloadJobs {
       Math.max(SLICE_MS, SLICE_PER_DECOMPRESSION * (openedMs - startMs)),
     );
     while (record.next())
-      for (const { part, keys } of parts) {
+      for (const toDecode of parts) {
+        const { part, keys } = toDecode;
         const current = step++;
         if (current < from) continue;
         if (current > from && this.#monotonicMs() - openedMs > sliceMs) return end({ next: current });
-        const frame = findFrame(record, part, keys);
+        const frame = findFrame(record, toDecode);
         if (frame === undefined) continue;
         const decoder = this.#decoders.get(keys.get(frame.schemaId)!);
         if (decoder === undefined) return end({ next: current, missing: frame.schemaId });
@@ -131,7 +139,10 @@ function createDecoder(source: TypedSource): Decoder {
     // The JSON codec uses the same validator. It also converts the value for connectors, which can fail for
     // valid JSON.
     const validate = createJsonValidator(source);
-    return (body) => validate(decodeUtf8(body));
+    return (body) => {
+      if (peekSchemaId(body) !== undefined) throw new Error('Expected plain JSON, but found a schema id.');
+      validate(decodeUtf8(body));
+    };
   }
   const codec = (
     source.type === 'AVRO' ? avroFormat() : protobufFormat({ guessesMessage: true })
@@ -141,13 +152,10 @@ function createDecoder(source: TypedSource): Decoder {
 
 type Frame = ReturnType<typeof readFrame>;
 
-function findFrame(
-  record: RecordCursor,
-  part: RecordPart,
-  keys: ReadonlyMap<SchemaId, number>,
-): Frame | undefined {
+function findFrame(record: RecordCursor, { part, keys, plainId }: PartToDecode): Frame | undefined {
   const bytes = record[part];
   if (bytes === null) return undefined;
+  if (plainId !== undefined) return { schemaId: plainId, body: bytes };
   const header = record.findHeader(HEADER_KEYS[part]);
   const schemaId = peekSchemaId(header ?? bytes);
   return schemaId !== undefined && keys.has(schemaId) ? readFrame(bytes, header) : undefined;

@@ -294,6 +294,27 @@ describe('the replica of the registry', () => {
   });
 });
 
+describe('plain JSON', () => {
+  const plain = { payload: 'reject', isPlainJson: true } as const;
+  const [order, empty] = [Buffer.from('{"item":1}'), Buffer.from('{}')];
+
+  test('must match the latest version, even one that was just registered', async (f) => {
+    assert.deepEqual(await f.check([framed(1), order], plain), ['1 value missing_id']);
+    f.register('orders-value', 2, JSON_SCHEMA);
+    assert.deepEqual(
+      await f.check([order, null, empty, Buffer.alloc(0), framed(2, '{"item":1}')], plain),
+      [2, 3, 4].map((index) => `${index} value invalid_payload`),
+    );
+    f.register('orders-value', 3, { ...JSON_SCHEMA, schema: '{"type":"object"}' });
+    assert.deepEqual(await f.check([empty], plain), []);
+  });
+
+  test('is rejected if the topic has no schema', async (f) => {
+    const { violations } = await f.validate([order], plain, {}, 'other');
+    assert.match(violations[0]!.records[0]!.message, /has no schema/);
+  });
+});
+
 describe('payload validation', () => {
   const decode = { payload: 'reject' } as const;
 

@@ -6,7 +6,8 @@
 //        +---------------------+
 //
 // Invariants:
-// - An id is reported as invalid only according to a state that was read after the batch arrived.
+// - An id is reported as invalid only according to a state that was read after the batch arrived. The same
+//   holds for plain JSON that the topic rejects.
 // - A batch whose ids are all known to be valid waits for nothing, even if the registry is unavailable.
 // - Every call settles within TIMEOUT_MS, plus the time of a scan that has begun.
 
@@ -73,10 +74,12 @@ export class RegistryValidator implements SchemaValidator {
     try {
       scan = await this.#checkIds(batch, firstScan, deadline);
       if (scan === undefined) return NO_VERDICT;
-      const parts = partsToDecode(scan);
-      const isRejected = scan.violations.list.some(({ part }) => batch.rules[part]!.id === 'reject');
-      if (parts.length > 0 && !isRejected)
-        await deadline.race(this.#payloads.check(batch, parts, scan.violations, deadline));
+      await this.#checkPayloads(batch, scan, deadline);
+      if (await this.#isOutdated(scan, deadline)) {
+        scan = await this.#checkIds(batch, undefined, deadline);
+        if (scan === undefined) return NO_VERDICT;
+        await this.#checkPayloads(batch, scan, deadline);
+      }
       return { violations: scan.violations.list };
     } catch (error) {
       const cause = (error as Error).message;
@@ -85,6 +88,26 @@ export class RegistryValidator implements SchemaValidator {
     } finally {
       deadline.cancel();
     }
+  }
+
+  async #checkPayloads(batch: BatchToValidate, scan: IdScan, deadline: Deadline): Promise<void> {
+    const parts = partsToDecode(scan);
+    const isRejected = scan.violations.list.some(({ part }) => batch.rules[part]!.id === 'reject');
+    if (parts.length > 0 && !isRejected)
+      await deadline.race(this.#payloads.check(batch, parts, scan.violations, deadline));
+  }
+
+  /** Plain JSON names no version, so it can match one that this process has not read yet. */
+  async #isOutdated(scan: IdScan, deadline: Deadline): Promise<boolean> {
+    const isPlainRejected = scan.parts.some(
+      ({ part, rules, latest }) =>
+        latest?.type === 'JSON' &&
+        rules.payload === 'reject' &&
+        scan.violations.list.some((each) => each.part === part),
+    );
+    if (!isPlainRejected) return false;
+    const state = await deadline.race(this.#replica.sync());
+    return state !== scan.state || state.revision !== scan.revision;
   }
 
   /** Returns a conclusive scan, or undefined if the batch is malformed. */

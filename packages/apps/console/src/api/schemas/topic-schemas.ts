@@ -19,10 +19,10 @@ export function describeTopicSchemas(
   const validation = PARTS.map((part): Validation => {
     const isOn = config(`confluent.${part}.schema.validation`) === 'true';
     const toAction = (value: unknown, otherwise: Validation['id']): Validation['id'] =>
-      !isOn ? 'off' : value === 'log' || value === 'reject' ? value : otherwise;
+      value === 'log' || value === 'reject' ? value : otherwise;
     return {
       part,
-      id: toAction(config('moldau.schema.id.validation.action'), 'reject'),
+      id: isOn ? toAction(config('moldau.schema.id.validation.action'), 'reject') : 'off',
       payload: toAction(config(`moldau.${part}.payload.validation`), 'off'),
       strategy: config(`confluent.${part}.subject.name.strategy`)?.split('.').at(-1) ?? 'TopicNameStrategy',
     };

@@ -26,7 +26,8 @@ const t = defineMessages({
     save: 'Save',
     saved: 'The validation settings were changed',
     idHelp: 'The choice between logging and rejecting applies to both keys and values.',
-    payloadHelp: 'The broker decodes each record, which costs CPU time. This requires the ID check.',
+    payloadHelp:
+      'The broker decodes each record, which costs CPU time. Without the ID check, JSON has no ID.',
     warning: 'Producers that write invalid records will fail. To find them first, choose "Log only".',
     part: 'Part',
     payload: 'Payload',
@@ -48,7 +49,8 @@ const t = defineMessages({
     save: '저장',
     saved: '검증 설정을 변경했습니다',
     idHelp: '기록할지 거부할지는 키와 값에 함께 적용됩니다.',
-    payloadHelp: '브로커가 레코드를 하나씩 디코딩하므로 CPU를 더 사용합니다. ID 검사가 필요합니다.',
+    payloadHelp:
+      '브로커가 레코드를 하나씩 디코딩하므로 CPU를 더 사용합니다. ID 검사가 없으면 JSON에 ID를 붙이지 않습니다.',
     warning: '잘못된 레코드를 보내는 프로듀서는 실패합니다. 먼저 찾아보려면 "기록만"을 선택하세요.',
     part: '대상',
     payload: '페이로드',
@@ -136,7 +138,7 @@ function ChangeValidation({ topic, current, close }: ChangeValidationProps) {
   const set = {
     [`confluent.${part}.schema.validation`]: String(isOn),
     ...(isOn && { 'moldau.schema.id.validation.action': id }),
-    [`moldau.${part}.payload.validation`]: isOn ? payload : 'off',
+    [`moldau.${part}.payload.validation`]: payload,
   };
   const select = (name: 'id' | 'payload') => ({
     data: (['off', 'log', 'reject'] as const).map((value) => ({ value, label: t[value] })),
@@ -147,7 +149,7 @@ function ChangeValidation({ topic, current, close }: ChangeValidationProps) {
     <ActionDialog
       title={`${t.validation}: ${t[part]}`}
       submit={t.save}
-      warning={isOn && (id === 'reject' || payload === 'reject') && t.warning}
+      warning={(id === 'reject' || payload === 'reject') && t.warning}
       cli={moldauCommand(
         'topics',
         'alter',
@@ -159,13 +161,7 @@ function ChangeValidation({ topic, current, close }: ChangeValidationProps) {
       close={close}
     >
       <NativeSelect {...select('id')} label={terms.id} description={t.idHelp} value={id} data-autofocus />
-      <NativeSelect
-        {...select('payload')}
-        label={t.payload}
-        description={t.payloadHelp}
-        value={isOn ? payload : 'off'}
-        disabled={!isOn}
-      />
+      <NativeSelect {...select('payload')} label={t.payload} description={t.payloadHelp} value={payload} />
     </ActionDialog>
   );
 }

@@ -215,7 +215,7 @@ test('rejects validation configs that cannot be applied', () =>
     const on = { [VALIDATE]: 'true' };
     const deadLetters = { ...on, 'errors.deadletterqueue.group.enable': 'true' };
     for (const [name, configs, message] of [
-      ['a', { [PAYLOAD]: 'log' }, /requires confluent\.value\.schema\.validation=true/],
+      ['_schemas', { [PAYLOAD]: 'log' }, /payload\.validation cannot be enabled/],
       ['a', { ...on, 'confluent.value.subject.name.strategy': 'com.example.Mine' }, /TopicNameStrategy/],
       ['a', { ...on, 'confluent.schema.validation.context.name': 'a:b' }, /letters, digits/],
       ['a', deadLetters, /dead letters would be lost/],

@@ -229,8 +229,8 @@ const validationConfigs = (part: 'key' | 'value') => ({
   payload: oneOf(`moldau.${part}.payload.validation`, 'off', {
     choices: ['off', 'log', 'reject'],
     doc:
-      `Whether the broker decodes each ${part} with its schema, and what it does with an invalid one. It ` +
-      `requires confluent.${part}.schema.validation.`,
+      `Whether the broker decodes each ${part} with its schema, and what it does with an invalid one. ` +
+      `Without confluent.${part}.schema.validation, a JSON Schema applies to plain JSON without a schema id.`,
   }),
 });
 
