@@ -34,7 +34,7 @@ export async function writeTypes(
   for (const { name, config } of project.connectors)
     if (POSTGRES_SOURCE.test(config['connector.class'] ?? ''))
       generators.set(toPath('tables', name), async () =>
-        (await import('@moldau/cdc/verify')).rowTypes(config, { longs: 'bigint' }),
+        (await import('@moldau/cdc/verify')).rowTypes(config, { longs }),
       );
   for (const path of globSync('{schemas,tables}/*.ts', { cwd: directory }).map((file) =>
     join(directory, file),
@@ -56,7 +56,7 @@ export async function writeTypes(
 }
 
 async function generateSchemaTypes(
-  { subject, type, text, references }: Project['schemas'][number],
+  { subject, type, text, references, isOnTopic }: Project['schemas'][number],
   registry: () => RegistryClient,
 ): Promise<string> {
   const { generateTypes } = await import('@moldau/schemas/typescript/generate-types');
@@ -65,5 +65,7 @@ async function generateSchemaTypes(
     version: each.version ?? (await registry().getVersion(each.subject, 'latest')).version,
   }));
   const schema = { schemaType: type, schema: text, references: await Promise.all(versioned) };
+  // These are the defaults of validatedJson() and of the other serdes.
+  const longs = isOnTopic && type === 'JSON' ? 'number' : 'bigint';
   return generateTypes(await registry().resolve(schema), { origin: subject, longs: 'bigint' });
 }

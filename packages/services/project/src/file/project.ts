@@ -3,7 +3,7 @@
 import { MoldauError } from '@moldau/primitives';
 import { SECRET_MASK } from '@moldau/primitives/config';
 import type { CompatibilityLevel } from '@moldau/schemas/client/registry-client';
-import type { CompatibilityPolicy, SchemaType } from '@moldau/schemas/language';
+import type { SchemaType } from '@moldau/schemas/language';
 import type { FileContent } from './file-definition.ts';
 
 /** The keys that lead to a value, such as `['topics', 'clicks', 'partitions']`. */
@@ -20,13 +20,12 @@ type Named<Section extends 'topics' | 'queues' | 'services'> = Readonly<
 
 export interface ProjectSchema {
   readonly subject: string;
-  /** Where the file declares it: on its topic, or in `schemas:`. */
+  /** False if the file declares it in `schemas:`. */
+  readonly isOnTopic: boolean;
   readonly path: Path;
   readonly type: SchemaType;
   readonly text: string;
   readonly compatibility: CompatibilityLevel | undefined;
-  /** The compatibility policy for a subject that neither has nor inherits one. */
-  readonly defaultPolicy: CompatibilityPolicy | undefined;
   /** A reference without a version means the project's schema of that subject, or else the latest version. */
   readonly references: readonly { name: string; subject: string; version: number | undefined }[];
 }

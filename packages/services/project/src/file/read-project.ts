@@ -161,9 +161,7 @@ class SectionReader {
       const [, referenced = target, version] = /^(.+)@(\d{1,10})$/.exec(target) ?? [];
       return { name, subject: referenced, version: version === undefined ? undefined : Number(version) };
     });
-    // The registry's default rejects a new optional property, unless the schema forbids undeclared ones.
-    const defaultPolicy = type === 'JSON' && path[0] === 'topics' ? 'LENIENT' : undefined;
-    return { subject, path, type, text, compatibility, defaultPolicy, references };
+    return { subject, isOnTopic: path[0] === 'topics', path, type, text, compatibility, references };
   }
 
   #readConnector(name: string, entry: FileContent['connectors'][string]): ProjectConnector {

@@ -1,4 +1,5 @@
-// Plans the schemas of the topics and of the `schemas:` section. It only adds versions and sets compatibility.
+// Plans the schemas of the topics and of the `schemas:` section. It deletes versions only if the file
+// has an earlier one for a topic, because a topic's schema is the latest version of its subject.
 //
 // The registry checks a new version if it can. It cannot check against a level or a referenced version that
 // the same plan has yet to store, so this process runs those checks.
@@ -43,8 +44,9 @@ export async function ifFound<Result>(request: Promise<Result>): Promise<Result 
   }
 }
 
-function findNewPolicy(schema: ProjectSchema, config: SubjectConfig): ProjectSchema['defaultPolicy'] {
-  return config.compatibilityPolicy === undefined ? schema.defaultPolicy : undefined;
+/** The default policy rejects a new optional property, unless the JSON Schema forbids undeclared ones. */
+function findNewPolicy({ isOnTopic, type }: ProjectSchema, config: SubjectConfig): 'LENIENT' | undefined {
+  return isOnTopic && type === 'JSON' && config.compatibilityPolicy === undefined ? 'LENIENT' : undefined;
 }
 
 class SchemaPlanner {
@@ -72,11 +74,13 @@ class SchemaPlanner {
       (await ifFound(registry.getConfig(subject, { defaultToGlobal: true }))) ?? (await registry.getConfig());
     const newLevel = compatibility === config.compatibilityLevel ? undefined : compatibility;
     const version = await this.#lookUp(schema);
-    const isOld = version !== undefined && version !== versions.at(-1);
-    const notes = isOld
-      ? [`The file has version ${version} of ${subject}, but the latest is ${versions.at(-1)}.`]
-      : [];
-    if (version !== undefined && newLevel === undefined) return { notes };
+    const later = version === undefined ? [] : versions.filter((each) => each > version);
+    const reverted = schema.isOnTopic ? later : [];
+    const notes =
+      later.length > reverted.length
+        ? [`The file has version ${version} of ${subject}, but the latest is ${versions.at(-1)}.`]
+        : [];
+    if (version !== undefined && newLevel === undefined && reverted.length === 0) return { notes };
 
     const mode = await ifFound(registry.getMode(subject, { defaultToGlobal: true }));
     const reasons = mode === undefined || mode === 'READWRITE' ? [] : [`the subject is in ${mode} mode`];
@@ -88,19 +92,22 @@ class SchemaPlanner {
     const evolves = version === undefined && versions.length > 0;
     const details = [
       ...(newLevel === undefined ? [] : [`compatibility: ${config.compatibilityLevel} → ${newLevel}`]),
+      ...(reverted.length > 0 ? [`return to version ${version}`] : []),
       ...(evolves && newPolicy !== undefined ? [`compatibility policy: ${newPolicy}`] : []),
       ...(evolves ? [`add a version after ${versions.at(-1)}`] : []),
     ];
     const apply = async (): Promise<void> => {
       if (newLevel !== undefined) await registry.setConfig(subject, { compatibilityLevel: newLevel });
+      for (const each of reverted) await registry.deleteVersion(subject, each);
       if (version !== undefined) return;
       if (newPolicy !== undefined) await registry.setConfig(subject, { compatibilityPolicy: newPolicy });
       await registry.register(subject, this.#toDefinition(schema)!);
       await this.#lookUp(schema);
     };
     const breaks = evolves ? await this.#findBrokenReaders(subject) : [];
+    const risks = reverted.map((each) => `deletes version ${each}, which producers may still use`);
     const action = versions.length === 0 ? 'create' : 'update';
-    return { notes, changes: [{ action, kind: 'schema', name: subject, details, breaks, apply }] };
+    return { notes, changes: [{ action, kind: 'schema', name: subject, details, risks, breaks, apply }] };
   }
 
   /** Stores the schema's source. In the result, only references to the project's schemas have no version. */
@@ -157,7 +164,7 @@ class SchemaPlanner {
     const directions = (['BACKWARD', 'FORWARD'] as const).filter(
       (each) => level.startsWith(each) || level.startsWith('FULL'),
     );
-    const policy = config.compatibilityPolicy ?? schema.defaultPolicy ?? 'STRICT';
+    const policy = config.compatibilityPolicy ?? findNewPolicy(schema, config) ?? 'STRICT';
     const violations = await this.#analyzer.compare({ next, previous, directions, policy });
     return violations.map(
       ({ path, change, fix }) => `is not ${level} compatible. ${path && `${path}: `}${change} ${fix}`,

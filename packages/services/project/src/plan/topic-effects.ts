@@ -67,7 +67,8 @@ function assessConfig(config: string, from: string, to: string | undefined): Eff
   // A compacted topic rejects records without a key, and a table loses the rows that expire.
   if (config === 'cleanup.policy' && adds('compact')) return { risk, breaks: ['producer'] };
   if (config === 'cleanup.policy' && adds('delete')) return { risk, breaks: ['stream-processor'] };
-  const validates = /schema\.(?:id\.)?validation$/.test(config) && to?.toLowerCase() === 'true';
+  const validates =
+    /(?:schema|schema\.id|payload)\.validation$/.test(config) && /^(?:true|reject)$/i.test(to ?? '');
   return validates || (config === 'max.message.bytes' && isLower) ? { breaks: ['producer'] } : {};
 }
 
