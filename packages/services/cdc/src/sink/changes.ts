@@ -15,7 +15,8 @@ import {
 import { readFieldTypes, restoreType } from '@moldau/change-events/types';
 import { RecordError, type SinkRecord } from '@moldau/connect/toolkit';
 import { uniqueOffset } from '@moldau/protocol/records/generations';
-import { getDefault, hasDefault } from '@moldau/schemas/data/conform';
+import { conform, getDefault, hasDefault } from '@moldau/schemas/data/conform';
+import { atField } from '@moldau/schemas/data/data-error';
 import { parseJson } from '@moldau/schemas/data/json';
 import {
   type Data,
@@ -120,7 +121,11 @@ export function toChange(original: SinkRecord, rules: ChangeRules, operation?: O
   );
   const omitted = unavailable.length === 0 ? undefined : new Set(unavailable);
   const known = omitted === undefined ? written : written.filter(([name]) => !omitted.has(name));
-  const fields = toColumns(known, rules, types);
+  const fields = toColumns(
+    isCaptured ? known : withDeclaredTypes(known, record.declaredSchema),
+    rules,
+    types,
+  );
   for (const name of key.keys()) if (fields.has(name)) throw duplicateColumn(name);
   return { table, action: known.length < written.length ? 'update' : 'write', key, fields, isCaptured };
 }
@@ -186,6 +191,20 @@ function valueFields({ value, valueSchema }: SinkRecord, rules: ChangeRules): re
 const fieldSchemas = memoizeBySchema(
   ({ fields = [] }) => new Map(fields.map((field) => [field.field, field])),
 );
+
+/** A nested value stays schemaless, because it can have undeclared properties. */
+function withDeclaredTypes(fields: readonly Field[], declared: DataSchema | undefined): readonly Field[] {
+  if (declared === undefined) return fields;
+  return fields.map(([name, data]) => {
+    const schema = fieldSchemas(declared).get(name);
+    if (schema === undefined || ['struct', 'map', 'array'].includes(schema.type)) return [name, data];
+    try {
+      return [name, { schema, value: conform(schema, data.value) }];
+    } catch (error) {
+      throw atField(name, error);
+    }
+  });
+}
 
 function structFields(struct: object, schema: DataSchema | undefined, rules: ChangeRules): readonly Field[] {
   if (schema?.type !== 'struct')
