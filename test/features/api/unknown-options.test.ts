@@ -417,6 +417,7 @@ void it('@moldau/registry rejects an unknown option', async () => {
   await assertAllReject(registry, {
     SchemaRegistry: nested({ url }, 'auth', 'tls'),
     RegistryError: NO_OPTIONS,
+    validatedJson: [[{}, BAD]],
   });
   const serde = [[BAD], [{ references: [{ references: [BAD] }] }]];
   const second = [['subject', BAD]];
