@@ -35,7 +35,7 @@ export {
   retryTopic,
 } from '../consumer/retry-topic.ts';
 export { isScheduledRetry, RETRY_RULES, RetryPolicy } from '../consumer/run/retry-policy.ts';
-export { draftDeadLetter, sendDeadLetter } from '../consumer/run/dead-letter.ts';
+export { draftDeadLetter, isCausedByAnotherRecord, sendDeadLetter } from '../consumer/run/dead-letter.ts';
 export { FAILURE_TOPIC_CONFIGS, MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
 export { checkOnFailure } from '../consumer/run/on-failure.ts';
 

@@ -22,9 +22,10 @@
 //
 // An unhandled rejection or exception in a connector's background work also fails only its task.
 
-import type { HeadersToSend, Logger, StoredRecord, TopicPartition } from '@moldau/client';
+import type { HeadersToSend, Kafka, Logger, StoredRecord, TopicPartition } from '@moldau/client';
 import { checkOptions, MoldauError } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
+import type { DataSchema } from '@moldau/schemas/data/schema';
 import type { RawConfig } from '../config/parse-config.ts';
 import type { ConfigDef, ParsedConfig } from '../config/config-def.ts';
 import type { BufferingSinkWriter, RejectRecord, SinkRecord, SinkWriter } from './writer-api.ts';
@@ -190,8 +191,22 @@ export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> 
   /**
    * Produces records in order, at a lower cost than one `send` for each. If a transform or converter rejects
    * one, none is sent. After any other error, some might have been stored.
+   *
+   * @param reject receives each record that a transform, a converter or the topic rejects. The other records
+   *   are then still stored.
    */
-  readonly sendMany: (records: readonly SourceRecord[]) => Promise<void>;
+  readonly sendMany: (
+    records: readonly SourceRecord[],
+    reject?: (record: SourceRecord, error: Error) => void,
+  ) => Promise<void>;
+  /**
+   * Returns the current schema of the connector's `topic`, if it has one.
+   *
+   * @throws RetriableError if the schema registry is unavailable
+   */
+  readonly topicSchema: () => Promise<DataSchema | undefined>;
+  /** Calls `work` with the Kafka client that the tasks of the process share. Do not close that client. */
+  readonly useKafka: <T>(work: (kafka: Kafka) => Promise<T>) => Promise<T>;
 }
 
 export interface SourceDefinition<S extends ConfigDef = ConfigDef> extends BaseDefinition<S> {
@@ -257,6 +272,10 @@ export interface RunningSource {
   readonly lastError?: string | undefined;
   /** How the topics can differ from the external system, although the source is running. */
   readonly warning?: string | undefined;
+  /** The number of events that the source has refused, for each of a fixed set of reasons. */
+  readonly refusals?: Readonly<Record<string, number>> | undefined;
+  /** How many of them it has written to its dead-letter topic. */
+  readonly deadLetters?: number | undefined;
   /** The progress of a finite part of the work, such as a snapshot. */
   readonly progress?: SourceProgress | undefined;
   /** The bytes of its log that the external system retains for this source. */

@@ -19,8 +19,7 @@ import type { SourceRecord } from '../api/source-api.ts';
 import type { CollectorListener } from '../source/collector-listener.ts';
 import type { OffsetsTopic } from '../source/source-offsets.ts';
 import { SourceProducer, toTransactionalId } from '../source/source-producer.ts';
-import { rejectControlTopic } from '../source/control-topics.ts';
-import { serializeRecords } from '../source/source-record.ts';
+import { type RejectSourceRecord, type SendOptions, sendRecords } from '../source/send-records.ts';
 import { SourceWrites } from '../source/source-writes.ts';
 import type { Conversion } from '../runtime/conversion.ts';
 import type { TaskScope } from '../runtime/task-scope.ts';
@@ -41,7 +40,7 @@ interface ConnectorProgress {
   readonly records: number;
   /** Number of records that a sink skipped because they were rejected. */
   readonly skipped: number;
-  /** Number of skipped records that were written to the dead-letter topic. */
+  /** Number of skipped or refused records that were written to the dead-letter topic. */
   readonly deadLetters: number;
   /** Estimated number of records in a sink's topics that are not yet durable in the destination. */
   readonly lag: number;
@@ -49,6 +48,8 @@ interface ConnectorProgress {
   readonly address?: string;
   /** Present until a source has checked its input. */
   readonly isStarting?: true;
+  /** Number of events that a collector has refused since it started, by reason. */
+  readonly refusals?: Readonly<Record<string, number>>;
   /** The progress of a source's snapshot, while it takes one. */
   readonly progress?: SourceProgress;
   /** The bytes of its log that a source's database retains for it. */
@@ -338,20 +339,18 @@ async function openSource(
       drillCheck = undefined;
       throw error;
     }));
-  const produce = async (batch: readonly SourceRecord[]) => {
-    await checkDrill();
-    const outputs = await serializeRecords(batch, common.topic, pipeline);
-    for (const { topic } of outputs) rejectControlTopic(topic, internalTopics);
-    const results = await Promise.allSettled(
-      outputs.map(({ topic, record }) => producer().send(topic, record)),
-    );
-    for (const [index, { status }] of results.entries())
-      if (status === 'fulfilled') count(outputs[index]!.topic, 1);
-    return results.map((result) => {
-      if (result.status === 'rejected') throw result.reason;
-      return result.value;
-    });
+  const sending: SendOptions = {
+    producer,
+    defaultTopic: common.topic,
+    internalTopics,
+    conversion: pipeline,
+    onStored: (topic) => count(topic, 1),
   };
+  const produce = (batch: readonly SourceRecord[], reject?: RejectSourceRecord) =>
+    writes.run(async () => {
+      await checkDrill();
+      return await sendRecords(sending, batch, reject);
+    });
   const source = await openInScope(scope, () =>
     definition.open({
       name,
@@ -381,8 +380,11 @@ async function openSource(
           return store.forConnector(name, (entry) => writes.run(() => topic.write(entry)));
         }),
       transactions: () => transactional.open(),
-      send: async (record) => (await writes.run(() => produce([record])))[0],
-      sendMany: async (batch) => void (await writes.run(() => produce(batch))),
+      send: (record) => produce([record]),
+      sendMany: async (batch, reject) => void (await produce(batch, reject)),
+      topicSchema: async () =>
+        common.topic === undefined ? undefined : (await pipeline.topicSchemas?.get(common.topic))?.dataSchema,
+      useKafka: (work) => scope.callRuntime(() => work(kafka)),
     }),
   );
   source.ended?.then(
@@ -411,11 +413,12 @@ async function openSource(
       ...describeState(scope, maskValues, source.lastError ?? writes.stallReason),
       records,
       skipped: 0,
-      deadLetters: 0,
+      deadLetters: source.deadLetters ?? 0,
       lag: 0,
       ...describeWarning([source.warning], pipeline, maskValues),
       ...(source.address === undefined ? {} : { address: source.address }),
       ...(source.isStarting === true && { isStarting: true }),
+      ...(source.refusals === undefined ? {} : { refusals: { ...source.refusals } }),
       ...(source.progress === undefined ? {} : { progress: source.progress }),
       ...(source.retainedBytes === undefined ? {} : { retainedBytes: source.retainedBytes }),
       ...(source.slot === undefined ? {} : { slot: maskValues(source.slot) }),

@@ -6,15 +6,10 @@ import { type AddressInfo, createServer } from 'node:net';
 import { after, test, type TestContext } from 'node:test';
 import { testDatabase } from '@moldau/broker/test-support/database';
 import { parseConnectionUrl, PostgresDatabase } from '@moldau/cdc/test-support/internals';
-import { SimulatedClock } from '@moldau/runtime/simulated';
 import { openSink, sinkRecord, writeAndFlush } from '../../test-support/open-sink.ts';
 import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
-import { trustedAccess } from '../plan/connector-access.ts';
-import { planConnectors } from '../plan/connector-plan.ts';
 import { defineSink, defineSource, RetriableError } from '../api/connector.ts';
 import type { SinkWriter } from '../api/writer-api.ts';
-import { httpSource } from '../connectors/http/http-source.ts';
-import { CollectorListener } from '../source/collector-listener.ts';
 import { Loggers } from '../rest/loggers.ts';
 import { createRestApp } from '../rest/rest-app.ts';
 import { createRoutes } from '../rest/routes.ts';
@@ -203,27 +198,6 @@ test('a request that is forwarded to an unresponsive leader fails', async (t) =>
     await simulation.sleep(91 * SECOND);
     assert.match(await (await response).text(), /forward.*did not respond within 90000 ms/);
   });
-});
-
-test('the http source admits an address again after a second', async () => {
-  const clock = new SimulatedClock();
-  const raw = { 'connector.class': 'http', 'max.rate': 1 };
-  const [planned] = await planConnectors({ collect: raw }, { access: trustedAccess({}) });
-  const listener = new CollectorListener({ collector: { host: '127.0.0.1', port: 0 } }, clock);
-  listener.setState('running');
-  const collector = { serve: listener.serve.bind(listener, 'collect', '/collect') };
-  const source = await httpSource.open({
-    config: planned!.config,
-    clock,
-    collector,
-    sendMany: async () => {},
-  } as never);
-  const post = async (): Promise<number> =>
-    (await fetch(source.address!, { method: 'POST', body: '{}' })).status;
-  assert.deepEqual([await post(), await post()], [204, 429]);
-  clock.advance(SECOND);
-  assert.equal(await post(), 204);
-  listener.setState('none');
 });
 
 test('a destination that does not respond in time causes a retry', async (t) => {

@@ -91,7 +91,16 @@ export class ConnectorViews {
   }
 }
 
-function stateView({ state, worker_id, trace, starting, condition, warning, capture }: StoredState): object {
+function stateView({
+  state,
+  worker_id,
+  trace,
+  starting,
+  condition,
+  warning,
+  refusals,
+  capture,
+}: StoredState): object {
   return {
     state,
     worker_id,
@@ -100,6 +109,7 @@ function stateView({ state, worker_id, trace, starting, condition, warning, capt
     starting,
     condition: condition === undefined ? undefined : 'stalled',
     warning,
+    refusals,
     capture,
   };
 }

@@ -121,26 +121,6 @@ export function serializeRecord(
     : toSerialized(output, key, value);
 }
 
-/** Serializes records that are sent without a transaction. Omits those that a transform drops. */
-export async function serializeRecords(
-  records: readonly SourceRecord[],
-  defaultTopic: string | undefined,
-  conversion: Conversion,
-): Promise<readonly SerializedRecord[]> {
-  const outputs: SerializedRecord[] = [];
-  for (const record of records) {
-    if (record.fallback !== undefined)
-      throw new MoldauError(
-        'INVALID_ARGUMENT',
-        'A record with a fallback needs a transaction. Use transactions().',
-      );
-    const pending = serializeRecord(record, defaultTopic, conversion);
-    const output = pending instanceof Promise ? await pending : pending;
-    if (output !== undefined) outputs.push(output);
-  }
-  return outputs;
-}
-
 /** Adds the value of the previous record to a tombstone, if that record has the same key. */
 export function withPreviousValue(
   tombstone: SerializedRecord['record'],

@@ -46,6 +46,7 @@ export const CONNECT_METRICS = {
       TASK,
       "The WAL that PostgreSQL retains for a source task's replication slot, in bytes.",
     ),
+    moldau_connect_source_refused_total: counter([...TASK, 'reason'], 'Events that a collector has refused.'),
     moldau_connect_task_stalled: gauge(
       TASK,
       '1 while a task retries after an error, or waits for Kafka or for a call that does not return.',
@@ -76,6 +77,8 @@ export function collectWorkerMetrics(
     if (status === undefined) continue;
     if (status.kind === 'source') {
       out.set('kafka_connect_source_task_source_record_write_total', status.records, connector, task);
+      for (const [reason, events] of Object.entries(status.refusals ?? {}))
+        out.set('moldau_connect_source_refused_total', events, connector, task, reason);
       if (status.retainedBytes !== undefined)
         out.set('moldau_connect_source_retained_bytes', status.retainedBytes, connector, task);
       continue;

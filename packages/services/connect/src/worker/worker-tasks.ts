@@ -33,6 +33,9 @@ export interface WorkerTasksOptions {
   readonly onStateChange: () => void;
 }
 
+/** Each change of a task's counts writes a record to the status topic, and any visitor can change them. */
+const REFUSALS_INTERVAL_MS = 5000;
+
 export class WorkerTasks {
   readonly #options: WorkerTasksOptions;
   readonly #tasks = new Map<string, WorkerTask>();
@@ -119,6 +122,8 @@ export class WorkerTask {
   readonly #ended: Promise<void>;
   #running: RunningConnector | undefined;
   #openError: string | undefined;
+  #refusals: ConnectorStatus['refusals'];
+  #refusalsDueAtMs = -Infinity;
   #isClosed = false;
 
   /** @param previousStopped resolves when the task's earlier instances have stopped */
@@ -149,6 +154,16 @@ export class WorkerTask {
   /** Undefined until the task has been opened. */
   get status(): ConnectorStatus | undefined {
     return this.#running?.status();
+  }
+
+  /** The counts of `status`, at most REFUSALS_INTERVAL_MS old. */
+  get refusals(): ConnectorStatus['refusals'] {
+    const nowMs = this.#scope.clock.monotonic();
+    if (this.#running !== undefined && nowMs >= this.#refusalsDueAtMs) {
+      this.#refusals = this.status?.refusals;
+      this.#refusalsDueAtMs = nowMs + REFUSALS_INTERVAL_MS;
+    }
+    return this.#refusals;
   }
 
   get kind(): 'sink' | 'source' | undefined {

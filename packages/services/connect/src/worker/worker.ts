@@ -492,7 +492,7 @@ export class ConnectWorker {
         this.#reportStatus(topicRecord(topic, connector, number, this.clock.now()));
   }
 
-  #liveState({ spec, state, reason, condition, status }: WorkerTask): StoredState {
+  #liveState({ spec, state, reason, condition, status, refusals }: WorkerTask): StoredState {
     const { worker } = this.options;
     return {
       state,
@@ -503,6 +503,7 @@ export class ConnectWorker {
       starting: state === 'RUNNING' ? status?.isStarting : undefined,
       condition,
       warning: status?.warning,
+      refusals,
       capture: status && state === 'RUNNING' ? captureReport(status) : undefined,
     };
   }

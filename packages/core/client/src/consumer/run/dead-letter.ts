@@ -106,7 +106,7 @@ export async function sendDeadLetter(
 /**
  * One invalid record fails its whole batch. The other records get an error that has its error as the cause.
  */
-function isCausedByAnotherRecord({ code, cause }: KafkaError): boolean {
+export function isCausedByAnotherRecord({ code, cause }: KafkaError): boolean {
   const isAboutRecord = code === 'INVALID_RECORD' || code === 'INVALID_TIMESTAMP';
   return isAboutRecord && cause instanceof KafkaError && cause.code === code;
 }

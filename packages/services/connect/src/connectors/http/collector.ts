@@ -1,149 +1,133 @@
-// Handles the requests of the source `http`.
+// Handles the requests of the source `http`. A body is one JSON object, or an array of them.
+//
+//     204        every event is stored
+//     200, 400   some or all are rejected     { accepted, rejected: [{ index, reason, message }] }
+//     others     the request is refused       { reason, message }
+//
+// Invariants:
+// - An event counts as accepted only once it is durable.
+// - Every other event is counted as a refusal, once. A body that is not read and split counts as one event.
 
-import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Clock } from '@moldau/runtime';
-import { parseJsonBytes } from '@moldau/schemas/data/json';
-import { isPlainObject } from '@moldau/schemas/data/schema';
-import { classifyRecordError } from '../../source/source-record.ts';
-
-/**
- * Maximum number of records per request. A record can be as small as three bytes of JSON, but takes far more
- * memory.
- */
-const MAX_RECORDS = 1000;
-/** The fraction of `maxRequests` that one client address is allowed to use. */
-const MAX_FRACTION_PER_ADDRESS = 0.1;
-
-const STATUS_BY_ERROR_KIND = { invalid: 400, 'too-large': 413, internal: 503 } as const;
+import { BodyReader } from './body-reader.ts';
+import type { Client, Clients } from './clients.ts';
+import type { Enrichment } from './enrichment.ts';
+import { estimateStoredBytes, type EventStore } from './event-store.ts';
+import { MAX_EVENTS, splitEvents } from './parse-event.ts';
+import { RateLimiter } from './rate-limiter.ts';
+import { REASONS, type Refusal, type Refusals } from './refusals.ts';
+import type { RejectedEvents } from './rejected-events.ts';
 
 interface CollectorOptions {
-  readonly path: string;
-  /** CORS origins that are allowed to read the response, such as `https://shop.example`. `*` allows all. */
+  /** The origins of the pages that may send events. `*` allows all. */
   readonly origins: readonly string[];
   readonly maxBodyBytes: number;
-  /** Maximum number of concurrent requests, across all clients. */
-  readonly maxRequests: number;
-  /** Maximum number of requests per second from one address. */
   readonly maxRate: number;
-  /**
-   * The header in which a reverse proxy reports the client's address. Only the header's last entry is used,
-   * because the client can forge the others.
-   */
-  readonly addressHeader: string | undefined;
   readonly clock: Clock;
-  readonly store: (values: readonly Readonly<Record<string, unknown>>[]) => Promise<void>;
+  readonly clients: Clients;
+  readonly enrichment: Enrichment;
+  readonly store: EventStore;
+  readonly refusals: Refusals;
+  readonly keepRejected: RejectedEvents['keep'];
 }
 
-export function createCollector(options: CollectorOptions): RequestListener {
-  const limiter = new RateLimiter(options.maxRate, options.clock);
-  const maxPerAddress = Math.ceil(options.maxRequests * MAX_FRACTION_PER_ADDRESS);
-  const countByAddress = new Map<string, number>();
-  /** The client address of each request in progress, oldest request first. */
-  const active = new Map<IncomingMessage, string>();
+/** For `maxRate`, a larger request counts as several. That limits a client's bytes with the same config. */
+const BYTES_PER_REQUEST = 1024;
+const BURST_MS = 10_000;
 
-  const release = (request: IncomingMessage): void => {
-    const address = active.get(request);
-    if (address === undefined) return;
-    active.delete(request);
-    const count = countByAddress.get(address)! - 1;
-    if (count === 0) countByAddress.delete(address);
-    else countByAddress.set(address, count);
-  };
+const WRONG_METHOD: Refusal = { reason: 'method', message: 'Send events with POST.' };
+const WRONG_ORIGIN: Refusal = {
+  reason: 'origin',
+  message: 'The config "cors.origins" does not list this origin.',
+};
+const TOO_MANY_EVENTS: Refusal = { reason: 'size', message: `The body has more than ${MAX_EVENTS} events.` };
+const TOO_FAST: Refusal = { reason: 'rate', message: 'This client has exceeded "max.rate". Retry later.' };
 
-  /**
-   * Registers a request as active. Returns the HTTP status if the request is rejected, otherwise undefined.
-   */
-  const admit = (request: IncomingMessage): 429 | 503 | undefined => {
-    const address = clientAddress(request, options.addressHeader);
-    if (!limiter.tryAcquire(address) || (countByAddress.get(address) ?? 0) >= maxPerAddress) return 429;
-    if (active.size >= options.maxRequests) {
-      const slow = active.keys().find(({ complete }) => !complete);
-      if (slow === undefined) return 503;
-      release(slow.destroy());
-    }
-    active.set(request, address);
-    countByAddress.set(address, (countByAddress.get(address) ?? 0) + 1);
-    return undefined;
-  };
+export class Collector {
+  readonly #options: CollectorOptions;
+  readonly #bodies: BodyReader;
+  readonly #limiter: RateLimiter;
 
-  return (request, response) => {
-    allowOrigin(request, response, options.origins);
-    const status = route(request, options.path) ?? admit(request);
-    if (status !== undefined) return respond(request, response, status);
-    void collect(request, options)
-      .catch((error: unknown) => STATUS_BY_ERROR_KIND[classifyRecordError(error) ?? 'internal'])
-      .then((result) => respond(request, response, result))
-      .finally(() => release(request));
-  };
-}
-
-/** Returns the status for a request that is not a POST to `path`. Returns undefined for a POST to `path`. */
-function route({ method, url = '' }: IncomingMessage, path: string): number | undefined {
-  if (url.split('?')[0] !== path) return 404;
-  if (method === 'OPTIONS') return 204;
-  return method === 'POST' ? undefined : 405;
-}
-
-async function collect(request: IncomingMessage, { maxBodyBytes, store }: CollectorOptions): Promise<number> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > maxBodyBytes) return 413;
-    chunks.push(chunk);
-  }
-  const body = parseJsonBytes(Buffer.concat(chunks));
-  const values: readonly unknown[] = Array.isArray(body) ? body : [body];
-  if (values.length > MAX_RECORDS) return 413;
-  if (!values.every(isPlainObject)) return 400;
-  await store(values);
-  return 204;
-}
-
-function respond(request: IncomingMessage, response: ServerResponse, status: number): void {
-  // Close the connection if the request body has not fully arrived. Otherwise the rest of the body would keep
-  // the connection busy.
-  if (!request.complete) response.setHeader('connection', 'close');
-  response.writeHead(status).end();
-}
-
-function allowOrigin(request: IncomingMessage, response: ServerResponse, origins: readonly string[]): void {
-  const { origin } = request.headers;
-  if (origin === undefined || !(origins.includes('*') || origins.includes(origin))) return;
-  response.setHeader('access-control-allow-origin', origin);
-  response.setHeader('vary', 'origin');
-  // sendBeacon always includes cookies, so its preflight requires this header.
-  response.setHeader('access-control-allow-credentials', 'true');
-  response.setHeader('access-control-allow-headers', 'content-type');
-  response.setHeader('access-control-max-age', '86400');
-}
-
-function clientAddress(request: IncomingMessage, header: string | undefined): string {
-  const forwarded = header === undefined ? undefined : request.headers[header.toLowerCase()];
-  const last = (Array.isArray(forwarded) ? forwarded.at(-1) : forwarded)?.split(',').at(-1)?.trim();
-  return last ?? request.socket.remoteAddress ?? '';
-}
-
-/** Counts requests per address in fixed one-second windows. */
-class RateLimiter {
-  readonly #maxRate: number;
-  readonly #clock: Clock;
-  #counts = new Map<string, number>();
-  #second = -1;
-
-  constructor(maxRate: number, clock: Clock) {
-    this.#maxRate = maxRate;
-    this.#clock = clock;
+  constructor(options: CollectorOptions) {
+    this.#options = options;
+    this.#bodies = new BodyReader(options.maxBodyBytes);
+    this.#limiter = new RateLimiter(options.clock, options.maxRate, BURST_MS);
   }
 
-  tryAcquire(address: string): boolean {
-    const second = Math.floor(this.#clock.monotonic() / 1000);
-    if (second !== this.#second) {
-      this.#counts = new Map();
-      this.#second = second;
+  handle(request: IncomingMessage, response: ServerResponse): void {
+    const client = this.#options.clients.identify(request.socket, request.headers);
+    this.#bodies.read(request, (body) => {
+      if (!body.ok) {
+        // The rest of the body would keep the connection busy.
+        this.#refuse(response.setHeader('connection', 'close'), body.refusal);
+      } else if (request.method === 'POST') void this.#collect(response, client, body.bytes);
+      else if (request.method === 'OPTIONS') this.#answerPreflight(response);
+      else this.#refuse(response.setHeader('allow', 'POST, OPTIONS'), WRONG_METHOD);
+    });
+  }
+
+  async #collect(response: ServerResponse, client: Client, body: Uint8Array): Promise<void> {
+    const { clock, enrichment, store, keepRejected } = this.#options;
+    const { headers } = response.req;
+    const events = splitEvents(body);
+    if (events === undefined) return this.#refuse(response, TOO_MANY_EVENTS);
+    // A browser sends a beacon without a preflight, so omitting the CORS headers would not stop it.
+    if (!this.#allows(headers.origin)) return this.#refuse(response, WRONG_ORIGIN, events.length);
+    const delayMs = this.#limiter.delayMs(client.id);
+    if (delayMs > 0)
+      return this.#refuse(
+        response.setHeader('retry-after', Math.ceil(delayMs / 1000)),
+        TOO_FAST,
+        events.length,
+      );
+
+    const batch = { events, facts: enrichment.fromRequest(headers, client.address), receivedAt: clock.now() };
+    this.#limiter.charge(client.id, Math.max(1, estimateStoredBytes(batch) / BYTES_PER_REQUEST));
+    const result = await store.store(batch);
+    if (result.state === 'refused')
+      return this.#refuse(response, result.refusal, events.length, result.cause);
+    const { rejected } = result;
+    if (rejected.length === 0) return this.#respond(response, 204);
+    // Two bytes of a body can cause an error, a dead letter and a line of the response.
+    this.#limiter.charge(client.id, rejected.length - 1);
+    await keepRejected(batch, rejected);
+    const accepted = events.length - rejected.length;
+    this.#respond(response, accepted > 0 ? 200 : 400, { accepted, rejected });
+  }
+
+  #answerPreflight(response: ServerResponse): void {
+    if (!this.#allows(response.req.headers.origin)) return this.#refuse(response, WRONG_ORIGIN);
+    response.setHeader('access-control-allow-headers', 'content-type');
+    response.setHeader('access-control-max-age', '86400');
+    this.#respond(response, 204);
+  }
+
+  /** A request without an origin is not from a browser, and could name any origin. */
+  #allows(origin: string | undefined): boolean {
+    const { origins } = this.#options;
+    return origin === undefined || origins.includes('*') || origins.includes(origin);
+  }
+
+  #refuse(response: ServerResponse, refusal: Refusal, events = 1, cause?: string): void {
+    this.#options.refusals.add(refusal.reason, events, cause);
+    this.#respond(response, REASONS[refusal.reason].status, refusal);
+  }
+
+  #respond(response: ServerResponse, status: number, body?: object): void {
+    const { origin } = response.req.headers;
+    const headers: Record<string, string> = {};
+    if (origin !== undefined && this.#allows(origin)) {
+      headers['access-control-allow-origin'] = origin;
+      // sendBeacon always includes cookies, so it requires this header.
+      headers['access-control-allow-credentials'] = 'true';
+      headers.vary = 'origin';
     }
-    const count = (this.#counts.get(address) ?? 0) + 1;
-    this.#counts.set(address, count);
-    return count <= this.#maxRate;
+    if (body !== undefined) {
+      headers['content-type'] = 'application/json';
+      // A message can quote the request.
+      headers['x-content-type-options'] = 'nosniff';
+    }
+    response.writeHead(status, headers).end(body && JSON.stringify(body));
   }
 }

@@ -1,152 +1,205 @@
 import assert from 'node:assert/strict';
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { once } from 'node:events';
-import type { Server } from 'node:http';
-import { createConnection } from 'node:net';
-import { text } from 'node:stream/consumers';
-import { test } from 'node:test';
-import { connect } from '@moldau/client';
-import { startBroker, type TestBroker } from '@moldau/testing';
-import { startConnectors, type RunningConnectors } from '../../process/start-connectors.ts';
+import { test, type TestContext } from 'node:test';
+import { connect, type ConsumerRecord } from '@moldau/client';
+import { redrive } from '@moldau/client/service';
+import { eventually } from '@moldau/runtime/test-support';
+import { RegistryClient } from '@moldau/schemas/client/registry-client';
+import { startBroker } from '@moldau/testing';
+import { trustedAccess } from '../../plan/connector-access.ts';
+import { planConnectors } from '../../plan/connector-plan.ts';
+import { startConnectors } from '../../process/start-connectors.ts';
 
-function startCollector(broker: TestBroker, overrides: object = {}): Promise<RunningConnectors> {
-  const config = { 'connector.class': 'http', topic: 'clicks', ...overrides };
-  return startConnectors({
-    kafka: { brokers: broker.brokers },
-    connectors: { collect: config },
-    collector: { host: '127.0.0.1', port: 0 },
+const CONFIG = { 'connector.class': 'http', topic: 'clicks', 'key.field': 'visitor' };
+const DEAD_LETTERS = 'dlq.connect-collect';
+const BROWSER = 'Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0';
+
+const text = (bytes: unknown) => (bytes === null ? null : Buffer.from(bytes as Uint8Array).toString());
+const values = (records: readonly ConsumerRecord[]) => records.map(({ value }) => text(value));
+const headersOf = ({ headers }: ConsumerRecord) =>
+  Object.fromEntries(Array.from(headers, ([name, value]) => [name, text(value)]));
+
+async function setUp(t: TestContext, overrides: object = {}, configs: Record<string, string> = {}) {
+  const broker = await startBroker();
+  const kafka = connect({ brokers: broker.brokers });
+  await kafka.admin.topics.create({ topic: 'clicks', partitions: 1, configs });
+  const start = (collectorTrustedProxies: readonly string[] = []) =>
+    startConnectors({
+      kafka,
+      connectors: {
+        collect: { ...CONFIG, 'value.converter.schema.registry.url': broker.schemaRegistryUrl, ...overrides },
+      },
+      collector: { host: '127.0.0.1', port: 0 },
+      collectorTrustedProxies,
+    });
+  let running = await start();
+  t.after(async () => {
+    for (const resource of [running, kafka, broker]) await resource[Symbol.asyncDispose]();
   });
+  const status = () => running.status.connectors[0]!;
+  return {
+    kafka,
+    status,
+    refusals: () => Object.fromEntries(Object.entries(status().refusals!).filter(([, events]) => events > 0)),
+    restart: async (trustedProxies?: readonly string[]) => {
+      await running.close();
+      running = await start(trustedProxies);
+    },
+    /** Returns the status, and the reasons in the response. */
+    post: async (body: string, headers = {}): Promise<string> => {
+      const response = await fetch(status().address!, { method: 'POST', body, headers });
+      if (response.status === 204) return '204';
+      const { reason, accepted, rejected } = (await response.json()) as {
+        reason?: string;
+        accepted: number;
+        rejected: { index: number; reason: string }[];
+      };
+      const details =
+        reason ?? `accepted ${accepted}, ${rejected.map((each) => `${each.index}:${each.reason}`).join(' ')}`;
+      return `${response.status} ${details}`;
+    },
+    read: async (topic: string, count: number): Promise<ConsumerRecord[]> => {
+      await using consumer = kafka.consumer({ assign: [{ topic, partition: 0 }], from: 'earliest' });
+      const records: ConsumerRecord[] = [];
+      for await (const record of consumer) if (records.push(record) === count) break;
+      return records;
+    },
+    declare: async (properties: object) => {
+      const schema = JSON.stringify({ type: 'object', properties, additionalProperties: false });
+      await new RegistryClient({ url: broker.schemaRegistryUrl }).register('clicks-value', {
+        schemaType: 'JSON',
+        schema,
+      });
+    },
+  };
 }
 
-async function post(running: RunningConnectors, body: string, headers = {}): Promise<Response> {
-  return await fetch(running.status.connectors[0]!.address!, { method: 'POST', body, headers });
-}
+test('stores events exactly, with their key and facts, but without an address or extra topics', async (t) => {
+  const { kafka, post, read, status } = await setUp(t);
+  const event = '{"visitor":"a","id":9007199254740993123,"price":10.0}';
+  assert.equal(await post(event, { 'user-agent': BROWSER, referer: 'https://shop.example/' }), '204');
+  assert.equal(await post('[{"visitor":7},{"isBot":false}]', { 'user-agent': 'Googlebot/2.1' }), '204');
+  assert.equal(await post('[]'), '204');
+  const bot = { userAgent: 'Googlebot/2.1', isBot: 'true' };
+  assert.deepEqual(
+    (await read('clicks', 3)).map((record) => [text(record.key), text(record.value), headersOf(record)]),
+    [
+      ['a', event, { userAgent: BROWSER, httpReferrer: 'https://shop.example/', isBot: 'false' }],
+      ['7', '{"visitor":7}', bot],
+      [null, '{"isBot":false}', bot],
+    ],
+  );
+  assert.equal(status().warning, undefined);
+  assert.doesNotMatch(JSON.stringify(await kafka.admin.topics.list()), /connect-collect/);
+});
 
-void test('responds once the records are stored, and uses key.field as the key', async () => {
-  await using broker = await startBroker({ topics: { clicks: 1 } });
-  await using running = await startCollector(broker, { 'key.field': 'visitor' });
-  assert.equal((await post(running, '{"visitor":"a","page":"/"}')).status, 204);
-  assert.equal((await post(running, '[{"visitor":"b"},{"page":"/x"}]')).status, 204);
-  await using kafka = connect({ brokers: broker.brokers });
-  const read: unknown[] = [];
-  for await (const { key, value } of kafka.consumer({
-    assign: [{ topic: 'clicks', partition: 0 }],
-    from: 'earliest',
-  })) {
-    read.push([key === null ? null : Buffer.from(key).toString(), Buffer.from(value!).toString()]);
-    if (read.length === 3) break;
+test('stores the good events of a batch, even if the broker rejects another one', async (t) => {
+  const { post, read, refusals, status } = await setUp(
+    t,
+    { 'max.body.bytes': 4_000_000, 'max.rate': 1000 },
+    { 'cleanup.policy': 'compact' },
+  );
+  const bad = ['{ "a":1, "a":2 }', '{"page":"/no-key"}', '{"op":"t"}'];
+  assert.equal(
+    await post(`[{"visitor":"a"},${bad.join()},{"visitor":"b"}]`),
+    '200 accepted 2, 1:json 2:schema 3:reserved',
+  );
+  assert.equal(
+    await post(JSON.stringify({ visitor: 'c', text: 'x'.repeat(3_000_000) })),
+    '400 accepted 0, 0:limit',
+  );
+  assert.deepEqual(values(await read('clicks', 2)), ['{"visitor":"a"}', '{"visitor":"b"}']);
+  assert.deepEqual(values(await read(DEAD_LETTERS, 3)), bad);
+  assert.deepEqual([status().records, refusals()], [2, { json: 1, schema: 1, reserved: 1, limit: 1 }]);
+  assert.match(status().warning!, /refused events: json, schema, reserved, limit/);
+});
+
+test('checks redriven events again, and stores a fixed one once with its time and facts', async (t) => {
+  const { kafka, declare, post, read, restart, status } = await setUp(t);
+  const declared = { page: { type: 'string' }, isBot: { type: 'boolean' }, httpReferrer: { type: 'string' } };
+  await declare(declared);
+  const bad = ['{"page":404}', '{"schema":null,"payload":{}}'];
+  const body = `[{"isBot":false,"httpReferrer":"forged"},{"price":10.0},${bad.join()}]`;
+  assert.equal(
+    await post(body, { 'user-agent': 'Googlebot/2.1' }),
+    '200 accepted 1, 1:schema 2:schema 3:reserved',
+  );
+  await declare({ ...declared, price: { type: 'number' } });
+  await restart();
+  for (const { key, value, headers } of await read(DEAD_LETTERS, 3)) {
+    const result = redrive({ key: key as null, value: value as Uint8Array, headers: [...headers] });
+    assert.equal(result.state, 'complete');
+    await kafka
+      .producer()
+      .send(result.origin.topic, { ...result.record, partition: result.origin.partition });
   }
-  assert.deepEqual(read, [
-    ['a', '{"visitor":"a","page":"/"}'],
-    ['b', '{"visitor":"b"}'],
-    [null, '{"page":"/x"}'],
-  ]);
+  const [first, fixed] = await read('clicks', 2);
+  assert.deepEqual(values([first!, fixed!]), ['{"isBot":true}', '{"price":10.0,"isBot":true}']);
+  assert.deepEqual([fixed!.timestamp, headersOf(fixed!)], [first!.timestamp, headersOf(first!)]);
+  assert.deepEqual(new Set(values(await read(DEAD_LETTERS, 5)).slice(3)), new Set(bad));
+  await eventually(async () =>
+    assert.equal((await kafka.admin.groups.committed('redrive.connect-collect'))[0]?.offset, 3),
+  );
+  assert.deepEqual([status().records, status().deadLetters], [1, 2]);
 });
 
-void test('rejects invalid requests with the matching status', async () => {
-  await using broker = await startBroker({ topics: { clicks: 1 } });
-  await using running = await startCollector(broker, { 'max.body.bytes': 100 });
-  const address = running.status.connectors[0]!.address!;
-  assert.equal((await post(running, '{')).status, 400);
-  assert.equal((await post(running, '"text"')).status, 400);
-  assert.equal((await post(running, JSON.stringify({ long: 'x'.repeat(200) }))).status, 413);
-  assert.equal((await fetch(address)).status, 405);
-  assert.equal((await fetch(`${address}/x`, { method: 'POST' })).status, 404);
-  assert.equal(running.status.connectors[0]!.records, 0);
+test('refuses other origins, other methods and large requests, and counts their events', async (t) => {
+  const { post, refusals, status } = await setUp(t, { 'cors.origins': 'https://shop.example' });
+  const preflight = async (origin: string) =>
+    (await fetch(status().address!, { method: 'OPTIONS', headers: { origin } })).headers.get(
+      'access-control-allow-origin',
+    );
+  assert.equal(await preflight('https://shop.example'), 'https://shop.example');
+  assert.equal(await preflight('https://other.example'), null);
+  assert.equal(await post('{}', { origin: 'https://shop.example' }), '204');
+  assert.equal(await post('[{},{}]', { origin: 'https://shop.example.org' }), '403 origin');
+  assert.equal(await post('{}', { origin: 'null' }), '403 origin');
+  assert.equal(await post(`[${'{},'.repeat(1000)}{}]`), '413 size');
+  assert.equal(await post(' '.repeat(65_537)), '413 size');
+  assert.equal((await fetch(status().address!)).status, 405);
+  assert.deepEqual([status().records, refusals()], [1, { origin: 4, size: 2, method: 1 }]);
 });
 
-void test('rejects a request with over 1000 records, and limits each client address separately', async () => {
-  await using broker = await startBroker({ topics: { clicks: 1 } });
-  await using running = await startCollector(broker, {
-    'max.requests': 10,
-    'address.header': 'X-Forwarded-For',
-  });
-  const from = async (...addresses: string[]): Promise<number> =>
-    (await post(running, '{}', { 'x-forwarded-for': addresses.join(', ') })).status;
-  assert.equal((await post(running, `[${'{},'.repeat(1000)}{}]`)).status, 413);
-  // This client announces a body and never sends it. That uses up its address's limit of one request.
-  const url = new URL(running.status.connectors[0]!.address!);
-  const stalled = createConnection(Number(url.port), url.hostname);
-  stalled.on('error', () => {});
-  await once(stalled, 'connect');
-  const headers = 'host: x\r\nx-forwarded-for: 9.9.9.9, 1.1.1.1\r\nexpect: 100-continue\r\ncontent-length: 9';
-  stalled.write(`POST /collect HTTP/1.1\r\n${headers}\r\n\r\n`);
-  await once(stalled, 'data');
-  assert.equal(await from('8.8.8.8', '1.1.1.1'), 429);
-  assert.equal(await from('1.1.1.1', '2.2.2.2'), 204);
-  stalled.destroy();
+test('stores the clicks of 400 visitors behind an undeclared proxy, and warns', async (t) => {
+  const { post, status } = await setUp(t);
+  const clicks = Array.from({ length: 400 }, (_, n) =>
+    post('{}', { 'x-forwarded-for': `198.51.${n >> 8}.${n & 255}` }),
+  );
+  assert.deepEqual(new Set(await Promise.all(clicks)), new Set(['204']));
+  assert.match(status().warning!, /127.0.0.1 have a forwarding header/);
 });
 
-void test('allows only the configured origins, and rate-limits each address', async () => {
-  await using broker = await startBroker({ topics: { clicks: 1 } });
-  await using running = await startCollector(broker, {
-    'cors.origins': 'https://shop.example',
-    'max.rate': 1,
-  });
-  const address = running.status.connectors[0]!.address!;
-  const preflight = (origin: string): Promise<Response> =>
-    fetch(address, { method: 'OPTIONS', headers: { origin, 'access-control-request-method': 'POST' } });
-  const allowed = async (origin: string): Promise<string | null> =>
-    (await preflight(origin)).headers.get('access-control-allow-origin');
-  assert.equal(await allowed('https://shop.example'), 'https://shop.example');
-  assert.equal(await allowed('https://other.example'), null);
-  // The four requests span at most two one-second windows.
-  const statuses = await Promise.all([1, 2, 3, 4].map(async () => (await post(running, '{}')).status));
-  assert.ok(statuses.includes(429));
+test('limits the stored bytes of each client behind a trusted proxy, and stores its address on request', async (t) => {
+  const { post, read, restart } = await setUp(t, { 'max.rate': 1, enrich: 'userAgent,ipAddress' });
+  await restart(['private']);
+  const headers = { 'x-forwarded-for': '1.1.1.1, 2001:db8::1', 'user-agent': 'x'.repeat(2000) };
+  assert.equal(await post(`[${'{},'.repeat(999)}{}]`, headers), '204');
+  assert.equal(await post('{}', { 'x-forwarded-for': '2.2.2.2, 2001:db8::2' }), '429 rate');
+  assert.equal(await post('{}', { 'x-forwarded-for': '1.1.1.1' }), '204');
+  assert.equal((await read('clicks', 1))[0]!.headers.text('ipAddress'), '2001:db8::1');
 });
 
-void test('stores numbers and field names exactly as they were sent', async () => {
-  await using broker = await startBroker({ topics: { clicks: 1 } });
-  await using running = await startCollector(broker, { 'key.field': 'constructor' });
-  const body = '{"id":9007199254740993123,"price":10.0,"rate":1.12345678901234567890,"__proto__":{"a":1}}';
-  assert.equal((await post(running, body)).status, 204);
-  assert.equal((await post(running, '[10.0]')).status, 400);
-  assert.equal((await post(running, `{"a":${'['.repeat(5000)}${']'.repeat(5000)}}`)).status, 400);
-  await using kafka = connect({ brokers: broker.brokers });
-  for await (const { key, value } of kafka.consumer({
-    assign: [{ topic: 'clicks', partition: 0 }],
-    from: 'earliest',
-  })) {
-    assert.deepEqual([key, Buffer.from(value!).toString()], [null, body]);
-    break;
-  }
+test('stops keeping a flood of rejected events, and says so', async (t) => {
+  const { post, refusals, status } = await setUp(t, { 'max.rate': 1_000_000, 'max.body.bytes': 8_000_000 });
+  let sent = 0;
+  for (; sent < 20 && status().warning?.includes('not kept') !== true; sent++)
+    await post('x'.repeat(8_000_000));
+  assert.match(status().warning!, /not kept in dlq.connect-collect: They exceed 256 KiB per second/);
+  assert.deepEqual(refusals(), { json: sent });
+  assert.ok(status().deadLetters < sent);
+  assert.equal(await post('{}'), '204');
 });
 
-void test('responds with 413, not with a retriable 503, to a record that the broker cannot store', async () => {
-  await using broker = await startBroker({ topics: { clicks: 1 } });
-  await using running = await startCollector(broker, { 'max.body.bytes': 4_000_000 });
-  assert.equal((await post(running, JSON.stringify({ text: 'x'.repeat(3_000_000) }))).status, 413);
-});
-
-void test('serves a client while idle connections and slow uploads hold every slot', async (t) => {
-  await using broker = await startBroker({ topics: { clicks: 1 } });
-  const limits = { 'max.requests': 2, 'address.header': 'x-client' };
-  await using running = await startCollector(broker, limits);
-  const url = new URL(running.status.connectors[0]!.address!);
-  for (let index = 0; index < 12; index++) {
-    const socket = createConnection(Number(url.port), url.hostname).on('error', () => {});
-    t.after(() => socket.destroy());
-    await once(socket, 'connect');
-    if (index < 10) continue;
-    const headers = `host: x\r\nx-client: ${index}\r\nexpect: 100-continue\r\ncontent-length: 9`;
-    socket.write(`POST /collect HTTP/1.1\r\n${headers}\r\n\r\n`);
-    await once(socket, 'data');
-  }
-  assert.equal((await post(running, '{}')).status, 204);
-});
-
-void test('responds with 408 and closes the connection if a request does not arrive in time', async (t) => {
-  await using broker = await startBroker({ topics: { clicks: 1 } });
-  await using running = await startCollector(broker);
-  const { port, hostname } = new URL(running.status.connectors[0]!.address!);
-  const { promise: received, resolve } = Promise.withResolvers<unknown>();
-  subscribe('http.server.request.start', resolve);
-  t.after(() => unsubscribe('http.server.request.start', resolve));
-  const socket = createConnection(Number(port), hostname);
-  socket.write('POST /collect HTTP/1.1\r\nhost: x\r\ncontent-length: 9\r\n\r\n{');
-  // The timer is inside Node.js, so the test shortens it.
-  const { server } = (await received) as { server: Server };
-  assert.deepEqual([server.headersTimeout, server.requestTimeout], [10_000, 10_000]);
-  Object.assign(server, { headersTimeout: 1, requestTimeout: 1 });
-  assert.match(await text(socket), /^HTTP\/1.1 408 /);
+test('rejects configs that could not work', async () => {
+  const invalid = [
+    ...['https://shop.example/', 'shop.example', 'https://*.example', 'https://shop.example:443'].map(
+      (origin) => ({ 'cors.origins': origin }),
+    ),
+    { enrich: 'none,isBot' },
+    { topic: undefined },
+  ];
+  for (const config of invalid)
+    await assert.rejects(
+      planConnectors({ collect: { ...CONFIG, ...config } }, { access: trustedAccess({}) }),
+      new RegExp(`"${Object.keys(config)[0]}" (has|is required)`),
+    );
 });

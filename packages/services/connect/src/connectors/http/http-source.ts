@@ -1,25 +1,19 @@
-// Source `http`: collects events, such as clicks, that web pages send.
-//
-// Its HTTP server turns the JSON body of a POST into records. The body is one JSON object, or an array of
-// objects. The clients are anonymous.
+// Source `http`, the collector: receives events, such as clicks, from anonymous web pages.
 //
 //     navigator.sendBeacon('/collect', JSON.stringify({ page: '/books' }))
 //
-//     204   the records are stored
-//     400   the body is not JSON, or not a valid record
-//     413   the request is too large
-//     429   this client address sent too many requests
-//     503   not all records were stored; the client should retry
-//
-// Invariants:
-// - The status is 204 only if every record of the request is stored.
-// - Memory is bounded by `maxBodyBytes` times `maxRequests`.
-// - At the limits, idle connections and slow uploads are closed in favour of new ones.
+//     request ──> Collector ──────> EventStore ──────────────────> the topic
+//                 origin, rate      disk, limits, schema ────────> RejectedEvents
 
-import { getField } from '@moldau/schemas/data/schema';
 import { integer, list, nonEmptyString, optional } from '../../config/config-def.ts';
 import { defineSource } from '../../api/connector.ts';
-import { createCollector } from './collector.ts';
+import { Clients } from './clients.ts';
+import { Collector } from './collector.ts';
+import { DiskGuard, measureDisks } from './disk-guard.ts';
+import { Enrichment, FACT_NAMES } from './enrichment.ts';
+import { EventStore } from './event-store.ts';
+import { REASONS, Refusals } from './refusals.ts';
+import { RejectedEvents } from './rejected-events.ts';
 
 const ADDRESS_REASON =
   'all collectors share port 9070. Remove this config. For another address, start the broker or the worker ' +
@@ -31,46 +25,106 @@ export const httpSource = defineSource({
   configDef: {
     path: nonEmptyString('the URL path that accepts events', { default: '/collect' }),
     'key.field': optional(nonEmptyString('the field to use as the record key')),
-    'cors.origins': list('the allowed CORS origins, such as https://shop.example; * allows all', {
-      default: ['*'],
-    }),
-    'max.body.bytes': integer('maximum size of a request body, in bytes', { default: 65_536, min: 1 }),
-    'max.requests': integer(
-      'maximum number of concurrent requests; one client address may use a tenth of them',
+    'cors.origins': list(
+      'the origins whose pages may send events, such as https://shop.example; * allows all',
       {
-        default: 1000,
-        min: 1,
+        default: ['*'],
       },
     ),
-    'max.rate': integer('maximum number of requests per second from one client address', {
-      default: 100,
+    enrich: list(
+      `the record headers to add: ${FACT_NAMES.join(', ')}, or none. Each also fills the field of that name, ` +
+        "if the topic's schema declares one",
+      { default: ['userAgent', 'httpReferrer', 'isBot'] },
+    ),
+    'max.body.bytes': integer('maximum size of a request body, in bytes', {
+      default: 65_536,
       min: 1,
+      max: 8 * 1024 * 1024,
     }),
-    'address.header': optional(
-      nonEmptyString(
-        'the header in which a reverse proxy reports the client address; its last entry is used',
-      ),
+    'max.rate': integer(
+      'maximum number of requests per second from one client; a large request counts once for each KiB',
+      { default: 100, min: 1 },
     ),
   },
-  unsupported: { port: ADDRESS_REASON, host: ADDRESS_REASON },
+  unsupported: {
+    port: ADDRESS_REASON,
+    host: ADDRESS_REASON,
+    'address.header': 'the collector reads X-Forwarded-For from the proxies in --collector-trusted-proxies',
+  },
   collectorPath: ({ path }) => path,
-  check: ({ path }) => (path.startsWith('/') ? [] : ['"path" must start with /.']),
-  async open({ config, clock, collector, sendMany }) {
-    const field = config['key.field'];
-    const handle = createCollector({
-      path: config.path,
-      origins: config['cors.origins'],
-      maxBodyBytes: config['max.body.bytes'],
-      maxRequests: config['max.requests'],
-      maxRate: config['max.rate'],
-      addressHeader: config['address.header'],
-      clock,
-      store: (values) =>
-        sendMany(
-          values.map((value) => ({ key: field === undefined ? null : getField(value, field), value })),
-        ),
+  check: (config, raw) => [
+    ...(raw.topic === undefined ? ['"topic" is required.'] : []),
+    ...(config.path.startsWith('/') ? [] : ['"path" must start with /.']),
+    ...config['cors.origins'].flatMap(checkOrigin),
+    ...checkFactNames(config.enrich),
+  ],
+  async open({ name, config, clock, logger, collector: port, sendMany, topicSchema, useKafka }) {
+    const { 'max.body.bytes': maxBodyBytes, 'key.field': keyField } = config;
+    const refusals = new Refusals(clock, logger);
+    const clients = new Clients(port.trustedProxies, clock, logger);
+    const enrichment = new Enrichment(config.enrich);
+    const disk = new DiskGuard(clock, () => useKafka(measureDisks));
+    const store = new EventStore({
+      keyField,
+      maxEventBytes: maxBodyBytes,
+      enrichment,
+      disk,
+      topicSchema,
+      sendMany,
     });
-    const served = await collector.serve(handle);
-    return { address: served.url, close: () => served.close() };
+    const rejected = await useKafka(
+      async (kafka) => new RejectedEvents({ kafka, connector: name, store, enrichment, refusals, logger }),
+    );
+    const collector = new Collector({
+      origins: config['cors.origins'],
+      maxBodyBytes,
+      maxRate: config['max.rate'],
+      clock,
+      clients,
+      enrichment,
+      store,
+      refusals,
+      keepRejected: (batch, rejections) => useKafka(() => rejected.keep(batch, rejections)),
+    });
+    const closeRejected = (): Promise<void> => useKafka(() => rejected.close());
+    const served = await port
+      .serve((request, response) => collector.handle(request, response))
+      .catch(async (error: unknown) => {
+        await closeRejected();
+        throw error;
+      });
+    return {
+      address: served.url,
+      refusals: refusals.counts,
+      get deadLetters() {
+        return rejected.keptCount;
+      },
+      get lastError() {
+        return disk.isFull ? REASONS.disk.advice : undefined;
+      },
+      get warning() {
+        return (
+          [refusals, clients, disk, rejected].flatMap(({ warning }) => warning ?? []).join(' ') || undefined
+        );
+      },
+      close: () => served.close().then(closeRejected),
+    };
   },
 });
+
+/** An origin that no browser sends, such as one with a trailing slash, would refuse every click. */
+function checkOrigin(origin: string): readonly string[] {
+  const url = URL.parse(origin);
+  const isExact = url !== null && origin === `${url.protocol}//${url.host}` && !origin.includes('*');
+  if (isExact || origin === '*' || origin === 'null') return [];
+  return [
+    `"cors.origins" has "${origin}", which no browser sends. Use the form https://shop.example, in lower ` +
+      'case and without a path, a wildcard or a default port.',
+  ];
+}
+
+function checkFactNames(names: readonly string[]): readonly string[] {
+  const unknown = names.find((name) => !FACT_NAMES.some((known) => known === name));
+  if (unknown === undefined || names.join() === 'none') return [];
+  return [`"enrich" has "${unknown}". Use some of ${FACT_NAMES.join(', ')}, or only none.`];
+}

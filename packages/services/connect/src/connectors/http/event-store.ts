@@ -1,0 +1,122 @@
+// Checks events, and produces the valid ones. New and redriven events both take this path.
+//
+// Invariants:
+// - A rejected event does not affect the other events of its batch.
+// - The events that wait for the brokers take at most MAX_PENDING_BYTES, plus one batch.
+
+import type { SourceContext } from '../../api/connector.ts';
+import type { SourceRecord } from '../../api/source-api.ts';
+import type { ConfigDef } from '../../config/config-def.ts';
+import { classifyRecordError } from '../../source/source-record.ts';
+import { errorMessage } from '../../toolkit/retry.ts';
+import type { DiskGuard } from './disk-guard.ts';
+import type { Enrichment, Facts } from './enrichment.ts';
+import { type ParsedEvent, parseEvent } from './parse-event.ts';
+import { type Refusal, UNAVAILABLE } from './refusals.ts';
+
+/** The events of one request. */
+export interface EventBatch {
+  readonly events: readonly Uint8Array[];
+  readonly facts: Facts;
+  /** When the request arrived. It becomes the timestamp of the records. */
+  readonly receivedAt: number;
+}
+
+export interface Rejection extends Refusal {
+  /** The event's position in its batch. */
+  readonly index: number;
+}
+
+export type StoreResult =
+  /** Every event that is not listed is durable. */
+  | { readonly state: 'stored'; readonly rejected: readonly Rejection[] }
+  /** The batch must be sent again. After `unavailable`, some of its events might be stored. */
+  | { readonly state: 'refused'; readonly refusal: Refusal; readonly cause?: string };
+
+interface EventStoreOptions extends Pick<SourceContext<ConfigDef>, 'sendMany' | 'topicSchema'> {
+  readonly keyField: string | undefined;
+  readonly maxEventBytes: number;
+  readonly enrichment: Enrichment;
+  readonly disk: DiskGuard;
+}
+
+/** Half of the buffer of the producer, which the sources of a process share. */
+const MAX_PENDING_BYTES = 16 * 1024 * 1024;
+const REQUEST_OVERHEAD_BYTES = 1024;
+/** An estimate for a record's framing, its key and the names of its headers. */
+const RECORD_OVERHEAD_BYTES = 100;
+const MAX_MESSAGE_LENGTH = 500;
+const DISK_FULL: Refusal = { reason: 'disk', message: 'There is no space for more events. Retry later.' };
+
+export class EventStore {
+  readonly #options: EventStoreOptions;
+  #pendingBytes = 0;
+
+  constructor(options: EventStoreOptions) {
+    this.#options = options;
+  }
+
+  /** Never rejects. */
+  async store(batch: EventBatch): Promise<StoreResult> {
+    const { disk, enrichment, topicSchema, sendMany } = this.#options;
+    if (this.#pendingBytes >= MAX_PENDING_BYTES)
+      return {
+        state: 'refused',
+        refusal: UNAVAILABLE,
+        cause: 'Too many events are waiting for the brokers.',
+      };
+    const bytes = estimateStoredBytes(batch);
+    this.#pendingBytes += bytes + REQUEST_OVERHEAD_BYTES;
+    try {
+      if (!(await disk.admit(bytes))) return { state: 'refused', refusal: DISK_FULL };
+      const schema = await topicSchema();
+      const rejected: Rejection[] = [];
+      const records: SourceRecord[] = [];
+      const indexes: number[] = [];
+      for (const [index, event] of batch.events.entries()) {
+        const parsed = this.#parse(event);
+        if (!parsed.ok) {
+          rejected.push({ index, ...parsed.refusal });
+          continue;
+        }
+        if (schema !== undefined) enrichment.fillFields(parsed.value, batch.facts, schema);
+        records.push({
+          key: parsed.key,
+          value: parsed.value,
+          headers: batch.facts,
+          timestamp: batch.receivedAt,
+        });
+        indexes.push(index);
+      }
+      if (records.length > 0)
+        await sendMany(records, (record, error) =>
+          rejected.push(toRejection(indexes[records.indexOf(record)]!, error)),
+        );
+      return { state: 'stored', rejected: rejected.sort((a, b) => a.index - b.index) };
+    } catch (error) {
+      return { state: 'refused', refusal: UNAVAILABLE, cause: errorMessage(error) };
+    } finally {
+      this.#pendingBytes -= bytes + REQUEST_OVERHEAD_BYTES;
+    }
+  }
+
+  #parse(event: Uint8Array): ParsedEvent {
+    const { keyField, maxEventBytes } = this.#options;
+    if (event.length <= maxEventBytes) return parseEvent(event, keyField);
+    return {
+      ok: false,
+      refusal: { reason: 'limit', message: `The event has more than ${maxEventBytes} bytes.` },
+    };
+  }
+}
+
+/** The result can be far more than the body, because each event repeats the request's facts. */
+export function estimateStoredBytes({ events, facts }: EventBatch): number {
+  const addedBytes = facts.reduce((sum, fact) => sum + fact[1].length, RECORD_OVERHEAD_BYTES);
+  return events.reduce((sum, { length }) => sum + length + addedBytes, 0);
+}
+
+function toRejection(index: number, error: Error): Rejection {
+  const reason = classifyRecordError(error) === 'too-large' ? 'limit' : 'schema';
+  return { index, reason, message: error.message.slice(0, MAX_MESSAGE_LENGTH).toWellFormed() };
+}

@@ -1,0 +1,198 @@
+// Keeps rejected events as dead letters, and takes them back after a fix.
+//
+// A redrive copies a dead letter to the topic that its headers name. If that were the topic of the clicks, one
+// redrive would store every hostile event unchecked. So the headers name a topic that the collector consumes:
+//
+//     request ──────────────────> EventStore ──> clicks
+//                                   ^    │
+//     redrive.connect-NAME ─────────┘    └─────> dlq.connect-NAME
+//              ^──────────── a redrive ──────────────┘
+//
+// Invariants:
+// - A dead letter's value is the event exactly as it was sent.
+// - A redriven event keeps its original time and facts, and is stored or rejected again at least once.
+// - A failure here never affects valid events.
+// - There are no topics and no consumer until the first rejection.
+
+import { type ConsumerRecord, type Kafka, KafkaError, type Logger } from '@moldau/client';
+import { waitAtMost } from '@moldau/client/cluster';
+import { createTopicIfMissing, DeadLetterDraft, SupervisedLoop } from '@moldau/client/service';
+import { days, minutes, sleep } from '@moldau/primitives';
+import { RetriableError } from '../../api/connector.ts';
+import { DeadLetterTopic } from '../../runtime/dead-letter-topic.ts';
+import { asSentence, errorMessage } from '../../toolkit/retry.ts';
+import type { Enrichment } from './enrichment.ts';
+import { estimateStoredBytes, type EventBatch, type EventStore, type Rejection } from './event-store.ts';
+import { splitEvents } from './parse-event.ts';
+import { RateLimiter } from './rate-limiter.ts';
+import { type Refusals, REPORT_MS } from './refusals.ts';
+
+interface RejectedEventsOptions {
+  readonly kafka: Kafka;
+  readonly connector: string;
+  readonly store: EventStore;
+  readonly enrichment: Enrichment;
+  readonly refusals: Refusals;
+  readonly logger: Logger;
+}
+
+const RECEIVED_AT_HEADER = 'receivedAt';
+/** A broker applies `retention.bytes` only every five minutes, so the topic's growth needs its own limit. */
+const MAX_BYTES_PER_SECOND = 256 * 1024;
+const BURST_MS = minutes(1);
+/** An estimate for the headers that describe the failure, without the message. */
+const FAILURE_HEADER_BYTES = 200;
+/** How long a response waits for its dead letters. */
+const MAX_WAIT_MS = 2000;
+const MAX_CONCURRENT_REDRIVES = 100;
+/** The records expire before the group's offsets do, so a collector that was stopped does not repeat them. */
+const REDRIVE_TOPIC_CONFIGS = {
+  'cleanup.policy': 'delete',
+  'retention.ms': String(days(3)),
+  'segment.ms': String(days(1)),
+};
+
+export class RejectedEvents {
+  readonly #options: RejectedEventsOptions;
+  readonly #deadLetters: DeadLetterTopic;
+  /** Also the id of the group that consumes it. */
+  readonly #redriveTopic: string;
+  readonly #limiter: RateLimiter;
+  readonly #loop: SupervisedLoop;
+  readonly #ended: Promise<void>;
+  readonly #closing = new AbortController();
+  /** Aborted when this task has written its first dead letter. */
+  readonly #firstLetter = new AbortController();
+  #creating: Promise<unknown> | undefined;
+  #loss = { warning: '', untilMs: -Infinity };
+  #keptCount = 0;
+
+  constructor(options: RejectedEventsOptions) {
+    const { kafka, connector, logger } = options;
+    const { clock, random } = kafka.cluster;
+    this.#options = options;
+    this.#deadLetters = new DeadLetterTopic({ kafka, connector });
+    this.#redriveTopic = this.#deadLetters.name.replace('dlq', 'redrive');
+    this.#limiter = new RateLimiter(clock, MAX_BYTES_PER_SECOND, BURST_MS);
+    this.#loop = new SupervisedLoop({
+      clock,
+      random,
+      signal: this.#closing.signal,
+      backoff: { initial: 1000, max: minutes(1) },
+      describeError: errorMessage,
+      onStalled: (reason) =>
+        logger.warn({ event: 'collector.redrive_failed', reason }, 'redrive failed, will retry'),
+    });
+    this.#ended = this.#loop.repeat(() => this.#consumeRedrives());
+  }
+
+  get keptCount(): number {
+    return this.#keptCount;
+  }
+
+  get warning(): string | undefined {
+    if (this.#options.kafka.cluster.clock.monotonic() < this.#loss.untilMs) return this.#loss.warning;
+    const { reason } = this.#loop.status;
+    return reason && `The collector cannot take events from ${this.#redriveTopic}: ${asSentence(reason)}`;
+  }
+
+  /** Counts rejected events, and writes their dead letters if it can. Never rejects. */
+  async keep(batch: EventBatch, rejected: readonly Rejection[]): Promise<void> {
+    const { kafka, connector, refusals } = this.#options;
+    const writes: Promise<void>[] = [];
+    for (const rejection of rejected) {
+      refusals.add(rejection.reason, 1);
+      if (this.#limiter.delayMs(connector) > 0) {
+        this.#reportLoss(`They exceed ${MAX_BYTES_PER_SECOND / 1024} KiB per second.`);
+        continue;
+      }
+      const bytes = estimateStoredBytes({ ...batch, events: [batch.events[rejection.index]!] });
+      this.#limiter.charge(connector, bytes + FAILURE_HEADER_BYTES + rejection.message.length);
+      writes.push(
+        this.#write(this.#draft(batch, rejection)).catch((error: unknown) =>
+          this.#reportLoss(errorMessage(error)),
+        ),
+      );
+    }
+    await waitAtMost(kafka.cluster.clock, MAX_WAIT_MS, Promise.all(writes));
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await this.#ended;
+    await this.#deadLetters.close();
+  }
+
+  #draft({ events, facts, receivedAt }: EventBatch, { index, reason, message }: Rejection): DeadLetterDraft {
+    const texts = [...facts, [RECEIVED_AT_HEADER, String(receivedAt)] as const];
+    const headers = new Map(texts.map(([name, text]) => [name, Buffer.from(text)]));
+    // A view would keep the whole body in memory.
+    const value = new Uint8Array(events[index]!);
+    return new DeadLetterDraft(
+      { topic: this.#redriveTopic, partition: 0, offset: 0, key: null, value, headers },
+      { format: 'kafka-connect', consumer: this.#options.connector, reason: message, details: { reason } },
+    );
+  }
+
+  async #write(draft: DeadLetterDraft): Promise<void> {
+    await (this.#creating ??= this.#createRedriveTopic().finally(() => (this.#creating = undefined)));
+    await this.#deadLetters.send(draft);
+    this.#keptCount++;
+    this.#firstLetter.abort();
+  }
+
+  async #createRedriveTopic(): Promise<void> {
+    const spec = { topic: this.#redriveTopic, partitions: 1, configs: REDRIVE_TOPIC_CONFIGS };
+    await createTopicIfMissing(this.#options.kafka, spec).catch((error: unknown) => {
+      // The dead letter is still worth keeping. The consumer reports the missing topic.
+      if (!(error instanceof KafkaError && error.code.endsWith('_AUTHORIZATION_FAILED'))) throw error;
+    });
+  }
+
+  #reportLoss(reason: string): void {
+    const { kafka, logger } = this.#options;
+    const nowMs = kafka.cluster.clock.monotonic();
+    if (nowMs < this.#loss.untilMs) return;
+    const topic = this.#deadLetters.name;
+    const warning = `Some rejected events were not kept in ${topic}: ${asSentence(reason)}`;
+    this.#loss = { warning, untilMs: nowMs + REPORT_MS };
+    logger.warn({ event: 'collector.dead_letters_dropped', topic, reason }, 'rejected events were not kept');
+  }
+
+  async #consumeRedrives(): Promise<void> {
+    const { kafka } = this.#options;
+    const { signal } = this.#closing;
+    const topic = this.#redriveTopic;
+    const found = await kafka.cluster.topics([topic], { signal, allowMissing: this.#keptCount === 0 });
+    // The task of another worker can create the topic, and then stop for good.
+    if (!found.has(topic)) return sleep(kafka.cluster.clock, minutes(1), signal, this.#firstLetter.signal);
+    await using consumer = kafka.consumer({ group: topic, topics: [topic], from: 'earliest' });
+    this.#loop.reportProgress();
+    for await (const { records } of consumer.batches({ max: MAX_CONCURRENT_REDRIVES, signal })) {
+      await Promise.all(records.map((record) => this.#redrive(record)));
+      consumer.processed(records.at(-1)!);
+      await consumer.commit();
+    }
+  }
+
+  async #redrive({ value, headers, timestamp }: ConsumerRecord): Promise<void> {
+    const { store, enrichment, refusals } = this.#options;
+    const body = value instanceof Uint8Array ? value : new Uint8Array(0);
+    const receivedAt = headers.text(RECEIVED_AT_HEADER) ?? '';
+    const batch = {
+      // The operator can have repaired a malformed array.
+      events: splitEvents(body) ?? [body],
+      facts: enrichment.fromRecord(headers),
+      receivedAt: /^\d{1,15}$/.test(receivedAt) ? Number(receivedAt) : timestamp,
+    };
+    const rejected = await this.#loop.retry(async () => {
+      const result = await store.store(batch);
+      if (result.state === 'refused') throw new RetriableError(result.cause ?? result.refusal.message);
+      return result.rejected;
+    });
+    for (const rejection of rejected) {
+      refusals.add(rejection.reason, 1);
+      await this.#loop.retry(() => this.#write(this.#draft(batch, rejection)));
+    }
+  }
+}
