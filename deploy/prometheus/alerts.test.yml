@@ -721,6 +721,28 @@ tests:
             value: 1
       - { eval_time: 20m, expr: *firing, exp_samples: [] }
 
+  - name: a collector refuses many events for one reason, a few for another, and one burst
+    interval: 1m
+    input_series:
+      - series: 'kafka_connect_source_task_source_record_write_total{job="connect",connector="c",task="0"}'
+        values: 0+1000x25
+      - series: 'moldau_connect_source_refused_total{job="connect",connector="c",task="0",reason="schema"}'
+        values: 0+50x15 750x9
+      - series: 'moldau_connect_source_refused_total{job="connect",connector="c",task="0",reason="json"}'
+        values: 0+5x25
+      - series: 'moldau_connect_source_refused_total{job="connect",connector="c",task="0",reason="rate"}'
+        values: 0 9000x24
+      - series: 'moldau_connect_source_refused_total{job="connect",connector="c",task="0",reason="method"}'
+        values: 0+50x25
+    promql_expr_test:
+      - { eval_time: 9m, expr: *firing, exp_samples: [] }
+      - eval_time: 13m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauCollectorRefusesEvents",severity="warning",job="connect",connector="c",reason="schema"}'
+            value: 1
+      - { eval_time: 22m, expr: *firing, exp_samples: [] }
+
   - name: a source and a sink are paused
     interval: 1m
     input_series:

@@ -481,6 +481,25 @@ groups:
           description: 'Connector {{ $labels.connector }} retains more than 1 GiB of WAL, or is not running.'
           runbook_url: docs/operations/runbook.md#moldausourceretainswal
 
+      - alert: MoldauCollectorRefusesEvents
+        # A public address always gets some junk, and crawlers send GET.
+        expr: |
+          sum by (namespace, job, connector, reason) (
+            rate(moldau_connect_source_refused_total{reason!="method"}[5m])
+          )
+          > on (namespace, job, connector) group_left
+          0.01 * sum by (namespace, job, connector) (
+            rate(kafka_connect_source_task_source_record_write_total[5m])
+          )
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A collector refuses events.
+          description: >-
+            Connector {{ $labels.connector }} refuses over 1% of its events with the reason
+            {{ $labels.reason }}.
+          runbook_url: docs/operations/runbook.md#moldaucollectorrefusesevents
+
   # An application exports these metrics itself. Some OpenTelemetry exporters append the unit to a name.
   - name: moldau-streams
     rules:

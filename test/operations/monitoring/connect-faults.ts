@@ -1,4 +1,4 @@
-// Faults of a sink that posts records to a web server, and of a PostgreSQL source.
+// Faults of a sink that posts records to a web server, of a collector, and of a PostgreSQL source.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -22,6 +22,29 @@ export const CONNECT_FAULTS: readonly Fault[] = [
       return {
         labels: { MoldauConnectorStalled: { connector: 'early' } },
         remove: () => kafka.admin.topics.create({ topic: 'late' }),
+      };
+    },
+  },
+  {
+    name: 'unlisted-origin',
+    on: ['local'],
+    job: 'connect',
+    fires: ['MoldauCollectorRefusesEvents'],
+    consequences: [],
+    async inject(_deployment, _workload, { worker, collector }) {
+      const config = { 'connector.class': 'http', topic: 'requests', 'cors.origins': 'https://shop.example' };
+      await putConnector(worker, 'collect', config);
+      const request = { method: 'POST', headers: { origin: 'https://other.example' }, body: '{}' };
+      const timer = setInterval(
+        () =>
+          void fetch(`http://${collector}/collect`, request)
+            .then((response) => response.text())
+            .catch(() => {}),
+        100,
+      );
+      return {
+        labels: { MoldauCollectorRefusesEvents: { connector: 'collect', reason: 'origin' } },
+        remove: async () => clearInterval(timer),
       };
     },
   },

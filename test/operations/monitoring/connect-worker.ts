@@ -10,6 +10,7 @@ import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 export async function startConnectWorker(
   bootstrap: string,
   address: string,
+  collector: string,
   directory: string,
 ): Promise<void> {
   const home = join(directory, 'connect');
@@ -17,7 +18,7 @@ export async function startConnectWorker(
   const file = join(home, 'input.log');
   writeFileSync(file, '{"path":"/"}\n');
   const main = join(root, 'packages', 'apps', 'cli', 'src', 'main.ts');
-  const flags = ['--brokers', bootstrap, '--listen', address, '--allow-path', home];
+  const flags = ['--brokers', bootstrap, '--listen', address, '--collector', collector, '--allow-path', home];
   void new ProgramProcess({
     name: 'the Connect worker',
     command: [process.execPath, main, 'connect', 'serve', ...flags],

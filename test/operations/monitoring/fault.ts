@@ -23,6 +23,8 @@ export interface Monitors {
   readonly prometheus: Prometheus;
   /** `host:port` of the Connect worker, which uses the deployment `local`. */
   readonly worker: string;
+  /** `host:port` of that worker's collectors. */
+  readonly collector: string;
 }
 
 export interface InjectedFault {

@@ -166,7 +166,8 @@ await suite.run(async () => {
   ]);
   const worker = `127.0.0.1:${await freePort()}`;
   const local = deployments.find(({ name }) => name === 'local');
-  if (local !== undefined) await startConnectWorker(local.bootstrap, worker, directory);
+  const collector = `127.0.0.1:${await freePort()}`;
+  if (local !== undefined) await startConnectWorker(local.bootstrap, worker, collector, directory);
   const jobs = deployments.map(
     ({ name, brokers }) => [name, brokers.map(({ instance }) => instance)] as const,
   );
@@ -179,7 +180,9 @@ await suite.run(async () => {
   print(`Prometheus: ${prometheus.url}, logs: ${directory}`);
 
   await Promise.all(
-    deployments.map((deployment) => checkDeployment(deployment, { prometheus, worker }, startedAt)),
+    deployments.map((deployment) =>
+      checkDeployment(deployment, { prometheus, worker, collector }, startedAt),
+    ),
   );
   if (local !== undefined) {
     await suite.test('connect: promtool check metrics', () => checkExposition(worker));

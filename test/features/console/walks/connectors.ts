@@ -181,6 +181,38 @@ async function walkBuiltInWorker(tab: ConsoleTab, kafka: Kafka): Promise<void> {
   await kafka.admin.topics.delete('walk-hooks');
 }
 
+async function walkCollector(
+  context: Parameters<Walk['run']>[0],
+  url: string,
+  worker: string,
+  port: number,
+): Promise<void> {
+  const connector = `http://${worker}/connectors/collect`;
+  await fetch(`${connector}/config`, {
+    method: 'PUT',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({
+      'connector.class': 'http',
+      topic: 'orders',
+      'cors.origins': 'https://shop.example',
+    }),
+  });
+  const request = { method: 'POST', headers: { origin: 'https://other.example' }, body: '[{},{},{}]' };
+  await eventually(async () =>
+    assert.equal((await fetch(`http://127.0.0.1:${port}/collect`, request)).status, 403),
+  );
+  for (const [locale, name] of [
+    ['en', /origin is not in cors.origins. 3/],
+    ['ko', /cors.origins에 없습니다. 3/],
+  ] as const) {
+    await using tab = await context.openTab({ url, locale });
+    await tab.page.goto('/connectors/collect');
+    await tab.page.getByRole('row', { name }).waitFor();
+    await tab.check('refused-events');
+  }
+  await fetch(connector, { method: 'DELETE' });
+}
+
 export default {
   screens: {},
   async run(context) {
@@ -197,11 +229,13 @@ export default {
       await kafka.admin.topics.delete(Object.values(topics));
       await kafka.admin.groups.delete(['walk-workers', `connect-${HOSTILE}`]);
     });
+    const collector = { host: '127.0.0.1', port: await freePort() };
     const listen = { host: '127.0.0.1', port: 0 };
     const worker = stack.use(
       await startConnectWorker({
         kafka,
         listen,
+        collector,
         topics,
         group: 'walk-workers',
         plugins: [warehouse, database, ...cdcConnectors],
@@ -238,6 +272,7 @@ export default {
       await localized.check('captured-tables');
     }
     await fetch(source, { method: 'DELETE' });
+    await walkCollector(context, url, worker.address, collector.port);
     const tab = stack.use(await context.openTab({ url }));
     await walkConnector(tab, kafka, async () => {
       await using korean = await context.openTab({ url, locale: 'ko' });

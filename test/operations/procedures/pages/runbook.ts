@@ -283,16 +283,20 @@ const connectors = defineProcedure({
     failed: 'runbook.md#moldauconnectorfailed',
     restart: 'runbook.md#moldauconnectorfailed connect restart',
     stalled: 'runbook.md#moldauconnectorstalled',
+    refused: 'runbook.md#moldaucollectorrefusesevents',
   },
-  async run(site, { failed, restart, stalled }) {
+  async run(site, { failed, restart, stalled, refused }) {
     const { host } = site;
     await site.startBroker();
     await host.start('moldau connect serve', { readyPattern: /8083/ });
     const archive = { 'connector.class': 'webhook', topics: 'orders', 'http.url': 'http://127.0.0.1:8000/' };
-    host.write('/root/moldau.yaml', JSON.stringify({ connectors: { archive } }));
+    const collect = { 'connector.class': 'http', topic: 'clicks' };
+    host.write('/root/moldau.yaml', JSON.stringify({ connectors: { archive, collect } }));
     await host.sh('export MOLDAU_CONNECT_URL=http://127.0.0.1:8083');
     await eventually(() => host.sh('moldau apply'), POLLING);
     await assertShows(site, stalled, /topic.*orders/i);
+    await host.sh('curl -s http://127.0.0.1:9070/collect');
+    await assertShows(site, refused, /collect +0 +method +1/);
     await site.produce('orders', ['{"id":1}']);
     await assertShows(site, stalled, /ECONNREFUSED|refused/);
 

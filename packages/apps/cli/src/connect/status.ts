@@ -12,6 +12,8 @@ interface State {
   readonly condition?: string;
   /** How a sink's destination differs from its topics. */
   readonly warning?: string;
+  /** The events that a collector has refused, by reason. */
+  readonly refusals?: Readonly<Record<string, number>>;
 }
 
 interface Status {
@@ -35,6 +37,7 @@ export function addConnectStatus(parent: Command): void {
             : Object.values(
                 (await client.call('GET', '/connectors?expand=status')) as Record<string, { status: Status }>,
               ).map(({ status }) => status);
+        const refused = all.flatMap(toRefusalRows);
         await context.output.show({
           data: all,
           tables: [
@@ -46,10 +49,19 @@ export function addConnectStatus(parent: Command): void {
               ]),
               empty: 'There are no connectors.',
             },
+            ...(refused.length === 0
+              ? []
+              : [{ columns: ['connector', 'task', 'reason', 'refused events'], rows: refused }]),
           ],
         });
       }),
     );
+}
+
+function toRefusalRows({ name, tasks }: Status): (string | number)[][] {
+  return tasks.flatMap(({ id, refusals = {} }) =>
+    Object.entries(refusals).flatMap(([reason, events]) => (events > 0 ? [[name, id, reason, events]] : [])),
+  );
 }
 
 const stateText = ({ state, condition }: State): string =>

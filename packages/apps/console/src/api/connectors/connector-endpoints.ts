@@ -23,6 +23,7 @@ import {
   NewConnector,
   Plugin,
   Validation,
+  Refusals,
 } from './connector-contract.ts';
 import { findLostSecrets, maskConfig, maskText } from './connector-secrets.ts';
 import { connectorState, taskState } from './connector-state.ts';
@@ -53,7 +54,9 @@ const WorkerState = z.object({
 const WorkerStatus = z.object({
   type: z.string().default('unknown'),
   connector: WorkerState,
-  tasks: z.array(WorkerState.extend({ id: z.number(), capture: Capture.optional() })),
+  tasks: z.array(
+    WorkerState.extend({ id: z.number(), capture: Capture.optional(), refusals: Refusals.optional() }),
+  ),
 });
 const WorkerConnectors = z.record(
   z.string(),
@@ -251,12 +254,20 @@ function addReadEndpoints(endpoints: Endpoints, authorize: Authorize): void {
           taskStatuses: (status?.tasks ?? []).map((task) => ({ id: task.id, ...toStatus(task) })),
           config: masked,
           capture: capture === undefined ? null : { ...capture, tables },
+          refusals: sumRefusals(status ?? NO_STATUS),
           hasSlot: typeof held?.resources === 'string',
         },
         200,
       );
     },
   );
+}
+
+function sumRefusals({ tasks }: z.infer<typeof WorkerStatus>): Connector['refusals'] {
+  const sums = new Map<string, number>();
+  for (const [reason, events] of tasks.flatMap(({ refusals = {} }) => Object.entries(refusals)))
+    sums.set(reason, (sums.get(reason) ?? 0) + events);
+  return sums.size === 0 ? null : Object.fromEntries(sums);
 }
 
 function addChangeEndpoints(endpoints: Endpoints, authorize: Authorize): void {

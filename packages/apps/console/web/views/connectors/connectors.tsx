@@ -29,6 +29,7 @@ import { usePathSegments } from '../../data/url-state.ts';
 import { formatCount } from '../../i18n/format.ts';
 import { defineMessages } from '../../i18n/locale.ts';
 import { CapturedTables } from './captured-tables.tsx';
+import { RefusedEvents } from './refused-events.tsx';
 import { ConnectorForm, shortPluginName } from './connector-form.tsx';
 
 const t = defineMessages({
@@ -403,6 +404,7 @@ function Details({ connector }: { readonly connector: Connector }) {
           { label: t.lag, value: formatCount(lag), detail: group !== null && <GroupLink name={group} /> },
         ]}
       />
+      {connector.refusals !== null && <RefusedEvents refusals={connector.refusals} />}
       {connector.capture !== null && <CapturedTables capture={connector.capture} />}
       <Section title={t.tasks} description={t.tasksDetail} flush>
         {taskStatuses.length === 0 ? (
