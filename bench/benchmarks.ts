@@ -49,6 +49,11 @@ export const BENCHMARKS = {
     smoke: '--only files,http --records 1000 --rounds 1',
     run: async (...args) => (await import('./connectors/connector-bench.ts')).connectorBench(...args),
   },
+  collector: {
+    description: 'the collector with and without a schema, beside a bare node:http server',
+    smoke: '--requests 100 --pairs 1',
+    run: async (...args) => (await import('./connectors/collector-bench.ts')).collectorBench(...args),
+  },
   cdc: {
     description: 'change data capture, beside Debezium',
     smoke: '--rows 1000 --rounds 1',
