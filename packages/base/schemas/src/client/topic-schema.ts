@@ -45,16 +45,17 @@ export async function createTopicSchema(source: ResolvedSchema, id: number): Pro
     return { id, type, text, dataSchema: codec.dataSchema(), encode };
   }
   const { createJsonValidator } = await import('../json-schema/json-schema-validator.ts');
-  const { checkDeclaredTypes, declaredSchema } = await import('../json-schema/declared-schema.ts');
+  const { createTypeCheck, declaredSchema } = await import('../json-schema/declared-schema.ts');
   const validate = compile(id, () => createJsonValidator(source));
   const dataSchema = compile(id, () => declaredSchema(source));
+  const checkTypes = createTypeCheck(dataSchema);
   const encode = ({ schema, value }: Data): Uint8Array => {
     const payload = toPayload(schema, value, READABLE);
     const json = JSON.stringify(payload);
     // Parsed JSON is its own payload. Any other can have properties that JSON.stringify() omits.
     const parsed = payload === value ? value : parseJson(json);
     validate(json, parsed);
-    checkDeclaredTypes(dataSchema, parsed);
+    if (parsed !== null) checkTypes(parsed);
     return Buffer.from(json);
   };
   return { id, type, text, dataSchema, encode };

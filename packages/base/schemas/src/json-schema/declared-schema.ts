@@ -16,14 +16,17 @@
 import { expandSchema, type RecordNesting } from '../codec/record-nesting.ts';
 import { conform } from '../data/conform.ts';
 import { atField, DataError, mismatch } from '../data/data-error.ts';
-import { decimalParts } from '../data/exact-number.ts';
-import { getScale } from '../data/logical-type.ts';
-import { type DataSchema, decimalSchema, getField, isPlainObject } from '../data/schema.ts';
+import { decimalParts, isNumeric } from '../data/exact-number.ts';
+import { getScale, isDecimal } from '../data/logical-type.ts';
+import { type DataSchema, decimalSchema, isPlainObject } from '../data/schema.ts';
 import type { SchemaSource } from '../language.ts';
 import { compileSchema } from './compile-schema.ts';
 import { ALL_KINDS, Kind, kindOf } from './json-instance.ts';
 import type { SchemaNode } from './schema-node.ts';
 import { StepBudget, StepLimitError } from './step-budget.ts';
+
+/** Takes a value other than null, and throws DataError. */
+type TypeCheck = (value: unknown) => void;
 
 const ANY: DataSchema = { type: 'json', optional: true };
 const DATE_TIME = 'io.debezium.time.ZonedTimestamp';
@@ -57,33 +60,47 @@ export function declaredSchema(source: SchemaSource): DataSchema {
 }
 
 /**
- * Checks that the result of declaredSchema() can hold a valid value. JSON Schema allows an integer of any
- * size, for example, but no destination could store it.
- *
- * @throws DataError
+ * Returns a function that checks whether the result of declaredSchema() can hold a valid value. JSON Schema
+ * allows an integer of any size, for example, but no destination could store it.
  */
-export function checkDeclaredTypes(schema: DataSchema, value: unknown): void {
-  if (value === null || value === undefined) return;
-  const { type, fields, items, values } = schema;
-  if (type === 'string' && typeof value === 'string') {
-    if (schema.name === DATE_TIME && !PORTABLE_DATE_TIME.test(value))
-      throw mismatch('a time such as 2026-03-01T12:30:00.000Z', value);
-  } else if (fields !== undefined && isPlainObject(value))
-    for (const field of fields) checkPart(field.field, field, getField(value, field.field));
-  else if (items !== undefined && Array.isArray(value))
-    for (const [index, item] of value.entries()) checkPart(index, items, item);
-  else if (values !== undefined && isPlainObject(value))
-    for (const [name, item] of Object.entries(value)) checkPart(name, values, item);
-  else if (type !== 'bytes') conform(schema, value);
-  else if (typeof value === 'string' || !(Math.abs(Number(value)) < decimalLimit(schema)))
-    throw mismatch(`a number below ${decimalLimit(schema)}`, value);
+export function createTypeCheck(schema: DataSchema): TypeCheck {
+  const { type, name, fields, items, values } = schema;
+  if (fields !== undefined || values !== undefined) {
+    const checks = new Map(fields?.map((field) => [field.field, createTypeCheck(field)]));
+    const checkValue = values && createTypeCheck(values);
+    return (value) => {
+      if (!isPlainObject(value)) throw mismatch('an object', value);
+      for (const key in value) checkPart(key, checks.get(key) ?? checkValue, value[key]);
+    };
+  }
+  if (items !== undefined) {
+    const check = createTypeCheck(items);
+    return (value) => {
+      if (!Array.isArray(value)) throw mismatch('an array', value);
+      value.forEach((item, index) => checkPart(index, check, item));
+    };
+  }
+  if (name === DATE_TIME)
+    return (value) => {
+      if (typeof value !== 'string' || !PORTABLE_DATE_TIME.test(value))
+        throw mismatch('a time such as 2026-03-01T12:30:00.000Z', value);
+    };
+  if (isDecimal(schema)) {
+    const limit = Number(`1e${DECIMAL_PRECISION - getScale(schema)}`);
+    return (value) => {
+      if (!isNumeric(value) || Math.abs(Number(value)) >= limit)
+        throw mismatch(`a number below ${limit}`, value);
+    };
+  }
+  const primitive = type === 'double' ? 'number' : type;
+  return (value) => {
+    if (type === 'int64' ? !Number.isSafeInteger(value) : typeof value !== primitive) conform(schema, value);
+  };
 }
 
-const decimalLimit = (schema: DataSchema): number => Number(`1e${DECIMAL_PRECISION - getScale(schema)}`);
-
-function checkPart(step: string | number, schema: DataSchema, value: unknown): void {
+function checkPart(step: string | number, check: TypeCheck | undefined, value: unknown): void {
   try {
-    checkDeclaredTypes(schema, value);
+    if (value !== null) check?.(value);
   } catch (error) {
     throw atField(step, error);
   }
@@ -118,8 +135,8 @@ class TypeReader {
           node,
           ({ multipleOf }) => multipleOf && decimalParts(multipleOf).scale,
         );
-        const isDecimal = scale !== undefined && scale > 0 && scale <= MAX_DECIMAL_SCALE;
-        return isDecimal ? decimalSchema(scale, DECIMAL_PRECISION) : { type: 'double' };
+        const hasScale = scale !== undefined && scale > 0 && scale <= MAX_DECIMAL_SCALE;
+        return hasScale ? decimalSchema(scale, DECIMAL_PRECISION) : { type: 'double' };
       }
       case Kind.string: {
         const name = FORMAT_TYPES.get(this.#findCommon(node, ({ format }) => format));

@@ -31,6 +31,13 @@ export const TYPE_KINDS: ReadonlyMap<string, number> = new Map([
   ['null', Kind.null],
 ]);
 
+/** Maps 0.01 to 100, and likewise the other divisors of amounts. */
+const DECIMAL_FACTORS: ReadonlyMap<JsonNumber, number> = new Map(
+  [10, 100, 1000, 10_000].map((factor) => [1 / factor, factor]),
+);
+/** By exponent, which MAX_DIGITS bounds. Otherwise the five characters `1e999` would cost microseconds. */
+const powersOfTen: bigint[] = [];
+
 /** Returns text such as "string or null". */
 export function describeKinds(kinds: number): string {
   const names: string[] = [];
@@ -50,7 +57,8 @@ export function isJsonNumber(value: unknown): value is JsonNumber {
 
 export function kindOf(value: unknown): number {
   if (typeof value === 'string') return Kind.string;
-  if (isJsonNumber(value)) return isMultipleOf(value, 1) ? Kind.integer : Kind.fraction;
+  if (typeof value === 'number') return Number.isInteger(value) ? Kind.integer : Kind.fraction;
+  if (value instanceof ExactNumber) return isMultipleOf(value, 1) ? Kind.integer : Kind.fraction;
   if (typeof value === 'boolean') return Kind.boolean;
   if (value === null) return Kind.null;
   return Array.isArray(value) ? Kind.array : Kind.object;
@@ -67,6 +75,10 @@ export function compareNumbers(a: JsonNumber, b: JsonNumber): number {
 
 export function isMultipleOf(value: JsonNumber, divisor: JsonNumber): boolean {
   if (typeof value === 'number' && Number.isInteger(divisor)) return value % Number(divisor) === 0;
+  const factor = DECIMAL_FACTORS.get(divisor);
+  // A decimal with at most 15 digits is the shortest text of its nearest double.
+  if (typeof value === 'number' && factor !== undefined && Math.abs(value * factor) < 1e15)
+    return Math.round(value * factor) / factor === value;
   const [dividend, scaledDivisor] = toCommonScale(value, divisor);
   return dividend % scaledDivisor === 0n;
 }
@@ -81,8 +93,9 @@ function toCommonScale(a: JsonNumber, b: JsonNumber): [bigint, bigint] {
   const left = decimalParts(a);
   const right = decimalParts(b);
   const scale = Math.max(left.scale, right.scale);
-  return [
-    left.unscaled * 10n ** BigInt(scale - left.scale),
-    right.unscaled * 10n ** BigInt(scale - right.scale),
-  ];
+  return [left.unscaled * powerOfTen(scale - left.scale), right.unscaled * powerOfTen(scale - right.scale)];
+}
+
+function powerOfTen(exponent: number): bigint {
+  return (powersOfTen[exponent] ??= 10n ** BigInt(exponent));
 }

@@ -21,13 +21,13 @@ import {
   Kind,
   kindOf,
 } from './json-instance.ts';
+import { createQuickCheck } from './quick-check.ts';
 import type { DynamicAnchors, SchemaNode } from './schema-node.ts';
-import { StepBudget, StepLimitError } from './step-budget.ts';
+import { EXACT_ARITHMETIC_STEPS, StepBudget, StepLimitError } from './step-budget.ts';
 
 const BASE_STEPS = 100_000;
 const STEPS_PER_CHARACTER = 32;
-/** Arithmetic on a number that a double cannot hold takes up to this many steps. */
-const EXACT_ARITHMETIC_STEPS = 20;
+const QUICK_STEPS_PER_CHARACTER = 8;
 const MAX_MESSAGE_LENGTH = 300;
 
 /** `url` is not a standard format, and the library's expression for it takes exponential time. */
@@ -45,7 +45,17 @@ const NON_FINITE: ReadonlySet<unknown> = new Set(['NaN', 'Infinity', '-Infinity'
  */
 export function createJsonValidator(source: SchemaSource): (text: string, parsed?: unknown) => void {
   const { root } = compileSchema(source, { isNew: false });
+  const quickCheck = createQuickCheck(root, FORMATS);
+  const isCertainlyValid = (value: unknown, steps: number): boolean => {
+    try {
+      return quickCheck(value, new StepBudget(steps));
+    } catch {
+      // The Evaluator has a larger budget, and reports its own limits.
+      return false;
+    }
+  };
   return (text, parsed = parseJson(text)) => {
+    if (isCertainlyValid(parsed, QUICK_STEPS_PER_CHARACTER * text.length)) return;
     const budget = new StepBudget(BASE_STEPS + STEPS_PER_CHARACTER * text.length);
     let failure: Failure | undefined;
     try {

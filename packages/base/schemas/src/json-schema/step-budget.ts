@@ -3,6 +3,9 @@
 //
 // Invariant: the count depends only on the inputs, so the outcome does not depend on the machine's load.
 
+/** Arithmetic on a number that a double cannot hold takes up to this many steps. */
+export const EXACT_ARITHMETIC_STEPS = 20;
+
 export class StepBudget {
   readonly #limit: number;
   #used = 0;
