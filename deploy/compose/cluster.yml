@@ -6,7 +6,8 @@
 #
 # Clients on this machine connect to localhost:9092, and other containers to broker-1:19092. Grafana is at
 # http://localhost:3000, and Prometheus at http://localhost:9090. Every broker serves the schema registry, at
-# http://localhost:8081 to 8083, and for other containers at http://broker-N:8081.
+# http://localhost:8081 to 8083, and for other containers at http://broker-N:8081. Every broker also serves
+# the collectors, at http://localhost:9070 to 9072.
 #
 # Each container runs one process, because the three share a machine. With one container per machine, set
 # MOLDAU_PROCESSES (see docs/operations/processes.md).
@@ -60,6 +61,7 @@ services:
       - 127.0.0.1:9092:9092
       - 127.0.0.1:9080:9080
       - 127.0.0.1:8081:8081
+      - 127.0.0.1:9070:9070
     volumes:
       - broker-1:/var/lib/kafka/data
       - connect:/var/lib/kafka/connect
@@ -74,6 +76,7 @@ services:
       - 127.0.0.1:9093:9092
       - 127.0.0.1:9081:9080
       - 127.0.0.1:8082:8081
+      - 127.0.0.1:9071:9070
     volumes:
       - broker-2:/var/lib/kafka/data
       - connect:/var/lib/kafka/connect
@@ -88,6 +91,7 @@ services:
       - 127.0.0.1:9094:9092
       - 127.0.0.1:9082:9080
       - 127.0.0.1:8083:8081
+      - 127.0.0.1:9072:9070
     volumes:
       - broker-3:/var/lib/kafka/data
       - connect:/var/lib/kafka/connect

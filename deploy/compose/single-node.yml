@@ -3,7 +3,8 @@
 #   docker compose -f deploy/compose/single-node.yml up --build --wait
 #
 # Clients on this machine connect to localhost:9092, and other containers to kafka:19092. The schema registry
-# is at http://localhost:8081 and http://kafka:8081.
+# is at http://localhost:8081 and http://kafka:8081. A collector receives clicks at
+# http://localhost:9070/collect.
 name: moldau
 
 services:
@@ -29,6 +30,7 @@ services:
       - 127.0.0.1:9092:9092
       - 127.0.0.1:9080:9080
       - 127.0.0.1:8081:8081
+      - 127.0.0.1:9070:9070
     volumes:
       - data:/var/lib/kafka/data
     read_only: true

@@ -71,7 +71,8 @@ USER 1000:1000
 WORKDIR /var/lib/kafka
 VOLUME /var/lib/kafka/data
 # Port 9080 also serves the schema registry, under /schema-registry, and Connect's API, under /connect.
-EXPOSE 9092 9080
+# Port 9070 is open only while there is a collector.
+EXPOSE 9092 9080 9070
 HEALTHCHECK --interval=10s --timeout=10s --start-period=60s CMD ["moldau", "health", "--ready"]
 ENTRYPOINT ["/opt/moldau/libexec/entrypoint.sh"]
 CMD ["serve"]

@@ -69,6 +69,7 @@ ports:
   external: 9094
   http: 9080
   schemaRegistry: 8081
+  collector: 9070
 
 schemaRegistry:
   # Serves the schema registry on ports.schemaRegistry, with the TLS and the users of the brokers.
@@ -82,6 +83,19 @@ connect:
   # A PersistentVolumeClaim for the connectors' files. In a cluster, it must be ReadWriteMany. Default: the
   # volume of the local engine. A cluster has no default, and rejects connectors that use local files.
   existingClaim: ''
+
+# Every broker serves the collectors (connector.class: http) in plain HTTP, behind the Service NAME-collector.
+collector:
+  ingress:
+    # A name such as clicks.shop.example. If it is set, the chart creates an Ingress for the Service.
+    host: ''
+    className: ''
+    # A Secret with the certificate for the host.
+    tlsSecret: ''
+    annotations: {}
+  # The proxies whose X-Forwarded-For header names the visitor: addresses, CIDR ranges or "private".
+  # Default: private with an Ingress, and otherwise none.
+  trustedProxies: []
 
 project:
   # The text of a project file. If it is set, a Job applies it after each installation and upgrade:
@@ -100,7 +114,7 @@ project:
   confirmRevision: 0
 
 tls:
-  # A Secret with tls.crt and tls.key. If it is set, all listeners use TLS, including HTTP.
+  # A Secret with tls.crt and tls.key. If it is set, all listeners but that of the collectors use TLS.
   secret: ''
 
 sasl:

@@ -31,9 +31,10 @@ const RETRY = { timeoutMs: TIMEOUT_MS, intervalMs: 250 };
 const PASSWORD = 'a "quoted" $(password)';
 const PROJECT = {
   file: `name: shop
-topics: { clicks: { partitions: 1 } }
+topics: { clicks: { partitions: 1 }, visits: { partitions: 1 } }
 schemas: { clicks-value: ./schemas/click.avsc }
 connectors:
+  collect: { connector.class: http, topic: visits }
   hook: { connector.class: webhook, topics: clicks, http.url: "\${env:HOOK_URL}" }
 services:
   api: { produces: [clicks], password: "\${env:API_PASSWORD}" }
@@ -137,6 +138,21 @@ class Release {
     }, RETRY);
   }
 
+  /** Posts a click to each pod, at the port to which the collectors' Service leads. */
+  async checkCollectors(): Promise<void> {
+    const path = `${this.api}/services/moldau-collector`;
+    const service = await this.#fixture.plane.call<{ spec: { ports: [{ targetPort: string }] } }>(
+      'GET',
+      path,
+    );
+    const [{ targetPort }] = service.spec.ports;
+    for (const { spec, status } of await this.pods()) {
+      const { containerPort } = spec.containers[0].ports.find(({ name }) => name === targetPort)!;
+      const url = `http://${status.podIP}:${containerPort}/collect`;
+      assert.equal((await fetch(url, { method: 'POST', body: '{"page":"/"}' })).status, 204);
+    }
+  }
+
   /** Runs a client that can resolve the cluster's DNS names. */
   client(command: readonly string[], input?: string): Promise<string> {
     const { kubelet, directory } = this.#fixture;
@@ -154,9 +170,17 @@ class Release {
   }
 }
 
-async function choosePorts(): Promise<Record<'internal' | 'external' | 'http' | 'schemaRegistry', number>> {
-  const first = await freePorts(4);
-  return { internal: first, external: first + 1, http: first + 2, schemaRegistry: first + 3 };
+async function choosePorts(): Promise<
+  Record<'internal' | 'external' | 'http' | 'schemaRegistry' | 'collector', number>
+> {
+  const first = await freePorts(5);
+  return {
+    internal: first,
+    external: first + 1,
+    http: first + 2,
+    schemaRegistry: first + 3,
+    collector: first + 4,
+  };
 }
 
 const bootstrapServers = (notes: string): string => /bootstrap\.servers=(\S+)/.exec(notes)![1]!;
@@ -165,7 +189,9 @@ export async function checkLocalEngine(fixture: Fixture): Promise<void> {
   const release = await Release.create(fixture, 'local', { project: PROJECT_SECRET });
   const ports = await choosePorts();
   const connect = { allowAnonymous: true };
-  const notes = await release.deploy({ ports, connect, project: PROJECT });
+  const collector = { ingress: { host: 'clicks.example.test', className: 'nginx', tlsSecret: 'clicks' } };
+  const notes = await release.deploy({ ports, connect, collector, project: PROJECT });
+  await release.checkCollectors();
   const bootstrap = bootstrapServers(notes);
   const subjects = `${/schema\.registry\.url=(\S+)/.exec(notes)![1]}/subjects`;
   assert.equal(await release.client(['curl', '-fsS', '--noproxy', '*', subjects]), '["clicks-value"]');
@@ -267,6 +293,7 @@ export async function checkClusterEngine(fixture: Fixture, services: Services): 
   assert.ok(upgraded.every((uid) => !installed.includes(uid)));
   await checkBrokers();
   await release.waitForConnector('https', ports.http);
+  await release.checkCollectors();
   await checkMonitoring(plane, release, tls['ca.crt']!);
 
   await release.deploy({ ...values, cluster: { ...cluster, replicas: 2 } });

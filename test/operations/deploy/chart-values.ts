@@ -30,6 +30,9 @@ const REJECTED: readonly (readonly [string, string])[] = [
   ['sasl.adminSecret.name=a,monitoring.serviceMonitor.enabled=true', '/credentialsSecret'],
   ['project.file=moldau.yaml', '--set-file'],
   ['project.file=connectors:', 'connect.allowAnonymous'],
+  ['collector.ingress.tlsSecret=t', 'needs a host'],
+  ['collector.ingress.host=clicks.example', 'connect.allowAnonymous'],
+  ['collector.trustedProxies={nginx}', '/collector/trustedProxies'],
   ['ports.http=9092', 'must differ'],
   ['monitoring.rules=alerts.yml', '--set-file'],
 ];
@@ -52,6 +55,12 @@ export async function checkChartValues(): Promise<void> {
     assert.equal(job.includes('--yes'), revision === 1);
   }
   assert.match(await helm('template', 'connect.existingClaim=c'), /--connect-dir.*claimName: "c"/s);
+  assert.doesNotMatch(await helm('template', 'connect.enabled=false'), /collector/);
+  assert.doesNotMatch(await helm('template', 'connect.allowAnonymous=true'), /Ingress|trusted-proxies/);
+  const ingress = 'connect.allowAnonymous=true,collector.ingress.host=clicks.example';
+  assert.match(await helm('template', ingress), /trusted-proxies=private\n.*kind: Ingress/s);
+  const proxies = `${ingress},collector.trustedProxies={private,35.191.0.0/16}`;
+  assert.match(await helm('template', proxies), /trusted-proxies=private,35.191.0.0\/16\n/);
 
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string };
   const rendered = await helm('template', CLUSTER, '--kube-version=1.35.0');

@@ -117,6 +117,14 @@ INTERNAL://$(POD_NAME).{{ include "moldau.name" . }}-brokers.{{ include "moldau.
 {{- if and $hasConnectors .Values.connect.enabled (not (or .Values.sasl.adminSecret.name .Values.connect.allowAnonymous)) -}}
 {{- fail "project.file has connectors, which need sasl.adminSecret.name or connect.allowAnonymous." -}}
 {{- end -}}
+{{- $ingress := .Values.collector.ingress -}}
+{{- if and (not $ingress.host) (or $ingress.className $ingress.tlsSecret $ingress.annotations) -}}
+{{- fail "collector.ingress needs a host." -}}
+{{- end -}}
+{{- $runsConnectors := and .Values.connect.enabled (or .Values.sasl.adminSecret.name .Values.connect.allowAnonymous) -}}
+{{- if and (or $ingress.host .Values.collector.trustedProxies) (not $runsConnectors) -}}
+{{- fail "The values in collector need connect.enabled, and sasl.adminSecret.name or connect.allowAnonymous." -}}
+{{- end -}}
 {{- $name := include "moldau.name" . -}}
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) -}}
 {{- fail (printf "%s is not a valid Service name. Set fullnameOverride." $name) -}}

@@ -107,6 +107,12 @@ spec:
             {{- else if .Values.connect.allowAnonymous }}
             - --connect=on
             {{- end }}
+            {{- if .Values.connect.enabled }}
+            - --collector={{ $host }}:{{ .Values.ports.collector }}
+            {{- end }}
+            {{- if or .Values.collector.trustedProxies .Values.collector.ingress.host }}
+            - --collector-trusted-proxies={{ join "," .Values.collector.trustedProxies | default "private" }}
+            {{- end }}
             {{- if .Values.connect.existingClaim }}
             - --connect-dir=/var/lib/moldau-connect
             {{- end }}
@@ -161,6 +167,9 @@ spec:
             - { name: http, containerPort: {{ .Values.ports.http }} }
             {{- if .Values.schemaRegistry.enabled }}
             - { name: schema-registry, containerPort: {{ .Values.ports.schemaRegistry }} }
+            {{- end }}
+            {{- if .Values.connect.enabled }}
+            - { name: collector, containerPort: {{ .Values.ports.collector }} }
             {{- end }}
           {{- $scheme := empty .Values.tls.secret | ternary "HTTP" "HTTPS" }}
           # /healthz responds during recovery, so no probe restarts a broker whose recovery takes long.
