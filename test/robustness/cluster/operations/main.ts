@@ -6,6 +6,7 @@ import { flag } from '../../../harness/flags.ts';
 import { print, Suite } from '../../../harness/suite.ts';
 import { ACCESS_CASES } from './access-cases.ts';
 import { CLOCK_CASES } from './clock-cases.ts';
+import { COLLECTOR_CASES } from './collector-cases.ts';
 import { Deployment, type OperationsCase } from './deployment.ts';
 import { CREDENTIAL_CASES } from './credential-cases.ts';
 import { HEALTH_CASES } from './health-cases.ts';
@@ -21,6 +22,7 @@ import { UPGRADE_CASES } from './upgrade-cases.ts';
 
 const CASES: readonly OperationsCase[] = [
   ...RELEASE_UPGRADE_CASES,
+  ...COLLECTOR_CASES,
   ...READ_CASES,
   ...POSTGRES_CASES,
   ...CLOCK_CASES,

@@ -3,9 +3,10 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, globSync, readFileSync } from 'node:fs';
+import { existsSync, globSync, readFileSync, writeFileSync } from 'node:fs';
 import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
@@ -17,7 +18,7 @@ import { connect } from '@moldau/client';
 import { startConnectWorker } from '@moldau/connect';
 import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import { NodeClock } from '@moldau/runtime/node';
-import { CLEAN_EXIT, waitUntil } from '@moldau/runtime/test-support';
+import { CLEAN_EXIT, freePort, freePorts, waitUntil } from '@moldau/runtime/test-support';
 import { createTempDirectory, ServeProcess } from '../../test-support/serve-process.ts';
 
 const MAIN = join(import.meta.dirname, '../main.ts');
@@ -49,6 +50,7 @@ async function serve(t: TestContext, flags: readonly string[] = [], data = creat
   };
   return {
     broker,
+    url,
     brokers,
     data,
     read,
@@ -100,6 +102,32 @@ test('runs connectors from the first one on, through a restart, a crash and a dr
   assert.throws(() => process.kill(pids()[1]!, 0));
   await kafka.admin.configs.alter({ type: 'broker', name: '', set: { 'moldau.drill': 'false' } });
   await copy('4');
+});
+
+test('apply and /health report a collector that cannot listen, and the probes do not', async (t) => {
+  const port = await freePort();
+  const occupant = createServer().listen(port, '127.0.0.1').unref();
+  const { brokers, url, call, waitFor } = await serve(t, ['--collector', `127.0.0.1:${port}`]);
+  const file = join(createTempDirectory(t), 'moldau.yaml');
+  const apply = (path: string) => {
+    const collect = { 'connector.class': 'http', topic: 'clicks', path };
+    writeFileSync(file, JSON.stringify({ topics: { clicks: {} }, connectors: { collect } }));
+    const target = ['-b', brokers.join(), '--worker', `${url}/connect`, '--wait', '3m'];
+    return promisify(execFile)(process.execPath, [MAIN, 'apply', '-f', file, ...target]);
+  };
+  const failure = { code: 1, stderr: /collect has failed: Cannot listen.*--collector/s };
+  await assert.rejects(apply('/old'), failure);
+  await assert.rejects(apply('/old'), failure, 'a retry has no change, but must not hide the failure');
+  await waitFor(() => call('/health'), /^200.*The connector collect has failed/);
+  assert.deepEqual([await call('/healthz'), await call('/readyz')], ['200 ok\n', '200 ok\n']);
+
+  await once(occupant.close(), 'close');
+  await apply('/new');
+  assert.equal(
+    (await fetch(`http://127.0.0.1:${port}/new`, { method: 'POST', body: '{"a":1}' })).status,
+    204,
+  );
+  await waitFor(() => call('/health'), /^200(?!.*connector)/);
 });
 
 test('a secured broker admits only administrators, and gives connectors only its registry', async (t) => {
@@ -237,7 +265,17 @@ test("denies connectors a cluster's database that asks for no password", async (
 });
 
 test('moves the connectors to a standby only when it takes over', async (t) => {
-  const [primary, standby] = await Promise.all([serve(t), serve(t)]);
+  const port = await freePorts(2);
+  const [primary, standby] = await Promise.all([
+    serve(t, ['--collector', `127.0.0.1:${port}`]),
+    serve(t, ['--collector', `127.0.0.1:${port + 1}`]),
+  ]);
+  const click = (at: number): Promise<string> =>
+    fetch(`http://127.0.0.1:${at}/collect`, { method: 'POST', body: '{"a":1}' }).then(
+      ({ status }) => String(status),
+      () => 'refused',
+    );
+  const clickBoth = async (): Promise<string> => `${await click(port)} ${await click(port + 1)}`;
   const mirror = (...args: string[]) =>
     promisify(execFile)(process.execPath, [MAIN, 'mirror', ...args, '-b', standby.brokers[0]!]);
   await using kafka = primary.connectAdmin();
@@ -245,11 +283,15 @@ test('moves the connectors to a standby only when it takes over', async (t) => {
   await kafka.producer().send('clicks', { value: '1' });
   assert.match(await primary.call(LINES_PATH, LINES), /^201/);
   await primary.waitFor(() => primary.read('connect/clicks.txt'), /1/);
+  await kafka.admin.topics.create('visits');
+  await primary.call('/connect/connectors/collect/config', { 'connector.class': 'http', topic: 'visits' });
   await mirror('create', 'standby', '--standby', '--from', primary.brokers[0]!);
   await standby.waitFor(() => standby.call('/connect/connectors'), /^503.*standby/);
   assert.deepEqual(standby.pids(), []);
+  await primary.waitFor(clickBoth, /204 refused/);
 
   await mirror('switch', 'standby');
+  await standby.waitFor(clickBoth, /refused 204/);
   await using moved = standby.connectAdmin();
   await moved.producer().send('clicks', { value: '2' });
   await standby.waitFor(() => standby.read('connect/clicks.txt'), /2/);
