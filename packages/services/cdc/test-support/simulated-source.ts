@@ -94,6 +94,7 @@ export class SimulatedSource {
         signal: stopping.signal,
         allowedPaths: undefined,
         logger: createLogger((_level, fields) => this.note(JSON.stringify(fields))),
+        collector: { trustedProxies: [], serve: () => assert.fail('the source is no collector') },
         transactions: () => process.step('fence', () => this.kafka.connect(process)),
         offsets: () => assert.fail('the source must use transactions'),
         sendMany: () => assert.fail('the source must use transactions'),
