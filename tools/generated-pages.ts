@@ -1,9 +1,10 @@
-// Regenerates the derived documentation sections, the Grafana dashboard and moldau.schema.json (part of
-// `npm run gen`). With --check, it writes nothing and exits with 1 if a file is out of date.
+// Regenerates the derived documentation sections, the Grafana dashboard, moldau.schema.json and the starter's
+// types (part of `npm run gen`). With --check, it writes nothing and exits with 1 if a file is out of date.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { renderJsonSchema } from '@moldau/project';
+import { generateTypes } from '@moldau/schemas/typescript/generate-types';
 import { COVERAGE_SECTIONS } from '../test/operations/procedures/coverage.ts';
 import {
   API_SECTIONS,
@@ -38,6 +39,12 @@ for (const [path, sections] of Object.entries(PAGES)) {
 }
 update('deploy/grafana/moldau.json', await renderDashboard());
 update('packages/apps/cli/moldau.schema.json', renderJsonSchema());
+update('examples/starter/moldau-types/schemas/clicks-value.ts', renderClickType());
+
+function renderClickType(): string {
+  const text = readFileSync(join(root, 'examples/starter/click.schema.json'), 'utf8');
+  return generateTypes({ type: 'JSON', text, references: [] }, { origin: 'clicks-value', longs: 'bigint' });
+}
 
 function update(path: string, content: string): void {
   if (content === readFileSync(join(root, path), 'utf8')) return;

@@ -14,7 +14,10 @@ test('sends a mail after a checkout, with only the permissions in moldau.yaml', 
   using state = mkdtempDisposableSync(join(tmpdir(), 'app-'));
   await using broker = await startBroker({ project, skipConnectors: true, secure: true });
   await using admin = connect(broker.connection);
-  await admin.producer().send(clicks, { key: 'ada', value: { visitor: 'ada', page: '/checkout' } });
+  const producer = admin.producer();
+  // This click has no visitor. It must not stop the service, or cause a mail.
+  await producer.send('clicks', { key: 'ada', value: '{"page":"/checkout"}' });
+  await producer.send(clicks, { key: 'ada', value: { visitor: 'ada', page: '/checkout' } });
 
   await using kafka = connect(broker.connectionFor('app'));
   const sent = Promise.withResolvers<Mail>();

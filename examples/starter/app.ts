@@ -1,18 +1,21 @@
 // The service `app` of moldau.yaml: it turns each checkout into a job, and works on those jobs.
 
-import { json, type Kafka, queue, string, topic } from '@moldau/client';
+import { deadLetter, json, type Kafka, queue, string, topic } from '@moldau/client';
+import { validatedJson } from '@moldau/registry';
 import { streams } from '@moldau/streams';
+import schema from './click.schema.json' with { type: 'json' };
+import type { Click } from './moldau-types/schemas/clicks-value.ts';
 
 export interface Mail {
   to: string;
   subject: string;
 }
 
-export const clicks = topic('clicks', { key: string(), value: json<{ visitor: string; page: string }>() });
+export const clicks = topic('clicks', { key: string(), value: validatedJson<Click>(schema) });
 
 export async function startApp(kafka: Kafka, send: (mail: Mail) => unknown, stateDirectory: string) {
   const mails = queue(kafka, 'mails', { value: json<Mail>() });
-  const app = streams(kafka, { id: 'app', stateDirectory });
+  const app = streams(kafka, { id: 'app', stateDirectory, onFailure: deadLetter('dlq.app') });
   app
     .stream(clicks)
     .filter((click) => click.page === '/checkout')

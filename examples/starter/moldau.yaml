@@ -1,21 +1,21 @@
 name: starter
 
 topics:
-  clicks: { partitions: 3 }
+  clicks: { partitions: 3, schema: ./click.schema.json }
+  dlq.app: {} # the clicks that the service cannot process
 
 queues:
   mails: {}
 
 services:
   app:
-    processes: { from: [clicks], to: [mails] }
+    processes: { from: [clicks], to: [mails, dlq.app] }
     works: [mails]
 
 connectors:
-  collect: # receives clicks at http://127.0.0.1:8081/collect
+  collect: # receives clicks at http://127.0.0.1:9070/collect
     connector.class: http
     topic: clicks
-    port: 8081
     key.field: visitor
   archive:
     connector.class: files

@@ -1,18 +1,23 @@
-// Tier: ci, because it needs npm, curl, PostgreSQL and OpenSearch.
-// Follows docs/getting-started.md block by block. It replaces only ports and the project's location.
+// Tier: ci, because it needs npm, curl, Chromium, PostgreSQL and OpenSearch.
+// Follows docs/getting-started.md and docs/guides/clicks.md block by block. It replaces only ports, dates and
+// the project's location.
 import assert from 'node:assert/strict';
 import { appendFileSync, existsSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
 import { eventually, freePort, ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
 import { root } from '../harness/install-cache.ts';
 import { KillableService } from '../harness/killable-service.ts';
 import { PostgresServer } from '../harness/postgres-server.ts';
 import { runCommand } from '../harness/run-command.ts';
+import { launchBrowser } from './console/browser.ts';
 
 /** This only ends a step that hangs. */
 const WAIT = { timeoutMs: 240_000, intervalMs: 250 };
+/** The collector takes a headless browser for a bot. */
+const USER_AGENT = 'Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0';
 
 const readBlocks = (page: string): string[] =>
   Array.from(
@@ -30,12 +35,10 @@ test('the tutorial leads from a clone to a secured deployment', async () => {
   await using cleanup = new AsyncDisposableStack();
   const search = cleanup.adopt(await KillableService.start('opensearch'), (service) => service.stop());
   await using user = new User(join(scratch.path, 'shop'));
-  const collector = String(await freePort());
-  const http = `127.0.0.1:${await freePort()}`;
-  const listen = `--listen 127.0.0.1:${await freePort()} --http ${http}`;
+  const { collector, http, listen } = await chooseAddresses();
   const localize = (text: string): string =>
     text
-      .replaceAll(/\b8081\b/g, collector)
+      .replaceAll('127.0.0.1:9070', collector)
       .replaceAll(/\b9200\b/g, String(search.port))
       .replace('postgres://postgres@localhost/shop', postgres.url('postgres'));
   const blocks = readBlocks('docs/getting-started.md').map(localize);
@@ -46,7 +49,6 @@ test('the tutorial leads from a clone to a secured deployment', async () => {
 
   const [init, cd, runDev] = nextLines();
   await user.run(`${init} && ${cd}`.replaceAll('../shop', '"$PROJECT"'), root);
-  user.edit('moldau.yaml', localize);
   let broker = await user.start(`${runDev} -- ${listen}`, 'Ready.');
   const click = next();
   await user.run(click);
@@ -113,6 +115,80 @@ test('the tutorial leads from a clone to a secured deployment', async () => {
   assert.deepEqual(await listSlots(), ['moldau_other']);
   assert.deepEqual(blocks, []);
 });
+
+test("the guide leads from the starter's page to top pages, a funnel and revenue", async () => {
+  using scratch = mkdtempDisposableSync(join(tmpdir(), 'moldau clicks '));
+  await using user = new User(join(scratch.path, 'shop'));
+  const { collector, http, listen } = await chooseAddresses();
+  const localize = (text: string): string => text.replaceAll('127.0.0.1:9070', collector);
+  const blocks = readBlocks('docs/guides/clicks.md').map(localize);
+  const next = (): string => blocks.shift()!;
+  const moldau = 'MOLDAU_CONFIG=.moldau/dev/profiles.json moldau';
+  const consume = `${moldau} consume clicks --from earliest`;
+
+  await user.run('npm run moldau -- init "$PROJECT"', root);
+  user.edit('index.html', localize);
+  assert.ok(readFileSync(user.path('index.html'), 'utf8').replaceAll(/^ {6}/gm, '').includes(next()));
+  const broker = await user.start(`npm run dev -- ${listen}`, 'Ready.');
+  await user.run(`curl ${collector}/collect -d '{"visitor":"bot","page":"/pens"}'`);
+  const clicks = await user.start(consume, '"bot"');
+  await visitShop(pathToFileURL(user.path('index.html')).href, clicks.waitFor);
+
+  const withoutDates = (text: string): string => text.trimEnd().replaceAll(/\d{4}-\d\d-\d\d/g, 'DAY');
+  for (const name of ['pages', 'funnel', 'revenue']) {
+    writeFileSync(user.path(`${name}.sql`), next());
+    assert.equal(withoutDates(await user.run(`${moldau} sql -f ${name}.sql`)), withoutDates(next()));
+  }
+  await user.runUntil('grep -r checkout .moldau/dev/files/archive/clicks', /19\.99/);
+  user.edit('revenue.sql', (sql) => sql.replace('from clicks', "from archive(clicks, 'archive')"));
+  assert.match(
+    await user.run(`curl -s ${http}/api/v1/sql --data-urlencode sql@revenue.sql`),
+    /"isExact":true.*19\.99/s,
+  );
+
+  assert.match(await user.run(next()), /"reason":"schema".*coupon/);
+  user.patch('click.schema.json', next());
+  await broker.waitFor('Ready.');
+  assert.match(readFileSync(user.path('moldau-types/schemas/clicks-value.ts'), 'utf8'), /coupon\?: string/);
+  await user.run(next());
+  await clicks.waitFor('SPRING');
+  assert.deepEqual(blocks, []);
+});
+
+/** Plays the guide's two visitors. Their timers stand still, so each batch has one possible cause. */
+async function visitShop(url: string, waitForClick: (text: string) => Promise<void>): Promise<void> {
+  // Playwright's own option does not apply while a page unloads.
+  await using browser = await launchBrowser(`--user-agent=${USER_AGENT}`);
+  const visit = async (...buttons: string[]) => {
+    const page = await browser.newPage();
+    page.setDefaultTimeout(WAIT.timeoutMs);
+    await page.clock.install({ time: 0 });
+    await page.clock.pauseAt(WAIT.timeoutMs);
+    await page.goto(url);
+    for (const name of buttons) await page.getByRole('button', { name }).click();
+    return page;
+  };
+  const buyer = await visit('Pens', 'Cart', 'Buy');
+  await buyer.goto('about:blank');
+  await waitForClick('/checkout');
+
+  const reader = await visit('Pens');
+  const batch = reader.waitForRequest(/collect$/);
+  await reader.clock.runFor(2000);
+  const sent = (await batch).postData();
+  await waitForClick('/pens');
+  // The id must survive the page. The next view is not part of the guide, so it is never sent.
+  await reader.reload();
+  const visitor = await reader.evaluate('navigator.sendBeacon = () => true; localStorage.visitor');
+  assert.equal(sent, JSON.stringify(['/', '/pens'].map((page) => ({ visitor, page }))));
+}
+
+async function chooseAddresses() {
+  const collector = `127.0.0.1:${await freePort()}`;
+  const http = `127.0.0.1:${await freePort()}`;
+  const listen = `--listen 127.0.0.1:${await freePort()} --http ${http} --collector ${collector}`;
+  return { collector, http, listen };
+}
 
 /** Edits the project's files, and runs commands in its directory. */
 class User implements AsyncDisposable {

@@ -19,13 +19,13 @@ const PHONE = { width: 390, height: 800 };
  *
  * @throws MissingToolError
  */
-export async function launchBrowser(): Promise<Browser> {
+export async function launchBrowser(...args: string[]): Promise<Browser> {
   if (findChromium() === undefined) await installDebianPackages(['chromium-headless-shell', 'fonts-nanum']);
   const executablePath = findChromium()!;
   return chromium.launch({
     executablePath,
     timeout: DEFAULT_TIMEOUT_MS,
-    args: ['--disable-gpu', '--disable-quic'],
+    args: ['--disable-gpu', '--disable-quic', ...args],
   });
 }
 

@@ -7,7 +7,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, existsSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
-import { basename, join, relative, resolve, sep } from 'node:path';
+import { basename, dirname, join, relative, resolve, sep } from 'node:path';
 import type { Command } from 'commander';
 import { commandAction, type CommandContext } from '../command/client-command.ts';
 import { CommandFailure, usageFailure } from '../command/command-failure.ts';
@@ -15,6 +15,13 @@ import { EXIT } from '../command/exit-code.ts';
 import { DEV_PATHS } from './dev-directory.ts';
 
 const STARTER = 'examples/starter';
+const COPIED = [
+  'click.schema.json',
+  'index.html',
+  'app.ts',
+  'main.ts',
+  `${DEV_PATHS.types}/schemas/clicks-value.ts`,
+];
 const IGNORED = ['node_modules/', '.env', '.moldau/', '.moldau-state/'];
 const SCHEMA_COMMENT = '# yaml-language-server: $schema=node_modules/@moldau/cli/moldau.schema.json';
 /** The linked packages are TypeScript sources, which compile only with the checkout's strictness. */
@@ -42,7 +49,9 @@ export function addInit(parent: Command): void {
   parent
     .command('init')
     .argument('[dir]', 'the directory of the project, created if missing', '.')
-    .description('Create a project with a moldau.yaml, a service and a test, and install its packages.')
+    .description(
+      'Create a project with a moldau.yaml, a web page, a service and a test, and install its packages.',
+    )
     .option('--checkout <dir>', "the clone of Moldau that has the packages (default: this CLI's own)")
     .option('--no-install', 'do not run "npm install"')
     .action(commandAction<InitOptions>(runInit));
@@ -63,8 +72,10 @@ async function runInit(context: CommandContext, options: InitOptions, directory:
       `${resolve(directory)} already has ${existing.join(', ')}. Nothing was changed.`,
       'Name a new directory. An existing project needs only a moldau.yaml for "moldau dev".',
     );
-  for (const [name, text] of Object.entries(files))
+  for (const [name, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(directory, name)), { recursive: true });
     writeFileSync(join(directory, name), text, { flag: 'wx' });
+  }
   const gitignore = join(directory, '.gitignore');
   appendFileSync(gitignore, `${existsSync(gitignore) ? '\n' : ''}${IGNORED.join('\n')}\n`);
   if (options.install) await install(directory, context.signal);
@@ -73,7 +84,8 @@ async function runInit(context: CommandContext, options: InitOptions, directory:
       (options.install ? '' : '  npm install\n') +
       '  npm run dev   starts the broker and the connectors of moldau.yaml\n' +
       '  npm start     starts the service, in a second terminal\n' +
-      '  npm test      tests the service with an in-memory broker',
+      '  npm test      tests the service with an in-memory broker\n\n' +
+      'To send clicks, open index.html in a browser.',
   );
 }
 
@@ -87,8 +99,7 @@ function createFiles(checkout: string, directory: string): Record<string, string
   return {
     // The quotes keep a name such as 2027 from becoming a number.
     'moldau.yaml': read('moldau.yaml').replace('name: starter', () => `${SCHEMA_COMMENT}\nname: '${name}'`),
-    'app.ts': read('app.ts'),
-    'main.ts': read('main.ts'),
+    ...Object.fromEntries(COPIED.map((file) => [file, read(file)])),
     'app.test.ts': read('app.test.ts').replace(/^\/\/ Tier: .*\r?\n/, ''),
     'package.json': toJson({ name, ...createManifest(checkout, directory) }),
     'tsconfig.json': toJson({ compilerOptions: COMPILER_OPTIONS }),
