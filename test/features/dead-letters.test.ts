@@ -182,10 +182,13 @@ for (const [name, writer] of Object.entries(WRITERS))
       letters.map(({ content }) => findOrigin(content)).map((origin) => [origin?.consumer, origin?.offset]),
       [0, 1, 2, 3, 4, 5].map((offset) => [GROUP, offset]),
     );
+    const address = ['moldau.redrive.for', new TextEncoder().encode(GROUP)] as const;
+    const addressed = (record: RecordContent): RecordContent =>
+      name === 'a connector' ? { ...record, headers: [...record.headers, address] } : record;
     const complete = [NORMAL, TOMBSTONE, LARGE, failedTwice];
-    await expectRedriven(kafka, complete, () => redriveWithCli(api));
+    await expectRedriven(kafka, complete.map(addressed), () => redriveWithCli(api));
     // The console reads the original of an incomplete dead letter.
-    await expectRedriven(kafka, [...complete, OVERSIZED], async () => {
+    await expectRedriven(kafka, [...complete, OVERSIZED].map(addressed), async () => {
       const records = letters.slice(0, 5).map(({ offset }) => ({ partition: 0, offset }));
       const { status } = await api.request('POST', `/topics/${LETTERS}/records/redrive`, {
         to: INPUT,

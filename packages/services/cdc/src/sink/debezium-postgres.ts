@@ -136,6 +136,7 @@ export const debeziumPostgres = defineSink({
     'dialect.postgres.postgis.schema': 'PostGIS is not supported',
     'hibernate.default_schema': 'add currentSchema to "connection.url"',
   },
+  writesEvents: () => false,
   batchSize: (config) => config['batch.size'],
   retryPolicy: (config) => ({
     maxRetries: config['flush.max.retries'],

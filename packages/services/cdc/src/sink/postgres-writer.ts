@@ -286,6 +286,15 @@ class PostgresWriter implements PartitionWriter {
     return Math.max(this.#next, this.#position);
   }
 
+  async probe(records: readonly SinkRecord[], next: number, reject: RejectRecord): Promise<'repeatable'> {
+    const rollback = new Error('A probe ends before its commit.');
+    await this.put(records, next, reject, () => Promise.reject(rollback));
+    await this.flush(true).catch((error: unknown) => {
+      if (error !== rollback) throw error;
+    });
+    return 'repeatable';
+  }
+
   discard(): Promise<void> {
     this.#pending = [];
     this.#dirty = false;

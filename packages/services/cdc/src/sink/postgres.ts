@@ -135,6 +135,8 @@ export const postgres = defineSink({
     'connection.ssl': 'put the ssl parameters into "connection.url"',
     'trim.sensitive.log': 'error messages can contain field values',
   },
+  writesEvents: (config) =>
+    config['pk.mode'] === 'kafka' || (config['insert.mode'] === 'insert' && !config['delete.enabled']),
   batchSize: (config) => config['batch.size'],
   retryPolicy,
   check(config) {

@@ -130,6 +130,12 @@ interface BaseDefinition<S extends ConfigDef> {
 
 export interface SinkDefinition<S extends ConfigDef = ConfigDef> extends BaseDefinition<S> {
   readonly kind: 'sink';
+  /**
+   * Returns true if the records are independent events. Unless `connector.class` is an alias, a rejected
+   * record then becomes a dead letter by default. Returns false for a replica, in which a skipped change
+   * would leave a wrong row.
+   */
+  writesEvents?(config: ParsedConfig<S>): boolean;
   retryPolicy?(config: ParsedConfig<S>): RetryPolicy;
   /**
    * True if the destination stores the offsets. The consumer group's committed offsets then only report
@@ -316,6 +322,7 @@ export function defineSink<const S extends ConfigDef>(
 ): SinkDefinition<S> {
   checkOptions('defineSink()', definition as unknown as Omit<SinkDefinition, 'kind'>, {
     ...DEFINITION_RULES,
+    writesEvents: true,
     retryPolicy: true,
     storesOffsets: 'boolean',
     resetOffsets: true,

@@ -122,6 +122,8 @@ export interface BufferingSinkWriter {
   close?(): Promise<void> | void;
 }
 
+export type ProbeEffect = 'stored' | 'repeatable';
+
 /** Buffers and flushes the records of one partition. The runtime never calls its methods concurrently. */
 export interface PartitionWriter {
   /**
@@ -177,6 +179,14 @@ export interface PartitionWriter {
    * @returns the offset before which the destination has every record
    */
   flush(force: boolean, onProgress?: (written: number) => void): Promise<number>;
+  /**
+   * Calls `reject` for the records that put() and flush() would reject, without moving the destination's
+   * offset. The runtime uses it while a sink that `writesEvents` has stopped after too many rejections.
+   * Nothing is buffered then, and only probe() and discard() follow.
+   *
+   * @returns `stored` if the other records are now in the destination, and must not be written again
+   */
+  probe?(records: readonly SinkRecord[], nextOffset: number, reject: RejectRecord): Promise<ProbeEffect>;
   /** Drops the buffered records that have not been flushed. */
   discard(): Promise<void>;
 }

@@ -189,6 +189,7 @@ const ARCHIVE_IGNORED_CONFIGS = {
 /** The members of a sink definition that the files, S3 and HDFS sinks share. */
 export const ARCHIVE_SINK = {
   storesOffsets: true,
+  writesEvents: () => true,
   ignoredConfigs: ARCHIVE_IGNORED_CONFIGS,
   defaults: archiveDefaults,
   check: validateArchiveConfig,

@@ -218,6 +218,20 @@ export class ArchiveWriter implements PartitionWriter {
     return this.#durableOffset;
   }
 
+  async probe(records: readonly SinkRecord[], _next: number, reject: RejectRecord): Promise<'repeatable'> {
+    for (const record of records)
+      try {
+        // A writer keeps an added record only in memory.
+        const scratch = new ArchiveWriter(this.#options, this.#partition);
+        scratch.#add(record, this.#options.rotation.span?.extract(record) ?? 0);
+        break;
+      } catch (error) {
+        if (!(error instanceof DataError)) throw error;
+        reject(record, error);
+      }
+    return 'repeatable';
+  }
+
   async discard(): Promise<void> {
     this.#failure ??= { error: new Error('The writer was discarded.') };
     this.#byDirectory.clear();

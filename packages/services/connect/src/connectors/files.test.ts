@@ -126,14 +126,14 @@ void test('a number that Parquet cannot hold rejects one record, not the whole f
     amounts.map((amount) => ({ value: `{"amount":${amount}}` })),
   );
   const config = { 'format.class': 'parquet', columns: 'amount:long' };
-  const strict = await archive(broker, directory, config);
+  const strict = await archive(broker, directory, { ...config, 'errors.tolerance': 'none' });
   await assert.rejects(strict.stopped);
   await strict.close();
   assert.match(strict.status.connectors[0]!.reason!, /offset 250.*"amount".*outside the range of int64/);
   assert.deepEqual(await kafka.admin.groups.committed('connect-archive'), []);
   assert.deepEqual(globSync('clicks/*', { cwd: directory }), []);
 
-  const tolerant = await archive(broker, directory, { ...config, 'errors.tolerance': 'all' });
+  const tolerant = await archive(broker, directory, config);
   await waitUntil(() => tolerant.status.connectors[0]!.records === 501);
   await tolerant.close();
   const [name] = globSync('clicks/clicks+0+0000000000+0000000500+*.parquet', { cwd: directory });

@@ -24,6 +24,7 @@ export const lines = defineSink({
   doc: 'appends each value as a line to one file, at least once; use `files` to avoid duplicates after a crash',
   aliases: ['org.apache.kafka.connect.file.FileStreamSinkConnector'],
   configDef: { file: writablePath(nonEmptyString('the file, which is created if it is missing')) },
+  writesEvents: () => true,
   open({ config, allowedPaths }) {
     const appends = new Mutex();
     let isNameDurable = false;

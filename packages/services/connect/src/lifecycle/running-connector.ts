@@ -96,14 +96,7 @@ export async function openConnector(
   planned: PlannedSink | PlannedSource,
   deps: ConnectorDeps,
 ): Promise<RunningConnector> {
-  const { scope } = deps;
-  logConfigWarnings(planned.warnings, scope.logger);
-  try {
-    return await (planned.kind === 'sink' ? openSink(planned, deps) : openSource(planned, deps));
-  } catch (error) {
-    scope.end();
-    throw error;
-  }
+  return await (planned.kind === 'sink' ? openSink(planned, deps) : openSource(planned, deps));
 }
 
 export function logConfigWarnings(warnings: readonly string[], logger: Logger): void {
@@ -123,7 +116,7 @@ function openInScope<T extends { close?(): unknown }>(
 }
 
 /** @param stallReason why the connector makes no progress, apart from a call that does not return */
-function describeState(
+export function describeState(
   scope: TaskScope,
   maskValues: (message: string) => string,
   stallReason: string | undefined,
@@ -178,7 +171,7 @@ async function openSink(
   const sink = { connector: name, group: sinkGroupId(name, common['group.id']), topics: common.topics ?? [] };
   let tasks: readonly SinkTask[] = [];
   let restoreError: string | undefined;
-  const fail = (error: unknown): void => scope.fail(describeFailure(error));
+  const fail = (error: unknown): void => scope.fail(describeFailure(error), error);
   const stopped = whenAborted(scope.signal).then(() => {
     for (const task of tasks) task.close();
     return undefined;
@@ -205,6 +198,8 @@ async function openSink(
           retryPolicy,
           writer,
           storesOffsets: definition.storesOffsets,
+          hasDefaultTolerance: planned.hasDefaultTolerance,
+          isReplica: definition.writesEvents?.(config) === false,
           sessionTimeout,
           topicsWithLostOffsets,
           backup,
@@ -249,7 +244,8 @@ async function openSink(
 function findSinkWarnings(tasks: readonly SinkTask[], writer: BufferingSinkWriter): (string | undefined)[] {
   const rewinds = rewindWarning(tasks.flatMap((task) => task.logRewinds));
   const [missedDeletes] = tasks.flatMap((task) => task.missedDeletes ?? []);
-  return [rewinds, missedDeletes, writer.findWarning?.()];
+  const [skipped] = tasks.flatMap((task) => task.skipWarning ?? []);
+  return [skipped, rewinds, missedDeletes, writer.findWarning?.()];
 }
 
 function describeWarning(
@@ -290,6 +286,7 @@ function confineWriter(writer: BufferingSinkWriter, scope: TaskScope): Buffering
               onProgress?.(written);
             }),
           ),
+        ...(opened.probe && { probe: (...args) => scope.call(writing, () => opened.probe!(...args)) }),
         discard: () => scope.call(writing, () => opened.discard()),
       };
     },
@@ -391,12 +388,14 @@ async function openSource(
     () => scope.stop(),
     // An abandoned source rejects at its next write. The task may be running again by then.
     (error: unknown) =>
-      scope.isOver ? scope.logStopError(errorMessage(error)) : scope.fail(errorMessage(error)),
+      scope.isOver ? scope.logStopError(errorMessage(error)) : scope.fail(errorMessage(error), error),
   );
   const ended = whenAborted(scope.signal).then(async () => {
     await scope.close(() => source.close());
     await scope.close(() => writes.close());
-    await scope.callRuntime(() => transactional.close());
+    await scope
+      .callRuntime(() => transactional.close())
+      .catch((error: unknown) => scope.logStopError(errorMessage(error)));
     scope.end();
   });
   return {

@@ -71,9 +71,10 @@ async function findProblems(
     reason: unknown,
     hint = '',
   ) => {
-    if (common['errors.tolerance'] === 'none')
+    const effect = planned.hasDefaultTolerance ? 'reject the record' : 'fail';
+    if (common['errors.tolerance'] !== 'all' || planned.hasDefaultTolerance)
       problems.push(
-        `${hint}The task would fail at offset ${offset} of ${topic}-${partition}: ${asSentence(errorMessage(reason))}`,
+        `${hint}The task would ${effect} at offset ${offset} of ${topic}-${partition}: ${asSentence(errorMessage(reason))}`,
       );
   };
   const conversion = planned.conversion(clock, kafka.cluster.credentials(), { kafka, scope });

@@ -37,6 +37,7 @@ import {
   SINK_CONFIG_DEF,
   type SinkConfig,
   validateSinkConfig,
+  withEventDefaults,
 } from '../sink/sink-config.ts';
 import { SOURCE_CONFIG_DEF, type SourceConfig } from '../source/source-config.ts';
 import { defineTopicGroups, validateTopicGroups } from '../source/topic-creation.ts';
@@ -77,6 +78,8 @@ export interface PlannedSink extends PlannedConnector {
   readonly kind: 'sink';
   readonly definition: SinkDefinition;
   readonly common: SinkConfig;
+  /** True if the sink skips rejected records because it writes events, and not because of its config. */
+  readonly hasDefaultTolerance: boolean;
   readonly config: ParsedConfig<ConfigDef>;
 }
 
@@ -201,11 +204,17 @@ function planConnector(
     ...getConfigDef(definition),
   };
   const parsed = parseConfig(configDef, omitConversionConfigs(raw), options, errors);
-  const common = parsed as SinkConfig | PlannedSource['common'];
+  const isOwnSink = isSink && !hasJavaClass;
+  const writesEvents =
+    isOwnSink && errors.length === initialErrorCount && definition.writesEvents?.(parsed) === true;
+  const hasDefaultTolerance = writesEvents && parsed['errors.tolerance'] === undefined;
+  const common = writesEvents
+    ? withEventDefaults(parsed as SinkConfig, name)
+    : (parsed as SinkConfig | PlannedSource['common']);
   const conversion = planConversion(common, raw, options, errors, hasJavaClass);
   if (errors.length === initialErrorCount) {
     const crossFieldErrors = [
-      ...(isSink ? validateSinkConfig(parsed as SinkConfig) : validateTopicGroups(parsed as SourceConfig)),
+      ...(isSink ? validateSinkConfig(common as SinkConfig) : validateTopicGroups(parsed as SourceConfig)),
       ...(definition.check?.(parsed, raw) ?? []),
       ...validatePaths(definition, parsed, raw, access),
       ...(isSink ? validateCredentialsEndpoint(definition, parsed, access) : []),
@@ -231,6 +240,7 @@ function planConnector(
     name,
     definition,
     common,
+    hasDefaultTolerance,
     config: parsed,
     conversion,
     warnings: warnings.map(maskValues),

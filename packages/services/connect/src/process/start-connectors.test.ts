@@ -170,14 +170,14 @@ void test('redelivers the record that failed the connector after a restart', asy
       kafka: { brokers: broker.brokers },
       connectors: { archive: { 'connector.class': 'files', topics: 'clicks', directory, ...config } },
     });
-  const stopped = await archive({});
+  const stopped = await archive({ 'errors.tolerance': 'none' });
   await assert.rejects(stopped.stopped);
   await stopped.close();
   // All earlier records are stored, so an operator who moves the offset past this record skips nothing else.
   const [committed] = await kafka.admin.groups.committed('connect-archive');
   assert.equal(committed?.offset, 4);
   await send(broker, 6);
-  const tolerant = await archive({ 'errors.tolerance': 'all', 'flush.size': 1 });
+  const tolerant = await archive({ 'flush.size': 1 });
   await waitUntil(
     () => tolerant.status.connectors[0]!.records > 0 && tolerant.status.connectors[0]!.lag === 0,
   );

@@ -25,9 +25,9 @@ import { planConnectors, type PlannedSink, type PlannedSource } from '../plan/co
 import {
   type ConnectorStatus,
   logConfigWarnings,
-  openConnector,
   type RunningConnector,
 } from '../lifecycle/running-connector.ts';
+import { openSupervisedConnector } from '../lifecycle/supervised-connector.ts';
 import type { RawConfig } from '../config/parse-config.ts';
 import { consumesTopic, sinkGroupId } from '../sink/sink-config.ts';
 import { releaseSource, verifySource } from '../lifecycle/source-calls.ts';
@@ -233,7 +233,7 @@ export class RunningConnectors extends BaseService {
         if (this.#collectors.state !== 'none') this.#collectors.setState('interrupted');
       });
     this.#running.push(
-      await openConnector(planned, {
+      await openSupervisedConnector(planned, {
         kafka: this.#kafka,
         producer: () => this.#sharedProducer,
         offsets: () => this.#openOffsets(),

@@ -53,6 +53,20 @@ export class DeadLetterTopic {
     await sendDeadLetter(this.#producer, this.name, draft);
   }
 
+  /**
+   * Returns the number of dead letters in the first partition, which is the only one by default.
+   *
+   * @throws KafkaError if the topic does not exist
+   */
+  async count(signal: AbortSignal): Promise<number> {
+    const { topics, offsets } = this.#options.kafka.admin;
+    // Listing the offsets of a missing topic would wait for it.
+    await topics.describe(this.name, { signal });
+    const start = await offsets.list({ topic: this.name, partition: 0, at: 'earliest' }, { signal });
+    const end = await offsets.list({ topic: this.name, partition: 0, at: 'latest' }, { signal });
+    return end.offset - start.offset;
+  }
+
   close(): Promise<void> {
     return this.#producer.close();
   }

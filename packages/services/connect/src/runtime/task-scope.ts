@@ -15,7 +15,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { KafkaError, type Logger } from '@moldau/client';
 import type { Clock, Timer } from '@moldau/runtime';
 import { ConnectorFailure } from '../api/connector.ts';
-import { asSentence, errorMessage } from '../toolkit/retry.ts';
+import { asSentence, errorMessage, isTransient } from '../toolkit/retry.ts';
 
 /** How long a task with work may make no progress before it reports `stalled`. */
 export const STALL_AFTER_MS = 60_000;
@@ -42,6 +42,11 @@ export class TaskScope {
   /** Oldest first. */
   readonly #calls = new Set<PendingCall>();
   #failure: string | undefined;
+  /** The task's scope, if this is the scope of one attempt to run its connector. */
+  #task: TaskScope | undefined;
+  /** The latest attempt, if this is the task's scope. */
+  #attempt: TaskScope | undefined;
+  #interruption: Error | undefined;
   #isOver = false;
   #stallTimer: Timer | undefined;
   #stopTimer: Timer | undefined;
@@ -65,7 +70,21 @@ export class TaskScope {
 
   /** The description of the error that failed the task. */
   get failure(): string | undefined {
-    return this.#failure;
+    return (this.#task ?? this).#failure;
+  }
+
+  /** The transient error that has ended the latest attempt. */
+  get interruption(): Error | undefined {
+    return (this.#attempt ?? this).#interruption;
+  }
+
+  /** Returns a scope that stops with this one. A transient error ends it without failing the task. */
+  startAttempt(): TaskScope {
+    const attempt = new TaskScope(this.#clock, this.logger);
+    attempt.#task = this;
+    this.#attempt = attempt;
+    if (this.signal.aborted) attempt.stop();
+    return attempt;
   }
 
   /** True if the task has stopped, or if its connector was abandoned. */
@@ -78,7 +97,7 @@ export class TaskScope {
     const [oldest] = this.#calls;
     return oldest !== undefined && this.#clock.monotonic() - oldest.startedAt >= STALL_AFTER_MS
       ? `${oldest.name} has not finished within ${STALL_AFTER_MS / 1000} s.`
-      : undefined;
+      : this.#attempt?.stallReason;
   }
 
   /**
@@ -131,9 +150,13 @@ export class TaskScope {
     return controller.signal;
   }
 
-  /** Fails the task, unless it has failed already, and asks it to stop. */
-  fail(description: string): void {
-    if (this.#failure === undefined) {
+  /** Fails the task, unless it has failed already, and asks it to stop. See also `startAttempt`. */
+  fail(description: string, cause?: unknown): void {
+    if (this.#task !== undefined) {
+      if (isTransient(cause)) this.#interruption ??= cause;
+      // The stop itself can cause errors. The next attempt meets a permanent one again.
+      else if (this.#interruption === undefined) this.#task.fail(description);
+    } else if (this.#failure === undefined) {
       this.#failure = description;
       this.logger.error({ event: 'connector.failed', reason: description }, 'connector failed');
     }
@@ -146,6 +169,7 @@ export class TaskScope {
     if (!this.#isOver) this.#stopTimer = this.#clock.setTimer(STOP_TIMEOUT_MS, () => this.abandon());
     // The connector's abort listeners can throw too.
     currentScope.run(this, () => this.#stopping.abort(new Error('the connector is closed')));
+    this.#attempt?.stop();
   }
 
   /** Calls the connector's close(). An error is only logged, because the task is stopping anyway. */
@@ -153,7 +177,8 @@ export class TaskScope {
     await this.call('Closing the connector', close).catch((error: unknown) => {
       const reason = errorMessage(error);
       // A source's close() often returns the promise whose rejection has already failed the task.
-      if (!(error instanceof Abandoned) && reason !== this.#failure) this.logStopError(reason);
+      if (!(error instanceof Abandoned) && reason !== this.failure && error !== this.#interruption)
+        this.logStopError(reason);
     });
   }
 
@@ -170,7 +195,7 @@ export class TaskScope {
     const stack = error instanceof Error && !isExpected ? `\n${error.stack}` : '';
     const description = `Unhandled ${kind} in the connector: ${asSentence(errorMessage(error))}${stack}`;
     if (this.signal.aborted) this.logStopError(description);
-    else currentScope.run(undefined, () => this.fail(description));
+    else currentScope.run(undefined, () => this.fail(description, error));
   }
 
   /** Logs an error of a connector that is stopping or has stopped. */
@@ -181,6 +206,7 @@ export class TaskScope {
   /** Stops waiting for the calls that are running. */
   abandon(): void {
     this.end();
+    this.#attempt?.abandon();
     for (const { name, abandon } of this.#calls) {
       const reason = `${name} had not finished when the time for stopping the task ran out.`;
       this.logStopError(reason);

@@ -5,15 +5,11 @@
 //
 // Invariant: a rejected record is considered handled only after its dead letter has been acknowledged.
 
-import { type Kafka, KafkaError, type Logger, type Producer } from '@moldau/client';
+import type { Kafka, Logger } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/records';
-import {
-  createTopicIfMissing,
-  DeadLetterDraft,
-  type FailureDescription,
-  sendDeadLetter,
-} from '@moldau/client/service';
+import { DeadLetterDraft, type FailureDescription } from '@moldau/client/service';
 import { ConnectorFailure, RetriableError } from '../api/connector.ts';
+import { DeadLetterTopic, defaultDeadLetterTopic } from '../runtime/dead-letter-topic.ts';
 import {
   isRetriableKafkaError,
   errorMessage,
@@ -32,6 +28,8 @@ export interface RejectedRecord {
   readonly stage: Stage;
 }
 
+type Place = Pick<RawRecord, 'topic' | 'partition' | 'offset'>;
+
 export interface DeadLettersOptions {
   /** Name of the connector. */
   readonly name: string;
@@ -48,16 +46,29 @@ export interface DeadLettersOptions {
  * topic's size limit.
  */
 const MAX_MESSAGE_LENGTH = 2000;
+const REPORT_INTERVAL_MS = 10_000;
 
 export class DeadLetters {
   readonly #options: DeadLettersOptions;
-  readonly #producer: Producer;
+  readonly #topic: DeadLetterTopic | undefined;
   #count = 0;
-  #topicChecked = false;
+  /** The skipped records since the last report, with the first of them. */
+  #unlogged: { count: number; readonly place: Place; readonly reason: string } | undefined;
+  #reportedAtMs = -Infinity;
+  #warning: string | undefined;
 
   constructor(options: DeadLettersOptions) {
     this.#options = options;
-    this.#producer = options.kafka.producer();
+    const { kafka, name: connector, config } = options;
+    const topic = config['errors.deadletterqueue.topic.name'];
+    const replicationFactor = config['errors.deadletterqueue.topic.replication.factor'];
+    this.#topic =
+      topic === undefined ? undefined : new DeadLetterTopic({ kafka, connector, topic, replicationFactor });
+  }
+
+  /** Says that the destination lacks records, for the status. */
+  get warning(): string | undefined {
+    return this.#warning;
   }
 
   /** Number of skipped records. */
@@ -67,7 +78,7 @@ export class DeadLetters {
 
   /** Number of skipped records that were written to the dead-letter topic. */
   get writtenCount(): number {
-    return this.#options.config['errors.deadletterqueue.topic.name'] === undefined ? 0 : this.#count;
+    return this.#topic === undefined ? 0 : this.#count;
   }
 
   /** Whether errors.tolerance allows skipping rejected records. */
@@ -88,21 +99,17 @@ export class DeadLetters {
   ): Promise<void> {
     const [first] = rejected;
     if (first === undefined) return;
-    const message = errorMessage(first.reason).slice(0, MAX_MESSAGE_LENGTH);
+    const message = describeRejection(first.reason);
     if (!this.canSkip)
       throw new ConnectorFailure(
         `The record of ${location(first.record)} was rejected: ${asSentence(message)} To skip such records, ` +
           'set errors.tolerance=all. To store them, also set "errors.deadletterqueue.topic.name".',
         { cause: first.reason },
       );
-    const topic = this.#options.config['errors.deadletterqueue.topic.name'];
+    const topic = this.#topic;
     if (topic !== undefined) {
       const unsent = new Set(rejected);
       await retry(retryOptions, signal, async () => {
-        if (!this.#topicChecked)
-          await this.#createTopic(topic).catch((error: unknown) => {
-            throw toSendError(topic, first, error);
-          });
         const results = await Promise.allSettled(
           [...unsent].map((item) => this.#send(topic, item).then(() => unsent.delete(item))),
         );
@@ -110,51 +117,55 @@ export class DeadLetters {
       });
     }
     this.#count += rejected.length;
-    const { topic: sourceTopic, partition, offset } = first.record;
-    this.#options.logger.warn(
-      {
-        event: 'sink.records_skipped',
-        topic: sourceTopic,
-        partition,
-        offset,
-        count: rejected.length,
-        reason: message,
-      },
+    this.#unlogged ??= { count: 0, place: toPlace(first.record), reason: message };
+    this.#unlogged.count += rejected.length;
+    this.reportIfDue();
+  }
+
+  /** Logs the skipped records and updates `warning`. A flood of them causes one report per interval. */
+  reportIfDue(): void {
+    if (this.#options.kafka.cluster.clock.monotonic() - this.#reportedAtMs >= REPORT_INTERVAL_MS)
+      this.#report();
+  }
+
+  /** Keeps the warning across restarts, for as long as the default topic has dead letters. Never rejects. */
+  async restoreWarning(signal: AbortSignal): Promise<void> {
+    const { name } = this.#options;
+    if (this.#topic?.name !== defaultDeadLetterTopic(name)) return;
+    const count = await this.#topic.count(signal).catch(() => 0);
+    if (count > 0) this.#warning ??= `Earlier dead letters in the topic ${this.#topic.name}: ${count}.`;
+  }
+
+  async close(): Promise<void> {
+    this.#report();
+    await this.#topic?.close();
+  }
+
+  #report(): void {
+    if (this.#unlogged === undefined) return;
+    const { kafka, logger, maskValues } = this.#options;
+    const { count, place, reason } = this.#unlogged;
+    const deadLetterTopic = this.#topic?.name;
+    this.#unlogged = undefined;
+    this.#reportedAtMs = kafka.cluster.clock.monotonic();
+    logger.warn(
+      { event: 'sink.records_skipped', ...place, count, reason, deadLetterTopic },
       'records skipped',
+    );
+    const subject =
+      deadLetterTopic === undefined ? 'Skipped records' : `Dead letters in the topic ${deadLetterTopic}`;
+    this.#warning = maskValues(
+      `${subject} since the task started: ${this.#count}. The record of ${location(place)} was rejected: ${asSentence(reason)}`,
     );
   }
 
-  close(): Promise<void> {
-    return this.#producer.close();
-  }
-
-  /**
-   * Creates the dead-letter topic with one partition, as Kafka Connect does, so that the sink does not depend
-   * on automatic topic creation.
-   */
-  async #createTopic(topic: string): Promise<void> {
-    const { kafka, config } = this.#options;
-    const replicationFactor = config['errors.deadletterqueue.topic.replication.factor'];
-    try {
-      await createTopicIfMissing(kafka, {
-        topic,
-        partitions: 1,
-        ...(replicationFactor > 0 ? { replicationFactor } : {}),
-      });
-    } catch (error) {
-      // A principal without permission to create the topic might still have permission to write to it.
-      if (!(error instanceof KafkaError && error.code.endsWith('_AUTHORIZATION_FAILED'))) throw error;
-    }
-    this.#topicChecked = true;
-  }
-
-  async #send(topic: string, rejected: RejectedRecord): Promise<void> {
+  async #send(topic: DeadLetterTopic, rejected: RejectedRecord): Promise<void> {
     const { record } = rejected;
     const hasContext = this.#options.config['errors.deadletterqueue.context.headers.enable'];
     const failure = hasContext ? this.#describeFailure(rejected) : undefined;
     const draft = new DeadLetterDraft(record, failure, { timestamp: Math.max(0, record.timestamp) });
-    await sendDeadLetter(this.#producer, topic, draft).catch((error: unknown) => {
-      throw toSendError(topic, rejected, error);
+    await topic.send(draft).catch((error: unknown) => {
+      throw toSendError(topic.name, rejected, error);
     });
   }
 
@@ -171,19 +182,28 @@ export class DeadLetters {
   }
 }
 
+/** A message can quote the record, whose control characters must not reach an operator's terminal. */
+export function describeRejection(reason: unknown): string {
+  return errorMessage(reason)
+    .slice(0, MAX_MESSAGE_LENGTH)
+    .replaceAll(/\p{Cc}/gu, ' ');
+}
+
 function toSendError(topic: string, { record, reason }: RejectedRecord, error: unknown): Error {
   const message =
     `The record of ${location(record)} cannot be written to the dead-letter topic ${topic} ` +
     `("errors.deadletterqueue.topic.name"): ${asSentence(errorMessage(error))} The record was ` +
-    `originally rejected with: ${asSentence(errorMessage(reason).slice(0, MAX_MESSAGE_LENGTH))}`;
-  // Do not retry the send if the topic is missing, because the producer has already waited for the topic to
-  // appear.
-  const missing = error instanceof KafkaError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION';
-  return isRetriableKafkaError(error) && !missing
+    `originally rejected with: ${asSentence(describeRejection(reason))}`;
+  return isRetriableKafkaError(error)
     ? new RetriableError(message, { cause: error })
     : new ConnectorFailure(message, { cause: error });
 }
 
-function location({ topic, partition, offset }: RawRecord): string {
+/** The record itself would keep its fetch buffer in memory. */
+function toPlace({ topic, partition, offset }: RawRecord): Place {
+  return { topic, partition, offset };
+}
+
+function location({ topic, partition, offset }: Place): string {
   return `${topic}-${partition} at offset ${offset}`;
 }

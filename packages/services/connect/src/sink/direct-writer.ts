@@ -8,6 +8,7 @@ import type {
   InsertTracker,
   LostRecords,
   PartitionWriter,
+  ProbeEffect,
   RejectRecord,
   SinkRecord,
   SinkWriter,
@@ -90,6 +91,13 @@ class DirectWriter implements PartitionWriter {
       this.#records = [];
     }
     return this.#next;
+  }
+
+  /** Only a write shows what such a destination accepts. With `histories`, its ids make a repetition safe. */
+  async probe(records: readonly SinkRecord[], next: number, reject: RejectRecord): Promise<ProbeEffect> {
+    await this.put(records, next, reject);
+    await this.flush(true);
+    return this.#writer.histories === undefined ? 'stored' : 'repeatable';
   }
 
   async #writeRemaining(onProgress?: (written: number) => void): Promise<void> {

@@ -11,15 +11,17 @@
 // - After an operation has failed permanently, the writer is never used again. Its buffers might be partly
 //   consumed, so flushing it could publish incomplete data.
 // - A record is skipped as already stored only if the destination's history matches the record's log.
+// - A pipeline that has probed a batch delivers no later one. Its successor starts at the `durable` offset.
 
 import type { OwnedPartition } from '@moldau/client';
 import type { LogHistory, LogPosition } from '@moldau/client/service';
 import { Mutex } from '@moldau/primitives';
 import { RewindError, RetriableError } from '../api/connector.ts';
 import type { PartitionWriter, RejectRecord, SinkRecord } from '../api/writer-api.ts';
-import type { DeadLetters, RejectedRecord } from './dead-letters.ts';
+import { type DeadLetters, describeRejection, type RejectedRecord } from './dead-letters.ts';
 import type { DestinationHistory } from './destination-history.ts';
-import { createRetryLoop, type RetryOptions, retry } from '../toolkit/retry.ts';
+import type { RejectionBreaker } from './rejection-breaker.ts';
+import { createRetryLoop, isTransient, type RetryOptions, retry } from '../toolkit/retry.ts';
 
 export interface PartitionPipelineOptions {
   readonly partition: OwnedPartition;
@@ -28,6 +30,7 @@ export interface PartitionPipelineOptions {
   readonly open: (signal: AbortSignal) => Promise<OpenedWriter>;
   readonly retryOptions: RetryOptions;
   readonly deadLetters: DeadLetters;
+  readonly breaker?: RejectionBreaker | undefined;
 }
 
 export interface OpenedWriter {
@@ -60,6 +63,8 @@ export class PartitionPipeline {
   /** Number of operations that are running or queued. */
   #pending = 0;
   #retrying = false;
+  /** The offset after the last probed batch. See RejectionBreaker. */
+  #probedOffset: number | undefined;
   #failure: { readonly error: unknown } | undefined;
   /** Rejected records whose dead letters are not stored yet. */
   #rejected: RejectedRecord[] = [];
@@ -89,9 +94,14 @@ export class PartitionPipeline {
     return this.#signal.aborted;
   }
 
+  /** True if the records from `durable` on wait for the destination to accept a later one. */
+  get isProbing(): boolean {
+    return this.#probedOffset !== undefined;
+  }
+
   /** True if the pipeline is usable, and every record that it has received is durable. */
   get isIdle(): boolean {
-    const isUsable = this.#failure === undefined && !this.isClosed;
+    const isUsable = this.#failure === undefined && !this.isClosed && !this.isProbing;
     return isUsable && this.#pending === 0 && this.bufferedPosition === undefined;
   }
 
@@ -125,30 +135,12 @@ export class PartitionPipeline {
       // The consumer validates only what it has read, and the destination can be ahead of that.
       if (validations !== this.#validations && this.#readOffset < history.checkedOffset)
         throw new RewindError('The log can have changed since the destination was checked.');
-      this.#read = read;
-      this.#readOffset = next;
-      const { records, rejected } = await this.#retry(() => convert(writer.position));
-      // If a record that failed conversion must fail the task, the records before it are still delivered and
-      // committed. An operator can then skip exactly that record.
-      const firstFatal = this.#options.deadLetters.canSkip ? undefined : rejected[0];
-      const end = firstFatal?.record.offset ?? next;
-      if (firstFatal === undefined) this.#rejected = this.#rejected.concat(rejected);
-      await this.#flushDeadLetters();
-      const reject: RejectRecord = (record, reason) =>
-        void this.#rejected.push({ record: raw(record), reason, stage: 'TASK_PUT' });
-      const accepted = firstFatal === undefined ? records : records.filter(({ offset }) => offset < end);
-      for (const { record } of rejected) if (record.offset < end) writer.onSkipped?.(record.offset);
-      history.advance(end, read);
-      try {
-        await writer.put(history.withGenerations(accepted), end, reject, () => this.#flushDeadLetters());
-      } catch (error) {
-        // The writer might already hold a part of the batch, so the retry needs a new writer. A RewindError
-        // discards the writer and reads the partition again.
-        throw error instanceof RetriableError ? new RewindError(error.message, { cause: error }) : error;
-      }
-      await this.#flushDeadLetters();
-      await this.#flush(writer);
-      return firstFatal;
+      const batch = await this.#retry(() => convert(writer.position));
+      const mustProbe =
+        this.isProbing || this.#options.breaker?.mustProbe(this.partition, this.#readOffset) === true;
+      if (!mustProbe) return await this.#deliver(this.#opened, batch, { ...read, offset: next }, raw);
+      await this.#probe(this.#opened, batch, { ...read, offset: next });
+      return undefined;
     });
     if (fatal !== undefined)
       await this.#options.deadLetters.handle([fatal], this.#retryOptions, this.#signal);
@@ -161,20 +153,30 @@ export class PartitionPipeline {
   async tick(): Promise<void> {
     const writer = this.#opened?.writer;
     if (this.#pending > 0 || writer === undefined || this.isClosed) return;
-    await this.#withWriter(() => this.#flush(writer));
+    await this.#withWriter(async () => {
+      if (!this.isProbing) await this.#flush(writer);
+      else if (!this.#options.breaker!.isStopped(this.partition.topic)) this.#resume([]);
+    });
   }
 
   /**
    * Flushes all buffered records before the partition is revoked. Does not retry, and does not wait past the
    * deadline. Flushes nothing if an operation is being retried or has failed permanently.
    *
-   * @throws any error from the writer
+   * @throws a permanent error of the writer. After a transient one, the next owner delivers the records.
    */
   async end(deadline: AbortSignal): Promise<void> {
     if (this.#retrying) this.#abortController.abort(new Error('the partition is being revoked'));
     if (this.#failure !== undefined) return;
     const flush = this.#withWriter(async () => {
-      if (this.#opened !== undefined) await this.#advanceDurable(await this.#opened.writer.flush(true));
+      if (this.#opened === undefined || this.isProbing) return;
+      try {
+        await this.#advanceDurable(await this.#opened.writer.flush(true));
+      } catch (error) {
+        if (!isTransient(error)) throw error;
+        // Ticks and batches still arrive while the other partitions flush. They must not get this error.
+        this.#abortController.abort(new Error('the partition is being revoked'));
+      }
     });
     await Promise.race([flush, whenAborted(deadline)]);
   }
@@ -190,7 +192,74 @@ export class PartitionPipeline {
     }).catch(() => {});
   }
 
-  async #flush(writer: PartitionWriter): Promise<void> {
+  /** Returns the record at which the task must fail, if there is one. */
+  async #deliver(
+    { writer, history }: OpenedWriter,
+    { records, rejected }: ConvertedBatch,
+    { offset: next, ...read }: LogPosition,
+    raw: (record: SinkRecord) => RejectedRecord['record'],
+  ): Promise<RejectedRecord | undefined> {
+    const { deadLetters, breaker } = this.#options;
+    const start = this.#readOffset;
+    this.#read = read;
+    this.#readOffset = next;
+    // If a record that failed conversion must fail the task, the records before it are still delivered and
+    // committed. An operator can then skip exactly that record.
+    const firstFatal = deadLetters.canSkip ? undefined : rejected[0];
+    const end = firstFatal?.record.offset ?? next;
+    if (firstFatal === undefined) this.#rejected = this.#rejected.concat(rejected);
+    await this.#flushDeadLetters();
+    const reasons = rejected.map(({ reason }) => reason);
+    const reject: RejectRecord = (record, reason) => {
+      this.#rejected.push({ record: raw(record), reason, stage: 'TASK_PUT' });
+      reasons.push(reason);
+    };
+    const stored = breaker?.findReplay(this.partition, start)?.stored;
+    const due = records.filter(({ offset }) => offset < end && stored?.has(offset) !== true);
+    for (const { record } of rejected) if (record.offset < end) writer.onSkipped?.(record.offset);
+    history.advance(end, read);
+    try {
+      await writer.put(history.withGenerations(due), end, reject, () => this.#flushDeadLetters());
+    } catch (error) {
+      // The writer might already hold a part of the batch, so the retry needs a new writer. A RewindError
+      // discards the writer and reads the partition again.
+      throw error instanceof RetriableError ? new RewindError(error.message, { cause: error }) : error;
+    }
+    await this.#flushDeadLetters();
+    await this.#flush(writer);
+    breaker?.onDelivered(this.partition, start, {
+      accepted: records.length + rejected.length - reasons.length,
+      rejected: reasons.length,
+      reason: describeRejection(reasons.at(-1)),
+    });
+    return firstFatal;
+  }
+
+  /** @throws RewindError if the destination accepts one of the records */
+  async #probe(
+    { writer, history }: OpenedWriter,
+    { records }: ConvertedBatch,
+    { offset: next, ...read }: LogPosition,
+  ): Promise<void> {
+    if (!this.isProbing && this.bufferedPosition !== undefined) await this.#flush(writer, true);
+    this.#probedOffset = next;
+    if (records.length === 0) return;
+    history.advance(next, read);
+    const probed = history.withGenerations(records);
+    const success = await this.#retry(async () => {
+      const accepted = new Set(records.map(({ offset }) => offset));
+      const effect = await writer.probe?.(probed, next, ({ offset }) => void accepted.delete(offset));
+      return accepted.size === 0 ? undefined : { stored: effect === 'stored' ? accepted : [] };
+    });
+    if (success !== undefined) this.#resume(success.stored);
+  }
+
+  #resume(stored: Iterable<number>): never {
+    this.#options.breaker!.resume(this.partition, { end: this.#probedOffset!, stored: new Set(stored) });
+    throw new RewindError('The destination accepts records again.');
+  }
+
+  async #flush(writer: PartitionWriter, force = false): Promise<void> {
     const loop = createRetryLoop(this.#retryOptions, this.#signal);
     let maxWritten = 0;
     const onProgress = (written: number): void => {
@@ -199,7 +268,7 @@ export class PartitionPipeline {
       maxWritten = written;
       loop.reportProgress();
     };
-    await this.#advanceDurable(await loop.retry(() => writer.flush(false, onProgress)));
+    await this.#advanceDurable(await loop.retry(() => writer.flush(force, onProgress)));
   }
 
   async #advanceDurable(durable: number): Promise<void> {

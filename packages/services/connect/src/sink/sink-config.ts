@@ -11,6 +11,7 @@ import {
   integer,
   type ParsedConfig,
 } from '../config/config-def.ts';
+import { DEFAULT_DEAD_LETTER_TOPICS, defaultDeadLetterTopic } from '../runtime/dead-letter-topic.ts';
 import { TRANSFORM_CONFIG_DEF } from '../transforms/transform-chain.ts';
 
 export const SINK_CONFIG_DEF = {
@@ -36,13 +37,17 @@ export const SINK_CONFIG_DEF = {
     { default: 'json' },
   ),
   ...TRANSFORM_CONFIG_DEF,
-  'errors.tolerance': oneOf(
-    'whether a rejected record fails the connector (`none`) or is skipped (`all`)',
-    ['none', 'all'],
-    { default: 'none' },
+  'errors.tolerance': optional(
+    oneOf(
+      'whether a rejected record fails the connector (`none`) or is skipped (`all`). By default, a sink for ' +
+        'events skips it unless all records are rejected. Default for replicas and Kafka Connect class names: none',
+      ['none', 'all'],
+    ),
   ),
   'errors.deadletterqueue.topic.name': optional(
-    nonEmptyString('the dead-letter topic for skipped records; requires errors.tolerance=all'),
+    nonEmptyString(
+      'the dead-letter topic for skipped records. Default of a sink for events: dlq.connect- followed by the connector name',
+    ),
   ),
   'errors.deadletterqueue.topic.replication.factor': integer(
     "the replication factor for creating the dead-letter topic if it is missing; -1 uses the broker's default",
@@ -85,6 +90,13 @@ export function resolveConfigAliases(raw: RawConfig): RawConfig {
 export const sinkGroupId = (connector: string, configured: string | undefined): string =>
   configured || `connect-${connector}`;
 
+/** Applies the defaults of a sink for events, which sets a rejected record aside as a dead letter. */
+export function withEventDefaults(config: SinkConfig, connector: string): SinkConfig {
+  if (config['errors.tolerance'] === 'none') return config;
+  const topic = config['errors.deadletterqueue.topic.name'] ?? defaultDeadLetterTopic(connector);
+  return { ...config, 'errors.tolerance': 'all', 'errors.deadletterqueue.topic.name': topic };
+}
+
 /** Validates combinations of the common sink configs. */
 export function validateSinkConfig(config: SinkConfig): readonly string[] {
   const { topics, 'topics.regex': pattern, 'errors.deadletterqueue.topic.name': deadLetterTopic } = config;
@@ -93,7 +105,7 @@ export function validateSinkConfig(config: SinkConfig): readonly string[] {
     errors.push('Set exactly one of "topics" and "topics.regex".');
   if (pattern !== undefined && !isValidRegex(pattern))
     errors.push('"topics.regex" is not a valid regular expression.');
-  if (deadLetterTopic !== undefined && config['errors.tolerance'] === 'none')
+  if (deadLetterTopic !== undefined && config['errors.tolerance'] !== 'all')
     errors.push(
       '"errors.deadletterqueue.topic.name" requires errors.tolerance=all. Otherwise the first ' +
         'rejected record fails the connector.',
@@ -112,9 +124,15 @@ export function consumesTopic({ topics, 'topics.regex': pattern }: SinkConfig, t
   return pattern !== undefined && isValidRegex(pattern) && compileTopicsRegex(pattern).test(topic);
 }
 
-/** Excludes the built-in worker's configs, so that `.*` does not copy their passwords to a destination. */
+/**
+ * Excludes the built-in worker's configs, so that `.*` does not copy their passwords to a destination. Also
+ * excludes the default dead-letter topics, between which two such sinks would pass a bad record forever.
+ */
 export function compileTopicsRegex(pattern: string): RegExp {
-  return new RegExp(`^(?!${BUILT_IN_CONNECT.configTopic}$)(?:${pattern})$`, 'u');
+  return new RegExp(
+    `^(?!${BUILT_IN_CONNECT.configTopic}$|${DEFAULT_DEAD_LETTER_TOPICS}$)(?:${pattern})$`,
+    'u',
+  );
 }
 
 function isValidRegex(pattern: string): boolean {

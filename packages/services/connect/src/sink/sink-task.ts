@@ -16,7 +16,7 @@
 
 import type { Consumer, FetchedRecords, Kafka, Logger, OwnedPartition, TopicPartition } from '@moldau/client';
 import type { OffsetResetMessage as OffsetReset } from '@moldau/client/diagnostics';
-import { canMissTombstones, hasMoved, type SupervisedLoop } from '@moldau/client/service';
+import { canMissTombstones, hasMoved, REDRIVE_FOR_HEADER, type SupervisedLoop } from '@moldau/client/service';
 import { partitionKey, sleep } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
 import { RewindError, RetriableError, type RetryPolicy } from '../api/connector.ts';
@@ -25,7 +25,8 @@ import type { Conversion } from '../runtime/conversion.ts';
 import { DeadLetters, type DeadLettersOptions, type RejectedRecord } from './dead-letters.ts';
 import { OffsetCommitter, type TaskOffsetBackup } from './offset-committer.ts';
 import { PartitionPipeline } from './partition-pipeline.ts';
-import { createRetryLoop, errorMessage, retry, type RetryOptions } from '../toolkit/retry.ts';
+import { createRetryLoop, errorMessage, isTransient, retry, type RetryOptions } from '../toolkit/retry.ts';
+import { RejectionBreaker } from './rejection-breaker.ts';
 import { Refills } from './refills.ts';
 import { RewindFollower } from './rewind-follower.ts';
 import type { RewindReport } from './rewind-warning.ts';
@@ -54,6 +55,9 @@ export interface SinkTaskOptions {
   readonly sessionTimeout?: number | undefined;
   /** The topics that the sink has consumed before, but in which its group has no offset. */
   readonly topicsWithLostOffsets?: ReadonlySet<string> | undefined;
+  /** Whether the task has a RejectionBreaker. */
+  readonly hasDefaultTolerance: boolean;
+  readonly isReplica: boolean;
   readonly backup: TaskOffsetBackup;
   readonly maskValues: DeadLettersOptions['maskValues'];
   readonly logger: Logger;
@@ -83,6 +87,7 @@ export class SinkTask {
   readonly #consumer: RawConsumer;
   readonly #pipelines = new Map<string, PartitionPipeline>();
   readonly #deadLetters: DeadLetters;
+  readonly #breaker: RejectionBreaker | undefined;
   readonly #rewoundLogs: RewoundLogs;
   readonly #follower: RewindFollower;
   readonly #committer: OffsetCommitter;
@@ -107,9 +112,10 @@ export class SinkTask {
   #timer: Timer | undefined;
 
   constructor(options: SinkTaskOptions) {
-    const { kafka, config, name, task, logger, sessionTimeout = 10_000 } = options;
+    const { kafka, config, name, logger, sessionTimeout = 10_000 } = options;
     this.#options = options;
     this.#rewoundLogs = new RewoundLogs(options);
+    this.#breaker = options.hasDefaultTolerance ? new RejectionBreaker(logger) : undefined;
     const pattern = config['topics.regex'];
     const topics: readonly (string | RegExp)[] =
       pattern === undefined ? config.topics! : [compileTopicsRegex(pattern)];
@@ -147,20 +153,17 @@ export class SinkTask {
       retryOptions: this.#retryOptions('idle partitions'),
       signal: this.#abortController.signal,
     });
-    this.#deadLetters = new DeadLetters({
-      name,
-      task,
-      config,
-      kafka,
-      maskValues: options.maskValues,
-      logger,
-    });
+    this.#deadLetters = new DeadLetters(options);
   }
 
   /** The number of records that this task has consumed, skipped, and written to the dead-letter topic. */
   get counts(): { readonly records: number; readonly skipped: number; readonly deadLetters: number } {
     const { count, writtenCount } = this.#deadLetters;
     return { records: this.#recordCount, skipped: count, deadLetters: writtenCount };
+  }
+
+  get skipWarning(): string | undefined {
+    return this.#deadLetters.warning;
   }
 
   /** The delivery error that is being retried, if any. */
@@ -174,9 +177,9 @@ export class SinkTask {
     return this.#rewoundLogs.reports;
   }
 
-  /** Why the task is waiting for Kafka, if it is. */
+  /** Why the task is waiting for Kafka or for an acceptable record, if it is. */
   get stallReason(): string | undefined {
-    return this.#stallReason;
+    return this.#stallReason ?? this.#breaker?.describeStop(this.#consumer.assignment);
   }
 
   /** Returns the topics that were consumed since the previous call. */
@@ -209,6 +212,7 @@ export class SinkTask {
     );
     this.#abortController.signal.addEventListener('abort', () => this.#wake?.(), { once: true });
     this.#scheduleTick();
+    void this.#deadLetters.restoreWarning(this.#abortController.signal);
     try {
       await this.#consumeLoop();
       const flushTimeoutMs = this.#options.kafka.cluster.closeTimeout * FLUSH_FRACTION;
@@ -221,7 +225,9 @@ export class SinkTask {
       timer.cancel();
     } finally {
       unsubscribe();
+      this.close();
       this.#timer?.cancel();
+      for (const pipeline of this.#pipelines.values()) void pipeline.discard();
       await Promise.allSettled([this.#consumer.close(), this.#deadLetters.close()]);
     }
     if (this.#failure !== undefined) throw this.#failure;
@@ -269,8 +275,13 @@ export class SinkTask {
       byOffset ??= new Map(records.map((record) => [record.offset, record]));
       return source.raw(byOffset.get(offset)!);
     };
+    const { name, isReplica } = this.#options;
+    // A replica needs a record that was redriven for another sink, because compaction removes the original.
+    const own = records.filter(
+      ({ headers }) => isReplica || (headers.text(REDRIVE_FOR_HEADER) ?? name) === name,
+    );
     const convert = (from: number): ReturnType<typeof convertRecords> =>
-      convertRecords(records, from, this.#options.conversion, (record) => source.raw(record));
+      convertRecords(own, from, this.#options.conversion, (record) => source.raw(record));
     try {
       await pipeline.write(nextOffset, convert, raw);
     } catch (error) {
@@ -278,7 +289,7 @@ export class SinkTask {
     }
     this.#clearRewindIfAdvanced(pipeline);
     if (records.length > 0) this.#rewoundLogs.onRecord(partition, records.at(-1)!.offset);
-    this.#recordCount += records.length;
+    if (!pipeline.isProbing) this.#recordCount += records.length;
     this.#topics.add(partition.topic);
     // done() frees the fetch buffer and does not commit. release() resumes the partition.
     source.done(partition, nextOffset);
@@ -346,6 +357,7 @@ export class SinkTask {
       },
       retryOptions: this.#retryOptions(name),
       deadLetters: this.#deadLetters,
+      breaker: this.#breaker,
     });
     if (!this.#committer.commitsStarts) pipeline.committed = startOffset;
     this.#pipelines.set(name, pipeline);
@@ -422,6 +434,7 @@ export class SinkTask {
     const partition = { topic, partition: index };
     const pipeline = this.#pipelines.get(partitionKey(partition));
     this.#checkDestination([partition]);
+    this.#breaker?.onOffsetReset(partition);
     const wasReading = pipeline !== undefined && hasMoved(pipeline.partition);
     if (reason === 'topic-recreated' && wasReading && pipeline.position.marks.length > 0) {
       // After a failback, the topic has another id but the same records.
@@ -535,8 +548,9 @@ export class SinkTask {
     this.#timer = this.#options.kafka.cluster.clock.setTimer(TICK_MS, () => {
       this.#forgetStaleErrors();
       this.#updateStallReason();
+      this.#deadLetters.reportIfDue();
       for (const pipeline of this.#pipelines.values())
-        if (pipeline.bufferedPosition !== undefined)
+        if (pipeline.bufferedPosition !== undefined || pipeline.isProbing)
           pipeline.tick().then(
             () => this.#clearRewindIfAdvanced(pipeline),
             (error: unknown) => this.#onError(pipeline, error),
@@ -551,8 +565,7 @@ export class SinkTask {
     const flush = (pipeline: PartitionPipeline): Promise<void> =>
       pipeline.end(deadline).catch((error: unknown) => {
         // After a retriable failure, the next owner of the partition delivers the records.
-        if (!(pipeline.isClosed || error instanceof RetriableError || error instanceof RewindError))
-          this.#fail(error);
+        if (!pipeline.isClosed && !isTransient(error)) this.#fail(error);
       });
     await Promise.all(pipelines.map(flush));
     await this.#committer

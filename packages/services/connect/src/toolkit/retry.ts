@@ -6,7 +6,13 @@
 import { KafkaError } from '@moldau/client';
 import { SupervisedLoop } from '@moldau/client/service';
 import type { Clock, Random } from '@moldau/runtime';
-import { ConnectorFailure, RetriableError, type RetryPolicy, type SinkContext } from '../api/connector.ts';
+import {
+  ConnectorFailure,
+  RetriableError,
+  type RetryPolicy,
+  RewindError,
+  type SinkContext,
+} from '../api/connector.ts';
 
 export interface RetryOptions extends RetryPolicy {
   readonly clock: Clock;
@@ -77,6 +83,11 @@ const UNAVAILABLE: ReadonlySet<string> = new Set(['TIMED_OUT', 'CONNECTION_FAILE
 /** True if a call of the Kafka client failed because the cluster is unavailable. */
 export function isRetriableKafkaError(error: unknown): boolean {
   return error instanceof KafkaError && (error.retriable || UNAVAILABLE.has(error.code));
+}
+
+/** True if the error says nothing about the config or the records, so that a later attempt can succeed. */
+export function isTransient(error: unknown): error is Error {
+  return error instanceof RetriableError || error instanceof RewindError || isRetriableKafkaError(error);
 }
 
 /**

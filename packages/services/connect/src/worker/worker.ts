@@ -21,11 +21,8 @@ import type { ConnectorAccess } from '../plan/connector-access.ts';
 import { planConnectors, type PlannedSink } from '../plan/connector-plan.ts';
 import { findRegisteredConnector } from '../plan/connector-registry.ts';
 import { type ConnectorDefinition, ConnectorFailure } from '../api/connector.ts';
-import {
-  type ConnectorStatus,
-  openConnector,
-  type RunningConnector,
-} from '../lifecycle/running-connector.ts';
+import type { ConnectorStatus, RunningConnector } from '../lifecycle/running-connector.ts';
+import { openSupervisedConnector } from '../lifecycle/supervised-connector.ts';
 import { errorMessage } from '../toolkit/retry.ts';
 import { resolveConfigAliases, sinkGroupId } from '../sink/sink-config.ts';
 import { CollectorListener, type CollectorOptions } from '../source/collector-listener.ts';
@@ -548,7 +545,7 @@ export class ConnectWorker {
   async #open({ connector, task, config }: TaskSpec, scope: TaskScope): Promise<RunningConnector> {
     const { kafka, sessionTimeout } = this.options;
     const planned = await this.plan(connector, { ...config, 'tasks.max': '1' });
-    return openConnector(planned, {
+    return openSupervisedConnector(planned, {
       kafka,
       producer: () => this.#producer,
       offsets: () => Promise.resolve(this.offsetsTopic),

@@ -25,7 +25,7 @@ const t = defineMessages({
     help: (count: number, topic: string) =>
       `This sends ${count === 1 ? '1 message' : `${count} messages`} back to the original partition in ${topic}, without the dead-letter headers.`,
     warning:
-      'Every consumer group of that topic receives the messages again. The dead letters stay here, so a second redrive sends duplicates.',
+      'Every consumer group of that topic receives the messages again, but other sinks skip the dead letters of a sink. The dead letters stay here, so a second redrive sends duplicates.',
     redriven: (count: number) => (count === 1 ? '1 message was redriven' : `${count} messages were redriven`),
   },
   ko: {
@@ -42,7 +42,7 @@ const t = defineMessages({
     help: (count, topic) =>
       `메시지 ${count}개를 데드 레터 헤더 없이 ${topic} 토픽의 원래 파티션으로 다시 보냅니다.`,
     warning:
-      '해당 토픽의 모든 컨슈머 그룹이 메시지를 다시 받습니다. 데드 레터는 이곳에 남으므로 한 번 더 재처리하면 중복됩니다.',
+      '해당 토픽의 모든 컨슈머 그룹이 메시지를 다시 받습니다. 다만 싱크의 데드 레터는 다른 싱크가 건너뜁니다. 데드 레터는 이곳에 남으므로 한 번 더 재처리하면 중복됩니다.',
     redriven: (count) => `메시지 ${count}개를 재처리했습니다`,
   },
 });

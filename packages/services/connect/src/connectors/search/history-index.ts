@@ -6,7 +6,7 @@
 // - If the history cannot be read or stored, the task fails before it writes a document.
 
 import type { TopicPartition } from '@moldau/client';
-import { ConnectorFailure } from '../../api/connector.ts';
+import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
 import type { HistoryStore, StoredHistory } from '../../api/writer-api.ts';
 import type { HttpResponse } from '../../toolkit/http-client.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';
@@ -74,6 +74,8 @@ export class HistoryIndex implements HistoryStore {
 
   #requireSuccess({ status, text }: HttpResponse, action: 'create' | 'read' | 'write'): void {
     if (status < 300) return;
+    if (/index_closed_exception|index_create_block_exception|shards open/.test(text))
+      throw new RetriableError(`Cannot ${action} the index ${this.#options.index}: ${text.slice(0, 300)}`);
     throw new ConnectorFailure(
       `Cannot ${action} the index ${this.#options.index}. Without it, new records would replace other documents ` +
         'after a failover or a restore. Let the user create, read and write it, or set "offsets.index" to a ' +

@@ -229,6 +229,7 @@ export const search = defineSink({
       errors.push('"behavior.on.null.values" cannot be delete, because data streams are append-only.');
     return errors;
   },
+  writesEvents,
   batchSize: (config) => config['batch.size'],
   retryPolicy,
   supportsDryRun: true,
@@ -307,6 +308,12 @@ export const search = defineSink({
     });
   },
 });
+
+/** A sink that deletes or merges documents keeps the state of each key. */
+function writesEvents(config: SearchConfig): boolean {
+  const { method, nulls } = bulkOptions(config);
+  return method === 'insert' && nulls !== 'delete';
+}
 
 /** Returns whether all changes of a row reach the same document. */
 function identifiesRows(config: SearchConfig): boolean {

@@ -60,6 +60,7 @@ export const webhook = defineSink({
   },
   check: validateWebhookConfig,
   warnings: webhookWarnings,
+  writesEvents: (config) => config['behavior.on.null.values'] !== 'delete',
   batchSize: ({ 'batch.max.size': size }) => size * Math.ceil(MIN_RECORDS_PER_WRITE / size),
   // No maxRetries here. The writer applies `max.retries` to each request itself, because `behavior.on.error`
   // decides what happens after the last retry.
