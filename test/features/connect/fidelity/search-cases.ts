@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { decimalSchema, parseJson, RetriableError, type SinkRecord, TIMESTAMP } from '@moldau/connect';
 import { openSink, sinkRecord, startDisconnectingProxy, writeAndFlush } from '@moldau/connect/test-support';
 import { TcpProxy } from '@moldau/runtime/test-support';
+import { declaredSchema } from '@moldau/schemas/json-schema/declared-schema';
 
 /** One index of a running search engine. */
 export class TestIndex {
@@ -52,6 +53,21 @@ export class TestIndex {
     return Object.fromEntries(hits.hits.map(({ _id, _source }) => [_id, _source]));
   }
 
+  async count(query: string): Promise<unknown> {
+    await this.call('POST', '/_refresh');
+    return (await this.call('GET', `/_count?q=${encodeURIComponent(query)}`))['count'];
+  }
+
+  /** Returns the type of each top-level field. */
+  async types(): Promise<Record<string, string>> {
+    const { mappings } = (await this.call('GET', '/_mapping'))[this.name] as {
+      mappings: { properties: Record<string, { type?: string }> };
+    };
+    return Object.fromEntries(
+      Object.entries(mappings.properties).map(([name, { type = 'object' }]) => [name, type]),
+    );
+  }
+
   async sum(field: string): Promise<number> {
     await this.call('POST', '/_refresh');
     const { aggregations } = await this.call('POST', '/_search', { aggs: { total: { sum: { field } } } });
@@ -60,6 +76,9 @@ export class TestIndex {
 }
 
 const KEYLESS = { 'key.ignore': true };
+const EVENTS = { ...KEYLESS, 'connector.class': 'search' };
+const numbered = (prefix: string, count: number): object =>
+  Object.fromEntries(Array.from({ length: count }, (_, n) => [`${prefix}${n}`, 1]));
 const json = (...texts: readonly string[]): SinkRecord[] =>
   texts.map((text, at) => sinkRecord(at, `k${at}`, parseJson(text)));
 
@@ -114,6 +133,98 @@ export const SEARCH_CASES: Readonly<Record<string, (index: TestIndex) => Promise
   async 'the first record decides whether a field is an object or a scalar'(index) {
     const rejected = await index.write({}, json('{"s":"x","o":{"a":"x"}}', '{"s":{"n":1}}', '{"o":1}'));
     assert.deepEqual([rejected.length, await index.documents()], [2, { k0: { s: 'x', o: { a: 'x' } } }]);
+  },
+
+  async 'no first value of a field gets a later event rejected'(index) {
+    const values = [
+      404,
+      0.99,
+      true,
+      '2027-01-02T08:00:00Z',
+      'x'.repeat(40_000),
+      { a: 1 },
+      [{ a: {} }],
+      'home',
+    ];
+    const event = (offset: number, pick: (first: unknown) => unknown): SinkRecord =>
+      sinkRecord(offset, 'ada', Object.fromEntries(values.map((first, n) => [`f${n}`, pick(first)])));
+    await index.write(EVENTS, [event(0, (first) => first)]);
+    const later = values.map((value, n) => event(n + 1, () => value));
+    assert.deepEqual(await index.write(EVENTS, [...later, sinkRecord(20, 'ada', { 'f0.utm': 'mail' })]), []);
+    for (const field of ['f0', 'f1', 'f2', 'f3', 'f4', 'f5__conflict', 'f6__conflict'])
+      assert.equal(await index.count(`${field}.keyword:home`), 1, field);
+    assert.equal(await index.count('f0__conflict.utm:mail'), 1);
+    assert.equal(await index.sum('f0'), 808.99);
+  },
+
+  async 'invented fields leave space for those of other visitors'(index) {
+    const flood = (start: number, key: (n: number) => string): SinkRecord[] =>
+      Array.from({ length: 20 }, (_, n) => sinkRecord(start + n, key(n), numbered(`f${start + n}_`, 100)));
+    const oneKey = [...flood(0, () => 'eve'), sinkRecord(20, 'ada', { coupon: 'a' })];
+    const common = ['ada', 'bob', 'cy'].map((key, n) => sinkRecord(50 + n, key, { size: 'm' }));
+    assert.deepEqual(await index.write(EVENTS, [...oneKey, ...flood(30, String), ...common]), []);
+    assert.deepEqual(
+      [await index.count('*'), await index.count('coupon:a'), await index.count('size:m')],
+      [44, 1, 3],
+    );
+
+    const existing = new TestIndex(index.port, `${index.name}_existing`);
+    await existing.call('PUT', '');
+    assert.equal((await existing.write(EVENTS, oneKey)).length, 19);
+    assert.equal(await existing.count('coupon:a'), 1);
+  },
+
+  async "a topic's schema gives the mapping, whatever arrives first"(index) {
+    const properties = {
+      page: { type: 'string' },
+      items: { type: 'integer' },
+      price: { type: 'number', multipleOf: 0.01 },
+      at: { type: 'string', format: 'date-time' },
+      flags: { type: 'array', items: { type: 'boolean' } },
+      cart: { type: 'object', properties: { total: { type: 'number' } } },
+    };
+    const schema = declaredSchema({ text: JSON.stringify({ type: 'object', properties }), references: [] });
+    const records = json('{"page":{"a":1}}', '{"items":"x"}', '{"page":"/","cart":{"total":0.5},"more":"x"}');
+    const rejected = await index.write(
+      EVENTS,
+      records.map((record) => ({ ...record, declaredSchema: schema })),
+    );
+    assert.deepEqual([rejected.length, await index.sum('cart.total')], [2, 0.5]);
+    assert.deepEqual(await index.types(), {
+      page: 'text',
+      items: 'long',
+      price: 'double',
+      at: 'date',
+      flags: 'boolean',
+      cart: 'object',
+      more: 'text',
+    });
+  },
+
+  async 'hostile names neither reach the mapping nor stop the sink, with any class name'({ port, name }) {
+    const hostile = [
+      { [`${'a.'.repeat(20_000)}a`]: 1 },
+      { [`${'b.'.repeat(20_000)}b`]: null },
+      { ['c'.repeat(5000)]: 1 },
+      { ['d'.repeat(5000)]: {} },
+      { '..': 1 },
+      { _id: 1 },
+      { 'no write index': [1, 'x'] },
+    ];
+    for (const [suffix, config] of Object.entries({ own: EVENTS, confluent: KEYLESS })) {
+      const index = new TestIndex(port, `${name}_${suffix}`);
+      await index.write(
+        config,
+        [...hostile, { page: 'home' }].map((value, n) => sinkRecord(n, 'eve', value)),
+      );
+      assert.equal(await index.count('page:home'), 1);
+      assert.deepEqual(Object.keys(await index.types()), ['no write index', 'page']);
+    }
+    const rejected = await new TestIndex(port, `${name}_own`).write(
+      EVENTS,
+      json('{"_doc_count":500}', '{"page__conflict":1}'),
+    );
+    assert.match(rejected.join(), /^0: .*reserved.*1: .*reserved/);
   },
 
   async 'records of two topics that are routed to one index do not collide'(index) {

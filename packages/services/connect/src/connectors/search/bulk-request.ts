@@ -235,7 +235,7 @@ export function withTimestamp(
   source: object,
   { timestamp }: SinkRecord,
   timeFields: readonly string[],
-): object {
+): Record<string, unknown> {
   const field = [...timeFields, '@timestamp'].find((name) => (getField(source, name) ?? null) !== null);
   return { ...source, '@timestamp': field === undefined ? isoTimestamp(timestamp) : getField(source, field) };
 }
@@ -308,7 +308,9 @@ const RETRIABLE_TYPES =
  * because the same document always triggers them.
  */
 const PARSER_CRASHES = /^(?:null_pointer|\w*index_out_of_bounds|class_cast|stack_overflow|arithmetic)_/;
-const MISCONFIGURED = /no write index|op_type of create|pipeline with id|routing is required/;
+/** Only the start of a reason counts, because the rest can quote a field name that a visitor has chosen. */
+const MISCONFIGURED =
+  /^(?:no write index|only write ops with an op_type of create|pipeline with id|routing is required)/;
 
 /**
  * Returns one result for each item of the request.

@@ -19,7 +19,7 @@ import {
   type Numeric,
   toBigInt,
 } from '@moldau/schemas/data/exact-number';
-import { checkDepth } from '@moldau/schemas/data/limits';
+import { checkDepth, MAX_DEPTH } from '@moldau/schemas/data/limits';
 import { getLogicalType, temporalCount, getTemporalType } from '@moldau/schemas/data/logical-type';
 import { READABLE, toPayload } from '@moldau/schemas/data/payload';
 import {
@@ -29,6 +29,7 @@ import {
   type SchemaType,
   setField,
 } from '@moldau/schemas/data/schema';
+import { checkDynamicField, isMappable } from './mapping-limits.ts';
 
 /** A field or an index, as the mapping API describes it. */
 export interface MappingNode {
@@ -36,9 +37,13 @@ export interface MappingNode {
   readonly format?: string;
   readonly dynamic?: string | boolean;
   readonly enabled?: boolean;
+  readonly ignore_malformed?: boolean;
+  readonly ignore_above?: number;
   readonly dynamic_templates?: readonly unknown[];
   readonly fields?: Readonly<Record<string, object>>;
   readonly _meta?: {
+    /** Set if a sink for events has created the index. See EventIndex. */
+    readonly moldau_mapping?: 'created' | 'managed';
     /** The UUID of the first index, if this one is a widened copy. */
     readonly moldau_origin?: string;
     readonly moldau_widened?: readonly (readonly [field: string, type: string])[];
@@ -105,7 +110,7 @@ const FIELD_TYPES: Readonly<Partial<Record<SchemaType, string>>> = {
 /** The documents of a batch have the same mapping, so each of its fields is resolved once. */
 const roots = new WeakMap<MappingNode, Position>();
 
-const fieldSchemas = memoizeBySchema(
+export const fieldSchemas = memoizeBySchema(
   ({ fields = [] }) => new Map(fields.map((field) => [field.field, field])),
 );
 
@@ -162,6 +167,8 @@ class Encoder {
   newFields: Map<string, NewField> | undefined;
   readonly #options: DocumentOptions;
   readonly #hasTemplates: boolean;
+  /** Unlike `newFields`, it includes objects and null values. */
+  #dynamicPaths: Set<string> | undefined;
 
   constructor(options: DocumentOptions, hasTemplates: boolean) {
     this.#options = options;
@@ -169,6 +176,8 @@ class Encoder {
   }
 
   encode(value: unknown, schema: DataSchema | undefined, position: Position): unknown {
+    if (position.node === undefined && position.dynamic)
+      checkDynamicField(position.path, (this.#dynamicPaths ??= new Set()).add(position.path).size);
     if (value === null || value === undefined) return null;
     if (getLogicalType(schema) !== undefined) return this.#scalar(value, schema, position);
     if (Array.isArray(value)) {
@@ -221,7 +230,7 @@ class Encoder {
       const inferred = numberKind === undefined ? undefined : numberKind === 'integer' ? 'long' : 'double';
       const declared = this.#options.usesSchema && schema !== undefined ? fieldType(schema) : undefined;
       addField((this.newFields ??= new Map()), path, {
-        type: this.#hasTemplates ? undefined : (declared ?? inferred),
+        type: this.#hasTemplates || !isMappable(path) ? undefined : (declared ?? inferred),
         numberKind,
       });
     }
@@ -232,10 +241,12 @@ class Encoder {
 function child(parent: Position, name: string): Position {
   const known = parent.children?.get(name);
   if (known !== undefined) return known;
-  checkDepth(parent.depth + 1);
-  let { node, dynamic } = parent;
   // The search engine reads a dot in a name as a nested object.
-  for (const step of name.includes('.') ? name.split('.') : [name]) {
+  const steps = name.split('.', MAX_DEPTH + 1);
+  const depth = parent.depth + steps.length;
+  checkDepth(depth);
+  let { node, dynamic } = parent;
+  for (const step of steps) {
     if (node === undefined) break;
     if (node.dynamic !== undefined) dynamic = String(node.dynamic) === 'true';
     if (node.enabled === false || !['object', 'nested'].includes(node.type ?? 'object')) dynamic = false;
@@ -248,14 +259,14 @@ function child(parent: Position, name: string): Position {
     path: parent.depth === 0 ? name : `${parent.path}.${name}`,
     node,
     dynamic,
-    depth: parent.depth + 1,
+    depth,
     children: undefined,
   };
   if (node !== undefined) (parent.children ??= new Map()).set(name, position);
   return position;
 }
 
-function fieldType(schema: DataSchema): string | undefined {
+export function fieldType(schema: DataSchema): string | undefined {
   const kind = getLogicalType(schema)?.kind;
   if (kind === undefined || kind === 'jsonText') return FIELD_TYPES[schema.type];
   if (kind === 'decimal') return 'double';
@@ -272,6 +283,8 @@ function isLong(number: Numeric): boolean {
  * converts them.
  */
 function hasFraction(value: unknown): boolean {
+  // Number() rounds "1e-999999999" to 0, and the search engine would compute every digit of it.
+  if (typeof value === 'string' && /^[+-]?[\d.]+e-\d{3,}$/i.test(value)) return true;
   if (typeof value === 'string' || typeof value === 'number')
     return Number.isFinite(Number(value)) && !Number.isInteger(Number(value));
   if (!isNumeric(value)) return false;

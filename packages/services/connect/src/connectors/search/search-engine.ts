@@ -16,6 +16,7 @@ import {
   HttpTimeoutError,
 } from '../../toolkit/http-client.ts';
 import type { MappingNode } from './index-mapping.ts';
+import { DEFAULT_FIELD_LIMIT } from './mapping-limits.ts';
 
 export interface SearchRequest {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
@@ -128,6 +129,8 @@ export interface CatalogOptions {
    * task fails instead.
    */
   readonly creates: 'index' | 'stream' | 'nothing';
+  /** The mapping of a new index, which the search engine merges with that of its template. */
+  readonly initialMapping?: MappingNode | undefined;
 }
 
 /** Creates the templates, indexes, data streams and mappings that the connector's documents need. */
@@ -167,6 +170,13 @@ export class IndexCatalog {
     return indexes[Object.keys(indexes).sort().at(-1) ?? '']?.mappings ?? {};
   }
 
+  /** Returns how many fields an index may have. Assumes the default if the user may not read its settings. */
+  async fieldLimit(index: string, signal: AbortSignal): Promise<number> {
+    const path = `/${encodeURIComponent(index)}/_settings/index.mapping.total_fields.limit`;
+    const { text } = await this.#options.engine.send({ method: 'GET', path, signal });
+    return Number(/"limit":"(\d+)"/.exec(text)?.[1] ?? DEFAULT_FIELD_LIMIT);
+  }
+
   /**
    * Adds fields to the mapping of an index. Returns false if the search engine rejects the fields, or if the
    * user lacks the privilege to map fields.
@@ -190,9 +200,13 @@ export class IndexCatalog {
   }
 
   async #create(name: string): Promise<void> {
-    const { engine, creates } = this.#options;
+    const { engine, creates, initialMapping: mappings } = this.#options;
     const path = `${creates === 'stream' ? '/_data_stream' : ''}/${encodeURIComponent(name)}`;
-    let response = await engine.send({ method: 'PUT', path });
+    let response = await engine.send({
+      method: 'PUT',
+      path,
+      ...(mappings && { body: JSON.stringify({ mappings }) }),
+    });
     if (creates === 'stream' && /no matching (?:index )?template/.test(response.text)) {
       await this.#putTemplate(
         `moldau-${name}`,

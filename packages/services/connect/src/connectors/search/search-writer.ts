@@ -38,6 +38,8 @@ import {
   type MappingNode,
   mappingUpdate,
 } from './index-mapping.ts';
+import type { EventIndex } from './event-index.ts';
+import { DEFAULT_FIELD_LIMIT, listFields, MAX_MAPPED_DEPTH } from './mapping-limits.ts';
 import type { LateEvents } from './late-events.ts';
 import { isTruncate, type ReplicaIndex, toRowRecord } from './replica-index.ts';
 import { type IndexCatalog, requireJson, type SearchEngine } from './search-engine.ts';
@@ -55,6 +57,7 @@ export type RejectionReason = 'null' | 'invalid' | 'malformed' | 'conflict';
 export interface SearchWriterOptions {
   readonly engine: SearchEngine;
   readonly catalog: IndexCatalog;
+  readonly events: EventIndex;
   readonly histories: HistoryStore | undefined;
   readonly trackInserts?: SinkWriter['trackInserts'];
   readonly bulk: BulkOptions;
@@ -78,17 +81,11 @@ export interface SearchWriterOptions {
 }
 
 interface Encoded {
-  readonly item: BulkItem;
+  readonly action: BulkAction;
   readonly document: EncodedDocument | undefined;
 }
 
 type RejectHandler = (kind: RejectionReason, record: SinkRecord, error: unknown) => void;
-
-/**
- * The maximum number of path segments that parentPaths() considers. It is the default of
- * `index.mapping.depth.limit`.
- */
-const MAX_COMPARED_DEPTH = 20;
 
 export class SearchWriter implements SinkWriter {
   readonly histories: HistoryStore | undefined;
@@ -115,7 +112,7 @@ export class SearchWriter implements SinkWriter {
   }
 
   findWarning(): string | undefined {
-    return this.#options.lateEvents?.findWarning();
+    return this.#options.lateEvents?.findWarning() ?? this.#options.events.findWarning();
   }
 
   async #writeRecords(records: readonly SinkRecord[], context: WriteContext): Promise<void> {
@@ -152,7 +149,9 @@ export class SearchWriter implements SinkWriter {
       for (let remaining: readonly BulkAction[] = indexActions; remaining.length > 0;) {
         const encoded = await this.#prepare(index, remaining, reject, signal);
         const count = encoded.some(hasNewFields) ? safePrefixLength(encoded) : encoded.length;
-        const items = encoded.map(({ item }) => item);
+        const items = encoded.map(({ action, document }) =>
+          toItem(action, document && JSON.stringify(document.source)),
+        );
         const ready = items.slice(0, count);
         for (const part of splitBySize(
           (await replica?.complete(ready, signal)) ?? ready,
@@ -175,8 +174,10 @@ export class SearchWriter implements SinkWriter {
     reject: RejectHandler,
     signal: AbortSignal,
   ): Promise<readonly Encoded[]> {
-    const { catalog, replica } = this.#options;
-    const readMapping = () => replica?.readMapping(index, actions, signal) ?? catalog.mapping(index, signal);
+    const { catalog, events, replica } = this.#options;
+    const records = actions.map(({ record }) => record);
+    const readMapping = () =>
+      replica?.readMapping(index, actions, signal) ?? events.readMapping(index, records, signal);
     let mapping: MappingNode;
     try {
       mapping = await readMapping();
@@ -184,46 +185,70 @@ export class SearchWriter implements SinkWriter {
       for (const { record } of actions) reject('invalid', record, error);
       return [];
     }
-    const encoded = this.#encode(actions, mapping, reject);
+    const encoded = await this.#place(index, mapping, this.#encode(actions, mapping, reject), {
+      reject,
+      signal,
+    });
     const withNewFields = documentsIntroducingFields(encoded.filter(hasNewFields));
     if (withNewFields.length === 0) return encoded;
+    let fields = listFields(mapping);
     // One document can make the mapping update fail, for example by exceeding the field limit. That failure
     // is ignored here, because the document's bulk item fails later.
     await bisectBatch(
       withNewFields,
       async (part) => {
-        if (!(await catalog.addFields(index, mappingUpdate(part)!, signal)))
+        const update = mappingUpdate(part)!;
+        const merged = fields.union(listFields(update));
+        const fits =
+          merged.size <= DEFAULT_FIELD_LIMIT || merged.size <= (await catalog.fieldLimit(index, signal));
+        if (!fits || !(await catalog.addFields(index, update, signal)))
           throw new RecordError('mapping rejected');
+        fields = merged;
       },
       () => {},
     );
-    return this.#encode(
-      encoded.map(({ item }) => item),
-      await readMapping(),
-      reject,
-    );
+    mapping = await readMapping();
+    const accepted = encoded.map(({ action }) => action);
+    return await this.#place(index, mapping, this.#encode(accepted, mapping, reject), { reject, signal });
   }
 
   #encode(actions: readonly BulkAction[], mapping: MappingNode, reject: RejectHandler): readonly Encoded[] {
     const { bulk, documentOptions } = this.#options;
     return actions.flatMap((action): Encoded | [] => {
       const { record } = action;
-      if (action.type === 'delete') return { item: toItem(action, undefined), document: undefined };
+      if (action.type === 'delete') return { action, document: undefined };
       try {
-        const document = encodeDocument(
-          withoutUnavailableFields(action),
-          record.valueSchema,
-          mapping,
-          documentOptions(record.topic),
-        );
-        const source = bulk.usesDataStreams
-          ? withTimestamp(document.source, record, bulk.timeFields)
-          : document.source;
-        return { item: toItem(action, JSON.stringify(source)), document };
+        const value = withoutUnavailableFields(action);
+        const document = encodeDocument(value, record.valueSchema, mapping, documentOptions(record.topic));
+        if (!bulk.usesDataStreams) return { action, document };
+        return {
+          action,
+          document: { ...document, source: withTimestamp(document.source, record, bulk.timeFields) },
+        };
       } catch (error) {
         reject('malformed', record, error);
         return [];
       }
+    });
+  }
+
+  async #place(
+    index: string,
+    mapping: MappingNode,
+    encoded: readonly Encoded[],
+    { reject, signal }: { readonly reject: RejectHandler; readonly signal: AbortSignal },
+  ): Promise<readonly Encoded[]> {
+    const documents = encoded.map(({ action, document }) => ({
+      record: action.record,
+      source: document?.source ?? {},
+    }));
+    const placements = await this.#options.events.place(index, mapping, documents, signal);
+    return encoded.flatMap(({ action, document }, position): Encoded | [] => {
+      const source = placements[position]!;
+      if (!(source instanceof DataError))
+        return { action, document: document && { source, newFields: document.newFields } };
+      reject('malformed', action.record, source);
+      return [];
     });
   }
 
@@ -317,9 +342,9 @@ function documentsIntroducingFields(encoded: readonly Encoded[]): readonly Encod
   });
 }
 
-/** Returns `a` and `a.b` for `a.b.c`. MAX_COMPARED_DEPTH bounds the work for a field name with many dots. */
+/** Returns `a` and `a.b` for `a.b.c`. MAX_MAPPED_DEPTH bounds the work for a field name with many dots. */
 function parentPaths(path: string): readonly string[] {
-  const names = path.split('.', MAX_COMPARED_DEPTH);
+  const names = path.split('.', MAX_MAPPED_DEPTH);
   return names.slice(1).map((_, position) => names.slice(0, position + 1).join('.'));
 }
 
