@@ -679,6 +679,23 @@ tests:
             value: 1
       - { eval_time: 11m, expr: *firing, exp_samples: [] }
 
+  - name: a sink rejects one record before its first scrape, and one later
+    interval: 1m
+    input_series:
+      - series: 'kafka_connect_task_error_total_records_skipped{job="connect",instance="w",connector="c",task="0"}'
+        values: 1x9 2x9
+      - { series: 'moldau_build_info{job="connect",instance="w"}', values: 1x19 }
+      - { series: 'up{job="connect",instance="w"}', values: 1x19 }
+    promql_expr_test:
+      - eval_time: 1m
+        expr: *firing
+        exp_samples: &deadLetters
+          - labels: '{alertname="MoldauConnectorDeadLetters",severity="warning",job="connect",connector="c"}'
+            value: 1
+      - { eval_time: 8m, expr: *firing, exp_samples: [] }
+      - { eval_time: 11m, expr: *firing, exp_samples: *deadLetters }
+      - { eval_time: 17m, expr: *firing, exp_samples: [] }
+
   - name: a connector task is stalled
     interval: 1m
     input_series:

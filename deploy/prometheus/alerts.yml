@@ -454,6 +454,21 @@ groups:
             Connector {{ $labels.connector }} has a failed task, which stays stopped until you restart it.
           runbook_url: docs/operations/runbook.md#moldauconnectorfailed
 
+      - alert: MoldauConnectorDeadLetters
+        # A new task can skip records before its first scrape, which increase() does not count.
+        expr: |
+          sum by (namespace, job, connector) (
+            increase(kafka_connect_task_error_total_records_skipped[5m]) > 0
+            or kafka_connect_task_error_total_records_skipped > 0
+            unless kafka_connect_task_error_total_records_skipped offset 5m
+          )
+          and on (namespace, job) moldau_build_info
+        labels: { severity: warning }
+        annotations:
+          summary: A sink has set records aside.
+          description: The destination of connector {{ $labels.connector }} lacks records that were rejected.
+          runbook_url: docs/operations/runbook.md#moldauconnectordeadletters
+
       - alert: MoldauConnectorStalled
         # A built-in worker that keeps crashing reports no tasks, so its broker reports the connector "*".
         expr: |

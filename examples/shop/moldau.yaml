@@ -21,4 +21,3 @@ connectors:
     directory: archive
     partitioner.class: hourly
     rotate.interval.ms: 20000
-    errors.tolerance: all # anyone can post to the collector, so skip invalid records

@@ -6,4 +6,3 @@ connectors:
     hadoop.user: ${env:HDFS_USER}
     partitioner.class: hourly
     rotate.interval.ms: 20000
-    errors.tolerance: all

@@ -6,6 +6,5 @@ connectors:
     key.ignore: true
     template.file: search-template.json
     batch.size: 500
-    errors.tolerance: all
     errors.retry.delay.max.ms: 2000
     read.timeout.ms: 5000 # a search engine that is starting accepts connections before it can respond

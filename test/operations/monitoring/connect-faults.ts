@@ -9,7 +9,12 @@ import type { Fault } from './fault.ts';
 
 export const CONNECT_FAULTS: readonly Fault[] = [
   destinationFault('destination-unavailable', 503, 'MoldauConnectorStalled'),
-  destinationFault('destination-rejects', 400, 'MoldauConnectorFailed'),
+  destinationFault('destination-rejects', 401, 'MoldauConnectorFailed'),
+  // The default would also stall the sink, because all its records are rejected.
+  destinationFault('records-rejected', 400, 'MoldauConnectorDeadLetters', {
+    'errors.tolerance': 'all',
+    'auto.offset.reset': 'latest',
+  }),
   {
     name: 'missing-topic',
     on: ['local'],
@@ -85,7 +90,7 @@ export const CONNECT_FAULTS: readonly Fault[] = [
 ];
 
 /** The destination of a new connector, which has the fault's name, responds with `status`. */
-function destinationFault(name: string, status: number, alert: string): Fault {
+function destinationFault(name: string, status: number, alert: string, config = {}): Fault {
   return {
     name,
     on: ['local'],
@@ -99,12 +104,18 @@ function destinationFault(name: string, status: number, alert: string): Fault {
       });
       await once(server.listen(0, '127.0.0.1'), 'listening');
       const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
-      await putConnector(worker, name, { 'connector.class': 'webhook', topics: 'requests', 'http.url': url });
+      await putConnector(worker, name, {
+        'connector.class': 'webhook',
+        topics: 'requests',
+        'http.url': url,
+        ...config,
+      });
       return {
         labels: { [alert]: { connector: name } },
         async remove() {
           current = 200;
-          if (status < 500) await deployment.cli('connect', 'restart', name, '--worker', `http://${worker}`);
+          if (status === 401)
+            await deployment.cli('connect', 'restart', name, '--worker', `http://${worker}`);
         },
       };
     },

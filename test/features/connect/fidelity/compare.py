@@ -182,12 +182,21 @@ def converted_to_column(expected, actual, column):
     return column in ("numeric", "jsonb") and same_json_or_text(actual, expected)
 
 
+def original_names(value):
+    """Undoes the search sink's renaming of fields. See destinations.md, "Fields without a schema"."""
+    if isinstance(value, dict):
+        return {name.replace("__conflict", ""): original_names(item) for name, item in value.items()}
+    return [original_names(item) for item in value] if isinstance(value, list) else value
+
+
 def compare(job):
     inputs = {each["id"]: each for each in job["inputs"]}
     for stored in read(job["location"]):
         given = inputs[stored.row["id"]]
         field = given["field"]
-        kind, actual = stored.types.get(field), stored.row.get(field)
+        row = original_names(stored.row) if job["location"]["sink"] == "search" else stored.row
+        renamed = row is not stored.row and row != stored.row
+        kind, actual = stored.types.get(field), row.get(field)
         schema = given.get("schema")
         # jsonb stores numbers as numeric, which has no negative zero.
         equal = same(schema, given["value"], actual, kind != "jsonb")
@@ -195,7 +204,7 @@ def compare(job):
         converted = not equal and schemaless_row and converted_to_column(given["value"], actual, kind)
         expected = (
             (equal or converted)
-            and all(value is None for name, value in stored.row.items() if name not in ("id", field))
+            and all(value is None for name, value in row.items() if name not in ("id", field))
             and same_indexed(stored, field)
         )
         difference = f"sent {given['value']!a:.300}, read {actual!a:.300} ({kind}, indexed {stored.indexed.get(field)})"
@@ -203,7 +212,7 @@ def compare(job):
             "id": int(given["id"]),
             "type": kind,
             "difference": None if expected else difference,
-            "converted": converted,
+            "converted": converted or renamed,
         }
 
 

@@ -283,9 +283,10 @@ const connectors = defineProcedure({
     failed: 'runbook.md#moldauconnectorfailed',
     restart: 'runbook.md#moldauconnectorfailed connect restart',
     stalled: 'runbook.md#moldauconnectorstalled',
+    deadLetters: 'runbook.md#moldauconnectordeadletters',
     refused: 'runbook.md#moldaucollectorrefusesevents',
   },
-  async run(site, { failed, restart, stalled, refused }) {
+  async run(site, { failed, restart, stalled, deadLetters, refused }) {
     const { host } = site;
     await site.startBroker();
     await host.start('moldau connect serve', { readyPattern: /8083/ });
@@ -300,16 +301,18 @@ const connectors = defineProcedure({
     await site.produce('orders', ['{"id":1}']);
     await assertShows(site, stalled, /ECONNREFUSED|refused/);
 
-    const respond = `response.writeHead(fs.existsSync('${DATA}.accept') ? 200 : 400).end()`;
+    const respond = `response.writeHead(fs.existsSync('${DATA}.accept') ? 200 : 401).end()`;
     const destination = `http.createServer((_, response) => ${respond}).listen(8000, () => console.log('READY now'))`;
     await host.start(`/opt/moldau/libexec/node -e "${destination}"`);
-    await assertShows(site, failed, /FAILED[^]*400/);
+    await assertShows(site, failed, /FAILED[^]*401/);
     host.write(`${DATA}.accept`, '');
     await diagnose(site, restart);
     await eventually(
       () => host.sh('moldau groups lag connect-archive --max 0 | grep "orders  *0  *1  *1 "'),
       POLLING,
     );
+    await site.produce('orders', ['malformed']);
+    await assertShows(site, deadLetters, /Dead letters/);
   },
 });
 

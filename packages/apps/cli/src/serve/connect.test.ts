@@ -140,6 +140,9 @@ test('a secured broker admits only administrators, and gives connectors only its
   assert.equal(await call('/api/v1/connectors', { name: 'copy', config }, { method: 'POST' }), '200 {}');
   await waitFor(() => read('connect/clicks.txt'), /^42$/);
   assert.match(broker.output, /connector\.change.*POST \/connect\/connectors\/copy/);
+  await kafka.producer().send('clicks', { value: 'not Avro' });
+  await waitFor(() => call('/connect/connectors/copy/status'), /Dead letters in the topic dlq\.connect-copy/);
+  await waitFor(() => call('/api/v1/overview'), /sink_warning/);
 
   for (const user of ['app', BUILT_IN_CONNECT.user])
     await kafka.admin.users.set({ user, password: 'secret', mechanism: 'SCRAM-SHA-512' });

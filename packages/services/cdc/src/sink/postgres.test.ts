@@ -97,6 +97,18 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
     await sinkWriter.close?.();
   });
 
+  void test('a probe finds the rejected rows, and stores neither a row nor an offset', async () => {
+    await rows('create table probed (n int check (n > 0))');
+    const sinkWriter = await sink('probed', {});
+    const writer = await open(sinkWriter);
+    const rejected: number[] = [];
+    for (const [offset, n] of [-1, 'x', 1].entries())
+      await writer.probe!([sinkRecord(offset, null, { n })], offset + 1, () => void rejected.push(offset));
+    const { position } = await open(sinkWriter);
+    await sinkWriter.close?.();
+    assert.deepEqual([rejected, await rows('select n from probed'), position], [[0, 1], [], 0]);
+  });
+
   void test('writes fewer rows in each statement after a statement timeout', async () => {
     await rows(`create table slow (n int);
       create function time_out() returns trigger language plpgsql as $$ begin

@@ -152,3 +152,27 @@ void test('a dry run checks that the directory can be created, and creates nothi
   assert.deepEqual(globSync('*', { cwd: parent }), []);
   await assert.rejects(dryRun(join(import.meta.filename, 'a')), /cannot write to "directory"/);
 });
+
+void test('stops while no record fits the columns, and continues at the first one that does', async (t) => {
+  await using broker = await startBroker({ topics: { clicks: 1 } });
+  await using kafka = connect({ brokers: broker.brokers });
+  const directory = createTempDirectory(t);
+  const send = (amount: unknown, length: number) =>
+    kafka.producer().sendMany(
+      'clicks',
+      Array.from({ length }, () => ({ value: JSON.stringify({ amount }) })),
+    );
+  await send(1, 1);
+  await send('x', 299);
+  const config = { 'format.class': 'parquet', columns: 'amount:long', 'flush.size': 50 };
+  await using sink = await archive(broker, directory, config);
+  await waitUntil(() => sink.status.state === 'stalled');
+  await send(2, 1);
+  await waitUntil(() => sink.status.connectors[0]!.records === 301);
+  await sink.close();
+  const files = globSync('clicks/*.parquet', { cwd: directory })
+    .toSorted()
+    .map((name) => parquetReadObjects({ file: new Uint8Array(readFileSync(join(directory, name))).buffer }));
+  assert.deepEqual((await Promise.all(files)).flat(), [{ amount: 1n }, { amount: 2n }]);
+  assert.equal(sink.status.connectors[0]!.deadLetters, 299);
+});

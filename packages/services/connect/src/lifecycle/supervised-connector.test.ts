@@ -2,7 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KafkaError } from '@moldau/client';
 import { MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
-import { type ConnectorDefinition, ConnectorFailure, defineSink, defineSource, RetriableError, RewindError } from '../api/connector.ts';
+import {
+  type ConnectorDefinition,
+  ConnectorFailure,
+  defineSink,
+  defineSource,
+  RetriableError,
+  RewindError,
+} from '../api/connector.ts';
 import type { PartitionWriter } from '../api/writer-api.ts';
 import { startConnectors } from '../process/start-connectors.ts';
 
@@ -17,7 +24,13 @@ const TRANSIENT = [
 async function start(simulation: SimulatedConnect, plugin: ConnectorDefinition, config: object) {
   const connectors = { shop: { 'connector.class': 'own', ...config } };
   const { logger } = simulation;
-  const running = await startConnectors({ kafka: simulation.connect('worker'), logger, plugins: [plugin], connectors });
+  const running = await startConnectors({
+    kafka: simulation.connect('worker'),
+    logger,
+    plugins: [plugin],
+    connectors,
+  });
+  running.stopped.catch(() => {});
   return () => running.status.connectors[0]!;
 }
 
@@ -69,7 +82,10 @@ void test('a sink keeps running if one flush fails during a rebalance, while ano
   SimulatedConnect.run(async (simulation) => {
     const { kafka } = simulation;
     await kafka.admin.topics.create({ topic: 'clicks', partitions: 4 });
-    await kafka.producer().sendMany('clicks', [0, 1, 2, 3].map((partition) => ({ partition, value: `${partition}` })));
+    await kafka.producer().sendMany(
+      'clicks',
+      [0, 1, 2, 3].map((partition) => ({ partition, value: `${partition}` })),
+    );
     const stored = new Set();
     let revocations = 0;
     let isAvailable = false;
@@ -80,7 +96,12 @@ void test('a sink keeps running if one flush fails during a rebalance, while ano
     });
     const status = await start(simulation, sink, SINK);
     await simulation.sleep(20 * SECOND);
-    const member = kafka.consumer({ group: 'connect-shop', topics: ['clicks'], autoCommit: false, protocol: 'classic' });
+    const member = kafka.consumer({
+      group: 'connect-shop',
+      topics: ['clicks'],
+      autoCommit: false,
+      protocol: 'classic',
+    });
     void member.start();
     await simulation.sleep(30 * SECOND);
     isAvailable = true;
@@ -88,7 +109,7 @@ void test('a sink keeps running if one flush fails during a rebalance, while ano
     await simulation.sleep(30 * SECOND);
     assert.ok(revocations > 1);
     assert.deepEqual([status().state, stored.size], ['running', 4]);
-    assert.ok(!simulation.logged.some(({ fields }) => fields.event === 'connector.interrupted'));
+    assert.ok(!simulation.logged.some(({ event }) => event === 'connector.interrupted'));
   }));
 
 void test('a source is stalled after a transient error, is opened again, and fails at a permanent one', () =>

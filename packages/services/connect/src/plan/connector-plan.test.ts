@@ -117,3 +117,34 @@ void test('keeps a password in a URL out of error messages', async () => {
   assert.match(second!, /b: "connection.url" is invalid. The parameter sslmode/);
   assert.doesNotMatch(`${first} ${second}`, /hidden/);
 });
+
+void test('only a sink for events with a Moldau name has dead letters by default', async () => {
+  const search = { 'connector.class': 'search', 'connection.url': 'http://x' };
+  const postgres = { 'connector.class': 'postgres', 'connection.url': 'postgres://x/shop' };
+  const events = [
+    search,
+    postgres,
+    { 'connector.class': 'files', directory: 'x' },
+    { 'connector.class': 's3', 's3.bucket.name': 'shop' },
+    { 'connector.class': 'hdfs', 'hdfs.url': 'http://x' },
+    { 'connector.class': 'webhook', 'http.url': 'http://x' },
+  ];
+  const others = [
+    HOOK,
+    { ...search, 'errors.tolerance': 'none' },
+    { ...search, 'write.method': 'replica' },
+    { ...search, 'connector.class': 'ElasticsearchSinkConnector' },
+    { ...postgres, 'insert.mode': 'upsert', 'pk.mode': 'record_key' },
+    { ...postgres, 'connector.class': 'debezium-postgres' },
+  ];
+  for (const [configs, topic] of [
+    [events, 'dlq.connect-my-shop'],
+    [others, undefined],
+  ] as const)
+    for (const config of configs) {
+      const [sink] = await plan({ 'my shop': { ...config, topics: 'clicks' } });
+      assert.ok(sink?.kind === 'sink');
+      assert.equal(sink.common['errors.deadletterqueue.topic.name'], topic);
+      assert.equal(sink.common['errors.tolerance'] === 'all', topic !== undefined);
+    }
+});

@@ -3,7 +3,7 @@
 // Invariant: the default topic is limited in size and age, because anonymous requests can fill it.
 
 import type { Kafka, Producer } from '@moldau/client';
-import { createTopicIfMissing, type DeadLetterDraft, sendDeadLetter } from '@moldau/client/service';
+import { type DeadLetterDraft, sendDeadLetter } from '@moldau/client/service';
 
 export interface DeadLetterTopicOptions {
   readonly kafka: Kafka;
@@ -18,6 +18,7 @@ export interface DeadLetterTopicOptions {
 export const DEFAULT_DEAD_LETTER_TOPICS = String.raw`dlq\.connect-.*`;
 
 const MAX_CONNECTOR_NAME_LENGTH = 200;
+const CHECK_INTERVAL_MS = 1000;
 const MIB = 1024 * 1024;
 const DAY_MS = 86_400_000;
 const DEFAULT_TOPIC_CONFIGS = {
@@ -33,7 +34,8 @@ export class DeadLetterTopic {
   readonly name: string;
   readonly #options: DeadLetterTopicOptions;
   readonly #producer: Producer;
-  #created: Promise<void> | undefined;
+  #checkedAtMs = -Infinity;
+  #check: Promise<void> | undefined;
 
   constructor(options: DeadLetterTopicOptions) {
     this.name = options.topic ?? defaultDeadLetterTopic(options.connector);
@@ -48,8 +50,9 @@ export class DeadLetterTopic {
    * @throws KafkaError
    */
   async send(draft: DeadLetterDraft): Promise<void> {
-    // An operator can delete the topic to empty it, so every call checks the client's cached metadata.
-    await (this.#created ??= this.#createIfMissing().finally(() => (this.#created = undefined)));
+    // An operator can delete the topic to empty it. The producer would wait for it until its timeout.
+    if (this.#options.kafka.cluster.clock.monotonic() - this.#checkedAtMs >= CHECK_INTERVAL_MS)
+      await (this.#check ??= this.#createIfMissing().finally(() => (this.#check = undefined)));
     await sendDeadLetter(this.#producer, this.name, draft);
   }
 
@@ -73,12 +76,20 @@ export class DeadLetterTopic {
 
   async #createIfMissing(): Promise<void> {
     const { kafka, connector, replicationFactor = -1 } = this.#options;
-    await createTopicIfMissing(kafka, {
-      topic: this.name,
-      partitions: 1,
-      ...(replicationFactor > 0 && { replicationFactor }),
-      ...(this.name === defaultDeadLetterTopic(connector) && { configs: DEFAULT_TOPIC_CONFIGS }),
-    });
+    const [described] = await kafka.admin.topics.describe([this.name]);
+    if (described!.error?.code === 'UNKNOWN_TOPIC_OR_PARTITION') {
+      const [created] = await kafka.admin.topics.create([
+        {
+          topic: this.name,
+          partitions: 1,
+          ...(replicationFactor > 0 && { replicationFactor }),
+          ...(this.name === defaultDeadLetterTopic(connector) && { configs: DEFAULT_TOPIC_CONFIGS }),
+        },
+      ]);
+      if (created!.error !== undefined && created!.error.code !== 'TOPIC_ALREADY_EXISTS')
+        throw created!.error;
+    }
+    this.#checkedAtMs = kafka.cluster.clock.monotonic();
   }
 }
 

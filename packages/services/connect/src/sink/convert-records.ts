@@ -5,7 +5,8 @@
 
 import { DELETE_HEADER } from '@moldau/change-events';
 import type { ConsumerRecord, Headers, HeaderValue } from '@moldau/client';
-import type { RawRecord } from '@moldau/client/records';
+import { MAX_RECORD_HEADERS, type RawRecord } from '@moldau/client/records';
+import { REDRIVE_FOR_HEADER } from '@moldau/client/service';
 import { findSchemaId, SCHEMA_ID_HEADERS } from '@moldau/schemas/client/wire-format';
 import { conform } from '@moldau/schemas/data/conform';
 import { type Data, type DataSchema, memoizeBySchema } from '@moldau/schemas/data/schema';
@@ -74,6 +75,13 @@ export async function convertRecords(
     }
   }
   return { records: converted, rejected };
+}
+
+/** Whether the record is the copy of another connector's dead letter, whose original this sink has had. */
+export function isRedrivenForOther({ headers }: RawConsumerRecord, connector: string): boolean {
+  // Reading more headers than the limit throws.
+  if (headers.size === 0 || headers.size > MAX_RECORD_HEADERS) return false;
+  return (headers.text(REDRIVE_FOR_HEADER) ?? connector) !== connector;
 }
 
 type Pair = readonly [name: string, value: Uint8Array | null];

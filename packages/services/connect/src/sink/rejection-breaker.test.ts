@@ -30,11 +30,19 @@ async function start(simulation: SimulatedConnect, config = {}) {
     }),
   });
   const shop = { 'connector.class': 'events', topics: 'clicks', 'value.converter': 'json', ...config };
-  const running = await startConnectors({ kafka: simulation.connect('worker'), logger, plugins: [events], connectors: { shop } });
+  const running = await startConnectors({
+    kafka: simulation.connect('worker'),
+    logger,
+    plugins: [events],
+    connectors: { shop },
+  });
   const producer = kafka.producer();
   /** Returns the status after the sink has had time for the records. */
   const send = async (values: readonly number[], { partition = 0, headers = {} } = {}) => {
-    await producer.sendMany('clicks', values.map((value) => ({ value: String(value), partition, headers })));
+    await producer.sendMany(
+      'clicks',
+      values.map((value) => ({ value: String(value), partition, headers })),
+    );
     await simulation.sleep(20 * SECOND);
     return running.status.connectors[0]!;
   };
@@ -47,7 +55,7 @@ void test('sets a rejected record aside in a limited topic, and still warns afte
     const { state, warning } = await send([1, -1, 2]);
     assert.deepEqual([state, destination.stored], ['running', [1, 2]]);
     assert.match(warning!, /dlq\.connect-shop .*: 1\. .*clicks-0 at offset 1 .*bad click/);
-    assert.ok(simulation.logged.some(({ fields }) => fields.event === 'sink.records_skipped'));
+    assert.ok(simulation.logged.some(({ event }) => event === 'sink.records_skipped'));
     await running.close();
     assert.match((await (await start(simulation)).send([3])).warning!, /dlq\.connect-shop: 1/);
   }));
@@ -61,7 +69,7 @@ void test('creates a deleted dead-letter topic again, with its limits', () =>
     await send([-1]);
     assert.partialDeepStrictEqual(await send([1]), { state: 'running', deadLetters: 2 });
     assert.deepEqual(destination.stored, [1]);
-    const { configs } = await admin.configs.describe({ type: 'topic', name: LETTERS });
+    const configs = await admin.configs.describe({ type: 'topic', name: LETTERS });
     assert.equal(configs.get('retention.bytes')?.value, String(64 * 1024 * 1024));
   }));
 

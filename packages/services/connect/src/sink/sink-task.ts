@@ -16,7 +16,7 @@
 
 import type { Consumer, FetchedRecords, Kafka, Logger, OwnedPartition, TopicPartition } from '@moldau/client';
 import type { OffsetResetMessage as OffsetReset } from '@moldau/client/diagnostics';
-import { canMissTombstones, hasMoved, REDRIVE_FOR_HEADER, type SupervisedLoop } from '@moldau/client/service';
+import { canMissTombstones, hasMoved, type SupervisedLoop } from '@moldau/client/service';
 import { partitionKey, sleep } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
 import { RewindError, RetriableError, type RetryPolicy } from '../api/connector.ts';
@@ -31,7 +31,7 @@ import { Refills } from './refills.ts';
 import { RewindFollower } from './rewind-follower.ts';
 import type { RewindReport } from './rewind-warning.ts';
 import { RewoundLogs } from './rewound-logs.ts';
-import { type RawConsumerRecord, convertRecords } from './convert-records.ts';
+import { type RawConsumerRecord, convertRecords, isRedrivenForOther } from './convert-records.ts';
 import { compileTopicsRegex, type SinkConfig, sinkGroupId } from './sink-config.ts';
 
 type RawConsumer = Consumer<RawConsumerRecord>;
@@ -277,9 +277,7 @@ export class SinkTask {
     };
     const { name, isReplica } = this.#options;
     // A replica needs a record that was redriven for another sink, because compaction removes the original.
-    const own = records.filter(
-      ({ headers }) => isReplica || (headers.text(REDRIVE_FOR_HEADER) ?? name) === name,
-    );
+    const own = isReplica ? records : records.filter((record) => !isRedrivenForOther(record, name));
     const convert = (from: number): ReturnType<typeof convertRecords> =>
       convertRecords(own, from, this.#options.conversion, (record) => source.raw(record));
     try {

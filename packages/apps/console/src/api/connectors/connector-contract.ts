@@ -28,6 +28,7 @@ export const ConnectorSummary = z
       ),
     tasks: z.number().int(),
     runningTasks: z.number().int().describe('Without the tasks that are stalled.'),
+    hasWarning: z.boolean().describe('Whether a task has a warning, for example about dead letters.'),
     topics: z.array(z.string()).describe('The topics that the config names, or else those that it has used.'),
     group: z.string().nullable().describe("A sink's consumer group."),
     lag: z.number().nullable().describe("The group's lag in records, if the user may see it."),

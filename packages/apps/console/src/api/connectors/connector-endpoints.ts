@@ -478,6 +478,7 @@ function summarize(
     state: connectorState(connector, tasks, group),
     tasks: tasks.length,
     runningTasks: tasks.filter((task) => taskState(task) === 'RUNNING').length,
+    hasWarning: tasks.some(({ warning }) => Boolean(warning)),
     topics: [...new Set(topics.split(',').map((topic) => topic.trim()))].filter((topic) => topic !== ''),
     group: type === 'sink' ? groupId : null,
     lag: group?.lag ?? null,

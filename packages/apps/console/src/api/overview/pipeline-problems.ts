@@ -45,6 +45,16 @@ export function listPipelineProblems(
     const message = `Connector ${name} ${what}.${describeLag(lag)}`;
     return warning('failing_connector', message, action, { kind: 'connector', name });
   });
+  const ofSinks = known
+    .filter(({ type, state, hasWarning }) => type === 'sink' && hasWarning && !isUnhealthy(state))
+    .map(({ name }) =>
+      warning(
+        'sink_warning',
+        `The destination of ${name} can differ from its topics.`,
+        "See the connector's warning, and its dead letters if it has any.",
+        { kind: 'connector', name },
+      ),
+    );
   const sinkGroups = new Set(known.map(({ group }) => group));
   const ofGroups = groups
     .filter(({ name }) => !sinkGroups.has(name))
@@ -69,7 +79,7 @@ export function listPipelineProblems(
     ...(connectors instanceof Error
       ? [warning('connect_worker', connectors.message, 'The state of its connectors is unknown.')]
       : []),
-    ...limit(ofConnectors, 'connectors'),
+    ...limit([...ofConnectors, ...ofSinks], 'connectors'),
     ...limit(ofGroups, 'groups'),
   ];
 }

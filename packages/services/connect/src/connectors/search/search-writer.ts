@@ -112,7 +112,7 @@ export class SearchWriter implements SinkWriter {
   }
 
   findWarning(): string | undefined {
-    return this.#options.lateEvents?.findWarning() ?? this.#options.events.findWarning();
+    return (this.#options.lateEvents ?? this.#options.events).findWarning();
   }
 
   async #writeRecords(records: readonly SinkRecord[], context: WriteContext): Promise<void> {
