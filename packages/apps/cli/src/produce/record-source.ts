@@ -230,9 +230,15 @@ function toRedriven(deadLetter: RecordInput, to: string): RecordInput {
   if (topic !== to) throw new LineError(`it is a dead letter from ${topic}, and not from ${to}`);
   if (result.state === 'incomplete')
     throw new LineError(
-      `it is not a complete copy of the record at offset ${offset} of ${topic}-${partition}`,
+      offset < 0
+        ? 'it is not a complete copy of the rejected record'
+        : `it is not a complete copy of the record at offset ${offset} of ${topic}-${partition}`,
     );
-  return withHeaders({ ...result.record, topic, partition, timestamp: undefined }, result.addedHeaders);
+  const { record, address } = result;
+  return withHeaders(
+    { ...record, topic, partition: address.partition, timestamp: undefined },
+    address.headers,
+  );
 }
 
 function withHeaders(record: RecordInput, headers: readonly HeaderBytes[]): RecordInput {

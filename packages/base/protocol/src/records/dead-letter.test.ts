@@ -145,3 +145,14 @@ test('a record with an invalid origin is not a dead letter', () => {
     assert.equal(findOrigin({ ...CONTENT, headers: storedHeaders('moldau.dlt.', texts) }), undefined);
   assert.equal(findOrigin(CONTENT), undefined);
 });
+
+test('addresses a redrive to its sink, unless the record never reached the topic', () => {
+  const addressAt = (position: string) => {
+    const texts = { 'connector.name': 'index', partition: position, offset: position };
+    const result = redrive({ ...CONTENT, headers: storedHeaders('__connect.errors.', texts) });
+    return result.state === 'complete' && result.address;
+  };
+  const headers = [['moldau.redrive.for', new TextEncoder().encode('index')]];
+  assert.deepEqual(addressAt('2'), { partition: 2, headers });
+  assert.deepEqual(addressAt('-1'), { partition: undefined, headers: [] });
+});

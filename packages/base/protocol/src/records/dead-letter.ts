@@ -29,7 +29,7 @@ export interface RecordContent<HeaderValue = Uint8Array> {
   readonly headers: readonly Header<HeaderValue>[];
 }
 
-/** A record that could not be processed. */
+/** A record that could not be processed. Its partition and offset are -1 if it never reached its topic. */
 export interface FailedRecord {
   readonly topic: string;
   readonly partition: number;
@@ -58,6 +58,7 @@ export interface DraftOptions {
 
 export interface DeadLetterOrigin {
   readonly topic: string;
+  /** The partition and the offset are -1 if a source has rejected the record before it reached the topic. */
   readonly partition: number;
   readonly offset: number;
   /** The group or connector that failed to process the record. */
@@ -67,24 +68,27 @@ export interface DeadLetterOrigin {
   readonly isComplete: boolean;
 }
 
-/** `addedHeaders` follow the record's own headers when it is sent again. */
+/** Where in its topic a redriven record goes, and whom it is for. */
+export interface RedriveAddress {
+  /** Undefined lets the key choose the partition. */
+  readonly partition: number | undefined;
+  /** The headers to append to the record's. */
+  readonly headers: readonly Header<Uint8Array>[];
+}
+
 export type Redrive =
   | { readonly state: 'not-a-dead-letter' }
-  | {
-      readonly state: 'incomplete';
-      readonly origin: DeadLetterOrigin;
-      readonly addedHeaders: RecordContent['headers'];
-    }
+  | { readonly state: 'incomplete'; readonly origin: DeadLetterOrigin; readonly address: RedriveAddress }
   | {
       readonly state: 'complete';
       readonly origin: DeadLetterOrigin;
-      readonly addedHeaders: RecordContent['headers'];
+      readonly address: RedriveAddress;
       readonly record: RecordContent;
       /** The original's timestamp, if the dead letter states it. */
       readonly timestamp: number | undefined;
     };
 
-/** Names the connector for which a record was redriven. Every other reader has already had the original. */
+/** Names the sink for which a record was redriven. Every other reader has already had the original. */
 export const REDRIVE_FOR_HEADER = 'moldau.redrive.for';
 
 const PARTS = ['key', 'value', 'headers'] as const;
@@ -269,8 +273,9 @@ export function redrive({ key, value, headers }: RecordContent): Redrive {
     return bytes === null ? null : decoder.decode(bytes.subarray(0, MAX_TEXT_BYTES));
   };
   const topic = text('topic') ?? '';
-  const partition = parseInteger(text('partition'), 9);
-  const offset = parseInteger(text('offset'), 15);
+  const isUnstored = text('partition') === '-1' && text('offset') === '-1';
+  const partition = isUnstored ? -1 : parseInteger(text('partition'), 9);
+  const offset = isUnstored ? -1 : parseInteger(text('offset'), 15);
   if (!/^[\w.-]{1,249}$/.test(topic) || partition === undefined || offset === undefined)
     return { state: 'not-a-dead-letter' };
   // A share group copies records only if it is configured to. Otherwise, a dead letter looks like a
@@ -280,11 +285,14 @@ export function redrive({ key, value, headers }: RecordContent): Redrive {
   const isComplete = !hasNoContent && !headers.some(([name]) => INCOMPLETE_HEADERS.has(name));
   const consumer = text(format.consumer);
   const origin = { topic, partition, offset, consumer, reason: text(format.reason), isComplete };
-  const isFromConnector = format === FORMATS['kafka-connect'] && consumer !== null;
-  const addedHeaders = isFromConnector ? [[REDRIVE_FOR_HEADER, encoder.encode(consumer)] as const] : [];
-  if (!isComplete) return { state: 'incomplete', origin, addedHeaders };
+  const isFromSink = format === FORMATS['kafka-connect'] && !isUnstored && consumer !== null;
+  const address: RedriveAddress = {
+    partition: isUnstored ? undefined : partition,
+    headers: isFromSink ? [[REDRIVE_FOR_HEADER, encoder.encode(consumer)]] : [],
+  };
+  if (!isComplete) return { state: 'incomplete', origin, address };
   const record = { key, value, headers: headers.filter((header, index) => !isInSet(header, index)) };
-  return { state: 'complete', origin, addedHeaders, record, timestamp: parseInteger(text('timestamp'), 15) };
+  return { state: 'complete', origin, address, record, timestamp: parseInteger(text('timestamp'), 15) };
 }
 
 function parseInteger(text: string | null, maxDigits: number): number | undefined {

@@ -76,7 +76,16 @@ export async function openSupervisedConnector(
       if (running !== undefined && reason === undefined) return running.status();
       const { name, kind, maskValues } = planned;
       const { records = 0, skipped = 0, deadLetters = 0, lag = 0 } = running?.status() ?? {};
-      return { name, kind, records, skipped, deadLetters, lag, ...describeState(scope, maskValues, reason) };
+      return {
+        name,
+        kind,
+        records,
+        skipped,
+        deadLetters,
+        lag,
+        isStarting: true,
+        ...describeState(scope, maskValues, reason),
+      };
     },
   };
 }

@@ -202,7 +202,7 @@ const Origin = z
   .object({
     topic: z.string(),
     partition: int,
-    offset: int,
+    offset: int.describe('The partition and the offset are -1 if the record never reached the topic.'),
     consumer: z.string().nullable().describe('The group or connector that failed to process the record.'),
     reason: z.string().nullable(),
     isComplete: z.boolean().describe('False if the dead letter is not a complete copy of the original.'),

@@ -82,11 +82,17 @@ export function writeEndpoints(limiter: ReadLimiter): Endpoints {
             'NOT_A_DEAD_LETTER',
             `The record at offset ${offset} of ${topic}-${partition} is not a dead letter from ${to}.`,
           );
-        const { origin } = result;
+        const { origin, address } = result;
+        if (result.state === 'incomplete' && origin.offset < 0)
+          throw new ApiError(
+            409,
+            'NOT_A_DEAD_LETTER',
+            `The record at offset ${offset} of ${topic}-${partition} is an incomplete copy, and ${to} has no original.`,
+          );
         const content =
           result.state === 'complete' ? result.record : await originals.read(origin.partition, origin.offset);
-        const headers = [...content.headers, ...result.addedHeaders];
-        const record = { ...content, headers, topic: to, partition: origin.partition, timestamp: undefined };
+        const headers = [...content.headers, ...address.headers];
+        const record = { ...content, headers, topic: to, partition: address.partition, timestamp: undefined };
         bytes += sizeOf(record);
         if (bytes > MAX_REQUEST_BYTES)
           throw new ApiError(

@@ -56,6 +56,7 @@ const t = defineMessages({
     deadLetter: 'Dead letter',
     origin: (topic: string, partition: number, offset: number) =>
       `From ${topic}, partition ${partition}, offset ${offset}`,
+    rejectedFor: (topic: string) => `Rejected before it reached ${topic}`,
     failedIn: (consumer: string) => `Failed in ${consumer}`,
   },
   ko: {
@@ -77,6 +78,7 @@ const t = defineMessages({
     redrive: '재처리',
     deadLetter: '데드 레터',
     origin: (topic, partition, offset) => `원본: ${topic} 토픽, 파티션 ${partition}, 오프셋 ${offset}`,
+    rejectedFor: (topic) => `${topic} 토픽에 저장되기 전에 거부됨`,
     failedIn: (consumer) => `실패한 곳: ${consumer}`,
   },
 });
@@ -202,15 +204,19 @@ function RecordContent({
           role="note"
           className="name"
         >
-          <Anchor
-            component={Link}
-            href={`${path`/topics/${origin.topic}`}?record=${recordId(origin)}`}
-            size="sm"
-            c="inherit"
-            underline="always"
-          >
-            {t.origin(origin.topic, origin.partition, origin.offset)}
-          </Anchor>
+          {origin.offset < 0 ? (
+            t.rejectedFor(origin.topic)
+          ) : (
+            <Anchor
+              component={Link}
+              href={`${path`/topics/${origin.topic}`}?record=${recordId(origin)}`}
+              size="sm"
+              c="inherit"
+              underline="always"
+            >
+              {t.origin(origin.topic, origin.partition, origin.offset)}
+            </Anchor>
+          )}
           {origin.consumer !== null && <div>{t.failedIn(origin.consumer)}</div>}
           <div className="record-text">{origin.reason}</div>
         </Alert>
