@@ -49,7 +49,10 @@ export const ACCESS_CASES = {
     for (const topic of topics) await kafka.admin.topics.deleteRecords({ topic, partition: 0, before: 1 });
     await kafka.admin.topics.delete('described_deleted');
 
-    assert.match(await site.query("select _key from archive(open_old, 'old')"), /^200.*"ada"/);
+    assert.match(
+      await site.query("select _key from archive(open_old, 'old')"),
+      /^200 \{"isExact":true.*"ada"/s,
+    );
     await expectNoLeak(site, /^403/, [
       "from archive(described_old, 'old')",
       "from archive(described_old, 'none')",

@@ -96,7 +96,7 @@ void test('writes neither pruned files again, nor records that an operator has s
   await f.send(2, 3);
   const [commit] = await f.kafka.admin.groups.committed('connect-archive');
   await f.kafka.admin.groups.alterOffsets('connect-archive', [
-    { ...PARTITION, offset: 3, metadata: commit!.metadata! },
+    { ...PARTITION, offset: 3, metadata: commit!.metadata },
   ]);
   assert.equal((await f.expect([3])).warning, undefined);
 });
