@@ -30,6 +30,9 @@ export interface PartEditor {
   /** An example of the JSON, if the subject encodes the text. */
   readonly template: string | undefined;
   readonly error: string | undefined;
+  /** Whether a value with a JSON Schema gets the schema id. Undefined if there is no such choice. */
+  readonly addsId: boolean | undefined;
+  readonly setAddsId: (addsId: boolean) => void;
 }
 
 interface EditorOptions {
@@ -46,11 +49,16 @@ export function usePartEditor({ part, schemas, isLookingUp, original, decoded }:
     () => (decoded ? { encoding: 'schema', text: decoded.json } : original && toField(original[part])) ?? {},
   );
   const subject = schemas?.[`${part}Subject`];
-  const version = schemas?.subjects.find(({ name }) => name === subject)?.version ?? undefined;
+  const latest = schemas?.subjects.find(({ name }) => name === subject);
+  const version = latest?.version ?? undefined;
   const withoutSchema = part === 'key' && chosen.text === undefined ? 'null' : 'text';
   const encoding = chosen.encoding ?? (version === undefined ? withoutSchema : 'schema');
   const hasSchema = encoding === 'schema';
   const usesSubject = hasSchema && version !== undefined && decoded === undefined;
+  const [wantsId, setAddsId] = useState(false);
+  const needsId =
+    part === 'key' || schemas?.validation?.some((each) => each.part === part && each.id !== 'off');
+  const addsId = usesSubject && latest?.type === 'JSON' && needsId !== true ? wantsId : undefined;
   const versionUrl = path`/subjects/${subject ?? ''}/versions/${version ?? ''}`;
   const { data } = useApi<{ json: string }>(
     `${versionUrl}/template`,
@@ -69,18 +77,29 @@ export function usePartEditor({ part, schemas, isLookingUp, original, decoded }:
     enabled: hasSchema && encodeUrl !== undefined && json !== '',
     gcTime: 0,
   });
+  const result = addsId === false && encoded.isSuccess ? json : encoded.data;
   const change = (next: Partial<Field>): void => {
     // JSON and its encoded bytes have no text in common, so a switch replaces the text.
     if (next.encoding === 'schema')
       choose({ ...next, text: decoded?.json ?? ((encoding === 'text' && field.text) || undefined) });
     else if (hasSchema && next.encoding === 'base64')
-      choose(toField(encoded.data ?? original?.[part] ?? { base64: '' }));
+      choose(toField(result ?? original?.[part] ?? { base64: '' }));
     else choose(changeField(chosen, next));
   };
   const isPending = isLookingUp && (chosen.encoding === undefined || usesSubject);
-  const ifEncoded = json === field.text && encoded.isSuccess ? encoded.data : undefined;
+  const ifEncoded = json === field.text && encoded.isSuccess ? result : undefined;
   const bytes = isPending ? undefined : hasSchema ? ifEncoded : fromField(field);
-  return { field, change, bytes, subject, version, template, error: encoded.error?.message };
+  return {
+    field,
+    change,
+    bytes,
+    subject,
+    version,
+    template,
+    error: encoded.error?.message,
+    addsId,
+    setAddsId,
+  };
 }
 
 /** Typing into a null field turns it into text. */

@@ -6,6 +6,7 @@
 import {
   ActionIcon,
   Button,
+  Checkbox,
   Group,
   Input,
   NativeSelect,
@@ -53,6 +54,7 @@ const t = defineMessages({
     encodingOf: (name: string) => `Encoding: ${name}`,
     text: 'Text',
     schema: 'Schema',
+    addsId: "Add the schema ID, which Confluent's deserializers need",
     schemaHelp: "The JSON is encoded with the original's schema.",
     subjectHelp: (subject: string, version: number) =>
       `The JSON is encoded with version ${version} of ${subject}.`,
@@ -87,6 +89,7 @@ const t = defineMessages({
     encodingOf: (name) => `인코딩: ${name}`,
     text: '텍스트',
     schema: '스키마',
+    addsId: 'Confluent 역직렬화기에 필요한 스키마 ID 추가',
     schemaHelp: 'JSON은 원본과 같은 스키마로 인코딩됩니다.',
     subjectHelp: (subject, version) => `JSON은 ${subject}의 버전 ${version} 스키마로 인코딩됩니다.`,
     noSubject: (subject) => `${subject} 서브젝트가 없거나 읽을 권한이 없습니다.`,
@@ -222,6 +225,15 @@ export function ProduceDialog({ topic: initialTopic, original, decoded, close, o
           </Suspense>
         )}
         <SchemaStatus editor={value} help={valueHelp()} />
+        {value.addsId !== undefined && (
+          <Checkbox
+            size="xs"
+            mt="xs"
+            label={t.addsId}
+            checked={value.addsId}
+            onChange={({ currentTarget }) => value.setAddsId(currentTarget.checked)}
+          />
+        )}
       </Stack>
       <Stack gap={6} align="flex-start">
         <Input.Label labelElement="div">{t.headers}</Input.Label>
