@@ -21,6 +21,7 @@ import {
 } from '@moldau/connect/toolkit';
 import { parseJson } from '@moldau/schemas/data/json';
 import type { DataSchema } from '@moldau/schemas/data/schema';
+import { declaredSchema } from '@moldau/schemas/json-schema/declared-schema';
 import { Client } from 'pg';
 
 const testDb = await testDatabase('sink');
@@ -82,6 +83,21 @@ const write = (
   );
 
 describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
+  void test("takes column types from the topic's JSON Schema, and keeps undeclared properties", async () => {
+    const properties = {
+      sum: { type: 'number', multipleOf: 0.01 },
+      at: { type: 'string', format: 'date-time' },
+    };
+    const declared = declaredSchema({ text: JSON.stringify({ properties }), references: [] });
+    const at = '2026-03-01T12:30:00+09:00';
+    const records = [{ sum: 5, at, other: 'a' }, { sum: 'old' }].map((value, offset) => ({
+      ...sinkRecord(offset, null, value),
+      declaredSchema: declared,
+    }));
+    assert.match((await writeRecords('declared', CREATES, records)).join(), /^1: Field "sum"/);
+    assert.deepEqual(await rows('SELECT sum, at, other FROM declared'), [['5.00', new Date(at), 'a']]);
+  });
+
   void test('creates the table and adds columns with the types of the fields', async () => {
     const sinkWriter = await sink('made');
     const writer = await open(sinkWriter);
