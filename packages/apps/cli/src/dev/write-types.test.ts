@@ -33,3 +33,12 @@ test("writes only changed types inside their directory, and deletes obsolete one
   await write('a/../../b');
   assert.deepEqual(readdirSync(schemas), ['a+47+..+47+..+47+b.ts', 'own.ts']);
 });
+
+test("gives the integers of a topic's JSON Schema the type that validatedJson() returns", async () => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'moldau-types-'));
+  const schema = JSON.stringify({ type: 'object', properties: { count: { type: 'integer' } } });
+  const text = JSON.stringify({ topics: { clicks: { schema: { type: 'JSON', schema } } } });
+  const registry = () => new RegistryClient({ url: 'http://unused.invalid' });
+  await writeTypes(readProject('moldau.yaml', { text }), directory.path, registry, { note: () => {} });
+  assert.match(readFileSync(join(directory.path, 'schemas', 'clicks-value.ts'), 'utf8'), /count\?: number;/);
+});

@@ -34,7 +34,7 @@ export async function writeTypes(
   for (const { name, config } of project.connectors)
     if (POSTGRES_SOURCE.test(config['connector.class'] ?? ''))
       generators.set(toPath('tables', name), async () =>
-        (await import('@moldau/cdc/verify')).rowTypes(config, { longs }),
+        (await import('@moldau/cdc/verify')).rowTypes(config, { longs: 'bigint' }),
       );
   for (const path of globSync('{schemas,tables}/*.ts', { cwd: directory }).map((file) =>
     join(directory, file),
@@ -67,5 +67,5 @@ async function generateSchemaTypes(
   const schema = { schemaType: type, schema: text, references: await Promise.all(versioned) };
   // These are the defaults of validatedJson() and of the other serdes.
   const longs = isOnTopic && type === 'JSON' ? 'number' : 'bigint';
-  return generateTypes(await registry().resolve(schema), { origin: subject, longs: 'bigint' });
+  return generateTypes(await registry().resolve(schema), { origin: subject, longs });
 }
