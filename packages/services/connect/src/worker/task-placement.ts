@@ -57,7 +57,9 @@ export function placeTasks(
 /** @param collectors the task of each collector, or undefined for one that is paused or stopped */
 export function summarizeCollectors(collectors: readonly (WorkerTask | undefined)[]): CollectorsState {
   if (collectors.length === 0) return 'none';
-  const states = collectors.map((task) => task?.state);
+  const states = collectors.map((task) =>
+    task?.state === 'RUNNING' && task.status?.isStarting ? 'UNASSIGNED' : task?.state,
+  );
   if (states.includes('UNASSIGNED')) return 'starting';
   return states.every((state) => state === 'RUNNING') ? 'running' : 'interrupted';
 }

@@ -54,7 +54,9 @@ export const httpSource = defineSource({
   collectorPath: ({ path }) => path,
   check: (config, raw) => [
     ...(raw.topic === undefined ? ['"topic" is required.'] : []),
-    ...(config.path.startsWith('/') ? [] : ['"path" must start with /.']),
+    ...(/^\/[\w.~%/-]*$/.test(config.path)
+      ? []
+      : ['"path" must start with /, and have only letters, digits and - . _ ~ % /.']),
     ...config['cors.origins'].flatMap(checkOrigin),
     ...checkFactNames(config.enrich),
   ],
