@@ -42,11 +42,12 @@ export async function queryTables(
       listTopics: () => Object.keys(tables),
       openTables(references) {
         result.references.push(...references);
-        return references.map(({ arguments: [name = ''] }) => {
+        const shapes = references.map(({ arguments: [name = ''] }) => {
           const table = tables[name];
           if (table === undefined) throw new QueryError('TABLE_NOT_FOUND', name);
           return { columns: table.columns, estimatedRows: table.rows.length };
         });
+        return { shapes, attempt: {} };
       },
       startScan(index, scan) {
         const name = result.references[index]!.arguments[0]!;
@@ -75,7 +76,7 @@ export async function queryTables(
         if (event.type === 'rows') result.rows.push(...event.rows);
       },
       fail() {},
-      preventRestart() {},
+      setBounds() {},
     });
     result.notices.push(...notices);
     return result;

@@ -11,6 +11,8 @@ interface TopicCleanup {
   readonly compactionLagMs: number;
   /** It then keeps a tombstone for this long. */
   readonly deleteRetentionMs: number;
+  /** The age before which retention deletes no record. It is 0 unless a time is the only limit. */
+  readonly minRetentionMs: number;
 }
 
 interface ReaderTimes {
@@ -41,6 +43,7 @@ export async function describeCleanup(
     found.set(item.name, {
       compacts: policy.includes('compact'),
       expires: policy.includes('delete') && (read('retention.ms') >= 0 || read('retention.bytes') >= 0),
+      minRetentionMs: read('retention.bytes') < 0 ? Math.max(0, read('retention.ms')) : 0,
       compactionLagMs: read('min.compaction.lag.ms'),
       deleteRetentionMs: read('delete.retention.ms'),
     });

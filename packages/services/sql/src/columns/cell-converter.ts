@@ -4,14 +4,15 @@
 
 import { resolveFields } from '@moldau/schemas/codec/resolve-fields';
 import { DataError, describeValue } from '@moldau/schemas/data/data-error';
-import { isNumeric, toUnscaled } from '@moldau/schemas/data/exact-number';
+import { isNumeric, shortestFloat32, toUnscaled } from '@moldau/schemas/data/exact-number';
 import { parseJson } from '@moldau/schemas/data/json';
 import { decimalValue, getLogicalType, temporalText } from '@moldau/schemas/data/logical-type';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import { type DataSchema, getField, isPlainObject } from '@moldau/schemas/data/schema';
 import type { ColumnType } from '../tables/table.ts';
+import { foldCase } from './field-names.ts';
 import { findDouble } from './number-range.ts';
-import { getTimeKind, readTime, toTimeCell } from './time-cells.ts';
+import { getTimeKind, readTime, type TimeKind, toTimeCell } from './time-cells.ts';
 import type { FieldColumn } from './type-inference.ts';
 
 export type CellConverter = (value: unknown) => unknown;
@@ -25,7 +26,7 @@ const MAX_FAST_UNSCALED = 1e15;
 const MAX_FAST_SCALE = 22;
 
 /**
- * @param type a result of TypeInference
+ * @param type a result of chooseColumns()
  * @param schema the schema of the values, or undefined for JSON
  */
 export function createCellConverter(
@@ -34,8 +35,13 @@ export function createCellConverter(
   onMisfit: OnMisfit,
 ): CellConverter {
   const convert = selectConverter(type, schema?.type === 'json' ? undefined : schema, onMisfit);
+  const maxSize = 'maxDigits' in type ? 10 ** type.maxDigits : Infinity;
   return (value) => {
     if (value === null || value === undefined) return null;
+    if (maxSize < Infinity && isNumeric(value) && Math.abs(Number(value)) >= maxSize) {
+      onMisfit(`The query fails with a number as large as ${describeValue(value)}.`);
+      return null;
+    }
     try {
       const cell = convert(value);
       if (cell !== undefined) return cell;
@@ -50,15 +56,40 @@ export function createCellConverter(
 
 /** Returns a function from an object with the schema `parent` to the cell of one of its fields. */
 export function createFieldConverter(
-  { field, type, readers }: FieldColumn,
+  column: FieldColumn,
   parent: DataSchema | undefined,
   onMisfit: OnMisfit,
 ): (object: object) => unknown {
+  const { field, type, readers } = column;
+  const checkSpelling = createSpellingCheck(column, onMisfit);
   const resolved = parent && resolveFields(parent, readers).find(({ name }) => name === field);
   const convert = createCellConverter(type, resolved?.schema, onMisfit);
-  if (resolved !== undefined) return (object) => convert(resolved.read(object));
-  const isRenamed = parent?.fields?.some((each) => each.field === field) ?? false;
-  return isRenamed ? () => null : (object) => convert(getField(object, field));
+  const isRenamed = resolved === undefined && parent?.fields?.some((each) => each.field === field) === true;
+  if (isRenamed) return () => null;
+  return (object) => {
+    const value = resolved === undefined ? getField(object, field) : resolved.read(object);
+    checkSpelling?.(object, value !== undefined);
+    return convert(value);
+  };
+}
+
+/** Returns a function that reports `PAGE` if the object lacks `page`, or if the query names both. */
+function createSpellingCheck(
+  { field, names }: FieldColumn,
+  onMisfit: OnMisfit,
+): ((object: object, hasField: boolean) => void) | undefined {
+  if (names === undefined) return undefined;
+  const key = foldCase(field);
+  const isVariant = (name: string): boolean =>
+    name.length === key.length && name !== field && foldCase(name) === key && !names.isSuffixed(name);
+  const spelled = [...names.usage.names].filter(isVariant);
+  return (object, hasField) => {
+    if (hasField && spelled.length === 0) return;
+    const variants = hasField ? spelled : Object.keys(object).filter(isVariant);
+    const name = variants.find((each) => (getField(object, each) ?? null) !== null);
+    if (name !== undefined)
+      onMisfit(`It spells the field ${describeValue(name)}, which is the column ${name}_1.`);
+  };
 }
 
 /** Returns a function that reports the first field of an object that has a value but no column. */
@@ -103,7 +134,10 @@ function selectConverter(
     case 'decimal':
       return fromNumber(schema, unscaledConverter(type.scale, 10n ** BigInt(type.precision), false));
     case 'float':
-      return (value) => (schema?.type === 'float' ? value : undefined);
+      return (value) =>
+        schema?.type === 'float' || (typeof value === 'number' && shortestFloat32(value) === value)
+          ? value
+          : undefined;
     case 'double':
       return fromNumber(schema, (value) => (isNumeric(value) ? findDouble(value) : undefined));
     case 'text':
@@ -126,7 +160,7 @@ function selectConverter(
     case 'map':
       return mapConverter(type, schema, onMisfit);
     case 'struct':
-      return structConverter(type.fields as readonly FieldColumn[], schema, onMisfit);
+      return structConverter(type, schema, onMisfit);
     default:
       return timeConverter(type.kind, schema);
   }
@@ -161,8 +195,11 @@ function textConverter(schema: DataSchema | undefined): CellConverter {
 
 function timeConverter(kind: string, schema: DataSchema | undefined): CellConverter {
   const hasNanos = kind.endsWith('_ns');
-  const timeKind = kind.replace('_ns', '');
+  const timeKind = kind.replace('_ns', '') as TimeKind;
   return (value) => {
+    // PostgreSQL writes these for any kind of time.
+    if (timeKind !== 'time' && (value === 'infinity' || value === '-infinity'))
+      return toTimeCell({ kind: timeKind, nanos: value }, hasNanos);
     const time = readTime(value, schema);
     return time?.kind === timeKind ? toTimeCell(time, hasNanos) : undefined;
   };
@@ -176,7 +213,7 @@ function mapConverter(
   const convertKey = createCellConverter(type.keys, schema?.keys, onMisfit);
   const convertValue = createCellConverter(type.values, schema?.values, onMisfit);
   return (value) => {
-    if (schema?.type !== 'map') return undefined;
+    if (schema === undefined ? !isPlainObject(value) : schema.type !== 'map') return undefined;
     const entries = value instanceof Map ? [...value] : Object.entries(value as object);
     const cells = entries.map(([key, item]) => [convertKey(key), convertValue(item)]);
     return cells.some(([key]) => key === null) ? undefined : cells;
@@ -184,15 +221,16 @@ function mapConverter(
 }
 
 function structConverter(
-  fields: readonly FieldColumn[],
+  type: Extract<ColumnType, { kind: 'struct' }>,
   schema: DataSchema | undefined,
   onMisfit: OnMisfit,
 ): CellConverter {
+  const fields = type.fields as readonly FieldColumn[];
   const converters = fields.map((field) => createFieldConverter(field, schema, onMisfit));
   const checkFields = createFieldCheck(fields, schema, onMisfit);
   return (value) => {
     if (!isStruct(value, schema)) return undefined;
-    checkFields(value);
+    if (type.isPartial !== true) checkFields(value);
     return converters.map((convert) => convert(value));
   };
 }

@@ -4,7 +4,10 @@ import { ExactNumber, toUnscaled } from '@moldau/schemas/data/exact-number';
 import { parseJson } from '@moldau/schemas/data/json';
 import { type Data, type DataSchema, decimalSchema } from '@moldau/schemas/data/schema';
 import fc from 'fast-check';
+import { chooseColumns } from './choose-columns.ts';
 import { ChunkBuilder } from './chunk-builder.ts';
+import { FieldNames } from './field-names.ts';
+import { JsonCensus } from './json-census.ts';
 import { NoticeLog } from './notice-log.ts';
 import { TypeInference } from './type-inference.ts';
 
@@ -13,11 +16,17 @@ const json = (items: string): Data[] =>
 
 /** Scans all visible columns of `values`, with the types of `sample`. */
 function build(sample: readonly Data[], values = sample) {
-  const inference = new TypeInference();
-  for (const data of sample) inference.add(data);
+  const names = new FieldNames();
+  const declared = new TypeInference();
+  const census = new JsonCensus(names);
+  for (const data of sample)
+    if (data.schema === undefined) census.add(data.value);
+    else declared.add(data);
   const notices = new NoticeLog('t');
   const builder = new ChunkBuilder({
-    inference,
+    values: chooseColumns({ names, declared, censuses: [census], reservedNames: ['_value'] }),
+    onMisfit() {},
+    undecodableRemedy: undefined,
     notices,
     metadata: [],
     getValue: ({ offset }) => values[offset]!,
@@ -34,7 +43,20 @@ for (const [items, kind, cells] of [
   ['19.99, 20, 12345678901234567.80', 'decimal', [19_990_000, 20_000_000, 12_345_678_901_234_567_800_000n]],
   ['0.8444218515250481, 0.10000000000000001, 3', 'double', [0.844_421_851_525_048_1, 0.1, 3]],
   ['1e300, 9007199254740993', 'json', ['1e300', '9007199254740993']],
-  ['1, "1"', 'json', ['1', '"1"']],
+  ['[1, "1"]', 'list', [['1', '"1"']]],
+  [
+    '"1970-01-01 09:00:01+09", "1970-01-01T05:30:02.000+0530", "1970-01-01 00:00:03 UTC"',
+    'timestamptz',
+    [1e6, 2e6, 3e6],
+  ],
+  [
+    '"1970-01-01T09:00+09:00[Asia/Seoul]", "1969-12-31 23:15:30-00:44:30", "infinity"',
+    'timestamptz',
+    [0, 0, 2n ** 63n - 1n],
+  ],
+  ['"1970-01-01 00:00:01,5", "0001-01-01 00:00:00"', 'timestamp', [1.5e6, -62_135_596_800_000_000n]],
+  ['"1970-01-01 00:00:00 CST"', 'text', ['1970-01-01 00:00:00 CST']],
+  ['0.5, 1, 0.30000000000000004', 'decimal', [5n * 10n ** 16n, 10n ** 17n, 30_000_000_000_000_004n]],
   ['"1970-01-03"', 'date', [2]],
   ['"1970-01-01T09:00:00.000001+09:00"', 'timestamptz', [1]],
   ['"1969-12-31T23:59:59.999999999Z"', 'timestamptz_ns', [-1]],
@@ -129,10 +151,26 @@ test('holds unsampled prices with up to six fraction digits exactly', () => {
   );
 });
 
-test('gives no notice for any JSON that was sampled', () => {
+test('gives no notice for any JSON that all records have', () => {
+  // A list can mix numbers that no single type holds.
+  const values = fc
+    .json({ maxDepth: 3 })
+    .map((text) =>
+      JSON.stringify(JSON.parse(text), (_, value: unknown) => (typeof value === 'number' ? 1.5 : value)),
+    );
   fc.assert(
-    fc.property(fc.array(fc.json({ maxDepth: 3 }), { minLength: 1, maxLength: 4 }), (items) => {
-      assert.deepEqual(build(json(items.join())).notices, []);
+    fc.property(fc.oneof(values, fc.json({ maxDepth: 0 })), (item) => {
+      assert.deepEqual(build(json(`${item},${item}`)).notices, []);
+    }),
+  );
+});
+
+test('infers the same columns from any order of the records', () => {
+  const objects = fc.dictionary(fc.constantFrom('a', 'A', 'a_1', 'b', ''), fc.jsonValue({ maxDepth: 2 }));
+  fc.assert(
+    fc.property(fc.array(objects, { minLength: 2 }), (items) => {
+      const values = json(JSON.stringify(items).slice(1, -1));
+      assert.deepEqual(build(values.toReversed()).columns, build(values).columns);
     }),
   );
 });

@@ -1,9 +1,9 @@
 // Collects the records that make a table inexact, as one notice for each problem.
 //
-// Invariant: a record counts once for a problem, however often and in whichever order it is scanned. That
-// takes one bit for each offset near an affected record.
+// Invariant: a record counts once for a problem, however often and in whichever order it is scanned.
 
 import type { Notice } from '../query.ts';
+import { PositionSet } from './position-set.ts';
 
 export interface Position {
   readonly partition: number;
@@ -20,13 +20,9 @@ export interface Problem {
 
 interface Entry {
   readonly problem: Problem;
-  /** Bit sets of offsets, by partition and page. */
-  readonly pages: Map<string, Uint8Array>;
-  count: number;
+  readonly records: PositionSet;
   first: Position & { readonly detail: string };
 }
-
-const PAGE_OFFSETS = 4096;
 
 export class NoticeLog {
   readonly #topic: string;
@@ -39,20 +35,14 @@ export class NoticeLog {
   /** @param detail a sentence about this record */
   add(problem: Problem, { partition, offset }: Position, detail: string): void {
     const first = { partition, offset, detail };
-    const entry: Entry = this.#entries.get(problem.summary) ?? { problem, pages: new Map(), count: 0, first };
+    const entry: Entry = this.#entries.get(problem.summary) ?? { problem, records: new PositionSet(), first };
     this.#entries.set(problem.summary, entry);
     if ((partition - entry.first.partition || offset - entry.first.offset) < 0) entry.first = first;
-    const pageKey = `${partition}:${Math.floor(offset / PAGE_OFFSETS)}`;
-    const page = entry.pages.get(pageKey) ?? new Uint8Array(PAGE_OFFSETS / 8);
-    entry.pages.set(pageKey, page);
-    const index = (offset % PAGE_OFFSETS) >> 3;
-    const mask = 1 << (offset % 8);
-    if ((page[index]! & mask) === 0) entry.count++;
-    page[index]! |= mask;
+    entry.records.add(partition, offset);
   }
 
   list(): Notice[] {
-    return Array.from(this.#entries.values(), ({ problem, count, first }) => ({
+    return Array.from(this.#entries.values(), ({ problem, records: { size: count }, first }) => ({
       kind: problem.kind,
       topic: this.#topic,
       count,

@@ -1,11 +1,12 @@
-// Reads dates and times from ISO 8601 text and from logical types, and converts them to cells.
+// Reads dates and times from text and from logical types, and converts them to cells.
 //
 // Invariant: a conversion never rounds, and never mixes instants with wall-clock times.
 
 import { DataError } from '@moldau/schemas/data/data-error';
-import { NANOS_PER_DAY, parseDate, parseTimestamp } from '@moldau/schemas/data/iso-time';
+import { NANOS_PER_DAY, NANOS_PER_SECOND } from '@moldau/schemas/data/iso-time';
 import { getInfinity, getTemporalType, temporalCount } from '@moldau/schemas/data/logical-type';
 import type { DataSchema } from '@moldau/schemas/data/schema';
+import { parseTimeText } from './time-text.ts';
 
 /** What a time means, regardless of its precision. */
 export type TimeKind = 'date' | 'time' | 'timestamp' | 'timestamptz';
@@ -16,7 +17,6 @@ export interface Time {
   readonly nanos: bigint | 'infinity' | '-infinity';
 }
 
-const ISO_TIME = /^\d{4}-\d\d-\d\d(T\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?(Z|[+-]\d\d:\d\d)?)?$/;
 /** DuckDB's `infinity`. Finite values are closer to zero. */
 const INFINITE_DAYS = 2n ** 31n - 1n;
 const INFINITE_COUNT = 2n ** 63n - 1n;
@@ -24,7 +24,7 @@ const INFINITE_COUNT = 2n ** 63n - 1n;
 /** Returns undefined if the value is not a date or a time. */
 export function readTime(value: unknown, schema: DataSchema | undefined): Time | undefined {
   try {
-    if (schema === undefined) return typeof value === 'string' ? parseIsoTime(value) : undefined;
+    if (schema === undefined) return typeof value === 'string' ? fromText(value) : undefined;
     const kind = getTimeKind(schema);
     if (kind === undefined) return undefined;
     const infinity = getInfinity(schema, value) ?? value;
@@ -56,9 +56,7 @@ export function toTimeCell({ kind, nanos }: Time, hasNanos: boolean): number | b
   return Number.isSafeInteger(Number(count)) ? Number(count) : count;
 }
 
-function parseIsoTime(text: string): Time | undefined {
-  const [date, time, zone] = ISO_TIME.exec(text) ?? [];
-  if (date === undefined) return undefined;
-  if (time === undefined) return { kind: 'date', nanos: parseDate(text) * NANOS_PER_DAY };
-  return { kind: zone === undefined ? 'timestamp' : 'timestamptz', nanos: parseTimestamp(text) };
+function fromText(text: string): Time | undefined {
+  const time = parseTimeText(text);
+  return time && { kind: time.kind, nanos: BigInt(time.seconds) * NANOS_PER_SECOND + BigInt(time.nanos) };
 }

@@ -1,4 +1,4 @@
-// Finds the column type for a set of values and schemas. Each instance stands for one place in the values,
+// Finds the column type for schemas and their values. Each instance stands for one place in the values,
 // and has further instances for the fields and elements at that place.
 //
 // Invariants:
@@ -6,10 +6,11 @@
 // - The size of the type is bounded, whatever the values are.
 
 import { findReader, resolveFields } from '@moldau/schemas/codec/resolve-fields';
-import { isNumeric, type Numeric } from '@moldau/schemas/data/exact-number';
+import type { Numeric } from '@moldau/schemas/data/exact-number';
 import { decimalValue, getLogicalType, getTemporalType } from '@moldau/schemas/data/logical-type';
-import { type Data, type DataSchema, isPlainObject } from '@moldau/schemas/data/schema';
+import type { Data, DataSchema } from '@moldau/schemas/data/schema';
 import type { Column, ColumnType } from '../tables/table.ts';
+import { FieldNames } from './field-names.ts';
 import { NumberRange } from './number-range.ts';
 import { getTimeKind, readTime, type Time, type TimeKind, toTimeCell } from './time-cells.ts';
 
@@ -19,17 +20,17 @@ export interface FieldColumn extends Column {
   readonly field: string;
   /** The newest schemas of the enclosing struct. They have the field's former names and its default. */
   readonly readers: readonly DataSchema[];
+  /** Defined if the query names the field. A record that spells it differently then gets a notice. */
+  readonly names?: FieldNames;
 }
 
 type Kind = 'boolean' | 'number' | 'text' | 'bytes' | 'json' | 'list' | 'map' | 'struct' | TimeKind;
 
 /** Deeper values are `json`. */
-const MAX_TYPED_DEPTH = 12;
+export const MAX_TYPED_DEPTH = 12;
 /** The limit on fields at all levels together. */
-const MAX_FIELDS = 5000;
-const MAX_COLUMNS = 1600;
-/** A nested JSON object with more names is `json`, because its names are probably data. */
-const MAX_INFERRED_FIELDS = 100;
+export const MAX_FIELDS = 5000;
+export const MAX_COLUMNS = 1600;
 const TEXT_KINDS: ReadonlySet<Kind> = new Set(['text', 'date', 'time', 'timestamp', 'timestamptz']);
 const NUMBER_KINDS = {
   int8: 'integer',
@@ -64,19 +65,14 @@ export class TypeInference {
    * @throws DataError if a value of a logical type is malformed
    */
   add({ schema, value = null }: Data): void {
-    if (this.#depth > MAX_TYPED_DEPTH) this.#kinds.add('json');
-    else if (schema !== undefined) this.#addTyped(schema, value);
-    else if (value !== null) this.#addJson(value);
+    if (schema === undefined || this.#depth > MAX_TYPED_DEPTH) this.#kinds.add('json');
+    else this.#addTyped(schema, value);
   }
 
   /** Adds a schema. Those that are added later count as older, and get its field names and defaults. */
   addVersion(schema: DataSchema): void {
     this.add({ schema, value: null });
     this.#addReaders(schema);
-  }
-
-  get hasObjects(): boolean {
-    return this.#kinds.has('struct');
   }
 
   toType(): ColumnType {
@@ -89,19 +85,15 @@ export class TypeInference {
     return kinds.length === 0 ? undefined : this.#merge(kinds);
   }
 
-  /** Returns the fields of the objects. A name that is empty or in use gets a suffix, as in `_time_1`. */
-  toFields(reservedNames: readonly string[] = []): FieldColumn[] {
-    const used = new Set(['', ...reservedNames.map((name) => name.toLowerCase())]);
-    const original = new Set(this.#fields.keys().map((name) => name.toLowerCase()));
-    return Array.from(this.#fields, ([field, inference]) => {
-      const base = field.toWellFormed().replaceAll('\0', '_');
-      const isFree = (name: string): boolean =>
-        !used.has(name.toLowerCase()) && (name === field || !original.has(name.toLowerCase()));
-      let name = base;
-      for (let suffix = 1; !isFree(name); suffix++) name = `${base}_${suffix}`;
-      used.add(name.toLowerCase());
-      return { name, field, type: inference.toType(), readers: this.#readers };
-    });
+  /** Returns the fields of the objects. */
+  toFields(): FieldColumn[] {
+    const names = new FieldNames().assignDeclared(this.#fields.keys());
+    return Array.from(this.#fields, ([field, inference]) => ({
+      name: names.get(field)!,
+      field,
+      type: inference.toType(),
+      readers: this.#readers,
+    }));
   }
 
   #addReaders(schema: DataSchema): void {
@@ -115,25 +107,13 @@ export class TypeInference {
     if (items !== undefined && this.#items !== undefined) this.#items.#addReaders(items);
   }
 
-  #addJson(value: unknown): void {
-    if (typeof value === 'string') this.#addTime(readTime(value, undefined));
-    else if (typeof value === 'boolean') this.#kinds.add('boolean');
-    else if (isNumeric(value)) this.#asNumber().add(value);
-    else if (Array.isArray(value)) this.#addItems('list', undefined, value);
-    else if (isPlainObject(value)) {
-      this.#kinds.add('struct');
-      const limit = this.#depth === 0 ? MAX_COLUMNS : MAX_INFERRED_FIELDS;
-      for (const name in value) this.#field(name, limit)?.add({ schema: undefined, value: value[name] });
-    } else this.#kinds.add('json');
-  }
-
   #addTyped(schema: DataSchema, value: unknown): void {
     if (this.#addLogical(schema, value)) return;
     switch (schema.type) {
       case 'struct':
         this.#kinds.add('struct');
         for (const field of resolveFields(schema, this.#readers))
-          this.#field(field.name, MAX_COLUMNS)?.add({
+          this.#field(field.name)?.add({
             schema: field.schema,
             value: value && field.read(value),
           });
@@ -195,9 +175,9 @@ export class TypeInference {
     return this.#numbers;
   }
 
-  #field(name: string, limit: number): TypeInference | undefined {
+  #field(name: string): TypeInference | undefined {
     if (this.#fields.has(name)) return this.#fields.get(name);
-    if (this.#fields.size < limit && this.#budget.fields-- > 0)
+    if (this.#fields.size < MAX_COLUMNS && this.#budget.fields-- > 0)
       this.#fields.set(name, new TypeInference(this));
     else this.#hasOmittedFields = true;
     return this.#fields.get(name);

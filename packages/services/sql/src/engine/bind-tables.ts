@@ -5,28 +5,42 @@
 // Each use of a table has its own function, and so its own bounds. It also has its own schema, because the
 // names of topics are case-sensitive and DuckDB's are not.
 
+import { statSync } from 'node:fs';
+import { foldCase } from '../columns/field-names.ts';
+import type { Notice } from '../query.ts';
 import { QueryError } from '../query-error.ts';
+import type { Column } from '../tables/table.ts';
+import { CapturedNames } from './captured-names.ts';
+import { findColumnUsage, hasWildcard, namedPaths } from './column-usage.ts';
 import type { Database } from './database.ts';
 import { findTables, isFileName, type TableUse } from './find-tables.ts';
-import { createScanFunction, type Host, type Scan, scanColumnName } from './scan-function.ts';
+import { hasDecimals, ROUNDED_DECIMALS, withDoubles } from './rounded-decimals.ts';
+import { createScanFunction, type Host, type Scan, scanColumnName, toDuckDbType } from './scan-function.ts';
 import { parseStatement, type Statement } from './statement.ts';
-import { allNodes, childrenOf, foldCase, quoteName, quoteString, type SyntaxNode } from './syntax-tree.ts';
+import { allNodes, childrenOf, quoteName, quoteString, type SyntaxNode } from './syntax-tree.ts';
 
 export async function bindTables(
   database: Database,
   statement: Statement,
   hasFileAccess: boolean,
   host: Host,
-): Promise<{ query: Statement; scans: Scan[] }> {
-  const { uses, listings, readsFiles } = findTables(statement, hasFileAccess);
-  // A file can be a pipe, which a second run would find empty.
-  if (readsFiles) host.preventRestart();
+): Promise<{ query: Statement; scans: Scan[]; notices: Notice[] }> {
+  const { uses, listings, files } = findTables(statement, hasFileAccess);
   checkDistinctNames(uses);
-  const shapes = host.openTables(uses.map((use) => use.reference));
   // DuckDB parses the topic in latest(clicks) as a column.
   const tableArguments = new Set(uses.flatMap(({ node }) => allNodes(node.function ?? {})));
   const nodes = allNodes(statement.root).filter((node) => !tableArguments.has(node));
   const usedNames = new Set(nodes.flatMap(namedColumns));
+  const { shapes, attempt } = host.openTables(
+    uses.map((use) => use.reference),
+    findColumnUsage(nodes, uses),
+    !files.some(canBePipe),
+  );
+  const tables = uses.map((use, index) => ({ ...use, columns: shapes[index]!.columns }));
+  const capturedNames = new CapturedNames(nodes, tables);
+  const omitted = tables.map((table) => (attempt.keepsRareNames ? [] : capturedNames.find(table)));
+  const notices = uses.flatMap((use, index) => omitted[index]!.map((column) => reportOmitted(use, column)));
+  if (attempt.roundsDecimals) notices.push(ROUNDED_DECIMALS);
   const scans = shapes.map((shape, index): Scan => ({
     ...shape,
     index,
@@ -37,8 +51,14 @@ export async function bindTables(
   qualifyDottedNames(nodes, uses, scans);
   for (const scan of scans) {
     const use = uses[scan.index]!;
-    const columns = scan.columns.filter(({ name, isHidden }) => !isHidden || usedNames.has(foldCase(name)));
-    const sources = columns.map((column) => quoteName(scanColumnName(scan, scan.columns.indexOf(column))));
+    const columns = scan.columns
+      .filter(({ name, isHidden }) => !isHidden || usedNames.has(foldCase(name)))
+      .filter((column) => !omitted[scan.index]!.includes(column));
+    const sources = columns.map((column) => {
+      const source = quoteName(scanColumnName(scan, scan.columns.indexOf(column)));
+      const isRounded = attempt.roundsDecimals === true && hasDecimals(column.type);
+      return isRounded ? `${source}::${toDuckDbType(withDoubles(column.type)).toString()}` : source;
+    });
     database.connection.registerTableFunction(createScanFunction(scan, host));
     await database.read(`
       create schema ${scan.name};
@@ -52,7 +72,7 @@ export async function bindTables(
     await database.read(`create view topics as select unnest([${names.join()}]::varchar[]) as name`);
     for (const node of listings) replaceWithView(node, 'main', 'topics');
   }
-  return { query: await printChecked(database, statement.root, hasFileAccess), scans };
+  return { query: await printChecked(database, statement.root, hasFileAccess), scans, notices };
 }
 
 /** Removes the generated prefixes from a message, or from the name of a column. */
@@ -116,14 +136,23 @@ function checkDistinctNames(uses: readonly TableUse[]): void {
   }
 }
 
-/** Returns whether the result can depend on columns that the statement does not name. */
-function hasWildcard(nodes: readonly SyntaxNode[], { node: table, name }: TableUse): boolean {
-  const isWholeRow = (node: SyntaxNode): boolean =>
-    foldCase(node.column_names?.join()) === foldCase(table.alias || name);
-  return nodes.some(
-    (node) =>
-      node.class === 'STAR' || node.type === 'PIVOT' || node.ref_type === 'NATURAL' || isWholeRow(node),
-  );
+/** A second run would find a pipe empty. */
+function canBePipe(path: string | undefined): boolean {
+  if (path === undefined || path.startsWith('/dev/')) return true;
+  try {
+    return !statSync(path).isFile();
+  } catch {
+    // It is a pattern, or DuckDB reports the error.
+    return false;
+  }
+}
+
+function reportOmitted({ node, name, reference }: TableUse, column: Column): Notice {
+  const [topic] = reference.arguments;
+  const message =
+    `A few records of "${topic}" have a field "${column.name}", which is ignored because that name has another ` +
+    `meaning in the query. To read the field, write ${node.alias || name}.${column.name}.`;
+  return { kind: 'misfit', topic, message };
 }
 
 function excludeFromStars(nodes: readonly SyntaxNode[], use: TableUse, column: string): void {
@@ -152,12 +181,5 @@ function joinedTables(node: SyntaxNode | undefined): (SyntaxNode | undefined)[] 
 }
 
 function namedColumns(node: SyntaxNode): string[] {
-  return [
-    node.column_names,
-    node.using_columns,
-    node.exclude_list,
-    node.qualified_exclude_list?.map(({ column }) => column),
-    node.replace_list?.map(({ key }) => key),
-    node.rename_list?.map(({ key }) => key.column),
-  ].flatMap((names = []) => names.map(foldCase));
+  return namedPaths(node).flat().map(foldCase);
 }

@@ -5,23 +5,25 @@ import { createBlockingProxy, toFailure } from './blocking-calls.ts';
 import { Database } from './database.ts';
 import type { WorkerData } from './execute-query.ts';
 import type { QueryHost } from './query-host.ts';
-import { runStatement } from './run-statement.ts';
+import { ColumnError, runStatement } from './run-statement.ts';
 
 const { request, ...port } = workerData as WorkerData;
 const host = createBlockingProxy<QueryHost>(port);
 try {
-  await runToEnd().catch((error: unknown) => {
-    if (!host.needsRestart()) throw error;
-    return runToEnd();
-  });
+  await runToEnd();
 } catch (error) {
   const { code, message } = toFailure(error);
   host.fail(code, message);
 }
 
 async function runToEnd(): Promise<void> {
-  const { rowCount, notices } = await run();
-  host.end(rowCount, notices);
+  try {
+    const { rowCount, notices } = await run();
+    host.end(rowCount, notices);
+  } catch (error) {
+    if (!host.restartAfter(error instanceof ColumnError ? error.failure : undefined)) throw error;
+    await runToEnd();
+  }
 }
 
 async function run(): ReturnType<typeof runStatement> {

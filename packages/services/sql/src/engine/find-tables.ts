@@ -4,10 +4,11 @@
 // - Every table name is a CTE, a topic or a permitted file. None refers to DuckDB's catalog.
 // - Table functions are allowed by name, because many of DuckDB's change configs or run further SQL.
 
+import { foldCase } from '../columns/field-names.ts';
 import type { QueryErrorCode } from '../query-error.ts';
 import type { TableReference } from '../tables/table.ts';
 import { errorAt, ONLY_QUERIES, QUOTING_HINT, type Statement } from './statement.ts';
-import { childrenOf, foldCase, quoteString, type SyntaxNode } from './syntax-tree.ts';
+import { childrenOf, quoteString, type SyntaxNode } from './syntax-tree.ts';
 
 const MAX_TABLES = 100;
 const TABLE_KINDS: readonly TableReference['kind'][] = ['topic', 'latest', 'cdc', 'store', 'archive'];
@@ -31,11 +32,12 @@ interface FoundTables {
   readonly uses: TableUse[];
   /** The nodes of SHOW TABLES. */
   readonly listings: SyntaxNode[];
-  readsFiles: boolean;
+  /** The paths of the files. A path that the query computes is undefined. */
+  readonly files: (string | undefined)[];
 }
 
 export function findTables({ sql, root }: Statement, hasFileAccess: boolean): FoundTables {
-  const found: FoundTables = { uses: [], listings: [], readsFiles: false };
+  const found: FoundTables = { uses: [], listings: [], files: [] };
   visit(root, []);
   if (found.uses.length > MAX_TABLES) reject(root, `A query can name at most ${MAX_TABLES} tables.`);
   return found;
@@ -111,7 +113,7 @@ export function findTables({ sql, root }: Statement, hasFileAccess: boolean): Fo
 
   function checkFileAccess(node: SyntaxNode): void {
     if (!hasFileAccess) reject(node, NO_FILES, 'ACCESS_DENIED');
-    found.readsFiles = true;
+    found.files.push(node.table_name ?? node.function?.arguments?.[0]?.expression.literal?.text);
   }
 
   function reject(node: SyntaxNode, message: string, code?: QueryErrorCode): never {

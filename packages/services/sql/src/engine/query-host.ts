@@ -3,12 +3,20 @@
 // Invariants:
 // - All tables are open, and so all ends are fixed, before the first scan starts.
 // - A scan is at most one chunk ahead of DuckDB.
-// - A statement restarts with wider columns at most once, and only before its columns are emitted.
+// - The caller gets the events of only one run. They are held until the columns of the tables are final.
 
-import { closestName } from '@moldau/primitives';
+import { closestName, InternalLimit } from '@moldau/primitives';
 import type { Notice, QueryEvent } from '../query.ts';
 import { QueryError, type QueryErrorCode } from '../query-error.ts';
-import type { ScanRequest, Table, TableContext, TableReference } from '../tables/table.ts';
+import type {
+  ColumnUsage,
+  ScanBounds,
+  ScanRequest,
+  Table,
+  TableContext,
+  TableReference,
+} from '../tables/table.ts';
+import { type Attempt, ColumnSearch, type TypeFailure } from './column-search.ts';
 import { type EncodedVector, encodeVector } from './encode-vector.ts';
 import { addTypeHint } from './type-hints.ts';
 
@@ -26,18 +34,24 @@ interface Scan {
   ahead?: Promise<IteratorResult<EncodedChunk, undefined>>;
 }
 
+type Output =
+  /** The events are JSON, which takes a fraction of their memory. */
+  | { readonly state: 'holding'; readonly search: ColumnSearch; readonly events: string[]; length: number }
+  | { readonly state: 'restarting' }
+  | { readonly state: 'streaming' };
+
+/** For a longer result, the tables count their remaining rows in a pass of their own. */
+const MAX_HELD_LENGTH = new InternalLimit('sql.held-result-length', 16 * 1024 * 1024);
+
 export class QueryHost {
   readonly #context: TableContext;
   readonly #open: OpenTable;
   readonly #scans: Scan[] = [];
   readonly #progress = { scannedOffsets: 0, totalOffsets: 0 };
   #tables: readonly Table[] = [];
-  readonly #opened = new Map<string, Promise<Table>>();
-  readonly #widened = new Map<Table, Table>();
-  #sampledReference: TableReference | undefined;
+  #search: ColumnSearch | undefined;
+  #output: Output = { state: 'streaming' };
   #emptyReference: TableReference | undefined;
-  #mayRestart = true;
-  #heldColumns: QueryEvent | undefined;
   #hasNewProgress = false;
   #offer: { readonly event: QueryEvent; readonly taken: () => void } | undefined;
   #failure: QueryError | undefined;
@@ -84,17 +98,35 @@ export class QueryHost {
     return this.#context.source.listTopics();
   }
 
-  async openTables(references: readonly TableReference[]): Promise<TableShape[]> {
+  /** Starts a run. All runs of a statement pass the same arguments. */
+  async openTables(
+    references: readonly TableReference[],
+    usage: ColumnUsage,
+    canRestart: boolean,
+  ): Promise<{ shapes: TableShape[]; attempt: Attempt }> {
+    const search = (this.#search ??= await this.#startSearch(references, usage));
+    if (!canRestart) await search.useWholeTables();
+    else if (search.canChange) this.#output = { state: 'holding', search, events: [], length: 0 };
+    const shapes = this.#tables.map(({ columns, estimatedRows }) => ({ columns, estimatedRows }));
+    return { shapes, attempt: search.attempt };
+  }
+
+  async #startSearch(references: readonly TableReference[], usage: ColumnUsage): Promise<ColumnSearch> {
+    const opened = new Map<string, Promise<Table>>();
     const tables = references.map((reference) => {
       const key = JSON.stringify(reference);
-      const table = this.#opened.get(key) ?? this.#openOrSuggest(reference);
-      this.#opened.set(key, table);
+      const table = opened.get(key) ?? this.#openOrSuggest(reference, usage);
+      opened.set(key, table);
       return table;
     });
-    this.#tables = (await Promise.all(tables)).map((table) => this.#widened.get(table) ?? table);
-    this.#sampledReference = references.find((_, index) => this.#tables[index]!.widen !== undefined);
+    this.#tables = await Promise.all(tables);
     this.#emptyReference = references.find((_, index) => this.#tables[index]!.estimatedRows === 0);
-    return this.#tables.map(({ columns, estimatedRows }) => ({ columns, estimatedRows }));
+    return new ColumnSearch(this.#tables, usage);
+  }
+
+  /** @param bounds by table */
+  setBounds(bounds: readonly ScanBounds[]): void {
+    this.#search!.bounds = bounds;
   }
 
   /** Returns the ID of the scan. It reads nothing yet. */
@@ -113,38 +145,35 @@ export class QueryHost {
     return value;
   }
 
-  /** Otherwise, `emit()` and `end()` throw if wider columns would hold values that have not fit. */
-  preventRestart(): void {
-    this.#mayRestart = false;
+  /** Returns whether the statement runs again, with other columns. */
+  async restartAfter(failure: TypeFailure | undefined): Promise<boolean> {
+    this.#throwIfFailed();
+    this.#endScans();
+    const output = this.#output;
+    this.#output = { state: 'streaming' };
+    if (output.state !== 'holding' || failure === undefined) return output.state === 'restarting';
+    if (await output.search.onFailure(failure)) return true;
+    throw new QueryError('INVALID_QUERY', output.search.preferredFailure ?? failure.message);
   }
 
-  /** Returns whether the statement has failed only so that it runs again. */
-  needsRestart(): boolean {
-    return this.#widened.size > 0;
-  }
-
+  /** Throws if the statement must run again. */
   async emit(event: QueryEvent): Promise<void> {
-    if (this.#mayRestart && this.#sampledReference !== undefined) {
-      if (this.#heldColumns === undefined) {
-        this.#heldColumns = event;
-        return;
-      }
-      this.#mayRestart = false;
-      this.#widenTables();
-      if (this.needsRestart()) {
-        this.#endScans();
-        throw new QueryError('ENGINE_FAILED', 'The columns have changed.');
-      }
-      await this.#send(this.#heldColumns);
+    this.#throwIfFailed();
+    const output = this.#output;
+    if (output.state !== 'holding') return await this.#send(event);
+    const json = JSON.stringify(event);
+    output.events.push(json);
+    output.length += json.length;
+    if (event.type !== 'end') {
+      if (event.type === 'columns' || output.length <= MAX_HELD_LENGTH.value) return;
+      await output.search.countAhead();
     }
-    await this.#send(event);
-  }
-
-  #widenTables(): void {
-    for (const table of new Set(this.#tables)) {
-      const wider = table.widen?.();
-      if (wider !== undefined) this.#widened.set(table, wider);
+    if (await output.search.update()) {
+      this.#output = { state: 'restarting' };
+      throw new QueryError('ENGINE_FAILED', 'The columns have changed.');
     }
+    this.#output = { state: 'streaming' };
+    for (const held of output.events) await this.#send(JSON.parse(held) as QueryEvent);
   }
 
   #endScans(): void {
@@ -168,9 +197,7 @@ export class QueryHost {
   fail(code: QueryErrorCode, message: string): void {
     this.#failure ??= new QueryError(
       code,
-      code === 'INVALID_QUERY'
-        ? addTypeHint(message, { sampled: this.#sampledReference, empty: this.#emptyReference })
-        : message,
+      code === 'INVALID_QUERY' ? addTypeHint(message, this.#emptyReference) : message,
     );
     this.#wake?.();
   }
@@ -179,9 +206,9 @@ export class QueryHost {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  async #openOrSuggest(reference: TableReference): Promise<Table> {
+  async #openOrSuggest(reference: TableReference, usage: ColumnUsage): Promise<Table> {
     try {
-      return await this.#open(reference, this.#context);
+      return await this.#open(reference, { ...this.#context, usage });
     } catch (error) {
       if (!(error instanceof QueryError) || error.code !== 'TABLE_NOT_FOUND') throw error;
       const [name = ''] = reference.arguments;

@@ -8,6 +8,7 @@ import type { DuckDBType } from '@duckdb/node-api';
 import type { Notice, QueryLimits, QueryRequest, ResultColumn, ResultValue } from '../query.ts';
 import { QueryError, type QueryErrorCode } from '../query-error.ts';
 import { bindTables, hideScanNames } from './bind-tables.ts';
+import type { TypeFailure } from './column-search.ts';
 import type { Database } from './database.ts';
 import { parquetType, resultKind, textExpression } from './result-expressions.ts';
 import { setScanBounds } from './scan-bounds.ts';
@@ -25,6 +26,7 @@ const ERROR_CODES: Readonly<Record<string, QueryErrorCode>> = {
   INTERNAL: 'ENGINE_FAILED',
   FATAL: 'ENGINE_FAILED',
 };
+const UNRELATED_TO_COLUMNS = new Set(['Catalog', 'Parser', 'IO', 'INTERRUPT']);
 
 /** Converts the position of an error in the executed SQL to a location in the user's SQL. */
 type Locate = (position: number) => number | undefined;
@@ -40,7 +42,7 @@ export async function runStatement(database: Database, request: QueryRequest, ho
   try {
     const statement = await parseStatement(database, sql);
     if (parquetPath !== undefined) checkParquetRequest(request, statement);
-    const { query, scans } = await bindTables(database, statement, hasFileAccess, host);
+    const { query, scans, notices } = await bindTables(database, statement, hasFileAccess, host);
     locate = (position) => {
       const start = Buffer.from(database.lastSql).indexOf(query.sql);
       return start < 0 ? undefined : findOriginalLocation(statement.root, query.root, position - start);
@@ -48,6 +50,7 @@ export async function runStatement(database: Database, request: QueryRequest, ho
     await database.read('begin transaction read only');
     const { columns, types } = await describeResult(database, query.sql);
     await setScanBounds(database, query, scans);
+    host.setBounds(scans.map(({ bounds }) => bounds));
 
     if (statement.explain !== undefined) {
       const plans = await database.read(`${statement.explain} ${query.sql}`);
@@ -58,16 +61,28 @@ export async function runStatement(database: Database, request: QueryRequest, ho
     }
     host.emit({ type: 'columns', columns });
     const from = `from (${query.sql}) result(${columns.map((_, i) => `c${i}`).join()})`;
-    if (parquetPath !== undefined) return await writeParquet(database, from, columns, parquetPath);
+    if (parquetPath !== undefined)
+      return { rowCount: await writeParquet(database, from, columns, parquetPath), notices };
     const values = types.map((type, i) => textExpression(`c${i}`, type));
     const limit = limits.maxRows === undefined ? '' : `limit ${limits.maxRows + 1}`;
-    return await emitRows(
+    const emitted = await emitRows(
       database.stream(`select to_json([${values.join()}]) ${from} ${limit}`),
       limits,
       host,
     );
+    return { ...emitted, notices: [...notices, ...emitted.notices] };
   } catch (error) {
     throw toQueryError(error, sql, locate);
+  }
+}
+
+/** An error of DuckDB that other columns might avoid. */
+export class ColumnError extends QueryError {
+  readonly failure: TypeFailure;
+
+  constructor(message: string, isOverflow: boolean) {
+    super('INVALID_QUERY', message);
+    this.failure = { message, isOverflow };
   }
 }
 
@@ -107,7 +122,7 @@ async function writeParquet(
   from: string,
   columns: readonly ResultColumn[],
   path: string,
-): Promise<Outcome> {
+): Promise<number> {
   const values = columns.map(({ name, type }, i) => {
     const exact = parquetType(type);
     return `c${i}${exact === type ? '' : `::${exact}`} as ${quoteName(name)}`;
@@ -115,7 +130,7 @@ async function writeParquet(
   const rows = await database.read(
     `copy (select ${values.join()} ${from}) to ${quoteString(path)} (format parquet)`,
   );
-  return { rowCount: Number(rows[0]![0]), notices: [] };
+  return Number(rows[0]![0]);
 }
 
 /** Emits chunks of rows, each of which is JSON, up to the limits. */
@@ -174,7 +189,13 @@ function toQueryError(error: unknown, sql: string, locate: Locate | undefined): 
     ' Extensions are not available.',
   );
   const location = details.position === undefined ? undefined : locate?.(Number(details.position));
-  return errorAt(sql, location, addCastHint(hideScanNames(message).trimEnd()), code);
+  const located = errorAt(sql, location, addCastHint(hideScanNames(message).trimEnd()), code);
+  if (code !== 'INVALID_QUERY' || UNRELATED_TO_COLUMNS.has(details.exception_type)) return located;
+  // A value that exceeds a decimal can be either of these, and only the message names the type.
+  const isOverflow =
+    details.exception_type === 'Out of Range' ||
+    (details.exception_type === 'Conversion' && message.includes('DECIMAL(38'));
+  return new ColumnError(located.message, isOverflow);
 }
 
 /** Few of DuckDB's functions accept this type, which a table has for the instants that Go writes. */

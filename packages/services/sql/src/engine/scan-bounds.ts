@@ -5,11 +5,12 @@
 // - Bounds come only from the filters directly above a scan. The filters still run, so bounds may be wide.
 // - A condition that this module does not understand gives no bound.
 
+import { foldCase } from '../columns/field-names.ts';
 import type { ScanBounds } from '../tables/table.ts';
 import type { Database } from './database.ts';
 import { type Scan, scanColumnName } from './scan-function.ts';
 import type { Statement } from './statement.ts';
-import { allNodes, foldCase, type SyntaxNode } from './syntax-tree.ts';
+import { allNodes, type SyntaxNode } from './syntax-tree.ts';
 
 const BOUNDED_COLUMNS = new Set(['_time', '_offset', '_partition']);
 /** A range of more partitions gives no bound. */

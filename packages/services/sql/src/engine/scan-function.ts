@@ -10,7 +10,7 @@ import { type Blocking, toFailure } from './blocking-calls.ts';
 import { type EncodedVector, MAX_INLINE_BYTES, STRING_BYTES } from './encode-vector.ts';
 import type { QueryHost, TableShape } from './query-host.ts';
 
-export type Host = Blocking<Omit<QueryHost, 'needsRestart' | 'events' | 'end'>>;
+export type Host = Blocking<Omit<QueryHost, 'restartAfter' | 'events' | 'end'>>;
 
 export interface Scan extends TableShape {
   /** Among the tables that the host has opened. */
@@ -70,7 +70,7 @@ export function scanColumnName(scan: Scan, index: number): string {
   return `${scan.name}__${scan.columns[index]!.name}`;
 }
 
-function toDuckDbType(type: ColumnType): duckdb.DuckDBType {
+export function toDuckDbType(type: ColumnType): duckdb.DuckDBType {
   if (type.kind === 'decimal') return duckdb.DECIMAL(type.precision, type.scale);
   if (type.kind === 'list') return duckdb.LIST(toDuckDbType(type.items));
   if (type.kind === 'map') return duckdb.MAP(toDuckDbType(type.keys), toDuckDbType(type.values));

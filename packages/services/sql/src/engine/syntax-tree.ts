@@ -26,6 +26,7 @@ export interface SyntaxNode {
   cte_name?: string;
   select_list?: SyntaxNode[];
   from_table?: SyntaxNode;
+  modifiers?: { orders?: { expression: SyntaxNode }[] }[];
 
   table_name?: string;
   ref_type?: string;
@@ -76,11 +77,6 @@ export function childrenOf(node: object): SyntaxNode[] {
 
 export function allNodes(node: SyntaxNode): SyntaxNode[] {
   return [node, ...childrenOf(node).flatMap(allNodes)];
-}
-
-/** Returns the form in which DuckDB compares names. It ignores the case of ASCII letters only. */
-export function foldCase(name = ''): string {
-  return name.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
 }
 
 export function quoteName(name: string): string {

@@ -32,6 +32,7 @@ const source: TopicSource = {
   describeTopic: (topic) => call('describeTopic', topic),
   findOffsets: (topic, timeMs) => call('findOffsets', topic, timeMs),
   fetch: (topic, ranges) => call('fetch', topic, ranges),
+  retainsSince: (topic, timeMs) => call('retainsSince', topic, timeMs),
   checkPositions: (topic, positions) => call('checkPositions', topic, positions),
   readRegistry: (path) => call('readRegistry', path),
   readArchive: (topic, request) => call('readArchive', topic, request),

@@ -142,7 +142,8 @@ function callSource(source: TopicSource, { method, args: [name, detail] }: Sourc
       throw new QueryError('INVALID_QUERY', `A name has more than ${MAX_ARGUMENT_LENGTH} characters.`);
     if (method === 'describeTopic') return source.describeTopic(name);
     if (method === 'readRegistry') return source.readRegistry(name);
-    if (method === 'findOffsets' && typeof detail === 'number') return source.findOffsets(name, detail);
+    if ((method === 'findOffsets' || method === 'retainsSince') && typeof detail === 'number')
+      return source[method](name, detail);
     if (method === 'checkPositions' && Array.isArray(detail))
       return source.checkPositions(name, detail.map(String));
     // The source checks the paths and the ranges against the topic.

@@ -64,6 +64,10 @@ export class KafkaSource implements TopicSource {
     return this.#withSnapshot(topic, (snapshot) => snapshot.findOffsets(timeMs));
   }
 
+  retainsSince(topic: string, timeMs: number): Promise<boolean> {
+    return this.#withSnapshot(topic, (snapshot) => snapshot.retainsSince(timeMs));
+  }
+
   async fetch(topic: string, ranges: readonly OffsetRange[]): Promise<readonly FetchedBatches[]> {
     const fetched = await this.#withSnapshot(topic, (snapshot) => snapshot.fetch(ranges));
     await this.#options.onBytes?.(fetched.reduce((sum, { batches }) => sum + batches.length, 0));

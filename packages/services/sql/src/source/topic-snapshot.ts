@@ -103,6 +103,11 @@ export class TopicSnapshot {
     });
   }
 
+  async retainsSince(timeMs: number): Promise<boolean> {
+    const cleanup = await this.#describeCleanup();
+    return timeMs >= this.#context.kafka.cluster.clock.now() - (cleanup?.minRetentionMs ?? 0);
+  }
+
   /** Sends one request, to the leader of the first range that is not empty. */
   async fetch(requested: readonly OffsetRange[]): Promise<FetchedBatches[]> {
     this.#checkRanges(requested);
@@ -259,9 +264,13 @@ export class TopicSnapshot {
   }
 
   async #isCompacted(): Promise<boolean | undefined> {
+    return (await this.#describeCleanup())?.compacts;
+  }
+
+  async #describeCleanup() {
     const { kafka, signal } = this.#context;
     const { name } = this.#offsets.topic;
-    return (await describeCleanup(kafka, [name], signal)).get(name)?.compacts;
+    return (await describeCleanup(kafka, [name], signal)).get(name);
   }
 }
 

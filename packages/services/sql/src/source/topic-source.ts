@@ -11,6 +11,8 @@ export interface TopicSource {
   describeTopic(topic: string): Promise<TopicExtent>;
   /** Returns, by partition, the first offset whose timestamp is at least `timeMs`, or the end. */
   findOffsets(topic: string, timeMs: number): Promise<readonly number[]>;
+  /** Returns whether the topic's configs keep every record since `timeMs`. False if they are unknown. */
+  retainsSince(topic: string, timeMs: number): Promise<boolean>;
   /** Returns the next committed batches of some of the ranges, up to a size. The caller may free them. */
   fetch(topic: string, ranges: readonly OffsetRange[]): Promise<readonly FetchedBatches[]>;
   /** Compares the log with a reader's stored position in each partition, from formatPosition(). */

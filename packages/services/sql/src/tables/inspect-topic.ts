@@ -1,13 +1,13 @@
-// Finds the format and the types of a topic's values, from a sample and from the versions of its subject.
+// Finds the format and the schemas of a topic's values, from a sample and from the versions of its subject.
 
 import { isText } from '@moldau/schemas/client/record-decoder';
-import { DataError } from '@moldau/schemas/data/data-error';
-import { type Data, type DataSchema, isPlainObject } from '@moldau/schemas/data/schema';
+import { type Data, isPlainObject } from '@moldau/schemas/data/schema';
 import { NoticeLog } from '../columns/notice-log.ts';
-import { TypeInference } from '../columns/type-inference.ts';
+import { isRare } from '../columns/rarity.ts';
 import { QueryError } from '../query-error.ts';
 import type { OffsetRange, TopicSource } from '../source/topic-source.ts';
-import { countOffsets, readRecords, type TopicRecord } from './read-records.ts';
+import type { Declaration } from './inferred-table.ts';
+import { readRecords, type TopicRecord } from './read-records.ts';
 import { RECORD_FORMATS, type RecordFormat, TopicDecoder } from './topic-decoder.ts';
 import { sampleRecords } from './sample-records.ts';
 import type { TableContext, TableReference } from './table.ts';
@@ -16,23 +16,18 @@ export interface InspectedTopic {
   readonly ranges: readonly OffsetRange[];
   readonly keys: TopicDecoder;
   readonly values: TopicDecoder;
-  readonly inference: TypeInference;
-  /** Whether the topic can have plain JSON that the inference has not seen. */
-  readonly isSampled: boolean;
-  /** The known schemas of the values, newest first. */
-  readonly schemas: readonly DataSchema[];
+  readonly declaration: Declaration;
+  readonly sample: Data[];
 }
 
 interface TopicOptions {
   readonly format?: RecordFormat;
   readonly key_format?: RecordFormat;
-  readonly sample?: 'all';
 }
 
 const OPTION_VALUES = new Map<string, readonly string[]>([
   ['format', RECORD_FORMATS],
   ['key_format', RECORD_FORMATS],
-  ['sample', ['all']],
 ]);
 /** If this fraction of a sample is structured, the other records are undecodable rather than text. */
 const MIN_STRUCTURED_FRACTION = 0.25;
@@ -47,35 +42,43 @@ export async function inspectTopic(
   const options = parseOptions(namedArguments);
   const { ranges } = await source.describeTopic(topic);
   const keys = new TopicDecoder(source, topic, 'key', options.key_format);
-  const inference = new TypeInference();
-  let values = new TopicDecoder(source, topic, 'value', options.format);
-  const sample = values.fixedSchema === undefined ? await sampleRecords(source, topic) : [];
-  await values.prepare(sample);
-  const decoded = sample.flatMap((record) => values.tryDecode(record) ?? []);
-  if (options.format === undefined && !isStructured(values, sample, decoded))
-    values = plainDecoder(source, topic, sample);
-  if (values.fixedSchema !== undefined) {
-    inference.add({ schema: values.fixedSchema, value: null });
-    return { ranges, keys, values, inference, schemas: [values.fixedSchema], isSampled: false };
+  const withFormat = (values: TopicDecoder): InspectedTopic => ({
+    ranges,
+    keys,
+    values,
+    declaration: { kind: 'typed', schemas: [values.fixedSchema!] },
+    sample: [],
+  });
+  const values = new TopicDecoder(source, topic, 'value', options.format);
+  if (values.fixedSchema !== undefined) return withFormat(values);
+  const records = await sampleRecords(source, topic);
+  await values.prepare(records);
+  const declared = await findDeclaration(values, records);
+  const sample = records.flatMap((record) => values.tryDecode(record) ?? []);
+  // A line of text such as `404` is also JSON, so scalars count only if nearly all records are JSON.
+  const isStructured =
+    isRare(records.length - sample.length, records.length) ||
+    countStructured(values, records) >= records.length * MIN_STRUCTURED_FRACTION;
+  if (options.format === undefined && declared === undefined && !isStructured)
+    return withFormat(plainDecoder(source, topic, records));
+  if (declared?.kind === 'json-schema') return { ranges, keys, values, declaration: declared, sample };
+  const written = sample.toReversed().flatMap(({ schema }) => schema ?? []);
+  const isTyped = declared !== undefined || (values.usesRegistry && written.length > 0);
+  const schemas = [...new Set([...(declared?.schemas ?? []), ...written])];
+  return { ranges, keys, values, declaration: { kind: isTyped ? 'typed' : 'none', schemas }, sample };
+}
+
+/** Decides from all records what `inspectTopic()` guesses from the sample. */
+export async function hasStructuredValues(topic: string, context: TableContext): Promise<boolean> {
+  const { ranges } = await context.source.describeTopic(topic);
+  const values = new TopicDecoder(context.source, topic, 'value');
+  let total = 0;
+  let structured = 0;
+  for await (const records of readRecords({ context, topic, ranges, notices: new NoticeLog(topic) })) {
+    total += records.filter(({ value }) => value !== null).length;
+    structured += countStructured(values, records);
   }
-  // Plain JSON must not depend on the registry.
-  const declared = values.usesRegistry || sample.length === 0 ? await describeVersions(values, decoded) : [];
-  const schemas = [...new Set([...declared, ...decoded.toReversed()].flatMap(({ schema }) => schema ?? []))];
-  for (const schema of schemas) inference.addVersion(schema);
-  addAll(inference, [...declared, ...decoded]);
-  if (options.sample === 'all')
-    for await (const records of readRecords({ context, topic, ranges, notices: new NoticeLog(topic) })) {
-      await values.prepare(records);
-      addAll(
-        inference,
-        records.flatMap((record) => values.tryDecode(record) ?? []),
-      );
-    }
-  const isSampled =
-    options.sample === undefined &&
-    sample.length < countOffsets(ranges) &&
-    decoded.some(({ schema }) => schema === undefined);
-  return { ranges, keys, values, inference, schemas, isSampled };
+  return structured >= total * MIN_STRUCTURED_FRACTION;
 }
 
 function parseOptions(options: TableReference['options']): TopicOptions {
@@ -92,40 +95,33 @@ function parseOptions(options: TableReference['options']): TopicOptions {
   return options;
 }
 
-/** A line of text such as `404` is also JSON, so scalars count only if the whole sample is JSON. */
-function isStructured(
-  values: TopicDecoder,
-  sample: readonly TopicRecord[],
-  decoded: readonly Data[],
-): boolean {
-  const structured = decoded.filter(
-    ({ schema, value }) => schema !== undefined || isPlainObject(value) || Array.isArray(value),
-  );
-  const count = Math.max(structured.length, sample.filter((record) => values.namesSchema(record)).length);
-  return decoded.length === sample.length || count >= sample.length * MIN_STRUCTURED_FRACTION;
+function countStructured(values: TopicDecoder, records: readonly TopicRecord[]): number {
+  return records.filter((record) => {
+    if (values.namesSchema(record)) return true;
+    const { schema, value } = values.tryDecode(record) ?? {};
+    return schema !== undefined || isPlainObject(value) || Array.isArray(value);
+  }).length;
 }
 
 function plainDecoder(source: TopicSource, topic: string, sample: readonly TopicRecord[]): TopicDecoder {
-  return new TopicDecoder(
-    source,
-    topic,
-    'value',
-    sample.every(({ value }) => isText(value!)) ? 'text' : 'bytes',
-  );
+  const binary = sample.filter(({ value }) => !isText(value!));
+  return new TopicDecoder(source, topic, 'value', isRare(binary.length, sample.length) ? 'text' : 'bytes');
 }
 
-/** Of a .proto file, only the messages that the sample uses become columns. */
-async function describeVersions(values: TopicDecoder, decoded: readonly Data[]): Promise<Data[]> {
-  const names = decoded.length === 0 ? [undefined] : [...new Set(decoded.map(({ schema }) => schema?.name))];
-  return await values.describeVersions(names);
-}
-
-function addAll(inference: TypeInference, values: readonly Data[]): void {
-  for (const data of values)
-    try {
-      inference.add(data);
-    } catch (error) {
-      // A scan reports the malformed value.
-      if (!(error instanceof DataError)) throw error;
-    }
+async function findDeclaration(
+  values: TopicDecoder,
+  sample: readonly TopicRecord[],
+): Promise<Declaration | undefined> {
+  // Of a .proto file, only the messages that the sample uses become columns.
+  const names = values.usesRegistry
+    ? sample.flatMap((record) => values.tryDecode(record)?.schema?.name ?? [])
+    : [];
+  try {
+    return await values.loadDeclaration(names.length === 0 ? [undefined] : [...new Set(names)]);
+  } catch (error) {
+    // The records give the columns if the caller is denied the subject. Plain JSON also outlasts an outage.
+    const isPlain = sample.length > 0 && !values.usesRegistry;
+    if (error instanceof QueryError && (error.code === 'ACCESS_DENIED' || isPlain)) return undefined;
+    throw error;
+  }
 }

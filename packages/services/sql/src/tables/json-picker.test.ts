@@ -11,7 +11,9 @@ const DOCUMENT = String.raw`{"a":1, "b" : [true,false,null,{"a":-0.5e+10},[],{}]
 function checkAgainstParser(bytes: Uint8Array): boolean {
   const picked = picker.pick(Uint8Array.from(bytes));
   if (picked === undefined) return false;
-  const entries = Object.entries(parseJsonBytes(bytes) as object).filter(([name]) => NAMES.includes(name));
+  const entries = Object.entries(parseJsonBytes(bytes) as object).filter(([name]) =>
+    NAMES.includes(name.toLowerCase()),
+  );
   assert.deepEqual(picked, Object.fromEntries(entries));
   return true;
 }
@@ -44,7 +46,7 @@ test('agrees with the parser after any byte is inserted, replaced or removed', (
 });
 
 test('agrees with the parser on generated objects', () => {
-  const objects = fc.dictionary(fc.constantFrom(...NAMES, 'b'), fc.jsonValue({ maxDepth: 2 }));
+  const objects = fc.dictionary(fc.constantFrom(...NAMES, 'A', 'b'), fc.jsonValue({ maxDepth: 2 }));
   fc.assert(
     fc.property(objects, (object) => void checkAgainstParser(Buffer.from(JSON.stringify(object, null, 1)))),
   );

@@ -1,4 +1,5 @@
 // Reads some fields of a JSON object. It only checks the syntax of the others, which allocates nothing.
+// Like SQL, it ignores the case of names.
 //
 // Invariant: if there is a result, parseJsonBytes() accepts the bytes and gives these fields the same values.
 // For invalid or unusual input there is no result, and the caller uses that parser.
@@ -42,6 +43,9 @@ const WHITESPACE = new Set(Buffer.from(' \t\n\r'));
 /** By byte: 1 if it stands for itself in a string. */
 const IS_PLAIN = Uint8Array.from({ length: 256 }, (_, byte) =>
   Number(byte >= SPACE && byte <= MAX_ASCII && byte !== QUOTE && byte !== BACKSLASH),
+);
+const LOWER_CASE = Uint8Array.from({ length: 256 }, (_, byte) =>
+  byte > MAX_ASCII ? byte : String.fromCharCode(byte).toLowerCase().charCodeAt(0),
 );
 const LITERALS = ['true', 'false', 'null'].map((text) => Buffer.from(text));
 const ESCAPE = /^\\(?:["\\/bfnrt]|u[\dA-Fa-f]{4})/;
@@ -98,10 +102,19 @@ export class JsonPicker {
     const start = bytes[colon + 1]! > SPACE ? colon + 1 : skipSpace(bytes, colon + 1);
     const end = this.#skipValue(bytes, start, depth);
     if (depth > 1 || end === FAILED) return end;
-    let field = this.#fieldsByLength[nameEnd - at];
-    while (field !== undefined && !hasBytesAt(bytes, at, field.quoted)) field = field.next;
-    if (field !== undefined) setField(this.#picked, field.name, this.#readValue(bytes, start, end));
+    const name = this.#findName(bytes, at, nameEnd);
+    if (name !== undefined) setField(this.#picked, name, this.#readValue(bytes, start, end));
     return end;
+  }
+
+  /** Returns the name as the record spells it, if the field is wanted. */
+  #findName(bytes: Uint8Array, start: number, end: number): string | undefined {
+    let isVariant = false;
+    for (let field = this.#fieldsByLength[end - start]; field !== undefined; field = field.next) {
+      if (hasBytesAt(bytes, start, field.quoted)) return field.name;
+      isVariant ||= hasLettersAt(bytes, start, field.quoted);
+    }
+    return isVariant ? textAt(bytes, start + 1, end - 1) : undefined;
   }
 
   #skipString(bytes: Uint8Array, start: number): number {
@@ -167,6 +180,12 @@ function skipSpace(bytes: Uint8Array, start: number): number {
 function hasBytesAt(bytes: Uint8Array, at: number, expected: Uint8Array): boolean {
   for (let index = 0; index < expected.length; index++)
     if (bytes[at + index] !== expected[index]) return false;
+  return true;
+}
+
+function hasLettersAt(bytes: Uint8Array, at: number, expected: Uint8Array): boolean {
+  for (let index = 0; index < expected.length; index++)
+    if (LOWER_CASE[bytes[at + index]!] !== LOWER_CASE[expected[index]!]) return false;
   return true;
 }
 

@@ -27,6 +27,7 @@ function sourceOf({ end, timeAt, appendTimeEnd = 0, corruptOffset }: Log) {
   const source: TopicSource = {
     ...({} as TopicSource),
     describeTopic: async () => ({ ranges: [{ partition: 0, start: 0, end }] }),
+    readRegistry: async () => undefined,
     checkPositions: () => assert.fail('only an archive has positions'),
     findOffsets: async (_, timeMs) => [
       Array(end)

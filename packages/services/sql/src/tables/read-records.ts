@@ -15,6 +15,7 @@ import {
   RecordError,
   type RecordView,
 } from '@moldau/protocol/records';
+import { REDRIVE_FOR_HEADER } from '@moldau/protocol/records/dead-letter';
 import { SCHEMA_ID_HEADERS } from '@moldau/schemas/client/wire-format';
 import type { NoticeLog, Problem } from '../columns/notice-log.ts';
 import type { FetchedBatches, OffsetRange } from '../source/topic-source.ts';
@@ -39,12 +40,15 @@ export interface RecordRequest {
    * them can be after its end. Default: false.
    */
   readonly followsCompaction?: boolean;
+  /** Whether to omit the copies that were redriven for one sink, which would count twice. Default: false. */
+  readonly skipsRedriven?: boolean;
   /** Called after each fetch. It can raise the start of what remains of the range. */
   adjust?(rest: OffsetRange): OffsetRange;
 }
 
 const MAX_GROUP_BYTES = 2 * 1024 * 1024;
 const VALUE_SCHEMA_HEADER = Buffer.from(SCHEMA_ID_HEADERS.value);
+const REDRIVE_HEADER = Buffer.from(REDRIVE_FOR_HEADER);
 const NO_HEADERS: RecordView['headers'] = [];
 const CORRUPT_BATCH: Problem = {
   kind: 'undecodable',
@@ -128,6 +132,7 @@ function* readBatches(
         unread = offset + 1;
         groupBytes += cursor.sizeInBytes;
         if (timestamp < minTimeMs || timestamp > maxTimeMs) continue;
+        if (request.skipsRedriven === true && cursor.findHeader(REDRIVE_HEADER) !== undefined) continue;
         group.push(toRecord(cursor, partition, valuesOnly));
         if (group.length < MAX_CHUNK_ROWS && groupBytes < MAX_GROUP_BYTES) continue;
         yield group;

@@ -1,4 +1,4 @@
-// Loads schemas from the registry, through the query's source. A topic of plain JSON never loads this module.
+// Loads schemas from the registry, through the query's source. A topic without any never loads this module.
 //
 // Invariant: a missing or invalid schema is a DataError, which affects only its records. Any other failure
 // of the registry fails the query.
@@ -8,9 +8,10 @@ import { RegistryClient, RegistryError, type ResolvedSchema } from '@moldau/sche
 import { createSchemaDecoder, type SchemaDecoder } from '@moldau/schemas/client/schema-decoder';
 import type { SchemaId } from '@moldau/schemas/client/wire-format';
 import { DataError } from '@moldau/schemas/data/data-error';
-import type { Data, DataSchema } from '@moldau/schemas/data/schema';
+import type { DataSchema } from '@moldau/schemas/data/schema';
 import { QueryError } from '../query-error.ts';
 import type { TopicSource } from '../source/topic-source.ts';
+import type { Declaration } from './inferred-table.ts';
 
 /** The source knows the real URL. */
 const BASE_URL = 'http://registry';
@@ -43,39 +44,36 @@ export class RegistrySchemas {
     });
   }
 
-  /** Describes these Protobuf messages of each valid version of the subject, newest first. */
-  async describeVersions(messageNames: readonly (string | undefined)[]): Promise<Data[]> {
-    // The caller may be denied a subject that the topic does not use. The records then give the columns.
-    const versions = await this.#client
-      .listVersions(this.#subject)
-      .catch((error: Error) =>
-        error.cause instanceof QueryError && error.cause.code === 'ACCESS_DENIED' ? [] : toDataError(error),
-      );
-    if (versions instanceof DataError) return [];
-    const decoders: SchemaDecoder[] = [];
+  /** Returns the latest JSON Schema, or else these messages of each valid version that has typed values. */
+  async describeSubject(messageNames: readonly (string | undefined)[]): Promise<Declaration | undefined> {
+    const versions = await this.#client.listVersions(this.#subject).catch(toDataError);
+    if (versions instanceof DataError) return undefined;
+    const schemas: DataSchema[] = [];
     for (const version of versions.toSorted((a, b) => b - a).slice(0, MAX_VERSIONS)) {
-      const decoder = await this.#client
-        .getVersion(this.#subject, version)
-        .then((schema) => this.#client.resolve(schema))
-        .then(createDecoder)
-        .catch(toDataError);
-      if (!(decoder instanceof DataError)) decoders.push(decoder);
+      const found = await this.#describeVersion(version, messageNames).catch(toDataError);
+      if (found instanceof DataError) continue;
+      if (found.kind === 'typed') schemas.push(...found.schemas);
+      else if (schemas.length === 0) return found;
     }
-    return decoders.flatMap((decoder) => messageNames.map((name) => describeSchema(decoder, name)));
+    return schemas.length === 0 ? undefined : { kind: 'typed', schemas };
   }
-}
 
-/**
- * Returns what TypeInference needs to know of a schema.
- *
- * @param messageName selects a Protobuf message. Default: the first.
- */
-function describeSchema(decoder: SchemaDecoder, messageName: string | undefined): Data {
-  const schema = decoder.dataSchema(messageName);
-  // A JSON Schema does not say whether a number is a price or a double, so the values refine its types.
-  return decoder.isTyped
-    ? { schema, value: null }
-    : { schema: undefined, value: schema ? exampleOf(schema) : null };
+  async #describeVersion(
+    version: number,
+    messageNames: readonly (string | undefined)[],
+  ): Promise<Declaration> {
+    const schema = await this.#client.resolve(await this.#client.getVersion(this.#subject, version));
+    const decoder = await createDecoder(schema);
+    if (decoder.isTyped)
+      return { kind: 'typed', schemas: messageNames.flatMap((name) => decoder.dataSchema(name) ?? []) };
+    const { declaredSchema } = await import('@moldau/schemas/json-schema/declared-schema');
+    const declared = declaredSchema(schema);
+    // A schema that names no properties leaves the columns to the records.
+    return {
+      kind: 'json-schema',
+      schemas: declared.type === 'json' || declared.type === 'map' ? [] : [declared],
+    };
+  }
 }
 
 function createDecoder(schema: ResolvedSchema): Promise<SchemaDecoder> {
@@ -88,17 +86,4 @@ function toDataError(error: unknown): DataError {
   if (!(error instanceof RegistryError)) throw error;
   if (error.cause instanceof QueryError) throw error.cause;
   throw new QueryError('CLUSTER_UNAVAILABLE', error.message, { cause: error });
-}
-
-/** Returns a value from which the declared type is inferred. Null leaves the type to the records. */
-function exampleOf({ type, fields = [], items }: DataSchema): unknown {
-  if (type === 'struct') return Object.fromEntries(fields.map((field) => [field.field, exampleOf(field)]));
-  if (type === 'array') return [exampleOf(items!)];
-  const examples: Partial<Record<typeof type, unknown>> = {
-    boolean: true,
-    int64: 0,
-    double: 0.5,
-    map: new Map(),
-  };
-  return examples[type] ?? null;
 }

@@ -1,14 +1,15 @@
-// Reads the oldest and the newest records of a topic, from which its columns are inferred.
+// Reads the oldest and the newest records of a topic, for the first guess of its columns.
 //
 // Invariants:
 // - The sample depends only on the records, not on how fetches divide them.
 // - Its cost is bounded, whatever the size of the topic.
 
+import { InternalLimit } from '@moldau/primitives';
 import { NoticeLog } from '../columns/notice-log.ts';
 import type { OffsetRange, TopicSource } from '../source/topic-source.ts';
 import { countOffsets, readRecords, type TopicRecord } from './read-records.ts';
 
-const SAMPLE_RECORDS = 2000;
+const SAMPLE_RECORDS = new InternalLimit('sql.sample-records', 2000);
 const SAMPLE_BYTES = 16 * 1024 * 1024;
 const SAMPLE_PARTITIONS = 16;
 const CONCURRENT_FETCHES = 8;
@@ -44,11 +45,11 @@ interface SamplePart extends OffsetRange {
 
 function planSample(allRanges: readonly OffsetRange[]): SamplePart[] {
   const ranges = allRanges.filter(({ start, end }) => start < end);
-  if (countOffsets(ranges) <= SAMPLE_RECORDS)
+  if (countOffsets(ranges) <= SAMPLE_RECORDS.value)
     return ranges.map((range) => ({ ...range, count: range.end - range.start }));
   const step = Math.ceil(ranges.length / SAMPLE_PARTITIONS);
   const chosen = ranges.filter((_, index) => index % step === 0);
-  const count = Math.floor(SAMPLE_RECORDS / chosen.length / 2);
+  const count = Math.ceil(SAMPLE_RECORDS.value / chosen.length / 2);
   return chosen.flatMap((range) => {
     const middle = Math.max(range.start, range.end - count);
     return [

@@ -15,11 +15,50 @@ export interface Table {
   scan(request: ScanRequest): AsyncIterable<RowChunk>;
   /** Returns the notices of all scans so far. */
   notices(): readonly Notice[];
-  /**
-   * Defined if the columns come from a sample. Returns a table whose columns also hold the values that have
-   * not fit so far, or undefined if no such table would help.
-   */
-  readonly widen?: (() => Table | undefined) | undefined;
+  /** Defined if the columns depend on the values. */
+  readonly inference?: ColumnInference;
+}
+
+/** Chooses the columns from counts of the scanned values. Until there are any, a sample stands in for them. */
+export interface ColumnInference {
+  /** Counts the values that a complete scan with these bounds would count. */
+  countScan(bounds: ScanBounds): Promise<void>;
+  /** Counts all values, for `usesWholeTable`. */
+  countTable(): Promise<void>;
+  preview(choice: ColumnChoice): ColumnPreview;
+  /** Replaces the columns of the table, and discards their notices. */
+  apply(choice: ColumnChoice): void;
+}
+
+/** By default, the columns hold as many of the scanned values as they can. */
+export interface ColumnChoice {
+  /** Whether all values decide, and not only the scanned ones. */
+  readonly usesWholeTable?: boolean;
+  /** Whether decimals have no spare fraction digits. A product has the sum of the scales of its factors. */
+  readonly hasTightScales?: boolean;
+  /** The fields whose types ignore rare fractions, magnitudes and nanoseconds. The name is in lower case. */
+  readonly narrowed?: { readonly name: string } | 'all';
+}
+
+export interface ColumnPreview {
+  /** Equal for two choices if the query reads the same columns with both. */
+  readonly fingerprint: string;
+  /** The rare columns that the query names. */
+  readonly rareNames: readonly string[];
+}
+
+/** How a query uses the fields of its tables, at any depth. */
+export interface ColumnUsage {
+  /** Whether it can read columns without naming them, as `*` does. */
+  readonly hasWildcard: boolean;
+  /** Whether an expression has a subquery. */
+  readonly hasSubquery: boolean;
+  /** As it spells them. `customer.city` has two names. */
+  readonly names: ReadonlySet<string>;
+  /** The names that end a path, such as `city`. */
+  readonly wholeNames: ReadonlySet<string>;
+  /** The operands for which 7 and 7.0 give different results, as in `ms // 1000`. In lower case. */
+  readonly integerNames: ReadonlySet<string>;
 }
 
 /** How a query names a table: `clicks`, `latest(users)`, `cdc(shop.public.orders)` and so on. */
@@ -33,6 +72,8 @@ export interface TableReference {
 export interface TableContext {
   readonly source: TopicSource;
   readonly hasFileAccess: boolean;
+  /** Default: that of `select *`. */
+  readonly usage?: ColumnUsage | undefined;
   /** Adds to the offsets that the query has scanned, and to those that it will have scanned at its end. */
   addProgress(scannedOffsets: number, totalOffsets: number): void;
 }
@@ -42,6 +83,8 @@ export interface Column {
   readonly type: ColumnType;
   /** Whether `select *` omits the column. Default: false. */
   readonly isHidden?: boolean;
+  /** Whether no schema declares the field, and few records have it. Default: false. */
+  readonly isRare?: boolean;
 }
 
 /**
@@ -59,12 +102,20 @@ export interface Column {
  *     list                           an array
  *     struct                         an array, in the order of the fields
  *     map                            an array of `[key, value]`, with distinct keys
+ *
+ * A number with more than `maxDigits` before its point does not fit. A partial struct lacks fields that the
+ * query does not read.
  */
 export type ColumnType =
-  | { readonly kind: ScalarKind }
-  | { readonly kind: 'decimal'; readonly precision: number; readonly scale: number }
+  | { readonly kind: ScalarKind; readonly maxDigits?: number }
+  | {
+      readonly kind: 'decimal';
+      readonly precision: number;
+      readonly scale: number;
+      readonly maxDigits?: number;
+    }
   | { readonly kind: 'list'; readonly items: ColumnType }
-  | { readonly kind: 'struct'; readonly fields: readonly Column[] }
+  | { readonly kind: 'struct'; readonly fields: readonly Column[]; readonly isPartial?: boolean }
   | { readonly kind: 'map'; readonly keys: ColumnType; readonly values: ColumnType };
 
 export type ScalarKind =

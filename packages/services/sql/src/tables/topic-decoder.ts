@@ -13,10 +13,12 @@ import {
 } from '@moldau/schemas/client/wire-format';
 import { DataError, mismatch } from '@moldau/schemas/data/data-error';
 import { fromBigInt } from '@moldau/schemas/data/exact-number';
+import { parseJsonBytes } from '@moldau/schemas/data/json';
 import { READABLE, toPayload } from '@moldau/schemas/data/payload';
 import type { Data, DataSchema } from '@moldau/schemas/data/schema';
 import { decodeUtf8 } from '@moldau/schemas/data/value-text';
 import type { TopicSource } from '../source/topic-source.ts';
+import type { Declaration } from './inferred-table.ts';
 import { JsonPicker } from './json-picker.ts';
 import type { TopicRecord } from './read-records.ts';
 import type { RegistrySchemas } from './registry-schemas.ts';
@@ -44,7 +46,9 @@ export class TopicDecoder {
   readonly #fixed: (typeof FIXED_FORMATS)['text'] | undefined;
   readonly #decoder = new RecordDecoder(async (id) => (await this.#openRegistry()).load(id));
   readonly #pickers = new WeakMap<readonly string[], JsonPicker>();
-  #mayHaveEnvelopes = false;
+  /** Picking is wasted on an envelope, and the next record is probably one too. */
+  #wasEnvelope = false;
+  #unwrapsEnvelopes = true;
 
   constructor(source: TopicSource, topic: string, part: RecordPart, format: RecordFormat = 'json') {
     this.#source = source;
@@ -73,9 +77,18 @@ export class TopicDecoder {
     }
   }
 
-  /** Describes the versions of the topic's subject for TypeInference, newest first. */
-  async describeVersions(messageNames: readonly (string | undefined)[]): Promise<Data[]> {
-    return (await this.#openRegistry()).describeVersions(messageNames);
+  /**
+   * Returns what the topic's subject declares. After a JSON Schema, no value is taken for an envelope.
+   *
+   * @param messageNames select the messages of a .proto file
+   */
+  async loadDeclaration(messageNames: readonly (string | undefined)[]): Promise<Declaration | undefined> {
+    // A topic without a subject does not pay for loading the registry's client.
+    const path = `/subjects/${this.#topic}-${this.#part}/versions`;
+    if ((await this.#source.readRegistry(path)) === undefined) return undefined;
+    const declaration = await (await this.#openRegistry()).describeSubject(messageNames);
+    this.#unwrapsEnvelopes = declaration?.kind !== 'json-schema';
+    return declaration;
   }
 
   /**
@@ -89,8 +102,13 @@ export class TopicDecoder {
     if (bytes === null) return null;
     if (this.#fixed !== undefined) return { schema: this.#fixed.schema, value: this.#fixed.read(bytes) };
     const header = this.#findHeader(record);
-    const picked = findSchemaId(bytes, header) === undefined ? this.#pick(bytes, fields) : undefined;
-    return picked ?? this.#decoder.read(bytes, header);
+    if (findSchemaId(bytes, header) !== undefined) return this.#decoder.read(bytes, header);
+    const picked = this.#pick(bytes, fields);
+    if (picked !== undefined) return picked;
+    if (!this.#unwrapsEnvelopes) return { schema: undefined, value: parseJsonBytes(bytes) };
+    const data = this.#decoder.read(bytes, header);
+    this.#wasEnvelope = data.schema !== undefined;
+    return data;
   }
 
   /** Like `decode`, but returns undefined instead of throwing. */
@@ -142,12 +160,12 @@ export class TopicDecoder {
   }
 
   #pick(bytes: Uint8Array, fields: readonly string[] | undefined): Data | undefined {
-    if (fields === undefined || this.#mayHaveEnvelopes) return undefined;
+    if (fields === undefined || this.#wasEnvelope) return undefined;
     let picker = this.#pickers.get(fields);
     if (picker === undefined) this.#pickers.set(fields, (picker = new JsonPicker([...fields, 'schema'])));
     const picked = picker.pick(bytes);
-    this.#mayHaveEnvelopes = typeof picked?.schema === 'object';
-    return picked === undefined || this.#mayHaveEnvelopes ? undefined : { schema: undefined, value: picked };
+    const canBeEnvelope = typeof picked?.schema === 'object';
+    return picked === undefined || canBeEnvelope ? undefined : { schema: undefined, value: picked };
   }
 }
 

@@ -75,15 +75,10 @@ test('reports unsampled data once, only where it matters, and with remedies that
   await table.column('id', { bounds: { maxOffset: 1100 } });
   assert.equal(table.notices(), '');
   await Promise.all([table.column('n'), table.column('n')]);
-  assert.match(
-    table.notices(),
-    /^1 record .*"n".*offset 1100.*sample := 'all'.*\n1 record .*offset 1101.*'bytes'.*$/,
-  );
+  assert.match(table.notices(), /^1 record .*"n".*offset 1100.*_value.*\n1 record .*offset 1101.*'bytes'.*$/);
   await table.column('id', { hasWildcard: true });
   assert.match(table.notices(), /field "rare"/);
 
-  const complete = await open('wide', { sample: 'all' });
-  assert.equal(complete.types, 'id bigint, n decimal, new boolean, rare bigint');
   const raw = await open('wide', { format: 'bytes' });
   assert.deepEqual((await raw.column('value')).slice(1101, 1103), [new TextEncoder().encode('{"id"'), null]);
 });

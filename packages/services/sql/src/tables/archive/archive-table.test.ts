@@ -440,3 +440,21 @@ void test("runs the guide's queries with the guide's configs", async (t) => {
     await assert.rejects(query(f.kafka, text), { code: 'ACCESS_DENIED' });
   }
 });
+
+void test('takes the types from most records of the files and the topic, not from the sampled ones', async (t) => {
+  const f = await setUp(t);
+  const sendOdd = (count: number) =>
+    f.producer.sendMany(
+      'clicks',
+      range(0, count).map(() => ({ value: '{"page":404,"N":1,"_time":0}' })),
+    );
+  await sendOdd(500);
+  await f.send(0, 600);
+  await f.producer.send('clicks', { value: '{"coupon":"X"}' });
+  await f.archive(1101);
+  await f.expire(1101);
+  await sendOdd(1);
+  const sql = `select count(*) filter (page like '/%'), count(n), max(coupon) from archive(clicks, '${f.directory.replaceAll("'", "''")}')`;
+  const { rows, notices } = await query(f.kafka, sql, { hasFileAccess: true });
+  assert.deepEqual([rows, notices.map(({ count }) => count)], [[['600', '600', 'X']], [501, 501]]);
+});

@@ -2,13 +2,14 @@
 //
 // Invariant: if a query uses a column that a file lacks, the column is null and the table has a notice.
 
-import { ChunkBuilder, type MetadataColumn } from '../../columns/chunk-builder.ts';
-import { NoticeLog, type Problem } from '../../columns/notice-log.ts';
+import type { MetadataColumn } from '../../columns/chunk-builder.ts';
+import type { Problem } from '../../columns/notice-log.ts';
 import { QueryError } from '../../query-error.ts';
+import { InferredTable, type RowRequest, type RowSource } from '../inferred-table.ts';
 import { inspectTopic } from '../inspect-topic.ts';
 import { countOffsets, readRecords, type TopicRecord } from '../read-records.ts';
 import { recordColumns } from '../record-columns.ts';
-import type { ScanRequest, Table, TableContext, TableReference } from '../table.ts';
+import type { Table, TableContext, TableReference } from '../table.ts';
 import { ArchivedRows, type FileRow } from './archived-rows.ts';
 import { RowDecoder } from './row-decoder.ts';
 
@@ -32,70 +33,73 @@ export async function openArchiveTable(
   const { topic, directory } = parseArguments(reference);
   const archive = await ArchivedRows.open(topic, directory, tableContext);
   const { context } = archive;
-  const inspected = await inspectTopic(topic, reference.options, context);
-  const { ranges, keys, values, inference } = inspected;
+  const inspected = await inspectTopic(topic, {}, context);
+  const { ranges, keys, values, declaration, sample } = inspected;
   const decoder = new RowDecoder(context.source, topic, inspected);
-  for await (const rows of reference.options['sample'] === 'all' ? archive.read({}) : archive.sample()) {
-    await decoder.prepare(rows);
-    for (const row of rows) decoder.sample(row);
-  }
-  const notices = new NoticeLog(topic);
-  const builder = new ChunkBuilder<TopicRecord | FileRow>({
-    inference,
-    notices,
-    metadata: recordColumns(keys).map((column) => withFileRows(column, decoder)),
-    getValue: (row, fields) => ('file' in row ? decoder.decode(row, fields) : values.decode(row, fields)),
-    remedies: {
-      misfit:
-        "To infer the columns from all records, add sample := 'all'. The column _value has the whole value as JSON.",
-    },
-  });
-  const { columns } = builder;
-  const fields = inference.toFields();
 
   /** Returns how the rows of a file differ from the records, in the requested columns. */
-  function findProblems({ file, hasOffset }: FileRow, request: ScanRequest): Problem[] {
+  function findProblems({ file, hasOffset }: FileRow, columns: RowRequest['columns']): Problem[] {
     const paths = decoder.columnsOf(file)?.map(({ path }) => path);
-    const isStored = (index: number): boolean => {
-      const { name } = columns[index]!;
+    const isStored = (column: (typeof columns)[number]): boolean => {
+      const { name } = column;
       if (name === '_partition' || (name === '_offset' && hasOffset)) return true;
       if (file.hasRecordRows && (name === '_key' || name === '_time')) return true;
       if (paths === undefined) return !METADATA_PATHS.has(name) && !KEY_AND_HEADERS.has(name);
-      return paths.includes(fields[index]?.field ?? METADATA_PATHS.get(name) ?? '');
+      return paths.includes('field' in column ? column.field : (METADATA_PATHS.get(name) ?? ''));
     };
-    const absent = request.columns.filter((index) => !isStored(index)).map((index) => columns[index]!.name);
+    const absent = columns.filter((column) => !isStored(column)).map(({ name }) => name);
     return [
       ...(absent.length > 0 ? [lacksColumns(absent)] : []),
-      ...(file.contents?.hasTransforms === true && request.columns.length > 0 ? [TRANSFORMED] : []),
+      ...(file.contents?.hasTransforms === true && columns.length > 0 ? [TRANSFORMED] : []),
     ];
   }
 
-  return {
-    columns,
+  const source: RowSource<TopicRecord | FileRow> = {
+    topic,
+    declaration,
     estimatedRows: archive.estimatedRows + countOffsets(ranges),
-    notices: () => [...archive.notices(), ...notices.list()],
-    async *scan(request) {
-      const { bounds } = request;
-      const needsValues = builder.needsValues(request);
-      const names = new Set(request.columns.map((index) => columns[index]!.name));
+    metadata: recordColumns(keys).map((column) => withFileRows(column, decoder)),
+    notices: () => archive.notices(),
+    getValue: (row, fields) => ('file' in row ? decoder.decode(row, fields) : values.decode(row, fields)),
+    // A topic that was created again has other records at the offsets of the files.
+    indexAtPosition: (row) => ('file' in row ? 1 : 0),
+    async *sample() {
+      yield sample.splice(0);
+      for await (const rows of archive.sample()) {
+        await decoder.prepare(rows);
+        yield rows.flatMap((row) => decoder.tryDecode(row) ?? []);
+      }
+    },
+    async *read({ bounds, columns, needsValues, notices }) {
+      const names = new Set(columns.map(({ name }) => name));
       for await (const rows of archive.read(bounds, names.has('_offset'))) {
         const detail = `It is in ${rows[0]!.file.path}.`;
-        for (const problem of findProblems(rows[0]!, request))
+        for (const problem of findProblems(rows[0]!, columns))
           for (const row of rows) notices.add(problem, row, detail);
         if (names.has('_key')) await decoder.prepareKeys(rows);
         if (needsValues) await decoder.prepare(rows);
-        yield* builder.toChunks(rows, request);
+        yield rows;
       }
-      const valuesOnly = !request.columns.some((index) => KEY_AND_HEADERS.has(columns[index]!.name));
-      const live = { context, topic, ranges, notices, bounds, valuesOnly, followsCompaction: true };
+      const valuesOnly = !columns.some(({ name }) => KEY_AND_HEADERS.has(name));
+      const live = {
+        context,
+        topic,
+        ranges,
+        notices,
+        bounds,
+        valuesOnly,
+        followsCompaction: true,
+        skipsRedriven: true,
+      };
       for await (const fetched of readRecords(live)) {
         const records = fetched.filter((record) => !archive.replaces(record));
         if (!valuesOnly) await keys.prepare(records);
         if (needsValues) await values.prepare(records);
-        yield* builder.toChunks(records, request);
+        yield records;
       }
     },
   };
+  return await InferredTable.open(source, context.usage);
 }
 
 function parseArguments(reference: TableReference) {
@@ -105,8 +109,8 @@ function parseArguments(reference: TableReference) {
       'INVALID_QUERY',
       "archive() takes a topic and a directory, as in archive(clicks, './archive').",
     );
-  if (Object.keys(reference.options).some((name) => name !== 'sample'))
-    throw new QueryError('INVALID_QUERY', 'The only option of archive() is "sample".');
+  if (Object.keys(reference.options).length > 0)
+    throw new QueryError('INVALID_QUERY', 'archive() has no options.');
   return { topic, directory };
 }
 

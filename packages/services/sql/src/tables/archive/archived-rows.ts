@@ -254,6 +254,7 @@ function withoutRecords(source: TopicSource): TopicSource {
     listTopics: async () => [],
     describeTopic: async () => ({ ranges: [] }),
     findOffsets: async () => [],
+    retainsSince: async () => false,
     fetch: async () => [],
     checkPositions: async () => ({ commonEnds: [], canBeCompacted: false }),
     readRegistry: (path) => source.readRegistry(path),

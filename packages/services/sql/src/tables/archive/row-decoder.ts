@@ -10,8 +10,11 @@ import { fromBase64, fromPayload } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { parseTimestamp } from '@moldau/schemas/data/iso-time';
 import { parseJson, parseJsonBytes } from '@moldau/schemas/data/json';
-import { type Data, getField, isPlainObject, setField } from '@moldau/schemas/data/schema';
-import type { FieldColumn } from '../../columns/type-inference.ts';
+import { type Data, type DataSchema, getField, isPlainObject, setField } from '@moldau/schemas/data/schema';
+import { chooseColumns, type ValueColumns } from '../../columns/choose-columns.ts';
+import { FieldNames } from '../../columns/field-names.ts';
+import { JsonCensus } from '../../columns/json-census.ts';
+import { type FieldColumn, TypeInference } from '../../columns/type-inference.ts';
 import type { InspectedTopic } from '../inspect-topic.ts';
 import { toMicros, unquoteKey } from '../record-columns.ts';
 import { TopicDecoder } from '../topic-decoder.ts';
@@ -33,14 +36,23 @@ export class RowDecoder {
   readonly #json: TopicDecoder;
   /** The topic's own columns, before the archive adds any. */
   readonly #fields: ReadonlyMap<string, FieldColumn>;
+  readonly #schemas: readonly DataSchema[];
   readonly #hasScalars: boolean;
   readonly #columns = new Map<ArchivedFile['contents'], readonly SinkColumn[] | undefined>();
 
   constructor(source: TopicSource, name: string, topic: InspectedTopic) {
     this.#topic = topic;
-    this.#json = new TopicDecoder(source, name, 'value');
-    this.#fields = new Map(topic.inference.toFields().map((column) => [column.field, column]));
-    this.#hasScalars = topic.inference.toNonObjectType() !== undefined;
+    const { values, declaration, sample } = topic;
+    this.#json = values.fixedSchema === undefined ? values : new TopicDecoder(source, name, 'value');
+    const hasEnvelopes =
+      declaration.kind === 'none' && 2 * sample.filter(({ schema }) => schema).length >= sample.length;
+    this.#schemas = declaration.kind === 'typed' || hasEnvelopes ? declaration.schemas : [];
+    const { fields, shape } = guessColumns(
+      declaration.kind === 'none' ? this.#schemas : declaration.schemas,
+      sample,
+    );
+    this.#fields = new Map(fields.map((column) => [column.field, column]));
+    this.#hasScalars = shape !== 'objects';
   }
 
   /** Returns the sink's `columns`, or undefined if the file has whole values. */
@@ -49,7 +61,7 @@ export class RowDecoder {
     return this.#columns.get(contents);
   }
 
-  /** Loads the schemas of the rows. Call it before `sample` or `decode`. */
+  /** Loads the schemas of the rows. Call it before `decode`. */
   prepare(rows: readonly Row[]): Promise<void> {
     return this.#topic.values.prepare(rows.flatMap((row) => attempt(() => toOriginalRecord(row)) ?? []));
   }
@@ -62,18 +74,9 @@ export class RowDecoder {
     return this.#topic.keys.prepare(withSchemaId.flatMap((row) => attempt(() => toOriginalKey(row)) ?? []));
   }
 
-  /** Adds a row to the topic's inference. It can add a column, but the file format never changes a type. */
-  sample(row: Row): void {
-    attempt(() => {
-      const data = this.decode(row);
-      if (data === null) return;
-      const { inference, schemas } = this.#topic;
-      const isOriginal =
-        data.schema !== undefined || (schemas.length === 0 && this.columnsOf(row.file) === undefined);
-      if (isOriginal || !isPlainObject(data.value)) return inference.add(data);
-      const added = Object.entries(data.value).filter(([name]) => !this.#fields.has(name));
-      inference.add({ schema: undefined, value: Object.fromEntries(added) });
-    });
+  /** Like `decode`, but returns undefined instead of throwing. */
+  tryDecode(row: Row): Data | null | undefined {
+    return attempt(() => this.decode(row));
   }
 
   /**
@@ -86,7 +89,7 @@ export class RowDecoder {
     const original = toOriginalRecord(row);
     if (original !== undefined) return this.#topic.values.decode(original);
     const columns = this.columnsOf(row.file);
-    const canPick = columns === undefined && this.#topic.schemas.length === 0 && !this.#hasScalars;
+    const canPick = columns === undefined && this.#schemas.length === 0 && !this.#hasScalars;
     const data = this.#json.decode(
       { key: null, value: valueJson(row), headers: [] },
       canPick ? fields : undefined,
@@ -130,12 +133,21 @@ export class RowDecoder {
   }
 
   #withSchema(value: unknown): Data {
-    for (const schema of this.#topic.schemas) {
+    for (const schema of this.#schemas) {
       const typed = attempt(() => fromPayload(schema, value, false));
       if (typed !== undefined) return { schema, value: typed };
     }
     return { schema: undefined, value };
   }
+}
+
+function guessColumns(schemas: readonly DataSchema[], sample: readonly Data[]): ValueColumns {
+  const names = new FieldNames();
+  const declared = new TypeInference();
+  const census = new JsonCensus(names);
+  for (const schema of schemas) attempt(() => declared.addVersion(schema));
+  for (const { schema, value } of sample) if (schema === undefined) census.add(value);
+  return chooseColumns({ names, declared, censuses: [census], reservedNames: [] });
 }
 
 /** Returns undefined unless the sink's converter has left the value undecoded. */

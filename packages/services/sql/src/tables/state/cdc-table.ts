@@ -9,6 +9,9 @@ import { DataError } from '@moldau/schemas/data/data-error';
 import { VARIABLE_SCALE_DECIMAL } from '@moldau/schemas/data/logical-type';
 import type { Data, DataSchema } from '@moldau/schemas/data/schema';
 import { type CellConverter, createCellConverter } from '../../columns/cell-converter.ts';
+import { chooseColumns } from '../../columns/choose-columns.ts';
+import { FieldNames } from '../../columns/field-names.ts';
+import { JsonCensus } from '../../columns/json-census.ts';
 import type { NoticeLog, Position, Problem } from '../../columns/notice-log.ts';
 import { type FieldColumn, TypeInference } from '../../columns/type-inference.ts';
 import type { Notice } from '../../query.ts';
@@ -46,8 +49,8 @@ export async function openCdcTable(reference: TableReference, context: TableCont
   const history = new ChangeHistory(topic, keys, new TopicDecoder(source, name, 'value'));
   const { rows, newest, isTruncated } = await history.fold();
   const metadata = recordColumns(keys);
-  const inference = newest === undefined ? new TypeInference() : await inferColumns(history, rows, newest);
-  const fields = inference.toFields(metadata.map((column) => column.name));
+  const reservedNames = metadata.map((column) => column.name);
+  const fields = newest === undefined ? [] : await inferColumns(history, rows, newest, reservedNames);
   const deleted = isTruncated && ranges.length === 1 ? [] : reportDeletedEvents(name, ranges);
   return {
     columns: [
@@ -78,28 +81,30 @@ async function inferColumns(
   history: ChangeHistory,
   rows: Selection,
   newest: TypedChangeEvent,
-): Promise<TypeInference> {
-  const inference = new TypeInference();
+  reservedNames: readonly string[],
+): Promise<FieldColumn[]> {
+  const names = new FieldNames();
   const unknown = new Set(Object.keys(newest.row!));
+  const evidence = new Map(
+    unknown
+      .values()
+      .map((field) => [field, { declared: new TypeInference(), census: new JsonCensus(names) }]),
+  );
   const add = (event: TypedChangeEvent, fields: Iterable<string> = unknown): void => {
     for (const field of fields)
       try {
         const { schema, value } = event.readColumn(field);
         if (schema !== undefined && (schema.items ?? schema).name !== VARIABLE_SCALE_DECIMAL)
           unknown.delete(field);
-        inference.add({
-          schema: schema && { type: 'struct', fields: [{ ...schema, field }] },
-          value: { [field]: unknown.has(field) && !event.unavailable.includes(field) ? value : null },
-        });
+        const { declared, census } = evidence.get(field)!;
+        const row = { [field]: unknown.has(field) && !event.unavailable.includes(field) ? value : null };
+        if (schema === undefined) census.add(row);
+        else declared.add({ schema: { type: 'struct', fields: [{ ...schema, field }] }, value: row });
       } catch (error) {
         // A scan reports the malformed value.
         if (!(error instanceof DataError)) throw error;
       }
   };
-  inference.add({
-    schema: undefined,
-    value: Object.fromEntries(unknown.values().map((field) => [field, null])),
-  });
   add(newest);
   if (unknown.size > 0)
     for await (const records of history.read(rows)) {
@@ -108,7 +113,11 @@ async function inferColumns(
         for await (const { event } of readOmitted(history, records, field)) add(event!, [field]);
       if (unknown.size === 0) break;
     }
-  return inference;
+  const assigned = names.assignDeclared(evidence.keys(), reservedNames);
+  return Array.from(evidence, ([field, { declared, census }]) => {
+    const [column] = chooseColumns({ names, reservedNames, declared, censuses: [census] }).fields;
+    return { name: assigned.get(field)!, field, type: column?.type ?? { kind: 'text' }, readers: [] };
+  });
 }
 
 async function readCells(

@@ -2,10 +2,11 @@
 //
 // Invariant: bounds apply only after the latest records are chosen, so they never reveal an earlier value.
 
+import { REDRIVE_FOR_HEADER } from '@moldau/protocol/records/dead-letter';
 import type { Problem } from '../../columns/notice-log.ts';
 import type { TopicDecoder } from '../topic-decoder.ts';
 import type { Table, TableContext, TableReference } from '../table.ts';
-import { openTopicTable, type TopicTable } from '../topic-table.ts';
+import { openTopicTable } from '../topic-table.ts';
 import { KeyIndex } from './key-index.ts';
 import { identifyKey, type Selection, StateTopic, toKeyVersion } from './state-topic.ts';
 
@@ -16,27 +17,15 @@ const NO_KEY: Problem = {
 };
 
 export async function openLatestTable(reference: TableReference, context: TableContext): Promise<Table> {
-  return createTable(reference.arguments[0]!, await openTopicTable(reference, context), context);
-}
-
-function createTable(name: string, table: TopicTable, context: TableContext): Table {
-  const topic = new StateTopic(name, context);
-  function widen(): Table | undefined {
-    const wider = table.widen?.();
-    return wider && createTable(name, wider, context);
-  }
+  const topic = new StateTopic(reference.arguments[0] ?? '', context);
   let selection: Promise<Selection> | undefined;
-  return {
-    columns: table.columns,
-    estimatedRows: table.estimatedRows,
-    notices: () => [...topic.notices.list(), ...table.notices()],
-    widen: table.widen && widen,
-    async *scan(request) {
-      selection ??= findLatest(topic, table.keys);
-      for await (const records of topic.readSelected(await selection, request.bounds))
-        yield* table.toChunks(records, request);
+  return await openTopicTable(reference, context, {
+    notices: () => topic.notices.list(),
+    async *read(bounds, keys) {
+      selection ??= findLatest(topic, keys);
+      yield* topic.readSelected(await selection, bounds);
     },
-  };
+  });
 }
 
 async function findLatest(topic: StateTopic, keys: TopicDecoder): Promise<Selection> {
@@ -45,6 +34,9 @@ async function findLatest(topic: StateTopic, keys: TopicDecoder): Promise<Select
     await keys.prepare(records);
     for (const record of records) {
       const key = identifyKey(keys, record);
+      // A copy that was redriven for one sink is old. It counts only if the key has nothing else.
+      const isRedriven = record.headers.some((header) => header.key === REDRIVE_FOR_HEADER);
+      if (isRedriven && (key === null || index.get(key).length > 0)) continue;
       if (key !== null) index.set(key, toKeyVersion(record));
       else if (record.value !== null) topic.notices.add(NO_KEY, record, 'latest() omits such records.');
     }

@@ -6,12 +6,12 @@
 
 import { checkDepth } from '@moldau/schemas/data/limits';
 import { stringifyJson, toBase64 } from '@moldau/schemas/data/payload';
-import { isPlainObject } from '@moldau/schemas/data/schema';
+import { type Data, isPlainObject } from '@moldau/schemas/data/schema';
 import type { StoreFormat, StoreRow } from '@moldau/store-format/store-rows';
-import { ChunkBuilder, type MetadataColumn } from '../../columns/chunk-builder.ts';
+import type { MetadataColumn } from '../../columns/chunk-builder.ts';
 import type { NoticeLog, Position, Problem } from '../../columns/notice-log.ts';
-import { TypeInference } from '../../columns/type-inference.ts';
 import { QueryError } from '../../query-error.ts';
+import { InferredTable, type RowSource } from '../inferred-table.ts';
 import type { TopicRecord } from '../read-records.ts';
 import { toMicros } from '../record-columns.ts';
 import { readableText } from '../topic-decoder.ts';
@@ -21,7 +21,7 @@ import { findStore } from './list-stores.ts';
 import { countSelected, type Selection, StateTopic, toKeyVersion } from './state-topic.ts';
 
 /** Its key is text, and its value is JSON. */
-type Row = StoreRow & Position;
+type Row = StoreRow & Position & { readonly indexInRecord: number };
 
 const TEXT = new TextDecoder();
 const KEY: MetadataColumn<Row> = { name: '_key', type: { kind: 'text' }, read: ({ key }) => key };
@@ -65,33 +65,36 @@ export async function openStoreTable(reference: TableReference, context: TableCo
   const { notices } = topic;
   const selection = await findEntries(topic);
   const toRows = createRowReader(format, selection, notices);
-  const inference = new TypeInference();
-  let isEmpty = true;
-  for await (const records of topic.readSelected(selection))
-    for (const { value } of records.flatMap(toRows)) {
-      inference.add({ schema: undefined, value });
-      isEmpty = false;
-    }
-  // A query for a count or a sum must also work before its first record.
-  if (isEmpty) inference.add({ schema: { type: 'int64' }, value: null });
-  const builder = new ChunkBuilder<Row>({
-    inference,
-    notices,
-    metadata: [KEY, ...(format.hasWindows ? WINDOW : []), ...ORIGIN],
-    getValue: ({ value }) => ({ schema: undefined, value }),
-  });
+  async function* read(): AsyncGenerator<Row[]> {
+    for await (const records of topic.readSelected(selection)) yield records.flatMap(toRows);
+  }
   for (const { partition, start } of (await context.source.describeTopic(topic.name)).ranges)
     if (start > 0 && !selection.has(partition))
       notices.add(INCOMPLETE, { partition, offset: start - 1 }, 'The partition is now empty.');
-  return {
-    columns: builder.columns,
+  const source: RowSource<Row> = {
+    topic: topic.name,
     estimatedRows: countSelected(selection),
-    notices: () => notices.list(),
-    async *scan(request) {
-      for await (const records of topic.readSelected(selection))
-        yield* builder.toChunks(records.flatMap(toRows), request);
+    metadata: [KEY, ...(format.hasWindows ? WINDOW : []), ...ORIGIN],
+    declaration: { kind: 'none', schemas: [] },
+    async *sample() {
+      let isEmpty = true;
+      for await (const rows of read()) {
+        isEmpty &&= rows.length === 0;
+        yield rows.map(toData);
+      }
+      // A query for a count or a sum must also work before its first record.
+      if (isEmpty) yield [toData({ value: 0 })];
     },
+    read,
+    getValue: toData,
+    indexAtPosition: ({ indexInRecord }) => indexInRecord,
+    notices: () => notices.list(),
   };
+  return await InferredTable.open(source, context.usage);
+}
+
+function toData({ value }: Pick<Row, 'value'>): Data {
+  return { schema: undefined, value };
 }
 
 async function findEntries(topic: StateTopic): Promise<Selection> {
@@ -120,8 +123,9 @@ function createRowReader(
         notices.add(INCOMPLETE, record, `It has counted ${entryCount}, and the partition has ${found}.`);
       if (isOutdated && rows.length > 0)
         notices.add(OUTDATED, record, 'The value is shown as it was stored.');
-      return rows.map((row) => ({
+      return rows.map((row, indexInRecord) => ({
         ...row,
+        indexInRecord,
         partition,
         offset,
         key: toKeyText(row.key),
