@@ -22,8 +22,8 @@ export interface SinkRecord extends TopicPartition {
   readonly keySchema?: DataSchema | undefined;
   readonly valueSchema?: DataSchema | undefined;
   /**
-   * For plain JSON, the types that the topic's JSON Schema declares, after the transforms. It is one object for
-   * each version. The value is not validated, so it can have undeclared properties and other types.
+   * For plain JSON, the types that the topic's JSON Schema declares, after the transforms. It is one object
+   * for each version. The value is not validated, so it can have undeclared properties and other types.
    */
   readonly declaredSchema?: DataSchema | undefined;
   readonly headers: Headers;

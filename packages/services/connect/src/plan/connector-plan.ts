@@ -211,7 +211,7 @@ function planConnector(
   const common = writesEvents
     ? withEventDefaults(parsed as SinkConfig, name)
     : (parsed as SinkConfig | PlannedSource['common']);
-  const conversion = planConversion(common, raw, options, errors, hasJavaClass);
+  const conversion = planConversion(common, raw, options, errors, !hasJavaClass);
   if (errors.length === initialErrorCount) {
     const crossFieldErrors = [
       ...(isSink ? validateSinkConfig(common as SinkConfig) : validateTopicGroups(parsed as SourceConfig)),

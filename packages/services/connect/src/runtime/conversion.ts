@@ -85,16 +85,16 @@ export function omitConversionConfigs(raw: RawConfig): RawConfig {
  * Validates the converter and transform configs, and returns a function that builds the pipeline. Appends
  * validation errors to `errors`. Do not call the returned function if validation failed.
  *
- * @param hasJavaClass whether the config was written for Kafka Connect, which knows no schemas of topics
+ * @param followsTopics whether values follow their topic's schema, unless `raw` chooses a converter
  */
 export function planConversion(
   config: ConversionConfig,
   raw: RawConfig,
   options: ValidationOptions,
   errors: string[],
-  hasJavaClass = false,
+  followsTopics = false,
 ): PlannedConversion {
-  const topicSchemas = hasJavaClass ? undefined : planTopicSchemas(raw, options, errors);
+  const topicSchemas = followsTopics ? planTopicSchemas(raw, options, errors) : undefined;
   const transform = planTransforms(config, raw, options, errors);
   const [key, value] = (['key', 'value'] as const).map((part) =>
     planConverter(
