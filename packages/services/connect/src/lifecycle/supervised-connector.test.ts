@@ -102,7 +102,7 @@ void test('a sink keeps running if one flush fails during a rebalance, while ano
       autoCommit: false,
       protocol: 'classic',
     });
-    void member.start();
+    member.start();
     await simulation.sleep(30 * SECOND);
     isAvailable = true;
     await member.close();
