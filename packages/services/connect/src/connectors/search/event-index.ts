@@ -1,4 +1,4 @@
-// Maps the fields of a topic's schema, and keeps events from using up an index's fields or spoiling its types.
+// Maps a topic's schema, and keeps events from using up an index's fields or spoiling its types.
 //
 //     managed   The sink has created the index and turned dynamic mapping off. It maps each field itself, and
 //               a field beyond the FieldBudget is only kept in `_source`.
