@@ -46,7 +46,7 @@ interface Burst {
 
 const STORED = 'HTTP/1.1 204';
 const CONNECTIONS = 256;
-const WARM_UP_TURNS = 2;
+const WARM_UP_TURNS = 3;
 const CLICKS_PER_BATCH = 20;
 const DISTINCT_REQUESTS = 1000;
 const BROWSER_HEADERS = [

@@ -206,11 +206,12 @@ export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> 
     reject?: (record: SourceRecord, error: Error) => void,
   ) => Promise<void>;
   /**
-   * Returns the current schema of the connector's `topic`, if it has one.
+   * Returns the current schema of the connector's `topic`, if it has one. It returns a promise only if it must
+   * ask the schema registry.
    *
    * @throws RetriableError if the schema registry is unavailable
    */
-  readonly topicSchema: () => Promise<DataSchema | undefined>;
+  readonly topicSchema: () => DataSchema | undefined | Promise<DataSchema | undefined>;
   /** Calls `work` with the Kafka client that the tasks of the process share. Do not close that client. */
   readonly useKafka: <T>(work: (kafka: Kafka) => Promise<T>) => Promise<T>;
 }

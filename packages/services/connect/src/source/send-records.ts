@@ -25,7 +25,7 @@ interface Output {
 
 export type RejectSourceRecord = (record: SourceRecord, error: Error) => void;
 
-/** See `SourceContext.sendMany`. Returns the record that was acknowledged last, if there is one. */
+/** See `SourceContext.sendMany`. For a single record, it returns where that was stored. */
 export async function sendRecords(
   options: SendOptions,
   records: readonly SourceRecord[],
@@ -49,25 +49,45 @@ export async function sendRecords(
       reject(record, error as Error);
     }
   }
-  let last: StoredRecord | undefined;
-  const failures: unknown[] = [];
-  for (let unsent = outputs; unsent.length > 0;) {
-    const sent = unsent;
-    const results = await Promise.allSettled(
-      sent.map(({ serialized }) => options.producer().send(serialized.topic, serialized.record)),
-    );
-    unsent = [];
-    for (const [index, result] of results.entries()) {
-      const output = sent[index]!;
-      if (result.status === 'fulfilled') {
-        last = result.value;
-        options.onStored(output.serialized.topic);
-      } else if (reject === undefined || classifyRecordError(result.reason) === undefined)
-        failures.push(result.reason);
-      else if (isCausedByAnotherRecord(result.reason as KafkaError)) unsent.push(output);
-      else reject(output.record, result.reason as Error);
-    }
-    if (failures.length > 0) throw failures[0];
-  }
-  return last;
+  return outputs.length === 0 ? undefined : await produce(options, outputs, reject);
+}
+
+/** Settles once every record has a result. It counts them, which is cheaper than Promise.allSettled(). */
+function produce(
+  { producer, onStored }: SendOptions,
+  outputs: readonly Output[],
+  reject: RejectSourceRecord | undefined,
+): Promise<StoredRecord | undefined> {
+  const result = Promise.withResolvers<StoredRecord | undefined>();
+  let pending = outputs.length;
+  let failure: Error | undefined;
+  const settle = (stored?: StoredRecord): void => {
+    if (--pending > 0) return;
+    if (failure === undefined) result.resolve(stored);
+    else result.reject(failure);
+  };
+  const send = (output: Output): void => {
+    const { topic, record } = output.serialized;
+    producer()
+      .send(topic, record)
+      .then(
+        (stored) => {
+          onStored(topic);
+          settle(stored);
+        },
+        (error: KafkaError) => {
+          try {
+            if (reject === undefined || classifyRecordError(error) === undefined) failure ??= error;
+            else if (isCausedByAnotherRecord(error)) return send(output);
+            else reject(output.record, error);
+          } catch (thrown) {
+            // Unhandled, an error of the connector's callback would end the process.
+            failure ??= thrown as Error;
+          }
+          settle();
+        },
+      );
+  };
+  for (const output of outputs) send(output);
+  return result.promise;
 }

@@ -45,11 +45,15 @@ export class DiskGuard {
 
   /** Whether a recent measurement has found a disk nearly full. */
   get isFull(): boolean {
-    return this.#grantBytes === 0 && this.#clock.monotonic() < this.#dueAtMs + LONG_INTERVAL_MS;
+    return this.#grantBytes === 0 && this.#isRecent;
   }
 
   get warning(): string | undefined {
-    return this.#warning;
+    return this.#isRecent ? this.#warning : undefined;
+  }
+
+  get #isRecent(): boolean {
+    return this.#clock.monotonic() < this.#dueAtMs + LONG_INTERVAL_MS;
   }
 
   /** Returns whether these bytes may be stored. It returns a promise only if it must measure first. */

@@ -68,11 +68,15 @@ export class EventStore {
     const bytes = estimateStoredBytes(batch);
     this.#pendingBytes += bytes + REQUEST_OVERHEAD_BYTES;
     try {
-      if (!(await disk.admit(bytes))) return { state: 'refused', refusal: DISK_FULL };
-      const schema = await topicSchema();
+      // Both results are nearly always known, and each await costs time.
+      const hasSpace = disk.admit(bytes);
+      if (hasSpace !== true && !(await hasSpace)) return { state: 'refused', refusal: DISK_FULL };
+      const found = topicSchema();
+      const schema = found instanceof Promise ? await found : found;
       const rejected: Rejection[] = [];
       const records: SourceRecord[] = [];
       const indexes: number[] = [];
+      const headers = batch.facts.map(([name, text]) => [name, Buffer.from(text)] as const);
       for (const [index, event] of batch.events.entries()) {
         const parsed = this.#parse(event);
         if (!parsed.ok) {
@@ -80,12 +84,7 @@ export class EventStore {
           continue;
         }
         if (schema !== undefined) enrichment.fillFields(parsed.value, batch.facts, schema);
-        records.push({
-          key: parsed.key,
-          value: parsed.value,
-          headers: batch.facts,
-          timestamp: batch.receivedAt,
-        });
+        records.push({ key: parsed.key, value: parsed.value, headers, timestamp: batch.receivedAt });
         indexes.push(index);
       }
       if (records.length > 0)

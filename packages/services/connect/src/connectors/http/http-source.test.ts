@@ -25,9 +25,7 @@ async function setUp(t: TestContext, overrides: object = {}, configs: Record<str
   const start = (collectorTrustedProxies: readonly string[] = []) =>
     startConnectors({
       kafka,
-      connectors: {
-        collect: { ...CONFIG, 'value.converter.schema.registry.url': broker.schemaRegistryUrl, ...overrides },
-      },
+      connectors: { collect: { ...CONFIG, ...overrides } },
       collector: { host: '127.0.0.1', port: 0 },
       collectorTrustedProxies,
     });

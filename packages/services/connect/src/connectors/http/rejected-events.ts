@@ -129,7 +129,7 @@ export class RejectedEvents {
     // A view would keep the whole body in memory.
     const value = new Uint8Array(events[index]!);
     return new DeadLetterDraft(
-      { topic: this.#redriveTopic, partition: 0, offset: 0, key: null, value, headers },
+      { topic: this.#redriveTopic, partition: 0, offset: -1, key: null, value, headers },
       { format: 'kafka-connect', consumer: this.#options.connector, reason: message, details: { reason } },
     );
   }
