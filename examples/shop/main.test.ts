@@ -26,13 +26,13 @@ void test('a purchase reaches the dashboard, after posts that are not shop event
       source: 'direct',
       at: new Date().toISOString(),
     };
-    for (const body of [
-      '{}',
-      '[{"visitor":{"a":1}},{"visitor":7}]',
-      '{"visitor":"you","__proto__":{"step":"pay"},"":1}',
-      JSON.stringify({ ...event, amount: 1e308 }),
-    ])
-      assert.equal((await fetch(collector, { method: 'POST', body })).status, 204, body);
+    for (const [status, body] of [
+      [204, '{}'],
+      [200, '[{"visitor":{"a":1}},{"visitor":7}]'],
+      [400, '{"visitor":"you","__proto__":{"step":"pay"},"":1}'],
+      [204, JSON.stringify({ ...event, amount: 1e308 })],
+    ] as const)
+      assert.equal((await fetch(collector, { method: 'POST', body })).status, status, body);
     const response = await fetch(collector, { method: 'POST', body: JSON.stringify(event) });
     assert.equal(response.status, 204);
     assert.deepEqual(await waitForSellers(page), [{ product: 'cup', sold: 1, money: 18_000 }]);

@@ -14,8 +14,8 @@ export interface DeadLetterTopicOptions {
   readonly replicationFactor?: number | undefined;
 }
 
-/** The source of a regular expression that matches the default topic of every connector. */
-export const DEFAULT_DEAD_LETTER_TOPICS = String.raw`dlq\.connect-.*`;
+/** The source of a regular expression that matches every connector's default topic and redrive topic. */
+export const DEFAULT_DEAD_LETTER_TOPICS = String.raw`(?:dlq|redrive)\.connect-.*`;
 
 const MAX_CONNECTOR_NAME_LENGTH = 200;
 const CHECK_INTERVAL_MS = 1000;
@@ -96,4 +96,9 @@ export class DeadLetterTopic {
 /** Returns `dlq.connect-NAME`. A connector's name can have characters that a topic's name cannot. */
 export function defaultDeadLetterTopic(connector: string): string {
   return `dlq.connect-${connector.replaceAll(/[^\w.-]/g, '-').slice(0, MAX_CONNECTOR_NAME_LENGTH)}`;
+}
+
+/** Returns `redrive.connect-NAME`, from which a collector takes its redriven dead letters. */
+export function redriveTopic(connector: string): string {
+  return defaultDeadLetterTopic(connector).replace('dlq', 'redrive');
 }

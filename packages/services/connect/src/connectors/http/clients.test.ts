@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated';
+import fc from 'fast-check';
 import { Clients } from './clients.ts';
 
 function setUp(trusted: readonly string[] = []) {
@@ -45,3 +46,13 @@ for (const [peer, allowances] of [
     clock.advance(600_000);
     assert.equal(clients.warning, undefined);
   });
+
+test('gives a short id for any header, also on a closed socket', () => {
+  const { identify } = setUp(['10.0.0.1']);
+  const peers = fc.oneof(fc.constantFrom('', '10.0.0.1', '10.0.0.2', 'fe80::1%eth0'), fc.ipV6());
+  const entries = fc.array(fc.oneof(fc.ipV6(), fc.ipV4Extended(), fc.string()));
+  fc.assert(
+    fc.property(peers, entries, (peer, header) => /^[\d.:#]{0,30}$/.test(identify(peer, header.join()).id)),
+    { numRuns: 500 },
+  );
+});

@@ -8,6 +8,7 @@ import { startBroker } from '@moldau/testing';
 import { trustedAccess } from '../../plan/connector-access.ts';
 import { planConnectors } from '../../plan/connector-plan.ts';
 import { startConnectors } from '../../process/start-connectors.ts';
+import { compileTopicsRegex } from '../../sink/sink-config.ts';
 
 const CONFIG = { 'connector.class': 'http', topic: 'clicks', 'key.field': 'visitor' };
 const DEAD_LETTERS = 'dlq.connect-collect';
@@ -108,7 +109,8 @@ test('stores the good events of a batch, even if the broker rejects another one'
   assert.deepEqual(values(await read('clicks', 2)), ['{"visitor":"a"}', '{"visitor":"b"}']);
   assert.deepEqual(values(await read(DEAD_LETTERS, 3)), bad);
   assert.deepEqual([status().records, refusals()], [2, { json: 1, schema: 1, reserved: 1, limit: 1 }]);
-  assert.match(status().warning!, /refused events: json, schema, reserved, limit/);
+  assert.doesNotMatch('redrive.connect-collect', compileTopicsRegex('.*'));
+  assert.match(status().warning!, /refused events: json, schema, reserved, limit.*dlq.connect-collect/);
 });
 
 test('checks redriven events again, and stores a fixed one once with its time and facts', async (t) => {
@@ -126,9 +128,10 @@ test('checks redriven events again, and stores a fixed one once with its time an
   for (const { key, value, headers } of await read(DEAD_LETTERS, 3)) {
     const result = redrive({ key: key as null, value: value as Uint8Array, headers: [...headers] });
     assert.equal(result.state, 'complete');
-    await kafka
-      .producer()
-      .send(result.origin.topic, { ...result.record, partition: result.origin.partition });
+    await kafka.producer().send(result.origin.topic, {
+      ...result.record,
+      headers: [...result.record.headers, ...result.address.headers],
+    });
   }
   const [first, fixed] = await read('clicks', 2);
   assert.deepEqual(values([first!, fixed!]), ['{"isBot":true}', '{"price":10.0,"isBot":true}']);

@@ -7,6 +7,7 @@
 
 import { integer, list, nonEmptyString, optional } from '../../config/config-def.ts';
 import { defineSource } from '../../api/connector.ts';
+import { defaultDeadLetterTopic } from '../../runtime/dead-letter-topic.ts';
 import { Clients } from './clients.ts';
 import { Collector } from './collector.ts';
 import { DiskGuard, measureDisks } from './disk-guard.ts';
@@ -62,7 +63,7 @@ export const httpSource = defineSource({
   ],
   async open({ name, config, clock, logger, collector: port, sendMany, topicSchema, useKafka }) {
     const { 'max.body.bytes': maxBodyBytes, 'key.field': keyField } = config;
-    const refusals = new Refusals(clock, logger);
+    const refusals = new Refusals(defaultDeadLetterTopic(name), clock, logger);
     const clients = new Clients(port.trustedProxies, clock, logger);
     const enrichment = new Enrichment(config.enrich);
     const disk = new DiskGuard(clock, () => useKafka(measureDisks));

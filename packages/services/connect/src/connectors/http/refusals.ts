@@ -46,11 +46,13 @@ export const REPORT_MS = minutes(10);
 export class Refusals {
   /** Every reason starts at 0, because Prometheus does not see the first increase of a new series. */
   readonly counts = Object.fromEntries(Object.keys(REASONS).map((reason) => [reason, 0]));
+  readonly #deadLetterTopic: string;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #loggedAtMs = new Map<RefusalReason, number>();
 
-  constructor(clock: Clock, logger: Logger) {
+  constructor(deadLetterTopic: string, clock: Clock, logger: Logger) {
+    this.#deadLetterTopic = deadLetterTopic;
     this.#clock = clock;
     this.#logger = logger;
   }
@@ -60,9 +62,10 @@ export class Refusals {
     const recent = [...this.#loggedAtMs.keys()].filter(
       (reason) => reason !== 'method' && reason !== 'incomplete' && this.#isRecent(reason),
     );
-    return recent.length === 0
-      ? undefined
-      : `The collector has recently refused events: ${recent.join(', ')}.`;
+    if (recent.length === 0) return undefined;
+    const hasLetters = recent.some((reason) => REASONS[reason].status === 400);
+    const where = hasLetters ? ` The invalid ones are in the topic ${this.#deadLetterTopic}.` : '';
+    return `The collector has recently refused events: ${recent.join(', ')}.${where}`;
   }
 
   add(reason: RefusalReason, events: number, cause?: string): void {

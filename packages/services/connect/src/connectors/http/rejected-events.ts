@@ -19,7 +19,7 @@ import { waitAtMost } from '@moldau/client/cluster';
 import { createTopicIfMissing, DeadLetterDraft, SupervisedLoop } from '@moldau/client/service';
 import { days, minutes, sleep } from '@moldau/primitives';
 import { RetriableError } from '../../api/connector.ts';
-import { DeadLetterTopic } from '../../runtime/dead-letter-topic.ts';
+import { DeadLetterTopic, redriveTopic } from '../../runtime/dead-letter-topic.ts';
 import { asSentence, errorMessage } from '../../toolkit/retry.ts';
 import type { Enrichment } from './enrichment.ts';
 import { estimateStoredBytes, type EventBatch, type EventStore, type Rejection } from './event-store.ts';
@@ -72,7 +72,7 @@ export class RejectedEvents {
     const { clock, random } = kafka.cluster;
     this.#options = options;
     this.#deadLetters = new DeadLetterTopic({ kafka, connector });
-    this.#redriveTopic = this.#deadLetters.name.replace('dlq', 'redrive');
+    this.#redriveTopic = redriveTopic(connector);
     this.#limiter = new RateLimiter(clock, MAX_BYTES_PER_SECOND, BURST_MS);
     this.#loop = new SupervisedLoop({
       clock,
@@ -129,7 +129,7 @@ export class RejectedEvents {
     // A view would keep the whole body in memory.
     const value = new Uint8Array(events[index]!);
     return new DeadLetterDraft(
-      { topic: this.#redriveTopic, partition: 0, offset: -1, key: null, value, headers },
+      { topic: this.#redriveTopic, partition: -1, offset: -1, key: null, value, headers },
       { format: 'kafka-connect', consumer: this.#options.connector, reason: message, details: { reason } },
     );
   }
