@@ -99,6 +99,8 @@ export class SimulatedSource {
         offsets: () => assert.fail('the source must use transactions'),
         sendMany: () => assert.fail('the source must use transactions'),
         send: () => assert.fail('the source must use transactions'),
+        topicSchema: () => assert.fail('the source has its own schemas'),
+        useKafka: () => assert.fail('the source must use transactions'),
       },
       () => new ModelDatabase(this.model, process),
     );

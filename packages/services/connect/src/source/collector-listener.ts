@@ -31,7 +31,7 @@ const START_WAIT_MS = 2 * DRAIN_TIMEOUT_MS;
 const MAX_WAITING_REQUESTS = 1000;
 const MAX_CONNECTIONS = 4000;
 const MAX_PORT = 65_535;
-const REFUSALS = {
+const ERROR_BODIES = {
   404: { reason: 'path', message: 'No collector has this path.' },
   503: { reason: 'unavailable', message: 'The collector is not running. Retry later.' },
 };
@@ -212,5 +212,5 @@ function checkCollectorOptions({ collector, collectorTrustedProxies: proxies = [
 /** Closes the connection, because the unread body would keep it busy. */
 function refuse(response: ServerResponse, status: 404 | 503): void {
   response.writeHead(status, { connection: 'close', 'content-type': 'application/json' });
-  response.end(JSON.stringify(REFUSALS[status]));
+  response.end(JSON.stringify(ERROR_BODIES[status]));
 }
