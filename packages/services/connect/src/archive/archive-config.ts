@@ -200,7 +200,7 @@ export const ARCHIVE_SINK = {
 
 /** Whether the configured converter yields JSON values without a schema. */
 function isSchemalessJson(raw: RawConfig): boolean {
-  // The default converter uses the topic's schema, or is that of a Kafka Connect worker. Neither is known here.
+  // The default converter uses the topic's schema, which is not known here.
   if (raw['value.converter'] === undefined) return false;
   const converter = toConfigString(raw['value.converter']) ?? '';
   const schemasEnabled = raw['value.converter.schemas.enable'] ?? converter !== 'json';

@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { freePort } from '@moldau/runtime/test-support';
 import { createArchiveDisk } from '../toolkit/allowed-files.ts';
@@ -50,7 +51,10 @@ async function startFakeHadoop(
       case 'LISTSTATUS': {
         const inside = [...files.keys()].filter((name) => name.startsWith(`${path}/`));
         if (inside.length === 0) return missing();
-        const names = inside.map((name) => ({ pathSuffix: name.slice(path.length + 1) }));
+        const names = inside.map((name) => {
+          const [pathSuffix, child] = name.slice(path.length + 1).split('/');
+          return { pathSuffix, type: child === undefined ? 'FILE' : 'DIRECTORY' };
+        });
         return json(200, { FileStatuses: { FileStatus: names } });
       }
       default:
@@ -96,6 +100,7 @@ void test('uploads files, renames them idempotently, and lets only one caller cl
   assert.equal(await store.claim('_moldau/0.json', Buffer.from('two')), false);
   assert.equal(Buffer.from(await store.read('_moldau/0.json')).toString(), 'one');
   assert.deepEqual(await store.list('_moldau'), ['0.json']);
+  assert.deepEqual(await Readable.from(store.listTree('clicks')).toArray(), ['clicks/day=1/a+b.jsonl']);
   assert.deepEqual(await store.list('nowhere'), []);
   await assert.rejects(
     store.read('nothing'),

@@ -54,7 +54,7 @@ export class Refills {
   ): Promise<CheckedWriter> {
     const { kafka, consumer, logger } = this.#options;
     const name = partitionKey(partition);
-    // The commit is read first. A later one can come from the partition's next owner, who has written more.
+    // The commit is read first. A later one can come from the partition's next owner, which is ahead.
     const [commit] = await consumer.committed([partition], { signal }).catch(rethrowRetriable);
     const committedPosition = Number(STORED_POSITION.exec(commit?.metadata ?? '')?.[1] ?? 0);
     const expected = Math.max(committedPosition, this.#writers.get(name)?.position ?? 0);

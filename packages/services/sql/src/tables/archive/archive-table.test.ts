@@ -296,6 +296,8 @@ void test('reports what a refill could not restore, until the oldest file is pru
   await f.expect([], /^$/, { minTimeMs: 2 * Date.now() });
   rmSync(f.files()[0]!);
   await f.expect([4, 5]);
+  await f.expect([4, 5], /^$/, { minTimeMs: 1005 });
+  await f.expect([4, 5], /period begins before the oldest/, { minTimeMs: 1003 });
 });
 
 void test('reports the partitions and offsets that another broker has archived on its own disk', async (t) => {

@@ -19,6 +19,7 @@ import type { Position } from '../../columns/notice-log.ts';
 import type { Notice } from '../../query.ts';
 import { QueryError } from '../../query-error.ts';
 import type { ArchiveRequest, OffsetRange, TopicSource } from '../../source/topic-source.ts';
+import { findExpiredPeriod } from '../expired-period.ts';
 import { countOffsets } from '../read-records.ts';
 import type { ScanBounds, TableContext } from '../table.ts';
 import {
@@ -59,6 +60,7 @@ export class ArchivedRows {
   readonly #undivided = new Set<Span>();
   readonly #hasAllBytes = new Map<number, Promise<boolean>>();
   #canBeCompacted = false;
+  #hasExpiredPeriod = false;
 
   /** @throws QueryError */
   static async open(topic: string, directory: string, context: TableContext): Promise<ArchivedRows> {
@@ -112,6 +114,7 @@ export class ArchivedRows {
       times.maxMs >= minTimeMs &&
       times.minMs <= maxTimeMs;
     for (const gap of this.#gaps.filter(isInBounds)) this.#scannedGaps.add(gap);
+    if (await this.#beginsBeforeRecords(bounds)) this.#hasExpiredPeriod = true;
     const spans = this.#spans.filter(isInBounds);
     this.context.addProgress(0, countOffsets(spans));
     for (const span of spans) {
@@ -143,7 +146,25 @@ export class ArchivedRows {
           `partition ${gap.partition}. Either files were lost, deleted or truncated, or the sink has not stored ` +
           'these records. Restore the files, or add bounds on _partition and _offset.',
       );
+    else if (this.#hasExpiredPeriod)
+      messages.push(
+        `The period begins before the oldest records of "${topic}" and its archive. Earlier ones were deleted, ` +
+          'or expired before the sink first started. Query a shorter period.',
+      );
     return messages.map((message) => ({ kind: 'missing-records', topic, message }));
+  }
+
+  /** Pruned files are no gap, unless the query asks for their period. */
+  async #beginsBeforeRecords(bounds: ScanBounds): Promise<boolean> {
+    const { minOffset = 0, minTimeMs = -Infinity } = bounds;
+    const partitions = [...this.#archive.partitions.values()].flatMap(({ partition, files: [oldest] }) => {
+      const isCovered =
+        oldest !== undefined && (oldest.start <= minOffset || (oldest.times ?? ANY_TIME).minMs < minTimeMs);
+      return isCovered || bounds.partitions?.includes(partition) === false ? [] : partition;
+    });
+    return (
+      (await findExpiredPeriod(this.context.source, this.#topic, { ...bounds, partitions })) !== undefined
+    );
   }
 
   async #plan(ranges: readonly OffsetRange[]): Promise<void> {
