@@ -13,7 +13,6 @@ export const CONNECT_FAULTS: readonly Fault[] = [
   // The default would also stall the sink, because all its records are rejected.
   destinationFault('records-rejected', 400, 'MoldauConnectorDeadLetters', {
     'errors.tolerance': 'all',
-    'auto.offset.reset': 'latest',
   }),
   {
     name: 'missing-topic',
