@@ -60,7 +60,7 @@ export class FieldNames {
   }
 
   /**
-   * Returns the name of each field. Of several spellings, the declared one keeps its name, or else the query's,
+   * Names each field. Of several spellings, the declared one keeps its name, or else the query's,
    * or else the most frequent. The others get a suffix, as does a reserved name: `PAGE_1`, `_time_1`.
    */
   assign(candidates: readonly NameCandidate[], reservedNames: readonly string[] = []): Map<string, string> {

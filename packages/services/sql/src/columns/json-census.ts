@@ -3,7 +3,7 @@
 // Invariants:
 // - A record has one vote at each place, however long its arrays are.
 // - The counts do not depend on the order of the records, unless they have more than MAX_TALLIES names. The
-//   census then forgets the rarest fields, apart from those that the query spells. A common field can lose its
+//   census then forgets the rarest fields, except those that the query spells. A common field can lose its
 //   first votes that way, so `toRecount()` gives a census that counts only the remaining fields, but exactly.
 
 import { isNumeric } from '@moldau/schemas/data/exact-number';

@@ -1,4 +1,4 @@
-// Chooses the column type for numbers whose schemas declare different types, or leave the scale to the values.
+// Chooses the type for numbers whose schemas declare different types, or leave the scale to the values.
 //
 // Invariant: the type holds every number that was added, with all its digits.
 

@@ -25,7 +25,7 @@ export async function findExpiredPeriod(
   const hasOlderRecord = (partition: number): boolean => firstRecords[partition]! < firstInPeriod[partition]!;
   const incomplete = shortened.find(({ partition }) => !hasOlderRecord(partition));
   if (incomplete === undefined) return undefined;
-  // Retention empties a partition without traffic. That must not make every query about the last hour inexact.
+  // Retention empties a partition without traffic. That must not make a query about the last hour inexact.
   const isQuiet = ranges.some(({ partition, start }) => start > 0 && hasOlderRecord(partition));
   if (isQuiet && (await source.retainsSince(topic, minTimeMs))) return undefined;
   const message =

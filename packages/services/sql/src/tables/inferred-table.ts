@@ -3,7 +3,7 @@
 //
 // Invariants:
 // - A row is counted once, however often it is scanned, and whatever the columns were at that time.
-// - Connect's envelopes declare types only if at least half of the values have one. Otherwise each is one vote.
+// - Connect's envelopes declare types only if at least half the values have one. Otherwise each is one vote.
 
 import { DataError } from '@moldau/schemas/data/data-error';
 import { READABLE, toPayload } from '@moldau/schemas/data/payload';

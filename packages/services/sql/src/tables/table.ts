@@ -19,7 +19,7 @@ export interface Table {
   readonly inference?: ColumnInference;
 }
 
-/** Chooses the columns from counts of the scanned values. Until there are any, a sample stands in for them. */
+/** Chooses the columns from counts of the scanned values. Until there are any, a sample decides. */
 export interface ColumnInference {
   /** Counts the values that a complete scan with these bounds would count. */
   countScan(bounds: ScanBounds): Promise<void>;
