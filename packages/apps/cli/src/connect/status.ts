@@ -13,7 +13,7 @@ interface State {
   /** How a sink's destination differs from its topics. */
   readonly warning?: string;
   /** The events that a collector has refused, by reason. */
-  readonly refusals?: Readonly<Record<string, number>>;
+  readonly rejections?: Readonly<Record<string, number>>;
 }
 
 interface Status {
@@ -37,7 +37,7 @@ export function addConnectStatus(parent: Command): void {
             : Object.values(
                 (await client.call('GET', '/connectors?expand=status')) as Record<string, { status: Status }>,
               ).map(({ status }) => status);
-        const refused = all.flatMap(toRefusalRows);
+        const refused = all.flatMap(toRejectionRows);
         await context.output.show({
           data: all,
           tables: [
@@ -58,9 +58,11 @@ export function addConnectStatus(parent: Command): void {
     );
 }
 
-function toRefusalRows({ name, tasks }: Status): (string | number)[][] {
-  return tasks.flatMap(({ id, refusals = {} }) =>
-    Object.entries(refusals).flatMap(([reason, events]) => (events > 0 ? [[name, id, reason, events]] : [])),
+function toRejectionRows({ name, tasks }: Status): (string | number)[][] {
+  return tasks.flatMap(({ id, rejections = {} }) =>
+    Object.entries(rejections).flatMap(([reason, events]) =>
+      events > 0 ? [[name, id, reason, events]] : [],
+    ),
   );
 }
 

@@ -206,8 +206,8 @@ export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> 
     reject?: (record: SourceRecord, error: Error) => void,
   ) => Promise<void>;
   /**
-   * Returns the current schema of the connector's `topic`, if it has one. It returns a promise only if it must
-   * ask the schema registry.
+   * Returns the current schema of the connector's `topic`, if it has one. It returns a promise only if it
+   * must ask the schema registry.
    *
    * @throws RetriableError if the schema registry is unavailable
    */
@@ -280,7 +280,7 @@ export interface RunningSource {
   /** How the topics can differ from the external system, although the source is running. */
   readonly warning?: string | undefined;
   /** The number of events that the source has refused, for each of a fixed set of reasons. */
-  readonly refusals?: Readonly<Record<string, number>> | undefined;
+  readonly rejections?: Readonly<Record<string, number>> | undefined;
   /** How many of them it has written to its dead-letter topic. */
   readonly deadLetters?: number | undefined;
   /** The progress of a finite part of the work, such as a snapshot. */

@@ -49,7 +49,7 @@ interface ConnectorProgress {
   /** Present until a source has checked its input. */
   readonly isStarting?: true;
   /** Number of events that a collector has refused since it started, by reason. */
-  readonly refusals?: Readonly<Record<string, number>>;
+  readonly rejections?: Readonly<Record<string, number>>;
   /** The progress of a source's snapshot, while it takes one. */
   readonly progress?: SourceProgress;
   /** The bytes of its log that a source's database retains for it. */
@@ -419,7 +419,7 @@ async function openSource(
       ...describeWarning([source.warning], pipeline, maskValues),
       ...(source.address === undefined ? {} : { address: source.address }),
       ...(source.isStarting === true && { isStarting: true }),
-      ...(source.refusals === undefined ? {} : { refusals: { ...source.refusals } }),
+      ...(source.rejections === undefined ? {} : { rejections: { ...source.rejections } }),
       ...(source.progress === undefined ? {} : { progress: source.progress }),
       ...(source.retainedBytes === undefined ? {} : { retainedBytes: source.retainedBytes }),
       ...(source.slot === undefined ? {} : { slot: maskValues(source.slot) }),

@@ -98,7 +98,7 @@ function stateView({
   starting,
   condition,
   warning,
-  refusals,
+  rejections,
   capture,
 }: StoredState): object {
   return {
@@ -109,7 +109,7 @@ function stateView({
     starting,
     condition: condition === undefined ? undefined : 'stalled',
     warning,
-    refusals,
+    rejections,
     capture,
   };
 }

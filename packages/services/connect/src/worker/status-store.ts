@@ -35,8 +35,8 @@ export interface StoredState {
   readonly starting?: true | undefined;
   /** Moldau only. The revision of the config that this status describes. */
   readonly revision?: number | undefined;
-  /** Moldau only. See ConnectorStatus.refusals. */
-  readonly refusals?: Readonly<Record<string, number>> | undefined;
+  /** Moldau only. See ConnectorStatus.rejections. */
+  readonly rejections?: Readonly<Record<string, number>> | undefined;
   /** The worker's address, as host:port. */
   readonly worker_id: string;
   /** The group generation. Moldau does not use it, but Kafka Connect's workers require a number. */

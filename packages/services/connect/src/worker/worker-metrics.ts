@@ -77,7 +77,7 @@ export function collectWorkerMetrics(
     if (status === undefined) continue;
     if (status.kind === 'source') {
       out.set('kafka_connect_source_task_source_record_write_total', status.records, connector, task);
-      for (const [reason, events] of Object.entries(status.refusals ?? {}))
+      for (const [reason, events] of Object.entries(status.rejections ?? {}))
         out.set('moldau_connect_source_refused_total', events, connector, task, reason);
       if (status.retainedBytes !== undefined)
         out.set('moldau_connect_source_retained_bytes', status.retainedBytes, connector, task);

@@ -34,7 +34,7 @@ export interface WorkerTasksOptions {
 }
 
 /** Each change of a task's counts writes a record to the status topic, and any visitor can change them. */
-const REFUSALS_INTERVAL_MS = 5000;
+const REJECTIONS_INTERVAL_MS = 5000;
 
 export class WorkerTasks {
   readonly #options: WorkerTasksOptions;
@@ -122,8 +122,8 @@ export class WorkerTask {
   readonly #ended: Promise<void>;
   #running: RunningConnector | undefined;
   #openError: string | undefined;
-  #refusals: ConnectorStatus['refusals'];
-  #refusalsDueAtMs = -Infinity;
+  #rejections: ConnectorStatus['rejections'];
+  #rejectionsDueAtMs = -Infinity;
   #isClosed = false;
 
   /** @param previousStopped resolves when the task's earlier instances have stopped */
@@ -156,14 +156,14 @@ export class WorkerTask {
     return this.#running?.status();
   }
 
-  /** The counts of `status`, at most REFUSALS_INTERVAL_MS old. */
-  get refusals(): ConnectorStatus['refusals'] {
+  /** The counts of `status`, at most REJECTIONS_INTERVAL_MS old. */
+  get rejections(): ConnectorStatus['rejections'] {
     const nowMs = this.#scope.clock.monotonic();
-    if (this.#running !== undefined && nowMs >= this.#refusalsDueAtMs) {
-      this.#refusals = this.status?.refusals;
-      this.#refusalsDueAtMs = nowMs + REFUSALS_INTERVAL_MS;
+    if (this.#running !== undefined && nowMs >= this.#rejectionsDueAtMs) {
+      this.#rejections = this.status?.rejections;
+      this.#rejectionsDueAtMs = nowMs + REJECTIONS_INTERVAL_MS;
     }
-    return this.#refusals;
+    return this.#rejections;
   }
 
   get kind(): 'sink' | 'source' | undefined {

@@ -489,7 +489,7 @@ export class ConnectWorker {
         this.#reportStatus(topicRecord(topic, connector, number, this.clock.now()));
   }
 
-  #liveState({ spec, state, reason, condition, status, refusals }: WorkerTask): StoredState {
+  #liveState({ spec, state, reason, condition, status, rejections }: WorkerTask): StoredState {
     const { worker } = this.options;
     return {
       state,
@@ -500,7 +500,7 @@ export class ConnectWorker {
       starting: state === 'RUNNING' ? status?.isStarting : undefined,
       condition,
       warning: status?.warning,
-      refusals,
+      rejections,
       capture: status && state === 'RUNNING' ? captureReport(status) : undefined,
     };
   }

@@ -58,14 +58,14 @@ export const Capture = z.object({
 });
 export type Capture = z.infer<typeof Capture>;
 
-export const Refusals = z.record(z.string(), z.number());
+export const Rejections = z.record(z.string(), z.number());
 
 export const Connector = ConnectorSummary.extend({
   status: Status.describe('The status of the connector itself.'),
   taskStatuses: z.array(Status.extend({ id: z.number().int() })),
   config: Config.describe('A secret is shown as ********.'),
   capture: Capture.nullable().describe('Present for a PostgreSQL source that runs on a Moldau worker.'),
-  refusals: Refusals.nullable().describe("The events that a collector's tasks have refused, by reason."),
+  rejections: Rejections.nullable().describe("The events that a collector's tasks have refused, by reason."),
   hasSlot: z.boolean().describe('True if a Moldau worker can drop a replication slot with the connector.'),
 }).openapi('Connector');
 export type Connector = z.infer<typeof Connector>;

@@ -23,7 +23,7 @@ import {
   NewConnector,
   Plugin,
   Validation,
-  Refusals,
+  Rejections,
 } from './connector-contract.ts';
 import { findLostSecrets, maskConfig, maskText } from './connector-secrets.ts';
 import { connectorState, taskState } from './connector-state.ts';
@@ -55,7 +55,7 @@ const WorkerStatus = z.object({
   type: z.string().default('unknown'),
   connector: WorkerState,
   tasks: z.array(
-    WorkerState.extend({ id: z.number(), capture: Capture.optional(), refusals: Refusals.optional() }),
+    WorkerState.extend({ id: z.number(), capture: Capture.optional(), rejections: Rejections.optional() }),
   ),
 });
 const WorkerConnectors = z.record(
@@ -254,7 +254,7 @@ function addReadEndpoints(endpoints: Endpoints, authorize: Authorize): void {
           taskStatuses: (status?.tasks ?? []).map((task) => ({ id: task.id, ...toStatus(task) })),
           config: masked,
           capture: capture === undefined ? null : { ...capture, tables },
-          refusals: sumRefusals(status ?? NO_STATUS),
+          rejections: sumRejections(status ?? NO_STATUS),
           hasSlot: typeof held?.resources === 'string',
         },
         200,
@@ -263,9 +263,9 @@ function addReadEndpoints(endpoints: Endpoints, authorize: Authorize): void {
   );
 }
 
-function sumRefusals({ tasks }: z.infer<typeof WorkerStatus>): Connector['refusals'] {
+function sumRejections({ tasks }: z.infer<typeof WorkerStatus>): Connector['rejections'] {
   const sums = new Map<string, number>();
-  for (const [reason, events] of tasks.flatMap(({ refusals = {} }) => Object.entries(refusals)))
+  for (const [reason, events] of tasks.flatMap(({ rejections = {} }) => Object.entries(rejections)))
     sums.set(reason, (sums.get(reason) ?? 0) + events);
   return sums.size === 0 ? null : Object.fromEntries(sums);
 }

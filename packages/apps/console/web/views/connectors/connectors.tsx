@@ -404,7 +404,7 @@ function Details({ connector }: { readonly connector: Connector }) {
           { label: t.lag, value: formatCount(lag), detail: group !== null && <GroupLink name={group} /> },
         ]}
       />
-      {connector.refusals !== null && <RefusedEvents refusals={connector.refusals} />}
+      {connector.rejections !== null && <RefusedEvents rejections={connector.rejections} />}
       {connector.capture !== null && <CapturedTables capture={connector.capture} />}
       <Section title={t.tasks} description={t.tasksDetail} flush>
         {taskStatuses.length === 0 ? (

@@ -61,8 +61,8 @@ const COLUMNS: readonly Column<readonly [reason: string, events: number]>[] = [
   { title: t.events, numeric: true, cell: ([, events]) => formatCount(events) },
 ];
 
-export function RefusedEvents({ refusals }: { readonly refusals: Readonly<Record<string, number>> }) {
-  const rows = Object.entries(refusals)
+export function RefusedEvents({ rejections }: { readonly rejections: Readonly<Record<string, number>> }) {
+  const rows = Object.entries(rejections)
     .filter(([, events]) => events > 0)
     .sort(([, a], [, b]) => b - a);
   return (

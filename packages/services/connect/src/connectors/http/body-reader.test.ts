@@ -9,7 +9,7 @@ test('ends the oldest upload when slow uploads hold all memory, and reports each
   const results: string[] = [];
   const uploads = Array.from({ length: 6 }, (_, index) => {
     const upload = new PassThrough();
-    reader.read(upload, (body) => results.push(`${index} ${body.ok ? 'read' : body.refusal.reason}`));
+    reader.read(upload, (body) => results.push(`${index} ${body.ok ? 'read' : body.rejection.reason}`));
     return upload;
   });
   for (const upload of uploads.slice(0, 5)) upload.emit('data', chunk);

@@ -2,20 +2,20 @@
 // one, so that slow clients cannot lock out the others.
 
 import type { Readable } from 'node:stream';
-import type { Refusal } from './refusals.ts';
+import type { Rejection } from './rejections.ts';
 
 export type Body =
   | { readonly ok: true; readonly bytes: Uint8Array }
-  | { readonly ok: false; readonly refusal: Refusal };
+  | { readonly ok: false; readonly rejection: Rejection };
 
 const MAX_BUFFERED_BYTES = 32 * 1024 * 1024;
 /** The memory of a Buffer object. A client can send each byte in a chunk of its own. */
 const CHUNK_OVERHEAD_BYTES = 256;
-const INCOMPLETE: Refusal = { reason: 'incomplete', message: 'The body did not arrive completely.' };
+const INCOMPLETE: Rejection = { reason: 'incomplete', message: 'The body did not arrive completely.' };
 
 export class BodyReader {
   readonly #maxBodyBytes: number;
-  readonly #tooLarge: Refusal;
+  readonly #tooLarge: Rejection;
   /** The functions that abort the uploads that hold memory, oldest first. */
   readonly #uploads = new Set<() => void>();
   #bufferedBytes = 0;
@@ -38,10 +38,10 @@ export class BodyReader {
       chunks.length = 0;
       onEnd(body);
     };
-    const abort = (): void => end({ ok: false, refusal: INCOMPLETE });
+    const abort = (): void => end({ ok: false, rejection: INCOMPLETE });
     request.on('data', (chunk: Buffer) => {
       if (hasEnded) return;
-      if (bytes + chunk.length > this.#maxBodyBytes) return end({ ok: false, refusal: this.#tooLarge });
+      if (bytes + chunk.length > this.#maxBodyBytes) return end({ ok: false, rejection: this.#tooLarge });
       chunks.push(chunk);
       bytes += chunk.length;
       this.#uploads.add(abort);

@@ -1,6 +1,6 @@
 // Decides which client has sent a request.
 //
-// Behind a proxy that nobody has declared, all visitors have one address. Treating them as one client would
+// Behind an undeclared proxy, all visitors have one address. Treating them as one client would
 // lose ordinary clicks, but believing X-Forwarded-For would let anyone evade the limits. So the header of an
 // undeclared peer in a private network only selects one of a fixed number of allowances.
 //
@@ -11,7 +11,7 @@ import { crc32 } from 'node:zlib';
 import type { Logger } from '@moldau/client';
 import { parseAddress, TrustedProxies } from '@moldau/http';
 import type { Clock } from '@moldau/runtime';
-import { REPORT_MS } from './refusals.ts';
+import { REPORT_MS } from './rejections.ts';
 
 export interface Client {
   readonly address: string;

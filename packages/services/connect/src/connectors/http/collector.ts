@@ -6,7 +6,7 @@
 //
 // Invariants:
 // - An event counts as accepted only once it is durable.
-// - Every other event is counted as a refusal, once. A body that is not read and split counts as one event.
+// - Every other event is counted as a rejection, once. A body that is not read and split counts as one event.
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Clock } from '@moldau/runtime';
@@ -16,7 +16,7 @@ import type { Enrichment } from './enrichment.ts';
 import { estimateStoredBytes, type EventStore } from './event-store.ts';
 import { MAX_EVENTS, splitEvents } from './parse-event.ts';
 import { RateLimiter } from './rate-limiter.ts';
-import { REASONS, type Refusal, type Refusals } from './refusals.ts';
+import { REASONS, type Rejection, type Rejections } from './rejections.ts';
 import type { RejectedEvents } from './rejected-events.ts';
 
 interface CollectorOptions {
@@ -28,7 +28,7 @@ interface CollectorOptions {
   readonly clients: Clients;
   readonly enrichment: Enrichment;
   readonly store: EventStore;
-  readonly refusals: Refusals;
+  readonly rejections: Rejections;
   readonly keepRejected: RejectedEvents['keep'];
 }
 
@@ -36,13 +36,16 @@ interface CollectorOptions {
 const BYTES_PER_REQUEST = 1024;
 const BURST_MS = 10_000;
 
-const WRONG_METHOD: Refusal = { reason: 'method', message: 'Send events with POST.' };
-const WRONG_ORIGIN: Refusal = {
+const WRONG_METHOD: Rejection = { reason: 'method', message: 'Send events with POST.' };
+const WRONG_ORIGIN: Rejection = {
   reason: 'origin',
   message: 'The config "cors.origins" does not list this origin.',
 };
-const TOO_MANY_EVENTS: Refusal = { reason: 'size', message: `The body has more than ${MAX_EVENTS} events.` };
-const TOO_FAST: Refusal = { reason: 'rate', message: 'This client has exceeded "max.rate". Retry later.' };
+const TOO_MANY_EVENTS: Rejection = {
+  reason: 'size',
+  message: `The body has more than ${MAX_EVENTS} events.`,
+};
+const TOO_FAST: Rejection = { reason: 'rate', message: 'This client has exceeded "max.rate". Retry later.' };
 
 export class Collector {
   readonly #options: CollectorOptions;
@@ -60,7 +63,7 @@ export class Collector {
     this.#bodies.read(request, (body) => {
       if (!body.ok) {
         // The rest of the body would keep the connection busy.
-        this.#refuse(response.setHeader('connection', 'close'), body.refusal);
+        this.#refuse(response.setHeader('connection', 'close'), body.rejection);
       } else if (request.method === 'POST') void this.#collect(response, client, body.bytes);
       else if (request.method === 'OPTIONS') this.#answerPreflight(response);
       else this.#refuse(response.setHeader('allow', 'POST, OPTIONS'), WRONG_METHOD);
@@ -86,7 +89,7 @@ export class Collector {
     this.#limiter.charge(client.id, Math.max(1, estimateStoredBytes(batch) / BYTES_PER_REQUEST));
     const result = await store.store(batch);
     if (result.state === 'refused')
-      return this.#refuse(response, result.refusal, events.length, result.cause);
+      return this.#refuse(response, result.rejection, events.length, result.cause);
     const { rejected } = result;
     if (rejected.length === 0) return this.#respond(response, 204);
     // Two bytes of a body can cause an error, a dead letter and a line of the response.
@@ -109,9 +112,9 @@ export class Collector {
     return origin === undefined || origins.includes('*') || origins.includes(origin);
   }
 
-  #refuse(response: ServerResponse, refusal: Refusal, events = 1, cause?: string): void {
-    this.#options.refusals.add(refusal.reason, events, cause);
-    this.#respond(response, REASONS[refusal.reason].status, refusal);
+  #refuse(response: ServerResponse, rejection: Rejection, events = 1, cause?: string): void {
+    this.#options.rejections.add(rejection.reason, events, cause);
+    this.#respond(response, REASONS[rejection.reason].status, rejection);
   }
 
   #respond(response: ServerResponse, status: number, body?: object): void {

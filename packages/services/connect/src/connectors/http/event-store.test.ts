@@ -18,7 +18,7 @@ function setUp(usableBytes: number, sendMany: () => Promise<void>) {
   });
   return async (bytes: number): Promise<string> => {
     const result = await store.store({ events: [Buffer.from('{}'.padEnd(bytes))], facts: [], receivedAt: 0 });
-    return result.state === 'refused' ? result.refusal.reason : (result.rejected[0]?.reason ?? 'stored');
+    return result.state === 'refused' ? result.rejection.reason : (result.rejected[0]?.reason ?? 'stored');
   };
 }
 

@@ -12,7 +12,7 @@ import { errorMessage } from '../../toolkit/retry.ts';
 import type { DiskGuard } from './disk-guard.ts';
 import type { Enrichment, Facts } from './enrichment.ts';
 import { type ParsedEvent, parseEvent } from './parse-event.ts';
-import { type Refusal, UNAVAILABLE } from './refusals.ts';
+import { type Rejection, UNAVAILABLE } from './rejections.ts';
 
 /** The events of one request. */
 export interface EventBatch {
@@ -22,16 +22,16 @@ export interface EventBatch {
   readonly receivedAt: number;
 }
 
-export interface Rejection extends Refusal {
+export interface EventRejection extends Rejection {
   /** The event's position in its batch. */
   readonly index: number;
 }
 
 export type StoreResult =
   /** Every event that is not listed is durable. */
-  | { readonly state: 'stored'; readonly rejected: readonly Rejection[] }
+  | { readonly state: 'stored'; readonly rejected: readonly EventRejection[] }
   /** The batch must be sent again. After `unavailable`, some of its events might be stored. */
-  | { readonly state: 'refused'; readonly refusal: Refusal; readonly cause?: string };
+  | { readonly state: 'refused'; readonly rejection: Rejection; readonly cause?: string };
 
 interface EventStoreOptions extends Pick<SourceContext<ConfigDef>, 'sendMany' | 'topicSchema'> {
   readonly keyField: string | undefined;
@@ -46,7 +46,7 @@ const REQUEST_OVERHEAD_BYTES = 1024;
 /** An estimate for a record's framing, its key and the names of its headers. */
 const RECORD_OVERHEAD_BYTES = 100;
 const MAX_MESSAGE_LENGTH = 500;
-const DISK_FULL: Refusal = { reason: 'disk', message: 'There is no space for more events. Retry later.' };
+const DISK_FULL: Rejection = { reason: 'disk', message: 'There is no space for more events. Retry later.' };
 
 export class EventStore {
   readonly #options: EventStoreOptions;
@@ -62,7 +62,7 @@ export class EventStore {
     if (this.#pendingBytes >= MAX_PENDING_BYTES)
       return {
         state: 'refused',
-        refusal: UNAVAILABLE,
+        rejection: UNAVAILABLE,
         cause: 'Too many events are waiting for the brokers.',
       };
     const bytes = estimateStoredBytes(batch);
@@ -70,17 +70,17 @@ export class EventStore {
     try {
       // Both results are nearly always known, and each await costs time.
       const hasSpace = disk.admit(bytes);
-      if (hasSpace !== true && !(await hasSpace)) return { state: 'refused', refusal: DISK_FULL };
+      if (hasSpace !== true && !(await hasSpace)) return { state: 'refused', rejection: DISK_FULL };
       const found = topicSchema();
       const schema = found instanceof Promise ? await found : found;
-      const rejected: Rejection[] = [];
+      const rejected: EventRejection[] = [];
       const records: SourceRecord[] = [];
       const indexes: number[] = [];
       const headers = batch.facts.map(([name, text]) => [name, Buffer.from(text)] as const);
       for (const [index, event] of batch.events.entries()) {
         const parsed = this.#parse(event);
         if (!parsed.ok) {
-          rejected.push({ index, ...parsed.refusal });
+          rejected.push({ index, ...parsed.rejection });
           continue;
         }
         if (schema !== undefined) enrichment.fillFields(parsed.value, batch.facts, schema);
@@ -93,7 +93,7 @@ export class EventStore {
         );
       return { state: 'stored', rejected: rejected.sort((a, b) => a.index - b.index) };
     } catch (error) {
-      return { state: 'refused', refusal: UNAVAILABLE, cause: errorMessage(error) };
+      return { state: 'refused', rejection: UNAVAILABLE, cause: errorMessage(error) };
     } finally {
       this.#pendingBytes -= bytes + REQUEST_OVERHEAD_BYTES;
     }
@@ -104,7 +104,7 @@ export class EventStore {
     if (event.length <= maxEventBytes) return parseEvent(event, keyField);
     return {
       ok: false,
-      refusal: { reason: 'limit', message: `The event has more than ${maxEventBytes} bytes.` },
+      rejection: { reason: 'limit', message: `The event has more than ${maxEventBytes} bytes.` },
     };
   }
 }
@@ -115,7 +115,7 @@ export function estimateStoredBytes({ events, facts }: EventBatch): number {
   return events.reduce((sum, { length }) => sum + length + addedBytes, 0);
 }
 
-function toRejection(index: number, error: Error): Rejection {
+function toRejection(index: number, error: Error): EventRejection {
   const reason = classifyRecordError(error) === 'too-large' ? 'limit' : 'schema';
   return { index, reason, message: error.message.slice(0, MAX_MESSAGE_LENGTH).toWellFormed() };
 }

@@ -38,7 +38,8 @@ async function setUp(t: TestContext, overrides: object = {}, configs: Record<str
   return {
     kafka,
     status,
-    refusals: () => Object.fromEntries(Object.entries(status().refusals!).filter(([, events]) => events > 0)),
+    rejections: () =>
+      Object.fromEntries(Object.entries(status().rejections!).filter(([, events]) => events > 0)),
     restart: async (trustedProxies?: readonly string[]) => {
       await running.close();
       running = await start(trustedProxies);
@@ -92,7 +93,7 @@ test('stores events exactly, with their key and facts, but without an address or
 });
 
 test('stores the good events of a batch, even if the broker rejects another one', async (t) => {
-  const { post, read, refusals, status } = await setUp(
+  const { post, read, rejections, status } = await setUp(
     t,
     { 'max.body.bytes': 4_000_000, 'max.rate': 1000 },
     { 'cleanup.policy': 'compact' },
@@ -108,7 +109,7 @@ test('stores the good events of a batch, even if the broker rejects another one'
   );
   assert.deepEqual(values(await read('clicks', 2)), ['{"visitor":"a"}', '{"visitor":"b"}']);
   assert.deepEqual(values(await read(DEAD_LETTERS, 3)), bad);
-  assert.deepEqual([status().records, refusals()], [2, { json: 1, schema: 1, reserved: 1, limit: 1 }]);
+  assert.deepEqual([status().records, rejections()], [2, { json: 1, schema: 1, reserved: 1, limit: 1 }]);
   assert.doesNotMatch('redrive.connect-collect', compileTopicsRegex('.*'));
   assert.match(status().warning!, /refused events: json, schema, reserved, limit.*dlq.connect-collect/);
 });
@@ -144,7 +145,7 @@ test('checks redriven events again, and stores a fixed one once with its time an
 });
 
 test('refuses other origins, other methods and large requests, and counts their events', async (t) => {
-  const { post, refusals, status } = await setUp(t, { 'cors.origins': 'https://shop.example' });
+  const { post, rejections, status } = await setUp(t, { 'cors.origins': 'https://shop.example' });
   const preflight = async (origin: string) =>
     (await fetch(status().address!, { method: 'OPTIONS', headers: { origin } })).headers.get(
       'access-control-allow-origin',
@@ -157,7 +158,7 @@ test('refuses other origins, other methods and large requests, and counts their 
   assert.equal(await post(`[${'{},'.repeat(1000)}{}]`), '413 size');
   assert.equal(await post(' '.repeat(65_537)), '413 size');
   assert.equal((await fetch(status().address!)).status, 405);
-  assert.deepEqual([status().records, refusals()], [1, { origin: 4, size: 2, method: 1 }]);
+  assert.deepEqual([status().records, rejections()], [1, { origin: 4, size: 2, method: 1 }]);
 });
 
 test('stores the clicks of 400 visitors behind an undeclared proxy, and warns', async (t) => {
@@ -180,12 +181,12 @@ test('limits the stored bytes of each client behind a trusted proxy, and stores 
 });
 
 test('stops keeping a flood of rejected events, and says so', async (t) => {
-  const { post, refusals, status } = await setUp(t, { 'max.rate': 1_000_000, 'max.body.bytes': 8_000_000 });
+  const { post, rejections, status } = await setUp(t, { 'max.rate': 1_000_000, 'max.body.bytes': 8_000_000 });
   let sent = 0;
   for (; sent < 20 && status().warning?.includes('not kept') !== true; sent++)
     await post('x'.repeat(8_000_000));
   assert.match(status().warning!, /not kept in dlq.connect-collect: They exceed 256 KiB per second/);
-  assert.deepEqual(refusals(), { json: sent });
+  assert.deepEqual(rejections(), { json: sent });
   assert.ok(status().deadLetters < sent);
   assert.equal(await post('{}'), '204');
 });

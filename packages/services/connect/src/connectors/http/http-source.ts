@@ -13,7 +13,7 @@ import { Collector } from './collector.ts';
 import { DiskGuard, measureDisks } from './disk-guard.ts';
 import { Enrichment, FACT_NAMES } from './enrichment.ts';
 import { EventStore } from './event-store.ts';
-import { REASONS, Refusals } from './refusals.ts';
+import { REASONS, Rejections } from './rejections.ts';
 import { RejectedEvents } from './rejected-events.ts';
 
 const ADDRESS_REASON =
@@ -63,7 +63,7 @@ export const httpSource = defineSource({
   ],
   async open({ name, config, clock, logger, collector: port, sendMany, topicSchema, useKafka }) {
     const { 'max.body.bytes': maxBodyBytes, 'key.field': keyField } = config;
-    const refusals = new Refusals(defaultDeadLetterTopic(name), clock, logger);
+    const rejections = new Rejections(defaultDeadLetterTopic(name), clock, logger);
     const clients = new Clients(port.trustedProxies, clock, logger);
     const enrichment = new Enrichment(config.enrich);
     const disk = new DiskGuard(clock, () => useKafka(measureDisks));
@@ -76,7 +76,7 @@ export const httpSource = defineSource({
       sendMany,
     });
     const rejected = await useKafka(
-      async (kafka) => new RejectedEvents({ kafka, connector: name, store, enrichment, refusals, logger }),
+      async (kafka) => new RejectedEvents({ kafka, connector: name, store, enrichment, rejections, logger }),
     );
     const collector = new Collector({
       origins: config['cors.origins'],
@@ -86,8 +86,8 @@ export const httpSource = defineSource({
       clients,
       enrichment,
       store,
-      refusals,
-      keepRejected: (batch, rejections) => useKafka(() => rejected.keep(batch, rejections)),
+      rejections,
+      keepRejected: (batch, events) => useKafka(() => rejected.keep(batch, events)),
     });
     const closeRejected = (): Promise<void> => useKafka(() => rejected.close());
     const served = await port
@@ -98,7 +98,7 @@ export const httpSource = defineSource({
       });
     return {
       address: served.url,
-      refusals: refusals.counts,
+      rejections: rejections.counts,
       get deadLetters() {
         return rejected.keptCount;
       },
@@ -107,7 +107,7 @@ export const httpSource = defineSource({
       },
       get warning() {
         return (
-          [refusals, clients, disk, rejected].flatMap(({ warning }) => warning ?? []).join(' ') || undefined
+          [rejections, clients, disk, rejected].flatMap(({ warning }) => warning ?? []).join(' ') || undefined
         );
       },
       close: () => served.close().then(closeRejected),

@@ -21,7 +21,7 @@ test('accepts events at the limits, and loses nothing of them', () => {
   ];
   for (const text of events) {
     const parsed = parseEvent(Buffer.from(text), 'visitor');
-    assert.equal(parsed.ok ? stringifyJson(parsed.value) : parsed.refusal.message, text);
+    assert.equal(parsed.ok ? stringifyJson(parsed.value) : parsed.rejection.message, text);
   }
 });
 
@@ -67,7 +67,7 @@ for (const [reason, events] of Object.entries(REJECTED))
   test(`rejects events with the reason ${reason}`, () => {
     for (const text of events) {
       const parsed = parseEvent(Buffer.from(text, 'latin1'), 'visitor');
-      assert.equal(parsed.ok || parsed.refusal.reason, reason, text.slice(0, 100));
+      assert.equal(parsed.ok || parsed.rejection.reason, reason, text.slice(0, 100));
     }
   });
 

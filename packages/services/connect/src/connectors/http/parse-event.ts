@@ -13,11 +13,11 @@ import { ExactNumber } from '@moldau/schemas/data/exact-number';
 import { parseJsonBytes } from '@moldau/schemas/data/json';
 import { hasEnvelopeFields } from '@moldau/schemas/data/json-envelope';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
-import type { Refusal, RefusalReason } from './refusals.ts';
+import type { Rejection, RejectionReason } from './rejections.ts';
 
 export type ParsedEvent =
   | { readonly ok: true; readonly key: unknown; readonly value: Record<string, unknown> }
-  | { readonly ok: false; readonly refusal: Refusal };
+  | { readonly ok: false; readonly rejection: Rejection };
 
 /** An event can be as small as three bytes of JSON, but takes far more memory. */
 export const MAX_EVENTS = 1000;
@@ -53,7 +53,7 @@ export function parseEvent(bytes: Uint8Array, keyField: string | undefined): Par
   } catch (error) {
     if (!(error instanceof InvalidEvent || error instanceof DataError)) throw error;
     const reason = error instanceof InvalidEvent ? error.reason : 'json';
-    return { ok: false, refusal: { reason, message: error.message } };
+    return { ok: false, rejection: { reason, message: error.message } };
   }
 }
 
@@ -84,9 +84,9 @@ export function splitEvents(body: Uint8Array): readonly Uint8Array[] | undefined
 }
 
 class InvalidEvent extends Error {
-  readonly reason: RefusalReason;
+  readonly reason: RejectionReason;
 
-  constructor(reason: RefusalReason, message: string) {
+  constructor(reason: RejectionReason, message: string) {
     super(message);
     this.reason = reason;
   }
@@ -161,7 +161,7 @@ function checkName(name: string): number {
   return parts.length - 1;
 }
 
-function invalidName(reason: RefusalReason, name: string, problem: string): InvalidEvent {
+function invalidName(reason: RejectionReason, name: string, problem: string): InvalidEvent {
   return new InvalidEvent(reason, `The field name ${describeValue(name)} ${problem}.`);
 }
 

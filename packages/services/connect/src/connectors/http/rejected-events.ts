@@ -1,6 +1,6 @@
 // Keeps rejected events as dead letters, and takes them back after a fix.
 //
-// A redrive copies a dead letter to the topic that its headers name. If that were the topic of the clicks, one
+// A redrive copies a dead letter to the topic that its headers name. If that were the destination, one
 // redrive would store every hostile event unchecked. So the headers name a topic that the collector consumes:
 //
 //     request ──────────────────> EventStore ──> clicks
@@ -22,17 +22,17 @@ import { RetriableError } from '../../api/connector.ts';
 import { DeadLetterTopic, redriveTopic } from '../../runtime/dead-letter-topic.ts';
 import { asSentence, errorMessage } from '../../toolkit/retry.ts';
 import type { Enrichment } from './enrichment.ts';
-import { estimateStoredBytes, type EventBatch, type EventStore, type Rejection } from './event-store.ts';
+import { estimateStoredBytes, type EventBatch, type EventStore, type EventRejection } from './event-store.ts';
 import { splitEvents } from './parse-event.ts';
 import { RateLimiter } from './rate-limiter.ts';
-import { type Refusals, REPORT_MS } from './refusals.ts';
+import { type Rejections, REPORT_MS } from './rejections.ts';
 
 interface RejectedEventsOptions {
   readonly kafka: Kafka;
   readonly connector: string;
   readonly store: EventStore;
   readonly enrichment: Enrichment;
-  readonly refusals: Refusals;
+  readonly rejections: Rejections;
   readonly logger: Logger;
 }
 
@@ -97,11 +97,11 @@ export class RejectedEvents {
   }
 
   /** Counts rejected events, and writes their dead letters if it can. Never rejects. */
-  async keep(batch: EventBatch, rejected: readonly Rejection[]): Promise<void> {
-    const { kafka, connector, refusals } = this.#options;
+  async keep(batch: EventBatch, rejected: readonly EventRejection[]): Promise<void> {
+    const { kafka, connector, rejections } = this.#options;
     const writes: Promise<void>[] = [];
     for (const rejection of rejected) {
-      refusals.add(rejection.reason, 1);
+      rejections.add(rejection.reason, 1);
       if (this.#limiter.delayMs(connector) > 0) {
         this.#reportLoss(`They exceed ${MAX_BYTES_PER_SECOND / 1024} KiB per second.`);
         continue;
@@ -123,7 +123,10 @@ export class RejectedEvents {
     await this.#deadLetters.close();
   }
 
-  #draft({ events, facts, receivedAt }: EventBatch, { index, reason, message }: Rejection): DeadLetterDraft {
+  #draft(
+    { events, facts, receivedAt }: EventBatch,
+    { index, reason, message }: EventRejection,
+  ): DeadLetterDraft {
     const texts = [...facts, [RECEIVED_AT_HEADER, String(receivedAt)] as const];
     const headers = new Map(texts.map(([name, text]) => [name, Buffer.from(text)]));
     // A view would keep the whole body in memory.
@@ -176,7 +179,7 @@ export class RejectedEvents {
   }
 
   async #redrive({ value, headers, timestamp }: ConsumerRecord): Promise<void> {
-    const { store, enrichment, refusals } = this.#options;
+    const { store, enrichment, rejections } = this.#options;
     const body = value instanceof Uint8Array ? value : new Uint8Array(0);
     const receivedAt = headers.text(RECEIVED_AT_HEADER) ?? '';
     const batch = {
@@ -187,11 +190,11 @@ export class RejectedEvents {
     };
     const rejected = await this.#loop.retry(async () => {
       const result = await store.store(batch);
-      if (result.state === 'refused') throw new RetriableError(result.cause ?? result.refusal.message);
+      if (result.state === 'refused') throw new RetriableError(result.cause ?? result.rejection.message);
       return result.rejected;
     });
     for (const rejection of rejected) {
-      refusals.add(rejection.reason, 1);
+      rejections.add(rejection.reason, 1);
       await this.#loop.retry(() => this.#write(this.#draft(batch, rejection)));
     }
   }

@@ -26,16 +26,16 @@ export const REASONS = {
   unavailable: { status: 503, advice: 'The brokers or the schema registry are unavailable or too slow.' },
 } as const;
 
-export type RefusalReason = keyof typeof REASONS;
+export type RejectionReason = keyof typeof REASONS;
 
-export interface Refusal {
-  readonly reason: RefusalReason;
+export interface Rejection {
+  readonly reason: RejectionReason;
   /** The explanation for the visitor. */
   readonly message: string;
 }
 
 /** The cause stays in the log, because it can name brokers and topics. */
-export const UNAVAILABLE: Refusal = {
+export const UNAVAILABLE: Rejection = {
   reason: 'unavailable',
   message: 'Cannot store events now. Retry later.',
 };
@@ -43,13 +43,13 @@ export const UNAVAILABLE: Refusal = {
 /** How long the status mentions a problem, and how often the log repeats it. */
 export const REPORT_MS = minutes(10);
 
-export class Refusals {
+export class Rejections {
   /** Every reason starts at 0, because Prometheus does not see the first increase of a new series. */
   readonly counts = Object.fromEntries(Object.keys(REASONS).map((reason) => [reason, 0]));
   readonly #deadLetterTopic: string;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #loggedAtMs = new Map<RefusalReason, number>();
+  readonly #loggedAtMs = new Map<RejectionReason, number>();
 
   constructor(deadLetterTopic: string, clock: Clock, logger: Logger) {
     this.#deadLetterTopic = deadLetterTopic;
@@ -68,7 +68,7 @@ export class Refusals {
     return `The collector has recently refused events: ${recent.join(', ')}.${where}`;
   }
 
-  add(reason: RefusalReason, events: number, cause?: string): void {
+  add(reason: RejectionReason, events: number, cause?: string): void {
     const total = (this.counts[reason]! += events);
     if (this.#isRecent(reason)) return;
     this.#loggedAtMs.set(reason, this.#clock.monotonic());
@@ -79,7 +79,7 @@ export class Refusals {
     );
   }
 
-  #isRecent(reason: RefusalReason): boolean {
+  #isRecent(reason: RejectionReason): boolean {
     return this.#clock.monotonic() - (this.#loggedAtMs.get(reason) ?? -Infinity) < REPORT_MS;
   }
 }
