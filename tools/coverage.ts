@@ -3,16 +3,11 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { PACKAGES } from './packages.ts';
+import { findPackage } from './packages.ts';
 
 const root = dirname(import.meta.dirname);
 const names = process.argv.slice(2);
-const unknown = names.find((name) => !PACKAGES.has(name));
-if (unknown !== undefined) {
-  process.stderr.write(`Unknown package "${unknown}". Pass a name without its scope, such as "client".\n`);
-  process.exit(2);
-}
-const packages = (names.length === 0 ? ['*'] : names).map((name) => `packages/*/${name}`);
+const packages = names.length === 0 ? ['packages/*/*'] : names.map(findPackage);
 
 mkdirSync(join(root, '.cache', 'coverage'), { recursive: true });
 const args = [

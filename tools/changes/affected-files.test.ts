@@ -48,7 +48,8 @@ test('selects only a changed test and the checks of the repository', () => {
   assert.deepEqual(selectTests(`${BROKER}/other.test.ts`), ['other', 'links']);
 });
 
-test('selects everything for the lock file, and nothing without a change', () => {
+test('selects everything for a file that all tests use, and nothing without a change', () => {
   assert.deepEqual(selectTests('package-lock.json'), ['log', 'other', 'index', 'join', 'links']);
+  assert.deepEqual(selectTests('tools/packages.ts'), selectTests('package-lock.json'));
   assert.deepEqual(selectTests(), []);
 });

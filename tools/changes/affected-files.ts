@@ -14,7 +14,7 @@ import type { ImportGraph } from '../import-graph.ts';
 const TEST_BROKER = 'packages/apps/testing/';
 /** Every test runs with these files. */
 const GLOBAL_FILES =
-  /^(?:package(?:-lock)?\.json|tools\/(?:run\.mjs|own-imports\.ts|test\.ts|test-runner\/.*))$/;
+  /^(?:package(?:-lock)?\.json|tools\/(?:run\.mjs|(?:own-imports|packages|test)\.ts|test-runner\/.*))$/;
 /** These tests scan the whole repository, for example for dead links and undocumented log events. */
 const REPOSITORY_TESTS = /^tools\/[^/]+\.test\.ts$/;
 
