@@ -23,7 +23,7 @@ async function run(t: TestContext, ...scripts: string[]) {
     },
   );
   const { steps } = JSON.parse(readFileSync(join(directory, 'report.json'), 'utf8')) as {
-    steps: { failure?: string; report?: unknown }[];
+    steps: { failure?: string; cpuMs: number; report?: unknown }[];
   };
   return { passed, steps, printed };
 }
@@ -32,6 +32,11 @@ test("passes if every step passes, and includes each suite's report", async (t) 
   const { passed, steps } = await run(t, 'fs.writeFileSync(process.env.MOLDAU_SUITE_REPORT, "[1]")');
   assert.equal(passed, true);
   assert.deepEqual(steps[0]!.report, [1]);
+});
+
+test("reports a step's CPU time", { skip: process.platform !== 'linux' }, async (t) => {
+  const { steps } = await run(t, '0', 'while (process.cpuUsage().user < 200_000);');
+  assert.ok(steps[1]!.cpuMs >= 190, `${steps[1]!.cpuMs} ms`);
 });
 
 test('runs the remaining steps after one has hung or failed, and summarizes the failure', async (t) => {

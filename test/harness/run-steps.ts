@@ -1,7 +1,7 @@
 // Runs the steps of a tier as child processes, and reports their results.
 //
 //   DIRECTORY/NN-SUITE.log    the output of one step
-//   DIRECTORY/report.json     the status, duration, command and cases of each step
+//   DIRECTORY/report.json     the status, duration, CPU time, command and cases of each step
 //
 // Invariants:
 // - Every step runs, even if another has failed.
@@ -10,9 +10,11 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { forEachConcurrent } from '@moldau/primitives';
 import { signalGroup } from '@moldau/runtime/test-support';
+import { reapedSeconds } from './process-tree.ts';
 import type { Step } from './tiers.ts';
 
 /** Two steps leave a core idle at times. With four, their background loads run longer, which costs CPU. */
@@ -36,6 +38,8 @@ interface StepResult {
   readonly suite: string;
   readonly replay: string;
   readonly ms: number;
+  /** Omits the processes that no parent waits for, such as services and browser tabs. 0 except on Linux. */
+  readonly cpuMs: number;
   /** Why the step failed. Absent if it passed. */
   readonly failure?: string;
   readonly log: string;
@@ -49,6 +53,7 @@ export async function runSteps(steps: readonly Step[], options: RunStepsOptions)
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
   const startMs = performance.now();
+  const startBusyMs = readBusyMs();
   const elapsed = (): string => formatSeconds(performance.now() - startMs);
   const results: StepResult[] = [];
   const run = async (step: Step): Promise<void> => {
@@ -62,7 +67,8 @@ export async function runSteps(steps: readonly Step[], options: RunStepsOptions)
   await forEachConcurrent(steps, options.concurrency ?? CONCURRENCY, run);
 
   const failed = results.filter(({ failure }) => failure !== undefined);
-  print(`\n${results.map(formatResult).join('\n')}\ntotal   ${elapsed()}`);
+  const total = `${elapsed()}  ${formatSeconds(readBusyMs() - startBusyMs)} CPU  on the whole machine`;
+  print(`\n${results.map(formatResult).join('\n')}\ntotal   ${total}`);
   print(`${results.length - failed.length} passed, ${failed.length} failed`);
   for (const { replay, log } of failed) {
     const summary = summarizeFailure(readFileSync(log, 'utf8'), MAX_SUMMARY_LINES / failed.length);
@@ -99,16 +105,29 @@ async function runStep(step: Step, path: string, options: RunStepsOptions): Prom
     suite: step.suite,
     replay: `npm ${step.args.join(' ')}`,
     ms: Math.round(performance.now() - startMs),
+    cpuMs: takeReapedMs(),
     ...(failure !== undefined && { failure }),
     log,
     report: existsSync(reportFile) ? JSON.parse(readFileSync(reportFile, 'utf8')) : undefined,
   };
 }
 
+const readBusyMs = (): number =>
+  cpus().reduce((sum, { times }) => sum + times.user + times.nice + times.sys, 0);
+
+let reportedSeconds = 0;
+
+/** Returns the CPU time of the child processes that have exited since the last call. */
+function takeReapedMs(): number {
+  const before = reportedSeconds;
+  reportedSeconds = reapedSeconds([process.pid]);
+  return Math.round(1000 * (reportedSeconds - before));
+}
+
 const formatSeconds = (ms: number): string => `${(ms / 1000).toFixed(0).padStart(4)} s`;
 
-function formatResult({ failure, ms, replay }: StepResult): string {
-  const line = `${formatSeconds(ms)}  ${replay}`;
+function formatResult({ failure, ms, cpuMs, replay }: StepResult): string {
+  const line = `${formatSeconds(ms)}  ${formatSeconds(cpuMs)} CPU  ${replay}`;
   return failure === undefined ? `ok      ${line}` : `FAILED  ${line} (${failure})`;
 }
 
