@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { waitUntil } from '@moldau/runtime/test-support';
+import { SHORT_LIVED_JVM } from './jvm-options.ts';
 import { MissingToolError, requireCommand } from './missing-tool.ts';
 import { runCommand } from './run-command.ts';
 
@@ -14,9 +15,8 @@ export const cacheDirectory: string = join(root, '.cache', 'interop');
 
 /** Only ends a command that hangs. On a new machine, several suites install their tools at once. */
 export const INSTALL_TIMEOUT_MS = 1_200_000;
-/** Maven and javac exit before the JVM's optimizing compiler pays off. */
-const SHORT_LIVED_JVM = {
-  JAVA_TOOL_OPTIONS: `-XX:TieredStopAtLevel=1 ${process.env['JAVA_TOOL_OPTIONS'] ?? ''}`,
+const JAVA_ENV = {
+  JAVA_TOOL_OPTIONS: `${SHORT_LIVED_JVM.join(' ')} ${process.env['JAVA_TOOL_OPTIONS'] ?? ''}`,
 };
 
 /**
@@ -134,13 +134,13 @@ export async function installJava(
     rmSync(target, { recursive: true, force: true });
     const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${target}`];
     await runCommand(maven, ['-q', '-B', '-f', pom, ...mavenFlags, ...goal], {
-      env: SHORT_LIVED_JVM,
+      env: JAVA_ENV,
       deadlineMs: INSTALL_TIMEOUT_MS,
     });
     // Java 17 reads sources in the locale's encoding, which is ASCII on a minimal machine.
     const compile = ['-encoding', 'UTF-8', '-cp', jars, '-d', target, ...sources];
     if (javac !== undefined)
-      await runCommand(javac, compile, { env: SHORT_LIVED_JVM, deadlineMs: INSTALL_TIMEOUT_MS });
+      await runCommand(javac, compile, { env: JAVA_ENV, deadlineMs: INSTALL_TIMEOUT_MS });
   });
   return { java, classPath: [target, jars].join(delimiter) };
 }

@@ -3,6 +3,7 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort, ProgramProcess } from '@moldau/runtime/test-support';
+import { SHORT_LIVED_JVM } from './jvm-options.ts';
 import { runCommand } from './run-command.ts';
 
 const CLUSTER_ID = 'adoptadoptadoptadoptag';
@@ -63,7 +64,7 @@ export class KafkaProcess {
     mkdirSync(directory, { recursive: true });
     const defaults = serverProperties(bootstrap, await freePort(), KafkaProcess.logDir(directory));
     writeFileSync(properties, `${defaults}${extraConfigs.join('\n')}\n`);
-    const jvm = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Xmx384m', '-cp', kafka.classPath];
+    const jvm = [...SHORT_LIVED_JVM, '-Xmx384m', '-cp', kafka.classPath];
     const quiet = [`-D${LOGGING}.defaultLogLevel=error`, `-D${LOGGING}.log.${SERVER}=info`];
     if (!existsSync(join(KafkaProcess.logDir(directory), 'meta.properties'))) {
       const format = ['kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', properties, ...formatArgs];

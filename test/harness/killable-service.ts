@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts, isFree, waitUntil } from '@moldau/runtime/test-support';
+import { SHORT_LIVED_JVM } from './jvm-options.ts';
 import { freeStorePort, installStore, serviceScripts } from './services.ts';
 
 const run = promisify(execFile);
@@ -15,8 +16,6 @@ const SCRIPT_TIMEOUT_MS = 480_000;
 const MAX_ATTEMPTS = 4;
 /** The scripts' default directory. */
 const INSTALL_DIRECTORY = '/tmp/services';
-/** A test ends before the optimizing compiler, the parallel collector and bytecode verification pay off. */
-const SHORT_LIVED_JVM = '-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xverify:none';
 
 const PORTS = {
   opensearch: ['OPENSEARCH_PORT', 'OPENSEARCH_TRANSPORT_PORT'],
@@ -52,7 +51,10 @@ export class KillableService {
    * @param options.jvmFlags for OpenSearch and HDFS. A benchmark passes '' to get the JVM's defaults.
    * @throws MissingToolError if the service scripts are not available
    */
-  static async start(name: ServiceName, { jvmFlags = SHORT_LIVED_JVM } = {}): Promise<KillableService> {
+  static async start(
+    name: ServiceName,
+    { jvmFlags = SHORT_LIVED_JVM.join(' ') } = {},
+  ): Promise<KillableService> {
     const directory = mkdtempSync(join(tmpdir(), `moldau-${name}-`));
     // PostgreSQL runs as a different user.
     await chmod(directory, 0o755);

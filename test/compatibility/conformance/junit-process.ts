@@ -18,6 +18,7 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { installJava } from '../../harness/install-cache.ts';
+import { SHORT_LIVED_JVM } from '../../harness/jvm-options.ts';
 import { shortName, type TestResult } from './outcome.ts';
 import { extraConfigs } from './suites.ts';
 import { TestBrokers, type Target } from './test-brokers.ts';
@@ -30,7 +31,7 @@ export const PORTS_PER_JVM = 30;
 /** Timeout for a test that hangs. The longest timeout in Apache's tests is 150 seconds. */
 const TEST_TIMEOUT_MS = 240_000;
 const MAX_LOG_LINES = 2000;
-const JVM_OPTIONS = ['-Xmx1500m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
+const JVM_OPTIONS = ['-Xmx1500m', ...SHORT_LIVED_JVM];
 const JUNIT_OPTIONS = [
   '--disable-banner',
   '--details=none',

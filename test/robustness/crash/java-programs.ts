@@ -3,14 +3,14 @@
 import { existsSync, globSync } from 'node:fs';
 import { join } from 'node:path';
 import { installJava } from '../../harness/install-cache.ts';
+import { SHORT_LIVED_JVM } from '../../harness/jvm-options.ts';
 import type { KafkaInstallation } from '../../harness/kafka-process.ts';
 import { runCommand } from '../../harness/run-command.ts';
 
 /** Sources that every suite gets: the tools that write and read topics. */
 const shared = join(import.meta.dirname, 'java');
 
-/** Use one JIT tier and one GC thread. The programs are short-lived and may all share two cores. */
-const JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Xshare:auto', '-Dfile.encoding=UTF-8'];
+const JVM = [...SHORT_LIVED_JVM, '-Dfile.encoding=UTF-8'];
 const LOGGING = 'org.slf4j.simpleLogger';
 
 export class JavaPrograms {

@@ -15,6 +15,7 @@ import { crc32 } from 'node:zlib';
 import { CLEAN_EXIT, waitUntil } from '@moldau/runtime/test-support';
 import { startMoldau } from '../../../harness/broker-under-test.ts';
 import { cacheDirectory, installOnce, root } from '../../../harness/install-cache.ts';
+import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
 import { requireCommand } from '../../../harness/missing-tool.ts';
 import { runCommand } from '../../../harness/run-command.ts';
 import { DEFAULT_TIMEOUT_MS } from '../../../harness/wait.ts';
@@ -237,7 +238,7 @@ class AdoptSuite implements AdoptSuiteResult {
 
   /** Runs `work` with a dedicated JVM for Kafka's tools. */
   async #withTools(work: (tools: ToolRunner) => Promise<void>): Promise<void> {
-    const jvm = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Xmx256m'];
+    const jvm = [...SHORT_LIVED_JVM, '-Xmx256m'];
     const quiet = '-Dorg.slf4j.simpleLogger.defaultLogLevel=off';
     const tools = new ToolRunner(this.#kafka.java, [quiet, ...jvm, '-cp', this.#kafka.classPath]);
     try {

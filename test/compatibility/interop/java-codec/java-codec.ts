@@ -14,6 +14,7 @@ import {
 } from '@moldau/protocol/test-support';
 import { Reader, Writer } from '@moldau/protocol';
 import { installJava } from '../../../harness/install-cache.ts';
+import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
 
 export interface JavaCodecResult {
   /** Number of (API, version) pairs whose request and response were checked in both directions. */
@@ -123,7 +124,7 @@ function encodeProbe({ subject, version, sent, seed }: Probe): Buffer {
 async function runInJava(frames: readonly Buffer[]): Promise<Buffer[]> {
   const [pom, source] = [join(import.meta.dirname, 'pom.xml'), join(import.meta.dirname, 'JavaCodec.java')];
   const { java, classPath } = await installJava('java-codec', pom, [source], []);
-  const child = spawn(java, ['-Xmx256m', '-cp', classPath, 'JavaCodec'], {
+  const child = spawn(java, [...SHORT_LIVED_JVM, '-Xmx256m', '-cp', classPath, 'JavaCodec'], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   const output: Buffer[] = [];

@@ -22,6 +22,7 @@ import {
 } from '@moldau/protocol/records';
 import fc from 'fast-check';
 import { cacheDirectory, installJava } from '../../../harness/install-cache.ts';
+import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
 import { runCommand } from '../../../harness/run-command.ts';
 
 const BATCHES = 200;
@@ -37,7 +38,13 @@ export interface JavaRecordsResult {
 /** @throws MissingToolError if a JDK or Maven is not installed */
 export async function runJavaRecords(seed: number): Promise<JavaRecordsResult> {
   const { java, classPath } = await installJava('java-records', join(directory, 'pom.xml'), [], []);
-  const tool = ['-Dfile.encoding=UTF-8', '-cp', classPath, join(directory, 'RecordsTool.java')];
+  const tool = [
+    ...SHORT_LIVED_JVM,
+    '-Dfile.encoding=UTF-8',
+    '-cp',
+    classPath,
+    join(directory, 'RecordsTool.java'),
+  ];
   const failures: string[] = [];
   let checks = 0;
 
@@ -51,7 +58,7 @@ export async function runJavaRecords(seed: number): Promise<JavaRecordsResult> {
     const ours = written.flatMap(({ bytes, records }) => [...dumpBatch(bytes).slice(0, 1), ...records]);
     const javaLines = lines(await runCommand(java, [...tool, 'read', segment]));
     checks += compare(`seed ${seed}, written by Moldau, read by Java`, ours, javaLines, failures);
-    const dump = await runCommand(java, ['-cp', classPath, ...dumpCommand(segment)]);
+    const dump = await runCommand(java, [...SHORT_LIVED_JVM, '-cp', classPath, ...dumpCommand(segment)]);
     checks += checkDump(dump, batches, seed, failures);
   } finally {
     rmSync(logDirectory, { recursive: true, force: true });

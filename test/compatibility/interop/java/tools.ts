@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { ProgramProcess } from '@moldau/runtime/test-support';
 import { installJava } from '../../../harness/install-cache.ts';
+import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
 import { DeadlineError, DEFAULT_TIMEOUT_MS } from '../../../harness/wait.ts';
 import type { KafkaInstallation } from '../../../harness/kafka-process.ts';
 
@@ -27,8 +28,7 @@ const CONSOLE_CONSUMER = 'org.apache.kafka.tools.consumer.ConsoleConsumer';
 const REBALANCE_LOGGER = 'org.apache.kafka.clients.consumer.internals.ConsumerRebalanceListenerInvoker';
 const LOGGING = 'org.slf4j.simpleLogger';
 
-/** Use one JIT tier and one GC thread, because startup dominates the tools' run time. */
-const JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Xshare:auto', '-Xmx256m'];
+const JVM = [...SHORT_LIVED_JVM, '-Xmx256m'];
 
 export class JavaTools {
   readonly version: string;

@@ -7,6 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { connect } from '@moldau/client';
 import { parseConsumer } from '../../../../bench/load/java.ts';
 import { interopDirectory } from '../../../harness/install-cache.ts';
+import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
 import { DEFAULT_TIMEOUT_MS, until } from '../../../harness/wait.ts';
 import { startAgentClient } from '../agent/agent-client.ts';
 import { type Security, securityArguments } from '../agent/security.ts';
@@ -36,8 +37,7 @@ interface PreparedProbe {
 
 const SECURITY_PACKAGE = 'org.apache.kafka.common.security';
 const TOOLS_PACKAGE = 'org.apache.kafka.tools';
-/** The runs are too short for the optimizing compiler to pay off. */
-const JVM = ['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
+const JVM = ['-Xmx256m', ...SHORT_LIVED_JVM];
 /**
  * By default the tools time out after 1.5 s and 10 s and still exit with status 0. That is too short for a
  * JVM's first handshake on a busy machine.

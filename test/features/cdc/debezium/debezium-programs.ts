@@ -3,9 +3,8 @@ import { join } from 'node:path';
 import { freePort, ProgramProcess } from '@moldau/runtime/test-support';
 import { ConnectRestClient, writeWorkerProperties } from '../../../compatibility/kafka-connect/worker.ts';
 import { installJava, root } from '../../../harness/install-cache.ts';
+import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
 import type { PostgresServer } from '../../../harness/postgres-server.ts';
-
-const SHORT_LIVED_JVM = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'];
 
 export interface DebeziumWorker {
   readonly process: ProgramProcess;

@@ -2,9 +2,10 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort, type ProgramProcess } from '@moldau/runtime/test-support';
+import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
 import { startJavaServer, type KafkaInstallation, NODE_CONFIGS } from '../../../harness/kafka-process.ts';
 
-const JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Dorg.slf4j.simpleLogger.defaultLogLevel=error'];
+const JVM = [...SHORT_LIVED_JVM, '-Dorg.slf4j.simpleLogger.defaultLogLevel=error'];
 const logAtInfo = (logger: string): string => `-Dorg.slf4j.simpleLogger.log.${logger}=info`;
 
 export class ZookeeperKafka {

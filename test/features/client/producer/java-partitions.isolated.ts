@@ -7,6 +7,7 @@ import { murmur2 } from '@moldau/client';
 import { partitionForKey } from '@moldau/client/test-support/internals';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { installKafka } from '../../../compatibility/interop/java/tools.ts';
+import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
 import { isSkippable } from '../../../harness/missing-tool.ts';
 
 const KEYS = 100_000;
@@ -28,7 +29,8 @@ test('100,000 random keys go to the partitions that Java chooses', async (t) => 
   const random = new SeededRandom(seed);
   const keys = Array.from({ length: KEYS }, () => Buffer.from(random.bytes(random.integer(MAX_KEY_BYTES))));
   const input = keys.map((key) => `${key.toString('hex')}\n`).join('');
-  const java = spawnSync(kafka.java, ['-cp', kafka.classPath, SOURCE, ...PARTITION_COUNTS.map(String)], {
+  const args = [...SHORT_LIVED_JVM, '-cp', kafka.classPath, SOURCE, ...PARTITION_COUNTS.map(String)];
+  const java = spawnSync(kafka.java, args, {
     input,
     encoding: 'utf8',
     maxBuffer: 64 * 1024 * 1024,

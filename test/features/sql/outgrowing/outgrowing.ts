@@ -8,6 +8,7 @@ import { startConnectors } from '@moldau/connect';
 import { eventually, ProgramProcess } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
 import { installJava, installPythonEnvironment, root } from '../../../harness/install-cache.ts';
+import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
 import { runCommand } from '../../../harness/run-command.ts';
 import { findBlock, parseBlocks } from '../../../operations/procedures/blocks.ts';
 import type { PartContext } from '../part.ts';
@@ -46,13 +47,7 @@ async function checkFlink(cwd: string): Promise<void> {
     join(cwd, 'config.yaml'),
     'execution.target: local\nexecution.attached: true\ntable.dml-sync: true\n',
   );
-  const flags = [
-    '-XX:TieredStopAtLevel=1',
-    `-Djava.io.tmpdir=${cwd}`,
-    `-Duser.home=${cwd}`,
-    '-cp',
-    classPath,
-  ];
+  const flags = [...SHORT_LIVED_JVM, `-Djava.io.tmpdir=${cwd}`, `-Duser.home=${cwd}`, '-cp', classPath];
   const command = [java, ...flags, 'org.apache.flink.table.client.SqlClient', '-f', 'job.sql'];
   const env = { ...process.env, FLINK_CONF_DIR: cwd };
   const pageViews = topic('page-views', { key: string(), value: json<{ views: number }>() });
