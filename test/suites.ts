@@ -38,6 +38,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     runs: [
       ['quick', 650, ''],
       ['ci', 1800, '--tier ci'],
+      ['nightly', 200, '--long year-of-cron'],
     ],
   },
   check: {

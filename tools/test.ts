@@ -20,10 +20,11 @@ import { runTestFiles } from './test-runner/test-files.ts';
 const FILE_TIMEOUT_MS = 15 * 60_000;
 const POLL_TIMEOUT_MS = 5 * 60_000;
 
-const USAGE = `usage: npm test -- [--tier quick|ci] [PATTERN...]
+const USAGE = `usage: npm test -- [--tier quick|ci] [--long] [PATTERN...]
        npm test -- --affected-by FILE...
 
   --tier TIER    runs the test files of exactly this tier (default: quick, or any tier with a pattern)
+  --long         sets MOLDAU_LONG_TESTS, with which a few files run longer
   PATTERN        runs the test files whose path contains this text
   --affected-by  runs the test files that a change of the given files can affect
 `;
@@ -38,6 +39,7 @@ function parseCommandLine() {
     const options = {
       tier: { type: 'string' },
       'affected-by': { type: 'boolean' },
+      long: { type: 'boolean' },
       help: { type: 'boolean' },
     } as const;
     return parseArgs({ options, allowPositionals: true });
@@ -80,6 +82,7 @@ chmodSync(scratch, 0o1777);
 // Windows reads TEMP.
 for (const name of ['TMPDIR', 'TEMP']) process.env[name] = scratch;
 process.env['MOLDAU_POLL_TIMEOUT_MS'] = String(POLL_TIMEOUT_MS);
+if (values.long === true) process.env['MOLDAU_LONG_TESTS'] = '1';
 process.once('exit', () => rmSync(scratch, { recursive: true, force: true, maxRetries: 5 }));
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1));
 

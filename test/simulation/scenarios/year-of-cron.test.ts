@@ -1,6 +1,6 @@
-// Tier: ci, because it simulates a year on each engine.
-// Compares a year of cron jobs with a computation that uses neither the cron library nor the time zone
-// database. Brokers crash and stop around the deliveries, and new instances declare the jobs again.
+// Tier: ci, because it simulates weeks on each engine.
+// Compares cron jobs with a computation that uses neither the cron library nor the time zone database.
+// Brokers crash and stop around the deliveries, and new instances declare the jobs again.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -9,8 +9,15 @@ import { ENGINES } from '../brokers.ts';
 import { loadCronLibrary, readOccurrences } from '../jobs/occurrences.ts';
 import { HOUR, MINUTE, SECOND, simulate, type World } from '../world.ts';
 
-const START_MS = Date.parse('2030-01-01T00:05Z');
-const END_MS = Date.parse('2031-01-01T00:05Z');
+/** `npm test -- --long` runs the whole year. The short periods contain all changes of the clocks. */
+const PERIODS: readonly (readonly [from: string, to: string])[] = process.env['MOLDAU_LONG_TESTS']
+  ? [['2030-01-01', '2031-01-01']]
+  : [
+      ['2030-03-08', '2030-04-09'],
+      ['2030-10-04', '2030-11-05'],
+    ];
+const START_MS = toMs('2030-01-01');
+const END_MS = toMs('2031-01-01');
 const STEP_MS = 15 * MINUTE;
 const FAULT_PROBABILITY = 0.04;
 
@@ -48,32 +55,40 @@ const JOBS = ZONES.flatMap((zone) =>
 await loadCronLibrary();
 
 for (const engine of ENGINES)
-  test(`a year of cron in three time zones adds each occurrence once (${engine})`, (t) =>
-    simulate({ engine }, async (world) => {
-      world.clock.jump(START_MS - world.clock.now());
-      await declareAll(world);
-      const changes = ZONES.flatMap((zone) => zone.changes.map(Date.parse));
-      let faults = 0;
-      for (const atMs of [...new Set(JOBS.flatMap(({ times }) => times))].sort((a, b) => a - b)) {
-        await world.skip(atMs - world.clock.now());
-        if (changes.includes(atMs) || world.random.chance(FAULT_PROBABILITY)) {
-          await interruptDelivery(world);
-          faults++;
+  for (const [from, to] of PERIODS)
+    test(`cron in three time zones adds each occurrence once (from ${from}, ${engine})`, (t) =>
+      simulate({ engine }, async (world) => {
+        const isInPeriod = (ms: number): boolean => ms > toMs(from) && ms < toMs(to);
+        world.clock.jump(toMs(from) - world.clock.now());
+        await declareAll(world);
+        const changes = ZONES.flatMap((zone) => zone.changes.map(Date.parse));
+        let faults = 0;
+        for (const atMs of [...new Set(JOBS.flatMap(({ times }) => times.filter(isInPeriod)))].sort(
+          (a, b) => a - b,
+        )) {
+          await world.skip(atMs - world.clock.now());
+          if (changes.includes(atMs) || world.random.chance(FAULT_PROBABILITY)) {
+            await interruptDelivery(world);
+            faults++;
+          }
+          await world.sleep(2 * SECOND);
         }
-        await world.sleep(2 * SECOND);
-      }
-      const added = await readOccurrences(world.connect(), 'mails');
-      for (const { name, times } of JOBS)
+        const added = await readOccurrences(world.connect(), 'mails');
+        for (const { name, times } of JOBS)
+          assert.deepEqual(
+            added.filter(({ value }) => value === name).map(({ dueMs }) => new Date(dueMs)),
+            times.filter(isInPeriod).map((ms) => new Date(ms)),
+          );
         assert.deepEqual(
-          added.filter(({ value }) => value === name).map(({ dueMs }) => new Date(dueMs)),
-          times.map((ms) => new Date(ms)),
+          added.filter(({ dueMs, addedMs }) => addedMs < dueMs || addedMs > dueMs + 2 * MINUTE),
+          [],
         );
-      assert.deepEqual(
-        added.filter(({ dueMs, addedMs }) => addedMs < dueMs || addedMs > dueMs + 2 * MINUTE),
-        [],
-      );
-      t.diagnostic(`${added.length} occurrences, ${faults} faults`);
-    }));
+        t.diagnostic(`${added.length} occurrences, ${faults} faults`);
+      }));
+
+function toMs(day: string): number {
+  return Date.parse(`${day}T00:05Z`);
+}
 
 async function declareAll(world: World): Promise<void> {
   await using kafka = world.connect();

@@ -26,7 +26,7 @@ test('the same seed gives the same run', async () => {
 
 test('detects records that are acknowledged before they are durable', async () => {
   let detected = 0;
-  for (let seed = 1; seed <= 4; seed++) {
+  for (let seed = 1; seed <= 4 && detected < 2; seed++) {
     if ((await runClusterSimulation(new Swarm(seed), { wrapDisk: withoutSync })).violations.length > 0)
       detected += 1;
   }

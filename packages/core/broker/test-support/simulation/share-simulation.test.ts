@@ -13,11 +13,12 @@ for (const seed of [1, 2, 3])
   });
 
 test('detects acknowledgements that are confirmed before they are durable', async () => {
+  const expected = /was delivered after it was completed/;
   const detected: string[] = [];
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= 10 && !expected.test(detected.join('\n')); seed++) {
     // Sometimes the broker detects the corruption itself and fails to restart.
     const run = runShareSimulation(new Swarm(seed), { wrapDisk: withoutSync });
     detected.push(...(await run.catch(() => ({ violations: [] }))).violations);
   }
-  assert.match(detected.join('\n'), /was delivered after it was completed/);
+  assert.match(detected.join('\n'), expected);
 });

@@ -30,7 +30,7 @@ test('the same seed gives the same run', async () => {
 
 test('detects transactions that are acknowledged before they are durable', async () => {
   let detected = 0;
-  for (let seed = 1; seed <= 6; seed++) {
+  for (let seed = 1; seed <= 6 && detected < 2; seed++) {
     const { violations } = await runTransactionSimulation(new Swarm(seed), { wrapDisk: withoutSync });
     if (violations.length > 0) detected += 1;
   }

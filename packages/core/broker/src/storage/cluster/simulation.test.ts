@@ -9,12 +9,16 @@ import { simulate, type SimulationOptions } from '../../../test-support/storage/
 
 const SEEDS = 6;
 
-/** Tries seeds until the checker reports a matching problem. */
+/**
+ * Tries seeds until the checker reports a matching problem.
+ * @param firstSeed for a rare problem, a seed that once found it
+ */
 async function detects(
   disabledChecks: NonNullable<SimulationOptions['disabledChecks']>,
   problem: RegExp,
+  firstSeed = 1,
 ): Promise<boolean> {
-  for (let seed = 1; seed <= 60; seed++) {
+  for (let seed = firstSeed; seed < firstSeed + 60; seed++) {
     const { problems } = await simulate({ swarm: new Swarm(seed), ms: 20_000, disabledChecks });
     if (problems.some((found) => problem.test(found))) return true;
   }
@@ -52,7 +56,7 @@ describe('cluster simulation with leader changes and faults', () => {
   });
 
   it('serves wrong batches when checksums are not bound to object and partition', async () => {
-    assert(await detects({ boundChecksums: true }, /was never written there/));
+    assert(await detects({ boundChecksums: true }, /was never written there/, 37));
   });
 
   it('reports intact data as corrupt when a bad read is not retried', async () => {
