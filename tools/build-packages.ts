@@ -150,7 +150,7 @@ function emitTypes(emitted: string): void {
   };
   writeFileSync(config, JSON.stringify(tsconfig));
   const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
-  const { status, stdout } = spawnSync(process.execPath, [tsc, '-p', config], {
+  const { status, stdout } = spawnSync(process.execPath, [tsc, '--singleThreaded', '-p', config], {
     cwd: root,
     encoding: 'utf8',
   });

@@ -89,7 +89,11 @@ const packageChecks: readonly Check[] = [
   { name: 'lint and types', run: lintAndCheckTypes },
   ...Object.entries(TYPESCRIPT_PROJECTS)
     .filter(([, project]) => isSelected(project))
-    .map(([name, project]) => ({ name: `types of ${name}`, run: program(TSC, '-p', project) })),
+    // Each thread would compute the same types.
+    .map(([name, project]) => ({
+      name: `types of ${name}`,
+      run: program(TSC, '--singleThreaded', '-p', project),
+    })),
   { name: 'layers', run: () => findLayerViolations(imports).join('\n') || undefined },
   { name: 'import cycles', run: () => findImportCycles(imports).join('\n') || undefined },
   { name: 'directory sizes', run: () => findOversizedDirectories(imports.keys()).join('\n') || undefined },

@@ -75,8 +75,7 @@ export function until(
 
 /**
  * Repeats `query` until `condition` accepts its result. Errors are retried. Use it for state that can only be
- * polled, such as a new topic's partition count. There is no delay between attempts, because each takes a
- * round trip.
+ * polled, such as a new topic's partition count.
  */
 export async function pollUntil<T>(
   description: string,
@@ -89,7 +88,7 @@ export async function pollUntil<T>(
     if (!condition(result)) throw new Error(JSON.stringify(result));
     return result;
   };
-  return await eventually(attempt, { timeoutMs: deadlineMs, intervalMs: 0 }).catch((error: unknown) => {
+  return await eventually(attempt, { timeoutMs: deadlineMs }).catch((error: unknown) => {
     const last = error instanceof Error ? error.message : String(error);
     throw new DeadlineError(`${description}: timed out after ${deadlineMs / 1000} s; last result: ${last}`);
   });

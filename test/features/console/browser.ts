@@ -9,6 +9,10 @@ import { installDebianPackages } from '../../harness/missing-tool.ts';
 import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 
 const AXE = readFileSync(fileURLToPath(import.meta.resolve('axe-core/axe.min.js')), 'utf8');
+/** Only serious violations fail a check, so the other rules need not run. */
+const DISABLE_LESSER_RULES = `axe.configure({ rules: axe._audit.rules
+  .filter(({ impact }) => impact === 'minor' || impact === 'moderate')
+  .map(({ id }) => ({ id, enabled: false })) })`;
 /** The headless shell is preferred, because a full browser also renders its own window for each tab. */
 const BROWSERS = ['chromium-headless-shell', 'chromium', 'google-chrome'];
 const DESKTOP = { width: 1360, height: 860 };
@@ -25,7 +29,8 @@ export async function launchBrowser(...args: string[]): Promise<Browser> {
   return chromium.launch({
     executablePath,
     timeout: DEFAULT_TIMEOUT_MS,
-    args: ['--disable-gpu', '--disable-quic', ...args],
+    // A page is closed before the optimizing compilers pay off.
+    args: ['--disable-gpu', '--disable-quic', '--js-flags=--no-turbofan --no-maglev', ...args],
   });
 }
 
@@ -109,7 +114,8 @@ export class ConsoleTab implements AsyncDisposable {
 
   async #checkAccessibility(name: string, variant: string): Promise<void> {
     const { page } = this;
-    if ((await page.evaluate('typeof axe')) === 'undefined') await page.evaluate(AXE);
+    if ((await page.evaluate('typeof axe')) === 'undefined')
+      await page.evaluate(`${AXE};${DISABLE_LESSER_RULES}`);
     // A color in the middle of a transition has the wrong contrast.
     await this.#waitUntil(
       'transitions to end',
@@ -118,7 +124,6 @@ export class ConsoleTab implements AsyncDisposable {
     await this.#saveScreenshot(name, variant);
     const violations = await page.evaluate<string[]>(`axe.run({ resultTypes: ['violations'] }).then(
       ({ violations }) => violations
-        .filter(({ impact }) => impact === 'serious' || impact === 'critical')
         .map(({ id, nodes }) => id + ': ' + nodes[0].html + ' ' + nodes[0].failureSummary))`);
     assert.deepEqual(violations, [], `${name} (${variant}) has accessibility violations`);
   }

@@ -15,6 +15,9 @@ const WRITERS_PER_REGISTRY = 2;
 /** Few subjects, so that the writers also compete for version numbers. */
 const SUBJECTS = 5;
 const RETRY_DELAY_MS = 100;
+/** The writers of a registry slow down if it has acknowledged this many schemas since the last wait began. */
+const BURST_SCHEMAS = 25;
+const SLOW_DELAY_MS = 200;
 /** A suspended registry never responds, and must not block the writers of the others. */
 const LOOKUP_TIMEOUT_MS = 2000;
 
@@ -34,6 +37,7 @@ export class Registrations implements AsyncDisposable {
   /** The id of each acknowledged schema, by the name of its field. */
   readonly #ids = new Map<string, number>();
   readonly #countByRegistry: number[];
+  #countsAtWait: readonly number[] = [];
   #attempts = 0;
   #isStopping = false;
   #failure: Error | undefined;
@@ -49,7 +53,7 @@ export class Registrations implements AsyncDisposable {
 
   /** Waits until each registry, except the one at `downIndex`, has acknowledged ten more schemas. */
   async waitForProgress(downIndex = -1): Promise<void> {
-    const before = [...this.#countByRegistry];
+    const before = (this.#countsAtWait = [...this.#countByRegistry]);
     const isDone = () =>
       this.#countByRegistry.every((count, i) => i === downIndex || count >= before[i]! + 10);
     await waitUntil(() => this.#failure !== undefined || isDone(), {
@@ -104,6 +108,8 @@ export class Registrations implements AsyncDisposable {
       const other = this.#urls[(index + 1) % this.#urls.length]!;
       const found = await this.#post(`${other}${path}`, field, AbortSignal.timeout(LOOKUP_TIMEOUT_MS));
       assert.equal(found ?? id, id, 'another registry returned another id');
+      if (this.#countByRegistry[index]! >= (this.#countsAtWait[index] ?? 0) + BURST_SCHEMAS)
+        await delay(SLOW_DELAY_MS);
     }
   }
 

@@ -192,7 +192,9 @@ void describe('the packages', { concurrency: 4 }, () => {
     };
     writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(config));
     // Omit skipLibCheck, so that the published types are checked too.
-    await runCommand(join(root, 'node_modules', '.bin', 'tsc'), ['-p', project], { deadlineMs: TIMEOUT_MS });
+    await runCommand(join(root, 'node_modules', '.bin', 'tsc'), ['--singleThreaded', '-p', project], {
+      deadlineMs: TIMEOUT_MS,
+    });
   });
 
   void test('the packages are installed as copies, without sources or tests', () => {

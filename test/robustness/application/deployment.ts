@@ -18,6 +18,7 @@ import { freePorts, ProgramProcess, READY_LINE, TcpProxy, waitUntil } from '@mol
 import type pg from 'pg';
 import { cacheDirectory, root } from '../../harness/install-cache.ts';
 import { type CommandOptions, runCommand } from '../../harness/run-command.ts';
+import { OWN_IMPORTS } from '../../harness/serve-command.ts';
 import { KINDS, Ledger } from './ledger.ts';
 import { projectFile } from './project-file.ts';
 import type { Notice, Request } from './shop-program.ts';
@@ -54,7 +55,7 @@ const MOLDAU = join(root, 'packages/apps/cli/src/main.ts');
 const SHOP = ['--env-file=.moldau/services/shop.env', join(import.meta.dirname, 'shop-program.ts')];
 /** The files of `--secure` that an operator copies to each new disk. */
 const SHARED_SECRETS = ['ca.pem', 'ca.key', 'token.key', 'admin.password'];
-const PRELOAD = ['--import', import.meta.resolve('./shifted-clock.ts')];
+const PRELOAD = [OWN_IMPORTS, '--import', import.meta.resolve('./shifted-clock.ts')];
 
 export class Deployment implements AsyncDisposable {
   readonly options: DeploymentOptions;

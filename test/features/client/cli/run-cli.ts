@@ -5,10 +5,9 @@ import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { OWN_IMPORTS } from '../../../harness/serve-command.ts';
 
 const MAIN = fileURLToPath(new URL('../../../../packages/apps/cli/bin/moldau.mjs', import.meta.url));
-/** Saves a third of each command's start. */
-const OWN_IMPORTS = `--import=${new URL('../../../../tools/own-imports.ts', import.meta.url).href}`;
 /** A command that runs longer than this is considered hung. */
 const TIMEOUT_MS = 300_000;
 

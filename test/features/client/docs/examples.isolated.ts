@@ -2,12 +2,14 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { stripTypeScriptTypes } from 'node:module';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { promisify } from 'node:util';
 
 import { startBroker } from '@moldau/testing';
 
+import { OWN_IMPORTS } from '../../../harness/serve-command.ts';
 import { extractExamples } from './examples.ts';
 
 const root = join(import.meta.dirname, '../../../..');
@@ -38,8 +40,11 @@ for (const page of globSync(['README.md', 'docs/**/*.md', 'packages/*/*/README.m
       it(`the example at line ${line} prints the documented output`, async () => {
         await using broker = await startBroker();
         const withBroker = program.replaceAll('localhost:9092', broker.brokers[0] ?? '');
-        writeFileSync(file, withBroker.replaceAll('http://localhost:8081', broker.schemaRegistryUrl));
-        const { stdout, stderr } = await run(process.execPath, [...EXPECTED_WARNINGS, file], {
+        const source = withBroker.replaceAll('http://localhost:8081', broker.schemaRegistryUrl);
+        // Loading the type stripper would take longer than most examples run.
+        const script = `${file}.mjs`;
+        writeFileSync(script, stripTypeScriptTypes(source));
+        const { stdout, stderr } = await run(process.execPath, [OWN_IMPORTS, ...EXPECTED_WARNINGS, script], {
           timeout: RUN_TIMEOUT_MS,
           cwd: root,
         });
@@ -66,7 +71,7 @@ it('all examples type-check', async () => {
     }),
   );
   const tsc = join(root, 'node_modules', '.bin', 'tsc');
-  await run(tsc, ['-p', config], { cwd: root }).catch((error: { stdout: string }) =>
+  await run(tsc, ['--singleThreaded', '-p', config], { cwd: root }).catch((error: { stdout: string }) =>
     assert.fail(error.stdout),
   );
 });

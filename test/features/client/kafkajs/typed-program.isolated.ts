@@ -29,6 +29,7 @@ it('compiles against kafkajs', async () => {
       program.replace("from '@moldau/kafkajs'", "from 'kafkajs'"),
     );
     const options = [
+      '--singleThreaded',
       '--ignoreConfig',
       '--noEmit',
       '--strict',
