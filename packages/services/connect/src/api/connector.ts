@@ -212,7 +212,11 @@ export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> 
    * @throws RetriableError if the schema registry is unavailable
    */
   readonly topicSchema: () => DataSchema | undefined | Promise<DataSchema | undefined>;
-  /** Calls `work` with the Kafka client that the tasks of the process share. Do not close that client. */
+  /**
+   * Calls `work` with the Kafka client that the tasks of the process share. Do not close that client.
+   *
+   * @internal Each published package has its own copy of the class, so their contexts would be incompatible.
+   */
   readonly useKafka: <T>(work: (kafka: Kafka) => Promise<T>) => Promise<T>;
 }
 
