@@ -75,6 +75,8 @@ async function findImportedPackages(files: readonly string[], directory: string)
     outdir: directory,
     write: false,
     bundle: true,
+    // Otherwise each file would get its own copy of all files that it imports.
+    splitting: true,
     format: 'esm',
     platform: 'node',
     packages: 'external',
@@ -82,7 +84,7 @@ async function findImportedPackages(files: readonly string[], directory: string)
     logLevel: 'error',
   });
   return Object.values(metafile.outputs).flatMap(({ imports }) =>
-    imports.map(({ path }) => /^(?:@[^/]+\/)?[^/]+/.exec(path)![0]),
+    imports.filter(({ external }) => external).map(({ path }) => /^(?:@[^/]+\/)?[^/]+/.exec(path)![0]),
   );
 }
 
