@@ -4,7 +4,7 @@
 import type { Readable } from 'node:stream';
 import type { Rejection } from './rejections.ts';
 
-export type Body =
+type Body =
   | { readonly ok: true; readonly bytes: Uint8Array }
   | { readonly ok: false; readonly rejection: Rejection };
 

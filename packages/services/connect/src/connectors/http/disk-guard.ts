@@ -12,7 +12,7 @@ import type { Kafka } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
 import { asSentence, errorMessage, isRejection } from '../../toolkit/retry.ts';
 
-export interface DiskSpace {
+interface DiskSpace {
   /** -1 if the broker has no disk to report, as in cluster mode. */
   readonly totalBytes: number;
   readonly usableBytes: number;

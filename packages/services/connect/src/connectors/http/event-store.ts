@@ -27,7 +27,7 @@ export interface EventRejection extends Rejection {
   readonly index: number;
 }
 
-export type StoreResult =
+type StoreResult =
   /** Every event that is not listed is durable. */
   | { readonly state: 'stored'; readonly rejected: readonly EventRejection[] }
   /** The batch must be sent again. After `unavailable`, some of its events might be stored. */
