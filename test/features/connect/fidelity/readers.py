@@ -54,15 +54,18 @@ def read(location):
             if not path.is_file() or any(part[0] in "_." for part in path.relative_to(root).parts):
                 continue
             if sink == "json":
-                yield from (Stored(value_of(row), {}) for row in read_lines(path))
+                yield from (file_row(row, {}) for row in read_lines(path))
             else:
                 yield from (read_parquet if sink == "parquet" else read_avro)(path)
 
 
-def value_of(row):
-    """Removes the key and the time, which every row of a file must have."""
+def file_row(row, types):
+    """Every row of a file must have a key and a time. A value without a schema is JSON text in `_value`."""
     del row["_key"], row["_time"]
-    return row.get("_value", row)
+    if "_value" not in row:
+        return Stored(row, types)
+    value = parse_json(row["_value"])
+    return Stored(value, dict.fromkeys(value, "_value"))
 
 
 def read_lines(path):
@@ -144,7 +147,7 @@ def read_parquet(path):
     table = pyarrow.parquet.ParquetFile(path).read()
     types = {field.name: type_name(field.type) for field in table.schema}
     for at in range(table.num_rows):
-        yield Stored(value_of({name: plain(column[at]) for name, column in zip(table.column_names, table.columns)}), types)
+        yield file_row({name: plain(column[at]) for name, column in zip(table.column_names, table.columns)}, types)
 
 
 def read_avro(path):
@@ -182,7 +185,7 @@ def read_avro(path):
     with open(path, "rb") as file:
         reader = fastavro.reader(file)
         types = {field["name"]: type_name(field["type"]) for field in reader.writer_schema.get("fields", [])}
-        yield from (Stored(value_of(with_nano_times(reader.writer_schema, row)), types) for row in reader)
+        yield from (file_row(with_nano_times(reader.writer_schema, row), types) for row in reader)
 
 
 def days_from_civil(year, month, day):

@@ -18,6 +18,7 @@ import {
 import { mapValues } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { formatTimestamp } from '@moldau/schemas/data/iso-time';
+import { getTemporalType } from '@moldau/schemas/data/logical-type';
 import { READABLE, stringifyJson, toPayload } from '@moldau/schemas/data/payload';
 import {
   type DataSchema,
@@ -37,6 +38,7 @@ const RECORD_COLUMNS: readonly FieldSchema[] = [
 ];
 /** Parquet and Avro can both hold a decimal within these limits. */
 const LIMITS = { defaultPrecision: 38, maxPrecision: 76 };
+const BELOW_MICROSECONDS = /(?<=\.\d{6})\d+/;
 const MAX_DATE_MS = 8.64e15;
 
 /** Returns the table for values that have a schema of their own, such as those in Avro. */
@@ -56,7 +58,7 @@ export function recordTable(values: Table): Table {
  * @throws DataError if the file formats cannot represent the schema
  */
 export function plainJsonTable(declared: DataSchema | undefined): Table {
-  const declaredFields = declared?.fields ?? [];
+  const declaredFields = declared?.fields?.map(withMicroseconds) ?? [];
   const types = new Map(declaredFields.map((field) => [field.field, storageType(field, LIMITS)]));
   const { fields, escape } = escapeColumns(declaredFields);
   const toCells = (value: unknown): object => {
@@ -76,6 +78,19 @@ export function plainJsonTable(declared: DataSchema | undefined): Table {
 /** Returns the line of a record in a JSON file, from the JSON text of its value. */
 export function recordLine(record: SinkRecord, value: string): string {
   return formatRow({ key: keyText(record), time: timeText(record.timestamp), value });
+}
+
+/** Spark and Iceberg do not read nanoseconds, which also end in the year 2262. */
+function withMicroseconds<Schema extends DataSchema>(schema: Schema): Schema {
+  if (getTemporalType(schema)?.kind === 'timestamp')
+    return { ...schema, type: 'int64', name: 'avro.timestamp-micros' };
+  const { fields, items, values } = schema;
+  return {
+    ...schema,
+    ...(fields && { fields: fields.map(withMicroseconds) }),
+    ...(items && { items: withMicroseconds(items) }),
+    ...(values && { values: withMicroseconds(values) }),
+  };
 }
 
 function escapeColumns(fields: readonly FieldSchema[]) {
@@ -105,7 +120,9 @@ function timeText(timestamp: number): string | null {
 /** Returns the parts of a value that its column can hold, or null. */
 function selectFitting(type: StorageType | undefined, value: unknown): unknown {
   let selected = value;
-  if (type?.kind === 'list' && Array.isArray(value))
+  if (type?.kind === 'timestamp' && typeof value === 'string')
+    selected = value.replace(BELOW_MICROSECONDS, '');
+  else if (type?.kind === 'list' && Array.isArray(value))
     selected = value.map((item) => selectFitting(type.items, item));
   else if (type?.kind === 'map' && isPlainObject(value))
     selected = mapValues(value, (item) => selectFitting(type.values, item));

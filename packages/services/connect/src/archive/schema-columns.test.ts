@@ -2,9 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DataError } from '@moldau/schemas/data/data-error';
 import type { DataSchema, FieldSchema } from '@moldau/schemas/data/schema';
+import { declaredSchema } from '@moldau/schemas/json-schema/declared-schema';
 import { sinkRecord } from '../../test-support/open-sink.ts';
 import { csv } from './line-format.ts';
 import { type Compatibility, formatBySchema } from './archive-plan.ts';
+import { plainJsonTable } from './record-table.ts';
 
 type Typed = readonly [schema: DataSchema | undefined, value: unknown];
 
@@ -57,4 +59,16 @@ void test('a value without a schema or without fields is a record error', () => 
     [version(1), {}],
   ];
   for (const record of records) assert.throws(() => writeFiles('NONE', record), DataError);
+});
+
+void test('a declared time has microseconds, and _value keeps any further digits', () => {
+  const text = '{"type":"object","properties":{"at":{"type":"string","format":"date-time"}}}';
+  const encoder = csv(plainJsonTable(declaredSchema({ text, references: [] })), { extension: '' }).begin();
+  for (const at of ['9999-01-01T09:00:00+09:00', '2026-01-01T00:00:00.123456789Z'])
+    encoder.add({ ...sinkRecord(0, 'ada', { at }), timestamp: -1 });
+  assert.deepEqual(Buffer.from(encoder.drain('end')).toString().trim().split('\n'), [
+    'at,_value,_key,_time',
+    '9999-01-01T00:00:00.000Z,,ada,',
+    '2026-01-01T00:00:00.123456Z,"{""at"":""2026-01-01T00:00:00.123456789Z""}",ada,',
+  ]);
 });
