@@ -147,7 +147,7 @@ export const ACCESS_CASES = {
     let events = '';
     for await (const chunk of await open('sql/events', { sql }, 'trudy')) {
       events += String(chunk);
-      if (events.includes('event: columns')) await kafka.admin.acls.delete([allow('trudy', 'read', 'open')]);
+      if (events.includes('event: progress')) await kafka.admin.acls.delete([allow('trudy', 'read', 'open')]);
     }
     assert.match(events, /event: error\n.*TOPIC_AUTHORIZATION_FAILED/);
 
