@@ -69,7 +69,7 @@ export interface DeadLetterOrigin {
 }
 
 /** Where in its topic a redriven record goes, and whom it is for. */
-export interface RedriveAddress {
+interface RedriveAddress {
   /** Undefined lets the key choose the partition. */
   readonly partition: number | undefined;
   /** The headers to append to the record's. */

@@ -269,7 +269,7 @@ function mountMetrics(
     onError: (error) =>
       logger.error({ event: 'connect.http_failed', reason: errorMessage(error) }, 'http request failed'),
   });
-  registry.register((out) => collectWorkerMetrics(worker.assignedTasks, out));
+  registry.register((out) => collectWorkerMetrics(worker, out));
   const eventLoop = monitorProcess(registry, { clock, version });
   const load = async (): Promise<Hono<HttpEnv>> => {
     const { PrometheusEndpoint } = await import('@moldau/metrics/prometheus');

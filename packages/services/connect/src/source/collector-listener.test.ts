@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import type { RequestListener, ServerResponse } from 'node:http';
+import type { RequestListener, Server, ServerResponse } from 'node:http';
 import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { CollectorListener } from './collector-listener.ts';
@@ -38,6 +39,19 @@ test('routes by path, and responds with 404 only while every collector runs', as
   assert.deepEqual([await post('/collect?a=1'), await post('/other'), await post('/')], [204, 202, 404]);
   listener.setState('interrupted');
   assert.deepEqual([await post(), await post('/paused')], [204, 503]);
+  assert.deepEqual(listener.unrouted, { path: 1, unavailable: 1 });
+});
+
+test('responds with 408 and closes the connection if a request does not arrive in time', async (t) => {
+  const { promise: received, resolve } = Promise.withResolvers<unknown>();
+  const { address } = await setUp(t, ({ socket }) => resolve(socket));
+  const socket = connect(address);
+  socket.write('POST /collect HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\n{');
+  // The timer is inside Node.js, so the test shortens it.
+  const { server } = (await received) as { server: Server };
+  assert.deepEqual([server.headersTimeout, server.requestTimeout], [10_000, 10_000]);
+  Object.assign(server, { headersTimeout: 1, requestTimeout: 1 });
+  assert.match(await text(socket), /^HTTP\/1.1 408 /);
 });
 
 for (const [outcome, status] of [

@@ -34,7 +34,7 @@ const MAX_PORT = 65_535;
 const ERROR_BODIES = {
   404: { reason: 'path', message: 'No collector has this path.' },
   503: { reason: 'unavailable', message: 'The collector is not running. Retry later.' },
-};
+} as const;
 
 export interface CollectorOptions {
   /**
@@ -63,6 +63,8 @@ interface Route {
 
 export class CollectorListener {
   readonly trustedProxies: readonly string[];
+  /** The number of requests that no collector has received, by reason. */
+  readonly unrouted = { path: 0, unavailable: 0 };
   readonly #address: NonNullable<CollectorOptions['collector']>;
   readonly #clock: Clock;
   readonly #maxConnections: number;
@@ -171,10 +173,17 @@ export class CollectorListener {
     } else if (this.#state === 'starting' && this.#waiting.size < MAX_WAITING_REQUESTS) {
       const giveUp = (): void => {
         this.#waiting.delete(response);
-        refuse(response, 503);
+        this.#refuse(response, 503);
       };
       this.#waiting.set(response, this.#clock.setTimer(START_WAIT_MS, giveUp));
-    } else refuse(response, this.#state === 'running' && this.#drains.size === 0 ? 404 : 503);
+    } else this.#refuse(response, this.#state === 'running' && this.#drains.size === 0 ? 404 : 503);
+  }
+
+  /** Closes the connection, because the unread body would keep it busy. */
+  #refuse(response: ServerResponse, status: 404 | 503): void {
+    this.unrouted[ERROR_BODIES[status].reason]++;
+    response.writeHead(status, { connection: 'close', 'content-type': 'application/json' });
+    response.end(JSON.stringify(ERROR_BODIES[status]));
   }
 
   #dispatchWaiting(): void {
@@ -207,10 +216,4 @@ function checkCollectorOptions({ collector, collectorTrustedProxies: proxies = [
   } catch (cause) {
     throw new MoldauError('INVALID_ARGUMENT', errorMessage(cause), { cause });
   }
-}
-
-/** Closes the connection, because the unread body would keep it busy. */
-function refuse(response: ServerResponse, status: 404 | 503): void {
-  response.writeHead(status, { connection: 'close', 'content-type': 'application/json' });
-  response.end(JSON.stringify(ERROR_BODIES[status]));
 }

@@ -4,7 +4,7 @@
 // Invariant: a worker reports only its own tasks, so the series of all workers can be summed.
 
 import { type Collection, counter, defineMetrics, gauge, PROCESS_METRICS } from '@moldau/metrics';
-import type { AssignedTask } from './worker.ts';
+import type { ConnectWorker } from './worker.ts';
 
 /** Enough for 10,000 tasks. */
 export const MAX_METRIC_SERIES = 150_000;
@@ -47,6 +47,10 @@ export const CONNECT_METRICS = {
       "The WAL that PostgreSQL retains for a source task's replication slot, in bytes.",
     ),
     moldau_connect_source_refused_total: counter([...TASK, 'reason'], 'Events that a collector has refused.'),
+    moldau_connect_unrouted_requests_total: counter(
+      ['reason'],
+      'Requests to an unknown path (`path`), or while their collector was not running (`unavailable`).',
+    ),
     moldau_connect_task_stalled: gauge(
       TASK,
       '1 while a task retries after an error, or waits for Kafka or for a call that does not return.',
@@ -59,9 +63,11 @@ export const CONNECT_METRICS = {
 const STATES = ['running', 'paused', 'failed', 'unassigned'] as const;
 
 export function collectWorkerMetrics(
-  tasks: readonly AssignedTask[],
+  { assignedTasks: tasks, collectors }: ConnectWorker,
   out: Collection<typeof CONNECT_METRICS>,
 ): void {
+  for (const [reason, requests] of Object.entries(collectors.unrouted))
+    out.set('moldau_connect_unrouted_requests_total', requests, reason);
   out.set('kafka_connect_worker_task_count', tasks.length);
   out.set('kafka_connect_worker_connector_count', tasks.filter(({ task }) => task === 0).length);
   for (const [connector, own] of Map.groupBy(tasks, (task) => task.connector)) {

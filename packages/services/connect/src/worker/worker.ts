@@ -76,7 +76,7 @@ export interface WorkerOptions extends CollectorOptions {
   readonly setLogLevel: (logger: string, level: string) => void;
 }
 
-export interface AssignedTask {
+interface AssignedTask {
   readonly connector: string;
   readonly task: number;
   readonly state: State;

@@ -87,10 +87,7 @@ void test('applies index mappings of topics, generated ids and version headers',
 
 void test('takes @timestamp from the configured field, the document, or the record', () => {
   const times = [{ made: 5, '@timestamp': 6 }, { '@timestamp': 6 }, {}].map(
-    (source) =>
-      (withTimestamp(source, sinkRecord(0, null, source), ['at', 'made']) as Record<string, unknown>)[
-        '@timestamp'
-      ],
+    (source) => withTimestamp(source, sinkRecord(0, null, source), ['at', 'made'])['@timestamp'],
   );
   assert.deepEqual(times, [5, 6, '2026-12-20T23:59:00.000Z']);
 });
