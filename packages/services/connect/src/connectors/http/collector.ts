@@ -15,7 +15,7 @@ import type { Client, Clients } from './clients.ts';
 import type { Enrichment } from './enrichment.ts';
 import { estimateStoredBytes, type EventStore } from './event-store.ts';
 import { MAX_EVENTS, splitEvents } from './parse-event.ts';
-import { RateLimiter } from './rate-limiter.ts';
+import { RateLimiter } from '../../toolkit/rate-limiter.ts';
 import { REASONS, type Rejection, type Rejections } from './rejections.ts';
 import type { RejectedEvents } from './rejected-events.ts';
 

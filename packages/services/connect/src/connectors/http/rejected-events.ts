@@ -24,7 +24,7 @@ import { asSentence, errorMessage } from '../../toolkit/retry.ts';
 import type { Enrichment } from './enrichment.ts';
 import { estimateStoredBytes, type EventBatch, type EventStore, type EventRejection } from './event-store.ts';
 import { splitEvents } from './parse-event.ts';
-import { RateLimiter } from './rate-limiter.ts';
+import { RateLimiter } from '../../toolkit/rate-limiter.ts';
 import { type Rejections, REPORT_MS } from './rejections.ts';
 
 interface RejectedEventsOptions {
