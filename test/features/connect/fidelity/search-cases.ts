@@ -161,11 +161,20 @@ export const SEARCH_CASES: Readonly<Record<string, (index: TestIndex) => Promise
     const flood = (start: number, key: (n: number) => string): SinkRecord[] =>
       Array.from({ length: 20 }, (_, n) => sinkRecord(start + n, key(n), numbered(`f${start + n}_`, 100)));
     const oneKey = [...flood(0, () => 'eve'), sinkRecord(20, 'ada', { coupon: 'a' })];
-    const common = ['ada', 'bob', 'cy'].map((key, n) => sinkRecord(50 + n, key, { size: 'm' }));
-    assert.deepEqual(await index.write(EVENTS, [...oneKey, ...flood(30, String), ...common]), []);
+    const common = ['ada', 'bob', 'cy'].map((key, n) => ({
+      ...sinkRecord(70 + n, key, { size: 'm' }),
+      timestamp: n,
+    }));
+    const forgedKeys = Array.from({ length: 9 }, (_, n) =>
+      sinkRecord(60 + n, `k${n}`, numbered(`g${n % 3}_`, 150)),
+    );
+    assert.deepEqual(
+      await index.write(EVENTS, [...oneKey, ...flood(30, String), ...forgedKeys, ...common]),
+      [],
+    );
     assert.deepEqual(
       [await index.count('*'), await index.count('coupon:a'), await index.count('size:m')],
-      [44, 1, 3],
+      [53, 1, 3],
     );
 
     const existing = new TestIndex(index.port, `${index.name}_existing`);
@@ -184,12 +193,17 @@ export const SEARCH_CASES: Readonly<Record<string, (index: TestIndex) => Promise
       cart: { type: 'object', properties: { total: { type: 'number' } } },
     };
     const schema = declaredSchema({ text: JSON.stringify({ type: 'object', properties }), references: [] });
-    const records = json('{"page":{"a":1}}', '{"items":"x"}', '{"page":"/","cart":{"total":0.5},"more":"x"}');
+    const records = json(
+      '{"page":{"a":1}}',
+      '{"items":"x"}',
+      '{"cart.total":-9}',
+      '{"page":"/","cart":{"total":0.5},"more":"x"}',
+    );
     const rejected = await index.write(
       EVENTS,
       records.map((record) => ({ ...record, declaredSchema: schema })),
     );
-    assert.deepEqual([rejected.length, await index.sum('cart.total')], [2, 0.5]);
+    assert.deepEqual([rejected.length, await index.sum('cart.total')], [3, 0.5]);
     assert.deepEqual(await index.types(), {
       page: 'text',
       items: 'long',

@@ -9,6 +9,7 @@
 // Invariant: the status has a warning if a stored field is renamed or cannot be searched.
 
 import { Mutex } from '@moldau/primitives';
+import type { Clock } from '@moldau/runtime';
 import { DataError, describeValue } from '@moldau/schemas/data/data-error';
 import { RecordError } from '../../api/connector.ts';
 import type { SinkRecord } from '../../api/writer-api.ts';
@@ -20,6 +21,7 @@ import type { IndexCatalog } from './search-engine.ts';
 
 export interface EventIndexOptions {
   readonly catalog: IndexCatalog;
+  readonly clock: Clock;
   /** False for Kafka Connect's class names, and for a sink that keeps the state of each key. */
   readonly limitsDynamicFields: boolean;
   readonly usesSchema: (topic: string) => boolean;
@@ -46,7 +48,7 @@ const MAX_PLANS = 3;
 
 export class EventIndex {
   readonly #options: EventIndexOptions;
-  readonly #budget = new FieldBudget();
+  readonly #budget: FieldBudget;
   /** Concurrent partitions would each spend the same budget. */
   readonly #updates = new Mutex();
   #unmappedWarning: string | undefined;
@@ -54,6 +56,7 @@ export class EventIndex {
 
   constructor(options: EventIndexOptions) {
     this.#options = options;
+    this.#budget = new FieldBudget(options.clock);
   }
 
   findWarning(): string | undefined {

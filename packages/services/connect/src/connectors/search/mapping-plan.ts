@@ -116,6 +116,10 @@ export class MappingPlan {
     const admits = declared === undefined ? rules.admits : undefined;
     // The search engine reads a dot in a name as a nested object.
     const steps = name.split('.');
+    if (steps.length > 1 && declared === undefined && declaresObject(parentSchema, steps[0]!))
+      throw new DataError(
+        `The field ${describeValue(name)} would bypass the schema of a declared object. Nest it, or rename it.`,
+      );
     let field: Field | undefined = parent;
     for (let position = 0; position < steps.length && field !== undefined; position++) {
       const isLast = position === steps.length - 1;
@@ -183,6 +187,10 @@ function conflicts(field: Field, sample: unknown, schema: DataSchema | undefined
   if (!hasOtherKind) return false;
   const declared = declaredMapping(schema);
   return declared === undefined || (declared === OBJECT) === isObject(sample);
+}
+
+function declaresObject(schema: DataSchema | undefined, name: string): boolean {
+  return declaredMapping(elementSchema(schema && fieldSchemas(schema).get(name))) === OBJECT;
 }
 
 function declaredMapping(schema: DataSchema | undefined): MappingNode | undefined {

@@ -268,7 +268,7 @@ export const search = defineSink({
     return new SearchWriter({
       engine,
       catalog,
-      events: new EventIndex({ catalog, limitsDynamicFields, usesSchema }),
+      events: new EventIndex({ catalog, clock, limitsDynamicFields, usesSchema }),
       histories,
       trackInserts: undoesInserts
         ? (partition, signal) => {
