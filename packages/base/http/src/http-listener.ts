@@ -29,6 +29,7 @@ import { findForeignHost, isCrossSitePost, isFromBrowser } from './browser-guard
 import { limitConnections } from './connection-limit.ts';
 import { CredentialCache } from './credential-cache.ts';
 import { HttpError } from './http-error.ts';
+import { limitPipelining } from './pipelining-limit.ts';
 import { RequestLimit } from './request-limit.ts';
 import { ResponseDeadline } from './response-deadline.ts';
 
@@ -166,8 +167,6 @@ export class HttpListener {
   readonly #admitted = new WeakSet<IncomingMessage>();
   /** The verified client certificate of each TLS connection. */
   readonly #certificates = new WeakMap<Socket, Uint8Array>();
-  /** The number of pipelined requests that are waiting on each connection. */
-  readonly #pipelined = new WeakMap<Socket, number>();
   readonly #limiter = new AuthenticationLimiter();
   readonly #bodies = new BodyBudget(BODY_COSTS);
   readonly #requests: RequestLimit;
@@ -185,6 +184,7 @@ export class HttpListener {
         requestTimeout: REQUEST_TIMEOUT_MS,
         connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
         keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS,
+        ServerResponse: limitPipelining(MAX_PIPELINED_REQUESTS),
       },
       (request, response) => {
         this.#handle(request, response).catch((error: unknown) => this.#sendError(request, response, error));
@@ -306,21 +306,9 @@ export class HttpListener {
     });
   }
 
-  /**
-   * Resolves when the previous responses of the connection have been sent, and never if it closes first.
-   * Node.js emits all pipelined requests at once, so a client that reads nothing could otherwise make an app
-   * build and buffer thousands of responses.
-   */
-  async #waitForTurn({ socket }: IncomingMessage, response: ServerResponse): Promise<void> {
-    const waiting = (this.#pipelined.get(socket) ?? 0) + 1;
-    this.#pipelined.set(socket, waiting);
-    if (waiting > MAX_PIPELINED_REQUESTS) socket.destroy();
-    await once(response, 'socket');
-    this.#pipelined.set(socket, this.#pipelined.get(socket)! - 1);
-  }
-
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    if (response.socket === null) await this.#waitForTurn(request, response);
+    // Node.js emits pipelined requests at once. An app must not buffer responses that nobody reads.
+    if (response.socket === null) await once(response, 'socket');
     if (request.socket.destroyed) return;
     this.#deadline.watch(response);
     // Parse the path as the app will, so that `..` cannot select one mount's rules for another path.

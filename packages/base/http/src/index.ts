@@ -13,4 +13,5 @@ export {
   type MountOptions,
   type NodeHandler,
 } from './http-listener.ts';
+export { limitPipelining } from './pipelining-limit.ts';
 export { parseAddress, TrustedProxies } from './trusted-proxies.ts';

@@ -104,6 +104,15 @@ test('closes an idle connection for a new client at the limit', async (t) => {
   assert.equal(status, 204);
 });
 
+test('closes a connection that pipelines requests', async (t) => {
+  let handled = 0;
+  const { address } = await setUp(t, () => handled++);
+  const socket = connect(address).on('error', () => {});
+  socket.end('POST /collect HTTP/1.1\r\nhost: a\r\n\r\n'.repeat(100));
+  await new Promise((resolve) => socket.resume().once('close', resolve));
+  assert.equal(handled, 2);
+});
+
 test('rejects an invalid address or proxy', () => {
   for (const options of [{ collector: { host: 'a', port: 70_000 } }, { collectorTrustedProxies: ['nginx'] }])
     assert.throws(() => new CollectorListener(options, new SimulatedClock()), { code: 'INVALID_ARGUMENT' });

@@ -12,7 +12,7 @@ import { once } from 'node:events';
 import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { waitAtMost } from '@moldau/client/cluster';
-import { limitConnections, TrustedProxies } from '@moldau/http';
+import { limitConnections, limitPipelining, TrustedProxies } from '@moldau/http';
 import { MoldauError } from '@moldau/primitives';
 import { DEFAULT_COLLECTOR_PORT } from '@moldau/protocol';
 import { type Clock, formatAddress, type Timer } from '@moldau/runtime';
@@ -30,6 +30,8 @@ const DRAIN_TIMEOUT_MS = 4000;
 const START_WAIT_MS = 2 * DRAIN_TIMEOUT_MS;
 const MAX_WAITING_REQUESTS = 1000;
 const MAX_CONNECTIONS = 4000;
+/** Browsers and proxies do not pipeline. */
+const MAX_PIPELINED_REQUESTS = 1;
 const MAX_PORT = 65_535;
 const ERROR_BODIES = {
   404: { reason: 'path', message: 'No collector has this path.' },
@@ -116,6 +118,7 @@ export class CollectorListener {
       headersTimeout: REQUEST_TIMEOUT_MS,
       keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS,
       connectionsCheckingInterval: 1000,
+      ServerResponse: limitPipelining(MAX_PIPELINED_REQUESTS),
     });
     limitConnections(server, this.#maxConnections);
     server.on('connection', (socket: Socket) =>
@@ -166,6 +169,7 @@ export class CollectorListener {
 
   #dispatch(response: ServerResponse): void {
     const request = response.req;
+    if (request.socket.destroyed) return;
     const route = this.#findRoute(response);
     if (route !== undefined) {
       route.responses.set(request.socket, response);
@@ -191,7 +195,7 @@ export class CollectorListener {
       if (this.#state === 'starting' && this.#findRoute(response) === undefined) continue;
       timer.cancel();
       this.#waiting.delete(response);
-      if (!response.req.socket.destroyed) this.#dispatch(response);
+      this.#dispatch(response);
     }
   }
 

@@ -86,8 +86,10 @@ export class Collector {
       );
 
     const batch = { events, facts: enrichment.fromRequest(headers, client.address), receivedAt: clock.now() };
-    this.#limiter.charge(client.id, Math.max(1, estimateStoredBytes(batch) / BYTES_PER_REQUEST));
-    const result = await store.store(batch);
+    // Whitespace around an array is in no event, but stays in memory with them.
+    const bytes = Math.max(body.length, estimateStoredBytes(batch));
+    this.#limiter.charge(client.id, Math.max(1, bytes / BYTES_PER_REQUEST));
+    const result = await store.store(batch, bytes);
     if (result.state === 'refused')
       return this.#refuse(response, result.rejection, events.length, result.cause);
     const { rejected } = result;

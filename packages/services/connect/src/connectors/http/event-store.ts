@@ -57,7 +57,7 @@ export class EventStore {
   }
 
   /** Never rejects. */
-  async store(batch: EventBatch): Promise<StoreResult> {
+  async store(batch: EventBatch, bytes = estimateStoredBytes(batch)): Promise<StoreResult> {
     const { disk, enrichment, topicSchema, sendMany } = this.#options;
     if (this.#pendingBytes >= MAX_PENDING_BYTES)
       return {
@@ -65,7 +65,6 @@ export class EventStore {
         rejection: UNAVAILABLE,
         cause: 'Too many events are waiting for the brokers.',
       };
-    const bytes = estimateStoredBytes(batch);
     this.#pendingBytes += bytes + REQUEST_OVERHEAD_BYTES;
     try {
       // Both results are nearly always known, and each await costs time.

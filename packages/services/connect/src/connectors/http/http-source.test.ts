@@ -180,6 +180,11 @@ test('limits the stored bytes of each client behind a trusted proxy, and stores 
   assert.equal((await read('clicks', 1))[0]!.headers.text('ipAddress'), '2001:db8::1');
 });
 
+test('charges a client for the padding of a body', async (t) => {
+  const { post } = await setUp(t, { 'max.rate': 1, 'max.body.bytes': 1_000_000 });
+  assert.deepEqual([await post('[{}]'.padEnd(1_000_000)), await post('{}')], ['204', '429 rate']);
+});
+
 test('stops keeping a flood of rejected events, and says so', async (t) => {
   const { post, rejections, status } = await setUp(t, { 'max.rate': 1_000_000, 'max.body.bytes': 8_000_000 });
   let sent = 0;
