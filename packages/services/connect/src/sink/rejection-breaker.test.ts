@@ -111,5 +111,6 @@ void test('reads neither dead letters nor the records that were redriven for ano
     const { destination, send } = await start(simulation, { topics: '', 'topics.regex': 'clicks|dlq.*' });
     await send([1], { headers: { [REDRIVE_FOR_HEADER]: 'archive' } });
     await send([2], { headers: { [REDRIVE_FOR_HEADER]: 'shop' } });
+    assert.equal(simulation.logged.filter(({ event }) => event === 'sink.redrives_skipped').length, 1);
     assert.deepEqual(destination.stored, [2]);
   }));

@@ -275,9 +275,15 @@ export class SinkTask {
       byOffset ??= new Map(records.map((record) => [record.offset, record]));
       return source.raw(byOffset.get(offset)!);
     };
-    const { name, isReplica } = this.#options;
+    const { name, isReplica, logger } = this.#options;
     // A replica needs a record that was redriven for another sink, because compaction removes the original.
     const own = isReplica ? records : records.filter((record) => !isRedrivenForOther(record, name));
+    if (own.length < records.length) {
+      // Any producer can set the header, so the omission must leave a trace.
+      const { offset } = records.find((record, index) => record !== own[index])!;
+      const fields = { ...partition, offset, count: records.length - own.length };
+      logger.info({ event: 'sink.redrives_skipped', ...fields }, 'skipped records redriven for another sink');
+    }
     const convert = (from: number): ReturnType<typeof convertRecords> =>
       convertRecords(own, from, this.#options.conversion, (record) => source.raw(record));
     try {
