@@ -113,6 +113,12 @@ test('closes a connection that pipelines requests', async (t) => {
   assert.equal(handled, 2);
 });
 
+test('rejects a request with too many headers, instead of ignoring those that a proxy has added', async (t) => {
+  const { served } = await setUp(t);
+  const headers = Object.fromEntries(Array.from({ length: 200 }, (_, n) => [`x${n}`, '1']));
+  assert.equal((await fetch(served.url, { method: 'POST', headers })).status, 431);
+});
+
 test('rejects an invalid address or proxy', () => {
   for (const options of [{ collector: { host: 'a', port: 70_000 } }, { collectorTrustedProxies: ['nginx'] }])
     assert.throws(() => new CollectorListener(options, new SimulatedClock()), { code: 'INVALID_ARGUMENT' });

@@ -11,6 +11,7 @@
 import { once } from 'node:events';
 import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
+import { getHeapStatistics } from 'node:v8';
 import { waitAtMost } from '@moldau/client/cluster';
 import { limitConnections, limitPipelining, TrustedProxies } from '@moldau/http';
 import { MoldauError } from '@moldau/primitives';
@@ -29,9 +30,16 @@ const DRAIN_TIMEOUT_MS = 4000;
 /** How long a request waits for a starting collector. The previous instance may have to drain first. */
 const START_WAIT_MS = 2 * DRAIN_TIMEOUT_MS;
 const MAX_WAITING_REQUESTS = 1000;
-const MAX_CONNECTIONS = 4000;
+/** Hostile headers can make a connection hold a third of this. */
+const HEAP_BYTES_PER_CONNECTION = 256 * 1024;
+const MAX_CONNECTIONS = Math.min(
+  4000,
+  Math.floor(getHeapStatistics().heap_size_limit / HEAP_BYTES_PER_CONNECTION),
+);
 /** Browsers and proxies do not pipeline. */
 const MAX_PIPELINED_REQUESTS = 1;
+/** A short header takes ten times its size in memory. */
+const MAX_HEADERS = 100;
 const MAX_PORT = 65_535;
 const ERROR_BODIES = {
   404: { reason: 'path', message: 'No collector has this path.' },
@@ -120,6 +128,7 @@ export class CollectorListener {
       connectionsCheckingInterval: 1000,
       ServerResponse: limitPipelining(MAX_PIPELINED_REQUESTS),
     });
+    server.maxHeadersCount = MAX_HEADERS;
     limitConnections(server, this.#maxConnections);
     server.on('connection', (socket: Socket) =>
       socket.once('close', () => this.#routes.forEach(({ responses }) => responses.delete(socket))),
@@ -170,6 +179,9 @@ export class CollectorListener {
   #dispatch(response: ServerResponse): void {
     const request = response.req;
     if (request.socket.destroyed) return;
+    // Older versions of Node.js drop the excess headers, which would hide a proxy's X-Forwarded-For.
+    if (request.rawHeaders.length >= 2 * MAX_HEADERS)
+      return void response.writeHead(431, { connection: 'close' }).end();
     const route = this.#findRoute(response);
     if (route !== undefined) {
       route.responses.set(request.socket, response);
