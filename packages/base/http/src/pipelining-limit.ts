@@ -1,6 +1,6 @@
 // Closes a connection that sends too many requests without waiting for the responses.
 //
-// Node.js parses all requests of a read at once, so 64 KiB from a client can take 7 MiB of memory. A `request`
+// Node.js parses all requests of a read at once, so 64 KiB from a client can take 7 MiB. A `request`
 // listener cannot prevent that, because it never sees the requests that Node.js rejects itself, such as those
 // without a Host header. Every request does get a response object, so its constructor counts them.
 //

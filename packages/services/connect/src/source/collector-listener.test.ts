@@ -113,7 +113,7 @@ test('closes a connection that pipelines requests', async (t) => {
   assert.equal(handled, 2);
 });
 
-test('rejects a request with too many headers, instead of ignoring those that a proxy has added', async (t) => {
+test('rejects a request with too many headers, instead of ignoring the last ones', async (t) => {
   const { served } = await setUp(t);
   const headers = Object.fromEntries(Array.from({ length: 200 }, (_, n) => [`x${n}`, '1']));
   assert.equal((await fetch(served.url, { method: 'POST', headers })).status, 431);

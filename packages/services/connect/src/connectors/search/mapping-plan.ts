@@ -118,7 +118,7 @@ export class MappingPlan {
     const steps = name.split('.');
     if (steps.length > 1 && declared === undefined && declaresObject(parentSchema, steps[0]!))
       throw new DataError(
-        `The field ${describeValue(name)} would bypass the schema of a declared object. Nest it, or rename it.`,
+        `The field ${describeValue(name)} would bypass the schema of a declared object. Nest it.`,
       );
     let field: Field | undefined = parent;
     for (let position = 0; position < steps.length && field !== undefined; position++) {
