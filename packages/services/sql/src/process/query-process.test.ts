@@ -40,6 +40,7 @@ test('receives concurrent fetches that exceed the capacity of a pipe, and frees 
   const sent: Uint8Array[] = [];
   const source: TopicSource = {
     ...({} as TopicSource),
+    readRegistry: async () => undefined,
     describeTopic: async () => ({ ranges: [0, 1, 2].map((partition) => ({ partition, start: 0, end: 1 })) }),
     fetch: async (_, ranges) =>
       ranges.map(({ partition }) => {
