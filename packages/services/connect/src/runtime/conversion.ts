@@ -24,7 +24,7 @@ import type { Converter } from '../converters/converter.ts';
 import { openRegistryClient, REGISTRY_CONNECTION } from '../converters/registry/registry-converters.ts';
 import { planTransforms, type TransformAliases, type TransformChain } from '../transforms/transform-chain.ts';
 import type { Part } from '../transforms/transform.ts';
-import { createRegistryFinder } from './registry-finder.ts';
+import { findRegistry } from './registry-finder.ts';
 import type { TaskScope } from './task-scope.ts';
 import { TopicSchemas } from './topic-schemas.ts';
 
@@ -125,7 +125,7 @@ function planTopicSchemas(
   if (!isSet(`${VALUE_PREFIX}schema.registry.url`)) {
     if (Object.keys(raw).some((name) => name.startsWith(VALUE_PREFIX) && isSet(name))) return undefined;
     return ({ kafka, scope: { signal, logger } }) =>
-      new TopicSchemas(createRegistryFinder(kafka, options.registry, signal), kafka.cluster.clock, logger);
+      new TopicSchemas(() => findRegistry(kafka, options.registry, signal), kafka.cluster.clock, logger);
   }
   const config = parseConfigSection(VALUE_PREFIX, REGISTRY_CONNECTION, raw, options, errors);
   checkCredentialsSource(VALUE_PREFIX, config, options, errors);

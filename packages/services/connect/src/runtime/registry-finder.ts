@@ -7,6 +7,8 @@
 import type { Kafka } from '@moldau/client';
 import { type RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
 import type { DefaultRegistry } from '../config/parse-config.ts';
+import { RegistryUnavailableError } from '../converters/converter.ts';
+import { asSentence } from '../toolkit/retry.ts';
 import { describeRegistry } from './cluster-recovery.ts';
 import { ClusterRegistry } from './cluster-registry.ts';
 
@@ -15,46 +17,29 @@ export type RegistrySearch =
   /** The cluster serves no registry. */
   | { readonly state: 'absent' }
   /** No schema has been registered yet. */
-  | { readonly state: 'unused' }
-  /** The brokers respond, but this process has no route to their registry or no credentials for it. */
-  | { readonly state: 'unreachable'; readonly reason: string };
-
-/** How long each result stays valid, in ms. */
-const VALID_MS = { found: Infinity, absent: Infinity, unused: 0, unreachable: 10_000 } as const;
+  | { readonly state: 'unused' };
 
 /**
- * The returned function rejects with a KafkaError or a RegistryError if a later search can succeed.
- *
  * @param given the registry of the built-in worker's broker
+ * @throws KafkaError or RegistryUnavailableError
  */
-export function createRegistryFinder(
+export async function findRegistry(
   kafka: Kafka,
   given: DefaultRegistry | undefined,
   signal: AbortSignal,
-): () => Promise<RegistrySearch> {
-  const { clock } = kafka.cluster;
-  const search = async (): Promise<RegistrySearch> => {
-    const { urls, isUsed } = await describeRegistry(kafka, signal);
-    if (given === undefined && urls.length === 0) return { state: 'absent' };
-    if (!isUsed) return { state: 'unused' };
-    const registry = await ClusterRegistry.find(kafka, signal, given);
-    try {
-      return { state: 'found', client: await registry.connect() };
-    } catch (error) {
-      if (!(error instanceof RegistryError) || (error.retriable && error.status !== undefined)) throw error;
-      return { state: 'unreachable', reason: error.message };
-    }
-  };
-  let latest: Promise<RegistrySearch> | undefined;
-  let expiresAtMs = 0;
-  return () => {
-    if (latest !== undefined && clock.monotonic() < expiresAtMs) return latest;
-    expiresAtMs = Infinity;
-    latest = search();
-    latest.then(
-      ({ state }) => (expiresAtMs = clock.monotonic() + VALID_MS[state]),
-      () => (latest = undefined),
+): Promise<RegistrySearch> {
+  const { urls, isUsed } = await describeRegistry(kafka, signal);
+  if (given === undefined && urls.length === 0) return { state: 'absent' };
+  if (!isUsed) return { state: 'unused' };
+  const registry = await ClusterRegistry.find(kafka, signal, given);
+  try {
+    return { state: 'found', client: await registry.connect() };
+  } catch (cause) {
+    if (!(cause instanceof RegistryError)) throw cause;
+    throw new RegistryUnavailableError(
+      `${asSentence(cause.message)} If this worker has no access to the cluster's registry there, set ` +
+        '"value.converter.schema.registry.url", or "value.converter" if the topic has no schema.',
+      { cause },
     );
-    return latest;
-  };
+  }
 }

@@ -11,7 +11,8 @@ import { startTestRegistry } from '../../test-support/test-registry.ts';
 import { defineSink, defineSource } from '../api/connector.ts';
 import type { SinkRecord } from '../api/writer-api.ts';
 import { startConnectors } from '../process/start-connectors.ts';
-import { createRegistryFinder } from './registry-finder.ts';
+import { convertRecords, type RawConsumerRecord } from '../sink/convert-records.ts';
+import { findRegistry } from './registry-finder.ts';
 import { TopicSchemas } from './topic-schemas.ts';
 
 const jsonSchema = (properties: object) =>
@@ -62,12 +63,39 @@ test('finds the registry only if it is served, used and reachable', async () => 
   ] as Record<string, string>[]) {
     await using broker = await startBroker({ config });
     await using kafka = connect(broker.connection);
-    const find = createRegistryFinder(kafka, undefined, new AbortController().signal);
-    states.push((await find()).state);
+    const find = () =>
+      findRegistry(kafka, undefined, new AbortController().signal).then(
+        ({ state }) => state,
+        ({ name }: Error) => name,
+      );
+    states.push(await find());
     await kafka.admin.topics.create('_schemas');
-    states.push((await find()).state);
+    states.push(await find());
   }
-  assert.deepEqual(states, ['absent', 'absent', 'unused', 'unreachable']);
+  assert.deepEqual(states, ['absent', 'absent', 'unused', 'RegistryUnavailableError']);
+});
+
+test('decodes a record whose schema is newer than the last lookup, also if the registry has moved', async () => {
+  await using former = await startTestRegistry();
+  await using current = await startTestRegistry();
+  let { url } = former;
+  const topicSchemas = new TopicSchemas(
+    async () => ({ state: 'found', client: new RegistryClient({ url }) }),
+    SimulatedScheduler.fromSeed(1).clock,
+    recordInto([]),
+  );
+  assert.equal(await topicSchemas.get('orders'), undefined);
+  former.status = 503;
+  ({ url } = current);
+  await current.client.register('orders-value', ORDER);
+
+  const value = Uint8Array.of(0, 0, 0, 0, 1, 14);
+  const record = { topic: 'orders', offset: 0, key: null, value, headers: new Map() };
+  const conversion = { key: undefined, value: undefined, transform: undefined, topicSchemas };
+  const convert = () =>
+    convertRecords([record as unknown as RawConsumerRecord], 0, conversion, () => assert.fail());
+  await assert.rejects(convert(), { name: 'RegistryUnavailableError' });
+  assert.deepEqual((await convert()).records[0]!.value, { id: 7 });
 });
 
 test('connectors without a converter follow the schemas of a secure cluster', async () => {

@@ -8,6 +8,7 @@
 //
 // Invariants:
 // - A failure of the registry never rejects a record or fails the task. `warning` reports it.
+// - An unreachable registry never counts as one without schemas.
 // - An idle connector sends no request.
 
 import type { Logger } from '@moldau/client';
@@ -50,6 +51,8 @@ export class TopicSchemas {
   readonly #entries = new Map<string, Entry>();
   readonly #decoders: SchemaCache<SchemaId, SchemaDecoder>;
   #registry: { readonly client: RegistryClient; readonly lostIds: LostIdWait } | undefined;
+  /** Kept while its registry responds. After a failover, another broker has the registry. */
+  #search: Promise<RegistrySearch> | undefined;
   #isAbsent = false;
 
   constructor(findRegistry: () => Promise<RegistrySearch>, clock: Timers, logger: Logger) {
@@ -77,6 +80,19 @@ export class TopicSchemas {
       if (entry.result === undefined) throw new RegistryUnavailableError(entry.problem);
       return entry.result.schema;
     });
+  }
+
+  /**
+   * Asks the registry whether the topic has a schema, which can be newer than the result of get().
+   *
+   * @throws RegistryUnavailableError
+   */
+  async hasSchemaNow(topic: string): Promise<boolean> {
+    if (this.#isAbsent) return false;
+    const entry = this.#entries.get(topic) ?? this.#add(topic);
+    const problem = await this.#load(topic, entry);
+    if (problem !== undefined) throw new RegistryUnavailableError(problem);
+    return entry.result?.schema !== undefined;
   }
 
   /**
@@ -126,22 +142,20 @@ export class TopicSchemas {
   /** Updates the entry's result, and returns its problem. */
   async #load(topic: string, entry: Entry): Promise<string | undefined> {
     try {
-      const search = await this.#findRegistry();
+      const search = await (this.#search ??= this.#findRegistry());
       if (search.state === 'found') {
         const { client } = search;
-        this.#registry ??= { client, lostIds: new LostIdWait(client, () => this.#clock.monotonic()) };
+        if (this.#registry?.client !== client)
+          this.#registry = { client, lostIds: new LostIdWait(client, () => this.#clock.monotonic()) };
         entry.result = { schema: await findTopicSchema(client, topic, entry.result?.schema) };
         return undefined;
       }
       entry.result = { schema: undefined };
       this.#isAbsent = search.state === 'absent';
-      if (search.state !== 'unreachable') return undefined;
-      return (
-        `The connector ignores any schema of the topic ${topic}, because it cannot reach the cluster's ` +
-        `schema registry: ${asSentence(search.reason)} Set "value.converter.schema.registry.url", or ` +
-        '"value.converter" if the topic has no schema.'
-      );
+      this.#search = undefined;
+      return undefined;
     } catch (error) {
+      this.#search = undefined;
       const effect = entry.result === undefined ? 'its records must wait' : 'a new version would not apply';
       return `Cannot look up the schema of the topic ${topic}, so ${effect}: ${asSentence(errorMessage(error))}`;
     }

@@ -43,12 +43,17 @@ export async function convertRecords(
   // The records belong to one partition.
   const topicSchema = records[0] && (await topicSchemas?.get(records[0].topic));
   const declared = topicSchema?.type === 'JSON' ? topicSchema.dataSchema : undefined;
+  let hasNewSchema: Promise<boolean> | undefined;
   const readValue = (bytes: Uint8Array | null, record: RawConsumerRecord): Data | Promise<Data> => {
-    if (topicSchema !== undefined && bytes !== null) {
-      const header = record.headers.get(SCHEMA_ID_HEADERS.value);
-      if (findSchemaId(bytes, header) !== undefined) return topicSchemas!.decode(bytes, header);
-    }
-    return read(valueConverter, bytes, record.topic);
+    const { topic, headers } = record;
+    if (topicSchemas === undefined || bytes === null) return read(valueConverter, bytes, topic);
+    const header = headers.size > MAX_RECORD_HEADERS ? undefined : headers.get(SCHEMA_ID_HEADERS.value);
+    if (findSchemaId(bytes, header) === undefined) return read(valueConverter, bytes, topic);
+    if (topicSchema !== undefined) return topicSchemas.decode(bytes, header);
+    // A producer registers the topic's first schema just before it sends the record.
+    return (hasNewSchema ??= topicSchemas.hasSchemaNow(topic)).then((hasSchema) =>
+      hasSchema ? topicSchemas.decode(bytes, header) : read(valueConverter, bytes, topic),
+    );
   };
   for (const record of records) {
     if (record.offset < from) continue;
