@@ -168,7 +168,7 @@ class Scenario {
         writer: await archive.openPartition(partition, signal),
         history: await DestinationHistory.check({ position: 0 }, undefined as never),
       }),
-      deadLetters: { canSkip: true } as DeadLetters,
+      deadLetters: { canSkip: () => true } as unknown as DeadLetters,
       retryOptions: {
         clock,
         random: new SeededRandom(1),

@@ -5,9 +5,12 @@
 //
 // Invariant: a rejected record is considered handled only after its dead letter has been acknowledged.
 
+import { CONTEXT_HEADER_PREFIX, isEnvelope, TYPES_HEADER } from '@moldau/change-events';
 import type { Kafka, Logger } from '@moldau/client';
-import type { RawRecord } from '@moldau/client/records';
+import { MAX_RECORD_HEADERS, type RawRecord } from '@moldau/client/records';
 import { DeadLetterDraft, type FailureDescription } from '@moldau/client/service';
+import { parseJsonBytes } from '@moldau/schemas/data/json';
+import { hasEnvelopeFields } from '@moldau/schemas/data/json-envelope';
 import { ConnectorFailure, RetriableError } from '../api/connector.ts';
 import { DeadLetterTopic, defaultDeadLetterTopic } from '../runtime/dead-letter-topic.ts';
 import {
@@ -35,6 +38,8 @@ export interface DeadLettersOptions {
   readonly name: string;
   readonly task: number;
   readonly config: SinkConfig;
+  /** True if the user has not set errors.tolerance. */
+  readonly hasDefaultTolerance: boolean;
   readonly kafka: Kafka;
   /** Hides the values of the config's placeholders in an error message. */
   readonly maskValues: (message: string) => string;
@@ -81,26 +86,28 @@ export class DeadLetters {
     return this.#topic === undefined ? 0 : this.#count;
   }
 
-  /** Whether errors.tolerance allows skipping rejected records. */
-  get canSkip(): boolean {
-    return this.#options.config['errors.tolerance'] === 'all';
+  /** By default, no sink skips a change, because the destination would keep a wrong row. */
+  canSkip({ record }: RejectedRecord): boolean {
+    const { config, hasDefaultTolerance } = this.#options;
+    return hasDefaultTolerance ? !isChange(record) : config['errors.tolerance'] === 'all';
   }
 
   /**
    * Applies errors.tolerance to rejected records. Resolves when it is safe to skip them. Retries while the
    * dead-letter topic is unavailable.
    *
-   * @throws ConnectorFailure if errors.tolerance is `none`, or if the topic permanently rejects dead letters
+   * @throws ConnectorFailure if a record cannot be skipped, or if the topic permanently rejects dead letters
    */
   async handle(
     rejected: readonly RejectedRecord[],
     retryOptions: RetryOptions,
     signal: AbortSignal,
   ): Promise<void> {
-    const [first] = rejected;
+    const fatal = rejected.find((item) => !this.canSkip(item));
+    const first = fatal ?? rejected[0];
     if (first === undefined) return;
     const message = describeRejection(first.reason);
-    if (!this.canSkip)
+    if (fatal !== undefined)
       throw new ConnectorFailure(
         `The record of ${location(first.record)} was rejected: ${asSentence(message)} To skip such records, ` +
           'set errors.tolerance=all. To store them, also set "errors.deadletterqueue.topic.name".',
@@ -187,6 +194,21 @@ export function describeRejection(reason: unknown): string {
   return errorMessage(reason)
     .slice(0, MAX_MESSAGE_LENGTH)
     .replaceAll(/\p{Cc}/gu, ' ');
+}
+
+/** Whether the record deletes a key, or was captured from a database. A collector produces neither. */
+function isChange({ key, value, headers }: RawRecord): boolean {
+  if (value === null) return key !== null;
+  if (headers.size <= MAX_RECORD_HEADERS)
+    for (const [name] of headers)
+      if (name === TYPES_HEADER || name.startsWith(CONTEXT_HEADER_PREFIX)) return true;
+  try {
+    // Older versions of Debezium write no headers.
+    const json = parseJsonBytes(value);
+    return isEnvelope(hasEnvelopeFields(json) ? json.payload : json);
+  } catch {
+    return false;
+  }
 }
 
 function toSendError(topic: string, { record, reason }: RejectedRecord, error: unknown): Error {

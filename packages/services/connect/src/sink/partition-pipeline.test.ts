@@ -27,7 +27,7 @@ function catchUp() {
     startOffset: 0,
     open: async () => ({ writer, history: await DestinationHistory.check(writer, log) }),
     retryOptions: { clock: { monotonic: () => 0 } } as RetryOptions,
-    deadLetters: { canSkip: true } as DeadLetters,
+    deadLetters: { canSkip: () => true } as unknown as DeadLetters,
   });
   const readTo = (next: number): Promise<void> =>
     pipeline.write(

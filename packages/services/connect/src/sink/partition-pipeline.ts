@@ -205,9 +205,10 @@ export class PartitionPipeline {
     this.#readOffset = next;
     // If a record that failed conversion must fail the task, the records before it are still delivered and
     // committed. An operator can then skip exactly that record.
-    const firstFatal = deadLetters.canSkip ? undefined : rejected[0];
+    const firstFatal = rejected.find((item) => !deadLetters.canSkip(item));
     const end = firstFatal?.record.offset ?? next;
-    if (firstFatal === undefined) this.#rejected = this.#rejected.concat(rejected);
+    const skipped = rejected.filter(({ record }) => record.offset < end);
+    this.#rejected = this.#rejected.concat(skipped);
     await this.#flushDeadLetters();
     const reasons = rejected.map(({ reason }) => reason);
     const reject: RejectRecord = (record, reason) => {
@@ -216,7 +217,7 @@ export class PartitionPipeline {
     };
     const stored = breaker?.findReplay(this.partition, start)?.stored;
     const due = records.filter(({ offset }) => offset < end && stored?.has(offset) !== true);
-    for (const { record } of rejected) if (record.offset < end) writer.onSkipped?.(record.offset);
+    for (const { record } of skipped) writer.onSkipped?.(record.offset);
     history.advance(end, read);
     try {
       await writer.put(history.withGenerations(due), end, reject, () => this.#flushDeadLetters());

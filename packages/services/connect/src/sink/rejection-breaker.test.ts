@@ -114,3 +114,22 @@ void test('reads neither dead letters nor the records that were redriven for ano
     assert.equal(simulation.logged.filter(({ event }) => event === 'sink.redrives_skipped').length, 1);
     assert.deepEqual(destination.stored, [2]);
   }));
+
+const CHANGE = '{"op":"u","before":null,"after":{"id":1},"source":{}}';
+for (const [name, record, state, config] of [
+  ['a tombstone', { key: '1', value: null }, 'failed'],
+  ['a flattened change', { value: '{"id":1}', headers: { '__moldau.types': '{}' } }, 'failed'],
+  ['an unreadable change', { value: '?', headers: { '__debezium.context.taskId': '0' } }, 'failed'],
+  ['a change without headers', { value: CHANGE }, 'failed'],
+  ['a change with errors.tolerance=all', { value: CHANGE }, 'running', { 'errors.tolerance': 'all' }],
+  ["a visitor's imitation of a change", { value: `{"payload":${CHANGE}}` }, 'running'],
+] as const)
+  void test(`is ${state} after it has rejected ${name}`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const { destination, running } = await start(simulation, config);
+      running.stopped.catch(() => {});
+      destination.isBroken = true;
+      await simulation.kafka.producer().send('clicks', record);
+      await simulation.sleep(20 * SECOND);
+      assert.equal(running.status.connectors[0]!.state, state);
+    }));
