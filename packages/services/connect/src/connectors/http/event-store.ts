@@ -13,6 +13,7 @@ import type { DiskGuard } from './disk-guard.ts';
 import type { Enrichment, Facts } from './enrichment.ts';
 import { type ParsedEvent, parseEvent } from './parse-event.ts';
 import { type Rejection, UNAVAILABLE } from './rejections.ts';
+import { roundDecimals } from './round-decimals.ts';
 
 /** The events of one request. */
 export interface EventBatch {
@@ -82,7 +83,10 @@ export class EventStore {
           rejected.push({ index, ...parsed.rejection });
           continue;
         }
-        if (schema !== undefined) enrichment.fillFields(parsed.value, batch.facts, schema);
+        if (schema !== undefined) {
+          enrichment.fillFields(parsed.value, batch.facts, schema);
+          roundDecimals(parsed.value, schema);
+        }
         records.push({ key: parsed.key, value: parsed.value, headers, timestamp: batch.receivedAt });
         indexes.push(index);
       }

@@ -11,6 +11,7 @@ const wide = (length: number): string => `{${Array.from({ length }, (_, index) =
 test('accepts events at the limits, and loses nothing of them', () => {
   const events = [
     '{"id":9007199254740993123,"price":10.0,"rate":1.12345678901234567890,"zero":-0,"tiny":1e-400}',
+    '{"_metadata":{"bundled":[]},"_ga":"GA1.1"}',
     '{"페이지":"😀:\\"\\\\","$url":{"_id":1},"constructor":1,"toJSON":2}',
     '{"op":"d","page":"/"}',
     '{"schema":"v1","payload":{},"page":"/"}',
@@ -56,6 +57,8 @@ const REJECTED = {
     '{"op":"d","before":{},"source":{},"page":"/"}',
     '{"__deleted":true}',
     '{"_id":1}',
+    '{"_id.a":1}',
+    '{"_TIME":1}',
     '{"a":{"__proto__":{}}}',
     '{"a":{"__proto__":{"b":1.0}}}',
     '{"page":"__debezium_unavailable_value"}',

@@ -28,6 +28,15 @@ const MAX_FIELDS = 200;
 const MAX_NAME_LENGTH = 128;
 const MAX_KEY_BYTES = 256;
 
+/** Other names can start with an underscore. Segment sends `_metadata`, and Google Analytics `_ga`. */
+const METADATA_NAMES = new Set([
+  // SQL and archives
+  ...'_key _value _time _partition _offset _headers _header_list'.split(' '),
+  // OpenSearch and Elasticsearch
+  ...'_id _index _type _source _routing _version _seq_no _primary_term _field_names _ignored'.split(' '),
+  ...'_doc_count _nested_path _data_stream_timestamp _feature _size _tier _tsid'.split(' '),
+]);
+
 const SIMPLE_NAME = /^[a-z][\w-]*$/i;
 const UNPRINTABLE = /[\p{Cc}\p{Cs}]/u;
 const WHITESPACE = new Set(Buffer.from(' \t\r\n'));
@@ -178,8 +187,8 @@ function checkPaths(value: unknown, parent: string, paths: Set<string>): void {
 
 function checkReserved(event: Readonly<Record<string, unknown>>): void {
   for (const name in event) {
-    // For example `_id` in a search engine, `_time` in SQL and `__deleted` in a change event.
-    if (name.startsWith('_')) throw invalidName('reserved', name, 'starts with _, which marks metadata');
+    if (name.startsWith('_') && isMetadata(name))
+      throw invalidName('reserved', name, 'is reserved for metadata');
     if (isPlaceholder(event[name]))
       throw new InvalidEvent(
         'reserved',
@@ -190,6 +199,11 @@ function checkReserved(event: Readonly<Record<string, unknown>>): void {
     throw new InvalidEvent('reserved', 'The event looks like a converter\'s envelope. Rename "schema".');
   if (isEnvelope(event))
     throw new InvalidEvent('reserved', 'The event looks like a change event. Rename "op".');
+}
+
+/** Connect's own fields, such as `__deleted`, have two underscores. */
+function isMetadata(name: string): boolean {
+  return name.startsWith('__') || METADATA_NAMES.has(name.split('.')[0]!.toLowerCase());
 }
 
 function readKey(event: object, field: string): unknown {
