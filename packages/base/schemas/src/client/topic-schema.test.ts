@@ -59,3 +59,16 @@ for (const [type, text] of [
     assert.deepEqual([schemaId, decoder.toJson(body)], [7, json]);
     assert.throws(() => encode(json.replace('{', '{"other":1,')), /"other".*would be lost/);
   });
+
+test("accepts the names and the values of Protobuf's JSON format", async () => {
+  const encode = await encoderOf(
+    'PROTOBUF',
+    `syntax = "proto3"; enum Kind { VIEW = 0; ORDER = 1; }
+     message C { int64 user_id = 1; repeated C sub_events = 2; Kind kind = 3; }`,
+  );
+  assert.deepEqual(
+    encode('{"userId":"9007199254740993","subEvents":[{"userId":"2"}],"kind":"ORDER"}'),
+    encode('{"user_id":9007199254740993,"sub_events":[{"user_id":2}],"kind":"ORDER"}'),
+  );
+  assert.throws(() => encode('{"userId":1,"user_id":2}'), /"userId".*would be lost/);
+});

@@ -21,7 +21,7 @@ import { toBigInt } from '../data/exact-number.ts';
 import { checkDepth, ValueBudget } from '../data/limits.ts';
 import { isConnectTemporal, temporalCount } from '../data/logical-type.ts';
 import { READABLE, toPayload } from '../data/payload.ts';
-import { type Data, type DataSchema, getField, setField } from '../data/schema.ts';
+import { type Data, type DataSchema, getField, isPlainObject, setField } from '../data/schema.ts';
 import { decodeUtf8, encodeUtf8 } from '../data/value-text.ts';
 import {
   adaptScalar,
@@ -420,7 +420,7 @@ class Encoder {
     const unionName = (field: ProtoField): string | undefined =>
       this.#flattenUnions ? undefined : field.union;
     const struct = requireFields(
-      value,
+      source?.type === 'json' ? withProtoNames(value, fields) : value,
       new Set(fields.map((field) => unionName(field) ?? field.name)),
       type.name,
     );
@@ -525,7 +525,9 @@ function adaptWellKnown(value: unknown, source: DataSchema | undefined, target: 
 
 function toWireScalar(scalar: ProtoScalar, input: unknown, source: DataSchema | undefined): WireScalar {
   const { type, schema, enumeration } = scalar;
-  const value = adaptScalar(input, source, schema);
+  // Protobuf's libraries write a 64-bit integer as a string in JSON.
+  const isQuoted = source?.type === 'json' && type.endsWith('64') && typeof input === 'string';
+  const value = adaptScalar(isQuoted && /^-?\d{1,20}$/.test(input) ? BigInt(input) : input, source, schema);
   if (enumeration !== undefined) return enumNumber(enumeration, value as string);
   if (typeof value === 'string' && type === 'string') return encodeUtf8(value);
   if (type === 'bytes' || type === 'bool' || type === 'float' || type === 'double')
@@ -558,4 +560,14 @@ export function enumNumber(type: DescEnum, symbol: string): number {
   if (number !== undefined) return number;
   if (/^-?\d{1,9}$/.test(symbol)) return Number(symbol);
   throw mismatch(`a value of the enum ${type.name}`, symbol);
+}
+
+/** Protobuf's libraries write the field `page_url` as `pageUrl` in JSON, and read both names. */
+function withProtoNames(value: unknown, fields: readonly ProtoField[]): unknown {
+  if (!isPlainObject(value)) return value;
+  const names = new Map<string | undefined, string>();
+  for (const { name, descriptor } of fields)
+    if (!Object.hasOwn(value, name)) names.set(descriptor.jsonName, name);
+  for (const { name } of fields) names.delete(name);
+  return Object.fromEntries(Object.entries(value).map(([name, item]) => [names.get(name) ?? name, item]));
 }
