@@ -138,6 +138,8 @@ connectors:
     );
     const schema = `schemas: { clicks-value: { type: AVRO, compatibility: BACKWARD, schema: '${record('Click', {})}' } }`;
     assert.deepEqual(await findBroken(schema), ['group connect-hook']);
+    const search = "{ connector.class: search, topics: clicks, connection.url: 'http://127.0.0.1:1' }";
+    assert.deepEqual(await findBroken(`${schema}\nconnectors: { hook: ${search} }`), []);
     assert.deepEqual(await findBroken('topics: { clicks: { partitions: 9 } }'), []);
   });
 

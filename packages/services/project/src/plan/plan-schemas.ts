@@ -12,15 +12,19 @@ import {
   type SubjectConfig,
 } from '@moldau/schemas/client/registry-client';
 import { InvalidSchemaError } from '@moldau/schemas/language';
-import type { Project, ProjectSchema } from '../file/project.ts';
+import type { Project, ProjectConnector, ProjectSchema } from '../file/project.ts';
 import { mergePlans, type SectionPlan, type Target } from './change.ts';
 import { RunningApplications } from './running-applications.ts';
 
-export async function planSchemas({ schemas }: Project, target: Target): Promise<SectionPlan> {
+export async function planSchemas({ schemas, connectors }: Project, target: Target): Promise<SectionPlan> {
   if (schemas.length === 0) return {};
   const { createInThreadAnalyzer } = await import('@moldau/schemas/analyzer/in-thread-analyzer');
   const analyzer = createInThreadAnalyzer();
-  const planner = new SchemaPlanner(await target.registry(), analyzer, new RunningApplications(target));
+  const applications = new RunningApplications(
+    target,
+    connectors.filter(followsSchemas).map(({ name }) => `connect-${name}`),
+  );
+  const planner = new SchemaPlanner(await target.registry(), analyzer, applications);
   const plans: SectionPlan[] = [];
   for (const schema of schemas)
     try {
@@ -42,6 +46,13 @@ export async function ifFound<Result>(request: Promise<Result>): Promise<Result 
     if (error instanceof RegistryError && error.code === 'NOT_FOUND') return undefined;
     throw error;
   }
+}
+
+/** Whether the connector is a sink that adds the fields of a new version to its destination. */
+function followsSchemas({ config }: ProjectConnector): boolean {
+  return (
+    /^(?:files|s3|hdfs|search)$/.test(config['connector.class'] ?? '') || config['auto.evolve'] === 'true'
+  );
 }
 
 /** The default policy rejects a new optional property, unless the JSON Schema forbids undeclared ones. */

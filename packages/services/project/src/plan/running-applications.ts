@@ -21,11 +21,13 @@ const OBSERVATION_MS = 1000;
 
 export class RunningApplications {
   readonly #target: Target;
+  readonly #ignoredGroups: readonly string[];
   #observed: Promise<void> | undefined;
   #groups: Promise<readonly GroupDescription[]> | undefined;
 
-  constructor(target: Target) {
+  constructor(target: Target, ignoredGroups: readonly string[] = []) {
     this.#target = target;
+    this.#ignoredGroups = ignoredGroups;
   }
 
   /** Returns names such as `group billing` and `producer api`. Without roles, it sends no request. */
@@ -44,7 +46,9 @@ export class RunningApplications {
   async #describeGroups(): Promise<readonly GroupDescription[]> {
     const { kafka, call } = this.#target;
     const listed = await kafka.admin.groups.list(call);
-    const active = listed.flatMap(({ group, state }) => (state === 'Empty' ? [] : group));
+    const active = listed.flatMap(({ group, state }) =>
+      state === 'Empty' || this.#ignoredGroups.includes(group) ? [] : group,
+    );
     return (await kafka.admin.groups.describe(active, call)).values;
   }
 
