@@ -207,11 +207,13 @@ export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> 
   ) => Promise<void>;
   /**
    * Returns the current schema of the connector's `topic`, if it has one. It returns a promise only if it
-   * must ask the schema registry.
+   * must ask the schema registry. Without `refresh`, the result can be a few seconds old.
    *
    * @throws RetriableError if the schema registry is unavailable
    */
-  readonly topicSchema: () => DataSchema | undefined | Promise<DataSchema | undefined>;
+  readonly topicSchema: (options?: {
+    readonly refresh?: boolean;
+  }) => DataSchema | undefined | Promise<DataSchema | undefined>;
   /**
    * Calls `work` with the Kafka client that the tasks of the process share. Do not close that client.
    *

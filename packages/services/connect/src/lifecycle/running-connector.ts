@@ -379,8 +379,11 @@ async function openSource(
       transactions: () => transactional.open(),
       send: (record) => produce([record]),
       sendMany: async (batch, reject) => void (await produce(batch, reject)),
-      topicSchema() {
-        const schema = common.topic === undefined ? undefined : pipeline.topicSchemas?.get(common.topic);
+      topicSchema({ refresh = false } = {}) {
+        const schema =
+          common.topic === undefined
+            ? undefined
+            : pipeline.topicSchemas?.[refresh ? 'refresh' : 'get'](common.topic);
         return schema instanceof Promise ? schema.then((found) => found?.dataSchema) : schema?.dataSchema;
       },
       useKafka: (work) => scope.callRuntime(() => work(kafka)),

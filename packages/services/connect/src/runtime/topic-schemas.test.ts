@@ -75,7 +75,7 @@ test('finds the registry only if it is served, used and reachable', async () => 
   assert.deepEqual(states, ['absent', 'absent', 'unused', 'RegistryUnavailableError']);
 });
 
-test('decodes a record whose schema is newer than the last lookup, also if the registry has moved', async () => {
+test('decodes a record with a schema that is new, also if the registry has moved', async () => {
   await using former = await startTestRegistry();
   await using current = await startTestRegistry();
   let { url } = former;

@@ -83,16 +83,16 @@ export class TopicSchemas {
   }
 
   /**
-   * Asks the registry whether the topic has a schema, which can be newer than the result of get().
+   * Like get(), but always asks the registry.
    *
    * @throws RegistryUnavailableError
    */
-  async hasSchemaNow(topic: string): Promise<boolean> {
-    if (this.#isAbsent) return false;
+  async refresh(topic: string): Promise<TopicSchema | undefined> {
+    if (this.#isAbsent) return undefined;
     const entry = this.#entries.get(topic) ?? this.#add(topic);
     const problem = await this.#load(topic, entry);
     if (problem !== undefined) throw new RegistryUnavailableError(problem);
-    return entry.result?.schema !== undefined;
+    return entry.result?.schema;
   }
 
   /**

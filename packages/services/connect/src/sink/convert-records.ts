@@ -43,7 +43,7 @@ export async function convertRecords(
   // The records belong to one partition.
   const topicSchema = records[0] && (await topicSchemas?.get(records[0].topic));
   const declared = topicSchema?.type === 'JSON' ? topicSchema.dataSchema : undefined;
-  let hasNewSchema: Promise<boolean> | undefined;
+  let refreshed: Promise<unknown> | undefined;
   const readValue = (bytes: Uint8Array | null, record: RawConsumerRecord): Data | Promise<Data> => {
     const { topic, headers } = record;
     if (topicSchemas === undefined || bytes === null) return read(valueConverter, bytes, topic);
@@ -51,8 +51,8 @@ export async function convertRecords(
     if (findSchemaId(bytes, header) === undefined) return read(valueConverter, bytes, topic);
     if (topicSchema !== undefined) return topicSchemas.decode(bytes, header);
     // A producer registers the topic's first schema just before it sends the record.
-    return (hasNewSchema ??= topicSchemas.hasSchemaNow(topic)).then((hasSchema) =>
-      hasSchema ? topicSchemas.decode(bytes, header) : read(valueConverter, bytes, topic),
+    return (refreshed ??= topicSchemas.refresh(topic)).then((found) =>
+      found ? topicSchemas.decode(bytes, header) : read(valueConverter, bytes, topic),
     );
   };
   for (const record of records) {

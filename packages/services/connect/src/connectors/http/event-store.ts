@@ -102,6 +102,11 @@ export class EventStore {
     }
   }
 
+  /** @throws RetriableError */
+  async refreshSchema(): Promise<void> {
+    await this.#options.topicSchema({ refresh: true });
+  }
+
   #parse(event: Uint8Array): ParsedEvent {
     const { keyField, maxEventBytes } = this.#options;
     if (event.length <= maxEventBytes) return parseEvent(event, keyField);

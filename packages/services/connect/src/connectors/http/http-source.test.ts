@@ -124,8 +124,10 @@ test('checks redriven events again, and stores a fixed one once with its time an
     await post(body, { 'user-agent': 'Googlebot/2.1' }),
     '200 accepted 1, 1:schema 2:schema 3:reserved',
   );
-  await declare({ ...declared, price: { type: 'number' } });
   await restart();
+  // The collector now has a recent lookup of the former version.
+  await post('[]');
+  await declare({ ...declared, price: { type: 'number' } });
   for (const { key, value, headers } of await read(DEAD_LETTERS, 3)) {
     const result = redrive({ key: key as null, value: value as Uint8Array, headers: [...headers] });
     assert.equal(result.state, 'complete');

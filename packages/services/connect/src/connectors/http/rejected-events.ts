@@ -172,6 +172,8 @@ export class RejectedEvents {
     await using consumer = kafka.consumer({ group: topic, topics: [topic], from: 'earliest' });
     this.#loop.reportProgress();
     for await (const { records } of consumer.batches({ max: MAX_CONCURRENT_REDRIVES, signal })) {
+      // The operator has usually just changed the schema.
+      await this.#loop.retry(() => this.#options.store.refreshSchema());
       await Promise.all(records.map((record) => this.#redrive(record)));
       consumer.processed(records.at(-1)!);
       await consumer.commit();
