@@ -177,10 +177,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ...packages('storage-tools', 'server'),
       ...brokerModules('storage/cluster', 'storage/postgres', 'metadata/postgres'),
     ],
-    runs: [
-      ['ci', 380, '--short'],
-      ['nightly', 1200, ''],
-    ],
+    runs: [['ci', 600, '']],
   },
   procedures: {
     program: 'operations/procedures/main.ts',
@@ -193,7 +190,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
       'docs/guides/migrating-from-kafka.md',
     ],
     runs: [
-      ['ci', 300, '--short'],
+      ['ci', 380, '--short'],
       ['nightly', 2400, ''],
     ],
   },

@@ -99,7 +99,6 @@ const staticPassword = defineProcedure({
 const adminPassword = defineProcedure({
   name: 'admin-password',
   modes: SECURE,
-  fullFormOnly: true,
   blocks: {
     rotate: `${ROTATING} users set admin`,
     leaked: `${ROTATING} > /var/lib/moldau/security/admin.password`,

@@ -22,7 +22,6 @@ async function assertScraped(host: Host, config: string): Promise<void> {
 const scraping = defineProcedure({
   name: 'scraping',
   modes: UNSECURED,
-  fullFormOnly: true,
   blocks: {
     metrics: 'monitoring.md#monitoring',
     config: 'monitoring.md#scraping-with-prometheus scrape_configs',
@@ -46,7 +45,6 @@ const scraping = defineProcedure({
 const securedScraping = defineProcedure({
   name: 'secured-scraping',
   modes: SECURE,
-  fullFormOnly: true,
   blocks: {
     user: 'monitoring.md#authentication-and-tls',
     config: 'monitoring.md#authentication-and-tls basic_auth',
@@ -69,7 +67,6 @@ const securedScraping = defineProcedure({
 const healthReport = defineProcedure({
   name: 'health-report',
   modes: SECURE,
-  fullFormOnly: true,
   blocks: { report: 'http.md#authentication' },
   async run(site, { report }) {
     const { host } = site;
@@ -95,7 +92,6 @@ const OTLP_RECEIVER = `require('http').createServer(async (request, response) =>
 const openTelemetry = defineProcedure({
   name: 'opentelemetry',
   modes: EVERY_MODE,
-  fullFormOnly: true,
   blocks: { serve: 'monitoring.md#opentelemetry' },
   async run(site, { serve }) {
     const { host } = site;

@@ -111,7 +111,6 @@ const outages = defineProcedure({
 const consumers = defineProcedure({
   name: 'runbook-consumers',
   modes: EVERY_MODE,
-  fullFormOnly: true,
   blocks: {
     stuck: 'runbook.md#moldauconsumergroupstuck',
     skip: 'runbook.md#moldauconsumergroupstuck groups seek',
@@ -202,7 +201,6 @@ const stuckGroups = defineProcedure({
 const schedules = defineProcedure({
   name: 'runbook-schedules',
   modes: EVERY_MODE,
-  fullFormOnly: true,
   blocks: {
     late: 'runbook.md#moldauscheduleddeliverylate',
     failed: 'runbook.md#moldauschedulesfailed schedules list',
@@ -226,7 +224,6 @@ const schedules = defineProcedure({
 const resources = defineProcedure({
   name: 'runbook-resources',
   modes: EVERY_MODE,
-  fullFormOnly: true,
   blocks: {
     connections: 'runbook.md#moldauconnectionsrejected',
     openFiles: 'runbook.md#moldauopenfilesnearlimit',
@@ -256,7 +253,6 @@ const resources = defineProcedure({
 const expiringCertificate = defineProcedure({
   name: 'runbook-certificate',
   modes: SECURE,
-  fullFormOnly: true,
   blocks: {
     show: 'runbook.md#moldaucertificateexpiring',
     renew: 'runbook.md#moldaucertificateexpiring certificates renew',
@@ -278,7 +274,6 @@ const expiringCertificate = defineProcedure({
 const connectors = defineProcedure({
   name: 'runbook-connectors',
   modes: EVERY_MODE,
-  fullFormOnly: true,
   blocks: {
     failed: 'runbook.md#moldauconnectorfailed',
     restart: 'runbook.md#moldauconnectorfailed connect restart',
@@ -331,7 +326,6 @@ const retainedWal = defineProcedure({
 const streamProcessing = defineProcedure({
   name: 'runbook-streams',
   modes: ['local'],
-  fullFormOnly: true,
   blocks: { late: 'runbook.md#moldaustreamsrecordslate', held: 'runbook.md#moldaustreamswatermarkheld' },
   async run(site, { late, held }) {
     await site.startBroker();

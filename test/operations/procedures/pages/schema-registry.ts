@@ -70,7 +70,6 @@ const IMPORT_GUIDE = 'migrating-from-confluent.md';
 const recovery = defineProcedure({
   name: 'recover-lost-schemas',
   modes: LOCAL,
-  fullFormOnly: true,
   blocks: {
     export: 'schema-registry.md#recovering-lost-schemas schemas.json',
     placeholder: 'schema-registry.md#recovering-lost-schemas lost-ids',
@@ -100,7 +99,6 @@ const recovery = defineProcedure({
 const standalone = defineProcedure({
   name: 'standalone-registry',
   modes: UNSECURED,
-  fullFormOnly: true,
   blocks: { serve: 'schema-registry.md#running-it-for-another-kafka-cluster' },
   async run(site, { serve }) {
     await site.startBroker(site.host, '--schema-registry off');
@@ -114,7 +112,6 @@ const standalone = defineProcedure({
 const runbook = defineProcedure({
   name: 'runbook-registry',
   modes: EVERY_MODE,
-  fullFormOnly: true,
   blocks: {
     down: 'runbook.md#moldauschemaregistrydown',
     validation: 'runbook.md#moldauschemavalidationunavailable',

@@ -118,7 +118,6 @@ const plannedSwitch = defineProcedure({
 const failover = defineProcedure({
   name: 'fail-over-to-a-standby',
   modes: ['local-secure'],
-  fullFormOnly: true,
   blocks: {
     ...SETUP,
     failover: `${PAGE}#failing-over`,
@@ -164,7 +163,6 @@ const failover = defineProcedure({
 const problems = defineProcedure({
   name: 'runbook-mirrors',
   modes: ['local-secure'],
-  fullFormOnly: true,
   blocks: {
     ...SETUP,
     lagging: 'runbook.md#moldaumirrorlagging',

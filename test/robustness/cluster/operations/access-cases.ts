@@ -428,6 +428,6 @@ async function auditDuringOutage(deployment: Deployment): Promise<void> {
 }
 
 export const ACCESS_CASES: readonly OperationsCase[] = [
-  { name: 'access-table', short: true, run: accessTable },
-  { name: 'audit-during-outage', short: true, run: auditDuringOutage },
+  { name: 'access-table', run: accessTable },
+  { name: 'audit-during-outage', run: auditDuringOutage },
 ];

@@ -17,7 +17,6 @@ function startSkewed(deployment: Deployment, name: string, skewMs: number): Prom
 export const CLOCK_CASES: readonly OperationsCase[] = [
   {
     name: 'cluster-clock',
-    short: true,
     async run(deployment) {
       // The broker with the slow clock timestamps the records. The broker with the fast clock then becomes
       // leader.

@@ -24,7 +24,7 @@ interface Host {
 }
 
 export const COLLECTOR_CASES: readonly OperationsCase[] = [
-  { name: 'collector-rolling-restart', short: true, run: collectsThroughRestarts },
+  { name: 'collector-rolling-restart', run: collectsThroughRestarts },
 ];
 
 async function collectsThroughRestarts(deployment: Deployment): Promise<void> {

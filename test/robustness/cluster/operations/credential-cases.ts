@@ -8,8 +8,8 @@ import { Services } from '../../../harness/services.ts';
 import { type Deployment, numberedValues, type OperationsCase, until } from './deployment.ts';
 
 export const CREDENTIAL_CASES: readonly OperationsCase[] = [
-  { name: 'rotate-postgres-password', short: false, dedicatedPostgres: true, run: rotatePostgresPassword },
-  { name: 'rotate-s3-key', short: false, run: rotateS3Key },
+  { name: 'rotate-postgres-password', dedicatedPostgres: true, run: rotatePostgresPassword },
+  { name: 'rotate-s3-key', run: rotateS3Key },
 ];
 
 /** The broker can reconnect at every step. It also survives if the steps are done in the wrong order. */

@@ -28,8 +28,6 @@ const MAX_OUTPUT_BYTES = 256 * 1024 * 1024;
 export interface OperationsCase {
   /** Lower case, with hyphens. It also names the database and the bucket prefix. */
   readonly name: string;
-  /** Whether the case is included in `--short` runs. */
-  readonly short: boolean;
   /** Gives the case a dedicated PostgreSQL server without a standby, which it may reconfigure or kill. */
   readonly dedicatedPostgres?: boolean;
   /** Fails by throwing. */

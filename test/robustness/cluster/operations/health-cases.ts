@@ -36,7 +36,6 @@ async function startProxiedBroker(deployment: Deployment, name: string, flags: r
 export const HEALTH_CASES: readonly OperationsCase[] = [
   {
     name: 'health-during-outages',
-    short: true,
     async run(deployment) {
       await using a = await startProxiedBroker(deployment, 'a');
       await using b = await startProxiedBroker(deployment, 'b');
@@ -61,7 +60,6 @@ export const HEALTH_CASES: readonly OperationsCase[] = [
   },
   {
     name: 'one-broker-without-object-storage',
-    short: false,
     async run(deployment) {
       await using a = await startProxiedBroker(deployment, 'a');
       await deployment.createTopic(a.process, 'large');
@@ -83,7 +81,6 @@ export const HEALTH_CASES: readonly OperationsCase[] = [
   },
   {
     name: 'brokers-cannot-reach-each-other',
-    short: false,
     async run(deployment) {
       const host = '127.0.0.1';
       const listeners = async (advertisedPeerPort: (port: number) => Promise<number>) => {

@@ -14,10 +14,10 @@ import { type Deployment, type OperationsCase, until } from './deployment.ts';
 import { dump, restore } from './ownership-cases.ts';
 
 export const IDENTITY_CASES: readonly OperationsCase[] = [
-  { name: 'rotate-ca', short: false, run: rotateCa },
-  { name: 'foreign-ca', short: true, run: foreignCa },
-  { name: 'secure-restore', short: false, run: secureRestore },
-  { name: 'lost-config-key', short: false, run: lostConfigKey },
+  { name: 'rotate-ca', run: rotateCa },
+  { name: 'foreign-ca', run: foreignCa },
+  { name: 'secure-restore', run: secureRestore },
+  { name: 'lost-config-key', run: lostConfigKey },
 ];
 
 const SHARED_FILES = ['ca.pem', 'ca.key', 'token.key', 'admin.password'];

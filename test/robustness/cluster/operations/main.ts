@@ -38,18 +38,14 @@ const CASES: readonly OperationsCase[] = [
 ];
 
 const suite = new Suite('operations', {
-  short: flag.boolean('runs the most important cases'),
   only: flag.choices(
     'runs only these cases',
     CASES.map(({ name }) => name),
-    [],
   ),
   concurrency: flag.integer('cases that run concurrently', 3),
 });
 const { flags } = suite;
-const selected = CASES.filter(({ name, short }) =>
-  flags.only.length > 0 ? flags.only.includes(name) : short || !flags.short,
-);
+const selected = CASES.filter(({ name }) => flags.only.includes(name));
 
 await suite.run(async () => {
   const services = suite.cleanup.use(await Services.start({ standby: false }));

@@ -13,15 +13,15 @@ import { numberedValues, until, type Deployment, type OperationsCase } from './d
 const run = promisify(execFile);
 
 export const OWNERSHIP_CASES: readonly OperationsCase[] = [
-  { name: 'failover-backwards', short: true, dedicatedPostgres: true, run: failoverBackwards },
-  { name: 'deletion-grace', short: true, run: deletionGrace },
-  { name: 'cluster-db-copy', short: true, run: clusterDbCopy },
-  { name: 'standby-beside-primary', short: false, dedicatedPostgres: true, run: standbyBesidePrimary },
-  { name: 'failover-without-witness', short: false, dedicatedPostgres: true, run: failoverWithoutWitness },
-  { name: 'failover-synchronous', short: true, dedicatedPostgres: true, run: failoverSynchronous },
-  { name: 'logical-reader', short: false, dedicatedPostgres: true, run: logicalReader },
-  { name: 'read-only-original', short: false, run: readOnlyOriginal },
-  { name: 'planned-move', short: false, run: plannedMove },
+  { name: 'failover-backwards', dedicatedPostgres: true, run: failoverBackwards },
+  { name: 'deletion-grace', run: deletionGrace },
+  { name: 'cluster-db-copy', run: clusterDbCopy },
+  { name: 'standby-beside-primary', dedicatedPostgres: true, run: standbyBesidePrimary },
+  { name: 'failover-without-witness', dedicatedPostgres: true, run: failoverWithoutWitness },
+  { name: 'failover-synchronous', dedicatedPostgres: true, run: failoverSynchronous },
+  { name: 'logical-reader', dedicatedPostgres: true, run: logicalReader },
+  { name: 'read-only-original', run: readOnlyOriginal },
+  { name: 'planned-move', run: plannedMove },
 ];
 
 /** Large enough to be stored in objects. */

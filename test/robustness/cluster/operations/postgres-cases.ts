@@ -60,7 +60,6 @@ async function reconfigure(deployment: Deployment, name: string, value: string):
 export const POSTGRES_CASES: readonly OperationsCase[] = [
   {
     name: 'synchronous-commit-off',
-    short: true,
     dedicatedPostgres: true,
     async run(deployment) {
       const broker = await deployment.startBroker('a');
@@ -85,7 +84,6 @@ export const POSTGRES_CASES: readonly OperationsCase[] = [
   },
   {
     name: 'pgbouncer-transaction',
-    short: true,
     async run(deployment) {
       using pooler = await startPgBouncer(deployment, {
         session: 'pool_mode=session',
@@ -104,7 +102,6 @@ export const POSTGRES_CASES: readonly OperationsCase[] = [
   },
   {
     name: 'connection-limit',
-    short: false,
     async run(deployment) {
       await deployment.sql('create role limited login connection limit 3');
       await deployment.sql(`alter database ${deployment.database} owner to limited`);

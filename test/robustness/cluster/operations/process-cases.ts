@@ -139,7 +139,7 @@ async function killsHungOrphan(deployment: Deployment): Promise<void> {
 }
 
 export const PROCESS_CASES: readonly OperationsCase[] = [
-  { name: 'processes-hung-orphan', short: false, run: killsHungOrphan },
-  { name: 'processes', short: true, run: supervisesUnderLoad },
-  { name: 'processes-change-count', short: false, run: changesProcessCount },
+  { name: 'processes-hung-orphan', run: killsHungOrphan },
+  { name: 'processes', run: supervisesUnderLoad },
+  { name: 'processes-change-count', run: changesProcessCount },
 ];

@@ -102,7 +102,6 @@ function diagnose(deployment: Deployment, broker: BrokerProcess) {
 export const READ_CASES: readonly OperationsCase[] = [
   {
     name: 'cluster-bad-read',
-    short: true,
     async run(deployment) {
       using proxy = await StoreProxy.start(deployment.shared.storePort);
       const broker = await deployment.startBroker('a', { endpoint: proxy.endpoint });
@@ -144,7 +143,6 @@ export const READ_CASES: readonly OperationsCase[] = [
   },
   {
     name: 'repair-partition',
-    short: true,
     async run(deployment) {
       const broker = await deployment.startBroker('a');
       await deployment.createTopic(broker, 't');
@@ -182,7 +180,6 @@ export const READ_CASES: readonly OperationsCase[] = [
   },
   {
     name: 'diagnostics',
-    short: true,
     dedicatedPostgres: true,
     async run(deployment) {
       using proxy = await StoreProxy.start(deployment.shared.storePort);

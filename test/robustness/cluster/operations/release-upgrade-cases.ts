@@ -262,6 +262,6 @@ async function upgradeSingleProcess(deployment: Deployment): Promise<void> {
 }
 
 export const RELEASE_UPGRADE_CASES: readonly OperationsCase[] = [
-  { name: 'upgrade-cluster', short: true, run: upgradeCluster },
-  { name: 'upgrade-single-process', short: true, run: upgradeSingleProcess },
+  { name: 'upgrade-cluster', run: upgradeCluster },
+  { name: 'upgrade-single-process', run: upgradeSingleProcess },
 ];

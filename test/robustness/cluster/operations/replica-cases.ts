@@ -36,7 +36,6 @@ async function startThree(deployment: Deployment, flags: string[] = []): Promise
 export const REPLICA_CASES: readonly OperationsCase[] = [
   {
     name: 'replace-pod',
-    short: true,
     async run(deployment) {
       const flags = ['--set', 'moldau.replica.replace.delay.ms=2000'];
       const [a, b, c] = await startThree(deployment, flags);
@@ -52,7 +51,6 @@ export const REPLICA_CASES: readonly OperationsCase[] = [
   },
   {
     name: 'decommission',
-    short: false,
     async run(deployment) {
       const [a, b, c] = await startThree(deployment);
       await createReplicated(a!);
@@ -78,7 +76,6 @@ export const REPLICA_CASES: readonly OperationsCase[] = [
   },
   {
     name: 'migrate-replication-factor',
-    short: false,
     async run(deployment) {
       const [source, back] = [join(deployment.directory, 'source'), join(deployment.directory, 'back')];
       const migrate = async (from: string, to: string): Promise<void> => {

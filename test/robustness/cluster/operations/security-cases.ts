@@ -133,6 +133,6 @@ async function passwordsAtRest(deployment: Deployment): Promise<void> {
 }
 
 export const SECURITY_CASES: readonly OperationsCase[] = [
-  { name: 'revocation', short: true, run: revocation },
-  { name: 'passwords-at-rest', short: true, run: passwordsAtRest },
+  { name: 'revocation', run: revocation },
+  { name: 'passwords-at-rest', run: passwordsAtRest },
 ];

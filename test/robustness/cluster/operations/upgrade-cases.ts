@@ -10,8 +10,8 @@ import { type Deployment, numberedValues, type OperationsCase } from './deployme
 const OBJECT_BYTES = 600_000;
 
 export const UPGRADE_CASES: readonly OperationsCase[] = [
-  { name: 'older-schema', short: true, run: olderSchema },
-  { name: 'older-data-directory', short: true, run: olderDataDirectory },
+  { name: 'older-schema', run: olderSchema },
+  { name: 'older-data-directory', run: olderDataDirectory },
 ];
 
 async function olderSchema(deployment: Deployment): Promise<void> {
