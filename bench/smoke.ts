@@ -1,8 +1,7 @@
 // The suite `bench`: runs each benchmark with a tiny load. A case fails if its benchmark does.
 import { join } from 'node:path';
 import { flag } from '../test/harness/flags.ts';
-import { root } from '../test/harness/install-cache.ts';
-import { SHORT_LIVED_JVM } from '../test/harness/jvm-options.ts';
+import { root, SHORT_LIVED_JVM } from '../test/harness/install-cache.ts';
 import { runCommand } from '../test/harness/run-command.ts';
 import { Suite } from '../test/harness/suite.ts';
 import { BENCHMARKS } from './benchmarks.ts';

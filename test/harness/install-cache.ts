@@ -5,7 +5,6 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { waitUntil } from '@moldau/runtime/test-support';
-import { SHORT_LIVED_JVM } from './jvm-options.ts';
 import { MissingToolError, requireCommand } from './missing-tool.ts';
 import { runCommand } from './run-command.ts';
 
@@ -15,6 +14,16 @@ export const cacheDirectory: string = join(root, '.cache', 'interop');
 
 /** Only ends a command that hangs. On a new machine, several suites install their tools at once. */
 export const INSTALL_TIMEOUT_MS = 1_200_000;
+/**
+ * The options of a test's Java programs, which end before the optimizing compiler, the parallel collector and
+ * bytecode verification pay off. Unlike `-Xverify:none`, these options print no warning.
+ */
+export const SHORT_LIVED_JVM: readonly string[] = [
+  '-XX:TieredStopAtLevel=1',
+  '-XX:+UseSerialGC',
+  '-XX:+UnlockDiagnosticVMOptions',
+  '-XX:-BytecodeVerificationRemote',
+];
 const JAVA_ENV = {
   JAVA_TOOL_OPTIONS: `${SHORT_LIVED_JVM.join(' ')} ${process.env['JAVA_TOOL_OPTIONS'] ?? ''}`,
 };

@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort, ProgramProcess } from '@moldau/runtime/test-support';
-import { SHORT_LIVED_JVM } from './jvm-options.ts';
+import { SHORT_LIVED_JVM } from './install-cache.ts';
 import { runCommand } from './run-command.ts';
 
 const CLUSTER_ID = 'adoptadoptadoptadoptag';

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts, isFree, waitUntil } from '@moldau/runtime/test-support';
-import { SHORT_LIVED_JVM } from './jvm-options.ts';
+import { SHORT_LIVED_JVM } from './install-cache.ts';
 import { freeStorePort, installStore, serviceScripts } from './services.ts';
 
 const run = promisify(execFile);

@@ -2,8 +2,7 @@
 // the cache directory.
 import { existsSync, globSync } from 'node:fs';
 import { join } from 'node:path';
-import { installJava } from '../../harness/install-cache.ts';
-import { SHORT_LIVED_JVM } from '../../harness/jvm-options.ts';
+import { installJava, SHORT_LIVED_JVM } from '../../harness/install-cache.ts';
 import type { KafkaInstallation } from '../../harness/kafka-process.ts';
 import { runCommand } from '../../harness/run-command.ts';
 

@@ -13,8 +13,7 @@ import {
   randomMessage,
 } from '@moldau/protocol/test-support';
 import { Reader, Writer } from '@moldau/protocol';
-import { installJava } from '../../../harness/install-cache.ts';
-import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
+import { installJava, SHORT_LIVED_JVM } from '../../../harness/install-cache.ts';
 
 export interface JavaCodecResult {
   /** Number of (API, version) pairs whose request and response were checked in both directions. */

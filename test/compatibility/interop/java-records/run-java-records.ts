@@ -21,8 +21,7 @@ import {
   type NewRecord,
 } from '@moldau/protocol/records';
 import fc from 'fast-check';
-import { cacheDirectory, installJava } from '../../../harness/install-cache.ts';
-import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
+import { cacheDirectory, installJava, SHORT_LIVED_JVM } from '../../../harness/install-cache.ts';
 import { runCommand } from '../../../harness/run-command.ts';
 
 const BATCHES = 200;

@@ -1,8 +1,7 @@
 // Kafka's command-line tools, downloaded by Maven into the cache directory.
 import { join } from 'node:path';
 import { ProgramProcess } from '@moldau/runtime/test-support';
-import { installJava } from '../../../harness/install-cache.ts';
-import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
+import { installJava, SHORT_LIVED_JVM } from '../../../harness/install-cache.ts';
 import { DeadlineError, DEFAULT_TIMEOUT_MS } from '../../../harness/wait.ts';
 import type { KafkaInstallation } from '../../../harness/kafka-process.ts';
 

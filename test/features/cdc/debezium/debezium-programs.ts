@@ -2,8 +2,7 @@
 import { join } from 'node:path';
 import { freePort, ProgramProcess } from '@moldau/runtime/test-support';
 import { ConnectRestClient, writeWorkerProperties } from '../../../compatibility/kafka-connect/worker.ts';
-import { installJava, root } from '../../../harness/install-cache.ts';
-import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
+import { installJava, root, SHORT_LIVED_JVM } from '../../../harness/install-cache.ts';
 import type { PostgresServer } from '../../../harness/postgres-server.ts';
 
 export interface DebeziumWorker {

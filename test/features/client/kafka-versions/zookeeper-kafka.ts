@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort, type ProgramProcess } from '@moldau/runtime/test-support';
-import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
+import { SHORT_LIVED_JVM } from '../../../harness/install-cache.ts';
 import { startJavaServer, type KafkaInstallation, NODE_CONFIGS } from '../../../harness/kafka-process.ts';
 
 const JVM = [...SHORT_LIVED_JVM, '-Dorg.slf4j.simpleLogger.defaultLogLevel=error'];

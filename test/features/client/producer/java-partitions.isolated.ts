@@ -7,7 +7,7 @@ import { murmur2 } from '@moldau/client';
 import { partitionForKey } from '@moldau/client/test-support/internals';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { installKafka } from '../../../compatibility/interop/java/tools.ts';
-import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
+import { SHORT_LIVED_JVM } from '../../../harness/install-cache.ts';
 import { isSkippable } from '../../../harness/missing-tool.ts';
 
 const KEYS = 100_000;

@@ -7,8 +7,12 @@ import { connect, json, string, topic } from '@moldau/client';
 import { startConnectors } from '@moldau/connect';
 import { eventually, ProgramProcess } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
-import { installJava, installPythonEnvironment, root } from '../../../harness/install-cache.ts';
-import { SHORT_LIVED_JVM } from '../../../harness/jvm-options.ts';
+import {
+  installJava,
+  installPythonEnvironment,
+  root,
+  SHORT_LIVED_JVM,
+} from '../../../harness/install-cache.ts';
 import { runCommand } from '../../../harness/run-command.ts';
 import { findBlock, parseBlocks } from '../../../operations/procedures/blocks.ts';
 import type { PartContext } from '../part.ts';
