@@ -139,8 +139,11 @@ export class StagingDirectory {
       await disk.makeDirectory(path);
       try {
         const lock = await disk.lock(file, { timeoutMs: 0 });
-        if (await disk.exists(file)) return new StagingDirectory(disk, path, lock);
-        await lock.release();
+        await using unused = new AsyncDisposableStack();
+        unused.defer(() => lock.release());
+        if (!(await disk.exists(file))) continue;
+        unused.move();
+        return new StagingDirectory(disk, path, lock);
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;
         if (LOST_RACE_CODES.has(error.code)) continue;
@@ -161,8 +164,12 @@ async function removeIfAbandoned(disk: Disk, path: string): Promise<void> {
   try {
     if (!(await disk.exists(file))) return;
     const lock = await disk.lock(file, { timeoutMs: 0 });
-    await disk.removeTree(path);
-    await lock.release();
+    try {
+      await disk.removeTree(path);
+    } finally {
+      // The lock can hold a file handle, and Node.js exits when it collects one that is still open.
+      await lock.release();
+    }
   } catch (error) {
     // The directory is in use or belongs to another user. Neither prevents this connector from starting.
     if (!(error instanceof DiskError)) throw error;
