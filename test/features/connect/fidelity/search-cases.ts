@@ -157,6 +157,12 @@ export const SEARCH_CASES: Readonly<Record<string, (index: TestIndex) => Promise
     assert.equal(await index.sum('f0'), 808.99);
   },
 
+  async 'a field that a later event of the batch maps gets no earlier event rejected'(index) {
+    const beyondBudget = sinkRecord(0, 'ada', { ...numbered('f', 100), cart: { items: 1 } });
+    assert.deepEqual(await index.write(EVENTS, [beyondBudget, sinkRecord(1, 'eve', { cart: 7 })]), []);
+    assert.equal(await index.count('*'), 2);
+  },
+
   async 'invented fields leave space for those of other visitors'(index) {
     const flood = (start: number, key: (n: number) => string): SinkRecord[] =>
       Array.from({ length: 20 }, (_, n) => sinkRecord(start + n, key(n), numbered(`f${start + n}_`, 100)));

@@ -129,7 +129,11 @@ export class EventIndex {
     for (let plans = 1; ; plans++) {
       const mapping = await catalog.mapping(index, signal);
       const batch = this.#plan(index, mapping, documents, plans < MAX_PLANS ? fieldLimit : 0);
-      if (modeOf(mapping) !== 'managed' || (await this.#apply(index, batch.plan, signal))) return batch;
+      if (modeOf(mapping) !== 'managed') return batch;
+      if (!(await this.#apply(index, batch.plan, signal))) continue;
+      if (batch.unmapped === undefined || batch.plan.additions.length === 0) return batch;
+      // A later document can have mapped a field as a scalar, where an earlier one has an unmapped object.
+      return this.#plan(index, await catalog.mapping(index, signal), documents, 0);
     }
   }
 
