@@ -43,7 +43,7 @@ update('examples/starter/moldau-types/schemas/clicks-value.ts', renderClickType(
 
 function renderClickType(): string {
   const text = readFileSync(join(root, 'examples/starter/click.schema.json'), 'utf8');
-  return generateTypes({ type: 'JSON', text, references: [] }, { origin: 'clicks-value', longs: 'bigint' });
+  return generateTypes({ type: 'JSON', text, references: [] }, { origin: 'clicks-value', longs: 'number' });
 }
 
 function update(path: string, content: string): void {
