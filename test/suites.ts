@@ -19,14 +19,14 @@ const CDC_WITH_OWN_PROCESSES = 'faults,debezium,recovery,search,replicas,servers
 /** Together, the two sequences have every operation, sink and kind of worker. */
 const APPLICATION_ON_SEARCH_AND_HDFS =
   '--seed 1 --workers built-in --sinks search,hdfs --rewinds --queries-after restore --operations ' +
-  'kill-services,kill-worker,kill-primary,failover,failback,switch,restore';
+  'kill-services,kill-worker,kill-primary,failover,failback,switch,restore,hostile-visitor';
 const APPLICATION_ON_OTHER_SINKS =
   '--seed 1 --workers separate --sinks table,files,bucket --rewinds --queries-after deploy,migrate --operations ' +
-  'kill-shop,kill-standby,deploy,alter-table,recreate-topic,idle,restore-without-wal,migrate';
+  'kill-shop,kill-standby,deploy,alter-table,recreate-topic,idle,restore-without-wal,migrate,hostile-visitor';
 const APPLICATION_ON_ALL_SINKS =
   '--sinks table,files,bucket,search,hdfs --events 500 --operations ' +
   'kill-worker,kill-services,kill-primary,deploy,failover,failback,switch,recreate-topic,idle,restore,' +
-  'restore-without-wal,migrate';
+  'restore-without-wal,migrate,hostile-visitor';
 
 export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   unit: {

@@ -39,7 +39,7 @@ export interface DeploymentOptions extends Storage {
 /** The machine of one broker. */
 export interface Host {
   readonly name: string;
-  /** The HTTP listener has the next port. */
+  /** The HTTP listener has the next port, and the collectors the one after that. */
   readonly port: number;
   readonly address: string;
   /** Holds the directories `data` and `backup`. */
@@ -76,6 +76,7 @@ export class Deployment implements AsyncDisposable {
   readonly #proxies: readonly [TcpProxy, TcpProxy];
   /** Undefined if the connectors run in the built-in worker. */
   readonly #workerAddress: string | undefined;
+  readonly #workerCollector: string | undefined;
   readonly #processes = new Map<string, ProgramProcess>();
   /** The latest built-in worker of each host. */
   readonly #workerPids = new Map<string, number>();
@@ -96,15 +97,16 @@ export class Deployment implements AsyncDisposable {
       disk: this.newDisk(),
     });
     this.primary = createHost('host-1', firstPort);
-    this.standby = createHost('host-2', firstPort + 2);
+    this.standby = createHost('host-2', firstPort + 3);
     const worker = options.workers.at(options.random.chance(0.5) ? -1 : 0);
-    this.#workerAddress = worker === 'separate' ? `${LOOPBACK}:${firstPort + 4}` : undefined;
+    this.#workerAddress = worker === 'separate' ? `${LOOPBACK}:${firstPort + 6}` : undefined;
+    this.#workerCollector = worker === 'separate' ? `${LOOPBACK}:${firstPort + 7}` : undefined;
     this.topics = new TopicReader(() => connect(loadConnection(this.#adminVariables())));
     this.shiftClock(options.clockShiftMs);
   }
 
   static async create(options: DeploymentOptions): Promise<Deployment> {
-    const port = await freePorts(5);
+    const port = await freePorts(8);
     return new Deployment(options, port, [
       await TcpProxy.start({ host: LOOPBACK, port }),
       await TcpProxy.start({ host: LOOPBACK, port: port + 1 }),
@@ -113,7 +115,7 @@ export class Deployment implements AsyncDisposable {
 
   /** Installs and starts everything except the standby. */
   async start(): Promise<void> {
-    const { directory, sinks, timeoutMs } = this.options;
+    const { directory } = this.options;
     mkdirSync(join(directory, 'archive'));
     await this.sql(`
       create table orders (id int primary key, total int not null);
@@ -122,13 +124,23 @@ export class Deployment implements AsyncDisposable {
     await this.startBroker(this.primary);
     for (const file of SHARED_SECRETS)
       cpSync(join(directory, this.primary.disk, 'data/security', file), join(directory, 'secrets', file));
-    const registryUrl = this.hasSeparateWorker ? this.#registryUrl : undefined;
-    writeFileSync(join(directory, 'moldau.yaml'), projectFile(this.options, sinks, registryUrl));
     if (this.hasSeparateWorker) await this.startWorker();
-    await this.moldau(`apply --wait ${timeoutMs}ms`);
+    await this.applyProject({ collectsClicks: false });
     await this.startShop();
     // The outbox guide says to start the source before the application writes.
     await this.eventually('the first snapshot', () => this.sql('select from orders_copy'));
+  }
+
+  async applyProject({ collectsClicks }: { collectsClicks: boolean }): Promise<void> {
+    const { directory, sinks, timeoutMs } = this.options;
+    const registryUrl = this.hasSeparateWorker ? this.#registryUrl : undefined;
+    const text = projectFile(this.options, sinks, registryUrl, collectsClicks);
+    writeFileSync(join(directory, 'moldau.yaml'), text);
+    await this.moldau(`apply --wait ${timeoutMs}ms`);
+  }
+
+  get collectorAddress(): string {
+    return this.#workerCollector ?? `${LOOPBACK}:${this.primary.port + 2}`;
   }
 
   get #env() {
@@ -178,13 +190,14 @@ export class Deployment implements AsyncDisposable {
     if (existsSync(secrets) && !existsSync(join(security, 'ca.key')))
       cpSync(secrets, security, { recursive: true });
     const line = `serve --secure --listen ${address} --http ${LOOPBACK}:${port + 1} --data ${disk}/data ${flags}`;
-    return this.#spawn(name, [MOLDAU, ...line.split(' '), '--connect-dir', 'archive']);
+    const connectors = ['--connect-dir', 'archive', '--collector', `${LOOPBACK}:${port + 2}`];
+    return this.#spawn(name, [MOLDAU, ...line.split(' '), ...connectors]);
   }
 
   /** Starts the separate worker. */
   startWorker(): Promise<void> {
     const args = ['connect', 'serve', '--listen', this.#workerAddress!, '--allow-path', 'archive'];
-    return this.#spawn('worker', [MOLDAU, ...args], {
+    return this.#spawn('worker', [MOLDAU, ...args, '--collector', this.collectorAddress], {
       env: { ...process.env, ...this.#env, ...this.#adminVariables(), NODE_EXTRA_CA_CERTS: 'secrets/ca.pem' },
     });
   }
@@ -254,7 +267,7 @@ export class Deployment implements AsyncDisposable {
     }
     this.log(report);
     this.#reports.push(report);
-    if (/^worker: \w+: connector failed|^(?:shop|extra): .*AUTHORIZATION_FAILED/.test(report))
+    if (/^worker: [\w-]+: connector failed|^(?:shop|extra): .*AUTHORIZATION_FAILED/.test(report))
       this.#failure ??= new Error(report);
   }
 
@@ -291,6 +304,11 @@ export class Deployment implements AsyncDisposable {
     const headers = { authorization: `Basic ${btoa(`admin:${read('admin.password')}`)}` };
     const url = `https://${LOOPBACK}:${this.primary.port + 1}/metrics`;
     return await (await agentFetch({ ca: read('ca.pem') })(url, { headers })).text();
+  }
+
+  async readWorkerMetrics(): Promise<string> {
+    if (!this.hasSeparateWorker) return await this.readMetrics();
+    return await (await fetch(`http://${this.#workerAddress}/metrics`)).text();
   }
 
   sql(text: string): Promise<pg.QueryResultRow[]> {

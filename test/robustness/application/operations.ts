@@ -9,6 +9,7 @@ import { CLEAN_EXIT } from '@moldau/runtime/test-support';
 import type { ServiceName } from '../../harness/killable-service.ts';
 import type { Deployment, Host } from './deployment.ts';
 import { checkDestinations, jobNumber } from './destinations.ts';
+import { hostileVisitor } from './hostile-visitor.ts';
 import { KINDS } from './ledger.ts';
 import { PARTITIONS } from './project-file.ts';
 import { serviceUrl, SINKS } from './sinks.ts';
@@ -56,6 +57,11 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   'alter-table': { weight: 4, run: alterTable },
   'recreate-topic': { weight: 2, run: recreateTopic },
   deploy: { weight: 4, run: deploy, canFollow: (earlier) => !earlier.includes('deploy') },
+  'hostile-visitor': {
+    weight: 4,
+    run: hostileVisitor,
+    canFollow: (earlier) => !earlier.includes('hostile-visitor'),
+  },
   // A cluster uses the clock of PostgreSQL, which is not shifted. The idle week ends at the real time.
   idle: {
     weight: 3,

@@ -1,13 +1,17 @@
 // The shop's only config file, moldau.yaml. JSON is valid YAML.
+import { SHOP_ORIGIN } from './hostile-requests.ts';
 import { SINKS, type Storage } from './sinks.ts';
 
 export const PARTITIONS = 3;
+/** Only `typed` has a schema. A topic's collector and its path have the same name. */
+export const CLICK_TOPICS = ['typed', 'untyped'];
 
 /** @param registryUrl undefined for the built-in worker, which knows its registry */
 export function projectFile(
   storage: Storage,
   sinks: readonly string[],
   registryUrl: string | undefined,
+  collectsClicks: boolean,
 ): string {
   const orders = `${storage.name}.public.orders`;
   const topics = ['events', 'reminders', 'payments', 'totals', 'summary'];
@@ -25,10 +29,16 @@ export function projectFile(
     topics: {
       ...Object.fromEntries(topics.map((topic) => [topic, { partitions: PARTITIONS }])),
       [orders]: { partitions: PARTITIONS, configs: { 'cleanup.policy': 'delete' } },
+      // With one partition, the first click is also the first that a sink reads.
+      ...(collectsClicks && {
+        typed: { partitions: 1, schema: './click.schema.json' },
+        untyped: { partitions: 1 },
+      }),
     },
     queues: { jobs: { partitions: PARTITIONS } },
     connectors: {
       ...Object.fromEntries(sinks.map((sink) => [sink, { ...events, ...SINKS[sink]!.config(storage) }])),
+      ...(collectsClicks && clickConnectors(storage, sinks)),
       cdc: {
         'connector.class': 'postgres-source',
         'connection.url': '${env:DATABASE_URL}',
@@ -57,4 +67,25 @@ export function projectFile(
       },
     },
   });
+}
+
+/** Returns the sinks that store whole clicks. A table stores columns instead. */
+export function clickSinks(sinks: readonly string[]): string[] {
+  return sinks.filter((sink) => sink !== 'table');
+}
+
+function clickConnectors(storage: Storage, sinks: readonly string[]): Record<string, object> {
+  const connectors: Record<string, object> = {};
+  for (const topic of CLICK_TOPICS) {
+    connectors[topic] = {
+      'connector.class': 'http',
+      topic,
+      path: `/${topic}`,
+      'key.field': 'visitor',
+      'cors.origins': SHOP_ORIGIN,
+    };
+    for (const sink of clickSinks(sinks))
+      connectors[`${topic}-${sink}`] = { topics: topic, ...SINKS[sink]!.config(storage) };
+  }
+  return connectors;
 }

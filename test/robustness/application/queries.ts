@@ -59,7 +59,7 @@ export const QUERIES: Readonly<Record<string, (deployment: Deployment) => Promis
 };
 
 /** @param justified matches the notices that may occur */
-async function query(
+export async function query(
   deployment: Deployment,
   sql: string,
   justified?: RegExp,
