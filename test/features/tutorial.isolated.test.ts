@@ -139,11 +139,11 @@ test("the guide leads from the starter's page to top pages, a funnel and revenue
     writeFileSync(user.path(`${name}.sql`), next());
     assert.equal(withoutDates(await user.run(`${moldau} sql -f ${name}.sql`)), withoutDates(next()));
   }
-  await user.runUntil('grep -r checkout .moldau/dev/files/archive/clicks', /19\.99/);
+  await user.runUntil('grep -r checkout .moldau/dev/files/archive/clicks', /99\.95/);
   user.edit('revenue.sql', (sql) => sql.replace('from clicks', "from archive(clicks, 'archive')"));
   assert.match(
     await user.run(`curl -s ${http}/api/v1/sql --data-urlencode sql@revenue.sql`),
-    /"isExact":true.*19\.99/s,
+    /"isExact":true.*99\.95/s,
   );
 
   assert.match(await user.run(next()), /"reason":"schema".*coupon/);

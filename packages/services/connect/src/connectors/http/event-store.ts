@@ -13,7 +13,6 @@ import type { DiskGuard } from './disk-guard.ts';
 import type { Enrichment, Facts } from './enrichment.ts';
 import { type ParsedEvent, parseEvent } from './parse-event.ts';
 import { type Rejection, UNAVAILABLE } from './rejections.ts';
-import { roundDecimals } from './round-decimals.ts';
 
 /** The events of one request. */
 export interface EventBatch {
@@ -83,10 +82,7 @@ export class EventStore {
           rejected.push({ index, ...parsed.rejection });
           continue;
         }
-        if (schema !== undefined) {
-          enrichment.fillFields(parsed.value, batch.facts, schema);
-          roundDecimals(parsed.value, schema);
-        }
+        if (schema !== undefined) enrichment.fillFields(parsed.value, batch.facts, schema);
         records.push({ key: parsed.key, value: parsed.value, headers, timestamp: batch.receivedAt });
         indexes.push(index);
       }
