@@ -127,7 +127,12 @@ export default {
     await dialog.getByLabel('unwanted').uncheck();
     await tab.check('redrive');
     await tab.submitDialog();
-    assert.deepEqual(await readParcel(5), ['wanted', '{"paid":false}']);
+    assert.deepEqual(await readParcel(5), [
+      'wanted',
+      '{"paid":false}',
+      'moldau.redrive.for',
+      'warehouse-sink',
+    ]);
     assert.equal(
       (await kafka.admin.offsets.list({ topic: 'parcels', partition: 0, at: 'latest' })).offset,
       6,
