@@ -20,6 +20,8 @@ export interface ColumnEvidence extends Pick<ColumnChoice, 'hasTightScales' | 'n
   readonly declared?: TypeInference | undefined;
   /** A JSON Schema does not tell a price from a double, so the values refine its types. Default: false. */
   readonly isJsonSchema?: boolean;
+  /** Whether a type must hold every value, as for the rows of a database. Default: most values. */
+  readonly holdsAllValues?: boolean;
 }
 
 export interface ValueColumns {
@@ -110,7 +112,12 @@ class ColumnChooser {
     const isOpen = declared === undefined || (declared.kind === 'json' && this.#evidence.isJsonSchema);
     if (!isOpen) return this.#refine(declared, place);
     if (kind === undefined) return declared ?? { kind: 'text' };
-    if (kind === 'string') return place.tallies[0]!.times!.toType(this.#isNarrowed(place));
+    const tally = place.tallies[0]!;
+    if (this.#evidence.holdsAllValues) {
+      if (JSON_KINDS.some((other) => other !== kind && tally.votesFor(other) > 0)) return JSON_TYPE;
+      if (kind === 'string' && tally.times!.isMixed) return { kind: 'text' };
+    }
+    if (kind === 'string') return tally.times!.toType(this.#isNarrowed(place));
     if (kind === 'number') return this.#chooseNumber(place);
     if (kind === 'object') return this.#chooseStruct(place, []);
     if (kind === 'array') return this.#chooseList(place, undefined);
@@ -130,9 +137,10 @@ class ColumnChooser {
   }
 
   #chooseNumber(place: Place): ColumnType {
-    const { hasTightScales = false, names } = this.#evidence;
+    const { hasTightScales = false, holdsAllValues = false, names } = this.#evidence;
     return (place.tallies[0]?.numbers ?? new NumberTally()).toType({
       allowsFractions: place.declared?.kind === 'double',
+      holdsAllValues,
       hasTightScale: hasTightScales,
       omitsRareFractions: this.#isNarrowed(place) || names.usage.integerNames.has(place.key),
       omitsOutliers: this.#isNarrowed(place),

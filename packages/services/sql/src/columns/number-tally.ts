@@ -15,6 +15,7 @@ import { isRare } from './rarity.ts';
 interface NumberOptions {
   /** Whether a schema allows fractions, so that integers are decimals too. */
   readonly allowsFractions: boolean;
+  readonly holdsAllValues?: boolean;
   readonly hasTightScale: boolean;
   readonly omitsRareFractions: boolean;
   readonly omitsOutliers: boolean;
@@ -64,6 +65,7 @@ export class NumberTally {
   toType(options: NumberOptions): ColumnType {
     const shapes = [...this.#shapes.values()];
     const total = countRecords(shapes);
+    if (options.holdsAllValues) return toLosslessType(shapes, options);
     const exact = fitDecimal(shapes);
     const inExact = countRecords(exact);
     const inDouble = countRecords(shapes.filter(({ flags }) => (flags & EXCEEDS_DOUBLE) === 0));
@@ -107,6 +109,14 @@ function fitDecimal(shapes: readonly Shape[]): Shape[] {
   const usual = findBest(MAX_WRITTEN_SCALE, MAX_RARE_SCALE);
   const any = findBest(0, PRECISION);
   return isRare(countRecords(any) - countRecords(usual), countRecords(shapes)) ? usual : any;
+}
+
+function toLosslessType(shapes: readonly Shape[], options: NumberOptions): ColumnType {
+  const hasFlag = (flag: number): boolean => shapes.some(({ flags }) => (flags & flag) !== 0);
+  const max = (part: 'digits' | 'scale'): number => Math.max(0, ...shapes.map((shape) => shape[part]));
+  const fitsDecimal = max('digits') + max('scale') <= PRECISION;
+  if (!hasFlag(EXCEEDS_DOUBLE) && (hasFlag(LOOKS_COMPUTED) || !fitsDecimal)) return { kind: 'double' };
+  return fitsDecimal ? toExactType(shapes, options) : { kind: 'json' };
 }
 
 function toExactType(all: readonly Shape[], options: NumberOptions): ColumnType {

@@ -19,12 +19,20 @@ const MAX_NANO_SECONDS = Math.floor(2 ** 63 / 1e9);
 
 export class TimeTally {
   #texts = 0;
+  /** Unlike `#texts`, it includes the later items of an array. */
+  #hasText = false;
   #times: Map<TimeText['kind'], Counts> | undefined;
+
+  /** Whether only text can hold all the strings. */
+  get isMixed(): boolean {
+    return this.#hasText || this.#times?.size !== 1;
+  }
 
   add(text: string, weight: number): void {
     const time = parseTimeText(text);
     if (time === undefined) {
       this.#texts += weight;
+      this.#hasText = true;
       return;
     }
     let counts = (this.#times ??= new Map<TimeText['kind'], Counts>()).get(time.kind);

@@ -7,6 +7,7 @@
 import type { TypedChangeEvent } from '@moldau/change-events/types';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { VARIABLE_SCALE_DECIMAL } from '@moldau/schemas/data/logical-type';
+import { READABLE, toPayload } from '@moldau/schemas/data/payload';
 import type { Data, DataSchema } from '@moldau/schemas/data/schema';
 import { type CellConverter, createCellConverter } from '../../columns/cell-converter.ts';
 import { chooseColumns } from '../../columns/choose-columns.ts';
@@ -90,6 +91,7 @@ async function inferColumns(
       .values()
       .map((field) => [field, { declared: new TypeInference(), census: new JsonCensus(names) }]),
   );
+  const hasUntypedValues = new Set<string>();
   const add = (event: TypedChangeEvent, fields: Iterable<string> = unknown): void => {
     for (const field of fields)
       try {
@@ -97,9 +99,15 @@ async function inferColumns(
         if (schema !== undefined && (schema.items ?? schema).name !== VARIABLE_SCALE_DECIMAL)
           unknown.delete(field);
         const { declared, census } = evidence.get(field)!;
-        const row = { [field]: unknown.has(field) && !event.unavailable.includes(field) ? value : null };
-        if (schema === undefined) census.add(row);
-        else declared.add({ schema: { type: 'struct', fields: [{ ...schema, field }] }, value: row });
+        const known = unknown.has(field) && !event.unavailable.includes(field) ? value : null;
+        if (schema !== undefined)
+          declared.add({
+            schema: { type: 'struct', fields: [{ ...schema, field }] },
+            value: { [field]: known },
+          });
+        if (known === null) continue;
+        if (schema === undefined) hasUntypedValues.add(field);
+        census.add({ [field]: toPayload(schema, known, READABLE) });
       } catch (error) {
         // A scan reports the malformed value.
         if (!(error instanceof DataError)) throw error;
@@ -115,7 +123,14 @@ async function inferColumns(
     }
   const assigned = names.assignDeclared(evidence.keys(), reservedNames);
   return Array.from(evidence, ([field, { declared, census }]) => {
-    const [column] = chooseColumns({ names, reservedNames, declared, censuses: [census] }).fields;
+    const [column] = chooseColumns({
+      names,
+      reservedNames,
+      // In plain JSON, only the nulls and empty arrays of an unlimited `numeric` can match its declared type.
+      declared: unknown.has(field) && hasUntypedValues.has(field) ? undefined : declared,
+      censuses: [census],
+      holdsAllValues: true,
+    }).fields;
     return { name: assigned.get(field)!, field, type: column?.type ?? { kind: 'text' }, readers: [] };
   });
 }
