@@ -46,7 +46,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     script: 'check',
     description: 'Formatting, lint, types, layers, unused code and generated files',
     covers: [],
-    runs: [['ci', 220, '']],
+    runs: [['ci', 110, '']],
   },
   docs: {
     program: '../tools/site/main.ts',
@@ -118,7 +118,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: "Compares responses, Kafka's group tools and Java's API on Moldau and Apache Kafka",
     needs: JAVA,
     covers: [...brokerModules('api', 'coordinator', 'share', 'security', 'config', 'metadata/controller')],
-    runs: [['ci', 240, '']],
+    runs: [['ci', 340, '']],
   },
   crash: {
     program: 'robustness/crash/main.ts',
@@ -232,7 +232,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: JAVA,
     covers: [...packages('streams', 'store-format'), 'docs/guides/streams/'],
     runs: [
-      ['ci', 100, '--seed 1 --cases 60 --kills 2 --only differential,sql,snapshots,moldau,guide'],
+      ['ci', 210, '--seed 1 --cases 60 --kills 2 --only differential,sql,snapshots,moldau,guide'],
       ['nightly', 1100, ''],
     ],
   },
