@@ -14,7 +14,7 @@ import type { SeededRandom } from '@moldau/runtime/simulated';
  */
 type EventKind = 'ordinary' | 'odd' | 'mistyped' | 'invalid';
 
-export interface SentEvent {
+interface SentEvent {
   readonly kind: EventKind;
   readonly text: string;
 }

@@ -307,7 +307,7 @@ export class HttpListener {
   }
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    // Node.js emits pipelined requests at once. An app must not buffer responses that nobody reads.
+    // Node.js emits pipelined requests at once. An app must not buffer unread responses.
     if (response.socket === null) await once(response, 'socket');
     if (request.socket.destroyed) return;
     this.#deadline.watch(response);

@@ -18,7 +18,7 @@ for (const [name, request] of Object.entries(FLOODS))
     class CountedRequest extends IncomingMessage {
       readonly number = ++started;
     }
-    const server = createServer<typeof IncomingMessage>(
+    const server = createServer(
       { IncomingMessage: CountedRequest, ServerResponse: limitPipelining(1) },
       (_, response) => response.end(),
     );
