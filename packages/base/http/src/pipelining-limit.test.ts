@@ -15,9 +15,9 @@ const FLOODS = {
 for (const [name, request] of Object.entries(FLOODS))
   test(`serves consecutive requests, but stops parsing a flood of ${name}`, async (t) => {
     let started = 0;
-    class CountedRequest extends IncomingMessage {
+    const CountedRequest: typeof IncomingMessage = class extends IncomingMessage {
       readonly number = ++started;
-    }
+    };
     const server = createServer(
       { IncomingMessage: CountedRequest, ServerResponse: limitPipelining(1) },
       (_, response) => response.end(),
