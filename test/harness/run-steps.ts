@@ -17,8 +17,8 @@ import { signalGroup } from '@moldau/runtime/test-support';
 import { reapedSeconds } from './process-tree.ts';
 import type { Step } from './tiers.ts';
 
-/** Many steps wait for timeouts, so three leave a core idle at times. */
-const CONCURRENCY = 4;
+/** Two steps leave a core idle at times. With four, their background loads run longer, which costs CPU. */
+const CONCURRENCY = 3;
 /** Shared by all failed steps. */
 const MAX_SUMMARY_LINES = 60;
 const KILL_AFTER_MS = 30_000;
