@@ -1,8 +1,8 @@
 // Stops a sink task at a topic whose records are all rejected, so that a broken destination or a wrong config
 // does not move the whole topic into the dead-letter topic, which is limited.
 //
-// No count or ratio tells a broken destination from a visitor who sends bad clicks on a quiet night. Only the
-// next good record does. So the task does not fail. It keeps its offsets, and probes the later records:
+// No count or ratio separates a broken destination from a visitor who sends bad clicks on a quiet night.
+// Only the next good record does. So the task keeps its offsets and probes later records, without failing:
 //
 //                 MAX_CONSECUTIVE_REJECTIONS
 //     delivering ───────────────────────────> stopped: no dead letters, and no offset advances

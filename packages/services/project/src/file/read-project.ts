@@ -140,7 +140,8 @@ class SectionReader {
     );
     for (const [name, { schema: entry, absent }] of Object.entries(topics)) {
       if (entry === undefined || absent === true) continue;
-      const [subject, path] = [`${name}-value`, ['topics', name, 'schema']];
+      const subject = `${name}-value`;
+      const path = ['topics', name, 'schema'];
       if (declarations.has(subject))
         this.problems.push({ path, message: `"schemas" declares ${subject} too. Remove that entry` });
       declarations.set(subject, { entry, path });

@@ -1,7 +1,7 @@
 // Decides with which columns a statement runs, and whether it must run again.
 //
 // DuckDB needs the types before the first row, but without a schema only all rows can tell them. Reading a
-// topic twice would double each query's cost. Trusting a sample would let `"page":404` decide the answer
+// topic twice would double each query's cost. Trusting a sample would let `"page":404` decide the result
 // if it happened to be sampled. So the sample is a guess, which the scans check:
 //
 //     guess --> run, and count the values --> do the counts give the same columns? --yes--> result

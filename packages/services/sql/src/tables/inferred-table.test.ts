@@ -95,7 +95,7 @@ const REPORT = `
     max(epoch_ms(ms)), max(props.color), sum(items[1].qty), count(coupon), count(distinct _key)
   from $T c where real and _time::date <= current_date group by day`;
 
-test('gives the same answer and notices for any order of the records and any sample', async () => {
+test('gives the same result and notices for any order of the records and any sample', async () => {
   const toCase = (odd: readonly Value[]) => {
     const values = [...odd, ...CLICKS];
     return fc.record({

@@ -65,7 +65,7 @@ export class Collector {
         // The rest of the body would keep the connection busy.
         this.#refuse(response.setHeader('connection', 'close'), body.rejection);
       } else if (request.method === 'POST') void this.#collect(response, client, body.bytes);
-      else if (request.method === 'OPTIONS') this.#answerPreflight(response);
+      else if (request.method === 'OPTIONS') this.#respondToPreflight(response);
       else this.#refuse(response.setHeader('allow', 'POST, OPTIONS'), WRONG_METHOD);
     });
   }
@@ -101,7 +101,7 @@ export class Collector {
     this.#respond(response, accepted > 0 ? 200 : 400, { accepted, rejected });
   }
 
-  #answerPreflight(response: ServerResponse): void {
+  #respondToPreflight(response: ServerResponse): void {
     if (!this.#allows(response.req.headers.origin)) return this.#refuse(response, WRONG_ORIGIN);
     response.setHeader('access-control-allow-headers', 'content-type');
     response.setHeader('access-control-max-age', '86400');
