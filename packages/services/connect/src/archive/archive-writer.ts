@@ -10,7 +10,7 @@
 // - Only sealed files are published. They never change, so a failed upload or rename is retried with the same
 //   files.
 // - After any other failure the writer is unusable, and the records must be read again.
-import { parseFileName, type TimeRange } from '@moldau/archive-format/file-name';
+import { MAX_TIMESTAMP_AHEAD_MS, parseFileName, type TimeRange } from '@moldau/archive-format/file-name';
 import type { Draft, FileContents, Inventory } from '@moldau/archive-format/links';
 import type { TopicPartition } from '@moldau/client';
 import { uniqueOffset } from '@moldau/protocol/records/generations';
@@ -118,6 +118,8 @@ export class ArchiveWriter implements PartitionWriter {
   #start: WriterStart | undefined;
   /** Set until the first put(). The writer never receives the offsets from its position up to this one. */
   #readFrom: number | undefined;
+  /** The times of the omitted records that the next files' names must include, and the end of their offsets. */
+  #omitted: (TimeRange & { readonly end: number }) | undefined;
   #failure: { readonly error: unknown } | undefined;
 
   constructor(options: ArchiveOptions, partition: TopicPartition) {
@@ -151,8 +153,8 @@ export class ArchiveWriter implements PartitionWriter {
     this.#readFrom = this.#chain.end.next === 0 ? undefined : start.readFrom;
   }
 
-  onSkipped(offset: number): void {
-    this.#chain.skip(offset, offset + 1);
+  onSkipped({ offset, timestamp }: Pick<SinkRecord, 'offset' | 'timestamp'>): void {
+    this.#omit(offset, offset + 1, timestamp);
   }
 
   async prepareRefill(logStartOffset: number): Promise<void> {
@@ -169,14 +171,14 @@ export class ArchiveWriter implements PartitionWriter {
 
   put(records: readonly SinkRecord[], next: number, reject: RejectRecord): Promise<void> {
     return this.#runOrInvalidate(async () => {
-      const { rotation, memoryLimit, nulls } = this.#options;
+      const { rotation, memoryLimit, nulls, clock } = this.#options;
       const limit = memoryLimit();
       const sealedBefore = this.#sealed.length;
-      this.#chain.skip(this.#position, this.#readFrom ?? 0);
+      this.#omit(this.#position, this.#readFrom ?? 0, clock.now() + MAX_TIMESTAMP_AHEAD_MS);
       this.#readFrom = undefined;
       for (const record of records) {
         if (record.value === null && nulls === 'ignore') {
-          this.onSkipped(record.offset);
+          this.onSkipped(record);
           continue;
         }
         try {
@@ -186,7 +188,7 @@ export class ArchiveWriter implements PartitionWriter {
           this.#add(record, time);
         } catch (error) {
           if (!(error instanceof DataError) || this.#failure !== undefined) throw error;
-          this.onSkipped(record.offset);
+          this.onSkipped(record);
           reject(record, error);
         }
         if (this.#records >= rotation.records || this.#files.length >= MAX_OPEN_FILES)
@@ -239,6 +241,17 @@ export class ArchiveWriter implements PartitionWriter {
       ...this.#files.splice(0),
       ...this.#sealed.splice(0).flatMap(({ files }) => files),
     ]);
+  }
+
+  #omit(start: number, end: number, timestamp: number): void {
+    if (start >= end) return;
+    this.#chain.skip(start, end);
+    const earlier = this.#omitted ?? { end, minMs: timestamp, maxMs: timestamp };
+    this.#omitted = {
+      end: Math.max(earlier.end, end),
+      minMs: Math.min(earlier.minMs, timestamp),
+      maxMs: Math.max(earlier.maxMs, timestamp),
+    };
   }
 
   /** If only the commit files are lost, a refill would store the records of the remaining files twice. */
@@ -339,6 +352,11 @@ export class ArchiveWriter implements PartitionWriter {
   }
 
   async #publish({ id, next, files, drafts }: SealedFiles): Promise<void> {
+    if (this.#omitted !== undefined && files.length > 0) {
+      const { minMs, maxMs, end } = this.#omitted;
+      for (const file of files) for (const time of [minMs, maxMs]) file.includeTime(time);
+      if (end <= next) this.#omitted = undefined;
+    }
     for (const file of files.slice(drafts.length)) {
       const from = this.#chain.draft(id, drafts.length);
       await this.#options.store.upload(file.path, from, file.bytes).catch((error: unknown) => {

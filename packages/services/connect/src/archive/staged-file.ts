@@ -54,9 +54,13 @@ export class StagedFile {
     this.#encoder!.add(record);
     if (this.first < 0) this.first = record.offset;
     this.last = record.offset;
-    this.times.minMs = Math.min(this.times.minMs, record.timestamp);
-    this.times.maxMs = Math.max(this.times.maxMs, record.timestamp);
+    this.includeTime(record.timestamp);
     this.#records++;
+  }
+
+  includeTime(timestamp: number): void {
+    this.times.minMs = Math.min(this.times.minMs, timestamp);
+    this.times.maxMs = Math.max(this.times.maxMs, timestamp);
   }
 
   /** Writes encoded records to the disk. */

@@ -273,7 +273,7 @@ function confineWriter(writer: BufferingSinkWriter, scope: TaskScope): Buffering
         history: opened.history,
         ...(opened.start && { start: (start) => opened.start!(start) }),
         prepareRefill: (offset) => scope.call(writing, () => opened.prepareRefill?.(offset)),
-        onSkipped: (offset) => opened.onSkipped?.(offset),
+        onSkipped: (record) => opened.onSkipped?.(record),
         undoInserts: (lost) => scope.call(writing, () => opened.undoInserts?.(lost)),
         put: (records, nextOffset, reject, flushDeadLetters) =>
           scope.call(writing, () =>

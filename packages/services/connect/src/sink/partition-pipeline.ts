@@ -217,7 +217,7 @@ export class PartitionPipeline {
     };
     const stored = breaker?.findReplay(this.partition, start)?.stored;
     const due = records.filter(({ offset }) => offset < end && stored?.has(offset) !== true);
-    for (const { record } of skipped) writer.onSkipped?.(record.offset);
+    for (const { record } of skipped) writer.onSkipped?.(record);
     history.advance(end, read);
     try {
       await writer.put(history.withGenerations(due), end, reject, () => this.#flushDeadLetters());

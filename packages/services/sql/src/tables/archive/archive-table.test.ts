@@ -334,6 +334,17 @@ void test('reports records that the sink has skipped or transformed', async (t) 
   await f.expect([0, 2, 3], /offsets 0 to 2.*\n1 record .* with transforms/);
 });
 
+void test('reports a skipped record whose time is far from those of its neighbors', async (t) => {
+  for (const recordsPerFile of [1, 2]) {
+    const f = await setUp(t);
+    await f.producer.sendMany('clicks', [click(0), { value: '{', timestamp: 5000 }, click(2)]);
+    await f.archive(3, { 'errors.tolerance': 'all', 'flush.size': recordsPerFile });
+    await f.expire(3);
+    await f.expect([0, 2].slice(-recordsPerFile), /offsets . to . of partition 0/, { minTimeMs: 5000 });
+    await f.expect([], /^$/, { minTimeMs: 5001 });
+  }
+});
+
 void test('reads a committed draft, and neither a copy nor an uncommitted file', async (t) => {
   const f = await setUp(t);
   await f.send(0, 4);

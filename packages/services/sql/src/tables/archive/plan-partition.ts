@@ -9,7 +9,7 @@
 //
 // Invariant: a record that both have is read from exactly one of them.
 
-import type { TimeRange } from '@moldau/archive-format/file-name';
+import { MAX_TIMESTAMP_AHEAD_MS, type TimeRange } from '@moldau/archive-format/file-name';
 import type { ArchivedFile, ArchivedPartition } from '@moldau/archive-format/list-archive';
 import { hasUnreadOffsets, type LogPosition } from '@moldau/client/service';
 import type { OffsetRange } from '../../source/topic-source.ts';
@@ -83,7 +83,7 @@ export function planPartition(archive: LocatedPartition, log: LiveLog): Partitio
     const hole = { partition, start: holeStart, end: start };
     if (!isNeeded(hole)) continue;
     if (canLackRecords(archive, log, hole, [...(previous?.files ?? []), ...files]))
-      gaps.push({ ...hole, times: estimateTimes(archive, hole, previous?.files ?? [], files) });
+      gaps.push({ ...hole, times: boundTimes(archive, hole, previous?.files ?? [], files) });
   }
   if (log.commonEnd < log.start)
     gaps.push({ partition, start: log.commonEnd, end: log.start, times: ANY_TIME });
@@ -95,15 +95,18 @@ function findFirstOmitted({ hasAllFiles, lost, skipped }: LocatedPartition): num
   return hasAllFiles ? Math.min(lost?.start ?? Infinity, skipped?.start ?? Infinity) : Infinity;
 }
 
-/** Without an upper bound, one dead letter or one lost disk would give a notice to every future query. */
-function estimateTimes(
+/**
+ * Without an upper bound, one dead letter or one lost disk would give a notice to every future query. The names
+ * of the neighboring files include the times of skipped records.
+ */
+function boundTimes(
   { lost, skipped }: LocatedPartition,
   { start, end }: OffsetRange,
   before: readonly ArchivedFile[],
   after: readonly ArchivedFile[],
 ): TimeRange {
   if (intersects(lost, { start, end }))
-    return { ...ANY_TIME, maxMs: Math.max(lost!.foundAtMs, joinTimes(after).maxMs) };
+    return { ...ANY_TIME, maxMs: Math.max(lost!.foundAtMs + MAX_TIMESTAMP_AHEAD_MS, joinTimes(after).maxMs) };
   const isBounded = intersects(skipped, { start, end }) && after.length > 0;
   return isBounded ? { ...ANY_TIME, maxMs: joinTimes([...before, ...after]).maxMs } : ANY_TIME;
 }
