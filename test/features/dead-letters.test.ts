@@ -182,9 +182,13 @@ for (const [name, writer] of Object.entries(WRITERS))
       letters.map(({ content }) => findOrigin(content)).map((origin) => [origin?.consumer, origin?.offset]),
       [0, 1, 2, 3, 4, 5].map((offset) => [GROUP, offset]),
     );
-    const address = ['moldau.redrive.for', new TextEncoder().encode(GROUP)] as const;
+    const sent = [NORMAL, TOMBSTONE, LARGE, OVERSIZED, failedTwice];
+    const address = (record: RecordContent): RecordContent['headers'] => [
+      ['moldau.redrive.for', new TextEncoder().encode(GROUP)],
+      ['moldau.redrive.offset', new TextEncoder().encode(String(sent.indexOf(record)))],
+    ];
     const addressed = (record: RecordContent): RecordContent =>
-      name === 'a connector' ? { ...record, headers: [...record.headers, address] } : record;
+      name === 'a connector' ? { ...record, headers: [...record.headers, ...address(record)] } : record;
     const complete = [NORMAL, TOMBSTONE, LARGE, failedTwice];
     await expectRedriven(kafka, complete.map(addressed), () => redriveWithCli(api));
     // The console reads the original of an incomplete dead letter.

@@ -10,7 +10,7 @@ import { type InstrumentationOptions, NAME, VERSION } from './instrumentation.ts
 const COUNTERS = {
   processed: ['records.processed', '{record}', 'Input records, including those of repartition topics.'],
   late: ['records.late', '{record}', 'Records that missed a window because it had closed.'],
-  dropped: ['records.dropped', '{record}', 'Records that an operator ignored for a null key or value.'],
+  dropped: ['records.dropped', '{record}', 'Records ignored for a null key or value, or as redriven copies.'],
   incomplete: ['records.incomplete', '{record}', 'Change events that left a placeholder in their row.'],
   joinMisses: ['records.unmatched', '{record}', 'Records that found no row in an inner join with a table.'],
   unsorted: [

@@ -132,6 +132,8 @@ export default {
       '{"paid":false}',
       'moldau.redrive.for',
       'warehouse-sink',
+      'moldau.redrive.offset',
+      '0',
     ]);
     assert.equal(
       (await kafka.admin.offsets.list({ topic: 'parcels', partition: 0, at: 'latest' })).offset,

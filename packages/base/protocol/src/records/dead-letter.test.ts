@@ -152,7 +152,10 @@ test('addresses a redrive to its sink, unless the record never reached the topic
     const result = redrive({ ...CONTENT, headers: storedHeaders('__connect.errors.', texts) });
     return result.state === 'complete' && result.address;
   };
-  const headers = [['moldau.redrive.for', new TextEncoder().encode('index')]];
+  const headers = [
+    ['moldau.redrive.for', new TextEncoder().encode('index')],
+    ['moldau.redrive.offset', new TextEncoder().encode('2')],
+  ];
   assert.deepEqual(addressAt('2'), { partition: 2, headers });
   assert.deepEqual(addressAt('-1'), { partition: undefined, headers: [] });
 });

@@ -29,6 +29,8 @@ export interface RecordContent<HeaderValue = Uint8Array> {
   readonly headers: readonly Header<HeaderValue>[];
 }
 
+type KeyAndValue = Pick<RecordContent, 'key' | 'value'>;
+
 /** A record that could not be processed. Its partition and offset are -1 if it never reached its topic. */
 export interface FailedRecord {
   readonly topic: string;
@@ -90,6 +92,8 @@ export type Redrive =
 
 /** Names the sink for which a record was redriven. Every other reader has already had the original. */
 export const REDRIVE_FOR_HEADER = 'moldau.redrive.for';
+/** The offset of that original, which is in the same partition. */
+const REDRIVE_OFFSET_HEADER = 'moldau.redrive.offset';
 
 const PARTS = ['key', 'value', 'headers'] as const;
 type RecordPart = (typeof PARTS)[number];
@@ -288,11 +292,35 @@ export function redrive({ key, value, headers }: RecordContent): Redrive {
   const isFromSink = format === FORMATS['kafka-connect'] && !isUnstored && consumer !== null;
   const address: RedriveAddress = {
     partition: isUnstored ? undefined : partition,
-    headers: isFromSink ? [[REDRIVE_FOR_HEADER, encoder.encode(consumer)]] : [],
+    headers: isFromSink
+      ? [
+          [REDRIVE_FOR_HEADER, encoder.encode(consumer)],
+          [REDRIVE_OFFSET_HEADER, encoder.encode(String(offset))],
+        ]
+      : [],
   };
   if (!isComplete) return { state: 'incomplete', origin, address };
   const record = { key, value, headers: headers.filter((header, index) => !isInSet(header, index)) };
   return { state: 'complete', origin, address, record, timestamp: parseInteger(text('timestamp'), 15) };
+}
+
+/** Returns the offset that a redriven copy claims for its original. Confirm it with `isCopyOf`. */
+export function findOriginalOffset(
+  offset: number,
+  headers: Iterable<Header<Uint8Array>>,
+): number | undefined {
+  // The copy of a copy has several such headers. The first one names the original.
+  const bytes = Iterator.from(headers).find(([name]) => name === REDRIVE_OFFSET_HEADER)?.[1];
+  const claimed = parseInteger(decoder.decode(bytes?.subarray(0, MAX_TEXT_BYTES)), 15);
+  return claimed !== undefined && claimed < offset ? claimed : undefined;
+}
+
+export function isCopyOf(copy: KeyAndValue, original: KeyAndValue): boolean {
+  return areEqual(copy.key, original.key) && areEqual(copy.value, original.value);
+}
+
+function areEqual(a: Uint8Array | null, b: Uint8Array | null): boolean {
+  return a === null || b === null ? a === b : a.length === b.length && a.every((byte, i) => byte === b[i]);
 }
 
 function parseInteger(text: string | null, maxDigits: number): number | undefined {

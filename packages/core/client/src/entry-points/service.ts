@@ -25,6 +25,8 @@ export {
   findOrigin,
   type RecordContent,
   redrive,
+  findOriginalOffset,
+  isCopyOf,
   REDRIVE_FOR_HEADER,
 } from '@moldau/protocol/records/dead-letter';
 export {

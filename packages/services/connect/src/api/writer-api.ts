@@ -13,6 +13,8 @@ export interface SinkRecord extends TopicPartition {
    * Only a sink that stores its history gets it. Default: 0. See `uniqueOffset`.
    */
   readonly generation?: number | undefined;
+  /** For a redriven copy, the position of its original. An id that comes from the offset should use it. */
+  readonly original?: Pick<SinkRecord, 'offset' | 'generation'> | undefined;
   /** Milliseconds since the Unix epoch, or -1 if the record has no timestamp. */
   readonly timestamp: number;
   /** The key after conversion: a JSON value, a string or bytes. The same applies to `value`. */

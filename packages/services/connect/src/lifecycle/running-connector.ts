@@ -245,7 +245,8 @@ function findSinkWarnings(tasks: readonly SinkTask[], writer: BufferingSinkWrite
   const rewinds = rewindWarning(tasks.flatMap((task) => task.logRewinds));
   const [missedDeletes] = tasks.flatMap((task) => task.missedDeletes ?? []);
   const [skipped] = tasks.flatMap((task) => task.skipWarning ?? []);
-  return [skipped, rewinds, missedDeletes, writer.findWarning?.()];
+  const redrives = tasks.map((task) => task.redriveWarning);
+  return [skipped, ...redrives, rewinds, missedDeletes, writer.findWarning?.()];
 }
 
 function describeWarning(

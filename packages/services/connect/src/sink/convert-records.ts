@@ -6,7 +6,6 @@
 import { DELETE_HEADER } from '@moldau/change-events';
 import type { ConsumerRecord, Headers, HeaderValue } from '@moldau/client';
 import { MAX_RECORD_HEADERS, type RawRecord } from '@moldau/client/records';
-import { REDRIVE_FOR_HEADER } from '@moldau/client/service';
 import { findSchemaId, SCHEMA_ID_HEADERS } from '@moldau/schemas/client/wire-format';
 import { conform } from '@moldau/schemas/data/conform';
 import { type Data, type DataSchema, memoizeBySchema } from '@moldau/schemas/data/schema';
@@ -23,6 +22,16 @@ const decoder = new TextDecoder();
 
 export type RawConsumerRecord = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
 
+/** The record of which a redriven record is a copy. */
+export type Original = Pick<RawConsumerRecord, 'offset' | 'timestamp'>;
+
+export interface SelectedRecords {
+  readonly records: readonly RawConsumerRecord[];
+  readonly originals?: ReadonlyMap<RawConsumerRecord, Original>;
+}
+
+type RecordMetadata = Pick<SinkRecord, 'topic' | 'partition' | 'offset' | 'timestamp' | 'headers'>;
+
 const NULL_DATA: Data = { schema: undefined, value: null };
 
 /**
@@ -33,7 +42,7 @@ const NULL_DATA: Data = { schema: undefined, value: null };
  *   call instead of one record.
  */
 export async function convertRecords(
-  records: readonly RawConsumerRecord[],
+  { records, originals }: SelectedRecords,
   from: number,
   { key: keyConverter, value: valueConverter, transform, topicSchemas }: Conversion,
   toRawRecord: (record: RawConsumerRecord) => RawRecord,
@@ -69,10 +78,16 @@ export async function convertRecords(
       const event = isLoneTombstone ? record.headers.get(DELETE_HEADER) : undefined;
       const deleteEvent = event && (await readValue(event, record));
       stage = 'TRANSFORMATION';
-      const output =
+      const original = originals?.get(record);
+      // The time can choose an index or a directory, which must be that of the original.
+      const metadata = original
+        ? { ...record, headers: record.headers, timestamp: original.timestamp }
+        : record;
+      let output =
         transform === undefined
-          ? sinkRecord(record, key, value, declared)
-          : applyTransform(record, key, value, declared, transform);
+          ? sinkRecord(metadata, key, value, declared)
+          : applyTransform(metadata, key, value, declared, transform);
+      if (output && original) output = { ...output, original: { offset: original.offset } };
       if (output !== undefined) converted.push(deleteEvent ? { ...output, deleteEvent } : output);
     } catch (error) {
       if (error instanceof RetriableError || error instanceof ConnectorFailure) throw error;
@@ -80,13 +95,6 @@ export async function convertRecords(
     }
   }
   return { records: converted, rejected };
-}
-
-/** Whether the record is the copy of another connector's dead letter, whose original this sink has had. */
-export function isRedrivenForOther({ headers }: RawConsumerRecord, connector: string): boolean {
-  // Reading more headers than the limit throws.
-  if (headers.size === 0 || headers.size > MAX_RECORD_HEADERS) return false;
-  return (headers.text(REDRIVE_FOR_HEADER) ?? connector) !== connector;
 }
 
 type Pair = readonly [name: string, value: Uint8Array | null];
@@ -141,13 +149,7 @@ function read(
 }
 
 function sinkRecord(
-  {
-    topic,
-    partition,
-    offset,
-    timestamp,
-    headers,
-  }: Pick<SinkRecord, 'topic' | 'partition' | 'offset' | 'timestamp' | 'headers'>,
+  { topic, partition, offset, timestamp, headers }: RecordMetadata,
   key: Data,
   value: Data,
   declared: DataSchema | undefined,
@@ -167,7 +169,7 @@ function sinkRecord(
 }
 
 function applyTransform(
-  record: RawConsumerRecord,
+  record: RecordMetadata,
   key: Data,
   value: Data,
   declared: DataSchema | undefined,

@@ -95,9 +95,14 @@ export class DestinationHistory {
 
   withGenerations(records: readonly SinkRecord[]): readonly SinkRecord[] {
     if (this.#branches.length === 0) return records;
+    const locate = ({ offset }: { readonly offset: number }) => ({
+      offset,
+      generation: this.#branches.findLastIndex((branch) => branch <= offset) + 1,
+    });
     return records.map((record) => ({
       ...record,
-      generation: this.#branches.findLastIndex((branch) => branch <= record.offset) + 1,
+      ...locate(record),
+      ...(record.original && { original: locate(record.original) }),
     }));
   }
 }

@@ -19,6 +19,7 @@ import { Mutex } from '@moldau/primitives';
 import { RewindError, RetriableError } from '../api/connector.ts';
 import type { PartitionWriter, RejectRecord, SinkRecord } from '../api/writer-api.ts';
 import { type DeadLetters, describeRejection, type RejectedRecord } from './dead-letters.ts';
+import { DeliveryLog } from './delivery-log.ts';
 import type { DestinationHistory } from './destination-history.ts';
 import type { RejectionBreaker } from './rejection-breaker.ts';
 import { createRetryLoop, isTransient, type RetryOptions, retry } from '../toolkit/retry.ts';
@@ -43,6 +44,12 @@ export interface ConvertedBatch {
   readonly rejected: readonly RejectedRecord[];
 }
 
+export type ConvertBatch = (
+  from: number,
+  deliveries: DeliveryLog,
+  signal: AbortSignal,
+) => Promise<ConvertedBatch>;
+
 export class PartitionPipeline {
   readonly partition: OwnedPartition;
   /** The offset up to which records are durably stored or skipped (exclusive). It is safe to commit. */
@@ -54,6 +61,7 @@ export class PartitionPipeline {
   readonly #abortController = new AbortController();
   readonly #signal: AbortSignal;
   #opened: OpenedWriter | undefined;
+  #deliveries: DeliveryLog | undefined;
   /** The history of the log when the last batch was read. */
   #read: LogHistory = { topicId: undefined, marks: [] };
   #readOffset: number;
@@ -124,7 +132,7 @@ export class PartitionPipeline {
    */
   async write(
     next: number,
-    convert: (from: number) => Promise<ConvertedBatch>,
+    convert: ConvertBatch,
     raw: (record: SinkRecord) => RejectedRecord['record'],
   ): Promise<void> {
     const { history: read = this.#read, validations } = this.partition;
@@ -135,7 +143,8 @@ export class PartitionPipeline {
       // The consumer validates only what it has read, and the destination can be ahead of that.
       if (validations !== this.#validations && this.#readOffset < history.checkedOffset)
         throw new RewindError('The log can have changed since the destination was checked.');
-      const batch = await this.#retry(() => convert(writer.position));
+      const deliveries = (this.#deliveries ??= new DeliveryLog(Math.max(this.#readOffset, writer.position)));
+      const batch = await this.#retry(() => convert(writer.position, deliveries, this.#signal));
       const mustProbe =
         this.isProbing || this.#options.breaker?.mustProbe(this.partition, this.#readOffset) === true;
       if (!mustProbe) return await this.#deliver(this.#opened, batch, { ...read, offset: next }, raw);
@@ -280,6 +289,7 @@ export class PartitionPipeline {
 
   async #flushDeadLetters(): Promise<void> {
     if (this.#rejected.length === 0) return;
+    for (const { record } of this.#rejected) this.#deliveries!.addRejection(record.offset);
     await this.#options.deadLetters.handle(this.#rejected, this.#retryOptions, this.#signal);
     this.#rejected = [];
   }

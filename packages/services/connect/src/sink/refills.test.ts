@@ -58,6 +58,15 @@ for (const reset of ['earliest', 'latest'])
     assert.equal((await f.expect([0, 1, 2], { 'auto.offset.reset': reset })).warning, undefined);
   });
 
+void test('refills an archive with a redriven record once', async (t) => {
+  const f = await setUp(t);
+  const headers = { 'moldau.redrive.for': 'archive', 'moldau.redrive.offset': '1' };
+  await f.kafka.producer().send('clicks', { value: '{"n":1}', headers });
+  await f.send(2);
+  f.remove();
+  assert.equal((await f.expect([0, 1, 2])).warning, undefined);
+});
+
 void test('completes an older copy of the archive, such as that of another broker', async (t) => {
   const f = await setUp(t);
   cpSync(f.directory, `${f.directory}-copy`, { recursive: true });

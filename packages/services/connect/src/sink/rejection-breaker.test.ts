@@ -1,12 +1,15 @@
 // Tests the default error handling of a sink for events, against the real broker in simulated time.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { REDRIVE_FOR_HEADER } from '@moldau/client/service';
 import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import { defineSink, RecordError } from '../api/connector.ts';
+import type { SinkRecord } from '../api/writer-api.ts';
 import { startConnectors } from '../process/start-connectors.ts';
 
 const LETTERS = 'dlq.connect-shop';
+const copyOf = (offset: number | string, sink = 'shop') => ({
+  headers: { 'moldau.redrive.for': sink, 'moldau.redrive.offset': String(offset) },
+});
 const repeat = (value: number, length: number): number[] => Array.from({ length }, () => value);
 
 /** Starts a sink whose destination rejects negative numbers, or every record while it is broken. */
@@ -14,7 +17,7 @@ async function start(simulation: SimulatedConnect, config = {}) {
   const { kafka, logger } = simulation;
   if (!(await kafka.cluster.topics(['clicks'], { allowMissing: true })).has('clicks'))
     await kafka.admin.topics.create({ topic: 'clicks', partitions: 2 });
-  const destination = { isBroken: false, stored: [] as unknown[] };
+  const destination = { isBroken: false, stored: [] as unknown[], last: undefined as SinkRecord | undefined };
   const events = defineSink({
     name: 'events',
     doc: 'for the test',
@@ -23,6 +26,7 @@ async function start(simulation: SimulatedConnect, config = {}) {
     batchSize: () => 50,
     open: () => ({
       async write(records, { reject }) {
+        destination.last = records.at(-1);
         for (const record of records)
           if (destination.isBroken || Number(record.value) < 0) reject(record, new RecordError('bad click'));
           else destination.stored.push(record.value);
@@ -109,10 +113,48 @@ void test('reads neither dead letters nor the records that were redriven for ano
   SimulatedConnect.run(async (simulation) => {
     await simulation.produce('dlq.connect-archive', 9);
     const { destination, send } = await start(simulation, { topics: '', 'topics.regex': 'clicks|dlq.*' });
-    await send([1], { headers: { [REDRIVE_FOR_HEADER]: 'archive' } });
-    await send([2], { headers: { [REDRIVE_FOR_HEADER]: 'shop' } });
-    assert.equal(simulation.logged.filter(({ event }) => event === 'sink.redrives_skipped').length, 1);
-    assert.deepEqual(destination.stored, [2]);
+    await send([1]);
+    assert.equal((await send([1], copyOf(0, 'archive'))).warning, undefined);
+    assert.deepEqual(destination.stored, [1]);
+  }));
+
+void test('stores a record once after repeated redrives, and once in a replay', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { destination, running, send } = await start(simulation);
+    destination.isBroken = true;
+    await send([1]);
+    const { timestamp } = destination.last!;
+    await send([1], copyOf(0));
+    destination.isBroken = false;
+    const headers = [0, 1].flatMap((offset) => Object.entries(copyOf(offset).headers));
+    await send([1], { headers });
+    assert.partialDeepStrictEqual(destination.last, { offset: 2, timestamp, original: { offset: 0 } });
+    await send([1], copyOf(0));
+    assert.deepEqual(destination.stored, [1]);
+    await running.close();
+    const replay = await start(simulation, { 'group.id': 'replay' });
+    await replay.send([2]);
+    assert.deepEqual(replay.destination.stored, [1, 2]);
+  }));
+
+void test('stores a copy with a warning if an earlier task has read its original', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const first = await start(simulation);
+    await first.send([1]);
+    await first.running.close();
+    const { destination, send } = await start(simulation);
+    assert.match((await send([1, 1], copyOf(0))).warning!, /twice.*: 1\. .*clicks-0 at offset 1/);
+    assert.deepEqual(destination.stored, [1]);
+  }));
+
+void test('reports a record that only claims to be a copy, and gives it no other identity', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { destination, send } = await start(simulation);
+    await send([1]);
+    for (const offset of [0, 2, 99, -1, 'x']) await send([2], copyOf(offset, 'archive'));
+    assert.match((await send([3], copyOf(0))).warning!, /another sink.*: 5\. .*clicks-0 at offset 1/);
+    assert.deepEqual(destination.stored, [1, 3]);
+    assert.equal(destination.last!.original, undefined);
   }));
 
 const CHANGE = '{"op":"u","before":null,"after":{"id":1},"source":{}}';

@@ -24,14 +24,15 @@ import type { BufferingSinkWriter, SinkRecord } from '../api/writer-api.ts';
 import type { Conversion } from '../runtime/conversion.ts';
 import { DeadLetters, type DeadLettersOptions, type RejectedRecord } from './dead-letters.ts';
 import { OffsetCommitter, type TaskOffsetBackup } from './offset-committer.ts';
-import { PartitionPipeline } from './partition-pipeline.ts';
+import { type ConvertBatch, PartitionPipeline } from './partition-pipeline.ts';
 import { createRetryLoop, errorMessage, isTransient, retry, type RetryOptions } from '../toolkit/retry.ts';
 import { RejectionBreaker } from './rejection-breaker.ts';
+import { Redrives } from './redrives.ts';
 import { Refills } from './refills.ts';
 import { RewindFollower } from './rewind-follower.ts';
 import type { RewindReport } from './rewind-warning.ts';
 import { RewoundLogs } from './rewound-logs.ts';
-import { type RawConsumerRecord, convertRecords, isRedrivenForOther } from './convert-records.ts';
+import { type RawConsumerRecord, convertRecords } from './convert-records.ts';
 import { compileTopicsRegex, type SinkConfig, sinkGroupId } from './sink-config.ts';
 
 type RawConsumer = Consumer<RawConsumerRecord>;
@@ -87,6 +88,7 @@ export class SinkTask {
   readonly #consumer: RawConsumer;
   readonly #pipelines = new Map<string, PartitionPipeline>();
   readonly #deadLetters: DeadLetters;
+  readonly #redrives: Redrives;
   readonly #breaker: RejectionBreaker | undefined;
   readonly #rewoundLogs: RewoundLogs;
   readonly #follower: RewindFollower;
@@ -154,6 +156,7 @@ export class SinkTask {
       signal: this.#abortController.signal,
     });
     this.#deadLetters = new DeadLetters(options);
+    this.#redrives = new Redrives(options);
   }
 
   /** The number of records that this task has consumed, skipped, and written to the dead-letter topic. */
@@ -164,6 +167,10 @@ export class SinkTask {
 
   get skipWarning(): string | undefined {
     return this.#deadLetters.warning;
+  }
+
+  get redriveWarning(): string | undefined {
+    return this.#redrives.warning;
   }
 
   /** The delivery error that is being retried, if any. */
@@ -275,17 +282,10 @@ export class SinkTask {
       byOffset ??= new Map(records.map((record) => [record.offset, record]));
       return source.raw(byOffset.get(offset)!);
     };
-    const { name, isReplica, logger } = this.#options;
-    // A replica needs a record that was redriven for another sink, because compaction removes the original.
-    const own = isReplica ? records : records.filter((record) => !isRedrivenForOther(record, name));
-    if (own.length < records.length) {
-      // Any producer can set the header, so the omission must leave a trace.
-      const { offset } = records.find((record, index) => record !== own[index])!;
-      const fields = { ...partition, offset, count: records.length - own.length };
-      logger.info({ event: 'sink.redrives_skipped', ...fields }, 'skipped records redriven for another sink');
-    }
-    const convert = (from: number): ReturnType<typeof convertRecords> =>
-      convertRecords(own, from, this.#options.conversion, (record) => source.raw(record));
+    const convert: ConvertBatch = async (from, deliveries, signal) => {
+      const selected = await this.#redrives.select(records, deliveries, signal);
+      return await convertRecords(selected, from, this.#options.conversion, (record) => source.raw(record));
+    };
     try {
       await pipeline.write(nextOffset, convert, raw);
     } catch (error) {

@@ -211,11 +211,21 @@ test('explains a column that no record has', async () => {
   await assert.rejects(run(`select props.colr from ${topic}`), /colr.*color/s);
 });
 
+const copyOf = (offset: string) => ({ [REDRIVE_FOR_HEADER]: 'search', 'moldau.redrive.offset': offset });
+
+test('reports the records that only claim to be redriven copies', async () => {
+  const topic = await createTopic([{ n: 1 }]);
+  for (const offset of ['0', '2', '99', 'x'])
+    await producer.send(topic, { key: '"k0"', value: '{"n":5}', headers: copyOf(offset) });
+  await check(`select count(*) from ${topic}`, '1', /^4 records had the header moldau.redrive.for/);
+});
+
 test('counts a record once after it was redriven for a sink', async () => {
   const topic = await createTopic([{ n: 1 }]);
   await producer.send(topic, { key: '"k0"', value: '{"n":2}' });
-  await producer.send(topic, { key: '"k0"', value: '{"n":1}', headers: { [REDRIVE_FOR_HEADER]: 'search' } });
-  await check(`select sum(n), (select n from latest(${topic})) from ${topic}`, '3,2');
+  await producer.send(topic, { key: '"k0"', value: '{"n":1}', headers: copyOf('0') });
+  await check(`select sum(n) from ${topic}`, '3');
+  await check(`select n from latest(${topic})`, '2', /^1 record had the header moldau.redrive.for/);
 });
 
 const SCHEMA = {

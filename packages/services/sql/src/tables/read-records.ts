@@ -15,9 +15,9 @@ import {
   RecordError,
   type RecordView,
 } from '@moldau/protocol/records';
-import { REDRIVE_FOR_HEADER } from '@moldau/protocol/records/dead-letter';
+import { findOriginalOffset, isCopyOf, REDRIVE_FOR_HEADER } from '@moldau/protocol/records/dead-letter';
 import { SCHEMA_ID_HEADERS } from '@moldau/schemas/client/wire-format';
-import type { NoticeLog, Problem } from '../columns/notice-log.ts';
+import type { NoticeLog, Position, Problem } from '../columns/notice-log.ts';
 import type { FetchedBatches, OffsetRange } from '../source/topic-source.ts';
 import { MAX_CHUNK_ROWS, type ScanBounds, type TableContext } from './table.ts';
 
@@ -42,10 +42,18 @@ export interface RecordRequest {
   readonly followsCompaction?: boolean;
   /** Whether to omit the copies that were redriven for one sink, which would count twice. Default: false. */
   readonly skipsRedriven?: boolean;
+  /** Whether the table takes this position from elsewhere, so that the log proves nothing about it. */
+  isReplaced?(position: Position): boolean;
   /** Called after each fetch. It can raise the start of what remains of the range. */
   adjust?(rest: OffsetRange): OffsetRange;
 }
 
+/** What one scan may still spend on the originals of redriven copies. Further copies get a notice. */
+interface LookupBudget {
+  fetches: number;
+}
+
+const MAX_LOOKUP_FETCHES = 1000;
 const MAX_GROUP_BYTES = 2 * 1024 * 1024;
 const VALUE_SCHEMA_HEADER = Buffer.from(SCHEMA_ID_HEADERS.value);
 const REDRIVE_HEADER = Buffer.from(REDRIVE_FOR_HEADER);
@@ -55,12 +63,18 @@ const CORRUPT_BATCH: Problem = {
   summary: 'could not be read from a corrupt or oversized batch',
   remedy: 'To query only the other records, add bounds on _partition and _offset.',
 };
+const REDRIVEN: Problem = {
+  kind: 'misfit',
+  summary: `had the header ${REDRIVE_FOR_HEADER}, and did not count`,
+  remedy: 'The result is exact if the table has the originals. To see the copies, use moldau consume.',
+};
 
 /** Yields groups of 1 to MAX_CHUNK_ROWS records, and reports the progress. */
 export async function* readRecords(request: RecordRequest): AsyncGenerator<TopicRecord[]> {
   const { context, topic } = request;
   const pending = new Map((await narrowRanges(request)).map((range) => [range.partition, range]));
   context.addProgress(0, countOffsets([...pending.values()]));
+  const budget: LookupBudget = { fetches: MAX_LOOKUP_FETCHES };
   while (pending.size > 0)
     for (const fetched of await context.source.fetch(topic, [...pending.values()])) {
       const range = pending.get(fetched.partition)!;
@@ -68,12 +82,21 @@ export async function* readRecords(request: RecordRequest): AsyncGenerator<Topic
       if (start >= end) pending.delete(range.partition);
       else pending.set(range.partition, { ...range, start, end });
       context.addProgress(Math.min(start, end) - range.start, end - range.end);
-      yield* readBatches(fetched.batches, range, request);
+      const copies: TopicRecord[] = [];
+      for (const group of readBatches(fetched.batches, range, request, copies)) {
+        if (copies.length > 0) await checkCopies(copies.splice(0), request, budget);
+        if (group.length > 0) yield group;
+      }
     }
 }
 
 export function countOffsets(ranges: readonly OffsetRange[]): number {
   return ranges.reduce((sum, { start, end }) => sum + end - start, 0);
+}
+
+/** Any producer can set the header of a redriven copy, so omitting an unconfirmed one needs a notice. */
+export function reportRedriven(notices: NoticeLog, position: Position): void {
+  notices.add(REDRIVEN, position, 'The header marks a copy that was redriven for one sink.');
 }
 
 function remainingRange(
@@ -114,10 +137,50 @@ async function narrowRanges(request: RecordRequest): Promise<OffsetRange[]> {
     .filter(({ partition, start, end }) => start < end && (partitions?.includes(partition) ?? true));
 }
 
+/** Reports the omitted copies of one partition, except those whose original is in the table. */
+async function checkCopies(
+  copies: readonly TopicRecord[],
+  request: RecordRequest,
+  budget: LookupBudget,
+): Promise<void> {
+  const { context, topic, ranges, notices } = request;
+  const { partition } = copies[0]!;
+  const isInLog = (offset: number): boolean => request.isReplaced?.({ partition, offset }) !== true;
+  const byOriginal = Map.groupBy(
+    copies.filter(({ offset }) => isInLog(offset)),
+    ({ offset, headers }) =>
+      findOriginalOffset(
+        offset,
+        headers.map(({ key, value }) => [key, value] as const),
+      ) ?? -1,
+  );
+  const offsets = [...byOriginal.keys()].filter(isInLog).toSorted((a, b) => a - b);
+  const unmatched = new Set(copies);
+  const whole = ranges.find((range) => range.partition === partition)!;
+  let unread = whole.start;
+  for (const start of offsets) {
+    if (start < unread || budget.fetches === 0) continue;
+    budget.fetches--;
+    const range = { ...whole, start, end: offsets.at(-1)! + 1 };
+    const [fetched] = await context.source.fetch(topic, [range]);
+    if (fetched === undefined) continue;
+    unread = fetched.nextOffset;
+    const records = readBatches(fetched.batches, range, { context, topic, ranges, notices }, []).flatMap(
+      (group) => group,
+    );
+    for (const record of records)
+      for (const copy of byOriginal.get(record.offset) ?? [])
+        if (isInLog(record.offset) && isCopyOf(copy, record)) unmatched.delete(copy);
+  }
+  for (const copy of unmatched) reportRedriven(notices, copy);
+}
+
+/** Adds the omitted copies to `copies`, which the caller empties after each group. A group can be empty. */
 function* readBatches(
   batches: Uint8Array,
   { partition, start, end }: OffsetRange,
   request: RecordRequest,
+  copies: TopicRecord[],
 ): Generator<TopicRecord[]> {
   const { bounds: { minTimeMs = -Infinity, maxTimeMs = Infinity } = {}, valuesOnly = false } = request;
   let group: TopicRecord[] = [];
@@ -132,8 +195,9 @@ function* readBatches(
         unread = offset + 1;
         groupBytes += cursor.sizeInBytes;
         if (timestamp < minTimeMs || timestamp > maxTimeMs) continue;
-        if (request.skipsRedriven === true && cursor.findHeader(REDRIVE_HEADER) !== undefined) continue;
-        group.push(toRecord(cursor, partition, valuesOnly));
+        if (request.skipsRedriven === true && cursor.findHeader(REDRIVE_HEADER) !== undefined)
+          copies.push(toRecord(cursor, partition, false));
+        else group.push(toRecord(cursor, partition, valuesOnly));
         if (group.length < MAX_CHUNK_ROWS && groupBytes < MAX_GROUP_BYTES) continue;
         yield group;
         group = [];
@@ -147,7 +211,7 @@ function* readBatches(
       );
     }
   }
-  if (group.length > 0) yield group;
+  yield group;
 }
 
 function toRecord(cursor: RecordCursor, partition: number, valuesOnly: boolean): TopicRecord {

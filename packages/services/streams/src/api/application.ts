@@ -155,7 +155,7 @@ export interface StreamsCounters {
   readonly processed: number;
   /** Records that missed a window because it had closed. */
   readonly late: number;
-  /** Records that an operator ignored because their key or value was null. */
+  /** Records that an operator ignored because their key or value was null, and copies redriven for a sink. */
   readonly dropped: number;
   /** Records of a stream that found no row in an inner join with a table, and so had no result. */
   readonly joinMisses: number;

@@ -61,7 +61,7 @@ export class HealthMonitor {
       this.#hasReportedDrops = true;
       env.logger.warn(
         { event: 'streams.records_dropped' },
-        'join or aggregate has ignored a record with a null key or value',
+        'ignored a record with a null key or value, or with the header moldau.redrive.for',
       );
     }
     for (const store of env.countedBy.joinMisses.difference(this.#reportedMisses)) {

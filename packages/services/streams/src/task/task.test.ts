@@ -71,7 +71,7 @@ it('does not count a record again when it is redriven for a sink', async () => {
   const counts = driver.stream(clicks).groupByKey().count({ name: 'counts' });
   const click = { key: 'a', value: 1 };
   await driver.send(clicks, click, { ...click, headers: { 'moldau.redrive.for': 'index' } }, click);
-  assert.equal(await counts.get('a'), 2);
+  assert.deepEqual([await counts.get('a'), driver.counters.dropped], [2, 1]);
 });
 
 it('fails a record whose state would be too large for the changelog', async () => {

@@ -398,6 +398,7 @@ export class Task implements TaskContext {
     const { topic, kind, key, value, backdate } = input.source;
     // A stream has had the original. A table needs the copy, because compaction keeps only that.
     if (kind === 'stream' && isRedrivenForSink(record)) {
+      this.count('dropped');
       input.shift();
       return false;
     }

@@ -1,4 +1,4 @@
-// Reads the batch headers of one partition from its leader, for checkPosition(). Nothing is decompressed.
+// Reads the batch headers of one partition from its leader, for checkPosition(), and single records.
 //
 // Invariants:
 // - The log end comes from ListOffsets, which a new leader never reports too low (KIP-207).
@@ -6,7 +6,14 @@
 
 import { partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
-import { batchPositions } from '@moldau/protocol/records';
+import { CompressionError } from '@moldau/protocol/compression';
+import {
+  batchNextOffset,
+  batchPositions,
+  openBatch,
+  RecordError,
+  type RecordView,
+} from '@moldau/protocol/records';
 import type { Cluster, PartitionInfo, RequestOptions } from '../../cluster/cluster.ts';
 import { fetchPartition } from '../../cluster/fetch-partition.ts';
 import { brokerError, clientError } from '../../errors/kafka-error.ts';
@@ -29,16 +36,23 @@ const SCAN_BYTES = 1024 * 1024;
 /** They apply to each request. */
 type ReaderOptions = Pick<RequestOptions, 'signal' | 'timeout'>;
 
+type FoundRecord = Pick<RecordView, 'offset' | 'timestamp' | 'key' | 'value'>;
+
+interface RecordReader {
+  /** Yields the readable records that the log has at these offsets. It fetches each batch once. */
+  recordsAt(offsets: readonly number[]): AsyncIterable<FoundRecord>;
+}
+
 /** Returns a reader whose methods throw KafkaError. After a retriable one, repeat the whole check. */
 export function openLogReader(
   cluster: Cluster,
   partition: TopicPartition,
   options: ReaderOptions,
-): LogReader {
+): LogReader & RecordReader {
   return new LeaderLogReader(cluster, partition, options);
 }
 
-class LeaderLogReader implements LogReader {
+class LeaderLogReader implements LogReader, RecordReader {
   readonly #cluster: Cluster;
   readonly #partition: TopicPartition;
   readonly #options: ReaderOptions;
@@ -75,6 +89,28 @@ class LeaderLogReader implements LogReader {
         if (batch.offset >= to) return;
         if (batch.nextOffset > offset && canBeMarked(bytes, at)) yield batch;
         offset = Math.max(offset, batch.nextOffset);
+      }
+    }
+  }
+
+  async *recordsAt(offsets: readonly number[]): AsyncIterable<FoundRecord> {
+    const wanted = new Set(offsets);
+    let nextOffset = 0;
+    for (const offset of offsets.toSorted((a, b) => a - b)) {
+      const bytes = offset < nextOffset ? undefined : await this.#fetch(offset, ONE_BATCH_BYTES);
+      if (bytes === undefined) continue;
+      nextOffset = batchNextOffset(bytes, 0);
+      try {
+        for (const cursor = openBatch(bytes, 0); cursor.next();)
+          if (wanted.has(cursor.offset))
+            yield {
+              offset: cursor.offset,
+              timestamp: cursor.timestamp,
+              key: cursor.key,
+              value: cursor.value,
+            };
+      } catch (error) {
+        if (!(error instanceof RecordError || error instanceof CompressionError)) throw error;
       }
     }
   }

@@ -45,6 +45,13 @@ void test('uses the original topic in the id, and the routed topic in the index 
   ]);
 });
 
+void test('writes a redriven copy as the document of its original', () => {
+  const original = sinkRecord(7, 'k', { n: 1 });
+  const copy = { ...original, offset: 9, generation: 1, original: { offset: 7 } };
+  const options = { idSource: () => 'offset' as const };
+  assert.deepEqual(lines(copy, options), lines(original, options));
+});
+
 void test('changes the index when the day or the topic changes', () => {
   const options = { ...OPTIONS, index: '{topic}-{day}' };
   const name = (topic: string, timestamp: number) =>

@@ -119,12 +119,15 @@ export function toAction(record: DocumentRecord, options: BulkOptions): BulkActi
   // The search engine increments the stored version on each update, so an upsert has no versions. A replica
   // completes its updates, and then replaces the document.
   const versioned = id !== undefined && !options.usesDataStreams && options.method !== 'upsert';
+  // With its own version, a redriven copy would conflict with a replay of its original.
+  const original = idSource === 'offset' ? record.original : undefined;
+  const versionSource = original ? { ...record, generation: 0, ...original } : record;
   return {
     record,
     type,
     id,
     index: indexName(record, options),
-    version: versioned ? getVersion(record, options) : undefined,
+    version: versioned ? getVersion(versionSource, options) : undefined,
   };
 }
 
@@ -148,7 +151,8 @@ export function withoutUnavailableFields({ record, type, id }: BulkAction): unkn
 }
 
 function offsetId(record: SinkRecord): string {
-  return `${record.originalTopic ?? record.topic}+${record.partition}+${uniqueOffset(record)}`;
+  const offset = uniqueOffset(record.original ?? record);
+  return `${record.originalTopic ?? record.topic}+${record.partition}+${offset}`;
 }
 
 function keyId({ key, keySchema }: SinkRecord): string {

@@ -3,7 +3,7 @@
 // Invariant: if a query uses a column that a file lacks, the column is null and the table has a notice.
 
 import type { MetadataColumn } from '../../columns/chunk-builder.ts';
-import type { Problem } from '../../columns/notice-log.ts';
+import type { Position, Problem } from '../../columns/notice-log.ts';
 import { QueryError } from '../../query-error.ts';
 import { InferredTable, type RowRequest, type RowSource } from '../inferred-table.ts';
 import { inspectTopic } from '../inspect-topic.ts';
@@ -90,6 +90,7 @@ export async function openArchiveTable(
         valuesOnly,
         followsCompaction: true,
         skipsRedriven: true,
+        isReplaced: (position: Position) => archive.replaces(position),
       };
       for await (const fetched of readRecords(live)) {
         const records = fetched.filter((record) => !archive.replaces(record));

@@ -4,6 +4,7 @@
 
 import { REDRIVE_FOR_HEADER } from '@moldau/protocol/records/dead-letter';
 import type { Problem } from '../../columns/notice-log.ts';
+import { reportRedriven } from '../read-records.ts';
 import type { TopicDecoder } from '../topic-decoder.ts';
 import type { Table, TableContext, TableReference } from '../table.ts';
 import { openTopicTable } from '../topic-table.ts';
@@ -36,8 +37,8 @@ async function findLatest(topic: StateTopic, keys: TopicDecoder): Promise<Select
       const key = identifyKey(keys, record);
       // A copy that was redriven for one sink is old. It counts only if the key has nothing else.
       const isRedriven = record.headers.some((header) => header.key === REDRIVE_FOR_HEADER);
-      if (isRedriven && (key === null || index.get(key).length > 0)) continue;
-      if (key !== null) index.set(key, toKeyVersion(record));
+      if (isRedriven && (key === null || index.get(key).length > 0)) reportRedriven(topic.notices, record);
+      else if (key !== null) index.set(key, toKeyVersion(record));
       else if (record.value !== null) topic.notices.add(NO_KEY, record, 'latest() omits such records.');
     }
   }
