@@ -99,6 +99,7 @@ export interface DescribeMirrorsResponse extends Flexible {
   drillReason: string | null;
   schemaRegistryUrls: string[];
   isSchemaRegistryUsed: boolean;
+  ownerEpoch: number;
 }
 
 export interface ListenerEndpoint extends Flexible {
@@ -202,6 +203,7 @@ export function newDescribeMirrorsResponse(
     drillReason: init.drillReason ?? null,
     schemaRegistryUrls: init.schemaRegistryUrls ?? [],
     isSchemaRegistryUsed: init.isSchemaRegistryUsed ?? false,
+    ownerEpoch: init.ownerEpoch ?? -1,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -379,6 +381,7 @@ function readDescribeMirrorsResponse(r: Reader, v: number): DescribeMirrorsRespo
     drillReason: null,
     schemaRegistryUrls: [],
     isSchemaRegistryUsed: false,
+    ownerEpoch: -1,
   };
   for (let count = r.tagCount(); count > 0; count--) {
     const tag = r.uvarint('tag');
@@ -403,6 +406,10 @@ function readDescribeMirrorsResponse(r: Reader, v: number): DescribeMirrorsRespo
       case 3:
         m.isSchemaRegistryUsed = r.bool('isSchemaRegistryUsed');
         r.expectTagEnd(end, 'isSchemaRegistryUsed');
+        break;
+      case 4:
+        m.ownerEpoch = r.int64('ownerEpoch');
+        r.expectTagEnd(end, 'ownerEpoch');
         break;
       default:
         m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
@@ -429,7 +436,7 @@ function writeDescribeMirrorsResponse(w: Writer, m: DescribeMirrorsResponse, v: 
   w.compactArrayLength(m.recoveryPoints, 'recoveryPoints');
   writeArray(w, v, writeDescribedRecoveryPoint, m.recoveryPoints, 'recoveryPoints');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1, 2, 3]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1, 2, 3, 4]);
   const has0 = m.lastFailoverMs !== 0;
   if (has0) count++;
   const has1 = m.drillReason !== null;
@@ -438,6 +445,8 @@ function writeDescribeMirrorsResponse(w: Writer, m: DescribeMirrorsResponse, v: 
   if (has2) count++;
   const has3 = m.isSchemaRegistryUsed;
   if (has3) count++;
+  const has4 = m.ownerEpoch !== -1;
+  if (has4) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
   if (has0) {
@@ -464,7 +473,13 @@ function writeDescribeMirrorsResponse(w: Writer, m: DescribeMirrorsResponse, v: 
     w.bool(m.isSchemaRegistryUsed, 'isSchemaRegistryUsed');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 3, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 3, 4);
+  if (has4) {
+    const tag = w.beginTag(4);
+    w.int64(m.ownerEpoch, 'ownerEpoch');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 4, Infinity);
 }
 
 function readListenerEndpoint(r: Reader, _v: number): ListenerEndpoint {

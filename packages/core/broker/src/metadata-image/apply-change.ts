@@ -26,6 +26,7 @@ import { forkMap } from './image-map.ts';
 import type {
   BrokerImage,
   ConfigOverrides,
+  DrillKind,
   EntityQuotas,
   MetadataImage,
   PartitionImage,
@@ -92,6 +93,8 @@ export class ImageDraft {
   readonly #standbys: DraftMap<string, StandbyImage>;
   #sharedProducerIdsBelow: number;
   #lastFailoverMs: number;
+  #ownerEpoch: number;
+  #drill: DrillKind | null;
   readonly #deletedTopicIds: { readonly before: readonly string[]; readonly added: string[] };
   readonly #deletedTopicEpochs: DraftMap<string, number>;
   /** Partition lists that this draft has copied. Only these may be modified in place. */
@@ -127,6 +130,8 @@ export class ImageDraft {
     this.#standbys = new DraftMap(image.standbys);
     this.#sharedProducerIdsBelow = image.sharedProducerIdsBelow;
     this.#lastFailoverMs = image.lastFailoverMs;
+    this.#ownerEpoch = image.ownerEpoch;
+    this.#drill = image.drill;
     this.#deletedTopicIds = { before: image.deletedTopicIds, added: [] };
     this.#deletedTopicEpochs = new DraftMap(image.deletedTopicEpochs);
   }
@@ -225,6 +230,14 @@ export class ImageDraft {
         this.#sharedProducerIdsBelow = change.sharedProducerIdsBelow ?? this.#sharedProducerIdsBelow;
         this.#lastFailoverMs = change.lastFailoverMs ?? this.#lastFailoverMs;
         break;
+      case 'owner-changed':
+        assert(
+          Number.isSafeInteger(change.epoch) && change.epoch >= this.#ownerEpoch,
+          `the owner epoch cannot change from ${this.#ownerEpoch} to ${change.epoch}`,
+        );
+        this.#ownerEpoch = change.epoch;
+        this.#drill = change.drill;
+        break;
       case 'producer-ids-allocated':
         assert(Number.isSafeInteger(change.next), `producer ids must not exceed ${Number.MAX_SAFE_INTEGER}`);
         assert(
@@ -279,6 +292,8 @@ export class ImageDraft {
       standbys: this.#standbys.current,
       sharedProducerIdsBelow: this.#sharedProducerIdsBelow,
       lastFailoverMs: this.#lastFailoverMs,
+      ownerEpoch: this.#ownerEpoch,
+      drill: this.#drill,
       deletedTopicIds: added.length === 0 ? before : before.concat(added).slice(-MAX_DELETED_TOPIC_IDS),
       deletedTopicEpochs: this.#deletedTopicEpochs.current,
     };
@@ -462,6 +477,8 @@ export function emptyImage(): MetadataImage {
     standbys: new Map(),
     sharedProducerIdsBelow: 0,
     lastFailoverMs: 0,
+    ownerEpoch: 0,
+    drill: null,
     deletedTopicIds: [],
     deletedTopicEpochs: new Map(),
   };

@@ -5,7 +5,7 @@ import type { AclBinding } from '@moldau/protocol/acls';
 import type { Mirror, MirroredTopic } from '@moldau/protocol/mirror';
 import type { QuotaEntity } from './client-quota-entity.ts';
 import type { DelegationToken, Logouts, ScramCredential, StaticOverride } from './credentials.ts';
-import type { BrokerImage, PartitionImage, StandbyImage } from './image.ts';
+import type { BrokerImage, DrillKind, PartitionImage, StandbyImage } from './image.ts';
 
 export type ConfigResource = 'topic' | 'broker' | 'group' | 'client-metrics';
 
@@ -89,4 +89,5 @@ export type MetadataChange =
       readonly sharedProducerIdsBelow?: number;
       readonly lastFailoverMs?: number;
     }
+  | { readonly kind: 'owner-changed'; readonly epoch: number; readonly drill: DrillKind | null }
   | { readonly kind: 'producer-ids-allocated'; readonly next: number };

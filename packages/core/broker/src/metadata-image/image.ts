@@ -71,6 +71,9 @@ export interface StandbyImage {
   readonly isAwaited: boolean;
 }
 
+/** Why a node is not the owner of its history. owner/drills.ts describes each kind. */
+export type DrillKind = 'restored' | 'copied' | 'replaced';
+
 export interface MetadataImage extends MirrorImage {
   readonly version: number;
   /** The cluster ID: 16 bytes as base64url. */
@@ -126,6 +129,10 @@ export interface MetadataImage extends MirrorImage {
   readonly sharedProducerIdsBelow: number;
   /** When a mirror of this cluster last failed over, or 0. It outlives the mirror. */
   readonly lastFailoverMs: number;
+  /** Orders the owners of this history. It starts at 0, and only a takeover raises it. */
+  readonly ownerEpoch: number;
+  /** Set from when this node learns that it is not the owner, until it takes over or becomes a standby. */
+  readonly drill: DrillKind | null;
   /** The standbys of this node, by standby id. */
   readonly standbys: ReadonlyMap<string, StandbyImage>;
   /**

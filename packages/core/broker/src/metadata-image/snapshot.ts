@@ -24,6 +24,7 @@ import {
 import type {
   BrokerImage,
   ConfigOverrides,
+  DrillKind,
   EntityQuotas,
   MetadataImage,
   PartitionImage,
@@ -82,6 +83,8 @@ interface SnapshotDocument {
   readonly standbys: readonly (readonly [id: string, standby: StandbyImage])[];
   readonly sharedProducerIdsBelow: number;
   readonly lastFailoverMs: number;
+  readonly ownerEpoch?: number;
+  readonly drill?: DrillKind | null;
   readonly deletedTopicIds: readonly string[];
   readonly deletedTopicEpochs: readonly (readonly [name: string, leaderEpoch: number])[];
 }
@@ -136,6 +139,8 @@ function encodeDocument(image: MetadataImage): JsonFragments {
     standbys: jsonArray(image.standbys.entries()),
     sharedProducerIdsBelow: jsonValue(image.sharedProducerIdsBelow),
     lastFailoverMs: jsonValue(image.lastFailoverMs),
+    ownerEpoch: jsonValue(image.ownerEpoch),
+    drill: jsonValue(image.drill),
     deletedTopicIds: jsonValue(image.deletedTopicIds),
     deletedTopicEpochs: jsonArray(image.deletedTopicEpochs.entries()),
     clientQuotas: jsonArray(
@@ -190,6 +195,8 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
     standbys: new Map(document.standbys),
     sharedProducerIdsBelow: document.sharedProducerIdsBelow,
     lastFailoverMs: document.lastFailoverMs,
+    ownerEpoch: document.ownerEpoch ?? 0,
+    drill: document.drill ?? null,
     deletedTopicIds: document.deletedTopicIds,
     deletedTopicEpochs: new Map(document.deletedTopicEpochs),
     acls: new Map(document.acls.map((acl) => [aclKey(acl), acl])),

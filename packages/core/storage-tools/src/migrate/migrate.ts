@@ -317,6 +317,8 @@ function remainingMetadataChanges(source: MetadataImage, target: MetadataImage):
       sharedProducerIdsBelow: source.sharedProducerIdsBelow,
       lastFailoverMs: source.lastFailoverMs,
     });
+  if (source.ownerEpoch > 0 || source.drill !== null)
+    changes.push({ kind: 'owner-changed', epoch: source.ownerEpoch, drill: source.drill });
   if (source.nextProducerId > target.nextProducerId)
     changes.push({ kind: 'producer-ids-allocated', next: source.nextProducerId });
   changes.push({ kind: 'cluster-created', clusterId: source.clusterId });

@@ -31,7 +31,7 @@ import {
   PostgresOwnership,
   type Statement,
 } from '@moldau/broker/cluster-storage';
-import type { MetadataChange, MetadataImage } from '@moldau/broker/metadata';
+import { type MetadataChange, type MetadataImage, planTakeover } from '@moldau/broker/metadata';
 import type { RecoveryContext } from './open-recovery.ts';
 import { listLogObjects } from './verify.ts';
 
@@ -123,7 +123,7 @@ export async function takeOver(context: RecoveryContext, acceptDataLoss: boolean
   const { generation, token } = await claimBucket(tables, generations, random);
   await endSessions(metadata, inherited);
   await metadata.propose((image) => ({
-    changes: epochAndProducerIdChanges(image, known, generation),
+    changes: [...epochAndProducerIdChanges(image, known, generation), planTakeover(image, clock.now())],
     response: undefined,
   }));
   // Give the old cluster's brokers time to exit, so that the search for orphans below also finds the last

@@ -331,8 +331,8 @@ async function openSource(
     onCommitted: (counts) => counts.forEach((added, topic) => count(topic, added)),
   });
   // A source acknowledges what it has sent, so the original of a drill would never get those records.
-  let drillCheck: Promise<void> | undefined;
-  const checkDrill = (): Promise<void> =>
+  let drillCheck: Promise<unknown> | undefined;
+  const checkDrill = (): Promise<unknown> =>
     (drillCheck ??= rejectDrill(kafka, {}).catch((error: unknown) => {
       drillCheck = undefined;
       throw error;

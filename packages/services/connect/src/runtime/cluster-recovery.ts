@@ -23,12 +23,14 @@ interface RecoveryQuery {
 /**
  * Call it before a connector changes its external system, which belongs to the original of a drill.
  *
+ * @returns the owner epoch, which only a takeover raises. Apache Kafka has none.
  * @throws RetriableError if the cluster is a drill, or KafkaError
  */
-export async function rejectDrill(kafka: Kafka, query: RecoveryQuery): Promise<void> {
-  const { drillReason } = await describeRecovery(kafka, query);
+export async function rejectDrill(kafka: Kafka, query: RecoveryQuery): Promise<number | undefined> {
+  const { drillReason, ownerEpoch } = await describeRecovery(kafka, query);
   if (drillReason !== null)
     throw new RetriableError(`The connector leaves its external system unchanged. ${drillReason}`);
+  return ownerEpoch < 0 ? undefined : ownerEpoch;
 }
 
 /** @throws KafkaError */

@@ -50,7 +50,7 @@ function* writeDescribeMirrorsResponse(
   w.compactArrayLength(m.recoveryPoints, 'recoveryPoints');
   yield* writeArray(w, v, writeDescribedRecoveryPoint, m.recoveryPoints, 'recoveryPoints');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1, 2, 3]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1, 2, 3, 4]);
   const has0 = m.lastFailoverMs !== 0;
   if (has0) count++;
   const has1 = m.drillReason !== null;
@@ -59,6 +59,8 @@ function* writeDescribeMirrorsResponse(
   if (has2) count++;
   const has3 = m.isSchemaRegistryUsed;
   if (has3) count++;
+  const has4 = m.ownerEpoch !== -1;
+  if (has4) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
   if (has0) {
@@ -85,7 +87,13 @@ function* writeDescribeMirrorsResponse(
     w.bool(m.isSchemaRegistryUsed, 'isSchemaRegistryUsed');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 3, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 3, 4);
+  if (has4) {
+    const tag = w.beginTag(4);
+    w.int64(m.ownerEpoch, 'ownerEpoch');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 4, Infinity);
 }
 
 function* writeDescribedDefinition(

@@ -136,6 +136,7 @@ export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrors
         access.isAllowed(context, AclOperation.DESCRIBE, ResourceType.TOPIC, topic);
       return newDescribeMirrorsResponse({
         drillReason: isCopy ? explainCopy(topic) : await explainDrill(broker),
+        ownerEpoch: metadata.image.ownerEpoch,
         lastFailoverMs: metadata.image.lastFailoverMs,
         recoveryPoints: listRecoveryPoints(mirrors),
         schemaRegistryUrls: [...(config.schemaRegistry.advertisedUrls ?? [])],
@@ -145,6 +146,7 @@ export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrors
     const { host } = mirrors;
     // Even a denied client gets these. A mirror needs them to detect itself and to avoid producer ids.
     const response = newDescribeMirrorsResponse({
+      ownerEpoch: metadata.image.ownerEpoch,
       processId: host?.processId ?? '',
       nextProducerId: metadata.image.nextProducerId - (metadata.image.nextProducerId % PRODUCER_ID_RANGE),
     });

@@ -22,6 +22,7 @@ import { freezesNode, isFrozen } from '../../metadata-image/mirrored-topic.ts';
 import { importCredentials, importOverrides } from '../../security/scram-credentials.ts';
 import { EPOCH_MARGIN, followTopics, type MirrorContext, raiseEpochs } from './mirrored-topics.ts';
 import { NewHistory } from './new-history.ts';
+import { planTakeover } from './owner-epoch.ts';
 import { separateProducerIds } from './producer-ids.ts';
 import { deleteTopics } from './topics.ts';
 
@@ -337,6 +338,7 @@ function closeTopics(
   );
   return [
     ...raised,
+    ...('state' in scope || failover !== undefined ? [planTakeover(image, nowMs)] : []),
     {
       kind: 'mirrors-changed',
       mirrors:
