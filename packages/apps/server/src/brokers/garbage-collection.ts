@@ -6,9 +6,15 @@
 // garbage. It also lets the young generation reach 128 MB, where a minor collection takes several ms for each
 // MB that survives.
 //
-// Invariants: no timer of this module keeps the process alive.
+// Invariants:
+// - No timer of this module keeps the process alive.
+// - The flags have their defaults while a module is compiled. V8 rejects cached code that was compiled with
+//   other flags, so a broker and the other commands would keep replacing each other's compile cache.
+import { registerHooks } from 'node:module';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+
+type Flags = Readonly<Record<string, number>>;
 
 const MB = 2 ** 20;
 const INTERVAL_MS = 250;
@@ -24,17 +30,11 @@ const YOUNG = { bytes: 3.5 * MB, busyBytes: 15 * MB, busyBytesPerSecond: 8 * MB 
 const STARTUP_GC_DELAY_MS = 10_000;
 /** The broker is idle if its event loop utilization is below this fraction. */
 const IDLE_UTILIZATION = 0.05;
+const DEFAULT_FLAGS: Flags = { 'heap-growing-percent': 0, 'semi-space-growth-factor': 2 };
 
-/**
- * Starts the tuning. Call it after the broker's modules are loaded, because V8 rejects cached code that was
- * compiled with other flags.
- */
+/** Starts the tuning, which lasts until the process exits. */
 export function tuneGarbageCollection(engine: 'local' | 'cluster'): void {
-  const flags = new Map([['semi-space-growth-factor', 2]]);
-  const set = (name: string, value: number): void => {
-    if (flags.get(name) !== value) setFlagsFromString(`--${name}=${value}`);
-    flags.set(name, value);
-  };
+  const setFlags = createFlagSetter();
   let [oldBytes, garbagePerSecond] = [0, 0];
   const adjust = (): void => {
     const spaces = new Map(getHeapSpaceStatistics().map((space) => [space.space_name, space]));
@@ -44,13 +44,35 @@ export function tuneGarbageCollection(engine: 'local' | 'cluster'): void {
     oldBytes = old.space_used_size;
     const youngBytes = young.space_used_size + young.space_available_size;
     const { growthPercent, growsYoung } = chooseGrowth({ oldBytes, youngBytes, garbagePerSecond });
-    set('heap-growing-percent', growthPercent);
-    // V8 reads `--max-semi-space-size` only at startup. A cluster's requests wait for remote services, and
-    // would outlive a small young generation.
-    set('semi-space-growth-factor', growsYoung || engine === 'cluster' ? 2 : 1);
+    setFlags({
+      'heap-growing-percent': growthPercent,
+      // V8 reads `--max-semi-space-size` only at startup. A cluster's requests wait for remote services, and
+      // would outlive a small young generation.
+      'semi-space-growth-factor': growsYoung || engine === 'cluster' ? 2 : 1,
+    });
   };
   adjust();
   setInterval(adjust, INTERVAL_MS).unref();
+}
+
+/** The flags that the returned function sets are suspended in each event loop turn that loads a module. */
+function createFlagSetter(): (flags: Flags) => void {
+  let [wanted, current] = [DEFAULT_FLAGS, DEFAULT_FLAGS];
+  const apply = (flags: Flags): void => {
+    for (const [name, value] of Object.entries(flags))
+      if (current[name] !== value) setFlagsFromString(`--${name}=${value}`);
+    current = flags;
+  };
+  registerHooks({
+    load(url, context, next) {
+      if (current !== DEFAULT_FLAGS && url.startsWith('file:')) {
+        apply(DEFAULT_FLAGS);
+        setImmediate(() => apply(wanted));
+      }
+      return next(url, context);
+    },
+  });
+  return (flags) => apply((wanted = flags));
 }
 
 /** @param heap the use of the old generation, the young one's capacity, and what major collections free */
