@@ -29,8 +29,8 @@ const staticImports = (file: string): string[] =>
     ),
   ].map(([, from]) => from!);
 
-test('main.js imports only node:module, so that it can check the Node.js version', () => {
-  assert.deepEqual(staticImports('main.js'), ['node:module']);
+test('main.js has no static import, so that it can check the Node.js version', () => {
+  assert.deepEqual(staticImports('main.js'), []);
 });
 
 test('imports no @moldau package, and declares each third-party package with a version', () => {

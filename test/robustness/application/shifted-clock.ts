@@ -7,7 +7,6 @@ import childProcess, { type ChildProcess, type ForkOptions } from 'node:child_pr
 import { readFileSync } from 'node:fs';
 import { flushCompileCache, syncBuiltinESMExports } from 'node:module';
 import { NodeClock } from '@moldau/runtime/node';
-import { OWN_IMPORTS } from '../../harness/serve-command.ts';
 
 const readShiftMs = (): number => Number(readFileSync(process.env['CLOCK_SHIFT_FILE']!, 'utf8'));
 const initialShiftMs = readShiftMs();
@@ -48,7 +47,7 @@ childProcess.fork = new Proxy(childProcess.fork, {
   apply(fork, _, args: [string, ForkOptions]) {
     const [program, options] = args;
     if (!program.includes('connect-process')) return fork(...args);
-    const execArgv = [...options.execArgv!, OWN_IMPORTS, '--import', import.meta.url];
+    const execArgv = [...options.execArgv!, '--import', import.meta.url];
     const env = { ...options.env, CLOCK_SHIFT_FILE: process.env['CLOCK_SHIFT_FILE'] };
     return (worker = fork(program, { ...options, execArgv, env }));
   },

@@ -5,7 +5,6 @@ import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { OWN_IMPORTS } from '../../../harness/serve-command.ts';
 
 const MAIN = fileURLToPath(new URL('../../../../packages/apps/cli/bin/moldau.mjs', import.meta.url));
 /** A command that runs longer than this is considered hung. */
@@ -40,7 +39,7 @@ export function createCli(
   };
   return (args, options = {}) =>
     new Promise((resolve, reject) => {
-      const child = spawn(process.execPath, [OWN_IMPORTS, MAIN, ...args], {
+      const child = spawn(process.execPath, [MAIN, ...args], {
         env,
         stdio: ['pipe', 'pipe', 'pipe'],
         timeout: TIMEOUT_MS,

@@ -5,7 +5,12 @@
 // - The process is killed if this process exits first.
 // - Secrets reach the process through IPC, never through its command line or environment.
 import { type ChildProcess, fork, type ForkOptions, type Serializable } from 'node:child_process';
-import { killIfOrphaned, lowerPriority, sendToChild } from '@moldau/runtime/node/child-program';
+import {
+  killIfOrphaned,
+  lowerPriority,
+  sendToChild,
+  STARTUP_FLAGS,
+} from '@moldau/runtime/node/child-program';
 import { programPath } from '../program-path.ts';
 import type { ProcessEvents } from './supervisor.ts';
 
@@ -28,9 +33,10 @@ export class ForkedProcess<Sent extends Serializable, Received> {
   #failure: string | undefined;
 
   constructor(program: Parameters<typeof programPath>[0], options: ForkedProcessOptions<Received>) {
-    const { niceness = 0, onMessage, onStderr, onExit, ...forkOptions } = options;
+    const { execArgv = [], niceness = 0, onMessage, onStderr, onExit, ...forkOptions } = options;
     const child = (this.#child = fork(programPath(program), {
       ...forkOptions,
+      execArgv: [...STARTUP_FLAGS, ...execArgv],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     }));
     lowerPriority(child, niceness);

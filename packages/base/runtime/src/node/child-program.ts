@@ -8,6 +8,11 @@ import { type ChildProcess, type Serializable, spawn } from 'node:child_process'
 import { writeFile } from 'node:fs/promises';
 import { getPriority, setPriority } from 'node:os';
 
+/** The flags of Node.js that speed up a child's start in a checkout. A bundle has too few files to gain. */
+export const STARTUP_FLAGS: readonly string[] = import.meta.url.endsWith('.ts')
+  ? [`--import=${new URL('import-hook.ts', import.meta.url).href}`]
+  : [];
+
 /** How long a child may outlive a parent that was killed. It is longer than a graceful exit takes. */
 const ORPHAN_TIMEOUT_SECONDS = 8;
 /**

@@ -11,7 +11,12 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { freeResponse } from '@moldau/client/cluster';
-import { killIfOrphaned, preferForOomKill, sendToChild } from '@moldau/runtime/node/child-program';
+import {
+  killIfOrphaned,
+  preferForOomKill,
+  sendToChild,
+  STARTUP_FLAGS,
+} from '@moldau/runtime/node/child-program';
 import { siblingProgram } from '@moldau/runtime/node/worker-thread';
 import type { QueryRequest } from '../query.ts';
 import type { FetchedBatches } from '../source/topic-source.ts';
@@ -43,6 +48,7 @@ export function startQueryProcess(request: QueryRequest, events: ProcessEvents):
   const compileCache = ownCache && (hasFileAccess ? dirname(ownCache) : join(ownCache, 'sql'));
   const child = fork(siblingProgram(import.meta.url, 'query-program'), {
     execArgv: [
+      ...STARTUP_FLAGS,
       '--no-warnings',
       // Decoded records die young. More room for them only keeps more fetched batches in memory.
       '--max-semi-space-size=8',
