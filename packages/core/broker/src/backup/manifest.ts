@@ -87,6 +87,7 @@ export interface Chunk {
  * Why a backup cannot be written or restored:
  * - `DAMAGED`: an object is missing or invalid.
  * - `UNSUPPORTED_FORMAT`: an older or a newer release wrote the backup.
+ * - `WRONG_KEY`: an object has another key than the reader, or only one of them has a key.
  * - `NOT_OWNER`: another data directory writes the backup.
  * - `TOO_LARGE`: an object would exceed the size that a restore accepts.
  * - `NO_POINT`: there is no consistent point, or none at the requested time.
@@ -95,6 +96,7 @@ export interface Chunk {
 export type BackupErrorCode =
   | 'DAMAGED'
   | 'UNSUPPORTED_FORMAT'
+  | 'WRONG_KEY'
   | 'NOT_OWNER'
   | 'TOO_LARGE'
   | 'NO_POINT'

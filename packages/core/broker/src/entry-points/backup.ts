@@ -1,6 +1,7 @@
 // The continuous backup, and what a restore needs to read it.
 
 export { Backup } from '../backup/backup.ts';
+export { BackupCipher } from '../backup/backup-cipher.ts';
 export { BackupStore, type Download, downloadInOrder } from '../backup/backup-store.ts';
 export {
   BackupError,
