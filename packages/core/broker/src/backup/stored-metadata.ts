@@ -15,7 +15,7 @@ import type { MetadataImage, TopicImage } from '../metadata-image/image.ts';
 import { decodeSnapshot, encodeSnapshotChunks } from '../metadata-image/snapshot.ts';
 import { validateTopicName } from '../metadata-image/topic-name.ts';
 import { configCipher, mapImage, undecryptedConfigs } from '../metadata/postgres/config-cipher.ts';
-import { ENCRYPTED_PREFIX } from '../security/value-cipher.ts';
+import { ENCRYPTED_PREFIX } from '@moldau/runtime/value-cipher';
 import { BackupError, damageError } from './manifest.ts';
 
 const KEY_BYTES = 32;

@@ -7,7 +7,7 @@
 // Invariant: only the object that has created a permit can decrypt a text for it.
 import { createECDH, createHash, type ECDH } from 'node:crypto';
 import type { Random } from '@moldau/runtime';
-import { aesGcmCipher, type ValueCipher } from './value-cipher.ts';
+import { aesGcmCipher, type ValueCipher } from '@moldau/runtime/value-cipher';
 
 const PRIVATE_KEY_BYTES = 32;
 const VALUE_NAME = 'switch';

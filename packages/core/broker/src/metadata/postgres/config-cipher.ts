@@ -23,7 +23,7 @@ import {
   ENCRYPTED_PREFIX as PREFIX,
   type ValueCipher,
   type ValueMapper,
-} from '../../security/value-cipher.ts';
+} from '@moldau/runtime/value-cipher';
 import { fingerprintKey, IdentityTables } from './cluster-identity.ts';
 
 /** The name of the object in the bucket that holds the encryption key. */

@@ -19,7 +19,7 @@ import {
 } from '@moldau/protocol/mirror';
 import { type Disk, DiskError, readFileIfExists } from '@moldau/runtime';
 import type { ProcessContext } from '../../api/context.ts';
-import { aesGcmCipher, type ValueCipher } from '../../security/value-cipher.ts';
+import { aesGcmCipher, type ValueCipher } from '@moldau/runtime/value-cipher';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import { listCoordinatorEndpoints } from '../../metadata-image/mirrored-topic.ts';
 import { applyMirrorCommand, type ControllerCommand } from '../../metadata/controller/mirrors.ts';

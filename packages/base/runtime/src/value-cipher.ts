@@ -1,10 +1,10 @@
-// Encrypts secrets in the metadata with AES-256-GCM. An encrypted value is text:
+// Encrypts stored secrets with AES-256-GCM. An encrypted value is text:
 //
 //   moldau-encrypted:v1:<base64 of: nonce (12 bytes) | authentication tag (16 bytes) | ciphertext>
 //
 // Invariant: a value decrypts only under the name with which it was encrypted.
 import { createCipheriv, createDecipheriv } from 'node:crypto';
-import type { Random } from '@moldau/runtime';
+import type { Random } from './random.ts';
 
 export const ENCRYPTED_PREFIX = 'moldau-encrypted:v1:';
 const NONCE_BYTES = 12;
