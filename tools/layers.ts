@@ -26,6 +26,7 @@ const modules: Record<string, readonly string[]> = {
     'network',
     'collectors', // read the state of lower modules: consumer lag and state metrics
     'api',
+    'owner', // whether this node owns its history, or is a drill
     'share', // share partitions and sessions
     'coordinator',
     'peers', // broker-to-broker requests

@@ -632,6 +632,19 @@ tests:
             value: 1
       - { eval_time: 11m, expr: *firing, exp_samples: [] }
 
+  - name: a broker is a drill, and then takes over
+    interval: 1m
+    input_series:
+      - { series: 'moldau_health_problem{job="m",instance="a",check="drill"}', values: 1x6 0x3 }
+    promql_expr_test:
+      - { eval_time: 4m, expr: *firing, exp_samples: [] }
+      - eval_time: 5m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauDrill",severity="warning",job="m",instance="a",check="drill"}'
+            value: 1
+      - { eval_time: 8m, expr: *firing, exp_samples: [] }
+
   - name: a backup falls behind, and then catches up
     interval: 1m
     input_series:

@@ -389,6 +389,15 @@ groups:
             Replace the certificate of listener {{ $labels.listener }} on {{ $labels.instance }}.
           runbook_url: docs/operations/runbook.md#moldaucertificateexpiring
 
+      - alert: MoldauDrill
+        expr: moldau_health_problem{check="drill"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A broker is not the owner of its data.
+          description: '{{ $labels.instance }} runs no connectors and writes no backup.'
+          runbook_url: docs/operations/runbook.md#moldaudrill
+
       - alert: MoldauBackupStale
         expr: moldau_backup_age_seconds > 60
         for: 10m

@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { planDrill } from '@moldau/broker/metadata';
 import {
   defineSink,
   defineSource,
@@ -44,7 +45,10 @@ test('a sink follows the rewind of a standby only after a failover whose primary
     };
     await send(source, ['1']);
     // Becoming a standby ends an earlier drill.
-    await target.kafka.admin.configs.alter({ type: 'broker', name: '', set: { 'moldau.drill': 'true' } });
+    await contextOf(target).metadata.propose((image) => ({
+      changes: planDrill(image, 'restored'),
+      response: 0,
+    }));
     await target.follow(source, { standby: true });
     await world.sleep(5 * SECOND);
     await target.brokers.stop(0);
@@ -77,7 +81,7 @@ for (const ending of ['the primary stops', 'an operator ends it'])
       } else {
         await target.alter('delete');
         for (const call of calls) await assert.rejects(call, /is a drill/);
-        await target.kafka.admin.configs.alter({ type: 'broker', name: '', remove: ['moldau.drill'] });
+        await contextOf(target).owner.takeOver(false);
       }
       for (const call of calls) await call();
     }));
@@ -103,6 +107,11 @@ test('a source sees a failover that returns to its range of producer ids after a
     await target.brokers.start(0);
     assert.deepEqual(await startSession(), { range, hasFailedOver: true });
   }));
+
+function contextOf({ brokers: { cluster } }: Side) {
+  assert('powerCut' in cluster);
+  return cluster.running.brokers[0]!.context;
+}
 
 /** Starts a source that leaves its context to the test. */
 async function openSource({ kafka }: Side) {

@@ -349,10 +349,6 @@ export const COMMANDS: CommandTable = {
         summary: "show or reset the cluster's CA and keys",
         add: async (parent) => (await import('./cluster/identity.ts')).addClusterIdentity(parent),
       },
-      takeover: {
-        summary: 'make a restored or stale database the owner of the bucket',
-        add: async (parent) => (await import('./cluster/takeover.ts')).addClusterTakeover(parent),
-      },
     },
   },
   cdc: {
@@ -519,6 +515,10 @@ export const COMMANDS: CommandTable = {
   restore: {
     summary: 'build a data directory from the continuous backup of a single node',
     add: async (parent) => (await import('./restore.ts')).addRestore(parent),
+  },
+  takeover: {
+    summary: 'make a restored node, a copy or a standby the real one',
+    add: async (parent) => (await import('./takeover.ts')).addTakeover(parent),
   },
   'dump-log': {
     summary: 'print the contents of log files and report corruption',

@@ -100,7 +100,7 @@ export function toView(report: RestoreReport, { data, takeover }: RestoreCommand
   if (takeover !== true)
     lines.push(
       'Without --takeover, this is a drill, on which connectors wait. If it replaces the original, start it ' +
-        'and run "moldau configs unset brokers moldau.drill".',
+        'and run "moldau takeover".',
     );
   if (omittedConfigs.length > 0)
     lines.push(`These configs contain or need passwords. Set them again: ${omittedConfigs.join(', ')}.`);

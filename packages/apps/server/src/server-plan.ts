@@ -8,6 +8,7 @@ import { resolve, sep } from 'node:path';
 import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config';
 import type { LogLevel } from '@moldau/broker/log-level';
 import { type Address, formatAddress } from '@moldau/runtime';
+import { NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk } from '@moldau/runtime/node/files';
 import { isBucketUrl } from './brokers/backup-location.ts';
 import type { BrokerDeps, BrokerHost, BrokerSpec, ConfigSource, HostDeps } from './brokers/broker-host.ts';
@@ -49,6 +50,15 @@ interface PlanDeps extends BrokerDeps {
 export async function planServer(options: ServerOptions, deps: PlanDeps): Promise<ServerPlan> {
   const userConfig = readConfig(options, deps);
   const location = resolveLocation(options, userConfig.config);
+  const backup = toBackupSpec(options, location.data);
+  if (backup !== undefined) {
+    const { checkEmptyDisk } = await import('./brokers/empty-disk.ts');
+    await checkEmptyDisk(location.data, backup, {
+      clock: deps.clock,
+      random: new NodeRandom(),
+      disk: new NodeDisk(),
+    });
+  }
   let secureMode: SecureMode | undefined;
   if (options.secure === true) {
     const { findSecureModeConflict, createSecureMode } = await import('./secure/secure-mode.ts');
@@ -68,7 +78,7 @@ export async function planServer(options: ServerOptions, deps: PlanDeps): Promis
     securityDirectory: secureMode?.directory,
     brokers: options.brokers ?? 1,
     durability: options.durability ?? 'fsync',
-    backup: toBackupSpec(options, location.data),
+    backup,
     exposureLockReason: explainExposureLock(options, config, isExposed),
     cluster: toClusterOptions(options),
   };

@@ -67,6 +67,18 @@ export interface DiskLock {
   release(): Promise<void>;
 }
 
+/** What tells a file from a copy of it. A snapshot of its volume has the same inode and birth time. */
+export interface FileIdentity {
+  /** The absolute path, without symbolic links. */
+  readonly path: string;
+  readonly inode: string;
+  readonly birthTime: string;
+  /** Undefined if the system has no machine id, as in most containers. */
+  readonly machine: string | undefined;
+  /** Identifies the file system until the machine restarts. Undefined except on Linux. */
+  readonly mount: string | undefined;
+}
+
 export interface Disk {
   open(path: string, options: OpenOptions): Promise<DiskFile>;
   /**
@@ -79,6 +91,8 @@ export interface Disk {
   exists(path: string): Promise<boolean>;
   /** Returns the size of a file in bytes without opening it. Throws NOT_FOUND if the file does not exist. */
   fileSize(path: string): Promise<number>;
+  /** Absent if the disk cannot tell a file from its copy. */
+  identify?(path: string): Promise<FileIdentity>;
   /** Atomically renames a file or directory. Replaces an existing file at `to`. */
   rename(from: string, to: string): Promise<void>;
   /** Creates a hard link `to` for the file at `from`. `to` must not exist. */

@@ -9,6 +9,7 @@ export {
   type DiskFile,
   type OpenOptions,
   type DiskLock,
+  type FileIdentity,
 } from './disk.ts';
 export type {
   Address,

@@ -83,7 +83,7 @@ const cluster = defineProcedure({
     verify: `${PAGE}#the-restore-drill moldau cluster verify`,
     drill: `${PAGE}#the-restore-drill --read-only`,
     cleanUp: `${PAGE}#the-restore-drill dropdb`,
-    preview: `${PAGE}#restoring-from-a-backup moldau cluster takeover`,
+    preview: `${PAGE}#restoring-from-a-backup moldau takeover`,
     takeover: `${PAGE}#restoring-from-a-backup takeover --accept-data-loss`,
   },
   async run(site, blocks) {

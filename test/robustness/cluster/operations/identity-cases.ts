@@ -227,7 +227,7 @@ async function secureRestore(deployment: Deployment): Promise<void> {
   const b = new Machine(deployment, 'b');
   assert.match(await succeeds(cluster('verify')), asksForFiles);
   assert.equal((await cluster('verify', '--data', b.data)).status, 1);
-  assert.match(await succeeds(cluster('takeover')), asksForFiles);
+  assert.match(await succeeds(deployment.cli('takeover', ...deployment.clusterFlags(url))), asksForFiles);
   assert.match(await b.copyFrom(a, ['admin.password']).failedStart(url), /is not from the cluster's CA/);
   writeFileSync(b.copyFrom(a).file('admin.password'), 'wrong\n');
   assert.match((await cluster('verify', '--data', b.data)).stdout, /does not have the password/);

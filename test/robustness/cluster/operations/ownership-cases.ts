@@ -27,7 +27,7 @@ export const OWNERSHIP_CASES: readonly OperationsCase[] = [
 /** Large enough to be stored in objects. */
 const ORDERS = numberedValues(0, 40, 100_000);
 const FAST_GC = ['--set', 'moldau.cluster.gc.interval.ms=300'];
-const BOTH_CHOICES = /--read-only.*moldau cluster takeover/s;
+const BOTH_CHOICES = /--read-only.*moldau takeover/s;
 
 /** A logical copy refuses to start, cannot do harm in read-only mode, and fences the original on takeover. */
 async function clusterDbCopy(deployment: Deployment): Promise<void> {
@@ -98,7 +98,7 @@ async function failoverBackwards(deployment: Deployment): Promise<void> {
   await until('the broker stops', () => !broker.running);
   for (const directory of ['a', 'empty'])
     assert.match(await deployment.failedStart(directory, { url }), BOTH_CHOICES);
-  const shown = await deployment.cli('cluster', 'takeover', ...deployment.clusterFlags(url));
+  const shown = await deployment.cli('takeover', ...deployment.clusterFlags(url));
   assert.equal(shown.status, 2, shown.stderr);
   assert.match(shown.stdout, /^t +0 +100 +599 +500/m);
   assert.notEqual(await deployment.sql('select blocked from ownership', standby), '');
@@ -336,7 +336,11 @@ async function command<Report>(
   flags: readonly string[],
 ): Promise<Report & { readonly status: number }> {
   const args = [...deployment.clusterFlags(url), ...flags, '-o', 'json'];
-  const { status, stdout, stderr } = await deployment.cli('cluster', name, ...args);
+  const { status, stdout, stderr } = await deployment.cli(
+    ...(name === 'takeover' ? [] : ['cluster']),
+    name,
+    ...args,
+  );
   assert.notEqual(stdout, '', stderr);
   return { ...(JSON.parse(stdout) as Report), status };
 }

@@ -26,10 +26,10 @@ async function olderSchema(deployment: Deployment): Promise<void> {
   assert.match(await deployment.failedStart('a'), message);
   assert.match(await deployment.failedStart('drill', { flags: ['--read-only'] }), message);
   for (const command of [
-    ['status', '--cluster', deployment.url],
+    ['cluster', 'status', '--cluster', deployment.url],
     ['takeover', ...deployment.clusterFlags()],
   ]) {
-    const { status, stderr } = await deployment.cli('cluster', ...command);
+    const { status, stderr } = await deployment.cli(...command);
     assert.notEqual(status, 0);
     assert.match(stderr, message);
   }

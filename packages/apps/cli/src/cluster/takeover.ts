@@ -1,58 +1,50 @@
-// `moldau cluster takeover`: shows which acknowledged offsets a restored or stale database lacks, and makes
+// `moldau takeover`: shows which acknowledged offsets a restored or stale database lacks, and makes
 // that database the owner of the bucket. Brokers can use a bucket only with the database that owns it.
-import type { Command } from 'commander';
 import type { TakeoverReport } from '@moldau/storage-tools/recovery';
-import { localCommand, commandAction } from '../command/client-command.ts';
+import type { CommandContext } from '../command/client-command.ts';
 import { CommandFailure, usageFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { formatCount } from '../output/format.ts';
 import type { View } from '../output/output.ts';
-import { addBucketOptions, withClusterAndBucket, type BucketOptions } from './connection.ts';
+import { withClusterAndBucket, type BucketOptions } from './connection.ts';
 import { describeMissingSecrets, readIdentity, withNotice } from './identity.ts';
 
-interface TakeoverOptions extends BucketOptions {
+export interface DatabaseTakeoverOptions extends BucketOptions {
+  readonly dryRun?: boolean;
   readonly acceptDataLoss?: boolean;
 }
 
-export function addClusterTakeover(parent: Command): void {
-  addBucketOptions(localCommand(parent, 'takeover'))
-    .description(
-      'Make a restored, copied or stale database the owner of the bucket. This stops all brokers ' +
-        'that use the bucket with another database. If records are or may be lost, the command lists ' +
-        'them and changes nothing without --accept-data-loss.',
-    )
-    .option('--accept-data-loss', 'continue although acknowledged records are or may be lost')
-    .action(
-      commandAction<TakeoverOptions>(async ({ output }, options) => {
-        const { takeOver } = await import('@moldau/storage-tools/recovery');
-        const acceptDataLoss = options.acceptDataLoss === true;
-        const [report, notice] = await withClusterAndBucket(
-          options,
-          async (context) =>
-            [
-              await takeOver(context, acceptDataLoss),
-              describeMissingSecrets(await readIdentity(context.database)),
-            ] as const,
-        );
-        await output.show(withNotice(toView(report), notice));
-        if (report.outcome === 'in-use')
-          throw new CommandFailure(
-            EXIT.failed,
-            `Brokers are running on this database, on ${report.runningHosts.join(', ')}. Nothing was changed.`,
-            'Stop them, then run the command again.',
-          );
-        if (report.outcome === 'needs-acceptance')
-          throw usageFailure(
-            'Acknowledged records are or may be lost. Nothing was changed.',
-            'Use the up-to-date database if it still exists. Otherwise add --accept-data-loss.',
-          );
-      }),
+export async function takeOverDatabase(
+  { output }: CommandContext,
+  options: DatabaseTakeoverOptions,
+): Promise<void> {
+  const { takeOver } = await import('@moldau/storage-tools/recovery');
+  const acceptDataLoss = options.acceptDataLoss === true;
+  const [report, notice] = await withClusterAndBucket(
+    options,
+    async (context) =>
+      [
+        await takeOver(context, acceptDataLoss, options.dryRun),
+        describeMissingSecrets(await readIdentity(context.database)),
+      ] as const,
+  );
+  await output.show(withNotice(toView(report), notice));
+  if (report.outcome === 'in-use')
+    throw new CommandFailure(
+      EXIT.failed,
+      `Brokers are running on this database, on ${report.runningHosts.join(', ')}. Nothing was changed.`,
+      'Stop them, then run the command again.',
+    );
+  if (report.outcome === 'needs-acceptance')
+    throw usageFailure(
+      'Acknowledged records are or may be lost. Nothing was changed.',
+      'Use the up-to-date database if it still exists. Otherwise add --accept-data-loss.',
     );
 }
 
 function toView(report: TakeoverReport): View {
   if (report.outcome === 'already-owner')
-    return { data: report, tables: ['This database already owns the bucket. Nothing was changed.'] };
+    return { data: report, tables: ['This database already owns the bucket.'] };
   const right = { align: 'right' } as const;
   const lost = {
     title: 'Acknowledged offsets that this database lacks',

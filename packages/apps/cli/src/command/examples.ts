@@ -135,7 +135,10 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'cluster repair': ['moldau cluster repair orders 3', 'moldau cluster repair orders 3 --accept-data-loss'],
   'cluster verify': ['moldau cluster verify --cluster postgres://db/restored --bucket s3://records'],
   'cluster identity': ['moldau cluster identity --cluster postgres://db/moldau'],
-  'cluster takeover': ['moldau cluster takeover --cluster postgres://db/restored --bucket s3://records'],
+  takeover: [
+    'moldau takeover --dry-run',
+    'moldau takeover --cluster postgres://db/restored --bucket s3://records',
+  ],
   'transactions list': ['moldau transactions list --hanging'],
   'transactions describe': ['moldau transactions describe payments-1'],
   'transactions abort': [

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, globSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, globSync, lstatSync, readFileSync, writeFileSync } from 'node:fs';
 import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
 import { createServer } from 'node:net';
@@ -96,12 +96,18 @@ test('runs connectors from the first one on, through a restart, a crash and a dr
   await copy('3');
   await waitFor(() => call('/metrics'), /^moldau_connect_worker_restarts_total 1$/m);
 
-  await kafka.admin.configs.alter({ type: 'broker', name: '', set: { 'moldau.drill': 'true' } });
-  await waitFor(() => broker.output, /connect\.suspended/);
-  assert.match(await call('/connect/connectors'), /^503.*is a drill/);
-  assert.throws(() => process.kill(pids()[1]!, 0));
-  await kafka.admin.configs.alter({ type: 'broker', name: '', set: { 'moldau.drill': 'false' } });
-  await copy('4');
+  await broker.terminate();
+  const copied = createTempDirectory(t);
+  cpSync(first.data, copied, { recursive: true, filter: (path) => !lstatSync(path).isSocket() });
+  const drill = await serve(t, [], copied);
+  await using drillKafka = drill.connectAdmin();
+  await drillKafka.producer().send('clicks', { value: '4' });
+  assert.match(await drill.call('/connect/connectors'), /^503.*is a drill/);
+  assert.match(await drill.call('/metrics'), /^moldau_health_problem\{check="drill"\} 1$/m);
+  await drill.waitFor(() => drill.call('/api/v1/overview'), /is a drill/);
+  assert.deepEqual(drill.pids(), []);
+  await promisify(execFile)(process.execPath, [MAIN, 'takeover', '-b', drill.brokers.join()]);
+  await drill.waitFor(() => drill.read('connect/clicks.txt'), /4/);
 });
 
 test('apply and /health report a collector that cannot listen, and the probes do not', async (t) => {

@@ -437,4 +437,8 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
     const { updateJobsRequest: request, updateJobsResponse: response } = await import('./update-jobs.ts');
     return { request, response };
   },
+  21011: async () => {
+    const { takeOverRequest: request, takeOverResponse: response } = await import('./take-over.ts');
+    return { request, response };
+  },
 };

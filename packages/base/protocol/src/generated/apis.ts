@@ -110,6 +110,7 @@ export const ApiKey = {
   AcquireSharePermits: 21006,
   ListTopicReaders: 21007,
   UpdateJobs: 21010,
+  TakeOver: 21011,
 } as const;
 
 export type ApiName = keyof typeof ApiKey;
@@ -1060,6 +1061,15 @@ const API_LIST: readonly Api[] = [
   {
     key: 21010,
     name: 'UpdateJobs',
+    lowestVersion: 0,
+    highestVersion: 0,
+    flexibleFrom: 0,
+    listeners: ['broker'],
+    latestVersionUnstable: false,
+  },
+  {
+    key: 21011,
+    name: 'TakeOver',
     lowestVersion: 0,
     highestVersion: 0,
     flexibleFrom: 0,

@@ -114,4 +114,5 @@ export const INCREMENTAL_CODECS: Readonly<Record<number, () => Promise<Increment
   21006: async () => (await import('./incremental/acquire-share-permits.ts')).acquireSharePermitsIncremental,
   21007: async () => (await import('./incremental/list-topic-readers.ts')).listTopicReadersIncremental,
   21010: async () => (await import('./incremental/update-jobs.ts')).updateJobsIncremental,
+  21011: async () => (await import('./incremental/take-over.ts')).takeOverIncremental,
 };

@@ -29,9 +29,11 @@ import {
   DiskError,
   type DiskFile,
   type DiskLock,
+  type FileIdentity,
   type OpenOptions,
 } from '../disk.ts';
 import { diskCall, diskError, getErrno } from './disk-call.ts';
+import { identifyFile } from './file-identity.ts';
 import { NodeFile } from './node-file.ts';
 
 /** The primary result code of SQLite for a lock that is already held. */
@@ -91,6 +93,10 @@ export class NodeDisk implements Disk {
 
   async fileSize(path: string): Promise<number> {
     return (await diskCall<fs.Stats>(path, 'stat', (done) => fs.stat(path, done))).size;
+  }
+
+  identify(path: string): Promise<FileIdentity> {
+    return identifyFile(path);
   }
 
   async rename(from: string, to: string): Promise<void> {

@@ -163,6 +163,7 @@ const REQUESTS: Readonly<Record<string, RequestBuilder>> = {
   DeleteAcls: () => ({ filters: [{ ...MATCH_ALL_ACLS, patternTypeFilter: 1 }] }),
   DescribeAcls: () => ({ ...MATCH_ALL_ACLS, patternTypeFilter: 1 }),
   AlterMirror: () => ({ name: 'old', operation: 'promote', timeoutMs: 1000 }),
+  TakeOver: () => ({ dryRun: true }),
   DescribeMirrors: () => ({ includePartitions: true }),
   UpdateJobs: ({ topic }) => ({ topic }),
   DescribeActivity: () => ({

@@ -21,6 +21,7 @@ import { describeTopicPartitions } from './admin/describe-topic-partitions.ts';
 import { alterReplicaLogDirs, describeLogDirs } from './admin/log-dirs.ts';
 import { fetchPoint } from './admin/fetch-point.ts';
 import { alterMirror, describeMirrors } from './admin/mirrors.ts';
+import { takeOver } from './admin/take-over.ts';
 import {
   alterPartitionReassignments,
   electLeaders,
@@ -173,6 +174,7 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     streamsGroupHeartbeat,
     streamsGroupTopologyDescriptionUpdate,
     syncGroup,
+    takeOver,
     txnOffsetCommit,
     unregisterBroker,
     unregisterController,

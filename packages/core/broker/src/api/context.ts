@@ -27,6 +27,7 @@ import type { PartitionManager } from '../partition/partition-manager.ts';
 import type { Peers } from '../peers/peers.ts';
 import type { Decompressor } from '../resources/decompressor.ts';
 import type { AccessControl } from '../security/acls/access-control.ts';
+import type { Owner } from '../owner/owner.ts';
 import type { Fence } from '../security/fence.ts';
 import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
 import type { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
@@ -134,6 +135,7 @@ export interface ProcessContext extends StorageContext {
   readonly scheduler: CooperativeScheduler;
   readonly decompression: Decompressor;
   readonly fence: Fence;
+  readonly owner: Owner;
   readonly jobs: JobStores;
 }
 

@@ -75,7 +75,7 @@ describe('contents', () => {
       await storePoints(fixture, client, ['a']);
       for (const takeover of [undefined, true]) {
         const { node } = await fixture.restore({ takeover });
-        assert.equal(node.running.brokers[0]!.context.config.isDrill, takeover === undefined);
+        assert.equal(node.running.brokers[0]!.context.owner.isPassive, takeover === undefined);
       }
     }));
 

@@ -4,7 +4,6 @@ export { type BrokerConfig, parseBrokerConfig, withDynamicConfigs } from '../con
 export { findBrokerDefinition } from '../config/config-lookup.ts';
 export { chooseConsoleListener } from '../config/console-listener.ts';
 export { isProviderConfig } from '../config/config-placeholders.ts';
-export { planDrill } from '../config/drill.ts';
 export { parseListener } from '../config/listeners.ts';
 export { parseJaasOptions } from '../config/sasl-config.ts';
 export { BROKER_CONFIG_DEFS } from '../config/definitions/all-configs.ts';

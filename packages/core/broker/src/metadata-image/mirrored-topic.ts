@@ -23,6 +23,13 @@ export function isFrozen({ mirrors }: MetadataImage): boolean {
   return mirrors.size > 0 && mirrors.values().some(freezesNode);
 }
 
+/** Returns true from when a node hands over or follows a primary, until it has taken over. */
+export function isStandby(image: MetadataImage): boolean {
+  const isFollowing = ({ definition, state }: Mirror): boolean =>
+    definition.standby && state !== 'promoted' && state !== 'failed-over';
+  return image.mirrors.values().some(isFollowing) || isFrozen(image);
+}
+
 export const freezesNode = ({ state }: Pick<Mirror, 'state'>): boolean =>
   state === 'fenced' || state === 'reversing' || state === 'switching';
 

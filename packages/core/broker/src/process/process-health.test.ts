@@ -46,7 +46,7 @@ function createFixture() {
         index === state.corruptIndex ? new Error('corrupt') : undefined,
     },
   };
-  const health = new ProcessHealth(sources as never, () => state.isRemoved);
+  const health = new ProcessHealth({ ...sources, owner: {} } as never, () => state.isRemoved);
   /** Requests a report, and times out the probes that have not finished. */
   const report = async () => {
     const reporting = health.report();

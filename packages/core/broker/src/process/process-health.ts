@@ -32,7 +32,7 @@ const OPEN_GRACE_MS = 10_000;
 
 interface HealthSources extends Pick<
   ProcessContext,
-  'clock' | 'metadata' | 'logs' | 'partitions' | 'holdsLease'
+  'clock' | 'metadata' | 'logs' | 'partitions' | 'holdsLease' | 'owner'
 > {
   /** Resolves to the brokers that this process cannot reach. Never rejects. */
   readonly probePeers: () => Promise<readonly UnreachableBroker[]>;
@@ -101,7 +101,7 @@ export class ProcessHealth {
   }
 
   /** Includes the continuous backup in the report. */
-  watchBackup(describe: () => BackupFacts): void {
+  watchBackup(describe: () => BackupFacts | undefined): void {
     this.#backup = describe;
   }
 
@@ -138,6 +138,7 @@ export class ProcessHealth {
       certificates: this.#expiries,
       identity: this.#identityProblems(),
       backup: this.#backup(),
+      drill: this.#sources.owner.drill,
       isFenced: isFrozen(metadata.image),
       registryError: this.#services().registryError,
       connectError: this.#services().connectError,

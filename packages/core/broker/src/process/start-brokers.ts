@@ -36,6 +36,7 @@ import { BROKER_METRICS, type BrokerMetrics } from '../instrumentation/metrics/c
 import { collectClientSeries } from '../instrumentation/metrics/client-series.ts';
 import { RequestMetrics } from '../instrumentation/metrics/request-metrics.ts';
 import { ProducerRates } from '../instrumentation/producer-rates.ts';
+import { Owner } from '../owner/owner.ts';
 import { BatchPreparer, type BatchWorkers, startBatchWorker } from '../partition/batch-preparer.ts';
 import { PartitionManager } from '../partition/partition-manager.ts';
 import { partitionPreparers } from '../partition/partition-preparers.ts';
@@ -139,6 +140,8 @@ export interface StartOptions {
     | undefined;
   /** Starts the continuous backup, which needs the local engine. `stop` closes it. */
   readonly startBackup?: ((sources: BackupSources) => Backup) | undefined;
+  /** True if a new node is about to become a standby. It then does not claim the backup. */
+  readonly joinsAsStandby?: boolean | undefined;
   /** A test hook that sees every request before the request's handler does. */
   readonly interceptor?: RequestInterceptor;
 }
@@ -223,6 +226,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     const awaitsStandbys = metadata.image.standbys.values().some(({ isAwaited }) => isAwaited);
     const openFence = awaitsStandbys ? shared.fence.close() : undefined;
     cleanup.push(async () => partitions.close());
+    cleanup.push(() => shared.owner.close());
     // The backup starts last, but stops after the listeners, so that its last point has all records.
     let backup: Backup | undefined = undefined;
     cleanup.push(async () => backup?.close());
@@ -270,6 +274,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     const stopLeaderLog = logLeaderChanges(metadata, storage.brokerIds, logger);
     cleanup.push(async () => stopLeaderLog());
     await storage.join(buildBrokerRegistrations(config, brokers, listeners, options.precedingBrokers));
+    if (storage.shared === undefined) await shared.owner.start(undefined);
     await partitions.start();
     const placement = new CoordinatorPlacement(brokers, metadata, partitions, clock, logger);
     cleanup.push(async () => placement.close());
@@ -401,6 +406,8 @@ function createProcessContext(
     loadScheduler,
     processSecret,
     exposureLockReason,
+    dir,
+    joinsAsStandby,
     verifiesFetches = false,
   }: StartOptions,
   storage: Storage,
@@ -424,6 +431,7 @@ function createProcessContext(
     clock,
     logger,
   });
+  const fence = new Fence(image, clock, runtime.random);
   const shared: ProcessContext = {
     ...storage,
     random: runtime.random,
@@ -439,7 +447,8 @@ function createProcessContext(
     staticConfig: config,
     scheduler,
     decompression,
-    fence: new Fence(image, clock, runtime.random),
+    fence,
+    owner: new Owner({ ...runtime, metadata, fence, clock, logger, dir, joinsAsStandby }),
     jobs: new JobStores(clock, jobIdsLimit()),
     partitions: new PartitionManager({
       metadata,

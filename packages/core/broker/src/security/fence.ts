@@ -37,7 +37,8 @@ const HANDSHAKES: ReadonlySet<number> = new Set([
 const LOOKUPS: ReadonlySet<number> = new Set([ApiKey.Metadata, ApiKey.FindCoordinator]);
 const READS: ReadonlySet<number> = new Set([
   ...LOOKUPS,
-  // It ends the fence.
+  // These two end the fence.
+  ApiKey.TakeOver,
   ApiKey.AlterMirror,
   ApiKey.Fetch,
   ApiKey.FetchPoint,

@@ -1,4 +1,4 @@
-// The entry point of `moldau cluster verify` and `moldau cluster takeover`.
+// The entry point of `moldau cluster verify` and `moldau takeover`.
 
 export { type RecoveryContext, withCluster } from './open-recovery.ts';
 export { takeOver, type TakeoverReport } from './takeover.ts';

@@ -1,4 +1,4 @@
-// `moldau cluster takeover`: makes a restored, copied or stale database the owner of its bucket prefix.
+// `moldau takeover`: makes a restored, copied or stale database the owner of its bucket prefix.
 //
 // Only one database is allowed to own a prefix. The owner proves its ownership by periodically writing a
 // "generation" to the bucket. A generation is a numbered object that can also list end offsets and leader
@@ -61,12 +61,13 @@ export interface TakeoverReport {
   /**
    * The result of the takeover:
    * - `done`: the database now owns the bucket.
-   * - `already-owner`: the database already owned the bucket. Nothing was changed.
+   * - `already-owner`: the database already owned the bucket. Only the owner epoch was raised.
+   * - `dry-run`: nothing was changed.
    * - `needs-acceptance`: the takeover would or might lose records, and the caller did not accept data loss.
    *   Nothing was changed.
    * - `in-use`: brokers are running on this database. Nothing was changed.
    */
-  readonly outcome: 'done' | 'already-owner' | 'needs-acceptance' | 'in-use';
+  readonly outcome: 'done' | 'dry-run' | 'already-owner' | 'needs-acceptance' | 'in-use';
   readonly databaseGeneration: number;
   readonly bucketGeneration: number;
   /**
@@ -94,7 +95,11 @@ export interface TakeoverReport {
  *
  * @throws DatabaseError, ObjectStoreError or MetadataError
  */
-export async function takeOver(context: RecoveryContext, acceptDataLoss: boolean): Promise<TakeoverReport> {
+export async function takeOver(
+  context: RecoveryContext,
+  acceptDataLoss: boolean,
+  dryRun = false,
+): Promise<TakeoverReport> {
   const { database, objects, metadata, storeId, clock, random } = context;
   await migrate(database);
   await checkStoreIdentity(database, objects);
@@ -115,7 +120,16 @@ export async function takeOver(context: RecoveryContext, acceptDataLoss: boolean
     runningHosts: [...new Set(live.map(({ host }) => host))],
     orphanedObjects: 0,
   };
-  if (isOwner) return { ...report, outcome: 'already-owner' };
+  if (isOwner) {
+    // Sinks follow a log that a repair has shortened only at a higher epoch.
+    if (!dryRun)
+      await metadata.propose((image) => ({
+        changes: [planTakeover(image, clock.now())],
+        response: undefined,
+      }));
+    return { ...report, outcome: 'already-owner' };
+  }
+  if (dryRun) return { ...report, outcome: 'dry-run' };
   if (live.length > 0) return { ...report, outcome: 'in-use' };
   if (!isLossless && !acceptDataLoss) return { ...report, outcome: 'needs-acceptance' };
 

@@ -22,10 +22,10 @@ import {
   type RecordsObject,
   RESTORE_DIRECTORY,
 } from '@moldau/broker/backup';
-import { type BrokerConfig, parseBrokerConfig, planDrill } from '@moldau/broker/config';
+import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config';
 import { localStorageEngine } from '@moldau/broker/local-storage';
 import type { Logger } from '@moldau/broker/logger';
-import { applyChanges, createTopics, type MetadataImage } from '@moldau/broker/metadata';
+import { applyChanges, createTopics, type MetadataImage, planDrill } from '@moldau/broker/metadata';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import { type Clock, type Disk, makeDurableDirectory, type ObjectStore, type Random } from '@moldau/runtime';
 import { explainDamage, findPoint, type FoundPoint } from './find-point.ts';
@@ -140,7 +140,7 @@ class Restore {
     const selected = this.#addSchemasTopic(this.#selectTopics(stored));
     const image = applyChanges(selected, [
       ...this.#history.planMetadataChanges(selected),
-      ...planDrill(selected, !takeover),
+      ...planDrill(selected, takeover ? null : 'restored'),
     ]);
     await disk.makeDirectory(`${this.#staging}/metadata`);
     await (await createMetadataFile(disk, `${this.#staging}/metadata`, image)).file.close();

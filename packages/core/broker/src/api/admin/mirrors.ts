@@ -29,9 +29,9 @@ import {
   describeMirrorsResponse,
   newDescribeMirrorsResponse,
 } from '@moldau/protocol/messages/describe-mirrors';
-import { planDrill } from '../../config/drill.ts';
 import { enumName } from '../../instrumentation/audit-log.ts';
 import { listCoordinatorEndpoints } from '../../metadata-image/mirrored-topic.ts';
+import { planDrill } from '../../metadata/controller/owner-epoch.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import type { Fence } from '../../security/fence.ts';
 import type { BrokerContext, ProcessContext } from '../context.ts';
@@ -105,7 +105,7 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
       const hosted = await mirrors.host?.load();
       // Without the mirror, nothing else would show that the failover was a drill.
       if (request.operation === 'delete' && !request.dryRun && (await hosted?.isPrimaryRunning(request.name)))
-        await metadata.propose((image) => ({ changes: planDrill(image, true), response: undefined }));
+        await metadata.propose((image) => ({ changes: planDrill(image, 'copied'), response: undefined }));
       return (await hosted?.alter(permitted, disconnected.signal)) ?? newAlterMirrorResponse(UNAVAILABLE);
     } finally {
       unsubscribe();
@@ -209,18 +209,13 @@ async function explainDrill(broker: BrokerContext): Promise<string | null> {
 }
 
 /** Like `explainDrill`, but only for the reasons that need no request to another node. */
-export function explainConfiguredDrill({ config, logs }: BrokerContext): string | undefined {
+export function explainConfiguredDrill({ logs, owner }: BrokerContext): string | undefined {
   if (logs.readOnly === true)
     return (
       'The broker runs with --read-only. Connect to the original. If this copy replaces it, run ' +
-      '"moldau cluster takeover".'
+      '"moldau takeover".'
     );
-  if (config.isDrill)
-    return (
-      'The broker is a drill (moldau.drill=true). Connect to the original. If this broker replaces it, run ' +
-      '"moldau configs unset brokers moldau.drill", or remove that config from its startup.'
-    );
-  return undefined;
+  return owner.suspension;
 }
 
 /** What was acknowledged more than `ageMs` ago survives a failover or a restore. An unknown age is -1. */

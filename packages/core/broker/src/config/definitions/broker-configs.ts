@@ -258,12 +258,6 @@ export const GENERAL_CONFIGS = {
       doc: 'The compacted topic in which the built-in schema registry stores its state.',
     }),
   },
-  isDrill: boolean('moldau.drill', false, {
-    dynamic: 'cluster-wide',
-    doc:
-      "Whether this cluster is a copy whose original is still in use. Moldau's connectors then wait, so that " +
-      'they change no real destination or replication slot. `moldau restore` sets it, except with `--takeover`.',
-  }),
   schedulerEnabled: boolean('moldau.scheduler.enable', true, {
     doc:
       'Whether the broker delivers scheduled records. With false, it only stores the schedules, and ' +

@@ -19,6 +19,7 @@ export const HEALTH_CHECKS = [
   'connector',
   'backup',
   'fence',
+  'drill',
 ] as const;
 
 /** How long a complete report waits for its probes. The slowest one fails after 10 seconds. */
@@ -66,6 +67,13 @@ export interface ServiceFacts {
   readonly failedConnectors?: readonly string[] | undefined;
 }
 
+export interface DrillFacts {
+  readonly reason: string;
+  readonly remedy: string;
+  /** Whether the node closes the connections of applications. */
+  readonly refusesClients: boolean;
+}
+
 export interface BackupFacts {
   /** How long ago the broker had the newest restorable state. Without a point, this is the uptime. */
   readonly ageMs: number;
@@ -103,6 +111,7 @@ export interface HealthFacts extends Pick<
   readonly identity?: readonly IdentityProblem[];
   /** True during a switch or a failback. */
   readonly isFenced?: boolean;
+  readonly drill?: DrillFacts | undefined;
   /** Undefined without `--backup`. */
   readonly backup?: BackupFacts | undefined;
 }
@@ -141,6 +150,7 @@ export function assessHealth(facts: HealthFacts): HealthReport {
     checkConnectors(facts),
     checkBackup(facts),
     checkFence(facts),
+    checkDrill(facts),
   ];
   return toHealthReport(problems.filter((problem) => problem !== undefined));
 }
@@ -339,6 +349,17 @@ function checkFence({ isFenced }: HealthFacts): HealthProblem | undefined {
     severity: 'critical',
     message: 'This node is fenced by a switch, a failover or a failback, so it serves no applications.',
     action: 'If this lasts, "moldau mirror status NAME" shows what the node is waiting for.',
+  };
+}
+
+function checkDrill({ drill }: HealthFacts): HealthProblem | undefined {
+  if (drill === undefined) return undefined;
+  const { reason, remedy, refusesClients } = drill;
+  return {
+    id: 'drill',
+    severity: refusesClients ? 'critical' : 'warning',
+    message: `${reason} It ${refusesClients ? 'serves no applications, ' : ''}runs no connectors and writes no backup.`,
+    action: remedy,
   };
 }
 

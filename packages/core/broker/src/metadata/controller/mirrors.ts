@@ -14,7 +14,6 @@ import {
   MirrorError,
   type TopicNotice,
 } from '@moldau/protocol/mirror';
-import { planDrill } from '../../config/drill.ts';
 import { applyChanges } from '../../metadata-image/apply-change.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
@@ -22,7 +21,7 @@ import { freezesNode, isFrozen } from '../../metadata-image/mirrored-topic.ts';
 import { importCredentials, importOverrides } from '../../security/scram-credentials.ts';
 import { EPOCH_MARGIN, followTopics, type MirrorContext, raiseEpochs } from './mirrored-topics.ts';
 import { NewHistory } from './new-history.ts';
-import { planTakeover } from './owner-epoch.ts';
+import { planDrill, planTakeover } from './owner-epoch.ts';
 import { separateProducerIds } from './producer-ids.ts';
 import { deleteTopics } from './topics.ts';
 
@@ -84,7 +83,7 @@ function planChanges(
       return [
         setMirror(command.mirror, command.claims),
         ...separateProducerIds(image, 0, random),
-        ...(command.mirror.definition.standby ? [...forgetStandbys(image), ...planDrill(image, false)] : []),
+        ...(command.mirror.definition.standby ? [...forgetStandbys(image), ...planDrill(image, null)] : []),
       ];
     case 'update': {
       const { completeAsOfMs, releasedTopics } = requireFollowing(image, name);
@@ -119,7 +118,7 @@ function planChanges(
         switchId: undefined,
         coordinators: undefined,
       };
-      return [setMirror({ ...mirror, state: 'following' }, command.claims), ...planDrill(image, false)];
+      return [setMirror({ ...mirror, state: 'following' }, command.claims), ...planDrill(image, null)];
     }
     case 'decide-switch': {
       const { switchId, coordinators } = command;
@@ -336,9 +335,11 @@ function closeTopics(
       ? raiseEpochs(image.topics.get(name)!, (epoch) => epoch + EPOCH_MARGIN)
       : NewHistory.afterFailover(image, name, nowMs).planEpochChanges(image.topics.get(name)!),
   );
+  // A restored broker that tries the cut-over of a migration must stay a drill.
+  const takesOver = mirror.definition.standby || image.drill === null;
   return [
     ...raised,
-    ...('state' in scope || failover !== undefined ? [planTakeover(image, nowMs)] : []),
+    ...(takesOver ? [planTakeover(image, nowMs)] : []),
     {
       kind: 'mirrors-changed',
       mirrors:

@@ -39,7 +39,7 @@ export interface ClusterOptions {
   /** The first broker id, if configured. Otherwise the cluster assigns the ids. */
   readonly firstBrokerId?: number | undefined;
   /**
-   * The generation number of the last disaster recovery (`moldau cluster takeover`). Default: 0.
+   * The generation number of the last disaster recovery (`moldau takeover`). Default: 0.
    *
    * To detect lost commits, the process compares the database with the state that it last saved in its data
    * directory. It skips the comparison if the saved state predates the takeover with this generation number.
@@ -147,7 +147,7 @@ export function lostHistoryError(database: string, missing: string): ClusterErro
     `PostgreSQL ${database} has lost committed data: ${missing} is not in it. Either a lagging ` +
       'standby was promoted or an old backup was restored. Acknowledged records are probably missing ' +
       'too. Stop all brokers and make the up-to-date server the primary again. If there is none, run ' +
-      '"moldau cluster takeover" to review and accept the loss.',
+      '"moldau takeover" with --cluster and --bucket to review and accept the loss.',
   );
 }
 

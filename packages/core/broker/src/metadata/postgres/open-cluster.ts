@@ -85,7 +85,7 @@ interface DirectoryIdentity {
   readonly seen: ChainPosition;
   readonly session?: KnownSession | undefined;
   /**
-   * The generation number of the latest disaster recovery (`moldau cluster takeover`) at the time that `seen`
+   * The generation number of the latest disaster recovery (`moldau takeover`) at the time that `seen`
    * was written. It is 0 if there was none.
    */
   readonly takeover: number;

@@ -8,7 +8,7 @@ import type { Address } from '@moldau/runtime';
 import { NodeDisk } from '@moldau/runtime/node/files';
 import { explainConfiguredDrill } from '../../api/admin/mirrors.ts';
 import type { BrokerContext } from '../../api/context.ts';
-import { isFrozen } from '../../metadata-image/mirrored-topic.ts';
+import { isStandby } from '../../metadata-image/mirrored-topic.ts';
 import { toWorkerCredentials } from '../../security/sasl/peer-authentication.ts';
 import { findPeerAddress } from '../broker-addresses.ts';
 import type { RunningBrokers } from '../start-brokers.ts';
@@ -41,10 +41,7 @@ export function describeConnectState(context: BrokerContext): ConnectState {
 }
 
 function explainCopy({ metadata: { image } }: BrokerContext): string | undefined {
-  const isStandby = image.mirrors
-    .values()
-    .some(({ definition, state }) => definition.standby && state !== 'promoted' && state !== 'failed-over');
-  if (isStandby || isFrozen(image)) return 'The broker is a standby. Connect to the primary.';
+  if (isStandby(image)) return 'The broker is a standby. Connect to the primary.';
   const mirror = image.mirroredTopics.get(BUILT_IN_CONNECT.configTopic)?.mirror;
   if (mirror === undefined) return undefined;
   return `The mirror ${mirror} copies the connectors of its source. They run here after the cut-over.`;

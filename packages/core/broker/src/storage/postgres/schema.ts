@@ -265,7 +265,7 @@ const OWNERSHIP_SCHEMA = `
     token       text    not null default '',
     -- The token for generation + 1. It is stored before the bucket is written.
     next_token  text,
-    -- The generation that the last "moldau cluster takeover" wrote.
+    -- The generation that the last "moldau takeover" wrote.
     takeover    bigint  not null default 0,
     -- Why brokers must not start. Only a takeover clears it.
     blocked     text

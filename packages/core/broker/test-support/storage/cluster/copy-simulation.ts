@@ -246,7 +246,7 @@ class CopySimulation {
     if (this.#production.leaderships.length < BROKERS) this.#problems.add('the cluster does not recover');
   }
 
-  /** `moldau cluster takeover --accept-data-loss`. */
+  /** `moldau takeover --accept-data-loss`. */
   async #takeOver(database: SimulatedDatabase): Promise<void> {
     const { scheduler, objects, random } = this.#environment;
     const generations = new Generations(objects, STORE_ID);

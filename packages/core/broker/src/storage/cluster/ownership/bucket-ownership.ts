@@ -15,7 +15,7 @@
 // - Session: a broker process's registration in the database.
 // - Vouch: a broker confirms that an instance has all data that this broker acknowledged.
 // - Block: mark the database so that brokers refuse to use it.
-// - Takeover: `moldau cluster takeover`, with which an operator makes a database the owner.
+// - Takeover: `moldau takeover`, with which an operator makes a database the owner.
 //
 // Invariants:
 // - An object is deleted only after this process has won a generation. The winning token must have been

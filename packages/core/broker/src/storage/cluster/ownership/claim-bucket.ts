@@ -1,4 +1,4 @@
-// Implements the bucket's part of `moldau cluster takeover`, which makes a database (such as a restored
+// Implements the bucket's part of `moldau takeover`, which makes a database (such as a restored
 // backup) the owner of a bucket. `assessTakeover` finds the acknowledged offsets that the database lacks, and
 // `claimBucket` fences the old owner. recovery/takeover.ts makes the matching metadata changes.
 //

@@ -2,7 +2,7 @@
 import type { BlockReason } from './ownership-tables.ts';
 
 /**
- * Why a database cannot be used with a bucket. A takeover (`moldau cluster takeover`) makes a database the
+ * Why a database cannot be used with a bucket. A takeover (`moldau takeover`) makes a database the
  * bucket's owner.
  * - Any BlockReason: brokers must not use the database until an operator runs a takeover. See `CAUSES`.
  * - `bucket-behind`: the bucket lacks an ownership object (under `owner/`) that the database has written.
@@ -48,7 +48,7 @@ const CAUSES: Readonly<Record<OwnershipErrorCode, string>> = {
 const REMEDIES =
   'If the up-to-date database still exists, point the brokers at it. Otherwise there are two choices. ' +
   'For a drill, start with --read-only, which never changes the bucket. To make this database the owner, ' +
-  'run "moldau cluster takeover", which shows what is lost and fences the old cluster.';
+  'run "moldau takeover" with --cluster and --bucket, which shows what is lost and fences the old cluster.';
 
 /** Returns the cause of the error and the remedy, in full sentences. */
 export function explainOwnership(code: OwnershipErrorCode): string {

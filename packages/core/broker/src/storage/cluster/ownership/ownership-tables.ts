@@ -2,7 +2,7 @@
 // PostgresOwnership and SimulatedDatabase.
 //
 // The database that owns the bucket regularly advances a counter, the generation, by storing the same random
-// token in the database and in the bucket. A takeover (`moldau cluster takeover`) makes another database the
+// token in the database and in the bucket. A takeover (`moldau takeover`) makes another database the
 // owner. A "blocked" database is marked so that brokers refuse to start on it. A session is a broker
 // process's registration in the database.
 // Invariants: every method is atomic. A method that writes resolves only once the write is durable.

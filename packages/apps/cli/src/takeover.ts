@@ -1,0 +1,65 @@
+// `moldau takeover`: says that a node, or a cluster's database, is now the real one.
+import type { TakeOverResponse } from '@moldau/protocol/messages/take-over';
+import type { Command } from 'commander';
+import { addBucketOptions } from './cluster/connection.ts';
+import { type DatabaseTakeoverOptions, takeOverDatabase } from './cluster/takeover.ts';
+import { clientCommand, commandAction, type CommandContext } from './command/client-command.ts';
+import { CommandFailure, usageFailure } from './command/command-failure.ts';
+import { EXIT } from './command/exit-code.ts';
+
+export function addTakeover(parent: Command): void {
+  const command = clientCommand(parent, 'takeover')
+    .description(
+      'Make a running node the owner of its data: a restored one, a copy or a standby. It then runs the ' +
+        'connectors and continues the backup, and the former owner becomes a drill. With --cluster, make a ' +
+        'restored or copied database the owner of the bucket, which stops the brokers of other databases.',
+    )
+    .option('--dry-run', 'show what would happen, and change nothing');
+  addBucketOptions(command)
+    .option('--accept-data-loss', 'with --cluster: continue although acknowledged records are or may be lost')
+    .action(
+      commandAction<DatabaseTakeoverOptions>(async (context, options) => {
+        if (options.cluster !== undefined) return await takeOverDatabase(context, options);
+        if ((options.bucket ?? options.s3Endpoint ?? options.acceptDataLoss) !== undefined)
+          throw usageFailure('--bucket, --s3-endpoint and --accept-data-loss require --cluster.');
+        await takeOverNode(context, options.dryRun === true);
+      }),
+    );
+}
+
+async function takeOverNode(context: CommandContext, dryRun: boolean): Promise<void> {
+  const { ErrorCode } = await import('@moldau/protocol');
+  const { takeOverRequest, takeOverResponse } = await import('@moldau/protocol/messages/take-over');
+  const api = { request: takeOverRequest, response: takeOverResponse };
+  const cluster = await context.cluster();
+  const { brokers } = context.connection;
+  // A profile can list the former owner too, and the request would go to either.
+  if (brokers.length > 1)
+    throw usageFailure(
+      `A takeover needs one address, but got ${brokers.join(', ')}.`,
+      'Pass that of the new owner with -b.',
+    );
+  if ((await cluster.version('any', api, context.call)) === undefined)
+    throw new CommandFailure(EXIT.failed, `${brokers[0]} is not a Moldau broker, so it has no owner.`);
+  const { message } = await cluster.request('any', api, { dryRun }, context.call);
+  const { errorCode, errorMessage, ownerEpoch, drillReason, formerOwner, backupError } = message;
+  if (errorCode !== ErrorCode.NONE)
+    throw new CommandFailure(EXIT.failed, errorMessage ?? 'A takeover requires ALTER on the cluster.');
+  const outcome = dryRun
+    ? `${drillReason ?? 'The broker is not a drill.'} Nothing was changed.`
+    : `${brokers[0]} is now the owner, and runs the connectors.`;
+  await context.output.show({
+    data: { dryRun, ownerEpoch, drillReason, formerOwner, backupError },
+    tables: [outcome, describeBackup(message, dryRun)],
+  });
+}
+
+function describeBackup({ hasBackup, formerOwner, backupError }: TakeOverResponse, dryRun: boolean): string {
+  const advice = 'Make sure that the former owner is stopped, because it would still accept records.';
+  if (!hasBackup) return `The broker has no --backup through which to tell other copies. ${advice}`;
+  if (backupError !== null) return `The broker cannot claim the backup yet (${backupError}). ${advice}`;
+  if (formerOwner === null) return 'The backup has no other owner.';
+  return dryRun
+    ? `The backup belongs to the broker at ${formerOwner}, which a takeover would make a drill.`
+    : `It continues the backup. If the former owner at ${formerOwner} runs, it becomes a drill within 30 seconds.`;
+}

@@ -1,0 +1,44 @@
+// TakeOver, a Moldau extension that makes this node the owner of its history (owner/owner.ts). It requires
+// ALTER on the cluster.
+import { ErrorCode } from '@moldau/protocol';
+import { AclOperation, CLUSTER_NAME } from '@moldau/protocol/acls';
+import {
+  newTakeOverResponse,
+  type TakeOverRequest,
+  takeOverRequest,
+  type TakeOverResponse,
+  takeOverResponse,
+} from '@moldau/protocol/messages/take-over';
+import { MetadataError } from '../../metadata/metadata-store.ts';
+import { defineApi } from '../define-api.ts';
+
+export const takeOver = defineApi<TakeOverRequest, TakeOverResponse>({
+  request: takeOverRequest,
+  response: takeOverResponse,
+  guard: (acl, request) =>
+    acl.allowsCluster(AclOperation.ALTER)
+      ? { allowed: request }
+      : { denied: newTakeOverResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }) },
+  audit: ({ dryRun }, { errorCode }) =>
+    dryRun || errorCode !== ErrorCode.NONE ? [] : [{ action: 'cluster.takeover', resources: [CLUSTER_NAME] }],
+  async handle({ logs, owner, partitions }, _context, { dryRun }) {
+    if (logs.readOnly === true)
+      return reject(
+        'The broker runs with --read-only. Stop it, and run "moldau takeover" with --cluster and --bucket.',
+      );
+    if (owner.isStandby)
+      return reject('The node is a standby, or is becoming one. It takes over through its mirror.');
+    try {
+      const report = await owner.takeOver(dryRun);
+      await partitions.whenIdle();
+      if (dryRun || owner.drill === undefined) return newTakeOverResponse(report);
+      return reject('Another node has taken over at the same time, so this one is a drill.');
+    } catch (error) {
+      if (!(error instanceof MetadataError)) throw error;
+      return newTakeOverResponse({ errorCode: ErrorCode.KAFKA_STORAGE_ERROR, errorMessage: error.message });
+    }
+  },
+});
+
+const reject = (errorMessage: string): TakeOverResponse =>
+  newTakeOverResponse({ errorCode: ErrorCode.POLICY_VIOLATION, errorMessage });

@@ -1,0 +1,88 @@
+// Stores where a data directory was last used, and with which tokens it has claimed the owner record.
+//
+// Invariants:
+// - The file is one sector and is overwritten in place. An update is therefore atomic, and works on a full
+//   disk.
+// - A backup does not contain the file.
+import { hash } from 'node:crypto';
+import { type Disk, type FileIdentity, readFileIfExists } from '@moldau/runtime';
+
+const FILE_NAME = 'owner.json';
+/** It is written once, when the data directory is created. */
+const IDENTIFIED_FILE = 'moldau.json';
+const FILE_BYTES = 512;
+const HASH_DIGITS = 16;
+
+/** The identity of a data directory. The long values are hashed, so that they fit into the file. */
+export type Place = FileIdentity;
+
+export interface OwnerFileContent {
+  readonly place?: Place | undefined;
+  readonly tokens: readonly string[];
+  /** The sequence of the last successful claim, or 0. */
+  readonly sequence: number;
+  /** The mount on which a broker with a backup is running, or has crashed. */
+  readonly runningOn?: string | undefined;
+}
+
+const EMPTY: OwnerFileContent = { tokens: [], sequence: 0 };
+
+/** Every method can throw a DiskError. */
+export class OwnerFile {
+  readonly #disk: Disk;
+  readonly #directory: string;
+  #content = EMPTY;
+
+  constructor(disk: Disk, directory: string) {
+    this.#disk = disk;
+    this.#directory = directory;
+  }
+
+  get content(): OwnerFileContent {
+    return this.#content;
+  }
+
+  async load(): Promise<void> {
+    const bytes = await readFileIfExists(this.#disk, `${this.#directory}/${FILE_NAME}`);
+    if (bytes !== undefined) this.#content = parse(bytes);
+  }
+
+  /** Returns where the directory is now, if the disk can tell. */
+  async findPlace(): Promise<Place | undefined> {
+    const identity = await this.#disk.identify?.(`${this.#directory}/${IDENTIFIED_FILE}`);
+    if (identity === undefined) return undefined;
+    const { path, machine, mount } = identity;
+    return {
+      ...identity,
+      path: shorten(path),
+      machine: machine && shorten(machine),
+      mount: mount && shorten(mount),
+    };
+  }
+
+  async update(changes: Partial<OwnerFileContent>): Promise<void> {
+    const content = { ...this.#content, ...changes };
+    const text = JSON.stringify(content);
+    if (text === JSON.stringify(this.#content)) return;
+    const file = await this.#disk.open(`${this.#directory}/${FILE_NAME}`, { mode: 'create' });
+    try {
+      await file.writeDurably([Buffer.from(`${text.padEnd(FILE_BYTES - 1)}\n`)], 0);
+    } finally {
+      await file.close();
+    }
+    await this.#disk.syncDirectory(this.#directory);
+    this.#content = content;
+  }
+}
+
+const shorten = (value: string): string => hash('sha256', value).slice(0, HASH_DIGITS);
+
+/** A crash during the first write can leave an invalid file. No record has a token of such a file. */
+function parse(bytes: Uint8Array): OwnerFileContent {
+  try {
+    const content = JSON.parse(Buffer.from(bytes).toString()) as OwnerFileContent;
+    return Array.isArray(content.tokens) && Number.isSafeInteger(content.sequence) ? content : EMPTY;
+  } catch {
+    return EMPTY;
+  }
+}
