@@ -68,7 +68,7 @@ export async function cdcBench(args: readonly string[], dataDir: string): Promis
   // PostgreSQL and pgbench inherit the core.
   pin([process.pid], SERVER_CORE);
   const services = {
-    postgres: cleanup.use(await PostgresServer.start(18, ['max_wal_size = 4GB', 'autovacuum = off'])),
+    postgres: cleanup.use(await PostgresServer.start(18, ['fsync = on', 'max_wal_size = 4GB', 'autovacuum = off'])),
     kafka: cleanup.use(connect({ brokers: [broker.address] })),
   };
   const workers: Worker[] = [

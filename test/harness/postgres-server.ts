@@ -33,6 +33,8 @@ const CONFIG = [
   // The cases of the suite cdc share a server, and leave their slots.
   'max_replication_slots = 500',
   'max_wal_senders = 50',
+  // A test kills processes, and never the machine.
+  'fsync = off',
   "unix_socket_directories = ''",
   "listen_addresses = '127.0.0.1'",
 ];

@@ -46,7 +46,7 @@ cmd_start() {
   if [ "$EUID" -eq 0 ]; then chown postgres "$dir"; fi
   if [ ! -s "$primary/PG_VERSION" ]; then
     rm -rf "$primary"
-    pg "$bin/initdb" -D "$primary" -U postgres -A trust -E UTF8 --locale=C.UTF-8 --data-checksums >"$dir/initdb.log" 2>&1 ||
+    pg "$bin/initdb" -D "$primary" -U postgres -A trust -E UTF8 --locale=C.UTF-8 --data-checksums --no-sync >"$dir/initdb.log" 2>&1 ||
       { tail "$dir/initdb.log" >&2; die "initdb failed"; }
     cat >>"$primary/postgresql.conf" <<CONF
 listen_addresses = '127.0.0.1'

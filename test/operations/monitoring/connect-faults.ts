@@ -59,7 +59,7 @@ export const CONNECT_FAULTS: readonly Fault[] = [
     fires: ['MoldauSourceRetainsWal'],
     consequences: [],
     async inject(deployment, _, { worker }) {
-      const postgres = await PostgresServer.start(18, ['fsync = off', 'max_wal_size = 4GB']);
+      const postgres = await PostgresServer.start(18, ['max_wal_size = 4GB']);
       const config = { 'connector.class': 'postgres-source', 'connection.url': postgres.url() };
       await putConnector(worker, 'cdc', { ...config, 'topic.prefix': 'cdc' });
       await eventually(() => postgres.sql('select 1 / count(confirmed_flush_lsn) from pg_replication_slots'));

@@ -36,7 +36,7 @@ let api: TestConsole;
 let postgres: PostgresServer;
 
 before(async () => {
-  postgres = cleanup.use(await PostgresServer.start(18, ['fsync = off']));
+  postgres = cleanup.use(await PostgresServer.start());
   api = cleanup.use(await startTestConsole());
 });
 after(() => cleanup.disposeAsync());
