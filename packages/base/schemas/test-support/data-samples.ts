@@ -4,6 +4,7 @@
 // A destination may be unable to store a value; it must then reject the record.
 
 import fc from 'fast-check';
+import { unicodeText } from './unicode-text.ts';
 import {
   bigIntToBytes,
   ExactNumber,
@@ -311,7 +312,7 @@ export const fieldNameArbitrary = fc.oneof(
   fc.constantFrom(...AWKWARD_NAMES),
 );
 
-const text = fc.oneof(fc.string(), fc.string({ unit: 'binary', maxLength: 8 }));
+const text = fc.oneof(fc.string(), unicodeText({ maxLength: 8 }));
 
 /** The text of any JSON number, including those that a double cannot hold. */
 export const numberTextArbitrary: fc.Arbitrary<string> = fc.oneof(

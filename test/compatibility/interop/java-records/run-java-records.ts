@@ -20,6 +20,7 @@ import {
   checkBatch,
   type NewRecord,
 } from '@moldau/protocol/records';
+import { unicodeText } from '@moldau/schemas/test-support/unicode-text';
 import fc from 'fast-check';
 import { cacheDirectory, installJava, SHORT_LIVED_JVM } from '../../../harness/install-cache.ts';
 import { runCommand } from '../../../harness/run-command.ts';
@@ -146,7 +147,7 @@ const record = fc.record({
   value: fc.option(bytes),
   headers: fc.array(
     fc.record({
-      key: fc.string({ unit: 'binary', maxLength: 12 }),
+      key: unicodeText({ maxLength: 12 }),
       value: fc.option(fc.uint8Array({ maxLength: 9 })),
     }),
     { maxLength: 4 },

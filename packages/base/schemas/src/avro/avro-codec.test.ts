@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import avsc from 'avsc';
 import fc from 'fast-check';
+import { unicodeText } from '../../test-support/unicode-text.ts';
 import { DataError } from '../data/data-error.ts';
 import { ExactNumber } from '../data/exact-number.ts';
 import { temporalText } from '../data/logical-type.ts';
@@ -56,7 +57,7 @@ void test('re-encodes what avsc writes to the same bytes', () => {
     a_float: fc.float({ noNaN: true }),
     a_double: fc.double({ noNaN: true }),
     a_bytes: fc.uint8Array().map((bytes) => Buffer.from(bytes)),
-    a_string: fc.string({ unit: 'binary' }),
+    a_string: unicodeText(),
     a_null: fc.constant(null),
     symbol: fc.constantFrom('A', 'B'),
     hash: fc.constant(Buffer.of(1, 2, 3)),

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import avsc from 'avsc';
 import fc from 'fast-check';
+import { unicodeText } from '../../test-support/unicode-text.ts';
 import { AvroNativeCodec } from './avro-native.ts';
 import type { NativeOptions } from './native-codec.ts';
 
@@ -36,12 +37,7 @@ test('writes the same bytes as avsc, and reads them back', () => {
         int: fc.integer(),
         long: fc.integer({ min: -(2 ** 51), max: 2 ** 51 }),
         double: fc.double(),
-        text: fc.oneof(
-          fc.constant(null),
-          fc.string({ unit: 'binary' }),
-          fc.boolean(),
-          fc.array(fc.integer()),
-        ),
+        text: fc.oneof(fc.constant(null), unicodeText(), fc.boolean(), fc.array(fc.integer())),
         blob: fc.uint8Array().map((bytes) => Buffer.from(bytes)),
         kind: fc.constantFrom('A', 'B'),
         either: fc.constantFrom(null, { string: 'A' }, { 'shop.Kind': 'A' }),

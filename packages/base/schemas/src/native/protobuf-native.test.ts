@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { unicodeText } from '../../test-support/unicode-text.ts';
 import protobuf from 'protobufjs';
 import type { NativeOptions } from './native-codec.ts';
 import { ProtobufNativeCodec } from './protobuf-native.ts';
@@ -22,7 +23,7 @@ test('writes the same bytes as protobufjs, and reads them back', () => {
     value: fc
       .tuple(
         fc.record({
-          note_text: fc.string({ unit: 'binary' }),
+          note_text: unicodeText(),
           count: fc.integer(),
           id: long,
           big: fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }),

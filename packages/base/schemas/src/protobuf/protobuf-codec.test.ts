@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { unicodeText } from '../../test-support/unicode-text.ts';
 import protobuf from 'protobufjs';
 import { DataError } from '../data/data-error.ts';
 import { stringifyJson } from '../data/payload.ts';
@@ -43,7 +44,7 @@ void test('agrees with the encoder and decoder that protobufjs generates', () =>
       u: fc.bigInt(0n, 2n ** 64n - 1n).map(String),
       x: fc.nat(2 ** 32 - 1),
       b: fc.boolean(),
-      t: fc.string({ unit: 'binary' }),
+      t: unicodeText(),
       y: fc.uint8Array(),
       list: fc.array(fc.integer()),
       map: fc.dictionary(fc.constantFrom('-1', '9007199254740993'), fc.string()),

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
+import { unicodeText } from '@moldau/schemas/test-support/unicode-text';
 import fc from 'fast-check';
 import { LineError, toJsonRecord, parseJsonLine } from './json-line.ts';
 import { encodeUtf8, type RecordBytes } from './record-bytes.ts';
@@ -9,7 +10,7 @@ import { encodeUtf8, type RecordBytes } from './record-bytes.ts';
  */
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 40 }),
-  fc.string({ unit: 'binary' }).map((text) => encodeUtf8(text)),
+  unicodeText().map((text) => encodeUtf8(text)),
   fc.constantFrom(
     encodeUtf8('\uFEFFx'),
     encodeUtf8('{"base64":"AA=="}'),
