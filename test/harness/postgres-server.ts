@@ -38,6 +38,8 @@ const CONFIG = [
   "unix_socket_directories = ''",
   "listen_addresses = '127.0.0.1'",
 ];
+/** A new backend costs far more than a query that polls. DROP DATABASE waits five seconds for a session. */
+const IDLE_SESSION_MS = 1200;
 
 const running = new Set<PostgresServer>();
 process.once('exit', () => running.forEach((server) => server.destroy()));
@@ -46,6 +48,7 @@ export class PostgresServer implements AsyncDisposable {
   readonly port: number;
   #bin: string;
   readonly #directory = mkdtempSync(join(tmpdir(), 'moldau-postgres-'));
+  readonly #idleSessions = new Set<{ readonly database: string; readonly client: pg.Client }>();
   #process: { readonly pid: number; readonly exited: Promise<unknown> } | undefined;
 
   private constructor(bin: string, port: number) {
@@ -85,10 +88,25 @@ export class PostgresServer implements AsyncDisposable {
     return Object.assign(client, { [Symbol.asyncDispose]: () => client.end() });
   }
 
-  /** Runs statements on a new connection, and returns the rows of the last one. */
-  async sql(text: string, database?: string): Promise<pg.QueryResultRow[]> {
-    await using client = await this.connect(database);
-    return [await client.query(text)].flat().at(-1)!.rows;
+  /** Runs statements in a clean session, and returns the rows of the last one. */
+  async sql(text: string, database = 'postgres'): Promise<pg.QueryResultRow[]> {
+    const client = await this.#takeSession(database);
+    try {
+      return [await client.query(text)].flat().at(-1)!.rows;
+    } finally {
+      // This fails if the statements have left a transaction open.
+      if (await succeeds(client, 'discard all')) {
+        const session = { database, client };
+        this.#idleSessions.add(session);
+        setTimeout(() => this.#idleSessions.delete(session) && void client.end(), IDLE_SESSION_MS).unref();
+      } else await client.end();
+    }
+  }
+
+  /** From version 15 on, the default strategy writes the template to the WAL, which every slot must read. */
+  async createDatabase(name: string): Promise<void> {
+    const [{ server_version_num: version } = {}] = await this.sql('show server_version_num');
+    await this.sql(`create database ${name} ${Number(version) >= 150_000 ? 'strategy file_copy' : ''}`);
   }
 
   /** Changes a setting that needs no restart. */
@@ -183,6 +201,17 @@ export class PostgresServer implements AsyncDisposable {
     this.destroy();
   }
 
+  async #takeSession(database: string): Promise<pg.Client> {
+    for (const session of this.#idleSessions) {
+      if (session.database !== database) continue;
+      this.#idleSessions.delete(session);
+      // A test may have ended the backend or the server.
+      if (await succeeds(session.client, '')) return session.client;
+      await session.client.end();
+    }
+    return await this.connect(database);
+  }
+
   async #waitForExit(): Promise<void> {
     const keepAlive = setInterval(() => {}, 1000);
     await this.#process?.exited.finally(() => (this.#process = undefined));
@@ -207,6 +236,13 @@ export class PostgresServer implements AsyncDisposable {
   async #runAsOwner(program: string, args: readonly string[]): Promise<void> {
     await promisify(execFile)(this.program(program), args, { ...OWNER, cwd: this.#directory });
   }
+}
+
+function succeeds(client: pg.Client, statement: string): Promise<boolean> {
+  return client.query(statement).then(
+    () => true,
+    () => false,
+  );
 }
 
 async function install(version: number): Promise<string> {

@@ -12,13 +12,13 @@ import {
 } from '@moldau/connect';
 import { type LoggedEvent, recordInto } from '@moldau/connect/test-support';
 import { eventually, waitUntil } from '@moldau/runtime/test-support';
-import { startBroker, type TestBroker } from '@moldau/testing';
+import type { TestBroker } from '@moldau/testing';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { PostgresServer } from '../../harness/postgres-server.ts';
 
 /** This only ends a case that hangs. Beside other suites, the largest COPY can take minutes. */
 const TIMEOUT = { timeoutMs: 300_000, intervalMs: 50 };
-/** For a condition that runs queries. Each opens a connection, so frequent ones would slow every case. */
+/** For a condition that runs queries. Frequent ones would slow every case. */
 export const QUERY_WAIT = { ...TIMEOUT, intervalMs: 400 };
 
 export type CaseTable = Readonly<Record<string, (fixture: Fixture) => Promise<string | void>>>;
@@ -29,7 +29,7 @@ export interface RunOptions {
   readonly scratch: () => string;
 }
 
-export interface Services extends AsyncDisposable {
+interface Services {
   readonly broker: TestBroker;
   readonly postgres: PostgresServer;
 }
@@ -70,14 +70,14 @@ export class Fixture implements AsyncDisposable {
 
   static async open(services: Services, options: RunOptions): Promise<Fixture> {
     const fixture = new Fixture(services, options);
-    await services.postgres.sql(`create database ${fixture.name}`);
+    await services.postgres.createDatabase(fixture.name);
     return fixture;
   }
 
   /** Moves the fixture to a server of its own, for a case that would disturb the others. */
   async useOwnServer(version = 18, config: readonly string[] = []): Promise<PostgresServer> {
     this.postgres = this.cleanup.use(await PostgresServer.start(version, config));
-    await this.postgres.sql(`create database ${this.name}`);
+    await this.postgres.createDatabase(this.name);
     return this.postgres;
   }
 
@@ -246,7 +246,7 @@ export class Fixture implements AsyncDisposable {
   /** Starts our sink, which copies the topics of these tables into a new database. Returns its name. */
   async replicate(schema: string, tables: readonly string[], overrides: RawConfig = {}): Promise<Replica> {
     const database = `${this.name}_copy`;
-    await this.postgres.sql(`create database ${database}`);
+    await this.postgres.createDatabase(database);
     await this.postgres.sql(schema, database);
     const sink = sinkConfig(
       this.postgres.url(database),
@@ -366,13 +366,4 @@ export function toEvent(record: RawRecord): ChangeEvent {
 /** Describes an event as its operation and its key, such as `c1`. A tombstone is `-1`. */
 export function brief({ key, value }: ChangeEvent): string {
   return `${value?.op ?? '-'}${key === null ? '' : Object.values(key).join('/')}`;
-}
-
-export async function startServices(version: number): Promise<Services> {
-  const [broker, postgres] = await Promise.all([startBroker(), PostgresServer.start(version)]);
-  const dispose = async (): Promise<void> => {
-    await postgres[Symbol.asyncDispose]();
-    await broker[Symbol.asyncDispose]();
-  };
-  return { broker, postgres, [Symbol.asyncDispose]: dispose };
 }

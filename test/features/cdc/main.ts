@@ -1,7 +1,9 @@
 // Tests the PostgreSQL source against real servers and against Debezium. See README.md.
+import { startBroker } from '@moldau/testing';
 import { flag } from '../../harness/flags.ts';
+import { PostgresServer } from '../../harness/postgres-server.ts';
 import { Suite } from '../../harness/suite.ts';
-import { type CaseTable, Fixture, type RunOptions, startServices } from './fixture.ts';
+import { type CaseTable, Fixture, type RunOptions } from './fixture.ts';
 
 interface Part {
   readonly CASES: CaseTable;
@@ -48,8 +50,11 @@ const suite = new Suite('cdc', {
 });
 
 await suite.run(async () => {
-  const { only, except, postgres, short, seed } = suite.flags;
-  const services = suite.cleanup.use(await startServices(postgres));
+  const { only, except, short, seed } = suite.flags;
+  // Autovacuum would keep visiting the databases of all finished cases.
+  const postgres = suite.cleanup.use(
+    await PostgresServer.start(suite.flags.postgres, ['autovacuum = off', 'full_page_writes = off']),
+  );
   const options: RunOptions = { short, seed, scratch: () => suite.scratchDirectory({ keepOnFailure: true }) };
   const parts = only.filter((part) => !except.includes(part));
   const tables = await Promise.all(parts.map(async (part) => ({ part, ...(await PARTS[part]!()) })));
@@ -64,7 +69,9 @@ await suite.run(async () => {
       await suite.test(
         `${part}: ${name}`,
         async () => {
-          await using fixture = await Fixture.open(services, options);
+          // A shared broker would keep all records in memory, and each source would read all cases' offsets.
+          await using broker = await startBroker();
+          await using fixture = await Fixture.open({ broker, postgres }, options);
           return await run(fixture);
         },
         { only: part, case: name },

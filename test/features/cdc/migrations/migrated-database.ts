@@ -6,6 +6,7 @@ export class MigratedDatabase {
   readonly #fixture: Fixture;
   readonly #owner: string;
   readonly #topics = new Map<string, RawRecord[]>();
+  readonly #operations = new WeakMap<RawRecord, string>();
 
   private constructor(fixture: Fixture) {
     this.#fixture = fixture;
@@ -32,7 +33,7 @@ export class MigratedDatabase {
   /** Returns the operations of a table's events so far, such as `rrd`. */
   listOperations(table: string): string {
     return this.#follow(table)
-      .map((record) => toEvent(record).value?.op ?? '')
+      .map((record) => this.#operations.getOrInsertComputed(record, () => toEvent(record).value?.op ?? ''))
       .join('');
   }
 

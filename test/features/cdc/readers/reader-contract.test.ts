@@ -75,8 +75,7 @@ for (const [name, variant] of Object.entries(VARIANTS))
 
 function openFixture(): Promise<Fixture> {
   const scratch = (): string => cleanup.use(mkdtempDisposableSync(join(tmpdir(), 'moldau-readers-'))).path;
-  const services = { broker: api.broker, postgres, [Symbol.asyncDispose]: async () => {} };
-  return Fixture.open(services, { short: true, seed: 0, scratch });
+  return Fixture.open({ broker: api.broker, postgres }, { short: true, seed: 0, scratch });
 }
 
 async function checkStreams(f: Fixture, { topic }: Capture, { format }: Variant): Promise<void> {
