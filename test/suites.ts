@@ -302,7 +302,11 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, Go, Python 3; for --on cluster: ${SERVICES}`,
     covers: [...packages('mirror'), ...brokerModules('process/mirrors')],
     runs: [
-      ['ci', 130, '--only schedules,schemas,truncation,compaction'],
+      [
+        'ci',
+        330,
+        '--brokers 2 --rounds 1 --only cut-over,switch,secured,schedules,schemas,truncation,compaction',
+      ],
       ['nightly', 900, ''],
       ['nightly', 300, '--on cluster --only cut-over,truncation,compaction'],
     ],

@@ -19,7 +19,6 @@ export const NODE_CONFIGS: readonly string[] = [
   'transaction.state.log.min.isr=1',
   'group.initial.rebalance.delay.ms=0',
   'log.cleaner.backoff.ms=200',
-  'log.flush.start.offset.checkpoint.interval.ms=100',
 ];
 
 /** Kafka's defaults for share groups require three brokers. */

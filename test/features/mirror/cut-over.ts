@@ -1,4 +1,4 @@
-// Mirrors three Kafka brokers under transactional load and faults, and then promotes the copy.
+// Mirrors a Kafka cluster under transactional load and faults, and then promotes the copy.
 //
 //   load, group and Kafka Streams on Kafka -> create the mirror -> move leaders, kill both sides
 //     -> stop the group and Kafka Streams -> fence the load -> promote -> compare -> continue on Moldau
@@ -16,14 +16,19 @@ const READERS = [GROUP, STREAMS];
 const CODEC_COUNT = 5;
 const ALL_TOPICS = { resourceType: 'topic', resourceName: '*', principal: 'User:*' } as const;
 
-export async function cutOver(fixture: Fixture, rounds: number): Promise<string> {
+export async function cutOver(
+  fixture: Fixture,
+  { brokers, rounds }: { readonly brokers: number; readonly rounds: number },
+): Promise<string> {
   const configs = [
     AUTHORIZER,
     'allow.everyone.if.no.acl.found=true',
-    'default.replication.factor=3',
+    `default.replication.factor=${brokers}`,
+    'offsets.topic.num.partitions=2',
+    'transaction.state.log.num.partitions=2',
     'log.cleaner.backoff.ms=3000',
   ];
-  const { source, nodes } = await fixture.startKafka(3, configs);
+  const { source, nodes } = await fixture.startKafka(brokers, configs);
   const { target, processes } = await fixture.startTarget(2);
   // The fence is an ACL for all topics, which ends the effect of allow.everyone.if.no.acl.found.
   await source.admin.acls.create({ ...ALL_TOPICS, operation: 'all', permission: 'allow' });
@@ -51,10 +56,10 @@ export async function cutOver(fixture: Fixture, rounds: number): Promise<string>
     await awaitCopying();
   };
   for (let round = 0; round < rounds; round++) {
-    await moveLeaders(source);
+    await moveLeaders(source, brokers);
     await awaitCopying();
     await restart(processes[round % processes.length]!, () => before.awaitProgress(['load'], 4));
-    await restart(nodes[1 + (round % 2)]!, awaitCopying);
+    await restart(nodes[1 + (round % (brokers - 1))]!, awaitCopying);
   }
   await before.awaitProgress(READERS);
   assert.equal(await readers.stop(), CLEAN_EXIT);
@@ -72,13 +77,13 @@ export async function cutOver(fixture: Fixture, rounds: number): Promise<string>
 }
 
 /** Makes the next replica the leader of each partition. */
-async function moveLeaders({ admin }: Site): Promise<void> {
+async function moveLeaders({ admin }: Site, brokers: number): Promise<void> {
   for (const topic of ['orders', 'accounts']) {
     const { partitions } = await admin.topics.describe(topic);
     const moves = partitions.map(({ partition, leader }) => ({
       topic,
       partition,
-      replicas: [1, 2, 3].map((step) => (leader + step) % 3),
+      replicas: Array.from({ length: brokers }, (_, step) => (leader + step + 1) % brokers),
     }));
     (await admin.reassignments.alter(moves)).orThrow();
     await eventually(async () => {

@@ -15,7 +15,7 @@ import { truncation } from './truncation.ts';
 type Case = (fixture: Fixture) => ReturnType<Parameters<Suite['test']>[1]>;
 
 const CASES: Readonly<Record<string, Case>> = {
-  'cut-over': (fixture) => cutOver(fixture, suite.flags.rounds),
+  'cut-over': (fixture) => cutOver(fixture, suite.flags),
   ...Object.fromEntries(
     Object.entries(LAYOUTS).map(([name, layout]): [string, Case] => [
       name,
@@ -37,6 +37,7 @@ const suite = new Suite('mirror', {
     'embedded',
     'cluster',
   ]),
+  brokers: flag.integer("the size of Kafka's cluster in cut-over", 3, 2),
   rounds: flag.integer('how often cut-over moves the leaders and kills a broker of each side', 2),
 });
 

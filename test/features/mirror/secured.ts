@@ -78,7 +78,7 @@ export async function secured(fixture: Fixture): Promise<string> {
     { intervalMs: 1000 },
   );
   assert(tokens.count() > EXPIRIES, `the mirror has requested ${tokens.count()} tokens`);
-  for (const name of ['certificate', 'plain', 'oauth']) await target.promote(name);
+  await Promise.all(['certificate', 'plain', 'oauth'].map((name) => target.promote(name)));
   await checkAcls(source, target);
   for (const name of names) await compareTopic(source, target, name);
   assert.deepEqual(

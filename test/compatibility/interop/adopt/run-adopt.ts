@@ -153,7 +153,13 @@ class AdoptSuite implements AdoptSuiteResult {
     configs: readonly string[],
     work: (bootstrap: string) => Promise<T>,
   ): Promise<T> {
-    const node = await KafkaProcess.start(this.#kafka, directory, [...AUTHORIZER_CONFIGS, ...configs]);
+    // The log start offsets must survive SIGKILL.
+    const checkpoints = 'log.flush.start.offset.checkpoint.interval.ms=100';
+    const node = await KafkaProcess.start(this.#kafka, directory, [
+      ...AUTHORIZER_CONFIGS,
+      checkpoints,
+      ...configs,
+    ]);
     try {
       const result = await work(node.bootstrap);
       await node.stop(signal);
