@@ -3,6 +3,11 @@
 
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
+import {
+  fetchTopicKeysRequest,
+  fetchTopicKeysResponse,
+  newFetchTopicKeysRequest,
+} from '@moldau/protocol/messages/fetch-topic-keys';
 import type { BrokersOptions } from '../brokers.ts';
 import {
   backUp,
@@ -43,6 +48,20 @@ async function listPointNotices(side: Side): Promise<string[]> {
     kind.includes('point') ? `${kind} ${topic ?? ''}`.trim() : [],
   );
 }
+
+test("has the key for the secrets of the primary's connectors", () =>
+  simulateStandby(async ({ source, target, world }) => {
+    const api = { request: fetchTopicKeysRequest, response: fetchTopicKeysResponse };
+    const request = newFetchTopicKeysRequest({ topic: 'orders', createIfMissing: true });
+    const fetchKeys = async ({ kafka }: Side) =>
+      (await kafka.cluster.request('any', api, request)).message.keys.map(({ secret }) => [...secret]);
+    await world.sleep(10 * SECOND);
+    assert.deepEqual(await fetchKeys(target), [], 'a copy gets no key of its own');
+    const [key] = await fetchKeys(source);
+    await world.sleep(10 * SECOND);
+    await target.alter('failover');
+    assert.deepEqual(await fetchKeys(target), [key]);
+  }));
 
 test('returns records, offsets and topics to the point, although both sides have compacted and deleted', () =>
   simulateStandby(async (pair) => {

@@ -286,6 +286,8 @@ export interface MirrorTarget {
   readonly points: PointStore;
   /** Compiles a regular expression that matches whole names. Returns undefined if it is invalid or large. */
   compilePattern(expression: string): { matches(name: string): boolean } | undefined;
+  /** Stores the source's key for the secrets in a mirrored topic. @throws MirrorError */
+  copyTopicKey(topic: string, key: Uint8Array): Promise<void>;
   encrypt(mirror: string, text: string): Promise<string>;
   /** @throws MirrorError if the cluster's key is not the one that has encrypted the text */
   decrypt(mirror: string, encrypted: string): Promise<string>;

@@ -27,3 +27,4 @@ export { readOnlyStore } from '../src/storage/cluster/store-identity.ts';
 export { type LocalLogStore, openLocalLogStore } from '../src/storage/local/local-log-store.ts';
 export { MANY_SEGMENTS } from '../src/storage/local/partition/local-partition-log.ts';
 export type { LogConfig, LogObserver } from '../src/storage/partition-log.ts';
+export { findTopicKey, storeTopicKey } from '../src/metadata/stored-secrets.ts';

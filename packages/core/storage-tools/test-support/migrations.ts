@@ -2,7 +2,12 @@
 import assert from 'node:assert/strict';
 import { type BrokerConfig, getTopicConfig, parseBrokerConfig } from '@moldau/broker/config';
 import type { MetadataImage } from '@moldau/broker/metadata';
-import { localStorageEngine, openLocalMetadataStore, Partition } from '@moldau/broker/local-storage';
+import {
+  localStorageEngine,
+  openLocalMetadataStore,
+  Partition,
+  SecretsKey,
+} from '@moldau/broker/local-storage';
 import { silentLogger } from '@moldau/broker/logger';
 import type { AbortedTransaction, PartitionId } from '@moldau/broker/storage';
 import { ClusterLogStore } from '@moldau/broker/test-support/internals';
@@ -93,7 +98,7 @@ export class SimulatedClusterStorage {
       await logs.close();
       await metadata.close();
     };
-    return { metadata, logs, close };
+    return { metadata, logs, secretsKey: SecretsKey.ofCluster('secret', runtime.random), close };
   };
 
   /** Copies the leader epochs from the metadata to the sequencer. */

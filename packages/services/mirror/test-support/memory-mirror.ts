@@ -73,6 +73,7 @@ export class MemoryMirror {
       expression === '*'
         ? undefined
         : { matches: (name: string) => new RegExp(`^(?:${expression})$`).test(name) },
+    copyTopicKey: async () => {},
     encrypt: async (_: string, text: string) => text,
     decrypt: async (_: string, text: string) => text,
     encryptForPermit: (_: string, text: string) => text,

@@ -113,6 +113,7 @@ export class MemorySite {
       return await (this.keepsSession ? this.#fetchInSession(request) : this.#fetch(request));
     if (api === 'OffsetForLeaderEpoch') return this.#epochEnd(request);
     if (api === 'OffsetCommit') return this.#commit(request);
+    if (api === 'FetchTopicKeys') return { errorCode: ErrorCode.NONE, keys: [] };
     assert.equal(api, 'DescribeMirrors');
     return newDescribeMirrorsResponse(this.describe(broker));
   }

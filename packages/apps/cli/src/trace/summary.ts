@@ -7,6 +7,7 @@ import { APIS, ApiKey, ErrorCode, errorName, uuidToString } from '@moldau/protoc
 const SECRET_FIELDS: ReadonlySet<string> = new Set([
   'authBytes',
   'hmac',
+  'secret',
   'password',
   'saltedPassword',
   'salt',

@@ -441,4 +441,9 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
     const { takeOverRequest: request, takeOverResponse: response } = await import('./take-over.ts');
     return { request, response };
   },
+  21015: async () => {
+    const { fetchTopicKeysRequest: request, fetchTopicKeysResponse: response } =
+      await import('./fetch-topic-keys.ts');
+    return { request, response };
+  },
 };

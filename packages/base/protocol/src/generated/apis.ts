@@ -111,6 +111,7 @@ export const ApiKey = {
   ListTopicReaders: 21007,
   UpdateJobs: 21010,
   TakeOver: 21011,
+  FetchTopicKeys: 21015,
 } as const;
 
 export type ApiName = keyof typeof ApiKey;
@@ -1070,6 +1071,15 @@ const API_LIST: readonly Api[] = [
   {
     key: 21011,
     name: 'TakeOver',
+    lowestVersion: 0,
+    highestVersion: 0,
+    flexibleFrom: 0,
+    listeners: ['broker'],
+    latestVersionUnstable: false,
+  },
+  {
+    key: 21015,
+    name: 'FetchTopicKeys',
     lowestVersion: 0,
     highestVersion: 0,
     flexibleFrom: 0,

@@ -115,4 +115,5 @@ export const INCREMENTAL_CODECS: Readonly<Record<number, () => Promise<Increment
   21007: async () => (await import('./incremental/list-topic-readers.ts')).listTopicReadersIncremental,
   21010: async () => (await import('./incremental/update-jobs.ts')).updateJobsIncremental,
   21011: async () => (await import('./incremental/take-over.ts')).takeOverIncremental,
+  21015: async () => (await import('./incremental/fetch-topic-keys.ts')).fetchTopicKeysIncremental,
 };

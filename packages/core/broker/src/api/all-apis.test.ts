@@ -221,6 +221,7 @@ const REQUESTS: Readonly<Record<string, RequestBuilder>> = {
     ],
   }),
   FetchPoint: () => ({ standbyId: 'standby' }),
+  FetchTopicKeys: ({ topic }) => ({ topic, createIfMissing: true }),
   FindCoordinator: (s) => (s.version >= 4 ? { coordinatorKeys: [GROUP] } : { key: GROUP }),
   GetTelemetrySubscriptions: (s) => ({ clientInstanceId: new Uint8Array(16).fill(s.call + 1) }),
   Heartbeat: (s) => ({ groupId: GROUP, generationId: s.generationId, memberId: s.memberId }),

@@ -58,6 +58,7 @@ import {
   expireDelegationToken,
   renewDelegationToken,
 } from './security/delegation-tokens.ts';
+import { fetchTopicKeys } from './security/fetch-topic-keys.ts';
 import { saslAuthenticate, saslHandshake } from './security/sasl.ts';
 import { alterUserScramCredentials, describeUserScramCredentials } from './security/scram-credentials.ts';
 import type { AnyApi } from './context.ts';
@@ -128,6 +129,7 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     describeLogDirs,
     describeMirrors,
     fetchPoint,
+    fetchTopicKeys,
     describeProducers,
     describeQuorum,
     describeShareBacklog,

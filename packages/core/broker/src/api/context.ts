@@ -29,6 +29,7 @@ import type { Decompressor } from '../resources/decompressor.ts';
 import type { AccessControl } from '../security/acls/access-control.ts';
 import type { Owner } from '../owner/owner.ts';
 import type { Fence } from '../security/fence.ts';
+import type { SecretsKey } from '../security/secrets-key.ts';
 import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
 import type { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
 import type { SaslAuthenticator } from '../security/sasl/authenticator.ts';
@@ -64,6 +65,7 @@ export interface StorageContext {
    * A lasting secret that all processes of a cluster share. Undefined if the broker is not in cluster mode.
    */
   readonly clusterSecret?: string | undefined;
+  readonly secretsKey: SecretsKey;
   /** Returns false if this process's cluster membership lease may have expired. For monitoring. */
   readonly holdsLease: () => boolean;
   /** Guards responses that depend on a current log end offset. */

@@ -5,7 +5,7 @@
 //
 // Invariants:
 // - A backup has no password in plain text. SCRAM credentials are salted hashes, and the credentials of
-//   mirrors are encrypted with `mirror.key`, which a backup does not contain.
+//   mirrors are encrypted with `secrets.key`, which a backup does not contain.
 // - In a decoded image, every name that becomes part of a path is valid.
 import { hash } from 'node:crypto';
 import type { CooperativeScheduler } from '@moldau/primitives';

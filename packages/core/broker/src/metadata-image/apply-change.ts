@@ -86,6 +86,7 @@ export class ImageDraft {
   #startupUsers: ReadonlySet<string>;
   readonly #staticOverrides: DraftMap<string, StaticOverride>;
   readonly #delegationTokens: DraftMap<string, DelegationToken>;
+  readonly #topicKeys: DraftMap<string, string>;
   readonly #logouts: DraftMap<string, Logouts>;
   readonly #mirrors: DraftMap<string, Mirror>;
   readonly #mirroredTopics: DraftMap<string, MirroredTopic>;
@@ -123,6 +124,7 @@ export class ImageDraft {
     this.#startupUsers = image.startupUsers;
     this.#staticOverrides = new DraftMap(image.staticOverrides);
     this.#delegationTokens = new DraftMap(image.delegationTokens);
+    this.#topicKeys = new DraftMap(image.topicKeys);
     this.#logouts = new DraftMap(image.logouts);
     this.#mirrors = new DraftMap(image.mirrors);
     this.#mirroredTopics = new DraftMap(image.mirroredTopics);
@@ -214,6 +216,9 @@ export class ImageDraft {
         for (const id of change.removed) this.#delegationTokens.writable().delete(id);
         for (const token of change.added) this.#delegationTokens.writable().set(token.id, token);
         break;
+      case 'topic-keys-changed':
+        this.#topicKeys.update(change.keys);
+        break;
       case 'logouts-changed':
         for (const user of change.removed) this.#logouts.writable().delete(user);
         for (const logouts of change.added) this.#logouts.writable().set(logouts.user, logouts);
@@ -284,6 +289,7 @@ export class ImageDraft {
       startupUsers: this.#startupUsers,
       staticOverrides: this.#staticOverrides.current,
       delegationTokens: this.#delegationTokens.current,
+      topicKeys: this.#topicKeys.current,
       logouts: this.#logouts.current,
       nextProducerId: this.#nextProducerId,
       mirrors: this.#mirrors.current,
@@ -469,6 +475,7 @@ export function emptyImage(): MetadataImage {
     startupUsers: new Set(),
     staticOverrides: new Map(),
     delegationTokens: new Map(),
+    topicKeys: new Map(),
     logouts: new Map(),
     nextProducerId: 0,
     mirrors: new Map(),

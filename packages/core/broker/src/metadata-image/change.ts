@@ -73,6 +73,11 @@ export type MetadataChange =
       readonly added: readonly DelegationToken[];
       readonly removed: readonly string[];
     }
+  /** Sets entries of the image's `topicKeys`. Null removes an entry. */
+  | {
+      readonly kind: 'topic-keys-changed';
+      readonly keys: readonly (readonly [topic: string, key: string | null])[];
+    }
   /** Adds or replaces the logouts of users, and removes those of the users in `removed`. */
   | {
       readonly kind: 'logouts-changed';

@@ -116,6 +116,8 @@ export interface MetadataImage extends MirrorImage {
   readonly staticOverrides: ReadonlyMap<string, StaticOverride>;
   /** The delegation tokens, keyed by token ID. The map can include expired tokens. */
   readonly delegationTokens: ReadonlyMap<string, DelegationToken>;
+  /** The encrypted keys of Connect's config topics, by topic name (stored-secrets.ts). */
+  readonly topicKeys: ReadonlyMap<string, string>;
   /** The console sessions that have ended, keyed by user. The map can include expired sessions. */
   readonly logouts: ReadonlyMap<string, Logouts>;
   /**

@@ -76,6 +76,7 @@ interface SnapshotDocument {
   readonly startupUsers: readonly string[];
   readonly staticOverrides: readonly (readonly [user: string, override: StaticOverride])[];
   readonly delegationTokens: readonly DelegationToken[];
+  readonly topicKeys: readonly (readonly [topic: string, key: string])[];
   readonly logouts: readonly Logouts[];
   readonly mirrors: readonly Mirror[];
   readonly mirroredTopics: readonly (readonly [name: string, topic: MirroredTopic])[];
@@ -132,6 +133,7 @@ function encodeDocument(image: MetadataImage): JsonFragments {
     startupUsers: jsonArray(image.startupUsers.values()),
     staticOverrides: jsonArray(image.staticOverrides.entries()),
     delegationTokens: jsonArray(image.delegationTokens.values()),
+    topicKeys: jsonArray(image.topicKeys.entries()),
     logouts: jsonArray(image.logouts.values()),
     mirrors: jsonArray(image.mirrors.values()),
     mirroredTopics: jsonArray(image.mirroredTopics.entries()),
@@ -188,6 +190,7 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
     startupUsers: new Set(document.startupUsers),
     staticOverrides: new Map(document.staticOverrides),
     delegationTokens: new Map(document.delegationTokens.map((token) => [token.id, token])),
+    topicKeys: new Map(document.topicKeys),
     logouts: new Map(document.logouts.map((logouts) => [logouts.user, logouts])),
     mirrors: new Map(document.mirrors.map((mirror) => [mirror.name, mirror])),
     mirroredTopics: new Map(document.mirroredTopics),

@@ -15,6 +15,7 @@ function growsMetadata(change: MetadataChange): boolean {
     case 'topic-created':
       return !change.internal;
     case 'partitions-added':
+    case 'topic-keys-changed':
       return true;
     case 'configs-changed':
       return Object.values(change.configs).some((value) => value !== null);

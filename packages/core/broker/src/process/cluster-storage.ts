@@ -19,6 +19,7 @@ import { IdentityTables } from '../metadata/postgres/cluster-identity.ts';
 import { openCluster } from '../metadata/postgres/open-cluster.ts';
 import { startServerMonitor, warnOfConnectionLimit } from '../metadata/postgres/server-monitor.ts';
 import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
+import { SecretsKey } from '../security/secrets-key.ts';
 import { CleanupStack } from './cleanup-stack.ts';
 import { IdentityGuard } from './identity-guard.ts';
 import { waitForService } from './wait-for-service.ts';
@@ -193,6 +194,7 @@ async function openClusterStorage(
       shared: logs,
       membership: cluster.members,
       clusterSecret: cipher.derivedSecret,
+      secretsKey: SecretsKey.ofCluster(cipher.derivedSecret, options.random),
       brokerIds: cluster.brokerIds,
       logDir: clusterOptions.bucket,
       checkIdentity: (sources) =>

@@ -3,7 +3,7 @@
 //   <data>/.lock        held while a broker runs
 //   <data>/moldau.json  { "format": 2 }, written on first use
 //   <data>/clock.json   the wall clock at the last checkpoint (time/local-clock.ts)
-//   <data>/mirror.key   encrypts the credentials of mirrors (mirror-target.ts)
+//   <data>/secrets.key  encrypts the secrets of mirrors and connectors (secrets-key.ts)
 //   <data>/*.point      the consistent point of a standby (point-files.ts)
 //   <data>/backup.json  proves that this directory wrote the backup (backup/ownership.ts)
 //   <data>/owner.json   tells this directory from a copy of it (owner/owner-file.ts)

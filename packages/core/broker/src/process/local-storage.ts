@@ -14,6 +14,7 @@ import { DynamicBrokerConfig } from '../config/dynamic-broker-config.ts';
 import { GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC } from '../config/internal-topics.ts';
 import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
 import { type LocalClock, openLocalClock } from '../storage/time/local-clock.ts';
+import { SecretsKey } from '../security/secrets-key.ts';
 import { CleanupStack } from './cleanup-stack.ts';
 
 /** Groups keep working on a full disk, so that applications can read records before they are deleted. */
@@ -82,6 +83,7 @@ async function openLocalStorage(options: StorageOptions, durability: 'fsync' | '
       logs,
       shared: undefined,
       membership: undefined,
+      secretsKey: SecretsKey.inDirectory(disk, options.dir, options.random),
       brokerIds: Array.from({ length: options.brokers }, (_, i) => config.nodeId + i),
       logDir: directory.logs,
       async join(brokers) {

@@ -42,6 +42,7 @@ const READS: ReadonlySet<number> = new Set([
   ApiKey.AlterMirror,
   ApiKey.Fetch,
   ApiKey.FetchPoint,
+  ApiKey.FetchTopicKeys,
   ApiKey.OffsetFetch,
   ApiKey.OffsetForLeaderEpoch,
   ...Object.entries(ApiKey).flatMap(([name, key]) => (/^List|^Read|Describe/.test(name) ? key : [])),

@@ -25,6 +25,7 @@ import { newUuid } from '../../src/metadata/ids.ts';
 import { type RunningBrokers, startBrokers } from '../../src/process/start-brokers.ts';
 import type { OpenStorage } from '../../src/process/storage.ts';
 import type { ReadUrl } from '../../src/security/sasl/jwt-validator.ts';
+import { SecretsKey } from '../../src/security/secrets-key.ts';
 import { ClusterLogStore } from '../../src/storage/cluster/cluster-log-store.ts';
 import type { ClusterLogConfig } from '../../src/storage/cluster/config.ts';
 import { UNGUARDED_DELETION } from '../../src/storage/cluster/maintenance/garbage-collector.ts';
@@ -204,6 +205,7 @@ export class SimulatedMachines implements SimulatedBrokers {
           findSecret: async (id) => machineSecret(id),
         },
         clusterSecret: `secret of ${this.metadata.image.clusterId}`,
+        secretsKey: SecretsKey.ofCluster(this.metadata.image.clusterId, random),
         brokerIds: [machine],
         logDir: 's3://simulated',
         join: ([broker]) => metadata.join(broker!),

@@ -16,7 +16,7 @@ import {
 } from '@moldau/broker/cluster-storage';
 import { checkPostgresConnections, openPostgres } from '@moldau/broker/postgres';
 import type { Logger } from '@moldau/broker/logger';
-import { CleanupStack } from '@moldau/broker/local-storage';
+import { CleanupStack, SecretsKey } from '@moldau/broker/local-storage';
 import { MigrateError } from './migrate-error.ts';
 import type { MigrationEndpoint } from './migrate.ts';
 
@@ -66,7 +66,8 @@ export async function openClusterEndpoint(options: ClusterEndpointOptions): Prom
     const { onFatal } = options;
     const logs = await openClusterLogStore({ database, objects, clock, random, logger, onFatal });
     cleanup.push(() => logs.close());
-    return { metadata, logs, close: () => cleanup.run() };
+    const secretsKey = SecretsKey.ofCluster(cipher.derivedSecret, random);
+    return { metadata, logs, secretsKey, close: () => cleanup.run() };
   });
 }
 

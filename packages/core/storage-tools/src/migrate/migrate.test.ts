@@ -9,7 +9,13 @@ import { SimulatedClock, SimulatedDisk, SimulatedScheduler } from '@moldau/runti
 import { testBucket } from '@moldau/runtime/test-support';
 import { openPostgres } from '@moldau/broker/postgres';
 import type { MetadataImage } from '@moldau/broker/metadata';
-import { type Cluster, openCluster, ScramMechanism } from '@moldau/broker/test-support/internals';
+import {
+  type Cluster,
+  findTopicKey,
+  openCluster,
+  ScramMechanism,
+  storeTopicKey,
+} from '@moldau/broker/test-support/internals';
 import { Partition, type Storage } from '@moldau/broker/local-storage';
 import { getTopicConfig } from '@moldau/broker/config';
 import { silentLogger } from '@moldau/broker/logger';
@@ -130,6 +136,25 @@ describe('migrating', () => {
     await scheduler.run(runMigration({ from: cluster.open, to: back }, scheduler));
     assert.deepEqual(await scheduler.run(summarizeStorage(back)), before);
     assert.deepEqual(await scheduler.run(summarizeStorage(directory)), before, 'the source is unchanged');
+  });
+
+  it("encrypts the key of a topic with each target's own secrets key", async () => {
+    const scheduler = SimulatedScheduler.fromSeed(1);
+    const disk = await createRichSource();
+    const stages = [
+      localStorageOpener(scheduler, disk, SOURCE),
+      new SimulatedClusterStorage(scheduler).open,
+      localStorageOpener(scheduler, disk, '/back'),
+    ] as const;
+    await scheduler.run(setUp(stages[0]));
+    const source = await scheduler.run(stages[0]());
+    await scheduler.run(storeTopicKey(source, 'table', Buffer.from('key'), undefined).then(source.close));
+    for (const [from, to] of [stages, [stages[1], stages[2]]] as const) {
+      await scheduler.run(runMigration({ from, to }, scheduler));
+      const target = await scheduler.run(to());
+      assert.equal(String(await scheduler.run(findTopicKey(target, 'table'))), 'key');
+      await scheduler.run(target.close());
+    }
   });
 
   it('copies a partition whose records have been deleted up to any offset, including all', async () => {

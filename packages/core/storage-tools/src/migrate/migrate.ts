@@ -24,7 +24,7 @@ import type {
   PartitionImage,
   TopicImage,
 } from '@moldau/broker/metadata';
-import { Partition, type Storage } from '@moldau/broker/local-storage';
+import { Partition, planSecretsCopy, type Storage } from '@moldau/broker/local-storage';
 import { LogError, type PartitionId } from '@moldau/broker/storage';
 import { forEachConcurrent } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
@@ -40,7 +40,7 @@ const NO_LEADER = -1;
  */
 const PARTITION_CONCURRENCY = 8;
 
-export type MigrationEndpoint = Pick<Storage, 'metadata' | 'logs' | 'close'>;
+export type MigrationEndpoint = Pick<Storage, 'metadata' | 'logs' | 'secretsKey' | 'close'>;
 
 export interface MigrateOptions {
   /** Opens the source, which must not be in use. */
@@ -165,8 +165,9 @@ class Migration {
         'INVALID_SOURCE',
         'Brokers were started on the source during the migration. Stop them and retry.',
       );
+    const secrets = await planSecretsCopy(this.#from, to.secretsKey);
     await to.metadata.propose((image) => ({
-      changes: remainingMetadataChanges(this.#image, image),
+      changes: [...secrets, ...remainingMetadataChanges(this.#image, image)],
       response: undefined,
     }));
     partitions.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1));
@@ -311,7 +312,6 @@ function remainingMetadataChanges(source: MetadataImage, target: MetadataImage):
   if (source.mirrors.size + source.sharedProducerIdsBelow + source.lastFailoverMs > 0)
     changes.push({
       kind: 'mirrors-changed',
-      mirrors: [...source.mirrors],
       topics: [...source.mirroredTopics],
       entries: [...source.mirroredEntries],
       sharedProducerIdsBelow: source.sharedProducerIdsBelow,

@@ -66,7 +66,7 @@ export interface RestoreReport {
   readonly downloadedBytes: number;
   /** The dynamic broker configs that were left out, as `broker/config`. */
   readonly omittedConfigs: readonly string[];
-  /** The mirrors, whose credentials can be decrypted only with the old `mirror.key`. */
+  /** The mirrors, whose credentials can be decrypted only with the old `secrets.key`. */
   readonly mirrors: readonly string[];
 }
 

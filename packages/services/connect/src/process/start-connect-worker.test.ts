@@ -290,12 +290,15 @@ void test('stores secrets without showing them, and treats the mask as the store
   assert.doesNotMatch(JSON.stringify(responses), /hidden/);
   assert.deepEqual(responses[1]!.body.config, shown);
   assert.equal(responses[2]!.status, 201);
+  const validate = 'PUT /connector-plugins/kept/config/validate?compare=true';
+  const compared = await request(one, validate, { ...shown, password: 'hidden' });
+  assert.match(JSON.stringify(compared.body), /"changed\w*":\[\]/);
   for await (const { key, value } of kafka.consumer({
     assign: [{ topic: 'connect-configs', partition: 0 }],
     from: 'earliest',
   })) {
     if (Buffer.from(key!).toString() !== 'connector-shop') continue;
-    assert.equal(JSON.parse(Buffer.from(value!).toString()).properties.password, 'hidden');
+    assert.match(JSON.parse(Buffer.from(value!).toString()).properties.password, /^moldau-encrypted:/);
     if (JSON.parse(Buffer.from(value!).toString()).properties.name === 'shop') break;
   }
 });

@@ -73,9 +73,12 @@ export class ConnectorChanges {
     // A counter would repeat the revision of a deleted connector, whose status can still exist.
     const nextRevision = Math.max(this.#worker.clock.now(), (existing?.revision ?? 0) + 1);
     const isUnchanged = JSON.stringify(stored) === JSON.stringify(existing?.config);
+    // The built-in worker creates its topics only now, and a key needs its topic.
+    await this.#worker.load();
+    const encrypted = await this.#worker.secrets.encrypt(name, stored);
     await this.#worker.writeConfigs(
       ...targets,
-      configRecord(name, stored, isUnchanged ? existing?.revision : nextRevision),
+      configRecord(name, encrypted, isUnchanged ? existing?.revision : nextRevision),
     );
     return existing === undefined;
   }

@@ -9,6 +9,8 @@
 //     logger-cluster-NAME      a log level for all running workers, ignored on replay
 //     leader                   { worker_id }                 the leader, as host:port (Moldau only)
 //
+// The secrets in `properties` are encrypted (config-secrets.ts).
+//
 // A slot is a partition of the offsets topic. The worker that owns the partition runs the slot's tasks.
 // A collector has a task on every worker, so its slots are the ids of the workers instead.
 //
@@ -85,12 +87,16 @@ interface ConnectorRecords {
   readonly slots?: readonly Slot[] | undefined;
 }
 
+type Decrypt = (connector: string, config: ConnectorConfig) => ConnectorConfig;
+
 export class StoredConnectors {
   readonly #records = new Map<string, ConnectorRecords>();
   readonly #requests: WorkerRequests;
+  readonly #decrypt: Decrypt;
   #leader: string | undefined;
 
-  constructor(requests: WorkerRequests) {
+  constructor(requests: WorkerRequests, decrypt: Decrypt = (_, config) => config) {
+    this.#decrypt = decrypt;
     this.#requests = requests;
   }
 
@@ -119,9 +125,10 @@ export class StoredConnectors {
     if (key === 'leader') this.#leader = textOr(fields?.worker_id, undefined);
     const [, kind, name = ''] =
       /^(connector|target-state|commit|restart-connector|logger-cluster)-(.+)$/s.exec(key) ?? [];
+    const config = parseStoredConfig(fields?.properties);
     if (kind === 'connector')
       this.#update(name, {
-        config: parseStoredConfig(fields?.properties),
+        config: config && this.#decrypt(name, config),
         revision: typeof fields?.revision === 'number' ? fields.revision : undefined,
       });
     else if (kind === 'target-state')
@@ -136,6 +143,11 @@ export class StoredConnectors {
         ...(typeof fields.task === 'number' ? { task: fields.task } : {}),
       });
     else if (kind === 'logger-cluster') this.#requests.setLogLevel(name, textOr(fields.level, 'INFO'));
+  }
+
+  /** Call it after the key has changed. */
+  decryptAgain(): void {
+    for (const { name, config } of this.all) this.#update(name, { config: this.#decrypt(name, config) });
   }
 
   #update(name: string, changes: ConnectorRecords): void {

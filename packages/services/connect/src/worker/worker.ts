@@ -35,6 +35,7 @@ import {
   type RecordHandler,
   type TopicEntry,
 } from '../runtime/compacted-topic.ts';
+import { ConfigSecrets, rejectEncrypted } from './config-secrets.ts';
 import { type StoredConnector, StoredConnectors } from './config-store.ts';
 import { OffsetBackup, type SinkGroup } from '../lifecycle/offset-backup.ts';
 import {
@@ -94,6 +95,7 @@ const REBALANCE_WAIT_MS = 30_000;
 export class ConnectWorker {
   readonly options: WorkerOptions;
   readonly connectors: StoredConnectors;
+  readonly secrets: ConfigSecrets;
   readonly states = new StoredStates();
   /** The offsets of source connectors. */
   readonly offsets = new SourceOffsetStore();
@@ -134,10 +136,11 @@ export class ConnectWorker {
       open: (spec, scope) => this.#open(spec, scope),
       onStateChange: () => this.#reconcile(),
     });
-    this.connectors = new StoredConnectors({
-      restart: (request) => this.#tasks.restart(request),
-      setLogLevel: options.setLogLevel,
-    });
+    this.secrets = new ConfigSecrets(options.kafka, options.topics.configs, options.plugins);
+    this.connectors = new StoredConnectors(
+      { restart: (request) => this.#tasks.restart(request), setLogLevel: options.setLogLevel },
+      (name, config) => this.secrets.decrypt(name, config),
+    );
     this.#group = this.#createGroup();
   }
 
@@ -368,6 +371,7 @@ export class ConnectWorker {
           'so that all workers read changes in the same order. Configure another topic.',
       );
     this.#topics = { configs, offsets, states };
+    await this.secrets.loadKey(this.connectors);
   }
 
   #createGroup(): WorkerGroup {
@@ -425,6 +429,7 @@ export class ConnectWorker {
 
   #schedulePeriodicReconcile(): void {
     this.#timer = this.clock.setTimer(RECONCILE_INTERVAL_MS, () => {
+      this.secrets.retry(this.connectors);
       this.#reconcile();
       this.#schedulePeriodicReconcile();
     });
@@ -468,9 +473,8 @@ export class ConnectWorker {
   }
 
   #performLeaderDuties(): void {
-    const { worker } = this.options;
     const leader: Leader = {
-      worker,
+      worker: this.options.worker,
       assignment: this.#group.assignment,
       findDemand: (connector) => findTaskDemand(connector, this.options.plugins),
     };
@@ -589,8 +593,8 @@ export class ConnectWorker {
    */
   async plan(name: string, config: RawConfig): Promise<Awaited<ReturnType<typeof planConnectors>>[number]> {
     const { access, plugins, converters } = this.options;
+    rejectEncrypted(config);
     const effectiveConfig = inheritConverters(config, converters, plugins);
-    const [planned] = await planConnectors({ [name]: effectiveConfig }, { access, plugins });
-    return planned!;
+    return (await planConnectors({ [name]: effectiveConfig }, { access, plugins }))[0]!;
   }
 }

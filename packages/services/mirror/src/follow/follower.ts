@@ -1,6 +1,6 @@
 // One round of a mirror's coordinator: it reads the source's metadata, and copies everything except records.
 //
-//   identify the source -> topics and configs -> ACLs, users, quotas -> group offsets and share groups
+//   identify the source -> topics, configs, keys -> ACLs, users, quotas -> group offsets and share groups
 //
 // Invariants:
 // - Nothing is copied from another cluster than the one that the mirror was created for.
@@ -58,6 +58,8 @@ export class Follower {
         (name) => metadata.topics.get(name)?.id === target.image.mirroredTopics.get(name)!.sourceId,
       ),
     );
+    for (const { topic, secret } of isMoldau ? await source.topicKeys(call) : [])
+      if (topics.has(topic)) await target.copyTopicKey(topic, secret);
     const isReplaced = mirrored.length > 0 && topics.size === 0;
     return { metadata, isMoldau, topics, isReplaced, findings };
   }

@@ -24,6 +24,12 @@ import {
   fetchPointResponse,
 } from '@moldau/protocol/messages/fetch-point';
 import {
+  fetchTopicKeysRequest,
+  fetchTopicKeysResponse,
+  newFetchTopicKeysRequest,
+  type TopicKey,
+} from '@moldau/protocol/messages/fetch-topic-keys';
+import {
   listOffsetsRequest,
   listOffsetsResponse,
   newListOffsetsPartition,
@@ -52,6 +58,7 @@ import { DESCRIBE_MIRRORS } from '../admin.ts';
 import { describeError, invalidRequest } from '../finding.ts';
 import { hashedApi } from './hashed-api.ts';
 
+const FETCH_TOPIC_KEYS = { request: fetchTopicKeysRequest, response: fetchTopicKeysResponse };
 const FETCH_POINT = { request: fetchPointRequest, response: fetchPointResponse };
 const METADATA = { request: metadataRequest, response: metadataResponse };
 /** The first version of Metadata that reports leader epochs (Kafka 2.1). */
@@ -339,6 +346,12 @@ export class Site {
       return undefined;
     const request = newDescribeMirrorsRequest({ includeUsers });
     return await this.request('any', DESCRIBE_MIRRORS, request, () => ErrorCode.NONE, call);
+  }
+
+  /** Resolves to the keys for the secrets in Connect's config topics. The cluster must be Moldau. */
+  async topicKeys(call: CallOptions): Promise<readonly TopicKey[]> {
+    const request = newFetchTopicKeysRequest();
+    return (await this.request('any', FETCH_TOPIC_KEYS, request, ({ errorCode }) => errorCode, call)).keys;
   }
 
   /** Sends FetchPoint once. Resolves to undefined if the cluster lacks that API. */

@@ -1,12 +1,7 @@
 // Gives a mirror access to the metadata and the partitions of its process, and encrypts its credentials.
 //
-// In a cluster, the encryption key is derived from the key in the bucket. The local engine creates the file
-// `mirror.key` in the data directory. Neither key is part of the metadata.
-//
-// Invariants:
-// - The key file is durable before any metadata depends on it.
-// - A source that a stranger could have set fills no privileged topic, and a secured broker does not use it.
-import { createHmac } from 'node:crypto';
+// Invariant: a source that a stranger could have set fills no privileged topic, and a secured broker does not
+// use it.
 import { ErrorCode, PRIVILEGED_TOPICS, PRODUCER_ID_RANGE } from '@moldau/protocol';
 import type { ListenerEndpoint } from '@moldau/protocol/messages/describe-mirrors';
 import {
@@ -17,13 +12,13 @@ import {
   type MirrorTarget,
   type TopicNotice,
 } from '@moldau/protocol/mirror';
-import { type Disk, DiskError, readFileIfExists } from '@moldau/runtime';
+import { type Disk, DiskError } from '@moldau/runtime';
 import type { ProcessContext } from '../../api/context.ts';
-import { aesGcmCipher, type ValueCipher } from '@moldau/runtime/value-cipher';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import { listCoordinatorEndpoints } from '../../metadata-image/mirrored-topic.ts';
 import { applyMirrorCommand, type ControllerCommand } from '../../metadata/controller/mirrors.ts';
 import { MetadataError } from '../../metadata/metadata-store.ts';
+import { findTopicKey, storeTopicKey, UNTRUSTED_MARK } from '../../metadata/stored-secrets.ts';
 import { MirroredPartition } from '../../partition/mirrored-partition.ts';
 import { type BoundedPattern, compileBoundedPattern } from '../../resources/bounded-pattern.ts';
 import { encryptForPermit } from '../../security/switch-permit.ts';
@@ -33,11 +28,6 @@ import { LogError } from '../../storage/partition-log.ts';
 import { CoordinatorCopy, planInternalTopics, restoreCoordinators } from './coordinator-copy.ts';
 import { readGroupProgress } from './group-progress.ts';
 import { PointFiles } from './point-files.ts';
-
-const KEY_FILE = 'mirror.key';
-const KEY_BYTES = 32;
-/** Ends an encrypted source that a stranger could have set. */
-const UNTRUSTED_MARK = '!';
 
 export interface MirrorTargetOptions {
   readonly context: ProcessContext;
@@ -55,7 +45,6 @@ export class BrokerMirrorTarget implements MirrorTarget {
   readonly schemasTopic: string;
   readonly points: PointFiles;
   readonly #options: MirrorTargetOptions;
-  #cipher: Promise<ValueCipher> | undefined;
 
   constructor(options: MirrorTargetOptions) {
     this.#options = options;
@@ -185,7 +174,7 @@ export class BrokerMirrorTarget implements MirrorTarget {
   }
 
   async encrypt(mirror: string, text: string): Promise<string> {
-    const encrypted = (await this.#openCipher()).encrypt(mirror, text);
+    const encrypted = await this.#options.context.secretsKey.encrypt(mirror, text).catch(rethrowStorageError);
     if (this.exposureLockReason === undefined) return encrypted;
     if (PRIVILEGED_TOPICS.some((topic) => this.image.mirroredTopics.get(topic)?.mirror === mirror))
       throw new MirrorError(ErrorCode.POLICY_VIOLATION, this.exposureLockReason);
@@ -199,8 +188,8 @@ export class BrokerMirrorTarget implements MirrorTarget {
         'Any client could have set the source while the broker was exposed without authentication. If the ' +
           `mirror is yours, confirm it with "moldau mirror update ${mirror} --from ...". Otherwise delete it.`,
       );
-    const text = (await this.#openCipher()).decrypt(mirror, encrypted);
-    if (text !== encrypted) return text;
+    const text = await this.#options.context.secretsKey.decrypt(mirror, encrypted).catch(rethrowStorageError);
+    if (text !== undefined) return text;
     throw new MirrorError(
       ErrorCode.INVALID_REQUEST,
       'The connection config cannot be decrypted, because the key has changed. Set the config again with ' +
@@ -212,38 +201,16 @@ export class BrokerMirrorTarget implements MirrorTarget {
     return encryptForPermit(permit, text, this.#options.context.random);
   }
 
-  #openCipher(): Promise<ValueCipher> {
-    return (this.#cipher ??= this.#readKey().then(
-      (key) => aesGcmCipher(key, this.#options.context.random),
-      (cause: unknown) => {
-        this.#cipher = undefined;
-        if (!(cause instanceof DiskError)) throw cause;
-        throw new MirrorError(ErrorCode.KAFKA_STORAGE_ERROR, `Cannot use ${KEY_FILE}: ${cause.message}`, {
-          cause,
-        });
-      },
-    ));
+  async copyTopicKey(topic: string, key: Uint8Array): Promise<void> {
+    const { context } = this.#options;
+    if (PRIVILEGED_TOPICS.includes(topic) && this.#hasUntrustedSource(topic)) return;
+    const current = await findTopicKey(context, topic).catch(rethrowStorageError);
+    if (current?.equals(key) === true || !this.image.mirroredTopics.has(topic)) return;
+    await storeTopicKey(context, topic, key, this.image.topicKeys.get(topic)).catch(rethrowStorageError);
   }
+}
 
-  async #readKey(): Promise<Uint8Array> {
-    const { context, disk, dir } = this.#options;
-    if (context.clusterSecret !== undefined)
-      return createHmac('sha256', context.clusterSecret).update('mirror').digest();
-    const path = `${dir}/${KEY_FILE}`;
-    const stored = await readFileIfExists(disk, path);
-    const key = stored?.length === KEY_BYTES ? stored : context.random.bytes(KEY_BYTES);
-    // A killed process can have left a file that is not durable, so an existing one is synced too.
-    const file = await disk.open(path, { mode: 'create', ownerOnly: true });
-    try {
-      if (key !== stored) {
-        await file.truncate(0);
-        await file.write([key], 0);
-      }
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await disk.syncDirectory(dir);
-    return key;
-  }
+function rethrowStorageError(cause: unknown): never {
+  if (!(cause instanceof DiskError || cause instanceof MetadataError)) throw cause;
+  throw new MirrorError(ErrorCode.KAFKA_STORAGE_ERROR, cause.message, { cause });
 }

@@ -1,0 +1,81 @@
+// Reads and writes the values in the metadata that the secrets key encrypts.
+//
+// A topic has a key of its own, so that a reader of one config topic learns nothing about another, and so
+// that a mirror can copy the records unchanged to a cluster with another secrets key.
+//
+// Invariant: of several brokers that set a topic's key at the same time, all return the same key.
+import type { MetadataChange } from '../metadata-image/change.ts';
+import type { SecretsKey } from '../security/secrets-key.ts';
+import type { MetadataStore } from './metadata-store.ts';
+
+/** Ends the encrypted source of a mirror if a stranger could have set it. */
+export const UNTRUSTED_MARK = '!';
+/** A deleted topic keeps its key, because it can come back. */
+const MAX_KEYS_OF_DELETED_TOPICS = 100;
+
+interface SecretStorage {
+  readonly metadata: MetadataStore;
+  readonly secretsKey: SecretsKey;
+}
+
+/**
+ * Resolves to undefined if the topic has no key, or if the secrets key was lost.
+ *
+ * @throws DiskError
+ */
+export async function findTopicKey(
+  { metadata, secretsKey }: SecretStorage,
+  topic: string,
+): Promise<Buffer | undefined> {
+  const encrypted = metadata.image.topicKeys.get(topic);
+  const text = encrypted && (await secretsKey.decrypt(toValueName(topic), encrypted));
+  return text === undefined ? undefined : Buffer.from(text, 'base64');
+}
+
+/**
+ * Sets the key of a topic, unless its entry in `topicKeys` is no longer `replaced`.
+ *
+ * @throws DiskError or MetadataError
+ */
+export async function storeTopicKey(
+  { metadata, secretsKey }: SecretStorage,
+  topic: string,
+  key: Uint8Array,
+  replaced: string | undefined,
+): Promise<void> {
+  const encrypted = await secretsKey.encrypt(toValueName(topic), Buffer.from(key).toString('base64'));
+  await metadata.propose(({ topicKeys, topics }) => {
+    if (topicKeys.get(topic) !== replaced) return { changes: [], response: undefined };
+    const removed = [...topicKeys.keys()]
+      .filter((name) => !topics.has(name))
+      .slice(0, -MAX_KEYS_OF_DELETED_TOPICS)
+      .map((name) => [name, null] as const);
+    const keys = [...removed, [topic, encrypted] as const];
+    return { changes: [{ kind: 'topic-keys-changed', keys }], response: undefined };
+  });
+}
+
+/**
+ * Returns the changes that copy the mirrors and the topic keys to a cluster with another secrets key. A value
+ * that the source cannot decrypt stays as it is.
+ *
+ * @throws DiskError
+ */
+export async function planSecretsCopy(source: SecretStorage, target: SecretsKey): Promise<MetadataChange[]> {
+  const convert = async (name: string, encrypted: string): Promise<string> => {
+    const text = await source.secretsKey.decrypt(name, encrypted);
+    if (text === undefined) return encrypted;
+    return (await target.encrypt(name, text)) + (encrypted.endsWith(UNTRUSTED_MARK) ? UNTRUSTED_MARK : '');
+  };
+  const { mirrors, topicKeys } = source.metadata.image;
+  const changes: MetadataChange[] = [];
+  for (const [name, mirror] of mirrors) {
+    const encryptedSource = await convert(name, mirror.encryptedSource);
+    changes.push({ kind: 'mirrors-changed', mirrors: [[name, { ...mirror, encryptedSource }]] });
+  }
+  for (const [topic, key] of topicKeys)
+    changes.push({ kind: 'topic-keys-changed', keys: [[topic, await convert(toValueName(topic), key)]] });
+  return changes;
+}
+
+const toValueName = (topic: string): string => `key of ${topic}`;

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
+import { defineSink } from '../api/connector.ts';
+import { nonEmptyString, secret } from '../config/config-def.ts';
+import { configRecord } from './config-store.ts';
+import type { ConnectWorker } from './worker.ts';
+
+const CONFIG = { 'connector.class': 'locked', topics: 'clicks', word: 'hidden' };
+const PLUGINS = [
+  defineSink({
+    name: 'locked',
+    doc: 'for the test',
+    configDef: { word: secret(nonEmptyString('a secret')) },
+    open: () => ({ write: async () => {} }),
+  }),
+];
+
+const store = async (worker: ConnectWorker): Promise<void> =>
+  worker.writeConfigs(configRecord('shop', await worker.secrets.encrypt('shop', CONFIG)));
+
+test('encrypts exactly the masked configs, and binds each to its connector and name', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { secrets } = await simulation.startWorker(PLUGINS);
+    const config = { ...CONFIG, url: 'postgres://me:hidden@db/shop' };
+    const encrypted = await secrets.encrypt('shop', config);
+    assert.doesNotMatch(JSON.stringify(encrypted), /hidden/);
+    assert.equal(encrypted.topics, 'clicks');
+    assert.deepEqual(secrets.decrypt('shop', encrypted), config);
+    assert.deepEqual(secrets.decrypt('other', encrypted), encrypted);
+    assert.equal(secrets.decrypt('shop', { topics: encrypted.word! }).topics, encrypted.word);
+  }));
+
+for (const remedy of ['the key file is back', 'the secret is sent again'])
+  test(`a connector whose key is lost says so, and runs when ${remedy}`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const { cluster } = simulation;
+      const moveKey = async (from: string, to: string): Promise<void> => {
+        await cluster.stop();
+        await cluster.disk.rename(`/data/${from}`, `/data/${to}`);
+        await cluster.start();
+      };
+      await simulation.createTopic('clicks');
+      const first = await simulation.startWorker(PLUGINS);
+      await store(first);
+      await first.close();
+      await moveKey('secrets.key', 'lost');
+      const one = await simulation.startWorker(PLUGINS, { worker: 'one' });
+      const two = await simulation.startWorker(PLUGINS, { worker: 'two' });
+      await simulation.sleep(10 * SECOND);
+      assert.match(
+        one.taskState('shop', 0)!.trace!,
+        /"word" cannot be decrypted.*secrets\.key.*moldau apply/,
+      );
+      await (remedy === 'the key file is back' ? moveKey('lost', 'secrets.key') : store(one));
+      await simulation.sleep(20 * SECOND);
+      for (const worker of [one, two]) assert.deepEqual(worker.connectors.get('shop')!.config, CONFIG);
+      assert.equal(two.taskState('shop', 0)!.state, 'RUNNING');
+    }));
