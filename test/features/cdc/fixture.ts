@@ -10,7 +10,7 @@ import {
   type RunningConnectors,
   verifySources,
 } from '@moldau/connect';
-import { type LoggedEvent, recordInto } from '@moldau/connect/test-support';
+import { type LoggedEvent, recordInto, takeOver } from '@moldau/connect/test-support';
 import { eventually, waitUntil } from '@moldau/runtime/test-support';
 import type { TestBroker } from '@moldau/testing';
 import { BrokerProcess } from '../../harness/broker-process.ts';
@@ -54,11 +54,12 @@ export class Fixture implements AsyncDisposable {
   readonly slot = `moldau_${this.name}`;
   readonly cleanup = new AsyncDisposableStack();
   readonly logged: LoggedEvent[] = [];
-  readonly broker: TestBroker;
+  broker: TestBroker;
   kafka: Kafka;
   readonly options: RunOptions;
   postgres: PostgresServer;
   readonly #brokers: BrokerProcess[] = [];
+  #ownBroker: TestBroker | undefined;
   #source: RunningConnectors | undefined;
 
   private constructor({ broker, postgres }: Services, options: RunOptions) {
@@ -93,6 +94,18 @@ export class Fixture implements AsyncDisposable {
   async useBroker({ bootstrap }: BrokerProcess): Promise<void> {
     await this.kafka.close();
     this.kafka = connect({ brokers: [bootstrap], logger: recordInto([]) });
+  }
+
+  /** Moves the fixture to a broker of its own in this process, before anything has started. */
+  async useOwnBroker(): Promise<void> {
+    await this.kafka.close();
+    this.broker = this.#ownBroker = await startBroker();
+    this.kafka = connect({ brokers: this.broker.brokers });
+  }
+
+  async takeOver(): Promise<void> {
+    assert(this.#ownBroker ?? this.#brokers[0], 'a takeover would restart the sources of the other cases');
+    await takeOver(this.kafka);
   }
 
   async readSlot(expression: string): Promise<unknown> {
@@ -293,6 +306,7 @@ export class Fixture implements AsyncDisposable {
     await this.cleanup.disposeAsync();
     await this.kafka.close();
     for (const broker of this.#brokers) await broker.kill();
+    await this.#ownBroker?.[Symbol.asyncDispose]();
   }
 }
 

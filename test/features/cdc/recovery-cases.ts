@@ -2,7 +2,10 @@
 import assert from 'node:assert/strict';
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { sendToOutbox } from '@moldau/client';
+import { cdcConnectors } from '@moldau/cdc';
+import { connect, sendToOutbox } from '@moldau/client';
+import { releaseSources } from '@moldau/connect';
+import { Client } from 'pg';
 import type { BrokerProcess } from '../../harness/broker-process.ts';
 import { root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
@@ -107,6 +110,50 @@ export const CASES: CaseTable = {
       const [, remedy] = /"moldau (.*?)"/.exec(f.status.reason!)!;
       await moldau(...remedy!.split(' '), '-b', broker.bootstrap);
     });
+  },
+
+  async 'an outdated cluster leaves the slot alone, and a takeover evicts its client, with minimal privileges'(
+    f,
+  ) {
+    const sharedBroker = f.broker;
+    await f.useOwnBroker();
+    await f.sql(`${TABLE}; create role ${f.name} login replication; grant select on t to ${f.name};
+      create publication ${f.slot} for table t with (publish_via_partition_root = true);
+      create role ${f.name}_other; set role ${f.name}_other;
+      select lo_create(1); comment on large object 1 is 'moldau.owner ${f.slot} 9000000000000000'`);
+    const url = new URL(f.postgres.url(f.name));
+    url.username = f.name;
+    const config = { 'connection.url': url.href };
+    const release = (kafka = f.kafka) =>
+      releaseSources({ plugins: cdcConnectors, kafka, connectors: { [f.name]: f.config(config) } });
+    await f.start(config);
+    await f.loseChanges('insert into t values (1, 0)');
+    const confirmed = await f.readSlot('confirmed_flush_lsn');
+    await f.launch(config);
+    await f.until(() => /older copy.*"moldau takeover"/.test(f.status.reason ?? ''));
+    await assert.rejects(release(), /older copy/);
+    assert.equal(await f.readSlot('confirmed_flush_lsn'), confirmed);
+
+    // This client stands in for a former owner that is frozen, and therefore never sees the claim.
+    const options = {
+      connectionString: url.href,
+      replication: 'database',
+      application_name: 'moldau connect',
+    };
+    const frozen = new Client(options).on('error', () => {});
+    await frozen.connect();
+    const command = `START_REPLICATION SLOT ${f.slot} LOGICAL 0/0 (proto_version '1', publication_names '${f.slot}')`;
+    const evicted = assert.rejects(frozen.query(command), { code: '57P01' });
+    await f.until(async () => (await f.readSlot('active')) === true);
+    await f.takeOver();
+    await evicted;
+    await f.events('t', 1);
+    await f.stopAndRelease();
+
+    await using former = connect({ brokers: sharedBroker.brokers });
+    await assert.rejects(release(former), /Another cluster has taken over the slot/);
+    await release();
+    assert.deepEqual(await f.sql('select oid from pg_largeobject_metadata'), [{ oid: 1 }]);
   },
 
   async 'each change and each event appears once across a switch and back, beside a writer'(f) {

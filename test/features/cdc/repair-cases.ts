@@ -39,6 +39,7 @@ export const CASES: CaseTable = {
     await rm(data, { recursive: true });
     await cp(`${data}.copy`, data, { recursive: true });
     await broker.start();
+    await f.takeOver();
 
     await f.waitForLog('postgres.table_copied', 2);
     await replica.waitUntilEqual();
@@ -60,11 +61,13 @@ export const CASES: CaseTable = {
   },
 
   async 'a repair survives restarts beside a writer, and deletes no row that exists'(f) {
+    await f.useOwnBroker();
     const topic = `${f.name}.public.t`;
     await f.kafka.admin.topics.create({ topic, partitions: 3, configs: { 'retention.ms': -1 } });
     await f.sql(`${TABLE}; insert into t select generate_series(1, 6000), 0`);
     await f.start();
     await f.loseChanges('delete from t where id % 2 = 0; update t set v = 1 where id % 3 = 0');
+    await f.takeOver();
     const client = await f.connect();
     const done = new AbortController();
     const write = async (): Promise<void> => {
@@ -126,6 +129,7 @@ export const CASES: CaseTable = {
   },
 
   async 'a repair omits the table of an EventRouter, and reports expired keys'(f) {
+    await f.useOwnBroker();
     await f.sql(`${TABLE}; insert into t values (1, 0), (2, 0);
       create table outbox (id int primary key, aggregatetype text, aggregateid text, payload text);
       insert into outbox values (1, '${f.name}', '1', '1')`);
@@ -141,6 +145,7 @@ export const CASES: CaseTable = {
     await f.start(config);
     await f.kafka.admin.topics.empty(`${f.name}.public.t`);
     await f.loseChanges('delete from t where id = 1');
+    await f.takeOver();
     await f.start(config);
     assert.deepEqual((await f.events('t', 1)).map(brief), ['r2']);
     await f.until(() => !f.status.warning!.includes('in progress'));

@@ -110,6 +110,7 @@ export const CASES: CaseTable = {
     const replica = await f.replicate(TABLE, ['t']);
     await replica.waitUntilEqual();
     await f.loseChanges('insert into t values (11, 0); update t set v = 1');
+    await f.takeOver();
     await recovery.interrupt();
     await f.start(WITH_SCHEMAS);
     await replica.waitUntilEqual();
@@ -322,6 +323,7 @@ async function prepareRestore(f: Fixture): Promise<Recovery> {
       await rm(data, { recursive: true });
       await cp(`${data}.copy`, data, { recursive: true });
       await broker.start();
+      await f.takeOver();
     },
   };
 }

@@ -60,13 +60,17 @@ export const CASES: CaseTable = {
   },
 
   async 'a missing, advanced or invalidated slot stops a source with trust_offset'(f) {
+    await f.useOwnBroker();
     const server = await f.useOwnServer(18, ['max_slot_wal_keep_size = 16MB']);
     await f.sql(TABLE);
     const faults: readonly (readonly [RegExp, () => Promise<unknown>])[] = [
       [/does not exist/, () => f.sql(`select pg_drop_replication_slot('${f.slot}')`)],
       [
         /ahead of the stored offset/,
-        () => f.sql(`select pg_replication_slot_advance('${f.slot}', pg_current_wal_lsn())`),
+        () =>
+          f
+            .sql(`select pg_replication_slot_advance('${f.slot}', pg_current_wal_lsn())`)
+            .then(() => f.takeOver()),
       ],
       [
         /has invalidated the slot/,

@@ -27,7 +27,10 @@ test('a sink follows the rewind of a standby only after a failover whose primary
       configDef: {},
       open: () => ({
         write: async () => {},
-        histories: { read: async () => history, write: async (_, { text }) => void (history = text) },
+        histories: {
+          read: async () => history,
+          update: async (_, change) => void (history = change(history) ?? history),
+        },
         trackInserts: () => ({
           add: async () => {},
           async undo({ offset }) {

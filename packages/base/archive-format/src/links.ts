@@ -5,6 +5,7 @@
 //                      ^ the `next` of the previous link
 //
 // A link also has the history of the log. After a rewind, `next` can decrease, so a name is a unique offset.
+// A new owner adds a link that keeps `next`. The name after that has a counter, as in ...9300_000001.json.
 // For readers of the archive, each link counts the files so far, and says what they contain and lack.
 //
 // Invariant: a link is untrusted, because anything that can write into the archive can forge one. A link is
@@ -25,6 +26,8 @@ export interface ArchiveEnd {
   /** See @moldau/protocol/records/generations. */
   readonly generation?: number | undefined;
   readonly history?: string | undefined;
+  /** The number of links that new owners have added at this offset. Default: 0. */
+  readonly claims?: number | undefined;
 }
 
 /** The configs that make the rows of a file differ from the records of the topic. */
@@ -63,7 +66,7 @@ export const LINK_FORMAT = 2;
 /** Hive and Spark skip this directory, because its name starts with an underscore. */
 export const METADATA_DIRECTORY = '_moldau';
 
-const LINK = /^(\d{20})\.json$/;
+const LINK = /^\d{20}(?:_\d{6})?\.json$/;
 /** Matches a `..` path segment. */
 const PARENT = /(?:^|[/\\])\.\.(?:[/\\]|$)/;
 
@@ -72,9 +75,15 @@ export function linkDirectory(topic: string, partition: number): string {
   return `${METADATA_DIRECTORY}/${topic}/${partition}`;
 }
 
-/** Returns the name of the link that follows `end`, without its extension. */
-export function linkName({ next, generation }: ArchiveEnd): string {
+/** Returns the unique offset with which the names of the link and the drafts after `end` start. */
+export function linkOffset({ next, generation }: ArchiveEnd): string {
   return String(uniqueOffset({ offset: next, generation })).padStart(20, '0');
+}
+
+/** Returns the name of the link that follows `end`. */
+export function linkName(end: ArchiveEnd): string {
+  const counter = end.claims === undefined ? '' : `_${String(end.claims).padStart(6, '0')}`;
+  return `${linkOffset(end)}${counter}.json`;
 }
 
 /** Returns the links among the names in a partition's directory, oldest first. */
@@ -111,6 +120,7 @@ function isValid(link: Link, directory: string): boolean {
   return (
     Number.isSafeInteger(link.next) &&
     Number.isSafeInteger(link.generation ?? 0) &&
+    (link.claims === undefined || /^[1-9]\d{0,4}$/.test(JSON.stringify(link.claims))) &&
     typeof (link.history ?? '') === 'string' &&
     [link.fileCount, link.byteCount, link.skipped?.start ?? 0, link.skipped?.end ?? 0].every(
       Number.isSafeInteger,

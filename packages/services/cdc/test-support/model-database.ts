@@ -66,9 +66,19 @@ export class ModelDatabase implements Database {
   openCatalog(): Promise<Catalog> {
     const model = this.#model;
     return Promise.resolve({
-      // The monitor polls these two. As steps, they would only repeat the same crash.
+      // The monitor polls these three. As steps, they would only repeat the same crash.
       readServerState: () => Promise.resolve(SERVER),
       readSlot: () => Promise.resolve(describeSlot(model)),
+      readClaim: () => Promise.resolve(model.claim),
+      addClaim: (epoch) =>
+        this.#step('claim the slot', () => {
+          model.claim = Math.max(model.claim, epoch);
+          return true;
+        }),
+      evictClient: () =>
+        this.#step('evict the client', () =>
+          model.sender?.fail(new RetriableError('The stream was terminated.')),
+        ),
       inspectPublication: () => this.#step('inspect the publication', () => describePublication(model)),
       extendPublication: async (state) => {
         if (state.exists && state.addable.length === 0) return state;

@@ -64,9 +64,11 @@ export class PostgresModel {
   readonly running = new Set<Transaction>();
   endLsn = 1000;
   hasPublication = false;
+  /** The highest owner epoch that has claimed the slot. */
+  claim = 0;
   slot: { readonly createdLsn: number; confirmedLsn: number; isInvalidated: boolean } | undefined;
   /** The client that streams from the slot. */
-  sender: { readonly isIdle: boolean; wake(): void } | undefined;
+  sender: { readonly isIdle: boolean; wake(): void; fail(error: Error): void } | undefined;
   #nextXid = 700;
   #nextOid = FIRST_USER_OID;
 

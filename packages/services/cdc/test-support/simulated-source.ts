@@ -95,6 +95,7 @@ export class SimulatedSource {
         allowedPaths: undefined,
         logger: createLogger((_level, fields) => this.note(JSON.stringify(fields))),
         collector: { trustedProxies: [], serve: () => assert.fail('the source is no collector') },
+        ownerEpoch: async () => 0,
         transactions: () => process.step('fence', () => this.kafka.connect(process)),
         offsets: () => assert.fail('the source must use transactions'),
         sendMany: () => assert.fail('the source must use transactions'),

@@ -30,6 +30,7 @@ export {
   type SourceContext,
   type SinkContext,
   type SinkInput,
+  type ReleasedSource,
   type RetryPolicy,
   type RunningSource,
   type SinkDefinition,
@@ -47,7 +48,7 @@ export {
   type InsertTracker,
   type LostRecords,
   type UndoneInserts,
-  type StoredHistory,
+  type Ownership,
   type WriteContext,
   type WriterStart,
 } from './api/writer-api.ts';

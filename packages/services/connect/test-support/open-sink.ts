@@ -8,6 +8,7 @@ import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import type { DryRun } from '../src/api/connector.ts';
 import type {
   BufferingSinkWriter,
+  Ownership,
   PartitionWriter,
   RejectRecord,
   SinkRecord,
@@ -23,7 +24,7 @@ export interface TestSink extends BufferingSinkWriter {
   /** The records that it has produced, with their values as text. */
   readonly produced: readonly { topic: string; value: string; headers: unknown }[];
   /** Resets the destination's offsets, as the REST API does. */
-  readonly resetOffsets: (partitions?: readonly TopicPartition[]) => Promise<void>;
+  readonly resetOffsets: (partitions?: readonly TopicPartition[], ownership?: Ownership) => Promise<void>;
 }
 
 /**
@@ -59,8 +60,9 @@ export async function openSink(
   return {
     logged,
     produced,
-    resetOffsets: async (partitions) => definition.resetOffsets?.(context, partitions),
-    openPartition: (partition, signal) => sink.openPartition(partition, signal),
+    resetOffsets: async (partitions, ownership = { claim: () => undefined, verify: async () => {} }) =>
+      definition.resetOffsets?.(context, partitions, () => ownership),
+    openPartition: (...args) => sink.openPartition(...args),
     findWarning: () => sink.findWarning?.(),
     close: async () => sink.close?.(),
   };

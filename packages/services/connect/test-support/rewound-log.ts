@@ -9,6 +9,7 @@ import { waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
 import type { RawConfig } from '../src/config/parse-config.ts';
 import { startConnectors } from '../src/process/start-connectors.ts';
+import { takeOver } from './take-over.ts';
 
 /** The field `n` of the records in each log. A new log can be longer or shorter than the previous one. */
 const LOGS = [
@@ -32,7 +33,10 @@ export const DELIVERED_ACROSS_REWINDS = [
   [9, '2000000000000001'],
 ] as const;
 
-/** Delivers each log of the topic `clicks`, and checks that the sink reports exactly the two rewinds. */
+/**
+ * Delivers each log of the topic `clicks`. Checks that the sink waits for each later broker to take over, and
+ * that it reports exactly the two rewinds.
+ */
 export async function deliverAcrossRewinds(config: RawConfig): Promise<void> {
   for (const [index, numbers] of LOGS.entries()) {
     await using broker = await startBroker({
@@ -42,12 +46,22 @@ export async function deliverAcrossRewinds(config: RawConfig): Promise<void> {
     const producer = kafka.producer();
     for (const n of numbers) await producer.send('clicks', { value: JSON.stringify({ n }), timestamp: 1 });
     const events: string[] = [];
-    const running = await startConnectors({
-      kafka,
-      connectors: { sink: { topics: 'clicks', ...config } },
-      plugins: cdcConnectors,
-      logger: createLogger((_, { event }) => events.push(event)),
-    });
+    const start = () =>
+      startConnectors({
+        kafka,
+        connectors: { sink: { topics: 'clicks', ...config } },
+        plugins: cdcConnectors,
+        logger: createLogger((_, { event }) => events.push(event)),
+      });
+    if (index > 0) {
+      await using waiting = await start();
+      const getStatus = () => waiting.status.connectors[0]!;
+      await waitUntil(() => getStatus().records > 0 || /moldau takeover/.test(getStatus().reason ?? ''));
+      assert.match(getStatus().reason!, index === 1 ? /can be an older copy/ : /has taken over/);
+      await waiting.close();
+      await takeOver(kafka);
+    }
+    const running = await start();
     const isDone = (): boolean =>
       running.status.connectors[0]!.records >= numbers.length ||
       running.status.connectors[0]!.state === 'failed';

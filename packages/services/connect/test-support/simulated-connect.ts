@@ -1,6 +1,7 @@
 // Runs workers against the real broker in simulated time, with the default configs of the worker.
 
 import { connect, type Kafka } from '@moldau/client';
+import { planDrill } from '@moldau/broker/metadata';
 import { backUpDataDirectory, SimulatedCluster } from '@moldau/broker/test-support';
 import { workerAccess } from '../src/plan/connector-access.ts';
 import type { ConnectorDefinition } from '../src/api/connector.ts';
@@ -88,6 +89,15 @@ export class SimulatedConnect {
   /** Copies the data directory while the broker is stopped. Returns a function that restores the copy. */
   backUp(): Promise<() => Promise<void>> {
     return backUpDataDirectory(this.cluster);
+  }
+
+  async startDrill(): Promise<void> {
+    const { metadata } = this.cluster.running.brokers[0]!.context;
+    await metadata.propose((image) => ({ changes: planDrill(image, 'restored'), response: undefined }));
+  }
+
+  async takeOver(): Promise<void> {
+    await this.cluster.running.brokers[0]!.context.owner.takeOver(false);
   }
 
   /** Creates a topic that keeps its records forever. */

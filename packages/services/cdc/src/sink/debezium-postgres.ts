@@ -163,10 +163,10 @@ export const debeziumPostgres = defineSink({
       ? [`"primary.key.fields" has no effect: "primary.key.mode" is ${config['primary.key.mode']}.`]
       : []),
   ],
-  async resetOffsets({ name, config, allowedPaths }, partitions) {
+  async resetOffsets({ name, config, allowedPaths }, partitions, getOwnership) {
     const database = await openDatabase(config, allowedPaths);
     try {
-      await resetStoredOffsets(database, config['offsets.table'], name, partitions);
+      await resetStoredOffsets(database, config['offsets.table'], name, { partitions, getOwnership });
     } finally {
       await database.close();
     }

@@ -5,13 +5,18 @@
 // - An offset is never stored without its history. After a rewind, it would make the sink skip new records.
 
 import type { TopicPartition } from '@moldau/client';
-import { ConnectorFailure, RewindError } from '@moldau/connect/toolkit';
+import { ConnectorFailure, type Ownership, RewindError } from '@moldau/connect/toolkit';
 import type { PostgresDatabase, Query } from '../database/postgres-database.ts';
 import { quoteTable, runDdl, tableExists } from './table-definition.ts';
 
 export interface StoredOffset {
   readonly next: number;
   readonly history: string | undefined;
+}
+
+interface OffsetReset {
+  readonly partitions: readonly TopicPartition[] | undefined;
+  readonly getOwnership: (partition: TopicPartition) => Ownership;
 }
 
 export const WHERE_PARTITION = 'where connector = $1 and topic = $2 and "partition" = $3';
@@ -30,8 +35,8 @@ export class OffsetRow {
     return this.#stored;
   }
 
-  /** Reads the row. Creates the row and the table if they are missing. */
-  async open(query: Query): Promise<void> {
+  /** Reads and claims the row. Creates the row and the table if they are missing. */
+  async open(query: Query, ownership?: Ownership): Promise<void> {
     const table = this.#table;
     if (!(await tableExists(query, table)))
       await runDdl(
@@ -39,12 +44,18 @@ export class OffsetRow {
         `create table if not exists ${table} (connector text, topic text, "partition" int, next bigint not null, history text, primary key (connector, topic, "partition"))`,
       );
     await checkHistoryColumn(query, table);
+    // The row stays locked, because a busy former owner would win every race for a conditional update.
+    await query('begin');
     const { rows } = await query<{ next: string; history: string | null }>(
       `insert into ${table} as t (connector, topic, "partition", next) values ($1, $2, $3, 0) on conflict (connector, topic, "partition") do update set next = t.next returning t.*`,
       this.#id,
     );
     const { next, history } = rows[0]!;
-    this.#stored = { next: Number(next), history: history ?? undefined };
+    const claimed = ownership?.claim(history ?? undefined);
+    if (claimed !== undefined)
+      await query(`update ${table} set history = $4 ${WHERE_PARTITION}`, [...this.#id, claimed]);
+    await query('commit');
+    this.#stored = { next: Number(next), history: claimed ?? history ?? undefined };
   }
 
   /**
@@ -97,15 +108,18 @@ export async function resetStoredOffsets(
   database: PostgresDatabase,
   table: string,
   connector: string,
-  partitions: readonly TopicPartition[] | undefined,
+  { partitions, getOwnership }: OffsetReset,
 ): Promise<void> {
   const quoted = quoteTable(table);
   await database.use(async (query) => {
     if (!(await tableExists(query, quoted))) return;
     await checkHistoryColumn(query, quoted);
-    await query(
-      `update ${quoted} set next = 0 where connector = $1 and ($2::json is null or (topic, "partition") in (select topic, "partition" from json_populate_recordset(null::${quoted}, $2)))`,
+    await query('begin');
+    const { rows } = await query<TopicPartition & { history: string | null }>(
+      `update ${quoted} set next = 0 where connector = $1 and ($2::json is null or (topic, "partition") in (select topic, "partition" from json_populate_recordset(null::${quoted}, $2))) returning topic, "partition", history`,
       [connector, partitions === undefined ? null : JSON.stringify(partitions)],
     );
+    for (const { history, ...partition } of rows) await getOwnership(partition).verify(history ?? undefined);
+    await query('commit');
   });
 }

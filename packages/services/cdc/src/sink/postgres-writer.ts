@@ -22,6 +22,7 @@ import {
   type DryRun,
   InsertJournal,
   type LostRecords,
+  type Ownership,
   type PartitionWriter,
   probeDestination,
   RecordError,
@@ -66,7 +67,7 @@ import {
   TablePlan,
   writeStatement,
 } from './rows.ts';
-import { quoteTable, readTable, runDdl, tableExists } from './table-definition.ts';
+import { quoteTable, readTable, requirePrivileges, runDdl } from './table-definition.ts';
 
 export interface WriterOptions extends RowOptions {
   readonly connector: string;
@@ -133,7 +134,9 @@ export async function openPostgresSink(
     throw error;
   }
   return {
-    openPartition: (partition) => new PostgresWriter(options, partition, context).open(),
+    openPartition: (partition, _, ownership) =>
+      new PostgresWriter(options, partition, context).open(ownership),
+    storesHistory: true,
     undoesInserts: undoesInserts(options),
     findWarning: () => options.unsentColumns?.warning,
     close: () => database.close(),
@@ -182,10 +185,10 @@ class PostgresWriter implements PartitionWriter {
     this.#journal = new InsertJournal({ clock, countPartitions: this.#countPartitions });
   }
 
-  async open(): Promise<this> {
+  async open(ownership: Ownership | undefined): Promise<this> {
     await this.#options.database
       .use(async (query) => {
-        await this.#offset.open(query);
+        await this.#offset.open(query, ownership);
         await this.#options.unsentColumns?.load(query, this.#topic);
       })
       .catch(rethrowAsConnectorFailure);
@@ -549,39 +552,6 @@ async function findInserts(query: Query, { rows, plans }: Batch): Promise<Batch[
     : [];
   const added = await findAddedRows(query, copies, (table) => plans.get(table)!.existing!);
   return writes.filter(({ pending, row }) => added.has(row) || pending.record.headers.has(INSERT_HEADER));
-}
-
-/**
- * Checks that the user has the privileges on a table, or may create the table if it is missing.
- *
- * @param creationHint the advice for a missing table, or undefined if the sink creates it
- */
-async function requirePrivileges(
-  query: Query,
-  table: string,
-  privileges: readonly string[],
-  creationHint: string | undefined,
-): Promise<void> {
-  const quoted = quoteTable(table);
-  if (await tableExists(query, quoted)) {
-    const { rows } = await query<{ name: string }>(
-      'select name from unnest($2::text[]) as name where not has_any_column_privilege($1::text, name)',
-      [quoted, privileges],
-    );
-    if (rows.length === 0) return;
-    const missing = rows.map(({ name }) => name.toUpperCase()).join(', ');
-    throw new ConnectorFailure(`The user lacks ${missing} on the table ${table}. Grant the privilege.`);
-  }
-  if (creationHint !== undefined)
-    throw new ConnectorFailure(`The table ${table} does not exist. ${creationHint}`);
-  const { rows } = await query<{ allowed: boolean | null }>(
-    "select has_schema_privilege(coalesce($1, current_schema()), 'create') as allowed",
-    [table.split('.').at(-2) ?? null],
-  );
-  if (rows[0]!.allowed !== true)
-    throw new ConnectorFailure(
-      `The table ${table} does not exist, and the user may not create it. Grant CREATE on its schema.`,
-    );
 }
 
 function definitionChangedError(table: string): RetriableError {

@@ -251,7 +251,19 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
     const { position, history } = await open(sinkWriter);
     await sinkWriter.close?.();
     assert.equal(position, 0);
-    assert.match(history!, / 2 0$/);
+    assert.match(history!, / 2 0 epochs=/);
+  });
+
+  void test('rejects the open writer of a former owner after a claim without records', async () => {
+    const sinkWriter = await sink('claimed');
+    const former = await open(sinkWriter);
+    await writeAndFlush(former, [sinkRecord(0, null, { n: 1 })]);
+    const ownership = { claim: () => '1/ epochs=1/0', verify: () => Promise.reject(new Error('outdated')) };
+    await sinkWriter.openPartition(PARTITION, new AbortController().signal, ownership);
+    await assert.rejects(writeAndFlush(former, [sinkRecord(1, null, { n: 2 })]), RewindError);
+    await assert.rejects(sinkWriter.resetOffsets(undefined, ownership), /outdated/);
+    await sinkWriter.close?.();
+    assert.deepEqual(await rows('select n::int, next::int from claimed, claimed_offsets'), [[1, 1]]);
   });
 
   void test('rejects an offsets table without the column history, and leaves it unchanged', async () => {

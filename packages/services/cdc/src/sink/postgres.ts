@@ -162,10 +162,10 @@ export const postgres = defineSink({
       ? ['"pk.fields" has no effect: "pk.mode" is none.']
       : []),
   ],
-  async resetOffsets({ name, config, allowedPaths }, partitions) {
+  async resetOffsets({ name, config, allowedPaths }, partitions, getOwnership) {
     const database = await openDatabase(config, allowedPaths);
     try {
-      await resetStoredOffsets(database, offsetsTable(config), name, partitions);
+      await resetStoredOffsets(database, offsetsTable(config), name, { partitions, getOwnership });
     } finally {
       await database.close();
     }

@@ -148,3 +148,36 @@ export async function runDdl(query: Query, text: string): Promise<void> {
     if (!CREATED_CONCURRENTLY.has(sqlState((error as Error).cause) ?? '')) throw error;
   });
 }
+
+/**
+ * Checks that the user has the privileges on a table, or may create the table if it is missing.
+ *
+ * @param creationHint the advice for a missing table, or undefined if the sink creates it
+ */
+export async function requirePrivileges(
+  query: Query,
+  table: string,
+  privileges: readonly string[],
+  creationHint: string | undefined,
+): Promise<void> {
+  const quoted = quoteTable(table);
+  if (await tableExists(query, quoted)) {
+    const { rows } = await query<{ name: string }>(
+      'select name from unnest($2::text[]) as name where not has_any_column_privilege($1::text, name)',
+      [quoted, privileges],
+    );
+    if (rows.length === 0) return;
+    const missing = rows.map(({ name }) => name.toUpperCase()).join(', ');
+    throw new ConnectorFailure(`The user lacks ${missing} on the table ${table}. Grant the privilege.`);
+  }
+  if (creationHint !== undefined)
+    throw new ConnectorFailure(`The table ${table} does not exist. ${creationHint}`);
+  const { rows } = await query<{ allowed: boolean | null }>(
+    "select has_schema_privilege(coalesce($1, current_schema()), 'create') as allowed",
+    [table.split('.').at(-2) ?? null],
+  );
+  if (rows[0]!.allowed !== true)
+    throw new ConnectorFailure(
+      `The table ${table} does not exist, and the user may not create it. Grant CREATE on its schema.`,
+    );
+}

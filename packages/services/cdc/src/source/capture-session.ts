@@ -10,7 +10,7 @@
 // changes in between again. All state therefore commits with the events, and the slot only follows. A failure
 // ends the session, and the next one starts from Kafka as a new process would. There is no other recovery.
 //
-//     check the server ──> fence ──> publication ──> slot ──> initial snapshot ──> stream
+//     check the server ──> fence, claim ──> publication ──> slot ──> initial snapshot ──> stream
 //
 //     stream    messages ──> events ──> one Kafka transaction with the position ──> confirm it
 //
@@ -54,9 +54,10 @@ import type { CurrentTable, Table } from './server/catalog.ts';
 import { stateOf } from './server/connection.ts';
 import type { Catalog, ChangeStream, Database, Replication } from './server/database.ts';
 import type { PublicationState } from './server/publication.ts';
-import type { ServerState } from './server/server-state.ts';
+import type { ServerState, SlotState } from './server/server-state.ts';
 import type { DefinedTable } from './server/table-definitions.ts';
 import { SlotMonitor } from './slot-monitor.ts';
+import { SlotOwner } from './slot-owner.ts';
 import { type SlotStart, slotStart } from './slot-start.ts';
 import { IncrementalSnapshot } from './snapshot/incremental-snapshot.ts';
 import { initialSnapshot } from './snapshot/initial-snapshot.ts';
@@ -72,6 +73,8 @@ import { type SlotUsage, WalRetention } from './wal-retention.ts';
 const STOP_GRACE_MS = 5000;
 /** The log has all of them. */
 const MAX_TABLE_WARNINGS = 10;
+const CLAIM_DENIED =
+  'The source cannot record the takeover, so a former owner could use the slot. Grant EXECUTE on lo_create and lo_unlink.';
 
 /** The state that outlives a session. */
 export interface CaptureStatus {
@@ -100,6 +103,7 @@ export class CaptureSession {
   /** The warnings of the tables' formats, by table. */
   readonly #formatWarnings = new Map<number, string>();
   #catalog!: Catalog;
+  #owner!: SlotOwner;
   #transactions!: SourceTransactions;
   #states!: StoredStates;
   #filter!: ColumnFilter;
@@ -155,8 +159,11 @@ export class CaptureSession {
     this.#catalog = await database.openCatalog();
     const { replication, start } = await this.#start();
     const monitor = (this.#monitor = cleanup.use(
-      new SlotMonitor(await database.openCatalog(), clock, this.#status, (usage) =>
-        this.#findConfirmable(usage),
+      new SlotMonitor(
+        { catalog: await database.openCatalog(), owner: this.#owner },
+        clock,
+        this.#status,
+        (usage) => this.#findConfirmable(usage),
       ),
     ));
     const { plan } = this.#session;
@@ -186,17 +193,12 @@ export class CaptureSession {
     const config = this.#config;
     const status = this.#status;
     const { logger } = this.#context;
-    const { server, slot, publication, problems, warnings } = await inspectDatabase(this.#catalog, config);
-    status.retainedBytes = slot?.retainedBytes;
+    const { server, publication, problems, ...found } = await inspectDatabase(this.#catalog, config);
+    status.retainedBytes = found.slot?.retainedBytes;
     if (problems.length > 0) throw new ConnectorFailure(problems.join('\n'));
-    // Fencing now would interrupt a source that is working.
-    if (typeof slot?.activePid === 'number')
-      throw new RetriableError(
-        `The slot ${config.slot} is in use by the PostgreSQL process ${slot.activePid}.`,
-      );
-    this.#transactions = await this.#context.transactions();
+    this.#serverWarnings = found.warnings;
+    const slot = await this.#fence(found.slot);
     this.#requests = new RepairRequests(this.#transactions, config.topicPrefix);
-    this.#states = new StoredStates(this.#transactions, config.topicPrefix);
     const offset = this.#states.position;
     const stored = offset && parseOffset(offset);
     // A table that cannot be captured fails only the first start. Later, it must not stop the others.
@@ -211,7 +213,6 @@ export class CaptureSession {
     this.#filter = new ColumnFilter(config.columnRules, this.#states.get('excluded'));
     const unmatched = await checkColumnFilter(this.#catalog, config, this.#filter);
     if (unmatched.length > 0) throw new ConnectorFailure(unmatched.join('\n'));
-    this.#serverWarnings = warnings;
     const extended = await this.#catalog.extendPublication(publication);
     // A new slot's snapshot must not be older than the definitions, or it could lack a migration.
     const definitions = await this.#catalog.readTableDefinitions(this.#filter, extended.captured);
@@ -222,6 +223,7 @@ export class CaptureSession {
       replication,
       config,
       logger,
+      owner: this.#owner,
       server,
       slot,
       stored,
@@ -268,6 +270,35 @@ export class CaptureSession {
     await this.#commit();
     status.isFirstSession = false;
     return { replication, start };
+  }
+
+  /** Ends the earlier instances of the source, also those of a former owner. Returns the idle slot. */
+  async #fence(inspected: SlotState | undefined): Promise<SlotState | undefined> {
+    const catalog = this.#catalog;
+    const epoch = await this.#context.ownerEpoch();
+    this.#owner = new SlotOwner(this.#config, epoch);
+    const isOwned = (await this.#owner.checkClaim(catalog)) === 'owned';
+    // Fencing now would interrupt a source that is working.
+    if (isOwned) this.#requireIdle(inspected);
+    this.#transactions = await this.#context.transactions();
+    this.#states = new StoredStates(this.#transactions, this.#config.topicPrefix);
+    if ((await this.#context.ownerEpoch()) !== epoch) throw new RetriableError('The cluster has taken over.');
+    if (isOwned) return inspected;
+    // A source that has never run can have the slot name of another by mistake.
+    if (this.#states.position === undefined) this.#requireIdle(inspected);
+    if (!(await catalog.addClaim(epoch!))) this.#serverWarnings = [...this.#serverWarnings, CLAIM_DENIED];
+    await this.#owner.checkClaim(catalog);
+    await catalog.evictClient();
+    const slot = await catalog.readSlot();
+    this.#requireIdle(slot);
+    return slot;
+  }
+
+  #requireIdle(slot: SlotState | undefined): void {
+    if (typeof slot?.activePid !== 'number') return;
+    throw new RetriableError(
+      `The slot ${this.#config.slot} is in use by the PostgreSQL process ${slot.activePid}.`,
+    );
   }
 
   /** A failover of the brokers can have kept only a part of a transaction: its records, or its offsets. */
@@ -499,6 +530,7 @@ export class CaptureSession {
           ...this.#newOutboxes.toOffset(),
           ...standby,
           ...repeats,
+          ...(this.#owner.epoch !== undefined && { moldau_owner_epoch: this.#owner.epoch }),
           moldau_partitions: recent,
         },
         {

@@ -10,6 +10,7 @@ import {
   defineSource,
   errorMessage,
   type RawConfig,
+  type ReleasedSource,
   type SourceContext,
   type SourceDefinition,
   SourceSessions,
@@ -37,7 +38,10 @@ import { type Connection, isEncodingError, Server } from './server/connection.ts
 import type { Database } from './server/database.ts';
 import { dropPublication, ownsPublication } from './server/publication.ts';
 import { dropIdleSlot, listSlots, readServerState, readSlot } from './server/server-state.ts';
+import { removeClaims } from './server/slot-claims.ts';
 import { createCatalog, createSqlDatabase } from './server/sql-database.ts';
+import { SlotOwner } from './slot-owner.ts';
+import { parseOffset } from './stream-position.ts';
 
 /** How long the slot may stay in use after its source has been asked to stop. */
 const RELEASE_TIMEOUT_MS = 40_000;
@@ -78,8 +82,8 @@ export const postgresSource = defineSource({
   verify,
   resources: {
     describe: (configs) => `the replication slot ${new CaptureConfig(configs).slot}`,
-    release: (context, hasOffsets) =>
-      withConnection(context, (connection, config) => dropSlot(connection, config, context, hasOffsets)),
+    release: (context, source) =>
+      withConnection(context, (connection, config) => dropSlot(connection, config, context, source)),
   },
   open: (context) => openCapture(context, (config) => createSqlDatabase(config, context)),
 });
@@ -194,8 +198,11 @@ export async function dropSlot(
   connection: Connection,
   config: CaptureConfig,
   { clock, logger }: Pick<Context, 'clock' | 'logger'>,
-  hasOffsets: boolean,
+  { hasOffsets, ownerEpoch, readOffset }: ReleasedSource,
 ): Promise<void> {
+  const owner = new SlotOwner(config, ownerEpoch);
+  const catalog = createCatalog(connection, config);
+  await owner.checkClaim(catalog);
   const { database } = await readServerState(connection);
   if ((await readSlot(connection, config.slot)) === undefined) {
     const others = await listSlots(connection);
@@ -212,12 +219,17 @@ export async function dropSlot(
       throw new ConnectorFailure(
         `This source has not used the slot ${config.slot}, so it was kept. If no other client needs it, run: SELECT pg_drop_replication_slot('${config.slot}');`,
       );
-    if (slot.activePid === null) await dropIdleSlot(connection, config.slot);
-    else if (clock.monotonic() < deadline) await sleep(clock, 200);
+    if (slot.activePid === null) {
+      const offset = await readOffset({ server: config.topicPrefix });
+      owner.checkPosition(slot, offset && parseOffset(offset));
+      await owner.checkClaim(catalog);
+      await dropIdleSlot(connection, config.slot);
+    } else if (clock.monotonic() < deadline) await sleep(clock, 200);
     else
       throw new ConnectorFailure(
         `The slot ${config.slot} is in use by the PostgreSQL process ${slot.activePid}. Stop its client first.`,
       );
   }
   await dropPublication(connection, config);
+  await removeClaims(connection, config.slot);
 }

@@ -3,19 +3,22 @@
 // It runs beside the stream, also while Kafka is unavailable. A server that shuts down ends this connection
 // first, and then waits for its replication clients. The monitor ends the stream, so that wait is short.
 //
-// Invariant: a position is confirmed only after a check that the source is not a synchronous standby.
+// Invariant: a position is confirmed only after a check that the source is not a synchronous standby,
+// and still owns the slot.
 
 import { ConnectorFailure } from '@moldau/connect/toolkit';
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import type { Catalog, ChangeStream } from './server/database.ts';
 import { findStandbyProblem } from './server/server-state.ts';
+import type { SlotOwner } from './slot-owner.ts';
 import type { SlotUsage } from './wal-retention.ts';
 
 const INTERVAL_MS = 1000;
 
 export class SlotMonitor implements Disposable {
   readonly #catalog: Catalog;
+  readonly #owner: SlotOwner;
   readonly #status: { retainedBytes: number | undefined };
   readonly #findConfirmable: (usage: SlotUsage) => number;
   readonly #stopping = new AbortController();
@@ -24,12 +27,13 @@ export class SlotMonitor implements Disposable {
   #failure: Error | undefined;
 
   constructor(
-    catalog: Catalog,
+    { catalog, owner }: { readonly catalog: Catalog; readonly owner: SlotOwner },
     clock: Clock,
     status: { retainedBytes: number | undefined },
     findConfirmable: (usage: SlotUsage) => number,
   ) {
     this.#catalog = catalog;
+    this.#owner = owner;
     this.#status = status;
     this.#findConfirmable = findConfirmable;
     const run = async (): Promise<void> => {
@@ -58,7 +62,9 @@ export class SlotMonitor implements Disposable {
     this.#maxRetainedBytes = server.maxRetainedBytes;
     const problem = findStandbyProblem(server);
     if (problem !== undefined) throw new ConnectorFailure(problem);
-    this.#stream?.confirm(lsn);
+    const stream = this.#stream;
+    await this.#owner.checkClaim(this.#catalog);
+    stream?.confirm(lsn);
     this.#status.retainedBytes = (await this.#catalog.readSlot())?.retainedBytes;
   }
 

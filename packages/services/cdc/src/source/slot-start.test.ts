@@ -6,6 +6,7 @@ import { SERVER } from '../../test-support/model-database.ts';
 import { parseSourceConfigs } from '../../test-support/simulated-source.ts';
 import { CaptureConfig } from './capture-config.ts';
 import type { SlotState } from './server/server-state.ts';
+import { SlotOwner } from './slot-owner.ts';
 import { slotStart } from './slot-start.ts';
 import { parseOffset } from './stream-position.ts';
 
@@ -20,6 +21,7 @@ const SLOT: SlotState = {
 };
 const OFFSET = { lsn_commit: 50, moldau_system: 'a', moldau_timeline: 2 };
 const SWITCH_LSN = 60;
+const OWNER_EPOCH = 7;
 const END_LSN = 100;
 
 test('a source without an offset copies its tables, in the snapshot of the slot if that is new', async () => {
@@ -33,17 +35,26 @@ test('the source resumes at its offset if the slot is not beyond it', async () =
 
 test('a slot that is ahead, missing or invalidated causes a repair', async () => {
   assert.equal(await start({ ...SLOT, confirmedLsn: 51 }, OFFSET), 'at 51, repair');
-  assert.equal(await start(undefined, OFFSET), 'create, at 100, repair');
+  assert.equal(await start(undefined, OFFSET), 'amend, create, at 100, repair');
   assert.equal(
     await start({ ...SLOT, invalidation: 'wal_removed' }, OFFSET),
     'amend, drop, create, at 100, repair',
   );
 });
 
+test('a slot that is ahead is neither used nor dropped until the cluster has taken over', async () => {
+  const ahead = { ...SLOT, confirmedLsn: 51 };
+  const offset = { ...OFFSET, moldau_owner_epoch: OWNER_EPOCH };
+  for (const slot of [ahead, { ...ahead, invalidation: 'wal_removed' }])
+    await assert.rejects(start(slot, offset, { 'snapshot.mode': 'when_needed' }), /"moldau takeover"/);
+  assert.equal(await start(ahead, { ...offset, moldau_owner_epoch: OWNER_EPOCH - 1 }), 'at 51, repair');
+  assert.equal(await start(ahead, { ...offset, moldau_replaced_slot: 'shop/moldau_shop' }), 'at 51, repair');
+});
+
 test('the missing slot of an outbox is replaced only if the source has dropped it', async () => {
   const raw = { 'outbox.topics': 'events' };
   const dropped = { ...OFFSET, moldau_replaced_slot: 'shop/moldau_shop' };
-  assert.equal(await start(undefined, dropped, raw), 'create, at 100, repair');
+  assert.equal(await start(undefined, dropped, raw), 'amend, create, at 100, repair');
   await assert.rejects(start(undefined, OFFSET, raw), /does not exist/);
   await assert.rejects(start(undefined, dropped, { ...raw, 'slot.name': 'other' }), /does not exist/);
 });
@@ -72,6 +83,7 @@ async function start(
   offset: SourceOffset | undefined,
   raw?: RawConfig,
 ): Promise<string> {
+  const config = new CaptureConfig(await parseSourceConfigs(raw));
   const commands: string[] = [];
   const record = (command: string): Promise<void> => Promise.resolve(void commands.push(command));
   const { position, isFresh, exportedSnapshot, gap } = await slotStart({
@@ -83,7 +95,8 @@ async function start(
       dropSlot: () => record('drop'),
       stream: () => assert.fail(),
     },
-    config: new CaptureConfig(await parseSourceConfigs(raw)),
+    config,
+    owner: new SlotOwner(config, OWNER_EPOCH),
     logger: recordInto([]),
     server: SERVER,
     slot,

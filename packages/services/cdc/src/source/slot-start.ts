@@ -17,6 +17,7 @@ import { findSlotGap, type Gap, respondToGap } from './repair/slot-gap.ts';
 import type { Replication } from './server/database.ts';
 import { formatLsn } from './server/pgoutput.ts';
 import { FAILOVER_SLOTS_VERSION, type ServerState, type SlotState } from './server/server-state.ts';
+import type { SlotOwner } from './slot-owner.ts';
 import { type StoredPosition, StreamPosition, type Timeline } from './stream-position.ts';
 
 const REMEDY =
@@ -44,6 +45,7 @@ export interface SlotStartOptions {
   readonly replication: Replication;
   readonly config: CaptureConfig;
   readonly logger: Logger;
+  readonly owner: SlotOwner;
   readonly server: ServerState;
   readonly slot: SlotState | undefined;
   readonly stored: StoredPosition | undefined;
@@ -67,6 +69,8 @@ export async function slotStart(options: SlotStartOptions): Promise<SlotStart> {
       ? findSlotGap(config.slot, slot, stored)
       : { kind: 'other-history', reason: otherHistory };
   if (gap === undefined) return { ...(await openSlot(options, history, stored)), endLsn };
+  // The LSNs of another history say nothing about the slot.
+  if (gap.kind !== 'other-history') options.owner.checkPosition(slot, stored);
   const slotId = `${options.server.database}/${config.slot}`;
   // A missing slot can mean a wrong config, unless the previous session has dropped it to replace it.
   const wasBeingReplaced = gap.kind === 'slot-missing' && stored.replacedSlot === slotId;
@@ -79,7 +83,8 @@ export async function slotStart(options: SlotStartOptions): Promise<SlotStart> {
     throw new ConnectorFailure(`${gap.reason} ${REMEDY}${accept}`);
   }
   // A new slot can take long. If the source stops meanwhile, the next session must know why it has none.
-  if (gap.kind === 'slot-invalidated') await options.amendOffset({ moldau_replaced_slot: slotId });
+  if (gap.kind === 'slot-invalidated' || gap.kind === 'slot-missing')
+    await options.amendOffset({ moldau_replaced_slot: slotId });
   const { position, highestLsn } = await openSlot(options, history, undefined);
   position.commitMicros = stored.commitMicros;
   const fromTimeMs = stored.commitMicros && stored.commitMicros / 1000;

@@ -46,7 +46,9 @@ export interface StoredPosition {
   readonly history: Timeline | undefined;
   /** True if Debezium was interrupted in its snapshot. */
   readonly isInSnapshot: boolean;
-  /** The invalidated slot that the source was about to replace, as database/slot. */
+  /** The owner epoch of the cluster that has stored it. Undefined for Apache Kafka. */
+  readonly ownerEpoch: number | undefined;
+  /** The lost slot that the source was about to replace, as database/slot. */
   readonly replacedSlot: string | undefined;
 }
 
@@ -154,6 +156,7 @@ export function parseOffset(offset: SourceOffset): StoredPosition {
         ? { xid: xid % 2 ** 32, lsn: processed, count: read('lsn_events_processed') ?? 1 }
         : undefined,
     history: typeof system === 'string' && timeline !== undefined ? { system, timeline } : undefined,
+    ownerEpoch: read('moldau_owner_epoch'),
     replacedSlot: typeof replacedSlot === 'string' ? replacedSlot : undefined,
     isInSnapshot:
       [true, 'true', 'INITIAL', 'BLOCKING'].includes(snapshot as string) &&

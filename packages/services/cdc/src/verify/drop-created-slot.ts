@@ -38,5 +38,9 @@ export async function dropCreatedSlot(
       `The slot ${slot} was created in another database than the one at this address.`,
     );
   const context = { clock: new NodeClock(), logger: createLogger(() => {}) };
-  await dropSlot(connection, config, context, true);
+  await dropSlot(connection, config, context, {
+    hasOffsets: true,
+    ownerEpoch: undefined,
+    readOffset: async () => undefined,
+  });
 }

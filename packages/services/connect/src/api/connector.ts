@@ -28,8 +28,15 @@ import type { Clock, Random } from '@moldau/runtime';
 import type { DataSchema } from '@moldau/schemas/data/schema';
 import type { RawConfig } from '../config/parse-config.ts';
 import type { ConfigDef, ParsedConfig } from '../config/config-def.ts';
-import type { BufferingSinkWriter, RejectRecord, SinkRecord, SinkWriter } from './writer-api.ts';
-import type { CollectorPort, SourceOffsets, SourceRecord, SourceTransactions } from './source-api.ts';
+import type { BufferingSinkWriter, Ownership, RejectRecord, SinkRecord, SinkWriter } from './writer-api.ts';
+import type {
+  CollectorPort,
+  SourceOffset,
+  SourceOffsets,
+  SourcePartition,
+  SourceRecord,
+  SourceTransactions,
+} from './source-api.ts';
 
 export interface ConnectorContext<S extends ConfigDef> {
   /** The connector's name in the configuration. */
@@ -152,6 +159,7 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> extends BaseDef
   resetOffsets?(
     context: ConnectorContext<S>,
     partitions: readonly TopicPartition[] | undefined,
+    getOwnership: (partition: TopicPartition) => Ownership,
   ): Promise<void>;
   /** Returns the maximum number of records per call of `write`. Default: 1000. */
   batchSize?(config: ParsedConfig<S>): number;
@@ -179,6 +187,13 @@ export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> 
    * The first call reads the offsets topic.
    */
   readonly offsets: () => Promise<SourceOffsets>;
+  /**
+   * Returns the cluster's owner epoch, which only a takeover raises. Apache Kafka has none. The runtime opens
+   * the source again when it changes.
+   *
+   * @throws RetriableError if the cluster is unavailable or a drill
+   */
+  readonly ownerEpoch: () => Promise<number | undefined>;
   /**
    * Starts exactly-once delivery. It fences any earlier instance of this source, aborts its open transaction
    * and reads the committed offsets. Use it instead of `offsets` and `send`.
@@ -238,15 +253,20 @@ export interface SourceDefinition<S extends ConfigDef = ConfigDef> extends BaseD
   readonly resources?: {
     /** Returns a noun phrase, such as `the replication slot shop`. */
     describe(config: ParsedConfig<S>): string;
-    /**
-     * Deletes the resources, if they exist. The source has been asked to stop.
-     *
-     * @param hasOffsets false if the source has never run, so that the resources can belong to another
-     */
-    release(context: ConnectorContext<S>, hasOffsets: boolean): Promise<void>;
+    /** Deletes the resources, if they exist. The source has been asked to stop. */
+    release(context: ConnectorContext<S>, source: ReleasedSource): Promise<void>;
   };
   /** Starts the source, and returns a handle that stops it. */
   open(context: SourceContext<S>): Promise<RunningSource>;
+}
+
+export interface ReleasedSource {
+  /** False if the source has never run, so that the resources can belong to another. */
+  readonly hasOffsets: boolean;
+  /** See `SourceContext.ownerEpoch`. */
+  readonly ownerEpoch: number | undefined;
+  /** Reads the latest offset. A source that is still stopping can commit another one. */
+  readonly readOffset: (partition: SourcePartition) => Promise<SourceOffset | undefined>;
 }
 
 export interface SourceProgress {

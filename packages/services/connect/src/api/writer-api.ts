@@ -87,13 +87,32 @@ export interface UndoneInserts {
 export interface HistoryStore {
   /** Resolves to undefined if nothing is stored. */
   read(partition: TopicPartition, signal: AbortSignal): Promise<string | undefined>;
-  write(partition: TopicPartition, history: StoredHistory, signal: AbortSignal): Promise<void>;
+  /**
+   * Replaces the text atomically with the result of `change`, unless that is undefined. It can call `change`
+   * again after a conflict, and passes its errors on.
+   */
+  update(
+    partition: TopicPartition,
+    change: (stored: string | undefined) => string | undefined,
+    signal: AbortSignal,
+  ): Promise<void>;
 }
 
-export interface StoredHistory {
-  readonly text: string;
-  /** Is higher for a later history, so that a former owner of the partition can be ignored. */
-  readonly version: bigint;
+/** Keeps a former owner or an older copy of the cluster away from a destination. Pass its errors on. */
+export interface Ownership {
+  /**
+   * Returns the history to store at once, if this cluster has taken over. A write must then succeed only if
+   * the destination still has the history that its writer knows.
+   *
+   * @throws RetriableError if another cluster has taken over
+   */
+  readonly claim: (history: string | undefined) => string | undefined;
+  /**
+   * Checks a history against the log, which the runtime otherwise does only after the writer has been opened.
+   *
+   * @throws RetriableError if this cluster is an older copy
+   */
+  readonly verify: (history: string | undefined) => Promise<void>;
 }
 
 /** Where a `PartitionWriter` continues, after the runtime has checked its history against the log. */
@@ -114,7 +133,13 @@ export interface WriterStart {
 /** A sink that buffers records before they become durable, for example in a file. */
 export interface BufferingSinkWriter {
   /** Called when a partition is assigned to this worker, and again after a failure. */
-  openPartition(partition: TopicPartition, signal: AbortSignal): Promise<PartitionWriter>;
+  openPartition(
+    partition: TopicPartition,
+    signal: AbortSignal,
+    ownership?: Ownership,
+  ): Promise<PartitionWriter>;
+  /** If true, a partition is opened after a takeover even if it has no new record, to claim it. */
+  readonly storesHistory?: boolean | undefined;
   /** If true, a partition is opened for `undoInserts` even if it has no new record. */
   readonly undoesInserts?: boolean | undefined;
   /** If true, the runtime reads a partition again when its writer's `position` has decreased. */

@@ -17,6 +17,7 @@ import {
   LINK_FORMAT,
   linkDirectory,
   linkName,
+  linkOffset,
   parseLink,
   selectLinks,
 } from '@moldau/archive-format/links';
@@ -59,6 +60,16 @@ export class ArchiveChain {
     await this.#clean(names, newest);
   }
 
+  /**
+   * Replaces the history with a link that has no files. The former owner would need its name for the next one.
+   *
+   * @throws RewindError if another worker has added a link first
+   */
+  claim(id: string, history: string): Promise<void> {
+    const { next, generation, claims = 0 } = this.#end;
+    return this.add(id, { next, generation, history, claims: claims + 1 }, [], 0);
+  }
+
   /** Notes for the next link that the archive will lack a range of offsets, which can be empty. */
   skip(start: number, end: number): void {
     if (start >= end) return;
@@ -76,7 +87,7 @@ export class ArchiveChain {
 
   /** Returns the draft path to which a file is uploaded. */
   draft(id: string, fileIndex: number): string {
-    return `${this.#directory}/${linkName(this.#end)}-${id}-${fileIndex}`;
+    return `${this.#directory}/${linkOffset(this.#end)}-${id}-${fileIndex}`;
   }
 
   /**
@@ -86,7 +97,7 @@ export class ArchiveChain {
    * @throws RewindError if another worker has committed these offsets, or the archive was lost
    */
   async add(id: string, end: ArchiveEnd, files: readonly Draft[], bytes: number): Promise<void> {
-    const name = `${linkName(this.#end)}.json`;
+    const name = linkName(this.#end);
     const names = await this.#store.list(this.#directory);
     const newest = newestLink(names);
     if (newest !== undefined && newest > name)
@@ -118,7 +129,7 @@ export class ArchiveChain {
       byteCount: byteCount + bytes,
       skipped,
       lost,
-      contents: hasChanged ? [...contents, [linkName(this.#end), current]] : contents,
+      contents: hasChanged ? [...contents, [linkOffset(this.#end), current]] : contents,
     };
   }
 

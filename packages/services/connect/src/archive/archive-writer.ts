@@ -17,7 +17,7 @@ import { uniqueOffset } from '@moldau/protocol/records/generations';
 import { type Clock, type Disk, DiskError } from '@moldau/runtime';
 import { DataError, describeValue } from '@moldau/schemas/data/data-error';
 import { ConnectorFailure, RewindError } from '../api/connector.ts';
-import type { PartitionWriter, RejectRecord, SinkRecord, WriterStart } from '../api/writer-api.ts';
+import type { Ownership, PartitionWriter, RejectRecord, SinkRecord, WriterStart } from '../api/writer-api.ts';
 import { ArchiveChain } from './archive-chain.ts';
 import type { FileFormat } from './file-format.ts';
 import { classify, type FileStore, IncompleteFile, rethrowClassified } from './file-store.ts';
@@ -128,8 +128,10 @@ export class ArchiveWriter implements PartitionWriter {
     this.#chain = new ArchiveChain(options.store, partition, options.contents);
   }
 
-  async open(): Promise<this> {
+  async open(ownership?: Ownership): Promise<this> {
     await this.#chain.open();
+    const claimed = ownership?.claim(this.history);
+    if (claimed !== undefined) await this.#chain.claim(this.#options.newId(), claimed);
     this.#next = this.#durableOffset = this.#position = this.#chain.end.next;
     return this;
   }

@@ -13,7 +13,7 @@
 
 import type { TopicPartition } from '@moldau/client';
 import { type Disk, DiskError, type DiskLock } from '@moldau/runtime';
-import type { BufferingSinkWriter } from '../api/writer-api.ts';
+import type { BufferingSinkWriter, Ownership } from '../api/writer-api.ts';
 import { type ArchiveOptions, ArchiveWriter } from './archive-writer.ts';
 import { type FileStore, rethrowClassified } from './file-store.ts';
 
@@ -44,6 +44,7 @@ const MIN_MEMORY_PER_PARTITION = 512 * 1024;
 const LOSS_WARNING_MS = 30 * 86_400_000;
 
 export class Archive implements BufferingSinkWriter {
+  readonly storesHistory = true;
   readonly refills: boolean;
   readonly #options: ArchiveSinkOptions;
   readonly #lastWriters = new Map<string, ArchiveWriter>();
@@ -64,8 +65,12 @@ export class Archive implements BufferingSinkWriter {
    *
    * @param signal aborted when the writer is no longer in use
    */
-  async openPartition(partition: TopicPartition, signal?: AbortSignal): Promise<ArchiveWriter> {
-    const writer = await this.#openWriter(partition).catch(rethrowClassified);
+  async openPartition(
+    partition: TopicPartition,
+    signal?: AbortSignal,
+    ownership?: Ownership,
+  ): Promise<ArchiveWriter> {
+    const writer = await this.#openWriter(partition, ownership).catch(rethrowClassified);
     this.#lastWriters.set(`${partition.topic}-${partition.partition}`, writer);
     if (signal?.aborted !== true) this.#writerCount++;
     signal?.addEventListener('abort', () => this.#writerCount--, { once: true });
@@ -85,7 +90,7 @@ export class Archive implements BufferingSinkWriter {
     );
   }
 
-  async #openWriter(partition: TopicPartition): Promise<ArchiveWriter> {
+  async #openWriter(partition: TopicPartition, ownership: Ownership | undefined): Promise<ArchiveWriter> {
     const { disk, stagingParent, newId } = this.#options;
     const store = await this.#options.store();
     const { path: staging } = await (this.#staging ??= StagingDirectory.open(
@@ -100,7 +105,7 @@ export class Archive implements BufferingSinkWriter {
     await disk.makeDirectory(staging);
     const memoryLimit = (): number =>
       Math.max(MIN_MEMORY_PER_PARTITION, MEMORY_BUDGET / Math.max(1, this.#writerCount));
-    return new ArchiveWriter({ ...this.#options, store, staging, memoryLimit }, partition).open();
+    return new ArchiveWriter({ ...this.#options, store, staging, memoryLimit }, partition).open(ownership);
   }
 
   async close(): Promise<void> {

@@ -25,6 +25,7 @@ export {
   defineSource,
   type DryRun,
   RecordError,
+  type ReleasedSource,
   RetriableError,
   RewindError,
   type SinkContext,
@@ -39,11 +40,13 @@ export { type Conversion, type ConversionConfig, findConverter } from '../runtim
 export type { Converter } from '../converters/converter.ts';
 export { bisectBatch } from '../toolkit/bisect-batch.ts';
 export { type InsertedRow, InsertJournal, type JournalStore } from '../toolkit/insert-journal.ts';
+export { NotOwnerError } from '../toolkit/not-owner-error.ts';
 export { RequestLimit } from '../toolkit/request-limit.ts';
 export { asSentence, errorMessage, probeDestination } from '../toolkit/retry.ts';
 export {
   type BufferingSinkWriter,
   type LostRecords,
+  type Ownership,
   type PartitionWriter,
   type RejectRecord,
   type SinkRecord,

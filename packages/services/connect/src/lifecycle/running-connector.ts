@@ -5,7 +5,6 @@
 // - close() flushes buffered records to the destination, within a time limit.
 
 import { type Kafka, KafkaError, type Logger, type Producer, type Status } from '@moldau/client';
-import { rejectDrill } from '../runtime/cluster-recovery.ts';
 import { ConnectorFailure, RetriableError, type SourceProgress, type SourceTable } from '../api/connector.ts';
 import type { BufferingSinkWriter, PartitionWriter } from '../api/writer-api.ts';
 import type { PlannedSink, PlannedSource } from '../plan/connector-plan.ts';
@@ -13,11 +12,13 @@ import { whenAborted } from '../sink/partition-pipeline.ts';
 import { toBufferingWriter } from '../sink/direct-writer.ts';
 import { isRetriableKafkaError, errorMessage, asSentence } from '../toolkit/retry.ts';
 import { sinkGroupId } from '../sink/sink-config.ts';
+import { confineOwnership } from '../sink/destination-history.ts';
 import { rewindWarning } from '../sink/rewind-warning.ts';
 import { SinkTask } from '../sink/sink-task.ts';
 import type { SourceRecord } from '../api/source-api.ts';
 import type { CollectorListener } from '../source/collector-listener.ts';
 import type { OffsetsTopic } from '../source/source-offsets.ts';
+import { SourceOwner } from '../source/source-owner.ts';
 import { SourceProducer, toTransactionalId } from '../source/source-producer.ts';
 import { type RejectSourceRecord, type SendOptions, sendRecords } from '../source/send-records.ts';
 import { SourceWrites } from '../source/source-writes.ts';
@@ -262,11 +263,14 @@ function describeWarning(
 function confineWriter(writer: BufferingSinkWriter, scope: TaskScope): BufferingSinkWriter {
   return {
     undoesInserts: writer.undoesInserts,
+    storesHistory: writer.storesHistory,
     refills: writer.refills,
     findWarning: () => writer.findWarning?.(),
-    async openPartition(partition, signal): Promise<PartitionWriter> {
+    async openPartition(partition, signal, ownership): Promise<PartitionWriter> {
       const writing = `Writing ${partition.topic}-${partition.partition} to the destination`;
-      const opened = await scope.call(writing, () => writer.openPartition(partition, scope.bind(signal)));
+      const opened = await scope.call(writing, () =>
+        writer.openPartition(partition, scope.bind(signal), ownership && confineOwnership(ownership, scope)),
+      );
       return {
         get position() {
           return opened.position;
@@ -310,6 +314,7 @@ async function openSource(
 ): Promise<RunningConnector> {
   const { clock, random } = kafka.cluster;
   const pipeline = conversion(clock, kafka.cluster.credentials(), { kafka, scope });
+  const owner = new SourceOwner(kafka, scope);
   const writes = new SourceWrites(scope);
   const topics = new Set<string>();
   let records = 0;
@@ -326,17 +331,11 @@ async function openSource(
     config: common,
     conversion: pipeline,
     scope,
+    owner,
     writes,
     offsets,
     onCommitted: (counts) => counts.forEach((added, topic) => count(topic, added)),
   });
-  // A source acknowledges what it has sent, so the original of a drill would never get those records.
-  let drillCheck: Promise<unknown> | undefined;
-  const checkDrill = (): Promise<unknown> =>
-    (drillCheck ??= rejectDrill(kafka, {}).catch((error: unknown) => {
-      drillCheck = undefined;
-      throw error;
-    }));
   const sending: SendOptions = {
     producer,
     defaultTopic: common.topic,
@@ -346,7 +345,7 @@ async function openSource(
   };
   const produce = (batch: readonly SourceRecord[], reject?: RejectSourceRecord) =>
     writes.run(async () => {
-      await checkDrill();
+      await owner.rejectDrill();
       return await sendRecords(sending, batch, reject);
     });
   const source = await openInScope(scope, () =>
@@ -377,6 +376,7 @@ async function openSource(
           await topic.readToEnd();
           return store.forConnector(name, (entry) => writes.run(() => topic.write(entry)));
         }),
+      ownerEpoch: () => scope.callRuntime(() => owner.findEpoch()),
       transactions: () => transactional.open(),
       send: (record) => produce([record]),
       sendMany: async (batch, reject) => void (await produce(batch, reject)),

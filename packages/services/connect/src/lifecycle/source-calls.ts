@@ -8,7 +8,7 @@ import type { Clock, Random } from '@moldau/runtime';
 import { rejectDrill } from '../runtime/cluster-recovery.ts';
 import type { ConfigDef } from '../config/config-def.ts';
 import { type ConnectorContext, RetriableError } from '../api/connector.ts';
-import type { SourcePartition } from '../api/source-api.ts';
+import type { SourceOffset, SourcePartition } from '../api/source-api.ts';
 import type { PlannedSource } from '../plan/connector-plan.ts';
 import { errorMessage } from '../toolkit/retry.ts';
 import { TaskScope } from '../runtime/task-scope.ts';
@@ -42,12 +42,16 @@ export async function releaseSource(
   { topic, store }: OffsetsTopic,
   logger: Logger,
 ): Promise<void> {
-  await rejectDrill(kafka, { topic: topic.topic });
+  const ownerEpoch = await rejectDrill(kafka, { topic: topic.topic });
   await topic.readToEnd();
   const hasOffsets = store.all(planned.name).length > 0;
-  await callSource(planned, kafka.cluster, logger, async (context) =>
-    planned.definition.resources?.release(context, hasOffsets),
-  );
+  await callSource(planned, kafka.cluster, logger, async (context, scope) => {
+    const readOffset = async (partition: SourcePartition): Promise<SourceOffset | undefined> => {
+      await scope.callRuntime(() => topic.readToEnd());
+      return store.forConnector(planned.name, (entry) => topic.write(entry)).get(partition);
+    };
+    await planned.definition.resources?.release(context, { hasOffsets, ownerEpoch, readOffset });
+  });
   await topic.readToEnd();
   for (const { partition } of store.all(planned.name))
     await topic.write(store.entry(planned.name, partition as SourcePartition, null));
@@ -57,7 +61,7 @@ async function callSource<T>(
   { name, config, allowedPaths }: PlannedSource,
   { clock, random }: Runtime,
   logger: Logger,
-  call: (context: ConnectorContext<ConfigDef>) => Promise<T>,
+  call: (context: ConnectorContext<ConfigDef>, scope: TaskScope) => Promise<T>,
 ): Promise<T> {
   const scope = new TaskScope(clock, withFields(logger, { connector: name }));
   const context = { name, config, clock: scope.clock, random, logger: scope.logger, allowedPaths };
@@ -66,7 +70,7 @@ async function callSource<T>(
     reject(new RetriableError(`The source did not respond within ${TIMEOUT_MS / 1000} s.`)),
   );
   try {
-    return await Promise.race([scope.call('Calling the source', () => call(context)), timedOut]);
+    return await Promise.race([scope.call('Calling the source', () => call(context, scope)), timedOut]);
   } finally {
     timer.cancel();
     scope.end();

@@ -4,14 +4,18 @@
 //
 // Invariant: a change that the sink would ignore, because its destination stores the offsets, is refused.
 
-import { KafkaError, type TopicPartition } from '@moldau/client';
+import { type Kafka, KafkaError, type TopicPartition } from '@moldau/client';
 import { withFields } from '@moldau/client/logger';
+import { openLogReader } from '@moldau/client/service';
 import { isObject, toDisplayText } from '@moldau/schemas/data/json';
 import type { SinkDefinition } from '../api/connector.ts';
 import { findRegisteredConnector } from '../plan/connector-registry.ts';
 import { errorMessage } from '../toolkit/retry.ts';
 import type { StoredOffset } from '../source/source-offsets.ts';
+import type { Ownership } from '../api/writer-api.ts';
+import { rejectDrill } from '../runtime/cluster-recovery.ts';
 import { TaskScope } from '../runtime/task-scope.ts';
+import { confineOwnership, createOwnership } from '../sink/destination-history.ts';
 import type { TopicEntry } from '../runtime/compacted-topic.ts';
 import type { StoredConnector } from '../worker/config-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
@@ -125,7 +129,8 @@ export class ConnectorOffsets {
     const sinkDefinition = this.#sinkDefinition(connector);
     if (sinkDefinition?.resetOffsets === undefined) return;
     const { config: parsedConfig, allowedPaths, maskValues } = await this.#worker.plan(name, config);
-    const { clock, random } = this.#worker.options.kafka.cluster;
+    const { kafka } = this.#worker.options;
+    const { clock, random } = kafka.cluster;
     const scope = new TaskScope(clock, withFields(this.#worker.options.logger, { connector: name }));
     const context = {
       name,
@@ -136,7 +141,10 @@ export class ConnectorOffsets {
       allowedPaths,
     };
     try {
-      await scope.call('Resetting the offsets', () => sinkDefinition.resetOffsets?.(context, partitions));
+      const getOwnership = await findOwnerships(kafka, scope);
+      await scope.call('Resetting the offsets', () =>
+        sinkDefinition.resetOffsets?.(context, partitions, getOwnership),
+      );
     } catch (error) {
       throw new RestError(500, maskValues(errorMessage(error)));
     } finally {
@@ -252,4 +260,24 @@ function parseSinkPosition({ partition: topicPartition, offset }: StoredOffset):
       `Failed to parse the following Kafka offset value in the provided offsets: '${toDisplayText(offset.kafka_offset)}'. Offset values for sink connectors need to be integers.`,
     );
   return { ...found, offset: Number(offset.kafka_offset) };
+}
+
+/** @throws NotOwnerError or KafkaError */
+async function findOwnerships(
+  kafka: Kafka,
+  scope: TaskScope,
+): Promise<(partition: TopicPartition) => Ownership> {
+  const { cluster } = kafka;
+  const { signal } = scope;
+  const ownerEpoch = await rejectDrill(kafka, { signal });
+  return (partition) => {
+    const { claim, verify } = createOwnership(openLogReader(cluster, partition, { signal }), ownerEpoch);
+    const verifyIfPresent = async (history: string | undefined): Promise<void> => {
+      // The destination also has the offsets of deleted topics, of which only the epoch can be checked.
+      const topics = await cluster.topics([partition.topic], { signal, allowMissing: true });
+      if (topics.get(partition.topic)?.partitions[partition.partition] === undefined) claim(history);
+      else await verify(history);
+    };
+    return confineOwnership({ claim, verify: verifyIfPresent }, scope);
+  };
 }

@@ -1,7 +1,8 @@
 // Asks a Moldau cluster whether it is a drill (docs/decisions/drills.md), when it has failed over, how recent
 // a state its standbys and its backup hold, and where its schema registry is. Apache Kafka gets no request.
 
-import type { Kafka } from '@moldau/client';
+import { type Kafka, KafkaError } from '@moldau/client';
+import { sleep } from '@moldau/primitives';
 import {
   describeMirrorsRequest,
   type DescribeMirrorsResponse,
@@ -9,10 +10,15 @@ import {
   newDescribeMirrorsRequest,
   newDescribeMirrorsResponse,
 } from '@moldau/protocol/messages/describe-mirrors';
-import { RetriableError } from '../api/connector.ts';
 import type { RecoveryPoint } from '../api/source-api.ts';
+import { NotOwnerError } from '../toolkit/not-owner-error.ts';
 
 const API = { request: describeMirrorsRequest, response: describeMirrorsResponse };
+const WATCH_INTERVAL_MS = 3000;
+
+export type OwnerState =
+  | { readonly kind: 'drill'; readonly reason: string }
+  | { readonly kind: 'owner'; readonly epoch: number | undefined };
 
 interface RecoveryQuery {
   /** A topic that must not be a mirror's copy. */
@@ -24,13 +30,30 @@ interface RecoveryQuery {
  * Call it before a connector changes its external system, which belongs to the original of a drill.
  *
  * @returns the owner epoch, which only a takeover raises. Apache Kafka has none.
- * @throws RetriableError if the cluster is a drill, or KafkaError
+ * @throws NotOwnerError if the cluster is a drill, or KafkaError
  */
 export async function rejectDrill(kafka: Kafka, query: RecoveryQuery): Promise<number | undefined> {
-  const { drillReason, ownerEpoch } = await describeRecovery(kafka, query);
-  if (drillReason !== null)
-    throw new RetriableError(`The connector leaves its external system unchanged. ${drillReason}`);
-  return ownerEpoch < 0 ? undefined : ownerEpoch;
+  const state = await findOwnerState(kafka, query);
+  if (state.kind === 'drill') throw new NotOwnerError(state.reason);
+  return state.epoch;
+}
+
+/** Reports the state now and every few seconds, until the signal is aborted. */
+export async function watchOwner(
+  kafka: Kafka,
+  signal: AbortSignal,
+  onState: (state: OwnerState) => void,
+): Promise<void> {
+  while (!signal.aborted) {
+    try {
+      const state = await findOwnerState(kafka, { signal });
+      if (!signal.aborted) onState(state);
+    } catch (error) {
+      // The connector's own requests report an unavailable cluster.
+      if (!signal.aborted && !(error instanceof KafkaError)) throw error;
+    }
+    await sleep(kafka.cluster.clock, WATCH_INTERVAL_MS, signal);
+  }
 }
 
 /** @throws KafkaError */
@@ -57,6 +80,12 @@ export async function describeRegistry(
 ): Promise<{ readonly urls: readonly string[]; readonly isUsed: boolean }> {
   const { schemaRegistryUrls, isSchemaRegistryUsed } = await describeRecovery(kafka, { signal });
   return { urls: schemaRegistryUrls, isUsed: isSchemaRegistryUsed };
+}
+
+async function findOwnerState(kafka: Kafka, query: RecoveryQuery): Promise<OwnerState> {
+  const { drillReason, ownerEpoch } = await describeRecovery(kafka, query);
+  if (drillReason !== null) return { kind: 'drill', reason: drillReason };
+  return { kind: 'owner', epoch: ownerEpoch < 0 ? undefined : ownerEpoch };
 }
 
 async function describeRecovery(

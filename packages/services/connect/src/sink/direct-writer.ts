@@ -2,7 +2,7 @@
 // one buffering writer per partition). The runtime then needs only one code path for all sinks.
 
 import type { TopicPartition } from '@moldau/client';
-import { uniqueOffset } from '@moldau/protocol/records/generations';
+import { RewindError } from '../api/connector.ts';
 import type {
   BufferingSinkWriter,
   InsertTracker,
@@ -22,15 +22,17 @@ export function toBufferingWriter(writer: SinkWriter | BufferingSinkWriter): Buf
   if ('openPartition' in writer) return writer;
   const limit = new RequestLimit();
   return {
-    async openPartition(partition, signal) {
+    async openPartition(partition, signal, ownership) {
+      const { histories } = writer;
+      if (histories !== undefined && ownership !== undefined) {
+        await histories.update(partition, ownership.claim, signal);
+        // An older copy of the cluster must not fence the real task.
+        if (writer.acquire !== undefined) await ownership.verify(await histories.read(partition, signal));
+      }
       await writer.acquire?.(partition, signal);
-      return new DirectWriter(
-        { writer, limit },
-        partition,
-        await writer.histories?.read(partition, signal),
-        signal,
-      );
+      return new DirectWriter({ writer, limit }, partition, await histories?.read(partition, signal), signal);
     },
+    storesHistory: writer.histories !== undefined,
     undoesInserts: writer.trackInserts !== undefined,
     findWarning: () => writer.findWarning?.(),
     close: () => writer.close?.(),
@@ -71,7 +73,7 @@ class DirectWriter implements PartitionWriter {
   }
 
   async undoInserts(lost: LostRecords): Promise<UndoneInserts | undefined> {
-    await this.#storeHistory(lost.resumeOffset);
+    await this.#storeHistory();
     return await this.#inserts?.undo(lost, this.#start!.generation);
   }
 
@@ -85,8 +87,8 @@ class DirectWriter implements PartitionWriter {
 
   async flush(_force: boolean, onProgress?: (written: number) => void): Promise<number> {
     if (this.#records.length > 0) {
+      await this.#storeHistory();
       await this.#inserts?.add(this.#records, this.#start?.generation ?? 0);
-      await this.#storeHistory(this.#next);
       await this.#writeRemaining(onProgress);
       this.#records = [];
     }
@@ -133,14 +135,20 @@ class DirectWriter implements PartitionWriter {
     for (const [record, reason] of rejected) this.#reject(record, reason);
   }
 
-  /** The history is stored first, so that it covers every record that the destination can have. */
-  async #storeHistory(offset: number): Promise<void> {
+  /**
+   * The history is stored first, so that it covers every record that the destination can have. A retry
+   * checks it again, because another cluster can have taken over meanwhile.
+   */
+  async #storeHistory(): Promise<void> {
     const { histories } = this.#writer;
     if (histories === undefined || this.#start === undefined) return;
     const text = this.#start.history();
-    if (text === this.history) return;
-    const version = uniqueOffset({ generation: this.#start.generation, offset });
-    await histories.write(this.#partition, { text, version }, this.#signal);
+    const replace = (stored: string | undefined): string | undefined => {
+      if (stored === text) return undefined;
+      if (stored === undefined || stored === this.history) return text;
+      throw new RewindError('Another worker has written records of this partition.');
+    };
+    await histories.update(this.#partition, replace, this.#signal);
     this.history = text;
   }
 

@@ -113,6 +113,11 @@ export class PartitionPipeline {
     return isUsable && this.#pending === 0 && this.bufferedPosition === undefined;
   }
 
+  /** Undefined unless the writer is open. */
+  get history(): DestinationHistory | undefined {
+    return this.#opened?.history;
+  }
+
   /** The durable offset, with the history of its log. */
   get position(): LogPosition {
     return { ...this.#read, offset: this.durable };

@@ -1,28 +1,34 @@
 // Opens the writers of a sink task so that a rewind of the log takes effect in the destination. A sink that
 // deletes the rows of lost records must do that even if the partition gets no new record. It must then read
 // every record after the rewind, although the group can have committed a later offset.
+// After a takeover, a sink likewise claims its idle partitions, to which the former owner could still write.
 //
 // Invariants:
 // - A partition is never checked while a pipeline of this task can write to it.
 // - The group's offset is at or before the rewind until the destination has a later record.
 
-import { type Consumer, KafkaError, type TopicPartition } from '@moldau/client';
+import { type Consumer, type Kafka, KafkaError, type TopicPartition } from '@moldau/client';
 import { Mutex, partitionKey } from '@moldau/primitives';
 import { RetriableError, RewindError } from '../api/connector.ts';
+import type { BufferingSinkWriter } from '../api/writer-api.ts';
 import type { PartitionPipeline } from './partition-pipeline.ts';
+import { watchOwner } from '../runtime/cluster-recovery.ts';
 import { errorMessage, retry, type RetryOptions } from '../toolkit/retry.ts';
 import type { Refills } from './refills.ts';
 import type { CheckedWriter, RewoundLogs } from './rewound-logs.ts';
 
 export interface RewindFollowerOptions {
+  readonly kafka: Kafka;
+  readonly writer: BufferingSinkWriter;
   readonly logs: RewoundLogs;
   readonly refills: Refills | undefined;
-  readonly consumer: Pick<Consumer, 'commit' | 'committed' | 'position' | 'seek'>;
+  readonly consumer: Pick<Consumer, 'assignment' | 'commit' | 'committed' | 'position' | 'seek'>;
   readonly pipelines: ReadonlyMap<string, PartitionPipeline>;
   readonly commitMetadata: string;
   readonly retryOptions: RetryOptions;
   /** Aborted when the task ends. */
   readonly signal: AbortSignal;
+  readonly onFailure: (error: unknown) => void;
 }
 
 export class RewindFollower {
@@ -32,6 +38,7 @@ export class RewindFollower {
   /** The offset to which each partition was moved. Its first record can have a higher one. */
   readonly #sought = new Map<string, number>();
   #isChecking = false;
+  #ownerEpoch = 0;
 
   constructor(options: RewindFollowerOptions) {
     this.#options = options;
@@ -42,12 +49,33 @@ export class RewindFollower {
     return this.#lock(partition).run(() => this.#open(partition, signal, readFrom));
   }
 
-  /**
-   * Checks partitions that were assigned or reset, one after the other.
-   *
-   * @throws the error that fails the task
-   */
-  async check(partitions: readonly TopicPartition[]): Promise<void> {
+  /** Calls `reopen` for each open pipeline when the cluster becomes a drill, or takes over. */
+  watchOwner(reopen: (pipeline: PartitionPipeline, error: RewindError) => void): void {
+    const { kafka, consumer, pipelines, signal, onFailure } = this.#options;
+    watchOwner(kafka, signal, (state) => {
+      for (const pipeline of pipelines.values()) {
+        const { history } = pipeline;
+        if (history !== undefined && (state.kind === 'drill' || state.epoch !== history.ownerEpoch))
+          reopen(pipeline, new RewindError('The owner of the data has changed.'));
+      }
+      if (state.kind === 'drill' || state.epoch === undefined || state.epoch === this.#ownerEpoch) return;
+      this.#ownerEpoch = state.epoch;
+      this.check(consumer.assignment);
+    }).catch(onFailure);
+  }
+
+  /** Starts to check partitions that were assigned or reset, one after the other. */
+  check(partitions: readonly TopicPartition[]): void {
+    const { writer, signal, onFailure } = this.#options;
+    const { undoesInserts = false, refills = false, storesHistory = false } = writer;
+    const mustClaim = storesHistory && this.#ownerEpoch > 0;
+    if (!undoesInserts && !refills && !mustClaim) return;
+    this.#check(partitions).catch((error: unknown) => {
+      if (!signal.aborted) onFailure(error);
+    });
+  }
+
+  async #check(partitions: readonly TopicPartition[]): Promise<void> {
     const { retryOptions, signal } = this.#options;
     for (const { topic, partition } of partitions) {
       const name = partitionKey({ topic, partition });

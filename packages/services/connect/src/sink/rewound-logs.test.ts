@@ -60,7 +60,7 @@ class Replica {
       },
       histories: {
         read: async () => this.#history,
-        write: async (_, { text }) => void (this.#history = text),
+        update: async (_, change) => void (this.#history = change(this.#history) ?? this.#history),
       },
       trackInserts: () => ({ add: async () => {}, undo: async ({ offset }) => this.#undo(offset) }),
     };
@@ -83,10 +83,11 @@ function run(simulation: SimulatedConnect, sink: SinkDefinition, config = {}): P
   });
 }
 
-/** Restores the backup, and produces the values before the worker can reach the broker again. */
+/** Restores the backup, takes over, and produces the values before the worker reaches the broker again. */
 async function restore(simulation: SimulatedConnect, backup: () => Promise<void>, ...values: number[]) {
   const heal = simulation.isolate('worker');
   await backup();
+  await simulation.takeOver();
   await simulation.produce('clicks', ...values);
   heal();
   await simulation.sleep(60 * SECOND);
@@ -268,7 +269,7 @@ void test('a replica that has deleted rows reads from the rewind, although its g
     await second.close();
   }));
 
-void test('a replica deletes the rows of a transaction that a restore has aborted', () =>
+void test('a replica deletes the rows of a transaction that a restore has aborted, after the takeover', () =>
   SimulatedConnect.run(async (simulation) => {
     const replica = new Replica();
     await simulation.createTopic('clicks');
@@ -281,8 +282,11 @@ void test('a replica deletes the rows of a transaction that a restore has aborte
     });
     await simulation.sleep(20 * SECOND);
     assert.equal(replica.rows.size, 3);
-    await restore(simulation, backup);
-    await simulation.sleep(90 * SECOND);
+    await backup();
+    await simulation.sleep(150 * SECOND);
+    assert.equal(replica.rows.size, 3);
+    await simulation.takeOver();
+    await simulation.sleep(10 * SECOND);
     assert.deepEqual([...replica.rows.keys()], ['1']);
     await running.close();
   }));
@@ -307,28 +311,53 @@ void test('a replica deletes no row of another producer within an aborted transa
     await running.close();
   }));
 
-for (const worker of ['running', 'new'])
-  void test(`a ${worker} worker changes no replica on a drill, until that takes over`, () =>
+void test('a running sink stops when its broker becomes a drill, and outlasts its retry limit', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const destination = new Destination();
+    await simulation.createTopic('clicks');
+    const running = await run(simulation, destination.sink, { 'errors.retry.timeout': 0 });
+    destination.isFlushing = false;
+    await simulation.produce('clicks', 1);
+    await simulation.sleep(10 * SECOND);
+    await simulation.startDrill();
+    await simulation.sleep(4 * SECOND);
+    destination.isFlushing = true;
+    await simulation.produce('clicks', 2);
+    await simulation.sleep(MINUTE);
+    assert.deepEqual(destination.records, []);
+    assert.match(running.status.connectors[0]!.reason!, /is a drill/);
+    await simulation.takeOver();
+    await simulation.sleep(5 * SECOND);
+    assert.deepEqual([destination.records, running.status.connectors[0]!.state], [['1@0', '2@1'], 'running']);
+    await running.close();
+  }));
+
+for (const [worker, copy] of [
+  ['running', 'drill'],
+  ['new', 'drill'],
+  ['running', 'snapshot'],
+  ['new', 'snapshot'],
+])
+  void test(`a ${worker} worker changes no replica on a ${copy}, until that takes over`, () =>
     SimulatedConnect.run(async (simulation) => {
-      const { configs } = simulation.kafka.admin;
-      const endDrill = () => configs.alter({ type: 'broker', name: '', remove: ['moldau.drill'] });
       const replica = new Replica();
       await simulation.createTopic('clicks');
       await simulation.produce('clicks', 1);
-      await configs.alter({ type: 'broker', name: '', set: { 'moldau.drill': 'true' } });
+      if (copy === 'drill') await simulation.startDrill();
       const backup = await simulation.backUp();
-      await endDrill();
+      if (copy === 'drill') await simulation.takeOver();
       await simulation.produce('clicks', 2);
       let running = await run(simulation, replica.sink);
       await simulation.sleep(20 * SECOND);
       if (worker === 'new') await running.close();
-      await restore(simulation, backup, 3);
+      await backup();
+      await simulation.produce('clicks', 3);
       if (worker === 'new') running = await run(simulation, replica.sink);
       await simulation.sleep(60 * SECOND);
       assert.deepEqual([...replica.rows.keys()], ['1', '2']);
-      assert.match(running.status.connectors[0]!.reason!, /moldau configs unset brokers moldau\.drill/);
-      await endDrill();
-      await simulation.sleep(90 * SECOND);
+      assert.match(running.status.connectors[0]!.reason!, new RegExp(`a ${copy}.*"moldau takeover"`));
+      await simulation.takeOver();
+      await simulation.sleep(10 * SECOND);
       assert.deepEqual(
         [[...replica.rows.keys()], running.status.connectors[0]!.state],
         [['1', '3'], 'running'],

@@ -13,8 +13,9 @@ import { rejectDrill } from '../runtime/cluster-recovery.ts';
 import { ConnectorFailure, RetriableError } from '../api/connector.ts';
 import type { BufferingSinkWriter, UndoneInserts } from '../api/writer-api.ts';
 import { findAbortedTail } from './aborted-tail.ts';
-import { DestinationHistory, type LogRewind } from './destination-history.ts';
+import { createOwnership, DestinationHistory, type LogRewind } from './destination-history.ts';
 import type { OpenedWriter } from './partition-pipeline.ts';
+import { NotOwnerError } from '../toolkit/not-owner-error.ts';
 import { errorMessage, isRetriableKafkaError } from '../toolkit/retry.ts';
 import type { RewindReport } from './rewind-warning.ts';
 
@@ -66,15 +67,28 @@ export class RewoundLogs {
 
   /** @throws RetriableError, ConnectorFailure, or the error of the sink */
   async open(partition: TopicPartition, signal: AbortSignal, readFrom?: number): Promise<CheckedWriter> {
+    try {
+      return await this.#open(partition, signal, readFrom);
+    } catch (error) {
+      // A mirror's copy that is merely behind needs no takeover.
+      if (error instanceof NotOwnerError)
+        await rejectDrill(this.#options.kafka, { topic: partition.topic, signal }).catch(rethrowAsSinkError);
+      throw error;
+    }
+  }
+
+  async #open(partition: TopicPartition, signal: AbortSignal, readFrom?: number): Promise<CheckedWriter> {
     const { kafka } = this.#options;
     // Even opening a writer can fence the real one, or remove its unfinished files.
-    await rejectDrill(kafka, { signal }).catch((error: unknown) => {
-      throw toSinkError(error);
+    const ownerEpoch = await rejectDrill(kafka, { signal }).catch(rethrowAsSinkError);
+    const log = openLogReader(kafka.cluster, partition, { signal });
+    const { claim, verify } = createOwnership(log, ownerEpoch);
+    const writer = await this.#options.writer.openPartition(partition, signal, {
+      claim,
+      verify: (history) => verify(history).catch(rethrowAsSinkError),
     });
-    const writer = await this.#options.writer.openPartition(partition, signal);
     try {
-      const log = openLogReader(kafka.cluster, partition, { signal });
-      const history = await DestinationHistory.check(writer, log);
+      const history = await DestinationHistory.check(writer, log, ownerEpoch);
       const { rewind, generation } = history;
       if (rewind !== undefined) await rejectDrill(kafka, { topic: partition.topic, signal });
       if (rewind !== undefined && writer.start === undefined)
@@ -92,7 +106,7 @@ export class RewoundLogs {
       return { writer, history, storedPosition, rereadOffset: rereads ? history.checkedOffset : undefined };
     } catch (error) {
       await writer.discard();
-      throw toSinkError(error);
+      return rethrowAsSinkError(error);
     }
   }
 
@@ -108,7 +122,7 @@ export class RewoundLogs {
       if (outcome !== 'intact')
         this.report(partition, { offset: position.offset, previousOffset: read.offset });
     } catch (error) {
-      throw toSinkError(error);
+      rethrowAsSinkError(error);
     }
   }
 
@@ -139,6 +153,8 @@ export class RewoundLogs {
       return undefined;
     }
     const { checkedOffset: resumeOffset, isAtRewind: isRewind } = history;
+    // A snapshot aborts the open transaction that its original has committed.
+    if (!isRewind && !history.mayLackRecords) return undefined;
     const { offset, isPartial } = await findAbortedTail(kafka, partition, resumeOffset, signal);
     if (!isRewind && offset === resumeOffset && !isPartial) return undefined;
     const result = await writer.undoInserts?.({ offset, resumeOffset, isRewind });
@@ -161,6 +177,6 @@ export class RewoundLogs {
   }
 }
 
-function toSinkError(error: unknown): unknown {
-  return isRetriableKafkaError(error) ? new RetriableError(errorMessage(error), { cause: error }) : error;
+function rethrowAsSinkError(error: unknown): never {
+  throw isRetriableKafkaError(error) ? new RetriableError(errorMessage(error), { cause: error }) : error;
 }

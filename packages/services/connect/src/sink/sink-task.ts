@@ -147,6 +147,8 @@ export class SinkTask {
       onFailure: (error) => this.#fail(error),
     });
     this.#follower = new RewindFollower({
+      kafka,
+      writer: options.writer,
       logs: this.#rewoundLogs,
       refills,
       consumer: this.#consumer,
@@ -154,6 +156,7 @@ export class SinkTask {
       commitMetadata: this.#committer.metadataPrefix,
       retryOptions: this.#retryOptions('idle partitions'),
       signal: this.#abortController.signal,
+      onFailure: (error) => this.#fail(error),
     });
     this.#deadLetters = new DeadLetters(options);
     this.#redrives = new Redrives(options);
@@ -219,6 +222,7 @@ export class SinkTask {
     );
     this.#abortController.signal.addEventListener('abort', () => this.#wake?.(), { once: true });
     this.#scheduleTick();
+    this.#follower.watchOwner((pipeline, error) => this.#onError(pipeline, error));
     void this.#deadLetters.restoreWarning(this.#abortController.signal);
     try {
       await this.#consumeLoop();
@@ -378,7 +382,7 @@ export class SinkTask {
       void pipeline.discard();
       void this.#checkBufferedRecords(pipeline);
     }
-    this.#checkDestination(this.#consumer.assignment);
+    this.#follower.check(this.#consumer.assignment);
   }
 
   async #checkForMissedDeletes({ topic, partition }: TopicPartition, signal: AbortSignal): Promise<void> {
@@ -405,14 +409,6 @@ export class SinkTask {
       "that the sink had not read. Empty the destination, and reset the sink's offsets.";
   }
 
-  #checkDestination(partitions: readonly TopicPartition[]): void {
-    const { undoesInserts = false, refills = false } = this.#options.writer;
-    if (!undoesInserts && !refills) return;
-    this.#follower.check(partitions).catch((error: unknown) => {
-      if (!this.#abortController.signal.aborted) this.#fail(error);
-    });
-  }
-
   /** If the log has lost the records that a dropped pipeline had buffered, only this task can notice it. */
   async #checkBufferedRecords({ partition, bufferedPosition }: PartitionPipeline): Promise<void> {
     if (bufferedPosition === undefined) return;
@@ -437,7 +433,7 @@ export class SinkTask {
     const { logger, config, topicsWithLostOffsets } = this.#options;
     const partition = { topic, partition: index };
     const pipeline = this.#pipelines.get(partitionKey(partition));
-    this.#checkDestination([partition]);
+    this.#follower.check([partition]);
     this.#breaker?.onOffsetReset(partition);
     const wasReading = pipeline !== undefined && hasMoved(pipeline.partition);
     if (reason === 'topic-recreated' && wasReading && pipeline.position.marks.length > 0) {

@@ -42,7 +42,7 @@ import { errorMessage, isRejection } from '../toolkit/retry.ts';
 import type { TaskScope } from '../runtime/task-scope.ts';
 import { ClusterRegistry } from '../runtime/cluster-registry.ts';
 import { CommittedOffsets } from './committed-offsets.ts';
-import { findLastFailover, findRecoveryPoints, rejectDrill } from '../runtime/cluster-recovery.ts';
+import { findLastFailover, findRecoveryPoints } from '../runtime/cluster-recovery.ts';
 import { MissingTopics } from './missing-topics.ts';
 import { allowsFallback, RejectingTopics } from './rejecting-topics.ts';
 import type { SourceConfig } from './source-config.ts';
@@ -56,6 +56,7 @@ import {
   withPreviousValue,
 } from './source-record.ts';
 import { checkRecords, describeExtents, findCommitted, readKeys } from './source-topics.ts';
+import type { SourceOwner } from './source-owner.ts';
 import type { SourceWrites } from './source-writes.ts';
 import { specifyTopic } from './topic-creation.ts';
 
@@ -77,6 +78,7 @@ export interface SourceProducerOptions {
   readonly config: SourceConfig;
   readonly conversion: Conversion;
   readonly scope: TaskScope;
+  readonly owner: SourceOwner;
   readonly writes: SourceWrites;
   readonly offsets: () => Promise<OffsetsTopic>;
   /** Called after a commit, with the number of records in each topic. */
@@ -128,7 +130,7 @@ export class SourceProducer {
         producer.transaction((tx) => tx.producerId, { signal: scope.signal }),
       );
       // The producer cannot commit to a cluster that takes over after these requests.
-      await this.#explainFailure(() => rejectDrill(kafka, { signal: scope.signal }));
+      await this.#explainFailure(() => this.#options.owner.findEpoch());
       const lastFailoverMs = await this.#explainFailure(() => findLastFailover(kafka, scope.signal));
       const offsets = await this.#explainFailure(async () => {
         const opened = await this.#options.offsets();

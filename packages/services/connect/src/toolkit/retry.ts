@@ -5,6 +5,7 @@
 
 import { KafkaError } from '@moldau/client';
 import { SupervisedLoop } from '@moldau/client/service';
+import { sleep } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
 import {
   ConnectorFailure,
@@ -13,6 +14,7 @@ import {
   RewindError,
   type SinkContext,
 } from '../api/connector.ts';
+import { NotOwnerError } from './not-owner-error.ts';
 
 export interface RetryOptions extends RetryPolicy {
   readonly clock: Clock;
@@ -28,15 +30,31 @@ export interface RetryOptions extends RetryPolicy {
 }
 
 const INITIAL_BACKOFF_MS = 100;
+const TAKEOVER_POLL_MS = 2000;
 
 /**
  * Calls `attempt` until it succeeds. Any error other than a RetriableError is rethrown immediately.
+ * A NotOwnerError renews the limits.
  *
  * @throws ConnectorFailure when errors.retry.timeout has expired, or after `maxRetries` retries
  * @throws the signal's reason when the signal is aborted
  */
-export function retry<T>(options: RetryOptions, signal: AbortSignal, attempt: () => Promise<T>): Promise<T> {
-  return createRetryLoop(options, signal).retry(attempt);
+export async function retry<T>(
+  options: RetryOptions,
+  signal: AbortSignal,
+  attempt: () => Promise<T>,
+): Promise<T> {
+  const isOutage = (error: unknown) => error instanceof RetriableError && !(error instanceof NotOwnerError);
+  for (let hasWaited = false; ; hasWaited = true)
+    try {
+      const result = await createRetryLoop(options, signal, isOutage).retry(attempt);
+      if (hasWaited) options.onRecovery();
+      return result;
+    } catch (error) {
+      if (signal.aborted || !(error instanceof NotOwnerError)) throw error;
+      options.onFailure(error, TAKEOVER_POLL_MS);
+      await sleep(options.clock, TAKEOVER_POLL_MS, signal);
+    }
 }
 
 /**

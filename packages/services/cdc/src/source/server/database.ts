@@ -35,6 +35,10 @@ export interface Database extends Disposable {
 export interface Catalog {
   readServerState(): Promise<ServerState>;
   readSlot(): Promise<SlotState | undefined>;
+  /** See slot-claims.ts for these three. */
+  readClaim(): Promise<number>;
+  addClaim(epoch: number): Promise<boolean>;
+  evictClient(): Promise<void>;
   inspectPublication(): Promise<PublicationState>;
   extendPublication(state: PublicationState): Promise<PublicationState>;
   includeFuturePartitions(state: PublicationState, oids: readonly number[]): Promise<void>;

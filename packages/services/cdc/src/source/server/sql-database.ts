@@ -14,6 +14,7 @@ import { parseLsn } from './pgoutput.ts';
 import { extendPublication, inspectPublication, isMoldauTable } from './publication.ts';
 import { ReplicationStream } from './replication-stream.ts';
 import { readServerState, readSlot } from './server-state.ts';
+import { addClaim, evictClient, readClaim } from './slot-claims.ts';
 import { SlotCopy } from './slot-copy.ts';
 import { SqlRowReader } from './sql-row-reader.ts';
 import { readTableDefinitions } from './table-definitions.ts';
@@ -37,6 +38,9 @@ export function createCatalog(connection: Connection, config: CaptureConfig): Ca
   return {
     readServerState: () => readServerState(connection),
     readSlot: () => readSlot(connection, config.slot),
+    readClaim: () => readClaim(connection, config.slot),
+    addClaim: (epoch) => addClaim(connection, config.slot, epoch),
+    evictClient: () => evictClient(connection, config.slot),
     inspectPublication: () => inspectPublication(connection, config),
     extendPublication: (state) => extendPublication(connection, config, state),
     includeFuturePartitions: (state, oids) => includeFuturePartitions(connection, config, state, oids),

@@ -2,12 +2,13 @@
 // if the cluster has lost its committed offsets too. The index also has the pages of each InsertJournal.
 //
 // Invariants:
-// - A stored history is never replaced by an earlier one, because the document has an external version.
+// - A history is replaced only if it has not changed since it was read.
+// - A page is never replaced by an earlier one, because its document has an external version.
 // - If the history cannot be read or stored, the task fails before it writes a document.
 
 import type { TopicPartition } from '@moldau/client';
 import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
-import type { HistoryStore, StoredHistory } from '../../api/writer-api.ts';
+import type { HistoryStore } from '../../api/writer-api.ts';
 import type { HttpResponse } from '../../toolkit/http-client.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';
 
@@ -20,6 +21,18 @@ export interface HistoryIndexOptions {
 /** Without a page, it names the partition's history. */
 type Place = TopicPartition & { readonly page?: number };
 
+interface VersionedText {
+  readonly text: string;
+  readonly version: bigint;
+}
+
+interface StoredDocument {
+  readonly _seq_no: number;
+  readonly _primary_term: number;
+  readonly _source?: { readonly history?: unknown };
+}
+
+const MAX_CONFLICTS = 10;
 const INDEX_DEFINITION = JSON.stringify({
   settings: { hidden: true, number_of_shards: 1, auto_expand_replicas: '0-1' },
   mappings: { dynamic: false },
@@ -33,20 +46,49 @@ export class HistoryIndex implements HistoryStore {
     this.#options = options;
   }
 
-  async read(partition: Place, signal: AbortSignal): Promise<string | undefined> {
+  async read(place: Place, signal: AbortSignal): Promise<string | undefined> {
+    return (await this.#get(place, signal)).text;
+  }
+
+  async update(
+    partition: TopicPartition,
+    change: (stored: string | undefined) => string | undefined,
+    signal: AbortSignal,
+  ): Promise<void> {
+    for (let conflicts = 0; conflicts < MAX_CONFLICTS; conflicts++) {
+      const stored = await this.#get(partition, signal);
+      const text = change(stored.text);
+      if (text === undefined || (await this.#put(partition, text, stored.condition, signal))) return;
+    }
+    throw new RetriableError(`Another worker keeps writing ${partition.topic}-${partition.partition}.`);
+  }
+
+  async write(page: Place, { text, version }: VersionedText, signal: AbortSignal): Promise<void> {
+    await this.#put(page, text, `version=${version}&version_type=external_gte`, signal);
+  }
+
+  /** `condition` makes a write fail if the document has changed since. */
+  async #get(
+    partition: Place,
+    signal: AbortSignal,
+  ): Promise<{ readonly text: string | undefined; readonly condition: string }> {
     const { engine, index } = this.#options;
     const response = await engine.send({ method: 'GET', path: this.#path(partition), signal });
     if (response.status === 404) {
       this.#isMissing ||= response.text.includes('index_not_found');
-      return undefined;
+      return { text: undefined, condition: 'op_type=create' };
     }
     this.#requireSuccess(response, 'read');
-    const document = requireJson(response, `read the index ${index}`) as { _source?: { history?: unknown } };
+    const document = requireJson(response, `read the index ${index}`) as StoredDocument;
     const history = document['_source']?.history;
-    return typeof history === 'string' ? history : undefined;
+    return {
+      text: typeof history === 'string' ? history : undefined,
+      condition: `if_seq_no=${document['_seq_no']}&if_primary_term=${document['_primary_term']}`,
+    };
   }
 
-  async write(partition: Place, { text, version }: StoredHistory, signal: AbortSignal): Promise<void> {
+  /** Resolves to false if the condition does not hold. */
+  async #put(partition: Place, text: string, condition: string, signal: AbortSignal): Promise<boolean> {
     const { engine, index } = this.#options;
     if (this.#isMissing) {
       const path = `/${encodeURIComponent(index)}`;
@@ -54,10 +96,11 @@ export class HistoryIndex implements HistoryStore {
       if (!created.text.includes('resource_already_exists')) this.#requireSuccess(created, 'create');
       this.#isMissing = false;
     }
-    const path = `${this.#path(partition)}?version=${version}&version_type=external_gte`;
+    const path = `${this.#path(partition)}?${condition}`;
     const body = JSON.stringify({ history: text });
     const response = await engine.send({ method: 'PUT', path, body, signal });
     if (response.status !== 409) this.#requireSuccess(response, 'write');
+    return response.status !== 409;
   }
 
   async delete(page: Place, version: bigint, signal: AbortSignal): Promise<void> {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { sinkRecord } from '../../../test-support/open-sink.ts';
 import { toBufferingWriter } from '../../sink/direct-writer.ts';
-import type { HistoryStore } from '../../api/writer-api.ts';
+import type { HistoryIndex } from './history-index.ts';
 import { LateEvents } from './late-events.ts';
 import { SearchWriter } from './search-writer.ts';
 
@@ -16,7 +16,7 @@ const CURRENT = event(101, '100');
 
 function createCluster(partitions = 2) {
   let stored: string | undefined;
-  const histories: HistoryStore = {
+  const histories: Pick<HistoryIndex, 'read' | 'write'> = {
     read: async () => stored,
     write: async (_, { text }) => void (stored = text),
   };

@@ -7,11 +7,12 @@
 // written. So concurrent writes cannot both miss each other.
 
 import { KEY_VERSION_HEADER } from '@moldau/change-events';
-import type { HistoryStore, SinkRecord } from '../../api/writer-api.ts';
+import type { SinkRecord } from '../../api/writer-api.ts';
+import type { HistoryIndex } from './history-index.ts';
 import type { IndexIdentity } from './widen-index.ts';
 
 export interface LateEventsOptions {
-  readonly histories: HistoryStore;
+  readonly histories: Pick<HistoryIndex, 'read' | 'write'>;
   readonly indexOf: (record: SinkRecord) => string;
   readonly identify: (name: string, signal: AbortSignal) => Promise<IndexIdentity | undefined>;
   readonly countPartitions: (topic: string) => Promise<number>;
