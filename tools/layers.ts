@@ -89,9 +89,11 @@ const modules: Record<string, readonly string[]> = {
   mirror: [
     'mirror-service.ts',
     'mirror-metrics.ts',
+    'join.ts',
     'standby.ts',
     'operations',
     'running-mirror.ts',
+    'divergent',
     'follow',
     'point',
     'copy',

@@ -174,7 +174,7 @@ export const CASES: CaseTable = {
     const writing = write();
     writing.catch(() => {});
     for (const target of [standby, primary]) {
-      await moldau('mirror', 'switch', 'standby', '-b', target.bootstrap);
+      await moldau('takeover', '-b', target.bootstrap);
       const { records } = f.status;
       await f.until(() => f.status.records > records + 20);
     }
@@ -280,7 +280,7 @@ function failOver({ standby }: Pair, ...flags: readonly string[]): Promise<unkno
 
 /** Fails over, and moves the standby to the primary's address, where the clients reach it. */
 async function takeOver(f: Fixture, pair: Pair, ...flags: readonly string[]): Promise<void> {
-  await failOver(pair, ...flags);
+  await moldau('takeover', '--yes', '-b', pair.standby.bootstrap, ...flags);
   await pair.standby.stop();
   await f.startBroker(pair.data, [], pair.primary.port);
 }
@@ -290,18 +290,7 @@ export async function startPair(f: Fixture): Promise<Pair> {
   const data = join(directory, 'b');
   const primary = await f.startBroker(join(directory, 'a'));
   await f.useBroker(primary);
-  const { clusterId } = await f.kafka.admin.cluster.describe();
-  const standby = await f.startBroker(data, ['--set', `moldau.cluster.id=${clusterId}`]);
-  await moldau(
-    'mirror',
-    'create',
-    'standby',
-    '--standby',
-    '--from',
-    primary.bootstrap,
-    '-b',
-    standby.bootstrap,
-  );
+  const standby = await f.startBroker(data, ['--standby-of', primary.bootstrap]);
   return { primary, standby, data };
 }
 

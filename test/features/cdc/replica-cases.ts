@@ -87,13 +87,12 @@ export const CASES: CaseTable = {
 
   async 'a replica deletes a row whose insert a failover has lost'(f) {
     const { primary, standby, data } = await startPair(f);
-    const failOver = (...flags: readonly string[]) =>
-      moldau('mirror', 'failover', 'standby', '--yes', '-b', standby.bootstrap, ...flags);
+    const target = ['--yes', '-b', standby.bootstrap];
     const recovery = {
-      interrupt: () => failOver('--topics', `${f.name}.public.t`),
+      interrupt: () => moldau('mirror', 'failover', 'standby', '--topics', `${f.name}.public.t`, ...target),
       async recover() {
         await primary.kill();
-        await failOver('--keep-newer');
+        await moldau('takeover', '--keep-newer', ...target);
         await standby.stop();
         await f.startBroker(data, [], primary.port);
       },

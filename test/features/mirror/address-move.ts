@@ -135,21 +135,19 @@ export async function addressMove(
 export async function switchUnderClients(
   fixture: Fixture,
 ): Promise<{ summary: string; violations: string[] }> {
-  const start = async (name: string, configs: readonly string[]): Promise<Site> =>
-    fixture.connect(`127.0.0.1:${(await fixture.startBroker(configs, [], name)).port}`);
+  const start = async (name: string, flags: readonly string[]): Promise<Site> =>
+    fixture.connect(`127.0.0.1:${(await fixture.startBroker([], flags, name)).port}`);
   const first = await start('first', []);
-  const { clusterId } = await first.admin.cluster.describe();
-  const second = await start('second', [`moldau.cluster.id=${clusterId}`]);
+  const second = await start('second', ['--standby-of', first.bootstrap]);
   const topics = [INPUT, 'counts', ...PRODUCERS, ...TRANSACTIONAL];
   (await first.admin.topics.create(topics.map((topic) => ({ topic, partitions: 1 })))).orThrow();
-  await second.mirror(['create', 'standby', '--standby', '--from', first.bootstrap]);
   const clients = fixture.cleanup.use(new RunningClients(first.bootstrap, INPUT));
   await clients.startOthers(fixture.directory);
   await clients.startJava(fixture.directory, [...ALL.filter((name) => name.startsWith('java-')), STREAMS]);
   const awaitProgress = () => Promise.all([clients.awaitProgress(ALL, RECORDS_PER_PHASE), writeInput(first)]);
   await awaitProgress();
   for (const standby of [second, first]) {
-    await standby.mirror(['switch', 'standby']);
+    await standby.takeOver();
     await awaitProgress();
   }
   const violations: string[] = [];

@@ -41,8 +41,17 @@ export class Site implements AsyncDisposable {
 
   /** Runs `moldau mirror` with the real CLI. */
   tryMirror(args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<CommandResult> {
+    return this.#run(['mirror', args[0]!], args.slice(1), env);
+  }
+
+  async takeOver(): Promise<void> {
+    const { status, text } = await this.#run(['takeover'], [], {});
+    assert.equal(status, 0, `moldau takeover: ${text}`);
+  }
+
+  #run(words: readonly string[], args: readonly string[], env: NodeJS.ProcessEnv): Promise<CommandResult> {
     const options = ['-b', this.bootstrap, '-o', 'json', '--timeout', `${DEFAULT_TIMEOUT_MS}ms`];
-    const command = [MOLDAU[1], 'mirror', args[0]!, ...options, ...args.slice(1)];
+    const command = [MOLDAU[1], ...words, ...options, ...args];
     return new Promise((resolve) => {
       execFile(MOLDAU[0], command, { env: { ...process.env, ...env } }, (error, stdout, stderr) => {
         const { findings = [] } = JSON.parse(stdout || '{}') as Partial<CommandResult>;

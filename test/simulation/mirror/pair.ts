@@ -10,7 +10,6 @@ import { type Disk, readFileIfExists } from '@moldau/runtime';
 import { loadAdminModules } from '../admin-modules.ts';
 import type { BrokersOptions } from '../brokers.ts';
 import { MINUTE, SECOND, simulate, type World } from '../world.ts';
-import { toText } from './logs.ts';
 import { Side } from './side.ts';
 
 export const ORDERS = { topic: 'orders', partition: 0 };
@@ -68,12 +67,23 @@ export const listBlocking = ({ findings }: { readonly findings: readonly MirrorF
 
 /** Resolves to the values of the saved records. */
 export async function failBack(former: Side, primary: Side): Promise<(string | null)[]> {
-  const saved: (string | null)[] = [];
-  const response = await former.failBack(primary, (records) =>
-    saved.push(...records.map(({ value }) => toText(value))),
-  );
-  assert.deepEqual(listBlocking(response), []);
-  return saved;
+  await former.beginFailback(primary);
+  await former.awaitFollowing();
+  return await readSaved(former);
+}
+
+/** Resolves to the values in the files of all failbacks. */
+export async function readSaved(side: Side): Promise<(string | null)[]> {
+  const files = await readTree(localCluster(side).disk, '/data/divergent');
+  return [...files.keys()]
+    .sort()
+    .flatMap((path) =>
+      Buffer.from(files.get(path) ?? [])
+        .toString()
+        .split('\n')
+        .slice(0, -1),
+    )
+    .map((line) => (JSON.parse(line) as { value: string | null }).value);
 }
 
 /** Returns the time of the consistent point that the findings name. */

@@ -4,9 +4,8 @@
 import { SimulatedCluster } from '@moldau/broker/test-support';
 import type { ConnectOptions, Kafka } from '@moldau/client';
 import { type ApiCodecs, type OpenCluster, openCluster } from '@moldau/client/cluster';
-import type { RecordBytes } from '@moldau/client/record-lines';
 import { alterMirror, describeMirrors, type MirrorStatus } from '@moldau/mirror/admin';
-import { failBack, switchToStandby } from '@moldau/mirror/standby';
+import { chooseTakeover, failOverToStandby, switchToStandby } from '@moldau/mirror/standby';
 import { partitionKey } from '@moldau/primitives';
 import { ADMIN_CLIENT_ID, ErrorCode, errorName, isRetriable, ZERO_UUID } from '@moldau/protocol';
 import { newMirrorDefinition, newMirrorSource } from '@moldau/protocol/messages/alter-mirror';
@@ -85,27 +84,40 @@ export class Side {
 
   /** Makes this standby the primary. */
   switch(signal?: AbortSignal) {
-    return switchToStandby(this.#connection, { name: MIRROR }, { timeout: 30 * SECOND, signal });
+    return switchToStandby(
+      this.#connection,
+      { name: MIRROR, dryRun: false },
+      { timeout: 30 * SECOND, signal },
+    );
   }
 
-  /** Makes this former primary the standby of `primary`. */
-  failBack(primary: Side, save: (records: RecordBytes[]) => void) {
+  /** Does what "moldau takeover" does, and resolves to its method. */
+  async takeOver(): Promise<string> {
+    const { method } = (await chooseTakeover(this.#connection, { timeout: 30 * SECOND }))!;
+    await (method === 'switch' ? this.switch() : this.failOver());
+    return method;
+  }
+
+  /** Unlike `alter('failover')`, this makes the former primary the standby on contact. */
+  failOver() {
+    const request = { name: MIRROR, dryRun: false, keepNewer: false };
+    return failOverToStandby(this.#connection, request, { timeout: 30 * SECOND });
+  }
+
+  /** Sends the request of `primary` that makes this node its standby, at a time that the test chooses. */
+  async beginFailback(primary: Side) {
     const brokers = primary.brokers.addresses.map(({ host, port }) => `${host}:${port}`);
-    return failBack(
-      this.#connection,
-      {
-        name: MIRROR,
-        source: newMirrorSource({ brokers }),
-        definition: newMirrorDefinition({ topics: ['.*'], groups: ['.*'], standby: true }),
-        dryRun: false,
-        async save(records) {
-          const all: RecordBytes[] = [];
-          for await (const record of records) all.push(record);
-          save(all);
-        },
-      },
-      { timeout: 30 * SECOND },
-    );
+    return await this.alter('failback', {
+      permit: (await this.alter('permit')).permit,
+      source: newMirrorSource({ brokers }),
+      definition: newMirrorDefinition({ topics: ['.*'], groups: ['.*'], standby: true }),
+    });
+  }
+
+  async awaitFollowing(): Promise<void> {
+    await this.#world.until(3 * MINUTE, () => this.mirrorState === 'following');
+    if (this.mirrorState !== 'following')
+      throw new Error(`${this.name} does not follow: ${JSON.stringify((await this.status())?.notices)}`);
   }
 
   async status(): Promise<MirrorStatus> {

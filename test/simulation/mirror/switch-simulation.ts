@@ -14,7 +14,7 @@ import { formatError, type Journal, runWithJournal } from '../applications/journ
 import { pick } from '../applications/plan.ts';
 import { MINUTE, SECOND, type World } from '../world.ts';
 import { checkPrefix, findLag, toText } from './logs.ts';
-import { listBlocking, localCluster } from './pair.ts';
+import { listBlocking, localCluster, readSaved } from './pair.ts';
 import { Side } from './side.ts';
 
 const ROUNDS = 3;
@@ -165,17 +165,14 @@ class SwitchSystem {
     await this.#wait(3 * SECOND);
     await stop();
     this.#journal.note(`fail over to ${primary.name}`);
-    await primary.alter('failover');
-    primary.setLink(former, 'heal');
+    await primary.failOver();
     await using producer = primary.kafka.producer();
     await producer.send('orders', { value: 'after the failover' });
     this.#acknowledged.add('after the failover');
-    await this.#operate(() =>
-      former.failBack(primary, (records) => {
-        this.#saved.clear();
-        for (const { value } of records) this.#saved.add(toText(value)!);
-      }),
-    );
+    primary.setLink(former, 'heal');
+    if (this.#hasFaults) await this.#injectFault(() => {});
+    await former.awaitFollowing();
+    for (const value of await readSaved(former)) this.#saved.add(value!);
     this.#primary = primary;
     this.#standby = former;
   }

@@ -118,7 +118,7 @@ for (const reversal of ['switch', 'failback'] as const)
         }
         const { length: offset } = await work();
         await source.kafka.admin.groups.alterOffsets('reader', [{ ...ORDERS, offset }]);
-        const command = reversal === 'switch' ? target.switch() : source.failBack(target, () => {});
+        const command = reversal === 'switch' ? target.switch() : source.beginFailback(target);
         command.catch(() => {});
         for (let waitedMs = 0; source.mirrorState !== state; waitedMs++) {
           assert(waitedMs < 60 * SECOND, `the ${reversal} has not reached the state ${state}`);
@@ -174,7 +174,7 @@ test('fences a restarted former primary before it accepts a write, until the fai
     assert.equal(source.mirrorState, 'fenced');
     await world.sleep(10 * SECOND);
     assert.deepEqual(await readValues(source), ['a']);
-    assert.match((await source.status()).notices[0]!.message, /has failed over.*moldau mirror failback/);
+    assert.match((await source.status()).notices[0]!.message, /has failed over.*moldau takeover/);
     assert.equal(hasCredentials(pair), false);
     assert.deepEqual(await failBack(source, target), []);
     await sending;
@@ -245,7 +245,7 @@ test("keeps announcing a failover while the source's address leads to the standb
     await target.brokers.start(0);
     const alias = await world.network.listen(address!, listen.mock.calls[0]!.arguments[1]);
     await world.sleep(10 * SECOND);
-    assert.match((await target.status()).notices[0]!.message, /not fenced.*this cluster itself/);
+    assert.match((await target.status()).notices[0]!.message, /not a standby.*this cluster itself/);
     await alias.close();
     await source.brokers.start(0);
     assert.equal(source.mirrorState, 'fenced');

@@ -16,6 +16,7 @@ import {
   ORDERS,
   type Pair,
   readKeys,
+  readSaved,
   readValues,
   send,
   simulatePair,
@@ -28,6 +29,18 @@ const GROUP = { groupId: 'copier', generationId: -1, memberId: '', groupInstance
 
 async function awaitFence({ source, world }: Pair): Promise<void> {
   while (source.mirrorState !== 'fenced') await world.sleep(1);
+}
+
+/** Begins a failback that cannot write its files. The returned function lets it finish. */
+async function failToSave(former: Side, primary: Side): Promise<() => Promise<void>> {
+  const { disk } = localCluster(former);
+  await disk.makeDirectory('/data/divergent/partial/obstacle');
+  await former.beginFailback(primary);
+  return async () => {
+    assert.equal(former.mirrorState, 'fenced');
+    await disk.removeTree('/data/divergent/partial');
+    await former.awaitFollowing();
+  };
 }
 
 test('commits the records and the offsets of a transaction that spans two switches', () =>
@@ -137,17 +150,6 @@ test('does not bring back a topic that the primary has deleted', () =>
     assert.equal((await target.switch()).isApplied, true);
   }));
 
-test('names the right command for a switch without the primary, or before the failback', () =>
-  simulatePair({}, async ({ source, target }) => {
-    await target.follow(source, { standby: true });
-    await target.switch();
-    target.brokers.crash(0);
-    await assert.rejects(source.switch(), /moldau mirror failover/);
-    await source.alter('failover');
-    await target.brokers.start(0);
-    await assert.rejects(target.switch(), /moldau mirror failback/);
-  }));
-
 test('stays fenced across a restart while the standby is lost, until a failover', () =>
   simulatePair({}, async (pair) => {
     const { source, target, world } = pair;
@@ -159,7 +161,7 @@ test('stays fenced across a restart while the standby is lost, until a failover'
     const sending = send(source, ['a']);
     await Promise.all([switching, world.sleep(MINUTE)]);
     assert.deepEqual(await readValues(source), []);
-    assert.match((await source.status()).notices[0]!.message, /moldau mirror failover/);
+    assert.match((await source.status()).notices[0]!.message, /moldau takeover/);
     const { problems } = await localCluster(source).running.health.report();
     assert(problems.some(({ id }) => id === 'fence'));
     await assert.rejects(source.alter('delete'), /while it is fenced/);
@@ -196,9 +198,9 @@ test("creates no topic on a fenced or former primary for a client with the CLI's
     };
     await target.follow(source, { standby: true });
     await target.alter('failover');
-    await assert.rejects(source.failBack(target, () => assert.fail('the disk is full')));
+    const repair = await failToSave(source, target);
     await assertNoCreation();
-    await failBack(source, target);
+    await repair();
     await assertNoCreation();
   }));
 
@@ -234,10 +236,12 @@ test('saves a lost transaction and a lost topic, and truncates nothing before th
     await (
       await backUp(source)
     )();
-    await assert.rejects(failBack(target, source), /on the former primary instead/);
-    await assert.rejects(source.failBack(target, () => assert.fail('the disk is full')));
+    await assert.rejects(failBack(target, source), /stays the primary/);
+    const repair = await failToSave(source, target);
     await world.sleep(10 * SECOND);
-    assert.deepEqual(await failBack(source, target), ['copied', 'lost', 'late']);
+    assert.deepEqual(await readValues(source), ['common', 'copied', 'lost']);
+    await repair();
+    assert.deepEqual(await readSaved(source), ['copied', 'lost', 'late']);
     await expectSoon(() => readValues(source), ['common', 'new']);
     assert.deepEqual(await source.listPartitions(), await target.listPartitions());
     assert.deepEqual(await source.readOffsets(), new Map());
@@ -257,7 +261,7 @@ test('fails back a former primary that has also taken over before, and whose res
     await send(source, ['new']);
     await world.skip(2 * DAY);
     await localCluster(target).start();
-    await assert.rejects(failBack(source, target), /on the former primary instead/);
+    await assert.rejects(failBack(source, target), /stays the primary/);
     assert.deepEqual(await failBack(target, source), []);
     await expectSoon(() => readValues(target), ['common', 'new']);
   }));

@@ -182,6 +182,23 @@ export const COMMANDS: CommandTable = {
     summary: 'deliver scheduled records on any Kafka cluster',
     add: async (parent) => (await import('./jobs/scheduler.ts')).addScheduler(parent),
   },
+  standby: {
+    summary: 'admit and retire the standby of a single node, and replay lost records',
+    commands: {
+      token: {
+        summary: 'print a join token for a new standby',
+        add: async (parent) => (await import('./mirror/standby.ts')).addStandbyToken(parent),
+      },
+      replay: {
+        summary: 'write the records that a failover has lost to the primary',
+        add: async (parent) => (await import('./mirror/standby.ts')).addStandbyReplay(parent),
+      },
+      remove: {
+        summary: 'retire the stopped standbys, and revoke the join tokens',
+        add: async (parent) => (await import('./mirror/standby.ts')).addStandbyRemove(parent),
+      },
+    },
+  },
   mirror: {
     summary: 'copy another cluster with the same offsets, and switch over from it',
     aliases: ['mirrors'],
@@ -203,17 +220,9 @@ export const COMMANDS: CommandTable = {
         summary: 'finish copying from a stopped source, and make the topics writable',
         add: async (parent) => (await import('./mirror/cut-over.ts')).addMirrorPromote(parent),
       },
-      switch: {
-        summary: 'exchange the roles of this standby and its primary, while clients run',
-        add: async (parent) => (await import('./mirror/standby.ts')).addMirrorSwitch(parent),
-      },
       failover: {
         summary: 'make the topics writable without the source',
         add: async (parent) => (await import('./mirror/cut-over.ts')).addMirrorFailover(parent),
-      },
-      failback: {
-        summary: 'make a former primary the standby, after a failover',
-        add: async (parent) => (await import('./mirror/standby.ts')).addMirrorFailback(parent),
       },
       delete: {
         summary: 'remove a mirror that has no read-only topics',

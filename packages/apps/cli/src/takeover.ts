@@ -3,26 +3,42 @@ import type { TakeOverResponse } from '@moldau/protocol/messages/take-over';
 import type { Command } from 'commander';
 import { addBucketOptions } from './cluster/connection.ts';
 import { type DatabaseTakeoverOptions, takeOverDatabase } from './cluster/takeover.ts';
-import { clientCommand, commandAction, type CommandContext } from './command/client-command.ts';
+import { addYesOption, clientCommand, commandAction, type CommandContext } from './command/client-command.ts';
 import { CommandFailure, usageFailure } from './command/command-failure.ts';
 import { EXIT } from './command/exit-code.ts';
 
 export function addTakeover(parent: Command): void {
-  const command = clientCommand(parent, 'takeover')
+  const command = addYesOption(clientCommand(parent, 'takeover'))
     .description(
       'Make a running node the owner of its data: a restored one, a copy or a standby. It then runs the ' +
         'connectors and continues the backup, and the former owner becomes a drill. With --cluster, make a ' +
         'restored or copied database the owner of the bucket, which stops the brokers of other databases.',
     )
-    .option('--dry-run', 'show what would happen, and change nothing');
+    .option('--dry-run', 'show what would happen, and change nothing')
+    .option(
+      '--keep-newer',
+      'in a failover: keep what was copied after the consistent point, and give up that consistency',
+    );
   addBucketOptions(command)
     .option('--accept-data-loss', 'with --cluster: continue although acknowledged records are or may be lost')
     .action(
-      commandAction<DatabaseTakeoverOptions>(async (context, options) => {
+      commandAction<DatabaseTakeoverOptions & { readonly keepNewer?: boolean }>(async (context, options) => {
+        if (options.cluster !== undefined && options.keepNewer)
+          throw usageFailure('--keep-newer applies only to a standby.');
         if (options.cluster !== undefined) return await takeOverDatabase(context, options);
         if ((options.bucket ?? options.s3Endpoint ?? options.acceptDataLoss) !== undefined)
           throw usageFailure('--bucket, --s3-endpoint and --accept-data-loss require --cluster.');
-        await takeOverNode(context, options.dryRun === true);
+        const { brokers } = context.connection;
+        // A profile can list the former owner too, and the request would go to either.
+        if (brokers.length > 1)
+          throw usageFailure(
+            `A takeover needs one address, but got ${brokers.join(', ')}.`,
+            'Pass that of the new owner with -b.',
+          );
+        const { takeOverStandby } = await import('./mirror/take-over.ts');
+        return (
+          (await takeOverStandby(context, options)) ?? (await takeOverNode(context, options.dryRun === true))
+        );
       }),
     );
 }
@@ -33,12 +49,6 @@ async function takeOverNode(context: CommandContext, dryRun: boolean): Promise<v
   const api = { request: takeOverRequest, response: takeOverResponse };
   const cluster = await context.cluster();
   const { brokers } = context.connection;
-  // A profile can list the former owner too, and the request would go to either.
-  if (brokers.length > 1)
-    throw usageFailure(
-      `A takeover needs one address, but got ${brokers.join(', ')}.`,
-      'Pass that of the new owner with -b.',
-    );
   if ((await cluster.version('any', api, context.call)) === undefined)
     throw new CommandFailure(EXIT.failed, `${brokers[0]} is not a Moldau broker, so it has no owner.`);
   const { message } = await cluster.request('any', api, { dryRun }, context.call);

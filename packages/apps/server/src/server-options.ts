@@ -81,6 +81,14 @@ export interface ServerOptions {
   readonly backupKey?: string | undefined;
 
   /**
+   * Makes a new node the standby of this primary. The startup waits for the primary. A data directory that has
+   * joined keeps its role, also after a takeover.
+   */
+  readonly standbyOf?: Address | undefined;
+  /** With `secure`, the path of the output of "moldau standby token". Only a new standby reads it. */
+  readonly joinTokenFile?: string | undefined;
+
+  /**
    * The address for the console, the schema registry, connectors, health checks and metrics. Default:
    * 127.0.0.1:9080, or a free port if that port is in use.
    */
@@ -183,6 +191,8 @@ export function checkServerOptions(options: ServerOptions): void {
     backup: true,
     backupRetention: 'duration',
     backupKey: true,
+    standbyOf: address,
+    joinTokenFile: true,
     http: address,
     httpAllowHost: true,
     httpTls: true,
@@ -225,12 +235,13 @@ function checkValues(options: ServerOptions): void {
     isArrayOf(values, (value) => isOneOf(CHOICES.consoleAllow, value)),
   );
   // An empty `data`, as from an unset variable, would fill the working directory.
-  for (const name of ['data', 'configFile'] as const)
+  for (const name of ['data', 'configFile', 'joinTokenFile'] as const)
     check(name, 'a path, as a string that is not empty', isText);
   check('onFatal', 'a function', (value) => typeof value === 'function');
   for (const name of ['httpAllowHost', 'secretFiles', 'collectorTrustedProxies'] as const)
     check(name, 'an array of strings', (values) => isArrayOf(values, isText));
-  for (const name of ['listen', 'advertise', 'collector'] as const) check(name, '{ host, port }', isAddress);
+  for (const name of ['listen', 'advertise', 'collector', 'standbyOf'] as const)
+    check(name, '{ host, port }', isAddress);
   check('http', "{ host, port } or 'off'", (value) => value === 'off' || isAddress(value));
   check(
     'schemaRegistry',
@@ -279,7 +290,11 @@ function findConflict(options: ServerOptions): string | undefined {
     return '--collector and --collector-trusted-proxies cannot be used with --connect off or --http off';
   if (backup === undefined && (options.backupRetention ?? options.backupKey) !== undefined)
     return '--backup-retention and --backup-key-file require --backup';
+  if (options.joinTokenFile !== undefined && (options.standbyOf === undefined || options.secure !== true))
+    return '--join-token-file requires --standby-of and --secure';
   if (cluster !== undefined) {
+    if (options.standbyOf !== undefined)
+      return '--standby-of is for a single node, and cannot be used with --cluster';
     if (backup !== undefined)
       return '--backup is for a single node. To back up a cluster, back up its PostgreSQL database';
     return bucket === undefined ? '--cluster requires --bucket, for example --bucket s3://name' : undefined;

@@ -1,7 +1,7 @@
 // Turns the server's options into a plan: the configs, the directories, and where the brokers run.
 //
 // Invariants:
-// - Planning binds no port and opens no storage. It writes only the security directory of `secure`.
+// - Planning binds no port and opens no storage. It writes only the files of `secure` and `standbyOf`.
 // - With several processes, this process never loads the broker's code.
 import { readFileSync } from 'node:fs';
 import { resolve, sep } from 'node:path';
@@ -51,7 +51,7 @@ export async function planServer(options: ServerOptions, deps: PlanDeps): Promis
   const userConfig = readConfig(options, deps);
   const location = resolveLocation(options, userConfig.config);
   const backup = toBackupSpec(options, location.data);
-  if (backup !== undefined) {
+  if (backup !== undefined && options.standbyOf === undefined) {
     const { checkEmptyDisk } = await import('./brokers/empty-disk.ts');
     await checkEmptyDisk(location.data, backup, {
       clock: deps.clock,
@@ -59,6 +59,8 @@ export async function planServer(options: ServerOptions, deps: PlanDeps): Promis
       disk: new NodeDisk(),
     });
   }
+  const joining = options.standbyOf && (await import('./secure/join-primary.ts'));
+  const standbyOf = await joining?.joinPrimary(options, { ...location, config: userConfig.config }, deps);
   let secureMode: SecureMode | undefined;
   if (options.secure === true) {
     const { findSecureModeConflict, createSecureMode } = await import('./secure/secure-mode.ts');
@@ -69,12 +71,15 @@ export async function planServer(options: ServerOptions, deps: PlanDeps): Promis
     await checkDataFormat(new NodeDisk(), location.data);
     secureMode = createSecureMode({ ...location, ...deps, advertise: options.advertise });
   }
-  const loaded = secureMode === undefined ? userConfig : readConfig(options, deps, secureMode.config);
+  const defaults = [...(secureMode?.config ?? [])];
+  if (typeof standbyOf === 'object') defaults.push(`moldau.cluster.id=${standbyOf.clusterId}`);
+  const loaded = defaults.length === 0 ? userConfig : readConfig(options, deps, defaults);
   const { config } = loaded;
   const connect = planConnect(options, config, location.data);
   const isExposed = isBrokerExposed(config, [location.listen, httpAddress(options) ?? location.listen]);
   const spec: BrokerSpec = {
     ...location,
+    standbyOf,
     securityDirectory: secureMode?.directory,
     brokers: options.brokers ?? 1,
     durability: options.durability ?? 'fsync',
@@ -82,7 +87,12 @@ export async function planServer(options: ServerOptions, deps: PlanDeps): Promis
     exposureLockReason: explainExposureLock(options, config, isExposed),
     cluster: toClusterOptions(options),
   };
-  const startBrokers = await prepareBrokers(options, spec, loaded, deps);
+  const start = await prepareBrokers(options, spec, loaded, deps);
+  const startBrokers: typeof start = async (httpDefaults) => {
+    const host = await start(httpDefaults);
+    joining?.finishJoin(location.data);
+    return host;
+  };
   return { data: location.data, config, secureMode, connect, startBrokers };
 }
 

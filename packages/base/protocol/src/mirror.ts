@@ -3,13 +3,31 @@
 // See docs/internals/mirroring.md.
 //
 // Invariant: only `MirrorTarget.apply` changes the state, and the change is durable when it resolves.
-import type { AlterMirrorRequest, AlterMirrorResponse, MirrorDefinition } from './generated/alter-mirror.ts';
+import type {
+  AlterMirrorRequest,
+  AlterMirrorResponse,
+  MirrorDefinition,
+  MirrorSource,
+} from './generated/alter-mirror.ts';
 import type {
   DescribedMirror,
   ExportedCredential,
   ListenerEndpoint,
   OverriddenUser,
 } from './generated/describe-mirrors.ts';
+
+/** The mirror that `moldau serve --standby-of` creates. */
+export const STANDBY_MIRROR = 'standby';
+/** Starts the name of a join token's owner, who becomes the user of the standby. */
+export const STANDBY_USER_PREFIX = 'moldau-standby-';
+
+/** What a new standby has learned from its primary. */
+export interface JoinedPrimary {
+  readonly clusterId: string;
+  readonly source: MirrorSource;
+  /** The users that both nodes create at startup. The primary's password applies. */
+  readonly sharedUsers: readonly string[];
+}
 
 /** An operation on a mirror has failed. The message is for the operator. */
 export class MirrorError extends Error {
@@ -60,6 +78,8 @@ export interface Mirror {
   readonly releasedTopics: readonly string[];
   /** The switch that has fenced this node, or in which it has taken over. Absent while the mirror follows. */
   readonly switchId?: string | undefined;
+  /** After a failover, the addresses of this node from which the former primary is to copy. */
+  readonly failbackBrokers?: readonly string[] | undefined;
   /** Where a former primary sends its clients. */
   readonly primary?: readonly ListenerEndpoint[] | undefined;
   /**
@@ -178,7 +198,9 @@ export type MirrorCommand =
   /** Erases the connection config of a mirror that has failed over. */
   | { readonly kind: 'forget-source' }
   /** Removes the mirror, unless another switch has fenced the node since. */
-  | { readonly kind: 'unfence'; readonly switchId: string | undefined }
+  | { readonly kind: 'unfence'; readonly switchId: string | undefined; readonly isTakeover?: boolean }
+  /** Raises the owner epoch to that of the primary, so that a takeover exceeds it. */
+  | { readonly kind: 'copy-owner-epoch'; readonly epoch: number }
   | { readonly kind: 'reverse'; readonly primary: readonly ListenerEndpoint[] }
   /** Stores the progress of this node's groups, clamped to the ends of its logs. */
   | { readonly kind: 'keep-progress' }
@@ -217,7 +239,7 @@ export type MirrorCommand =
       readonly kind: 'close';
       readonly scope:
         | { readonly topics: readonly string[] }
-        | { readonly state: 'promoting' | 'failing-over' };
+        | ({ readonly state: 'promoting' | 'failing-over' } & Pick<Mirror, 'failbackBrokers'>);
       readonly failover?: FailoverStep | undefined;
     }
   /** Ends the step `rewinding`. `partitions` lists those that are at the point. */
@@ -244,6 +266,7 @@ interface TargetTopic {
 /** The broker process, as a mirror sees it. */
 export interface MirrorTarget {
   readonly image: MirrorImage & {
+    readonly ownerEpoch: number;
     readonly clusterId: string;
     /** The users that the brokers create at startup, such as `admin`. */
     readonly startupUsers: ReadonlySet<string>;
@@ -255,6 +278,8 @@ export interface MirrorTarget {
   };
   /** Distinguishes the standbys of one source, which share its cluster id. It survives a restart. */
   readonly standbyId: string;
+  /** The value of --backup. */
+  readonly backupLocation?: string | undefined;
   readonly brokerIds: readonly number[];
   /** True in the one process that follows the source's metadata and runs the operations. */
   readonly isCoordinator: boolean;
@@ -284,6 +309,8 @@ export interface MirrorTarget {
   truncate(topic: string, partition: number, offset: number): Promise<void>;
   /** Requires `canTruncate`. */
   readonly points: PointStore;
+  /** Requires `canTruncate`. */
+  readonly divergent: LineFiles;
   /** Compiles a regular expression that matches whole names. Returns undefined if it is invalid or large. */
   compilePattern(expression: string): { matches(name: string): boolean } | undefined;
   /** Stores the source's key for the secrets in a mirrored topic. @throws MirrorError */
@@ -301,6 +328,17 @@ export interface PointStore {
   read(mirror: string): Promise<string | undefined>;
   write(mirror: string, text: string): Promise<void>;
   remove(mirror: string): Promise<void>;
+}
+
+/** The text files in which a failback saves records. Every method can throw a MirrorError. */
+export interface LineFiles {
+  readonly directory: string;
+  /** Resolves to the sorted names. */
+  list(): Promise<string[]>;
+  /** Replaces a file atomically and durably, unless there is no line. Resolves to the number of lines. */
+  write(name: string, lines: AsyncIterable<string>): Promise<number>;
+  read(name: string): AsyncIterable<string>;
+  rename(from: string, to: string): Promise<void>;
 }
 
 export interface OpenTransaction {
@@ -344,6 +382,8 @@ export interface MirroredLog {
 export interface HostedMirrors {
   /** Called after the metadata has changed. */
   update(): void;
+  /** Stores the mirror of a new standby. It needs no contact with the primary. @throws MirrorError */
+  join(primary: JoinedPrimary): Promise<void>;
   /**
    * Handles a request that the broker has authorized. Never rejects for an invalid request.
    * @param signal aborted when the client has disconnected

@@ -36,7 +36,7 @@ const ALTER_MIRROR = { request: alterMirrorRequest, response: alterMirrorRespons
 /** The response to an operation can follow its deadline by this long. */
 const RESPONSE_GRACE_MS = 10_000;
 
-/** A switch consists of `permit`, `switch` and `fence`, and a failback of `failback` and `reverse`. */
+/** A switch consists of `permit`, `switch` and `fence`, and a failback of `permit` and `failback`. */
 export type MirrorOperation =
   | 'create'
   | 'update'
@@ -49,7 +49,10 @@ export type MirrorOperation =
   | 'switch'
   | 'fence'
   | 'failback'
-  | 'reverse';
+  | 'replay'
+  | 'invite'
+  | 'join'
+  | 'retire';
 
 /**
  * The states of everything that runs, except that a partition names its failure instead of being `failed`.

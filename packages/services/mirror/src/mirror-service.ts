@@ -13,10 +13,18 @@ import {
   type AlterMirrorRequest,
   type AlterMirrorResponse,
   newAlterMirrorResponse,
+  newMirrorDefinition,
 } from '@moldau/protocol/messages/alter-mirror';
 import type { DescribedMirror } from '@moldau/protocol/messages/describe-mirrors';
-import { type HostedMirrors, type Mirror, MirrorError } from '@moldau/protocol/mirror';
+import {
+  type HostedMirrors,
+  type JoinedPrimary,
+  type Mirror,
+  MirrorError,
+  STANDBY_MIRROR,
+} from '@moldau/protocol/mirror';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
+import { replayRecords } from './divergent/replay-records.ts';
 import {
   describeError,
   finding,
@@ -26,6 +34,7 @@ import {
   limitFindings,
   toDiscarded,
 } from './finding.ts';
+import { toUserClaim } from './follow/entries.ts';
 import { listMirroredTopics, type RunningContext } from './follow/follow-context.ts';
 import { compilePatterns } from './follow/selection.ts';
 import { mirrorMetrics } from './mirror-metrics.ts';
@@ -38,6 +47,7 @@ import { abandonReversal, beginFailback, fence, fenceAfterFailover, resume } fro
 import { switchRoles } from './operations/switch.ts';
 import { canceledError, type MirrorEnvironment, RunningMirror } from './running-mirror.ts';
 import { Site } from './site/site.ts';
+import { describeSecurity, toSourceConfig } from './site/source-options.ts';
 
 const MAX_TIMEOUT_MS = 3_600_000;
 /** The mirror fetches an idle partition twice per second, and a promotion needs one such fetch. */
@@ -92,13 +102,12 @@ export class MirrorService extends BaseService implements HostedMirrors {
     if (!target.isCoordinator || this.closing.aborted)
       return newAlterMirrorResponse({ errorCode: ErrorCode.NOT_CONTROLLER });
     try {
-      const { isApplied, topics, findings, tails = [] } = await this.#runInTurn(request, signal);
+      const { isApplied, topics, findings } = await this.#runInTurn(request, signal);
       if (isApplied) logger.info({ event: 'mirror.altered', mirror, operation }, 'mirror operation applied');
       return newAlterMirrorResponse({
         isApplied,
         topics: [...topics],
         findings: limitFindings(findings),
-        tails,
       });
     } catch (err) {
       if (this.closing.aborted) {
@@ -111,6 +120,23 @@ export class MirrorService extends BaseService implements HostedMirrors {
       const errorCode = err instanceof MirrorError ? err.errorCode : ErrorCode.INVALID_REQUEST;
       return newAlterMirrorResponse({ errorCode, errorMessage: describeError(err) });
     }
+  }
+
+  async join({ clusterId, source, sharedUsers }: JoinedPrimary): Promise<void> {
+    const { target } = this.#environment;
+    const config = toSourceConfig(source, target.ca);
+    const mirror: Mirror = {
+      name: STANDBY_MIRROR,
+      state: 'following',
+      definition: newMirrorDefinition({ topics: ['.*'], groups: ['.*'], standby: true }),
+      brokers: config.brokers,
+      security: describeSecurity(config),
+      encryptedSource: await target.encrypt(STANDBY_MIRROR, JSON.stringify(config)),
+      sourceClusterId: clusterId,
+      completeAsOfMs: 0,
+      releasedTopics: [],
+    };
+    await target.apply(mirror.name, { kind: 'create', mirror, claims: sharedUsers.map(toUserClaim) });
   }
 
   async isPrimaryRunning(mirror: string): Promise<boolean> {
@@ -237,7 +263,9 @@ export class MirrorService extends BaseService implements HostedMirrors {
     }
     if (operation === 'fence') return await fence(this.#environment, request, signal);
     if (operation === 'announce-failover') return await fenceAfterFailover(target, request);
-    if (operation === 'failback') return await beginFailback(this.#environment, request, signal);
+    if (operation === 'failback' || (operation === 'update' && mirror?.state === 'fenced'))
+      return await this.#failBack(request, signal);
+    if (operation === 'replay') return await this.#replay(request, signal);
     if (mirror === undefined)
       throw new MirrorError(ErrorCode.RESOURCE_NOT_FOUND, `There is no mirror ${name}.`);
     if (operation === 'delete') {
@@ -245,7 +273,6 @@ export class MirrorService extends BaseService implements HostedMirrors {
       return { isApplied: !dryRun, topics: [], findings: [] };
     }
     if (operation === 'delete-copy') return await this.#deleteCopies(request, mirror);
-    if (operation === 'reverse') return await this.#reverse(request, mirror);
     if (operation === 'failover' && (mirror.state === 'fenced' || mirror.state === 'reversing'))
       return await this.#failOverFenced(request, mirror, signal);
     if (mirror.state !== 'following') throw invalidRequest(`The mirror ${name} is already ${mirror.state}.`);
@@ -286,21 +313,27 @@ export class MirrorService extends BaseService implements HostedMirrors {
     return { isApplied: true, topics, findings: [] };
   }
 
-  /** The second step of a failback, after the operator has saved the divergent records. */
-  async #reverse(
-    { name, timeoutMs, dryRun }: AlterMirrorRequest,
-    { primary }: Mirror,
-  ): Promise<CutOverResult> {
-    if (primary === undefined || dryRun) throw invalidRequest(`No failback of the mirror ${name} has begun.`);
-    const running = this.#require(name);
-    running.findings = await running.exclusively(timeoutMs, async (context) => {
-      await context().target.apply(name, { kind: 'reverse', primary });
-      // The periodic work retries what fails here.
-      return await resume(running, context).catch((error: unknown) => [
-        finding('fenced', describeError(error)),
-      ]);
-    });
-    return { isApplied: true, topics: [], findings: running.findings };
+  async #failBack(request: AlterMirrorRequest, signal: AbortSignal): Promise<CutOverResult> {
+    const begin = (): Promise<CutOverResult> => beginFailback(this.#environment, request, signal);
+    // The periodic work must not go on with the previous source.
+    const result = await (this.#running.get(request.name)?.exclusively(request.timeoutMs, begin) ?? begin());
+    // A new mirror starts its first round at once, whereas a stalled one waits for its backoff.
+    if (result.isApplied && this.#running.has(request.name)) this.#stop(this.#running, request.name);
+    this.update();
+    return result;
+  }
+
+  /** This node is the primary itself, if it has taken over again since the failback. */
+  async #replay({ name, dryRun }: AlterMirrorRequest, signal: AbortSignal): Promise<CutOverResult> {
+    const { target, targetSite } = this.#environment;
+    const mirror = target.image.mirrors.values().find((each) => each.definition.standby && !hasEnded(each));
+    if (mirror !== undefined && (mirror.name !== name || mirror.state !== 'following'))
+      throw invalidRequest(`The mirror ${mirror.name} is ${mirror.state}. See "moldau mirror status".`);
+    const running = mirror && this.#require(name);
+    const primary = (await running?.openSource()) ?? targetSite;
+    const findings = await replayRecords({ files: target.divergent, primary, dryRun, call: { signal } });
+    running?.wake();
+    return { isApplied: !dryRun, topics: [], findings };
   }
 
   async #failOverFenced(

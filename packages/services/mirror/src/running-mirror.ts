@@ -14,6 +14,7 @@ import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mi
 import type { Clock, Random } from '@moldau/runtime';
 import { describeMirroredTopics, hasContact, STOPPED_STATES } from './admin.ts';
 import { Copier } from './copy/copier.ts';
+import { describeSaved } from './divergent/save-records.ts';
 import { describeError, finding, type Finding, isBlocked } from './finding.ts';
 import { type RunningContext, listMirroredTopics } from './follow/follow-context.ts';
 import { Follower } from './follow/follower.ts';
@@ -44,7 +45,7 @@ export interface MirrorEnvironment {
 }
 
 /** Continues a switch or a failback. */
-type Resume = (running: RunningMirror, context: () => RunningContext) => Promise<Finding[]>;
+type Resume = (running: RunningMirror, context: () => RunningContext, logger: Logger) => Promise<Finding[]>;
 
 export class RunningMirror {
   readonly name: string;
@@ -160,6 +161,11 @@ export class RunningMirror {
     }
   }
 
+  /** Starts the next round without the usual pause. */
+  wake(): void {
+    this.#pause.abort();
+  }
+
   /** The id of the switch that this standby is running. A restart forgets it. */
   get switchId(): string | undefined {
     return this.#switchId;
@@ -248,7 +254,7 @@ export class RunningMirror {
     const { clock, logger } = this.#environment;
     await releaseClosingTopics(this.context(signal), logger);
     if (this.#mirror.state !== 'following')
-      return (await this.#resume?.(this, () => this.context(signal))) ?? [];
+      return (await this.#resume?.(this, () => this.context(signal), logger)) ?? [];
     if (clock.monotonic() - this.#maintainedAtMs >= MAINTENANCE_INTERVAL_MS)
       await this.#maintain(this.context(signal));
     const context = { ...this.context(signal), source: await this.openSource() };
@@ -265,6 +271,7 @@ export class RunningMirror {
     return [
       ...view.findings,
       ...unverified,
+      ...(context.mirror.primary === undefined ? [] : await describeSaved(context.target)),
       ...this.#points.checkProgress(),
       ...findings.filter(({ kind }) => kind !== 'offsets-clamped'),
     ];

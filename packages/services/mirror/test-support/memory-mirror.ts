@@ -37,6 +37,7 @@ export class MemoryMirror {
   storedPoint: string | undefined;
   readonly image = {
     clusterId: 'target',
+    ownerEpoch: 0,
     mirrors: new Map<string, Mirror>(),
     mirroredTopics: new Map<string, MirroredTopic>(),
     mirroredEntries: new Map<string, string>(),
@@ -63,6 +64,13 @@ export class MemoryMirror {
       read: async () => this.storedPoint,
       write: async (_: string, text: string) => void (this.storedPoint = text),
       remove: async () => void (this.storedPoint = undefined),
+    },
+    divergent: {
+      directory: '/data/divergent',
+      list: async () => [],
+      write: async () => 0,
+      read: async function* () {},
+      rename: async () => {},
     },
     apply: async (_: string, command: MirrorCommand) => this.#apply(command),
     openLog: (topic: string, partition: number) => {

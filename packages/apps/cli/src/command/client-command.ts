@@ -130,7 +130,7 @@ export function commandAction<Options>(run: CommandHandler<Options>): (...args: 
 /** Returns true if the command means the node at its address. A former primary sends the others on. */
 function isNodeCommand(command: Command): boolean {
   const path = `${command.parent?.name()} ${command.name()}`;
-  return /^(?:mirror|brokers|configs|users) | (?:doctor|takeover)$/.test(path);
+  return /^(?:mirror|standby|brokers|configs|users) | (?:doctor|takeover)$/.test(path);
 }
 
 /**

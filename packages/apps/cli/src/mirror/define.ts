@@ -12,7 +12,7 @@ import { sendOperation, showOutcome } from './findings.ts';
 import { addSourceOptions, resolveSource, type SourceOptions } from './source-options.ts';
 import { findMirror } from './status.ts';
 
-export const DEFAULT_DEFINITION: MirrorDefinition = {
+const DEFAULT_DEFINITION: MirrorDefinition = {
   topics: ['.*'],
   excludedTopics: [],
   groups: ['.*'],
@@ -140,7 +140,7 @@ async function define(
   throw new CommandFailure(
     EXIT.failed,
     'This cluster has records, users or ACLs that the source lacks.',
-    'After a failover, use "moldau mirror failback". Otherwise, --discard-divergent deletes those topics and ' +
+    '--discard-divergent deletes those topics and ' +
       'entries, and copies them from the source. To keep a topic, skip it with --exclude.',
   );
 }

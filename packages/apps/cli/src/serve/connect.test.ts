@@ -285,8 +285,8 @@ test('moves the connectors to a standby only when it takes over', async (t) => {
       () => 'refused',
     );
   const clickBoth = async (): Promise<string> => `${await click(port)} ${await click(port + 1)}`;
-  const mirror = (...args: string[]) =>
-    promisify(execFile)(process.execPath, [MAIN, 'mirror', ...args, '-b', standby.brokers[0]!]);
+  const onStandby = (...args: string[]) =>
+    promisify(execFile)(process.execPath, [MAIN, ...args, '-b', standby.brokers[0]!]);
   await using kafka = primary.connectAdmin();
   await kafka.admin.topics.create('clicks');
   await kafka.producer().send('clicks', { value: '1' });
@@ -294,12 +294,12 @@ test('moves the connectors to a standby only when it takes over', async (t) => {
   await primary.waitFor(() => primary.read('connect/clicks.txt'), /1/);
   await kafka.admin.topics.create('visits');
   await primary.call('/connect/connectors/collect/config', { 'connector.class': 'http', topic: 'visits' });
-  await mirror('create', 'standby', '--standby', '--from', primary.brokers[0]!);
+  await onStandby('mirror', 'create', 'standby', '--standby', '--from', primary.brokers[0]!);
   await standby.waitFor(() => standby.call('/connect/connectors'), /^503.*standby/);
   assert.deepEqual(standby.pids(), []);
   await primary.waitFor(clickBoth, /204 refused/);
 
-  await mirror('switch', 'standby');
+  await onStandby('takeover');
   await standby.waitFor(clickBoth, /refused 204/);
   await using moved = standby.connectAdmin();
   await moved.producer().send('clicks', { value: '2' });

@@ -118,6 +118,6 @@ test('rejects a switch after which the exposed primary could not copy its own to
   const [primary, standby] = await Promise.all([serve(t, EXPOSED), serve(t, [])]);
   await primary.kafka.admin.topics.create([SERVICES_TOPIC, 'orders']);
   await standby.moldau('mirror', 'create', 's', '--standby', '--from', primary.address);
-  assert.match(await standby.moldau('mirror', 'switch', 's'), /cannot\s+be\s+fenced.*--connect\s+on/s);
+  assert.match(await standby.moldau('takeover'), /cannot\s+be\s+fenced.*--connect\s+on/s);
   await primary.kafka.producer().send('orders', { value: 'accepted' });
 });

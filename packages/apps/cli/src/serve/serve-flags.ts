@@ -81,6 +81,7 @@ export function addServeFlags(command: Command): void {
     );
   addDeploymentOptions(command);
   addBackupOptions(command);
+  addStandbyOptions(command);
   addHttpOptions(command);
   addHttpTlsOptions(command);
   addConsoleOptions(command);
@@ -180,6 +181,22 @@ function parseBackupRetention(text: string): number {
   return retentionMs;
 }
 
+function addStandbyOptions(command: Command): void {
+  command
+    .addOption(
+      new Option(
+        '--standby-of <host[:port]>',
+        'single node: if the data directory is new, wait for this primary and become its standby',
+      )
+        .env('MOLDAU_STANDBY_OF')
+        .argParser((text) => tryParseAddress(`${text}:9092`) ?? parseAddress(text)),
+    )
+    .option(
+      '--join-token-file <file>',
+      'with --standby-of and --secure: the output of "moldau standby token"',
+    );
+}
+
 function addHttpOptions(command: Command): void {
   command
     .addOption(
@@ -267,7 +284,7 @@ function addRegistryOptions(command: Command): void {
 }
 
 function addConnectOptions(command: Command): void {
-  for (const flag of ['admin-password-file', 'backup-key-file'])
+  for (const flag of ['admin-password-file', 'backup-key-file', 'join-token-file'])
     command.on(`option:${flag}`, (path: string) =>
       command.setOptionValue('secretFiles', [...(command.opts<ServeFlags>().secretFiles ?? []), path]),
     );

@@ -49,6 +49,7 @@ export async function prepareLocalBrokers(
         openFiles: openFileLimit(),
       },
       dir: data,
+      backupLocation: backup?.location,
       storage,
       startBackup,
       version: VERSION,

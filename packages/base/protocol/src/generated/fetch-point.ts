@@ -13,6 +13,8 @@ import { within } from '../protocol-error.ts';
 /** FetchPointRequest, version 0. */
 export interface FetchPointRequest extends Flexible {
   standbyId: string;
+  address: string;
+  backupLocation: string;
   knownVersion: string;
   heldProcessId: string;
   heldMonotonicMs: number;
@@ -22,6 +24,8 @@ export interface FetchPointRequest extends Flexible {
 export function newFetchPointRequest(init: Partial<FetchPointRequest> = {}): FetchPointRequest {
   const m: FetchPointRequest = {
     standbyId: init.standbyId ?? '',
+    address: init.address ?? '',
+    backupLocation: init.backupLocation ?? '',
     knownVersion: init.knownVersion ?? '',
     heldProcessId: init.heldProcessId ?? '',
     heldMonotonicMs: init.heldMonotonicMs ?? 0,
@@ -43,6 +47,8 @@ export const fetchPointRequest: Codec<FetchPointRequest> = defineCodec(
 function readFetchPointRequest(r: Reader, _v: number): FetchPointRequest {
   const m: FetchPointRequest = {
     standbyId: r.compactString('standbyId'),
+    address: r.compactString('address'),
+    backupLocation: r.compactString('backupLocation'),
     knownVersion: r.compactString('knownVersion'),
     heldProcessId: r.compactString('heldProcessId'),
     heldMonotonicMs: r.int64('heldMonotonicMs'),
@@ -53,6 +59,8 @@ function readFetchPointRequest(r: Reader, _v: number): FetchPointRequest {
 
 function writeFetchPointRequest(w: Writer, m: FetchPointRequest, _v: number): void {
   w.compactString(m.standbyId, 'standbyId');
+  w.compactString(m.address, 'address');
+  w.compactString(m.backupLocation, 'backupLocation');
   w.compactString(m.knownVersion, 'knownVersion');
   w.compactString(m.heldProcessId, 'heldProcessId');
   w.int64(m.heldMonotonicMs, 'heldMonotonicMs');

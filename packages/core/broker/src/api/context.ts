@@ -103,6 +103,8 @@ export interface MirrorAccess {
   readonly processId: string;
   /** All brokers of the process. A consistent point includes the state of their coordinators. */
   readonly brokers: readonly BrokerContext[];
+  /** Resolves to undefined without --secure, or if the file is missing. */
+  readSecurityFile(name: string): Promise<string | undefined>;
   /** Loads @moldau/mirror on first use. Resolves to undefined if that fails. */
   load(): Promise<HostedMirrors | undefined>;
 }
@@ -128,6 +130,7 @@ export interface ProcessContext extends StorageContext {
   readonly mirrors: {
     host?: MirrorAccess;
     readonly standbys: Standbys;
+    readonly backupLocation?: string | undefined;
     backup?: { readonly pointAgeMs: number | undefined };
   };
   /**

@@ -67,6 +67,10 @@ export interface EntityQuotas {
 export interface StandbyImage {
   /** Only this principal may announce the standby's failover. */
   readonly principal: string;
+  /** Its first advertised address. */
+  readonly address: string;
+  /** True if it has this node's --backup, so that its takeover would change the owner record. */
+  readonly sharesBackup: boolean;
   /** False once a startup has waited for the standby in vain. */
   readonly isAwaited: boolean;
 }

@@ -7,9 +7,10 @@ import { listEndpoints, type MetadataImage } from './image.ts';
 export function findMirroredTopicError(image: MetadataImage, topic: string): string | undefined {
   const mirror = image.mirroredTopics.get(topic)?.mirror;
   if (mirror === undefined) return undefined;
+  const command = image.mirrors.get(mirror)?.definition.standby ? 'takeover' : `mirror promote ${mirror}`;
   return (
     `The topic ${topic} is a read-only copy that belongs to the mirror ${mirror}. Send the request to the ` +
-    `source, or make the topic writable with "moldau mirror promote ${mirror}".`
+    `source, or make the topic writable with "moldau ${command}".`
   );
 }
 

@@ -24,3 +24,12 @@ export const DRILLS: Readonly<Record<DrillKind, DrillFacts>> = {
     refusesClients: true,
   },
 };
+
+/** The drill of a restarted primary whose standby can have taken over. It is not stored, and ends on contact. */
+export function describeSilentStandby(address: string): DrillFacts {
+  return {
+    reason: `The broker is a drill, because its standby ${address} has not responded since the restart, and can have taken over.`,
+    remedy: 'Start the standby. If it is lost, run "moldau takeover".',
+    refusesClients: false,
+  };
+}

@@ -20,6 +20,7 @@ import type { DrillKind, MetadataImage } from '../metadata-image/image.ts';
 import { isStandby } from '../metadata-image/mirrored-topic.ts';
 import { NewHistory } from '../metadata/controller/new-history.ts';
 import { planDrill, planTakeover } from '../metadata/controller/owner-epoch.ts';
+import { forgetStandbys } from '../metadata/controller/standbys.ts';
 import { MetadataError, type MetadataStore } from '../metadata/metadata-store.ts';
 import type { Fence } from '../security/fence.ts';
 import {
@@ -31,7 +32,7 @@ import {
   type Predecessor,
   RESPONSE_MS,
 } from './decide.ts';
-import { DRILLS } from './drills.ts';
+import { describeSilentStandby, DRILLS } from './drills.ts';
 import { OwnerFile } from './owner-file.ts';
 import { type Head, type OwnerRecord, OwnerRecords, type RecordStore } from './owner-records.ts';
 
@@ -57,6 +58,8 @@ export interface OwnerSources {
   readonly disk: Disk;
   /** The data directory. */
   readonly dir: string;
+  /** The ids of the standbys that have followed this process. */
+  readonly standbys?: Pick<ReadonlySet<string>, 'has'>;
   /** True if a new node is about to become a standby. */
   readonly joinsAsStandby?: boolean | undefined;
 }
@@ -113,7 +116,13 @@ export class Owner {
 
   get drill(): DrillFacts | undefined {
     const kind = this.#drillKind;
-    return kind === null ? undefined : DRILLS[kind];
+    if (kind !== null) return DRILLS[kind];
+    const { metadata, standbys } = this.#sources;
+    for (const [id, { address, sharesBackup }] of metadata.image.standbys) {
+      const isRuledOut = standbys?.has(id) === true || (sharesBackup && this.#hasClaimed);
+      if (!isRuledOut) return describeSilentStandby(address);
+    }
+    return undefined;
   }
 
   /** Why connectors must wait, with the remedy. */
@@ -214,6 +223,7 @@ export class Owner {
         const changes = [
           ...history.planMetadataChanges({ ...image, topics }),
           planTakeover(image, clock.now(), record?.epoch),
+          ...forgetStandbys(image),
         ];
         return { changes, response: undefined };
       });

@@ -7,6 +7,7 @@
 //   <data>/*.point      the consistent point of a standby (point-files.ts)
 //   <data>/backup.json  proves that this directory wrote the backup (backup/ownership.ts)
 //   <data>/owner.json   tells this directory from a copy of it (owner/owner-file.ts)
+//   <data>/divergent/   the records that failbacks have removed (divergent-files.ts)
 //   <data>/metadata/    the metadata log
 //   <data>/logs/        the partitions and the write-ahead log
 //   <data>/adopting/    staging area of `moldau adopt`; leftovers are removed on open

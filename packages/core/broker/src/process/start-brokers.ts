@@ -8,7 +8,7 @@
 // - A failed startup releases everything that it had acquired.
 import { MetricRegistry } from '@moldau/metrics';
 import { CooperativeScheduler } from '@moldau/primitives';
-import type { MirrorTarget } from '@moldau/protocol/mirror';
+import type { JoinedPrimary, MirrorTarget } from '@moldau/protocol/mirror';
 import type { SchemaValidator } from '@moldau/protocol/records/schema-validator';
 import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
 import { availableCores } from '@moldau/runtime/node/files';
@@ -138,10 +138,12 @@ export interface StartOptions {
   readonly loadMirrors?:
     | ((running: RunningBrokers, target: MirrorTarget) => Promise<LoadedMirrors>)
     | undefined;
+  /** Makes a new node a standby. With `stored`, the data directory has the node's role. */
+  readonly standbyOf?: JoinedPrimary | 'stored' | undefined;
   /** Starts the continuous backup, which needs the local engine. `stop` closes it. */
   readonly startBackup?: ((sources: BackupSources) => Backup) | undefined;
-  /** True if a new node is about to become a standby. It then does not claim the backup. */
-  readonly joinsAsStandby?: boolean | undefined;
+  /** The value of --backup, which a standby compares with its primary's. */
+  readonly backupLocation?: string | undefined;
   /** A test hook that sees every request before the request's handler does. */
   readonly interceptor?: RequestInterceptor;
 }
@@ -224,7 +226,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     );
     const { partitions } = shared;
     const awaitsStandbys = metadata.image.standbys.values().some(({ isAwaited }) => isAwaited);
-    const openFence = awaitsStandbys ? shared.fence.close() : undefined;
+    const openFence = awaitsStandbys || options.standbyOf !== undefined ? shared.fence.close() : undefined;
     cleanup.push(async () => partitions.close());
     cleanup.push(() => shared.owner.close());
     // The backup starts last, but stops after the listeners, so that its last point has all records.
@@ -336,6 +338,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
         brokerIds: storage.brokerIds,
         bufferPool: network.bufferPool,
         disk: options.runtime.disk,
+        securityDirectory: options.securityDirectory,
         dir: options.dir,
         certificates: peerCertificates,
         brokers: running.brokers.map(({ context }) => context),
@@ -343,6 +346,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       });
       shared.mirrors.host = host;
       cleanup.push(() => host.close());
+      if (options.standbyOf !== undefined) await host.join(options.standbyOf);
     }
     if (openFence !== undefined) await awaitStandbys(shared).finally(openFence);
     if (loadScheduler !== undefined && shared.deliversSchedules) {
@@ -407,7 +411,8 @@ function createProcessContext(
     processSecret,
     exposureLockReason,
     dir,
-    joinsAsStandby,
+    standbyOf,
+    backupLocation,
     verifiesFetches = false,
   }: StartOptions,
   storage: Storage,
@@ -432,6 +437,7 @@ function createProcessContext(
     logger,
   });
   const fence = new Fence(image, clock, runtime.random);
+  const standbys = new Standbys(clock);
   const shared: ProcessContext = {
     ...storage,
     random: runtime.random,
@@ -443,12 +449,21 @@ function createProcessContext(
     activity: { producers: new ProducerRates() },
     deliversSchedules: loadScheduler !== undefined && config.schedulerEnabled && logs.readOnly !== true,
     verifiesFetches,
-    mirrors: { standbys: new Standbys(clock) },
+    mirrors: { standbys, backupLocation },
     staticConfig: config,
     scheduler,
     decompression,
     fence,
-    owner: new Owner({ ...runtime, metadata, fence, clock, logger, dir, joinsAsStandby }),
+    owner: new Owner({
+      ...runtime,
+      metadata,
+      fence,
+      clock,
+      logger,
+      dir,
+      standbys,
+      joinsAsStandby: typeof standbyOf === 'object',
+    }),
     jobs: new JobStores(clock, jobIdsLimit()),
     partitions: new PartitionManager({
       metadata,

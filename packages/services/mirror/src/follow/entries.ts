@@ -245,6 +245,9 @@ export async function findDivergentEntries(
   return divergent;
 }
 
+/** Returns the claim with which the source's user replaces the target's. */
+export const toUserClaim = (name: string): string => `${USERS.name} ${name}`;
+
 function listKinds({ definition }: Mirror): readonly EntryKind<unknown>[] {
   if (definition.standby) return [ACLS, USERS, QUOTAS, GROUP_CONFIGS];
   return definition.acls ? [ACLS_WITHOUT_FENCE] : [];

@@ -50,6 +50,8 @@ export class Follower {
     const isMoldau = moldau !== undefined;
     if (isMoldau)
       await target.apply(mirror.name, { kind: 'separate-producer-ids', sourceNextId: moldau.nextProducerId });
+    if (isMoldau && mirror.definition.standby && moldau.ownerEpoch > target.image.ownerEpoch)
+      await target.apply(mirror.name, { kind: 'copy-owner-epoch', epoch: moldau.ownerEpoch });
     const copies = listSourceCopies(moldau);
     const findings = await this.#topics.follow(context, metadata, { ...options, isMoldau, copies });
     const mirrored = listMirroredTopics(context);

@@ -1,8 +1,9 @@
 // What `promote` and `failover` have in common: their input, closing the topics, and their notes about
 // clients.
 import type { Logger } from '@moldau/client';
-import type { AlterMirrorRequest, DivergentTail } from '@moldau/protocol/messages/alter-mirror';
+import type { AlterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
 import type { FailoverStep, MirrorTarget } from '@moldau/protocol/mirror';
+import { formatAddress } from '@moldau/runtime';
 import { finding, type Finding, invalidRequest, listSome } from '../finding.ts';
 import type { RunningContext, TargetContext } from '../follow/follow-context.ts';
 import type { RunningMirror } from '../running-mirror.ts';
@@ -21,23 +22,42 @@ export interface CutOverResult {
   readonly isApplied: boolean;
   readonly topics: readonly string[];
   readonly findings: readonly Finding[];
-  /** What the operator must save before a failback continues. */
-  readonly tails?: DivergentTail[];
 }
 
 /** Ends the copying of the topics, or of the whole mirror if none were selected. */
 export async function closeTopics(
-  { request, context }: CutOver,
+  cutOver: CutOver,
   topics: readonly string[],
   failover?: FailoverStep,
 ): Promise<void> {
+  const { request, context } = cutOver;
   const state = failover === undefined ? 'promoting' : 'failing-over';
   const { target, mirror } = context();
+  const failbackBrokers = failover && findFailbackBrokers(cutOver);
   await target.apply(mirror.name, {
     kind: 'close',
-    scope: request.selectedTopics === null ? { state } : { topics },
+    scope:
+      request.selectedTopics === null ? { state, ...(failbackBrokers && { failbackBrokers }) } : { topics },
     ...(failover && { failover }),
   });
+}
+
+/** Returns undefined unless a failover is to make the former primary the standby of this node. */
+export function findFailbackBrokers({ request, context }: CutOver): string[] | undefined {
+  const { target, mirror, points } = context();
+  const canFailBack = mirror.definition.standby && target.canTruncate && !points.isUnsupported;
+  return canFailBack && request.source !== null ? requireOwnAddresses(target, request) : undefined;
+}
+
+/** The other node gets the mirror's credentials for these addresses, so they must lead here. */
+export function requireOwnAddresses(target: MirrorTarget, { source }: AlterMirrorRequest): string[] {
+  if (source === null) throw invalidRequest("The request needs the standby's address.");
+  const advertised = target.endpoints.map(formatAddress);
+  const brokers = source.brokers.filter((address) => advertised.includes(address));
+  if (brokers.length > 0) return brokers;
+  throw invalidRequest(
+    `The standby does not advertise ${source.brokers.join(',')}. Send the command to ${advertised.join(' or ')}.`,
+  );
 }
 
 /** Lists what running clients would notice when they move to the target. */

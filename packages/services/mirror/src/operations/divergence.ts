@@ -51,6 +51,8 @@ interface Tail {
   readonly from: number;
   /** `from`, or 0 if the whole partition must be copied again. */
   readonly truncateAt: number;
+  /** True if the source has deleted the offset `from`. */
+  readonly isUncertain: boolean;
   /** The source's partition, if it has the offset `from`. */
   readonly sourceLeader: PartitionLeader | undefined;
 }
@@ -119,7 +121,14 @@ export async function findDivergence(
     const isInSource = sourceLog !== undefined && from >= sourceLog.start && from < sourceLog.end;
     const sourceLeader = isInSource ? sourceLog.at : undefined;
     const truncateAt = from > targetLog.start && !isStartMissing ? from : 0;
-    tails.push({ topic, partition, from, truncateAt, sourceLeader });
+    tails.push({
+      topic,
+      partition,
+      from,
+      truncateAt,
+      sourceLeader,
+      isUncertain: from < (sourceLog?.start ?? 0),
+    });
     findings.push(describeDivergence(targetLog, from));
   });
   const divergent = new Set(findings.map(({ topic }) => topic));

@@ -1,5 +1,6 @@
-// Announces the failover of this standby to the former primary, until that has fenced itself. The broker
-// decides whether it does so (see api/admin/mirrors.ts). The mirror keeps its credentials until then.
+// Announces the failover of this standby to the former primary, and then asks it to become the standby. The
+// announcement fences a restarted primary at once (see api/admin/mirrors.ts). The failback compares the logs
+// first, and also fences one that has kept running. The mirror keeps its credentials until then.
 //
 // Invariant: a failover never waits for the announcement.
 import { KafkaError, type Logger } from '@moldau/client';
@@ -10,13 +11,16 @@ import { describeError, finding, type Finding } from '../finding.ts';
 import { identifySource } from '../follow/follow-context.ts';
 import { connectSource, type MirrorEnvironment } from '../running-mirror.ts';
 import type { Site } from '../site/site.ts';
-import { decryptSourceConfig } from '../site/source-options.ts';
+import { decryptSourceConfig, sealForPermit, toReverseSource } from '../site/source-options.ts';
 
 /** Their sum must be less than the time for which a restarted primary waits for its standbys. */
 const ATTEMPT_MS = 2000;
 const PAUSE_MS = 1000;
 /** One failed attempt must not let the connectors of a drill continue. */
 const STOPPED_AFTER_MS = 15_000;
+const FAILBACK_TIMEOUT_MS = 10 * 60_000;
+/** The former primary audits each failback that it rejects. */
+const FAILBACK_RETRY_MS = 5000;
 /** The former primary is expected to be unreachable. */
 const SILENT: Logger = { info() {}, warn() {}, error() {} };
 
@@ -32,6 +36,7 @@ export class FailoverAnnouncer {
   /** The monotonic time at which the former primary last accepted writes, unless it is fenced. */
   #lastRunningMs: number | undefined;
   #hasWarned = false;
+  #nextFailbackMs = 0;
 
   constructor(mirror: Mirror, environment: MirrorEnvironment) {
     this.#mirror = mirror;
@@ -61,8 +66,9 @@ export class FailoverAnnouncer {
       try {
         const isDone = await this.#announce();
         this.#lastRunningMs = isDone ? undefined : clock.monotonic();
-        if (!isDone) this.#reportRunning();
-        else if (target.image.mirrors.get(name)?.state === 'failed-over')
+        this.#firstAttempt.resolve();
+        if (!isDone && this.#mirror.failbackBrokers === undefined) this.#reportRunning();
+        else if (target.image.mirrors.get(name)?.state === 'failed-over' && (await this.#failBack()))
           await target.apply(name, { kind: 'forget-source' });
       } catch (error) {
         this.#report(`This node keeps trying to reach it. ${describeError(error)}`);
@@ -106,11 +112,44 @@ export class FailoverAnnouncer {
     }
   }
 
+  /** Resolves to true once the former primary needs no further request. */
+  async #failBack(): Promise<boolean> {
+    const { target, clock, logger } = this.#environment;
+    const { name, encryptedSource, definition, failbackBrokers } = this.#mirror;
+    if (failbackBrokers === undefined) return true;
+    if (clock.monotonic() < this.#nextFailbackMs) return false;
+    const site = this.#site!;
+    const quick = { timeout: ATTEMPT_MS, signal: this.#closed.signal };
+    const described = await site.describeMoldau({ includeUsers: false }, quick);
+    const state = described?.mirrors.find((each) => each.name === name)?.state;
+    // The response to an earlier request was lost.
+    if (state === 'reversing' || state === 'following') return true;
+    try {
+      const { permit } = await alterMirror(site.cluster, { name, operation: 'permit' }, quick);
+      const config = await decryptSourceConfig(target, name, encryptedSource);
+      const source = sealForPermit(target, permit, toReverseSource(config, [...failbackBrokers]));
+      const call = { ...quick, timeout: FAILBACK_TIMEOUT_MS };
+      await alterMirror(site.cluster, { name, operation: 'failback', definition, source, permit }, call);
+      return true;
+    } catch (error) {
+      this.#nextFailbackMs = clock.monotonic() + FAILBACK_RETRY_MS;
+      const reason = describeError(error);
+      this.#report(
+        `The failback fails: ${reason} To give it another address or user, run "moldau mirror update ${name} --from ..." on it.`,
+      );
+      if (!this.#hasWarned && !quick.signal.aborted)
+        logger.warn(
+          { event: 'standby.failback_failed', mirror: name, reason },
+          'former primary does not follow, will retry',
+        );
+      this.#hasWarned = true;
+      return false;
+    }
+  }
+
   #reportRunning(): void {
     const { name: mirror } = this.#mirror;
-    this.#report(
-      'It is still running, and accepts writes. Restart it, or run "moldau mirror failback" on it.',
-    );
+    this.#report('It is still running, and accepts writes. Stop or restart it.');
     if (this.#hasWarned) return;
     this.#hasWarned = true;
     this.#environment.logger.warn(
@@ -120,8 +159,8 @@ export class FailoverAnnouncer {
   }
 
   #report(detail: string): void {
-    const advice = `To leave it writable, or if it is lost, run "moldau mirror delete ${this.#mirror.name}".`;
-    this.findings = [finding('not-fenced', `The former primary is not fenced. ${detail} ${advice}`)];
+    const advice = 'If it is lost, run "moldau standby remove".';
+    this.findings = [finding('not-fenced', `The former primary is not a standby. ${detail} ${advice}`)];
   }
 
   async #disconnect(): Promise<void> {

@@ -9,7 +9,13 @@ import { listMirroredTopics } from '../follow/follow-context.ts';
 import { releaseClosingTopics } from '../follow/release.ts';
 import { describeNoPoint, describePoint, findPointEnds, type HeldPoint } from '../point/held-point.ts';
 import type { Guarantee } from '../point/point-follower.ts';
-import { closeTopics, type CutOver, type CutOverResult, listClientNotes } from './cut-over.ts';
+import {
+  closeTopics,
+  type CutOver,
+  type CutOverResult,
+  findFailbackBrokers,
+  listClientNotes,
+} from './cut-over.ts';
 
 /** A source that has responded this recently is probably still running. */
 const ALIVE_MS = 3000;
@@ -32,7 +38,7 @@ export async function failover(cutOver: CutOver): Promise<CutOverResult> {
     const findings = [
       ...listSourceNotes(
         before,
-        mirror.definition.standby && context.target.canTruncate ? 'switch' : 'promote',
+        mirror.definition.standby && context.target.canTruncate ? 'takeover' : 'mirror promote',
       ),
       // The response omits the last findings if there are too many.
       ...listFenceNotes(cutOver),
@@ -146,9 +152,14 @@ const listSkippedTopics = ({ running: { findings }, isSelected }: CutOver): Find
       : [],
   );
 
-function listFenceNotes({ request, context }: CutOver): Finding[] {
+function listFenceNotes(cutOver: CutOver): Finding[] {
+  const { request, context } = cutOver;
   const { mirror, target, points } = context();
   if (!mirror.definition.standby || request.selectedTopics !== null) return [];
+  const failback =
+    'The former primary becomes the standby when this node reaches it. If it is lost, run "moldau standby ' +
+    'remove" on this node.';
+  if (findFailbackBrokers(cutOver) !== undefined) return [finding('not-fenced', failback)];
   const message =
     target.canTruncate && !points.isUnsupported
       ? 'This node fences the former primary at its next restart, or on contact if it has already ' +
@@ -163,6 +174,6 @@ function listSourceNotes(topics: readonly TopicStatus[], command: string): Findi
   const isAlive = topics.some(({ partitions }) =>
     partitions.some(({ state, contactAgeMs }) => state === 'running' && contactAgeMs <= ALIVE_MS),
   );
-  const message = `The source is still responding. "moldau mirror ${command}" would lose no records.`;
+  const message = `The source is still responding. "moldau ${command}" would lose no records.`;
   return isAlive ? [finding('note', message)] : [];
 }

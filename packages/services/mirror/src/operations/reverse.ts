@@ -1,17 +1,27 @@
 // Turns a primary into the standby of its former standby: after a switch (switch.ts), or in a failback.
 //
-//   fenced --the standby has taken over, or the operator has saved the divergent records--> reversing
+//   fenced --the standby has taken over, or the divergent records are saved--> reversing
 //   reversing --truncate, attach the topics, keep only the groups' progress--> following
 //
 // Invariants:
 // - A fence ends only if the standby can no longer take over, or if the operator fails over.
 // - A log is truncated only in the state `reversing`, and only for a source that has taken over.
+import type { Logger } from '@moldau/client';
 import { forEachConcurrent, invariant, sleep } from '@moldau/primitives';
 import { ErrorCode, PRIVILEGED_TOPICS } from '@moldau/protocol';
-import type { AlterMirrorRequest, DivergentTail } from '@moldau/protocol/messages/alter-mirror';
+import type { AlterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
 import type { DescribeMirrorsResponse } from '@moldau/protocol/messages/describe-mirrors';
 import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
-import { describeError, finding, type Finding, invalidRequest, isBlocked, toDiscarded } from '../finding.ts';
+import { describeSaved, type DivergentTail, saveRecords } from '../divergent/save-records.ts';
+import {
+  describeError,
+  finding,
+  type Finding,
+  invalidRequest,
+  isBlocked,
+  limitFindings,
+  toDiscarded,
+} from '../finding.ts';
 import {
   type FollowContext,
   identifySource,
@@ -44,7 +54,7 @@ export async function fence(
   await withNewSource(environment, request, undefined, signal, async (context) => {
     const standby = await describeSource(context);
     if (switchId === '' || standby.mirrors.find((each) => each.name === name)?.switchId !== switchId)
-      throw invalidRequest(`${context.mirror.brokers.join(',')} is not the standby. Pass --address.`);
+      throw invalidRequest(`${context.mirror.brokers.join(',')} is not the standby. Check its --advertise.`);
     const missing = target.endpoints.find(({ listener }) =>
       standby.endpoints.every((each) => each.listener !== listener),
     );
@@ -67,7 +77,7 @@ export async function fenceAfterFailover(
   return { isApplied: !dryRun, topics: [], findings: [] };
 }
 
-/** The first step of a failback: fences this node, and lists the records that the operator must save. */
+/** The first step of a failback: fences this node, and stores its source. `resume` does the rest. */
 export async function beginFailback(
   environment: MirrorEnvironment,
   request: AlterMirrorRequest,
@@ -83,41 +93,38 @@ export async function beginFailback(
     const { definition } = mirrors.find((each) => each.name === name) ?? connected.mirror;
     const selection = new Selection(definition, target);
     const context = { ...connected, selection, mirror: { ...connected.mirror, definition } };
-    let comparison = await compareWithPrimary(context);
-    if (!dryRun) {
-      await target.apply(name, { kind: 'fence', mirror: { ...context.mirror, primary } });
-      comparison = await compareWithPrimary(context);
-    }
-    const findings = comparison.findings.map((found) =>
-      found.kind === 'only-here'
-        ? finding('discarded-records', 'The primary lacks the topic.', { topic: found.topic! })
-        : toDiscarded(found),
-    );
-    const tails = await listTails(context, comparison);
-    return { isApplied: !dryRun, topics: comparison.topics, findings, tails };
+    const comparison = await compareWithPrimary(context);
+    if (!dryRun) await target.apply(name, { kind: 'fence', mirror: { ...context.mirror, primary } });
+    return { isApplied: !dryRun, topics: comparison.topics, findings: listDiscarded(comparison) };
   });
 }
 
 /** Continues a switch or a failback from its stored state. Resolves to what it is waiting for. */
-export async function resume(running: RunningMirror, current: () => TargetContext): Promise<Finding[]> {
+export async function resume(
+  running: RunningMirror,
+  current: () => TargetContext,
+  logger: Logger,
+): Promise<Finding[]> {
   for (;;) {
     const { target, mirror, clock, call } = current();
     const { name, state, switchId } = mirror;
     call.signal?.throwIfAborted();
     if (state === 'switching') await target.apply(name, { kind: 'complete-switch' });
     if (state !== 'fenced' && state !== 'reversing') return [];
-    const advice = `Run "moldau mirror failback ${name}" on this node.`;
-    if (mirror.encryptedSource === '') {
-      const undo = `To make it writable instead, run "moldau mirror failover ${name}" on it.`;
-      return [finding('fenced', `The standby has failed over. ${advice} ${undo}`)];
-    }
+    const advice =
+      'This node follows it once it asks for that, so see "moldau mirror status" there. If it is lost, run ' +
+      '"moldau takeover" here.';
+    if (mirror.encryptedSource === '') return [finding('fenced', `The standby has failed over. ${advice}`)];
     const context = { ...current(), source: await running.openSource() };
     if (state === 'reversing') return await reverse(running, context);
-    if (switchId === undefined) return [finding('fenced', `A failback has not finished. ${advice}`)];
+    if (switchId === undefined) {
+      await saveDivergent(context, logger);
+      continue;
+    }
     const standby = await describeSource(context).catch((cause: unknown) => {
       throw invalidRequest(
         'This node is fenced until it learns the outcome of a switch. If the other node is lost, run "moldau ' +
-          `mirror failover ${name}" on this one. ${describeError(cause)}`,
+          `takeover" on this one. ${describeError(cause)}`,
       );
     });
     const outcome = findOutcome(mirror, standby);
@@ -137,9 +144,33 @@ export async function abandonReversal(context: TargetContext): Promise<boolean> 
   if (!isIntact) await target.apply(name, { kind: 'keep-progress' });
   await target.apply(
     name,
-    isIntact ? { kind: 'unfence', switchId } : { kind: 'complete-reversal', claims: [] },
+    isIntact ? { kind: 'unfence', switchId, isTakeover: true } : { kind: 'complete-reversal', claims: [] },
   );
   return isIntact;
+}
+
+async function saveDivergent(context: FollowContext, logger: Logger): Promise<void> {
+  const { target, mirror } = context;
+  const { ownerEpoch, endpoints: primary } = await describeSource(context);
+  const comparison = await compareWithPrimary(context);
+  // This node copies the primary's epoch afterwards, so a later failback has another id.
+  const id = `${ownerEpoch}-${target.image.ownerEpoch}`;
+  await saveRecords(context, id, await listTails(context, comparison), logger);
+  const findings = limitFindings(listDiscarded(comparison));
+  if (findings.length > 0)
+    logger.warn(
+      { event: 'mirror.records_discarded', mirror: mirror.name, findings },
+      'mirror discards what its source lacks',
+    );
+  await target.apply(mirror.name, { kind: 'reverse', primary });
+}
+
+function listDiscarded({ findings }: Comparison): Finding[] {
+  return findings.map((found) =>
+    found.kind === 'only-here'
+      ? finding('discarded-records', 'The primary lacks the topic.', { topic: found.topic! })
+      : toDiscarded(found),
+  );
 }
 
 /** A reversal ends only when every topic is a copy, and an exposed node copies no privileged topic. */
@@ -188,7 +219,11 @@ async function reverse(running: RunningMirror, context: FollowContext): Promise<
   await context.source.admin.groups.committed([mirror.name], call);
   await target.apply(mirror.name, { kind: 'complete-reversal', claims });
   const { findings } = await running.follower.followState(context, view, { requireStable: false });
-  return [...view.findings, ...findings.filter(({ kind }) => kind !== 'offsets-clamped')];
+  return [
+    ...(await describeSaved(target)),
+    ...view.findings,
+    ...findings.filter(({ kind }) => kind !== 'offsets-clamped'),
+  ];
 }
 
 /** Compaction can have mixed the tail with older records. The whole partition is then copied again. */
@@ -215,12 +250,13 @@ async function compareWithPrimary(context: FollowContext): Promise<Comparison> {
   // A truncation can have emptied the related topics. Nothing more is then removed.
   const isEmptied =
     mirror.state === 'reversing' && comparison.tails.length + comparison.targetOnlyTopics.length === 0;
-  if (comparison.relatedTopics.size === 0 && target.image.mirroredTopics.size === 0 && !isEmptied)
+  const isRelated =
+    metadata.clusterId === target.image.clusterId ||
+    comparison.relatedTopics.size + target.image.mirroredTopics.size > 0;
+  if (!isRelated && !isEmptied)
     throw invalidRequest(`${address} has no topic in common with this node, so it has not been its standby.`);
   if (isSourceNewer(context, described, metadata, comparison)) return comparison;
-  throw invalidRequest(
-    `This node has taken over from ${address}. Run the failback on the former primary instead.`,
-  );
+  throw invalidRequest(`This node has taken over later than ${address}, so it stays the primary.`);
 }
 
 /** Returns true if the source, and not this node, was the last to take over. */
@@ -230,6 +266,7 @@ function isSourceNewer(
   metadata: SiteMetadata,
   { relatedTopics }: Comparison,
 ): boolean {
+  if (described.ownerEpoch !== target.image.ownerEpoch) return described.ownerEpoch > target.image.ownerEpoch;
   const hasTakenOver = ({ name, state }: { name: string; state: string }): boolean =>
     name === mirror.name && (state === 'promoted' || state === 'failed-over');
   const ofSource = described.mirrors.find(hasTakenOver);
@@ -251,13 +288,13 @@ async function listTails(
   { tails, targetOnlyTopics }: Comparison,
 ): Promise<DivergentTail[]> {
   const listed: DivergentTail[] = [];
-  for (const { topic, partition, from, sourceLeader } of tails) {
+  for (const { topic, partition, from, isUncertain, sourceLeader } of tails) {
     const aborted = sourceLeader === undefined ? [] : await source.abortedAt(sourceLeader, from, call);
-    listed.push({ topic, partition, from, abortedTransactions: aborted });
+    listed.push({ topic, partition, from, isUncertain, abortedTransactions: aborted });
   }
   const { topics } = await targetSite.metadata(targetOnlyTopics, call);
   for (const { topic, partition } of [...topics.values()].flatMap(({ partitions }) => partitions))
-    listed.push({ topic, partition, from: 0, abortedTransactions: [] });
+    listed.push({ topic, partition, from: 0, isUncertain: false, abortedTransactions: [] });
   return listed;
 }
 

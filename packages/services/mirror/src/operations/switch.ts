@@ -17,14 +17,20 @@ import { forEachConcurrent, invariant, partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { type CoordinatorReader, type CoordinatorTopic, MirrorError } from '@moldau/protocol/mirror';
 import { batchNextOffset } from '@moldau/protocol/records';
-import { formatAddress } from '@moldau/runtime';
 import { alterMirror } from '../admin.ts';
+import { describeSaved } from '../divergent/save-records.ts';
 import { describeError, finding, type Finding, invalidRequest, isBlocked } from '../finding.ts';
 import { copyEntries } from '../follow/entries.ts';
 import { type FollowContext, listMirroredTopics } from '../follow/follow-context.ts';
 import { readBatches, type SiteMetadata, type TopicMetadata } from '../site/site.ts';
-import { decryptSourceConfig, toReverseSource } from '../site/source-options.ts';
-import { type CutOver, type CutOverResult, listClientNotes, requireSingleNode } from './cut-over.ts';
+import { decryptSourceConfig, sealForPermit, toReverseSource } from '../site/source-options.ts';
+import {
+  type CutOver,
+  type CutOverResult,
+  listClientNotes,
+  requireOwnAddresses,
+  requireSingleNode,
+} from './cut-over.ts';
 import { awaitCopy, readEnds } from './promote.ts';
 
 /** The switch is abandoned if the primary has been fenced for this long. */
@@ -117,6 +123,7 @@ async function catchUp(
     ...(await copyEntries(context)),
     ...(await awaitCopy(context, { topics, ends, readAtMs }, deadlineMs)),
     ...listClientNotes(context, topics),
+    ...(await describeSaved(context.target)),
   ];
 }
 
@@ -176,22 +183,9 @@ async function fencePrimary(
 ): Promise<void> {
   const { name, definition, encryptedSource } = mirror;
   const { permit, dryRun } = request;
-  if (request.source === null) throw invalidRequest("The request needs the standby's address.");
-  const advertised = target.endpoints.map(formatAddress);
-  const brokers = request.source.brokers.filter((address) => advertised.includes(address));
-  if (brokers.length === 0)
-    throw invalidRequest(
-      `The standby does not advertise ${request.source.brokers.join(',')}. ` +
-        `Pass ${advertised.join(' or ')} to --address.`,
-    );
+  const brokers = requireOwnAddresses(target, request);
   const config = await decryptSourceConfig(target, name, encryptedSource);
-  const reverse = toReverseSource(config, brokers);
-  if (reverse.sasl !== null) {
-    const password = target.encryptForPermit(permit, reverse.sasl.password);
-    if (password === undefined)
-      throw invalidRequest('No administrator of the primary has permitted the switch.');
-    reverse.sasl = { ...reverse.sasl, password };
-  }
+  const reverse = sealForPermit(target, permit, toReverseSource(config, brokers));
   await alterMirror(
     source.cluster,
     { name, operation: 'fence', definition, source: reverse, permit, switchId, dryRun },

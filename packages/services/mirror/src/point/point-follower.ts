@@ -10,7 +10,7 @@ import { invariant, Mutex, sleep } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import { type FetchPointResponse, newFetchPointRequest } from '@moldau/protocol/messages/fetch-point';
 import { MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
-import type { Clock, Random } from '@moldau/runtime';
+import { formatAddress, type Clock, type Random } from '@moldau/runtime';
 import type { Kept } from '../copy/partition-task.ts';
 import { describeError, finding, type Finding } from '../finding.ts';
 import type { Site } from '../site/site.ts';
@@ -176,6 +176,8 @@ export class PointFollower {
     const isSettled = newest !== undefined && (held?.stateVersion === newest.stateVersion || isKnown(newest));
     return newFetchPointRequest({
       standbyId: this.#context.target.standbyId,
+      address: this.#context.target.endpoints.map(formatAddress)[0] ?? '',
+      backupLocation: this.#context.target.backupLocation ?? '',
       knownVersion: isSettled ? newest.stateVersion : '',
       ...(held !== undefined && { heldProcessId: held.processId, heldMonotonicMs: held.monotonicMs }),
     });

@@ -130,9 +130,11 @@ export type ReadLog = (
 export class Site {
   readonly cluster: OpenCluster;
   readonly admin: Admin;
+  readonly options: ConnectOptions;
 
   /** @throws KafkaError INVALID_ARGUMENT */
   constructor(options: ConnectOptions) {
+    this.options = options;
     this.cluster = openCluster(options);
     this.admin = createAdmin(this.cluster);
   }

@@ -95,6 +95,15 @@ export function toReverseSource({ tls, sasl }: SourceConfig, brokers: string[]):
   };
 }
 
+/** Encrypts the password for the node that has issued the permit. @throws MirrorError */
+export function sealForPermit(target: MirrorTarget, permit: string, source: MirrorSource): MirrorSource {
+  if (source.sasl === null) return source;
+  const password = target.encryptForPermit(permit, source.sasl.password);
+  if (password === undefined)
+    throw invalidRequest('No administrator of the primary has permitted the switch.');
+  return { ...source, sasl: { ...source.sasl, password } };
+}
+
 export function describeSecurity({ tls, sasl }: SourceConfig): string {
   let transport = 'plaintext';
   if (tls !== undefined) transport = tls.rejectUnauthorized ? 'TLS' : 'TLS without verification';

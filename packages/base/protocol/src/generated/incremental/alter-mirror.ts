@@ -9,11 +9,10 @@ import {
   type MirrorDefinition,
   type MirrorSource,
   type AlterMirrorResponse,
-  type DivergentTail,
   readMirrorTlsField,
   readMirrorSaslField,
   writeMirrorFinding,
-  writeLostTransaction,
+  writeSecurityFile,
 } from '../alter-mirror.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
@@ -107,16 +106,9 @@ function* writeAlterMirrorResponse(w: Writer, m: AlterMirrorResponse, v: number)
   w.compactArrayLength(m.findings, 'findings');
   yield* writeArray(w, v, writeMirrorFinding, m.findings, 'findings');
   w.compactString(m.permit, 'permit');
-  w.compactArrayLength(m.tails, 'tails');
-  yield* writeArray(w, v, writeDivergentTail, m.tails, 'tails');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDivergentTail(w: Writer, m: DivergentTail, v: number): Generator<undefined, void> {
-  w.compactString(m.topic, 'topic');
-  w.int32(m.partition, 'partition');
-  w.int64(m.from, 'from');
-  w.compactArrayLength(m.abortedTransactions, 'abortedTransactions');
-  yield* writeArray(w, v, writeLostTransaction, m.abortedTransactions, 'abortedTransactions');
+  w.compactString(m.user, 'user');
+  w.compactString(m.password, 'password');
+  w.compactArrayLength(m.files, 'files');
+  yield* writeArray(w, v, writeSecurityFile, m.files, 'files');
   w.unknownTags(m.unknownTaggedFields);
 }

@@ -21,7 +21,8 @@ import {
   type PointTopic,
 } from '@moldau/protocol/messages/fetch-point';
 import { INTERNAL_TOPICS } from '../../config/internal-topics.ts';
-import { registerStandby } from '../../metadata/controller/mirrors.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
+import { registerStandby, retireStandbys } from '../../metadata/controller/standbys.ts';
 import { MetadataError } from '../../metadata/metadata-store.ts';
 import { takePartitionPoint } from '../../partition/consistent-point.ts';
 import type { Partition } from '../../partition/partition.ts';
@@ -54,7 +55,7 @@ export const fetchPoint = defineApi<FetchPointRequest, FetchPointResponse>({
     if (!mirrors.standbys.has(request.standbyId))
       audit.recordRateLimited(context, 'standby.register', [request.standbyId]);
     mirrors.standbys.record(request.standbyId, isOwnPoint ? request.heldMonotonicMs : undefined);
-    await storeStandby(broker, request.standbyId, context.principal);
+    await storeStandby(broker, request, context.principal);
     const response = newFetchPointResponse({
       processId: host.processId,
       monotonicMs: Math.floor(clock.monotonic()),
@@ -70,13 +71,27 @@ export const fetchPoint = defineApi<FetchPointRequest, FetchPointResponse>({
   },
 });
 
-async function storeStandby({ metadata }: BrokerContext, id: string, principal: string): Promise<void> {
-  if (registerStandby(metadata.image, id, principal).length === 0) return;
+async function storeStandby(
+  { metadata, mirrors: { standbys, backupLocation: ownLocation } }: BrokerContext,
+  { standbyId, address, backupLocation }: FetchPointRequest,
+  principal: string,
+): Promise<void> {
+  const plan = (image: MetadataImage) => {
+    const changes = registerStandby(image, standbyId, {
+      principal,
+      address,
+      sharesBackup: backupLocation === ownLocation,
+    });
+    if (changes.length > 0) return { changes, response: [] };
+    // A standby that has lost its disk returns with another id.
+    const replaced = [...image.standbys].flatMap(([id, other]) =>
+      other.address === address && id !== standbyId && !standbys.isConnected(id) ? id : [],
+    );
+    return { changes: retireStandbys(image, replaced), response: replaced };
+  };
+  if (plan(metadata.image).changes.length === 0) return;
   try {
-    await metadata.propose((image) => ({
-      changes: registerStandby(image, id, principal),
-      response: undefined,
-    }));
+    standbys.retire(await metadata.propose(plan));
   } catch (error) {
     // A full disk must not stop the points. The next request retries.
     if (!(error instanceof MetadataError)) throw error;

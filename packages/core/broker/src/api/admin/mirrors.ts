@@ -4,6 +4,7 @@
 //   AlterMirror                   ALTER on the cluster
 //   ... the operation `fence`     CLUSTER_ACTION on the cluster, and a permit from the operation `permit`
 //   ... `announce-failover`       CLUSTER_ACTION on the cluster, and the principal of a stored standby
+//   ... `join`                    a join token (standby-membership.ts)
 //   DescribeMirrors               DESCRIBE on the cluster, and on each topic and group that it reports
 //   ... with `includeUsers`       CLUSTER_ACTION on the cluster, and an authorizer that enforces it
 //   ... with `onlyRecoveryPoints` nothing, because every connector needs it. It reports only times, whether
@@ -36,6 +37,7 @@ import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import type { Fence } from '../../security/fence.ts';
 import type { BrokerContext, ProcessContext } from '../context.ts';
 import { defineApi } from '../define-api.ts';
+import { alterMembership } from './standby-membership.ts';
 
 const UNAVAILABLE = {
   errorCode: ErrorCode.BROKER_NOT_AVAILABLE,
@@ -66,6 +68,7 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
   request: alterMirrorRequest,
   response: alterMirrorResponse,
   guard: (acl, request) =>
+    request.operation === 'join' ||
     acl.allowsCluster(
       STANDBY_OPERATIONS.has(request.operation) ? AclOperation.CLUSTER_ACTION : AclOperation.ALTER,
     )
@@ -85,7 +88,10 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
     return [{ action: isApplied && !dryRun ? `mirror.${operation}` : 'mirror.check', resources: [resource] }];
   },
   onArrayTooLong: (error) => newAlterMirrorResponse(error),
-  async handle({ metadata, mirrors, fence }, context, request) {
+  async handle(broker, context, request) {
+    const { metadata, mirrors, fence } = broker;
+    const membership = await alterMembership(broker, context, request);
+    if (membership !== undefined) return membership;
     if (request.operation === 'announce-failover') {
       if (metadata.image.standbys.get(request.standbyId)?.principal !== context.principal)
         return newAlterMirrorResponse(UNKNOWN_STANDBY);
@@ -97,7 +103,8 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
         isApplied: true,
         permit: fence.issuePermit(request, request.timeoutMs),
       });
-    const permitted = request.operation === 'fence' ? applyPermit(fence, request) : request;
+    const needsPermit = request.operation === 'fence' || request.operation === 'failback';
+    const permitted = needsPermit ? applyPermit(fence, request) : request;
     if (permitted === undefined) return newAlterMirrorResponse(NOT_PERMITTED);
     const disconnected = new AbortController();
     const unsubscribe = context.onClosed(() => disconnected.abort());

@@ -2,10 +2,12 @@
 // keeps that input until then. The state is in memory only.
 
 import type { Clock } from '@moldau/runtime';
-import { MAX_STANDBYS } from '../../metadata/controller/mirrors.ts';
+import { MAX_STANDBYS } from '../../metadata/controller/standbys.ts';
 
 /** A standby does not announce that it was removed. */
 const MAX_SILENCE_MS = 24 * 60 * 60 * 1000;
+/** A running standby asks for a point at least every three seconds. */
+const CONNECTED_MS = 5000;
 
 export class Standbys {
   readonly #clock: Pick<Clock, 'monotonic'>;
@@ -19,6 +21,15 @@ export class Standbys {
 
   has(id: string): boolean {
     return this.#byId.has(id);
+  }
+
+  isConnected(id: string): boolean {
+    return this.#clock.monotonic() - (this.#byId.get(id)?.contactMs ?? -Infinity) < CONNECTED_MS;
+  }
+
+  /** Sources no longer keep their input for these standbys. */
+  retire(ids: readonly string[]): void {
+    for (const id of ids) this.#byId.delete(id);
   }
 
   /** Unlike `has`, this stays true if a client displaces its id with many others. */

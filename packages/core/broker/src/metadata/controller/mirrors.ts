@@ -17,17 +17,18 @@ import {
 import { applyChanges } from '../../metadata-image/apply-change.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
-import { freezesNode, isFrozen } from '../../metadata-image/mirrored-topic.ts';
+import { freezesNode } from '../../metadata-image/mirrored-topic.ts';
 import { importCredentials, importOverrides } from '../../security/scram-credentials.ts';
 import { EPOCH_MARGIN, followTopics, type MirrorContext, raiseEpochs } from './mirrored-topics.ts';
 import { NewHistory } from './new-history.ts';
 import { planDrill, planTakeover } from './owner-epoch.ts';
 import { separateProducerIds } from './producer-ids.ts';
+import { forgetStandbys } from './standbys.ts';
 import { deleteTopics } from './topics.ts';
 
 const MAX_MIRRORS = 100;
-export const MAX_STANDBYS = 16;
-const MAX_STANDBY_ID_LENGTH = 64;
+/** A source must not exhaust the owner epochs. */
+const MAX_COPIED_EPOCH = 2 ** 52;
 const FINAL_STATES = { promoting: 'promoted', 'failing-over': 'failed-over' } as const;
 
 /** A mirror's command, with what the broker has added to it. */
@@ -50,18 +51,6 @@ export function applyMirrorCommand(
   if (command.kind === 'follow')
     return followTopics(image, requireState(image, name, 'following', 'reversing'), command.topics, context);
   return { changes: planChanges(image, name, command, context), response: [] };
-}
-
-/** Returns the changes after which the next startup waits for the standby, and lets it fence this node. */
-export function registerStandby(image: MetadataImage, id: string, principal: string): MetadataChange[] {
-  const known = image.standbys.get(id);
-  const isCurrent = known?.principal === principal && known.isAwaited;
-  if (isCurrent || isFrozen(image) || id.length > MAX_STANDBY_ID_LENGTH) return [];
-  const standby = [id, { principal, isAwaited: true }] as const;
-  if (known !== undefined || image.standbys.size < MAX_STANDBYS)
-    return [{ kind: 'mirrors-changed', standbys: [standby] }];
-  const silent = image.standbys.entries().find(([, { isAwaited }]) => !isAwaited)?.[0];
-  return silent === undefined ? [] : [{ kind: 'mirrors-changed', standbys: [[silent, null], standby] }];
 }
 
 function planChanges(
@@ -102,9 +91,13 @@ function planChanges(
     case 'unfence': {
       const mirror = requireState(image, name, 'fenced', 'reversing');
       assert(listTopics(image, name).length === 0, 'a node is unfenced after it has begun to copy');
-      return mirror.switchId === command.switchId
-        ? [{ kind: 'mirrors-changed', mirrors: [[name, null]] }]
-        : [];
+      if (mirror.switchId !== command.switchId) return [];
+      const takeover = command.isTakeover === true ? [planTakeover(image, context.nowMs)] : [];
+      return [{ kind: 'mirrors-changed', mirrors: [[name, null]] }, ...takeover];
+    }
+    case 'copy-owner-epoch': {
+      const epoch = Math.min(command.epoch, MAX_COPIED_EPOCH);
+      return epoch > image.ownerEpoch ? [{ kind: 'owner-changed', epoch, drill: image.drill }] : [];
     }
     case 'reverse':
       return [
@@ -223,12 +216,6 @@ function fenceAfterFailover(
   ];
 }
 
-/** A node that stops being a primary no longer waits for its standbys, and they cannot fence it. */
-const forgetStandbys = ({ standbys }: MetadataImage): MetadataChange[] =>
-  standbys.size === 0
-    ? []
-    : [{ kind: 'mirrors-changed', standbys: Array.from(standbys.keys(), (id) => [id, null]) }];
-
 function completeSwitch(image: MetadataImage, mirror: Mirror, context: MirrorContext): MetadataChange[] {
   const scope = { state: 'promoting' } as const;
   const closing = closeTopics(
@@ -343,9 +330,7 @@ function closeTopics(
     {
       kind: 'mirrors-changed',
       mirrors:
-        'state' in scope
-          ? [[mirror.name, { ...mirror, state: scope.state, tookOverAtMs: Math.floor(nowMs) }]]
-          : [],
+        'state' in scope ? [[mirror.name, { ...mirror, ...scope, tookOverAtMs: Math.floor(nowMs) }]] : [],
       topics: closed.map(([name, topic]) => [
         name,
         { ...topic, isClosing: true, ...(failover && { failover }) },

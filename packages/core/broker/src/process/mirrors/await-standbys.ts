@@ -1,5 +1,5 @@
 // Lets a restarted primary wait briefly for its standbys before it accepts writes. A standby either asks for
-// a consistent point, or has failed over and fences this node. See docs/internals/mirroring.md.
+// a consistent point, or has failed over and fences this node. Until then, the node is a drill (owner.ts).
 //
 // Invariant: a lost standby delays only one startup, by at most MAX_WAIT_MS.
 import { sleep } from '@moldau/primitives';
@@ -12,14 +12,23 @@ const MAX_WAIT_MS = 5000;
 const POLL_MS = 25;
 
 /** The caller keeps the fence closed meanwhile. */
-export async function awaitStandbys({ metadata, mirrors, clock, logger }: ProcessContext): Promise<void> {
+export async function awaitStandbys({
+  metadata,
+  mirrors,
+  owner,
+  clock,
+  logger,
+}: ProcessContext): Promise<void> {
   const listSilent = (image: MetadataImage) =>
     [...image.standbys].filter(([id, { isAwaited }]) => isAwaited && !mirrors.standbys.has(id));
   const deadlineMs = clock.monotonic() + MAX_WAIT_MS;
   while (listSilent(metadata.image).length > 0 && clock.monotonic() < deadlineMs) await sleep(clock, POLL_MS);
-  const standbys = listSilent(metadata.image).map(([id]) => id);
+  const standbys = listSilent(metadata.image).map(([, { address }]) => address);
   if (standbys.length === 0) return;
-  logger.warn({ event: 'standby.silent', standbys }, 'standby has not responded, serving without it');
+  logger.warn(
+    { event: 'standby.silent', standbys, reason: owner.suspension },
+    'standby has not responded, serving without it',
+  );
   try {
     await metadata.propose((image) => {
       const silent = listSilent(image).map(

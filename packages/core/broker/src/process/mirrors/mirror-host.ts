@@ -3,8 +3,13 @@
 //
 // Invariant: the mirror's code is loaded only when the cluster has a mirror, or receives a request for one.
 import type { MetricFamily } from '@moldau/metrics';
-import type { HostedMirrors, MirrorTarget } from '@moldau/protocol/mirror';
-import type { Timer } from '@moldau/runtime';
+import {
+  type HostedMirrors,
+  type JoinedPrimary,
+  type MirrorTarget,
+  STANDBY_MIRROR,
+} from '@moldau/protocol/mirror';
+import { readFileIfExists, type Timer } from '@moldau/runtime';
 import type { MirrorAccess } from '../../api/context.ts';
 import { newUuid } from '../../metadata/ids.ts';
 import { BrokerMirrorTarget, type MirrorTargetOptions } from './mirror-target.ts';
@@ -15,6 +20,7 @@ export type LoadedMirrors = HostedMirrors & { collectMetrics(): readonly MetricF
 
 export interface MirrorHostOptions extends MirrorTargetOptions {
   readonly brokers: MirrorAccess['brokers'];
+  readonly securityDirectory?: string | undefined;
   readonly load: (target: MirrorTarget) => Promise<LoadedMirrors>;
 }
 
@@ -42,6 +48,33 @@ export class MirrorHost implements MirrorAccess {
 
   async load(): Promise<LoadedMirrors | undefined> {
     return this.#isClosed ? undefined : await (this.#loading ??= this.#start());
+  }
+
+  async readSecurityFile(name: string): Promise<string | undefined> {
+    const { disk, securityDirectory } = this.#options;
+    if (securityDirectory === undefined) return undefined;
+    const bytes = await readFileIfExists(disk, `${securityDirectory}/${name}`);
+    return bytes && Buffer.from(bytes).toString();
+  }
+
+  /**
+   * Applies `StartOptions.standbyOf`. The caller keeps the fence closed meanwhile.
+   *
+   * @throws Error if the node has only ever run on its own
+   */
+  async join(primary: JoinedPrimary | 'stored'): Promise<void> {
+    const { mirrors, standbys, ownerEpoch, drill } = this.#options.context.metadata.image;
+    if (mirrors.has(STANDBY_MIRROR) || standbys.size > 0 || ownerEpoch > 0) return;
+    if (primary === 'stored') {
+      if (drill !== null) return;
+      throw new Error(
+        `the data directory ${this.#options.dir} belongs to a broker that has never been or had a standby. ` +
+          'Use an empty directory, or remove --standby-of.',
+      );
+    }
+    const loaded = await this.load();
+    if (loaded === undefined) throw new Error('the mirror of the standby failed to load');
+    await loaded.join(primary);
   }
 
   async close(): Promise<void> {

@@ -26,6 +26,7 @@ import type { Certificates } from '../../security/tls/certificate-store.ts';
 import type { BufferPool } from '../../storage/buffer-pool.ts';
 import { LogError } from '../../storage/partition-log.ts';
 import { CoordinatorCopy, planInternalTopics, restoreCoordinators } from './coordinator-copy.ts';
+import { DivergentFiles } from './divergent-files.ts';
 import { readGroupProgress } from './group-progress.ts';
 import { PointFiles } from './point-files.ts';
 
@@ -44,11 +45,13 @@ export class BrokerMirrorTarget implements MirrorTarget {
   readonly brokerIds: readonly number[];
   readonly schemasTopic: string;
   readonly points: PointFiles;
+  readonly divergent: DivergentFiles;
   readonly #options: MirrorTargetOptions;
 
   constructor(options: MirrorTargetOptions) {
     this.#options = options;
     this.points = new PointFiles(options.disk, options.dir);
+    this.divergent = new DivergentFiles(options.disk, options.dir);
     this.brokerIds = options.brokerIds;
     this.schemasTopic = options.context.staticConfig.schemaRegistry.topic;
   }
@@ -60,6 +63,10 @@ export class BrokerMirrorTarget implements MirrorTarget {
   /** Each cluster with a mirror has a random range of producer ids. */
   get standbyId(): string {
     return `${Math.floor(this.image.nextProducerId / PRODUCER_ID_RANGE)}`;
+  }
+
+  get backupLocation(): string | undefined {
+    return this.#options.context.mirrors.backupLocation;
   }
 
   get isCoordinator(): boolean {

@@ -1,0 +1,155 @@
+// Tier: ci, because each test starts two simulated nodes.
+// Tests the takeover of a standby, the drill of a restarted primary, and the replay of lost records.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import {
+  createState,
+  listBlocking,
+  localCluster,
+  type Pair,
+  readSaved,
+  readValues,
+  send,
+  simulatePair,
+} from '../mirror/pair.ts';
+import type { Side } from '../mirror/side.ts';
+import { SECOND } from '../world.ts';
+
+const contextOf = (side: Side) => localCluster(side).running.brokers[0]!.context;
+const epochOf = (side: Side): number => contextOf(side).metadata.image.ownerEpoch;
+
+/** The standby has the record `common`, and then loses its connection. */
+async function disconnect({ source, target, world }: Pair): Promise<void> {
+  await send(source, ['common']);
+  await target.follow(source, { standby: true });
+  await world.sleep(5 * SECOND);
+  target.setLink(source, 'partition');
+}
+
+async function failOverAndBack({ source, target }: Pair): Promise<void> {
+  await target.failOver();
+  target.setLink(source, 'heal');
+  await source.awaitFollowing();
+}
+
+test('switches or fails over with a higher owner epoch, and the former primary follows by itself', () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    // The primary has taken over while its clock was ahead.
+    const changes = [{ kind: 'owner-changed', epoch: 2 ** 50, drill: null }] as const;
+    await contextOf(source).metadata.propose(() => ({ changes, response: undefined }));
+    await target.follow(source, { standby: true });
+    assert.equal(await target.takeOver(), 'switch');
+    assert.equal(epochOf(target), 2 ** 50 + 1);
+    await world.sleep(5 * SECOND);
+    target.brokers.crash(0);
+    assert.equal(await source.takeOver(), 'failover');
+    assert.equal(epochOf(source), 2 ** 50 + 2);
+    await send(source, ['a']);
+    await target.brokers.start(0);
+    await expectSoon(() => readValues(target), ['a']);
+  }));
+
+test('does not fail over if only the operator cannot reach the primary', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await target.follow(source, { standby: true });
+    world.network.partition('target-operator-2', source.brokers.hosts[0]!);
+    await assert.rejects(target.takeOver(), /standby reaches its primary/);
+  }));
+
+for (const ending of ['contact', 'a takeover', 'its retirement'])
+  test(`a primary that restarts without its standby is a drill until ${ending}`, () =>
+    simulatePair({}, async (pair) => {
+      const { source, target, expectSoon } = pair;
+      await disconnect(pair);
+      assert.equal(contextOf(source).owner.suspension, undefined);
+      for (let restart = 0; restart < 2; restart++) {
+        source.brokers.crash(0);
+        await source.brokers.start(0);
+        assert.match(contextOf(source).owner.suspension!, /standby target-broker:9092 has not responded/);
+      }
+      if (ending === 'contact') target.setLink(source, 'heal');
+      else if (ending === 'a takeover') await contextOf(source).owner.takeOver(false);
+      else await source.alter('retire');
+      await expectSoon(async () => contextOf(source).owner.suspension, undefined);
+    }));
+
+test('retires only a standby that is not connected', () =>
+  simulatePair({}, async (pair) => {
+    const { source, world } = pair;
+    await disconnect(pair);
+    assert.match((await source.alter('retire')).findings[0]!.message, /stays/);
+    await world.sleep(10 * SECOND);
+    assert.match((await source.alter('retire')).findings[0]!.message, /is retired/);
+    assert.deepEqual(contextOf(source).mirrors.standbys.listAges(), []);
+  }));
+
+test('does not fail back a former primary that has taken over later', () =>
+  simulatePair({}, async (pair) => {
+    const { source, target, world } = pair;
+    await disconnect(pair);
+    await target.failOver();
+    await contextOf(source).owner.takeOver(false);
+    target.setLink(source, 'heal');
+    await world.sleep(20 * SECOND);
+    assert.equal(source.mirrorState, undefined);
+    assert.match((await target.status()).notices[0]!.message, /taken over later/);
+  }));
+
+test('replays each lost record of an application once, also after a retry and a failed replay', () =>
+  simulatePair({}, async (pair) => {
+    const { source, target, world } = pair;
+    await createState(source);
+    await disconnect(pair);
+    const twin = { value: 'twin', timestamp: Math.floor(world.clock.now()) };
+    const producer = source.kafka.producer();
+    for (const record of [twin, twin, { value: 'lost' }]) await producer.send('orders', record);
+    for (const key of 'ab') await producer.send('state', { key, value: `old ${key}` });
+    await source.kafka
+      .producer({ transactionalId: 'stream' })
+      .transaction((transaction) => transaction.send('orders', { value: 'derived' }));
+    await source.kafka.admin.topics.create('late');
+    await send(source, ['late'], 'late');
+    await failOverAndBack(pair);
+    await target.kafka.producer().send('orders', twin);
+    await target.kafka.producer().send('state', { key: 'a', value: 'new a' });
+    const isReported = async (): Promise<boolean> => {
+      await world.sleep(6 * SECOND);
+      return (await source.status()).notices.some(({ kind }) => kind === 'saved-records');
+    };
+    await source.alter('replay', { dryRun: true });
+    assert.deepEqual(await readValues(target), ['common', 'twin']);
+    assert.deepEqual(listBlocking(await source.alter('replay')), ['replay-failed']);
+    assert.equal(await isReported(), true);
+    await target.kafka.admin.topics.create('late');
+    assert.deepEqual(listBlocking(await source.alter('replay')), []);
+    assert.equal(await isReported(), false);
+    assert.deepEqual(await readValues(target), ['common', 'twin', 'twin', 'lost']);
+    assert.deepEqual(await readValues(target, 'state'), ['new a', 'old b']);
+    assert.deepEqual(await readValues(target, 'late'), ['late']);
+    assert((await readSaved(source)).includes('derived'));
+  }));
+
+test('replays on a former primary that has taken over again', () =>
+  simulatePair({}, async (pair) => {
+    const { source } = pair;
+    await disconnect(pair);
+    await send(source, ['lost']);
+    await failOverAndBack(pair);
+    await source.switch();
+    await source.alter('replay');
+    assert.deepEqual(await readValues(source), ['common', 'lost']);
+  }));
+
+test('does not replay records that the primary can have had and deleted', () =>
+  simulatePair({}, async (pair) => {
+    const { source, target } = pair;
+    await disconnect(pair);
+    await target.failOver();
+    await send(target, ['new']);
+    await target.kafka.admin.topics.deleteRecords({ topic: 'orders', partition: 0, before: 2 });
+    target.setLink(source, 'heal');
+    await source.awaitFollowing();
+    await source.alter('replay');
+    assert.deepEqual(await readValues(target), []);
+  }));
