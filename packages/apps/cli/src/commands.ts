@@ -521,9 +521,23 @@ export const COMMANDS: CommandTable = {
     summary: 'copy all data from a data directory to a cluster, or the reverse',
     add: async (parent) => (await import('./migrate.ts')).addMigrate(parent),
   },
+  backup: {
+    summary: 'inspect the continuous backup of a single node',
+    commands: {
+      list: {
+        summary: 'show the times that can be restored',
+        aliases: ['ls'],
+        add: async (parent) => (await import('./backup/inspect.ts')).addBackupList(parent),
+      },
+      verify: {
+        summary: 'download and check all objects',
+        add: async (parent) => (await import('./backup/inspect.ts')).addBackupVerify(parent),
+      },
+    },
+  },
   restore: {
     summary: 'build a data directory from the continuous backup of a single node',
-    add: async (parent) => (await import('./restore.ts')).addRestore(parent),
+    add: async (parent) => (await import('./backup/restore.ts')).addRestore(parent),
   },
   takeover: {
     summary: 'make a restored node, a copy or a standby the real one',

@@ -77,7 +77,7 @@ export interface ServerOptions {
   readonly backup?: string | undefined;
   /** How far back the backup can be restored, in ms. Default: 7 days. */
   readonly backupRetention?: number | undefined;
-  /** The key that encrypts the password configs in the backup, which otherwise omits them. */
+  /** The key that encrypts the backup, which otherwise omits all secrets. `secure` requires it. */
   readonly backupKey?: string | undefined;
 
   /**
@@ -303,6 +303,11 @@ function findConflict(options: ServerOptions): string | undefined {
   if (processes !== 1)
     return '--processes requires --cluster, because only one process can use the local engine';
   if (bucket !== undefined) return '--bucket requires --cluster';
+  if (backup !== undefined && options.secure === true && options.backupKey === undefined)
+    return (
+      '--secure with --backup requires --backup-key-file, because anyone who can write to the store could ' +
+      'otherwise forge the backup. Create a key with "openssl rand -hex 32", and keep a copy elsewhere'
+    );
   if (options.s3Endpoint !== undefined && !isBucketUrl(backup ?? ''))
     return '--s3-endpoint requires --cluster, or --backup with a bucket';
   return undefined;

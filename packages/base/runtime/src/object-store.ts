@@ -46,6 +46,11 @@ export interface ObjectRange {
   readonly length: number;
   /** The destination buffer, of `length` bytes. It is never written to after the request has settled. */
   readonly into?: Uint8Array;
+  /**
+   * A store on a network calls this with the bytes that the current attempt has received. The request then
+   * times out only while no bytes arrive.
+   */
+  readonly onProgress?: (bytes: number) => void;
 }
 
 export interface RequestOptions {

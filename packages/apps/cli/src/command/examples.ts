@@ -180,8 +180,10 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'moldau migrate --from ./data --to postgres://moldau@db.example/moldau --bucket s3://records',
     'moldau migrate --from postgres://moldau@db.example/moldau --bucket s3://records --to ./data',
   ],
+  'backup list': ['moldau backup list s3://backups/shop --backup-key-file backup.key'],
+  'backup verify': ['moldau backup verify /mnt/backups/shop'],
   restore: [
-    'moldau restore s3://backups/shop --data ./data --takeover',
+    'moldau restore s3://backups/shop --data ./data --backup-key-file backup.key',
     'moldau restore /mnt/backups/shop --data ./data --at 2027-01-05T09:30Z',
   ],
   'bench produce': ['moldau bench produce -n 1000000 -s 1kB'],

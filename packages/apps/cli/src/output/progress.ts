@@ -82,12 +82,14 @@ export interface ProgressState {
   readonly detail?: ProgressDetail;
   /** A line that would have more characters omits the rate, and then the counts. */
   readonly width?: number;
+  /** Formats the counts and the rate. Default: as plain numbers. */
+  readonly format?: (value: number) => string;
 }
 
 export function formatProgressLine(state: ProgressState): string {
-  const { label, done, total, elapsed, detail, width = Infinity } = state;
-  const rate = `${formatCount(elapsed > 0 ? (done / elapsed) * 1000 : 0)}/s`;
-  const counted = total === undefined ? formatCount(done) : `${formatCount(done)} of ${formatCount(total)}`;
+  const { label, done, total, elapsed, detail, width = Infinity, format = formatCount } = state;
+  const rate = `${format(elapsed > 0 ? (done / elapsed) * 1000 : 0)}/s`;
+  const counted = total === undefined ? format(done) : `${format(done)} of ${format(total)}`;
   const fraction = total === undefined || total <= 0 ? detail?.fraction : done / total;
   const bar = fraction === undefined ? '' : `  ${formatBar(Math.min(1, fraction))}`;
   const left =

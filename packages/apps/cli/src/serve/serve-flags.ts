@@ -169,7 +169,7 @@ function addBackupOptions(command: Command): void {
     )
     .option(
       '--backup-key-file <file>',
-      'encrypt the password configs in the backup with this key, instead of leaving them out',
+      'encrypt the backup with this key, and include the secrets (required with --secure)',
       readKeyFile,
     );
 }

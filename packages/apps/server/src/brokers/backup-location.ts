@@ -2,6 +2,8 @@
 import type { Clock, Disk, ObjectStore, Random } from '@moldau/runtime';
 
 export const MIN_BACKUP_KEY_LENGTH = 32;
+/** A backup is often in another region or behind an office's uplink, and no client waits for it. */
+const SLOW_LINK = { timeoutGrowth: 2, minBytesPerMs: 100 };
 
 export interface BackupLocation {
   /** A bucket URL or an absolute path. */
@@ -21,7 +23,7 @@ export async function openBackupLocation(
     return new DirectoryObjectStore(location, deps);
   }
   const { openBucket } = await import('@moldau/runtime/node/s3');
-  return await openBucket({ ...deps, bucket: location, endpoint, mustExist });
+  return await openBucket({ ...deps, ...SLOW_LINK, bucket: location, endpoint, mustExist });
 }
 
 export const isBucketUrl = (location: string): boolean => location.startsWith('s3://');

@@ -2,33 +2,39 @@
 //
 // Invariants:
 // - An object is verified before it is returned, and its size is checked before it is downloaded.
-// - Only entire generations are deleted, and only if a later one has a point that is at least as old as the
-//   retention period. The newest restorable point is therefore never deleted.
-import { crc32c } from '@moldau/protocol/records';
+// - Finding a manifest takes a logarithmic number of requests.
 import { type ObjectStore, ObjectStoreError, type StoredObject } from '@moldau/runtime';
+import type { BackupCipher } from './backup-cipher.ts';
 import {
   BackupError,
-  CHECKPOINT_INTERVAL,
+  type ChunkedBatches,
   damageError,
   dataKey,
   type DataObject,
   decodeManifest,
   generationPrefix,
-  isDamage,
-  type Manifest,
   manifestKey,
+  type ManifestLink,
   MAX_MANIFEST_BYTES,
   type PartitionCopy,
+  type RecordsObject,
+  sequenceOf,
+  type StoredManifest,
+  sumBytes,
 } from './manifest.ts';
 
+/** A shorter page of a listing is usually the last one. */
+const FULL_PAGE = 1000;
+const MAX_SEQUENCE = 10 ** 10;
+/** Bounds the memory for a forged backup. A writer makes a checkpoint long before. */
+const MAX_RECENT_BYTES = 4 * MAX_MANIFEST_BYTES;
 const MAX_CONCURRENT_DOWNLOADS = 16;
 const MAX_DOWNLOAD_BYTES = 48 * 1024 * 1024;
-/** A broker supports far fewer partitions. The limit bounds the memory for a forged backup. */
-const MAX_COPIES = 2_000_000;
 
 /** The state of a generation after one of its manifests. */
 export interface GenerationState {
-  readonly manifest: Manifest;
+  /** The manifest and its ancestors back to the last checkpoint, oldest first. */
+  readonly recent: readonly StoredManifest[];
   readonly copies: ReadonlyMap<string, PartitionCopy>;
 }
 
@@ -37,17 +43,21 @@ export interface Download<Result> {
   load(): Promise<Result>;
 }
 
-interface ListedManifest {
-  readonly sequence: number;
-  readonly bytes: number;
-}
+export type ListedManifest = Pick<ManifestLink, 'sequence' | 'bytes'>;
+
+/** Called with the bytes that one download has received so far. */
+type OnProgress = (bytes: number) => void;
 
 /** Every method can throw an ObjectStoreError. Those that read objects can also throw a BackupError. */
 export class BackupStore {
   readonly objects: ObjectStore;
+  readonly cipher: BackupCipher;
+  /** The last sequence that each generation had. It only shortens the next search. */
+  readonly #lastSequences = new Map<number, number>();
 
-  constructor(objects: ObjectStore) {
+  constructor(objects: ObjectStore, cipher: BackupCipher) {
     this.objects = objects;
+    this.cipher = cipher;
   }
 
   /** Lists the generations that have any object, oldest first. */
@@ -67,109 +77,120 @@ export class BackupStore {
     }
   }
 
-  /** Returns the generation's last manifest, if any. `hasGaps` is true if an earlier one is missing. */
-  async readHead(generation: number): Promise<{ manifest: Manifest; hasGaps: boolean } | undefined> {
-    let last: ListedManifest | undefined;
-    let count = 0;
-    for await (last of this.#listManifests(generation, 0)) count += 1;
+  /** Returns the generation's last manifest, if any. */
+  async readHead(generation: number): Promise<StoredManifest | undefined> {
+    const hint = this.#lastSequences.get(generation) ?? 0;
+    const last =
+      (await this.findLast(generation, hint, MAX_SEQUENCE)) ?? (await this.findLast(generation, 0, hint));
     if (last === undefined) return undefined;
-    return { manifest: await this.#readManifest(generation, last), hasGaps: count !== last.sequence + 1 };
+    this.#lastSequences.set(generation, last.sequence);
+    return await this.readManifest(generation, last);
   }
 
-  /** Yields the manifests from the sequence `from` to `to`. Without `to`, it ends with the last one. */
-  readManifests(generation: number, from: number, to?: number): AsyncGenerator<Manifest> {
-    return downloadInOrder(this.#planManifestDownloads(generation, from, to));
-  }
-
-  async readState(generation: number, sequence: number): Promise<GenerationState> {
-    const copies = new Map<string, PartitionCopy>();
-    const checkpoint = sequence - (sequence % CHECKPOINT_INTERVAL);
-    let manifest: Manifest | undefined;
-    for await (manifest of this.readManifests(generation, checkpoint, sequence)) {
-      for (const copy of manifest.copies) copies.set(copy.key, copy);
-      if (copies.size > MAX_COPIES)
-        throw damageError(manifestKey(generation, manifest.sequence), 'lists too many partitions');
-    }
-    return { manifest: manifest!, copies };
-  }
-
-  async readData(generation: number, object: DataObject): Promise<Uint8Array> {
-    const key = dataKey(generation, object);
-    const bytes = await this.#download(key, object.bytes);
-    if (bytes.length !== object.bytes || crc32c(bytes) !== object.crc)
-      throw damageError(key, 'has a wrong checksum');
-    return bytes;
-  }
-
-  /** Deletes the generations that no restore to `oldestMs` or later needs, and returns their numbers. */
-  async expire(oldestMs: number): Promise<number[]> {
-    const generations = await this.listGenerations();
-    let expiredCount = 0;
-    for (let index = 1; index < generations.length; index++) {
-      const head = await this.readHead(generations[index]!).catch(ignoreDamage);
-      if (head === undefined || head.hasGaps || head.manifest.point === null) continue;
-      if (head.manifest.point.firstTimeMs > oldestMs) break;
-      expiredCount = index;
-    }
-    const expired = generations.slice(0, expiredCount);
-    for (const generation of expired) {
-      await this.#removeAll(`${generationPrefix(generation)}manifests/`);
-      await this.#removeAll(generationPrefix(generation));
-    }
-    return expired;
-  }
-
-  async #removeAll(prefix: string): Promise<void> {
-    for await (const page of this.#listPages(prefix)) await this.objects.remove(page.map(({ key }) => key));
-  }
-
-  async *#planManifestDownloads(
-    generation: number,
-    from: number,
-    to: number | undefined,
-  ): AsyncGenerator<Download<Manifest>> {
-    let expected = from;
-    let hasGap = false;
-    for await (const listed of this.#listManifests(generation, from)) {
-      hasGap = listed.sequence !== expected;
-      if (hasGap) break;
-      yield { bytes: listed.bytes, load: () => this.#readManifest(generation, listed) };
-      if (expected === to) return;
-      expected += 1;
-    }
-    if (!hasGap && to === undefined) return;
-    // The error takes the manifest's place, so that the caller gets all earlier manifests.
-    const error = damageError(manifestKey(generation, expected), 'is missing');
-    yield { bytes: 0, load: () => Promise.reject(error) };
-  }
-
-  async *#listManifests(generation: number, from: number): AsyncGenerator<ListedManifest> {
-    const prefix = `${generationPrefix(generation)}manifests/`;
-    const after = from === 0 ? undefined : manifestKey(generation, from - 1);
-    for await (const page of this.#listPages(prefix, after)) {
-      for (const { key, bytes } of page) {
-        const path = key.slice(prefix.length);
-        if (/^\d{7}\/\d{3}$/.test(path)) yield { sequence: Number(path.replace('/', '')), bytes };
+  /** Finds the last manifest whose sequence is at least `from` and less than `below`. */
+  async findLast(generation: number, from: number, below: number): Promise<ListedManifest | undefined> {
+    let last: ListedManifest | undefined;
+    let low = from;
+    let high = Math.min(below, MAX_SEQUENCE);
+    for (let probe = low; low < high;) {
+      const page = (await this.listManifests(generation, probe)).filter(({ sequence }) => sequence < high);
+      if (page.length === 0) high = probe;
+      else {
+        last = page.at(-1)!;
+        low = last.sequence + 1;
       }
+      const isNearEnd = page.length > 0 && page.length < FULL_PAGE;
+      probe = isNearEnd ? low : Math.min(2 * low, Math.floor((low + high) / 2));
     }
+    return last;
   }
 
-  async *#listPages(prefix: string, after?: string): AsyncGenerator<readonly StoredObject[]> {
+  /** Lists one page of manifests from the sequence `from` on. It is empty only if there are none. */
+  async listManifests(generation: number, from: number): Promise<ListedManifest[]> {
+    const after = from === 0 ? undefined : manifestKey(generation, from - 1);
+    for await (const page of this.listObjects(`${generationPrefix(generation)}manifests/`, after))
+      return page.map(({ key, bytes }) => ({ sequence: sequenceOf(key)!, bytes }));
+    return [];
+  }
+
+  /** Yields pages that are not empty, without the names that are not ours. */
+  async *listObjects(prefix: string, after?: string): AsyncGenerator<readonly StoredObject[]> {
     for (let page = await this.objects.list(prefix, after); page.length > 0;) {
-      yield page;
+      const own = page.filter(({ key }) => sequenceOf(key) !== undefined);
+      if (own.length > 0) yield own;
       page = await this.objects.list(prefix, page.at(-1)!.key);
     }
   }
 
-  async #readManifest(generation: number, { sequence, bytes }: ListedManifest): Promise<Manifest> {
-    const key = manifestKey(generation, sequence);
+  async readManifest(generation: number, link: ListedManifest | ManifestLink): Promise<StoredManifest> {
+    const key = manifestKey(generation, link.sequence);
+    const { bytes } = link;
     if (bytes === 0 || bytes > MAX_MANIFEST_BYTES) throw damageError(key, `has ${bytes} bytes`);
-    return decodeManifest(await this.#download(key, bytes), generation, sequence);
+    const manifest = decodeManifest(await this.#download(key, bytes), { key, bytes });
+    if ('digest' in link && link.digest !== manifest.link.digest)
+      throw damageError(key, 'belongs to another backup or history');
+    return manifest;
   }
 
-  async #download(key: string, length: number): Promise<Uint8Array> {
+  async readManifestAt(generation: number, sequence: number): Promise<StoredManifest> {
+    const key = manifestKey(generation, sequence);
+    const [listed] = await this.objects.list(key);
+    if (listed?.key !== key) throw damageError(key, 'is missing');
+    return await this.readManifest(generation, { sequence, bytes: listed.bytes });
+  }
+
+  /** Yields the manifest and its ancestors, newest first. */
+  async *readChain(newest: StoredManifest): AsyncGenerator<StoredManifest> {
+    for (let manifest = newest; ;) {
+      yield manifest;
+      if (manifest.parent === null) return;
+      manifest = await this.readManifest(manifest.generation, manifest.parent);
+    }
+  }
+
+  async readState(newest: StoredManifest): Promise<GenerationState> {
+    const recent: StoredManifest[] = [];
+    let bytes = 0;
+    for await (const manifest of this.readChain(newest)) {
+      recent.push(manifest);
+      bytes += manifest.link.bytes;
+      if (bytes > MAX_RECENT_BYTES)
+        throw damageError(manifestKey(newest.generation, newest.sequence), 'has no checkpoint');
+      if (manifest.isCheckpoint) break;
+    }
+    recent.reverse();
+    return {
+      recent,
+      copies: new Map(recent.flatMap(({ copies }) => copies).map((copy) => [copy.key, copy])),
+    };
+  }
+
+  readData(generation: number, object: DataObject, onProgress?: OnProgress): Promise<Uint8Array> {
+    return this.#download(dataKey(generation, object), object.bytes, onProgress);
+  }
+
+  async readRecords(
+    generation: number,
+    object: RecordsObject,
+    onProgress?: OnProgress,
+  ): Promise<ChunkedBatches> {
+    const batches = await this.readData(generation, object, onProgress);
+    if (batches.length !== sumBytes(object.chunks))
+      throw damageError(dataKey(generation, object), 'does not match its manifest');
+    return { chunks: object.chunks, batches };
+  }
+
+  async removeGeneration(generation: number): Promise<void> {
+    for (const kind of ['manifests/', 'data/'])
+      for await (const page of this.listObjects(generationPrefix(generation) + kind))
+        await this.objects.remove(page.map(({ key }) => key));
+    this.#lastSequences.delete(generation);
+  }
+
+  /** Every download reports its progress, so that a slow one does not time out. */
+  async #download(key: string, length: number, onProgress: OnProgress = () => {}): Promise<Uint8Array> {
     try {
-      return await this.objects.get(key, { start: 0, length });
+      return this.cipher.open(key, await this.objects.get(key, { start: 0, length, onProgress }));
     } catch (error) {
       if (error instanceof ObjectStoreError && error.code === 'NOT_FOUND')
         throw damageError(key, 'is missing', error);
@@ -180,7 +201,7 @@ export class BackupStore {
 
 /** Runs several downloads at a time, within a memory limit, and yields their results in order. */
 export async function* downloadInOrder<Result>(
-  downloads: AsyncIterable<Download<Result>>,
+  downloads: AsyncIterable<Download<Result>> | Iterable<Download<Result>>,
 ): AsyncGenerator<Result> {
   const running: { readonly bytes: number; readonly result: Promise<Result> }[] = [];
   let runningBytes = 0;
@@ -202,8 +223,10 @@ export async function* downloadInOrder<Result>(
   for (const { result } of running) yield await result;
 }
 
-export function ignoreDamage(error: unknown): undefined {
-  if (!isDamage(error)) throw error;
+/** Returns the error if an object is unusable, and throws it if the store has failed. */
+export function catchBackupError(error: unknown): BackupError {
+  if (error instanceof BackupError) return error;
+  throw error;
 }
 
 /** @throws BackupError `TOO_LARGE` if a restore would reject an object of this size */

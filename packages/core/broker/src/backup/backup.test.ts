@@ -1,7 +1,6 @@
 // Tier: ci, because it simulates many hours.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
 import {
   type BackupFixture,
   findPartition,
@@ -12,11 +11,9 @@ import {
   simulateBackup,
 } from '../../test-support/backup/backup-fixture.ts';
 import { createTopic, deleteTopic } from '../../test-support/requests/topics.ts';
-import type { SimulatedClient } from '../../test-support/simulation/simulated-client.ts';
 import type { SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
 import { LogError } from '../storage/partition-log.ts';
-import { CHECKPOINT_INTERVAL, manifestKey } from './manifest.ts';
-import { Ownership } from './ownership.ts';
+import { dataKey, manifestKey } from './manifest.ts';
 
 const MAX_RETRY_DELAY_MS = 60_000;
 /** Longer than the wait for another broker's response after a crash, and a round. */
@@ -32,6 +29,9 @@ const listGenerations = ({ manifests }: BackupFixture): number[] => [
   ...new Set(manifests.map(({ generation }) => generation)),
 ];
 
+const listData = ({ store }: BackupFixture): string[] =>
+  [...store.objects.keys()].filter((key) => key.includes('/data/'));
+
 /** Rolls the segment of the topic `t` with a record of the key `roll`, and compacts the log. */
 async function rollAndCompact(node: SimulatedCluster): Promise<void> {
   await node.sleep(5);
@@ -39,7 +39,7 @@ async function rollAndCompact(node: SimulatedCluster): Promise<void> {
   assert((await findPartition(node, 't').log.compact(node.now())).compacted);
 }
 
-for (const format of [1, 3])
+for (const format of [2, 4])
   test(`neither continues nor restores a backup in format ${format}, and leaves it unchanged`, () =>
     simulateBackup({}, async (fixture, client) => {
       const { primary, store } = fixture;
@@ -56,7 +56,7 @@ for (const format of [1, 3])
         );
       }
       const before = new Map(store.objects);
-      const message = new RegExp(`has format ${format}, but this release supports format 2`);
+      const message = new RegExp(`has format ${format}, but this release supports format 3`);
       await assert.rejects(fixture.restore(), { code: 'UNSUPPORTED_FORMAT', message });
       await primary.start();
       await put(primary, 't', 'not stored');
@@ -67,60 +67,37 @@ for (const format of [1, 3])
 
 describe('uploads', () => {
   test('uploads only the new batches, also after a restart and beyond a checkpoint', () =>
-    simulateBackup({ limits: { intervalMs: 100 } }, async (fixture, client) => {
-      const { primary } = fixture;
-      await createTopic(client, 'idle');
-      await put(primary, 'idle', 'old');
-      await createTopic(client, 't');
-      const values: string[] = [];
-      while (fixture.store.requests.put < 2 * CHECKPOINT_INTERVAL + 50) {
-        values.push(`v${values.length}`);
-        await put(primary, 't', values.at(-1)!);
-        await primary.sleep(200);
-      }
-      fixture.crash('powerCut');
-      await primary.start();
-      await put(primary, 't', 'last');
-      await primary.sleep(1000);
-      await primary.stop();
-      const { manifests } = fixture;
-      assert(manifests.length > CHECKPOINT_INTERVAL);
-      const uploaded = manifests.flatMap(({ objects }) => objects).reduce((sum, { bytes }) => sum + bytes, 0);
-      await primary.start();
-      const stored = ['t', 'idle'].map((topic) => findPartition(primary, topic).log.sizeInBytes);
-      assert.equal(uploaded, stored[0]! + stored[1]!);
-      assert.deepEqual(await fixture.restoreValues('t'), [...values, 'last']);
-      assert.deepEqual(await fixture.restoreValues('idle'), ['old']);
-    }));
-
-  test('reports a shutdown during the wait after a crash, and uploads the rest at the next start', () =>
-    simulateBackup({}, async (fixture, client) => {
-      const { primary } = fixture;
-      await createTopic(client, 't');
-      await put(primary, 't', 'first');
-      await primary.sleep(POINT_MS);
-      fixture.crash('powerCut');
-      await primary.start();
-      await put(primary, 't', 'last');
-      await primary.stop();
-      assert(primary.logged.some((line) => line.includes('backup.incomplete')));
-      await primary.start();
-      await primary.sleep(TAKEOVER_MS);
-      assert.deepEqual(await fixture.restoreValues('t'), ['first', 'last']);
-    }));
-
-  test('writes nothing while the broker is idle, and stays healthy', () =>
-    simulateBackup({}, async ({ primary, store }, client) => {
-      await createTopic(client, 't');
-      await put(primary, 't', 'a');
-      await primary.sleep(POINT_MS);
-      const before = { ...store.requests };
-      await primary.sleep(3.5 * HOUR_MS);
-      const polls = store.requests.get - before.get - 3;
-      assert(polls <= (3.5 * HOUR_MS) / 5000, `${polls} polls`);
-      assert.deepEqual(store.requests, { ...before, get: store.requests.get, list: before.list + 3 * 6 });
-      assert.equal(await backupProblem(primary), undefined);
-    }));
+    simulateBackup(
+      { limits: { intervalMs: 100, smallRoundBytes: 0, checkpointEntries: 20 } },
+      async (fixture, client) => {
+        const { primary } = fixture;
+        await createTopic(client, 'idle');
+        await put(primary, 'idle', 'old');
+        await createTopic(client, 't');
+        const values: string[] = [];
+        while (values.length < 70) {
+          values.push(`v${values.length}`);
+          await put(primary, 't', values.at(-1)!);
+          await primary.sleep(200);
+        }
+        fixture.crash('powerCut');
+        await primary.start();
+        await put(primary, 't', 'last');
+        await primary.sleep(1000);
+        await primary.stop();
+        const { manifests } = fixture;
+        assert(manifests.some(({ isCheckpoint }) => isCheckpoint));
+        const uploaded = manifests
+          .flatMap(({ objects, sequence }) => objects.filter((object) => object.sequence === sequence))
+          .flatMap(({ chunks }) => chunks)
+          .reduce((sum, { bytes }) => sum + bytes, 0);
+        await primary.start();
+        const stored = ['t', 'idle'].map((topic) => findPartition(primary, topic).log.sizeInBytes);
+        assert.equal(uploaded, stored[0]! + stored[1]!);
+        assert.deepEqual(await fixture.restoreValues('t'), [...values, 'last']);
+        assert.deepEqual(await fixture.restoreValues('idle'), ['old']);
+      },
+    ));
 
   test('serves producers without the store, reports the age, and catches up', () =>
     simulateBackup({}, async (fixture, client) => {
@@ -167,23 +144,29 @@ describe('uploads', () => {
       }));
 
   test('copies a partition again if a power failure has taken back backed-up records', () =>
-    simulateBackup({ durability: 'os', seed: 3 }, async (fixture, client) => {
+    simulateBackup({ durability: 'os' }, async (fixture, client) => {
       const { primary, store } = fixture;
       await createTopic(client, 't');
       await put(primary, 't', 'synced');
       await primary.stop();
       await primary.start();
       const padding = '.'.repeat(50_000);
-      await put(primary, 't', `lost${padding}`);
-      await primary.sleep(POINT_MS);
-      store.setAvailable(false);
-      fixture.crash('powerCut');
-      await primary.start();
-      assert.equal(findPartition(primary, 't').highWatermark, 1);
+      const values = ['synced'];
+      // The disk decides at random whether it keeps a record that was not synced.
+      while (findPartition(primary, 't').highWatermark === values.length) {
+        store.setAvailable(true);
+        values.push(`lost${padding}`);
+        await primary.sleep(MAX_RETRY_DELAY_MS);
+        await put(primary, 't', values.at(-1)!);
+        await primary.sleep(POINT_MS);
+        store.setAvailable(false);
+        fixture.crash('powerCut');
+        await primary.start();
+      }
       await put(primary, 't', 'new');
       store.setAvailable(true);
       await primary.sleep(60_000);
-      assert.deepEqual(await fixture.restoreValues('t'), ['synced', 'new']);
+      assert.deepEqual(await fixture.restoreValues('t'), values.with(-1, 'new'));
     }));
 });
 
@@ -343,7 +326,7 @@ describe('generations', () => {
 
   test('leaves no objects behind and backs off while a full copy cannot read a log', (t) =>
     simulateBackup({ retentionMs: HOUR_MS, limits: { objectBytes: 100 } }, async (fixture, client) => {
-      const { primary, store } = fixture;
+      const { primary } = fixture;
       for (const topic of ['t', 'unreadable']) {
         await createTopic(client, topic);
         for (let i = 0; i < 5; i++) await put(primary, topic, `v${i}`);
@@ -351,13 +334,13 @@ describe('generations', () => {
       }
       const { log } = findPartition(primary, 'unreadable');
       const read = t.mock.method(log, 'read', () => Promise.reject(new LogError('IO', 'bad sector')));
-      const keys = [...store.objects.keys()];
+      const keys = listData(fixture);
       await primary.sleep(2 * HOUR_MS);
       const attempts = read.mock.callCount();
       assert(attempts > 0 && attempts < 100, `${attempts} attempts`);
       while (read.mock.callCount() === attempts) await primary.sleep(POINT_MS);
       await primary.sleep(POINT_MS);
-      assert.deepEqual([...store.objects.keys()], keys);
+      assert.deepEqual(listData(fixture), keys);
       assert.match((await backupProblem(primary))!, /full copy.*bad sector/);
       read.mock.restore();
       await primary.sleep(2 * MAX_RETRY_DELAY_MS);
@@ -368,16 +351,16 @@ describe('generations', () => {
 
   for (const path of ['manifests', '000002/manifests'])
     test(`uploads a round only once while the writes to ${path} fail`, () =>
-      simulateBackup({ retentionMs: HOUR_MS }, async (fixture, client) => {
+      simulateBackup({ retentionMs: HOUR_MS, limits: { smallRoundBytes: 0 } }, async (fixture, client) => {
         const { primary, store } = fixture;
         await createTopic(client, 't');
         await primary.sleep(POINT_MS);
         store.faults.fail({ operation: 'put', path, code: 'FAILED', times: 1e9 });
         await put(primary, 't', 'a');
         await primary.sleep(1.5 * HOUR_MS);
-        const { size } = store.objects;
+        const keys = listData(fixture);
         await primary.sleep(HOUR_MS);
-        assert.equal(store.objects.size, size);
+        assert.deepEqual(listData(fixture), keys);
         await put(primary, 't', 'b');
         store.faults.clear();
         await primary.sleep(2 * MAX_RETRY_DELAY_MS);
@@ -385,7 +368,7 @@ describe('generations', () => {
       }));
 
   test('repeats a round whose objects were deleted before its manifest was stored', () =>
-    simulateBackup({}, async (fixture, client) => {
+    simulateBackup({ limits: { smallRoundBytes: 0 } }, async (fixture, client) => {
       const { primary, store } = fixture;
       await createTopic(client, 't');
       await primary.sleep(POINT_MS);
@@ -400,155 +383,43 @@ describe('generations', () => {
       assert.deepEqual(await fixture.restoreValues('t'), ['a']);
     }));
 
-  test('starts a new full copy when a manifest has disappeared', () =>
-    simulateBackup({}, async (fixture, client) => {
-      const { primary, store } = fixture;
-      await createTopic(client, 't');
-      await put(primary, 't', 'a');
-      await primary.sleep(2 * POINT_MS);
-      await put(primary, 't', 'b');
-      await primary.sleep(POINT_MS);
-      await store.remove([manifestKey(1, 0)]);
-      await primary.sleep(HOUR_MS);
-      assert.match(primary.logged.join('\n'), /missing or invalid manifests/);
-      assert.deepEqual(await fixture.restoreValues('t'), ['a', 'b']);
-    }));
-});
-
-describe('ownership', () => {
-  const intruders: Record<string, (fixture: BackupFixture, node: SimulatedCluster) => Promise<unknown>> = {
-    'a second node': async () => {},
-    'a restored node': (fixture, node) => fixture.restoreInto(node),
-    'an outdated copy of the data directory': async (fixture, node) => {
-      await fixture.restoreInto(node);
-      const tokens = await readFileIfExists(fixture.primary.disk, '/data/backup.json');
-      await replaceFileAtomically(node.disk, '/data/backup.json', tokens!);
-    },
+  const losses: Record<string, (fixture: BackupFixture) => string[]> = {
+    'the first manifest': () => [manifestKey(1, 0)],
+    'the newest manifest': ({ manifests }) => [manifestKey(1, manifests.at(-1)!.sequence)],
+    'a data object': ({ manifests }) => [dataKey(1, manifests.flatMap(({ objects }) => objects)[0]!)],
+    'the metadata': ({ manifests }) => [dataKey(1, manifests.at(-1)!.point!.metadata)],
+    'all generations': ({ store }) =>
+      [...store.objects.keys()].filter((key) => key.startsWith('generations/')),
   };
-  for (const [name, prepare] of Object.entries(intruders))
-    test(`${name} changes nothing, even while the owner is stopped`, () =>
-      simulateBackup({ retentionMs: HOUR_MS }, async (fixture, client) => {
+  for (const [name, listLost] of Object.entries(losses))
+    test(`reports the loss of ${name} within an hour, and repairs the backup`, () =>
+      simulateBackup({ limits: { smallRoundBytes: 0 } }, async (fixture, client) => {
         const { primary, store } = fixture;
         await createTopic(client, 't');
-        await primary.sleep(POINT_MS);
-        const intruder = fixture.createNode(true);
-        await prepare(fixture, intruder);
         await put(primary, 't', 'a');
-        await primary.stop();
-        const before = { ...store.requests };
-        await intruder.start();
-        await createTopic(await intruder.connect(), 'other');
-        await intruder.sleep(3 * HOUR_MS);
-        assert.match((await backupProblem(intruder))!, /written from another data directory/);
-        await intruder.stop();
-        assert.deepEqual([store.requests.put, store.requests.remove], [before.put, before.remove]);
-        await primary.start();
+        await primary.sleep(2 * POINT_MS);
         await put(primary, 't', 'b');
-        await primary.stop();
+        await primary.sleep(POINT_MS);
+        await store.remove(listLost(fixture));
+        store.faults.fail({ operation: 'put', path: 'generations/000002', code: 'FAILED', times: 1e9 });
+        await primary.sleep(HOUR_MS);
+        assert.match((await backupProblem(primary))!, /The backup is damaged. The object .* is missing/);
+        store.faults.clear();
+        await primary.sleep(2 * MAX_RETRY_DELAY_MS);
+        assert.equal(await backupProblem(primary), undefined);
         assert.deepEqual(await fixture.restoreValues('t'), ['a', 'b']);
       }));
 
-  test('an exact copy of the data directory at another path is not the owner', () =>
+  test('neither takes the leftover of a failed round for damage, nor lets it hide any', () =>
     simulateBackup({}, async (fixture) => {
-      const { disk, random } = fixture.primary;
-      await fixture.primary.sleep(POINT_MS);
-      await disk.makeDirectory('/drill');
-      await replaceFileAtomically(
-        disk,
-        '/drill/backup.json',
-        (await readFileIfExists(disk, '/data/backup.json'))!,
-      );
-      const newest = fixture.manifests.at(-1)!;
-      assert.equal((await Ownership.open(disk, '/data', random)).isOwn(newest), true);
-      assert.equal((await Ownership.open(disk, '/drill', random)).isOwn(newest), false);
-    }));
-
-  test('an exact copy of the data directory on another machine is not the owner', () =>
-    simulateBackup({}, async ({ primary, store }) => {
-      const restartOn = async (machine: string): Promise<string | undefined> => {
-        await primary.stop();
-        await replaceFileAtomically(primary.disk, '/etc/machine-id', Buffer.from(machine));
-        await primary.start();
-        await primary.sleep(3 * POINT_MS);
-        return backupProblem(primary);
-      };
-      await primary.disk.makeDirectory('/etc');
-      assert.equal(await restartOn('original'), undefined);
-      const puts = store.requests.put;
-      assert.match((await restartOn('drill'))!, /or machine/);
-      assert.equal(store.requests.put, puts);
-      assert.equal(await restartOn('original'), undefined);
-    }));
-
-  /** Returns a node with a snapshot of the running primary, whose topic `t` has the record `a`. */
-  async function createClone(fixture: BackupFixture, client: SimulatedClient): Promise<SimulatedCluster> {
-    await createTopic(client, 't');
-    await put(fixture.primary, 't', 'a');
-    await fixture.primary.sleep(2 * POINT_MS);
-    const clone = fixture.createNode(true);
-    await fixture.snapshotInto(clone);
-    return clone;
-  }
-
-  test('an up-to-date snapshot does not take the backup from the idle original, even if that stops', () =>
-    simulateBackup({}, async (fixture, client) => {
-      const { primary } = fixture;
-      const clone = await createClone(fixture, client);
-      const { manifests } = fixture;
-      await clone.start();
-      await put(clone, 't', 'drill');
-      await clone.sleep(TAKEOVER_MS);
-      assert.deepEqual(fixture.manifests, manifests);
-      assert.match((await backupProblem(clone))!, /not being backed up.*written by a running broker/);
-      assert.equal(await backupProblem(primary), undefined);
-      await primary.stop();
-      await clone.sleep(600_000);
-      await primary.start();
-      await put(primary, 't', 'b');
+      const { primary, store } = fixture;
       await primary.sleep(POINT_MS);
-      assert.deepEqual(await fixture.restoreValues('t'), ['a', 'b']);
-    }));
-
-  test('an idle original reports that a snapshot has taken the backup while it could not reach the store', () =>
-    simulateBackup({}, async (fixture, client) => {
-      const { primary } = fixture;
-      const clone = await createClone(fixture, client);
-      const reconnect = fixture.cutOffFromStore(primary);
-      await clone.start();
-      await put(clone, 't', 'clone');
-      await clone.sleep(90_000);
-      assert.match((await backupProblem(primary))!, /cut off/);
-      reconnect();
-      await primary.sleep(MAX_RETRY_DELAY_MS + POINT_MS);
-      assert.match((await backupProblem(primary))!, /not being backed up.*another data directory/);
-      await put(primary, 't', 'original');
-      await primary.sleep(2 * MAX_RETRY_DELAY_MS);
-      assert.equal(await backupProblem(clone), undefined);
-      assert.deepEqual(await fixture.restoreValues('t'), ['a', 'clone']);
-    }));
-
-  test('one of two brokers on the same stopped snapshot gets the backup, and the other reports that', () =>
-    simulateBackup({}, async (fixture, client) => {
-      await createTopic(client, 't');
-      await fixture.primary.stop();
-      const nodes = [fixture.primary, fixture.createNode(true)];
-      await fixture.snapshotInto(nodes[1]!);
-      await Promise.all(nodes.map((node) => node.start()));
-      await Promise.all(nodes.map((node, index) => put(node, 't', `node ${index}`)));
-      await fixture.primary.sleep(3 * POINT_MS);
-      const problems = await Promise.all(nodes.map(backupProblem));
-      const owner = problems.indexOf(undefined);
-      assert.match(problems[1 - owner]!, /not being backed up/);
-      assert.deepEqual(await fixture.restoreValues('t'), [`node ${owner}`]);
-    }));
-
-  test('only one of two nodes that start together gets an empty location', () =>
-    simulateBackup({}, async (fixture) => {
-      const second = fixture.createNode(true);
-      await second.start();
-      await second.sleep(3 * POINT_MS);
-      const problems = [await backupProblem(fixture.primary), await backupProblem(second)];
-      assert.equal(problems.filter((problem) => problem?.includes('another data directory')).length, 1);
-      assert(problems.includes(undefined));
+      const { metadata } = fixture.manifests.at(-1)!.point!;
+      await store.put(dataKey(1, { ...metadata, name: 'abc' }), [new Uint8Array(metadata.bytes)]);
+      await primary.sleep(HOUR_MS);
+      assert.deepEqual(listGenerations(fixture), [1]);
+      await store.remove([dataKey(1, metadata)]);
+      await primary.sleep(HOUR_MS);
+      assert.deepEqual(listGenerations(fixture), [1, 2]);
     }));
 });

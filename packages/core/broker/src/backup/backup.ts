@@ -1,17 +1,18 @@
 // The continuous backup of a broker process with the local engine (docs/decisions/continuous-backup.md).
 //
-//   check the ownership --> every interval: take a consistent point, and write one round of each generation
-//            ^                                        |
-//            +----------------------------------------+  hourly, and if another broker appears
+//   check the store --> every interval: take a consistent point, and write one round of each generation
+//          ^                                      |
+//          +--------------------------------------+  hourly, and if a manifest already exists
 //
-// The next generation starts when the current one is as old as the retention period, or consists mostly of
-// deleted records. The current one keeps getting points until the next one has its first.
+// The next generation starts when the current one is as old as the retention period, consists mostly of
+// deleted records, or is damaged. The current one keeps getting points until the next one has its first.
 //
 // Invariants:
 // - The backup never delays an append, retention or compaction, and stages nothing on the disk. It only keeps
 //   unread tombstones, in a fraction of the free space.
-// - No manifest is written and no generation is deleted unless this data directory wrote the newest manifest.
+// - A generation is continued only by the data directory and the history that wrote its last manifest.
 // - Every failure is retried, and shows in `status` until a round succeeds.
+import { isDeepStrictEqual } from 'node:util';
 import { CooperativeScheduler, sleep } from '@moldau/primitives';
 import {
   type Clock,
@@ -26,20 +27,43 @@ import type { BrokerConfig } from '../config/broker-config.ts';
 import type { BackupFacts } from '../instrumentation/health/health-report.ts';
 import type { Logger } from '../instrumentation/logger.ts';
 import type { BrokerCollection } from '../instrumentation/metrics/catalog.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
 import { type ConsistentPoint, takeConsistentPoint } from '../partition/consistent-point.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
 import type { PartitionLog } from '../storage/partition-log.ts';
-import { BackupStore, ignoreDamage } from './backup-store.ts';
-import { GenerationWriter, type RoundOutcome, type WriterContext } from './generation-writer.ts';
-import { BackupError, isDamage, type Manifest } from './manifest.ts';
+import { BackupAudit } from './backup-audit.ts';
+import { BackupCipher } from './backup-cipher.ts';
+import { BackupPoint } from './backup-point.ts';
+import { BackupStore, catchBackupError } from './backup-store.ts';
+import {
+  type BrokerState,
+  GenerationWriter,
+  type RoundOutcome,
+  type WriterContext,
+} from './generation-writer.ts';
+import {
+  BackupError,
+  damageError,
+  type Manifest,
+  manifestKey,
+  MAX_POINT_INTERVAL_MS,
+  type StoredManifest,
+} from './manifest.ts';
 import { Ownership } from './ownership.ts';
-import { Presence } from './presence.ts';
-import { encodeMetadata } from './stored-metadata.ts';
+import { Renewals } from './renewals.ts';
+import { readSecretFiles, type SecretFiles } from './stored-metadata.ts';
 import { TombstoneHolds } from './tombstone-holds.ts';
 
 const MIB = 1024 * 1024;
-const CHECK_INTERVAL_MS = 3_600_000;
+/** Leaves time to finish the check within an hour. */
+const CHECK_INTERVAL_MS = 59 * 60_000;
+/** An earlier generation with n times this many objects is listed at every nth check. It has no repair. */
+const EARLIER_OBJECTS_PER_CHECK = 5000;
+/** If the clock steps back further, a new generation starts, because points are ordered by time. */
+const MAX_CLOCK_STEP_MS = 60_000;
+const SECRETS_INTERVAL_MS = 30_000;
+const ID_BYTES = 12;
 const MAX_RETRY_DELAY_MS = 60_000;
 /** How long the next generation must fail before the health report says so. */
 const REPORTED_FAILURE_MS = 600_000;
@@ -53,6 +77,9 @@ const DEFAULT_LIMITS = {
   intervalMs: 5000,
   objectBytes: 8 * MIB,
   roundBytes: 128 * MIB,
+  smallRoundBytes: MIB / 2,
+  mergeFactor: 64,
+  checkpointEntries: 50_000,
   /** A generation is replaced when it has this much more than twice the size of the logs. */
   minWastedBytes: 1024 * MIB,
 };
@@ -62,7 +89,7 @@ export interface BackupOptions {
   readonly openStore: () => Promise<ObjectStore>;
   /** How far back a restore can go, in milliseconds. */
   readonly retentionMs: number;
-  /** The secret that encrypts password configs. Without it, they cannot be restored. */
+  /** The key that encrypts the backup. Without it, the backup has no passwords and no secret files. */
   readonly secret?: string | undefined;
   readonly limits?: Partial<typeof DEFAULT_LIMITS>;
 }
@@ -79,13 +106,17 @@ export interface BackupSources {
   readonly dir: string;
 }
 
-/**
- * Whether another running broker has the same tokens:
- * - `unknown`: the store has not been asked yet.
- * - `none`: there is none, or it did not respond.
- * - `running`: it has responded. This process leaves the backup alone, even if that broker stops.
- */
-type Duplicate = 'unknown' | 'none' | 'running';
+interface BackupContext extends WriterContext {
+  readonly store: BackupStore;
+  readonly audit: BackupAudit;
+}
+
+interface ReadSecrets {
+  readonly files: SecretFiles;
+  readonly imageVersion: number;
+  /** A monotonic time. */
+  readonly readMs: number;
+}
 
 interface NextFailure {
   readonly error: string;
@@ -104,22 +135,30 @@ export class Backup {
   readonly #closed = new AbortController();
   readonly #running: Promise<void>;
   readonly #holds = new TombstoneHolds((log) => this.#findFirstNeededTombstone(log));
-  #context: WriterContext | undefined;
-  #presence: Presence | undefined;
-  #duplicate: Duplicate = 'unknown';
-  #isForeign = false;
+  readonly #renewals = new Renewals();
+  /** The generations whose damage has been reported. */
+  readonly #damaged = new Set<number>();
+  /** The damage that no later full copy has repaired yet. */
+  #damage: { readonly generation: number; readonly message: string } | undefined;
+  #context: BackupContext | undefined;
+  #secrets: ReadSecrets | undefined;
+  #lastGeneration = 0;
+  #checks = 0;
   #isProbed = false;
   /** The generation that has the newest point, or else the first one. Undefined until the first check. */
   #current: GenerationWriter | undefined;
   #next: GenerationWriter | undefined;
   /** Set while the rounds of the next generation fail. Its times are monotonic. */
   #nextFailure: NextFailure | undefined;
-  /** This time and `#upToDateMs` are monotonic. */
+  /** This time and the following ones are monotonic. */
   #nextCheckMs = -Infinity;
   /** When the broker last had a state that the backup can restore. The startup, if that is unknown. */
   #upToDateMs: number;
-  #hasStoredPoint = false;
-  #isExpiring = false;
+  /** As `#upToDateMs`, but with the renewals. Undefined until this process has stored a point. */
+  #exactMs: number | undefined;
+  /** When a point is due even if nothing has changed. */
+  #pointDueMs = -Infinity;
+  #isAuditing = false;
   #error: string | undefined;
   #failures = 0;
   #uploadedBytes = 0;
@@ -139,7 +178,7 @@ export class Backup {
     return {
       ageMs: nowMs - this.#upToDateMs,
       hasPoint: hasPoint(this.#current?.head),
-      isForeign: this.#isForeign,
+      damage: this.#damage?.message,
       error: this.#error,
       fullCopyError:
         failure !== undefined && nowMs - failure.sinceMs > REPORTED_FAILURE_MS ? failure.error : undefined,
@@ -148,7 +187,20 @@ export class Backup {
 
   /** The age of the newest point, in ms. Undefined until this process has stored one. */
   get pointAgeMs(): number | undefined {
-    return this.#hasStoredPoint ? this.status.ageMs : undefined;
+    return this.#exactMs === undefined ? undefined : this.#sources.clock.monotonic() - this.#exactMs;
+  }
+
+  /**
+   * Returns the newest point whose metadata matches.
+   * @throws BackupError or ObjectStoreError
+   */
+  async findLastPoint(matches: (image: MetadataImage) => boolean): Promise<BackupPoint | undefined> {
+    if (this.#context === undefined || this.#current === undefined)
+      throw new BackupError(
+        'NO_POINT',
+        `The broker has not opened its backup. ${this.#error ?? 'Try again.'}`,
+      );
+    return await BackupPoint.findLast(this.#context.store, this.#context.backupId, matches);
   }
 
   collectMetrics(out: Pick<BrokerCollection, 'set'>): void {
@@ -164,10 +216,7 @@ export class Backup {
     this.#closing.abort();
     await Promise.race([this.#running, sleep(clock, CLOSE_TIMEOUT_MS, this.#closed.signal)]);
     this.#closed.abort();
-    this.#presence?.stopResponding();
     this.#context?.objects.close();
-    // Without the mark, the next startup only waits longer for its first point.
-    if (this.#duplicate === 'none') await this.#context!.ownership.markStopped().catch(() => {});
     if (this.#upToDateMs < startMs)
       logger.warn(
         { event: 'backup.incomplete', ageMs: Math.round(this.status.ageMs), reason: this.#error },
@@ -207,7 +256,8 @@ export class Backup {
     const space = await disk.space(dir).catch(() => undefined);
     if (space !== undefined) this.#holds.limitBytes = space.free * HELD_SPACE_FRACTION;
     this.#holds.releaseUnneeded();
-    if (clock.monotonic() >= this.#nextCheckMs) {
+    const head = this.#current?.head;
+    if (clock.monotonic() >= this.#nextCheckMs || (head !== undefined && !this.#isSameHistory(head))) {
       // Another check can be requested during this one.
       this.#nextCheckMs = clock.monotonic() + CHECK_INTERVAL_MS;
       await this.#check(context).catch((error: unknown) => {
@@ -216,10 +266,10 @@ export class Backup {
       });
     }
     const current = this.#current!;
-    const { outcome, point } = await this.#write(current);
+    const { outcome, point } = await this.#write(current, isLast);
     if (outcome !== 'complete' || isLast) return outcome;
     if (this.#next === undefined && this.#isNextGenerationDue(current.head!, point))
-      this.#next = new GenerationWriter(context, current.generation + 1);
+      this.#next = new GenerationWriter(context, ++this.#lastGeneration);
     if (this.#next !== undefined) return await this.#writeNext(this.#next);
     this.#nextFailure = undefined;
     return outcome;
@@ -230,7 +280,7 @@ export class Backup {
     const { clock } = this.#sources;
     if (clock.monotonic() < (this.#nextFailure?.retryMs ?? -Infinity)) return 'complete';
     try {
-      const { outcome } = await this.#write(next);
+      const { outcome } = await this.#write(next, false);
       this.#nextFailure = undefined;
       if (outcome !== 'complete') return outcome;
       this.#current = next;
@@ -245,23 +295,36 @@ export class Backup {
     return 'complete';
   }
 
-  async #write(writer: GenerationWriter): Promise<{ outcome: RoundOutcome; point: ConsistentPoint }> {
+  async #write(
+    writer: GenerationWriter,
+    isLast: boolean,
+  ): Promise<{ outcome: RoundOutcome; point: ConsistentPoint }> {
     const { clock, logger } = this.#sources;
-    const point = await this.#takePoint();
-    const isNewGeneration = writer.head === undefined;
+    const taken = await this.#takePoint();
     const takenMs = clock.monotonic();
+    const point: BrokerState = { ...taken, secrets: await this.#readSecrets(taken.image, isLast) };
+    const changes = takenMs < this.#pointDueMs ? writer.listChanges(point) : undefined;
+    // If this round fails, the next one must not take the inspected changes for renewals.
+    const dueMs = this.#pointDueMs;
+    if (writer === this.#current) this.#pointDueMs = -Infinity;
+    if (
+      changes !== undefined &&
+      (changes.length === 0 || (!isLast && (await this.#renewals.explain(changes))))
+    ) {
+      this.#pointDueMs = dueMs;
+      this.#markUpToDate(takenMs, changes.length === 0);
+      return { outcome: 'complete', point };
+    }
     const isFirstPoint = !hasPoint(writer.head);
     const outcome = await writer.write(point).catch((error: unknown) => {
       // The manifest is either an earlier attempt that seemed to fail, or that of another data directory.
       if (error instanceof ObjectStoreError && error.code === 'EXISTS') this.#nextCheckMs = -Infinity;
       throw error;
     });
-    // An operator can have emptied the store, so a new generation needs a new announcement.
-    if (isNewGeneration) this.#presence!.stopResponding();
-    if (!this.#closed.signal.aborted) this.#presence!.startResponding();
     if (outcome !== 'complete') return { outcome, point };
-    this.#upToDateMs = takenMs;
-    this.#hasStoredPoint = true;
+    if (writer.generation > (this.#damage?.generation ?? Infinity)) this.#damage = undefined;
+    this.#pointDueMs = takenMs + MAX_POINT_INTERVAL_MS - this.#limits.intervalMs / 2;
+    this.#markUpToDate(takenMs, true);
     if (isFirstPoint)
       logger.info(
         {
@@ -272,6 +335,25 @@ export class Backup {
         'backup has a new full copy',
       );
     return { outcome, point };
+  }
+
+  #markUpToDate(takenMs: number, isExact: boolean): void {
+    if (this.#damage !== undefined) return;
+    this.#upToDateMs = takenMs;
+    if (isExact) this.#exactMs = takenMs;
+  }
+
+  /** A key file is durable before the metadata change that needs it, so it is read after each change. */
+  async #readSecrets({ version: imageVersion }: MetadataImage, isLast: boolean): Promise<SecretFiles> {
+    const { disk, dir, clock } = this.#sources;
+    const last = this.#secrets;
+    const readMs = clock.monotonic();
+    if (!isLast && last?.imageVersion === imageVersion && readMs - last.readMs < SECRETS_INTERVAL_MS)
+      return last.files;
+    const read = this.#options.secret === undefined ? {} : await readSecretFiles(disk, dir);
+    const files = last !== undefined && isDeepStrictEqual(last.files, read) ? last.files : read;
+    this.#secrets = { files, imageVersion, readMs };
+    return files;
   }
 
   async #takePoint(): Promise<ConsistentPoint> {
@@ -288,156 +370,168 @@ export class Backup {
   }
 
   #findFirstNeededTombstone(log: PartitionLog): number {
-    if (this.#isForeign) return Infinity;
     if (this.#sources.partitions.get(log.id.topicId, log.id.partition)?.log !== log) return Infinity;
     const writers = [this.#current, this.#next];
     return Math.min(...writers.map((writer) => writer?.findFirstNeededTombstone(log) ?? Infinity));
   }
 
-  #isNextGenerationDue({ point, totalBytes }: Manifest, { partitions, timeMs }: ConsistentPoint): boolean {
-    const { firstTimeMs } = point!;
-    // A generation with a single point has nothing that could expire.
-    if (point!.timeMs > firstTimeMs && timeMs - firstTimeMs >= this.#options.retentionMs) return true;
+  #isNextGenerationDue(
+    { point, totalBytes, inventory }: Manifest,
+    { partitions, timeMs }: ConsistentPoint,
+  ): boolean {
+    const { firstTimeMs, changedMs } = point!;
+    if (this.#damage !== undefined || timeMs < point!.timeMs - MAX_CLOCK_STEP_MS) return true;
+    // Without a change, only the manifests could expire. That is not worth a copy of larger logs.
+    const hasWaste = changedMs > firstTimeMs || inventory.bytes > 2 * totalBytes + MIB;
+    if (hasWaste && timeMs - firstTimeMs >= this.#options.retentionMs) return true;
     const logBytes = partitions.reduce((sum, { partition }) => sum + partition.log.sizeInBytes, 0);
     return totalBytes > 2 * logBytes + this.#limits.minWastedBytes;
   }
 
-  async #open(): Promise<WriterContext> {
+  async #open(): Promise<BackupContext> {
     const { disk, dir, clock, random, staticConfig } = this.#sources;
     const { enabled, topic } = staticConfig.schemaRegistry;
-    const scheduler = new CooperativeScheduler(clock);
+    const ownership = await Ownership.open(disk, dir, random);
+    const objects = await this.#options.openStore();
+    const cipher = new BackupCipher(this.#options.secret, random);
+    const store = new BackupStore(objects, cipher);
     return {
-      ownership: await Ownership.open(disk, dir, random),
+      ...this.#limits,
+      backupId: Buffer.from(random.bytes(ID_BYTES)).toString('hex'),
+      ownership,
       holds: this.#holds,
-      objects: await this.#options.openStore(),
+      objects,
+      cipher,
+      store,
+      audit: new BackupAudit(store),
       random,
-      scheduler,
+      scheduler: new CooperativeScheduler(clock),
       signal: this.#closed.signal,
-      objectBytes: this.#limits.objectBytes,
-      roundBytes: this.#limits.roundBytes,
       spareBuffers: [],
       schemasTopic: enabled ? topic : null,
-      encodeMetadata: (image) => encodeMetadata(image, { secret: this.#options.secret, random }, scheduler),
       onUploaded: (bytes) => void (this.#uploadedBytes += bytes),
     };
   }
 
-  /** Compares the writers with the store, and starts deleting the expired generations. */
-  async #check(context: WriterContext): Promise<void> {
+  /** Compares the writers with the store, and starts the audit. */
+  async #check(context: BackupContext): Promise<void> {
     const { clock, random } = this.#sources;
-    const store = new BackupStore(context.objects);
-    const presence = (this.#presence ??= new Presence({
-      objects: context.objects,
-      clock,
-      intervalMs: this.#limits.intervalMs,
-      onContested: () => void (this.#nextCheckMs = -Infinity),
-    }));
-    let [current, next] = await this.#findWriters(store, context);
+    const heads = await this.#readHeads(context);
     if (!this.#isProbed) await probeObjectStore(context.objects, { clock, random });
     this.#isProbed = true;
+    const [current, next] = await this.#findWriters(context, heads);
     const point = current.head?.point ?? null;
     if (this.#current === undefined && point !== null)
       this.#upToDateMs = clock.monotonic() - Math.max(0, clock.now() - point.timeMs);
-    if (this.#duplicate === 'unknown' && current.head !== undefined && !context.ownership.wasStopped) {
-      this.#duplicate = (await presence.isOwnerRunning(this.#closing.signal)) ? 'running' : 'none';
-      [current, next] = await this.#findWriters(store, context);
-    }
-    this.#duplicate = 'none';
-    this.#isForeign = false;
+    context.backupId = (current.head ?? heads[0])?.backupId ?? context.backupId;
     this.#current = current;
     this.#next = next;
-    if (!this.#isExpiring) void this.#expire(store);
+    if (!this.#isAuditing) void this.#audit(context, heads);
+  }
+
+  /** Returns the valid last manifests of the generations, oldest first. */
+  async #readHeads({ store }: BackupContext): Promise<StoredManifest[]> {
+    const heads: StoredManifest[] = [];
+    for (const generation of (await store.listGenerations()).reverse()) {
+      this.#lastGeneration = Math.max(this.#lastGeneration, generation);
+      const head = await store.readHead(generation).catch(catchBackupError);
+      if (head === undefined) continue;
+      if (!(head instanceof BackupError)) heads.unshift(head);
+      else if (heads.length === 0 && head.code !== 'DAMAGED') throw head;
+      else this.#reportDamage(generation, head, !heads.some(hasPoint));
+    }
+    for (const written of [this.#current?.head, this.#next?.head]) {
+      if (written === undefined) continue;
+      const { generation, sequence } = written;
+      if (!heads.some((head) => head.generation === generation && head.sequence >= sequence))
+        this.#reportDamage(generation, damageError(manifestKey(generation, sequence), 'is missing'), true);
+    }
+    return heads;
   }
 
   /** Returns the writer of the current generation, and that of the next one if it has been started. */
   async #findWriters(
-    store: BackupStore,
-    context: WriterContext,
+    context: BackupContext,
+    heads: readonly StoredManifest[],
   ): Promise<[current: GenerationWriter, next?: GenerationWriter | undefined]> {
-    let newest: Awaited<ReturnType<BackupStore['readHead']>>;
-    for (const generation of (await store.listGenerations()).reverse()) {
-      newest = await store.readHead(generation).catch((error: unknown) => {
-        throw isDamage(error)
-          ? notOwnerError(context, `has a damaged last manifest. ${error.message}`)
-          : error;
-      });
-      if (newest !== undefined) break;
-    }
-    if (newest === undefined) return [this.#findNewWriter(1) ?? new GenerationWriter(context, 1)];
-    if (this.#duplicate === 'running')
-      throw notOwnerError(
-        context,
-        'is written by a running broker, of whose data directory this one is a copy.',
-      );
-    if (!context.ownership.isOwn(newest.manifest))
-      throw notOwnerError(
-        context,
-        'was written from another data directory, path or machine, so this broker leaves it alone.',
-      );
-    const { generation } = newest.manifest;
-    const writer = await this.#resume(store, context, newest);
-    const next = this.#findNewWriter(generation + 1);
-    if (writer === undefined) return [next ?? new GenerationWriter(context, generation + 1)];
-    if (hasPoint(writer.head)) return [writer, next];
-    const older = await store.readHead(generation - 1).catch(ignoreDamage);
-    const isUsable =
-      older !== undefined && hasPoint(older.manifest) && context.ownership.isOwn(older.manifest);
-    const olderWriter = isUsable ? await this.#resume(store, context, older) : undefined;
-    return olderWriter === undefined ? [writer] : [olderWriter, writer];
-  }
-
-  /** A writer without a manifest is kept, because another one would upload its first round again. */
-  #findNewWriter(generation: number): GenerationWriter | undefined {
-    return [this.#current, this.#next].find(
-      (writer) => writer?.generation === generation && writer.head === undefined,
+    const newest = heads.at(-1);
+    const writer = await this.#resume(context, newest);
+    // A writer without a manifest is kept, because another one would upload its first round again.
+    const unused = [this.#current, this.#next].find(
+      (each) =>
+        each?.head === undefined &&
+        each?.generation === this.#lastGeneration &&
+        each.generation !== newest?.generation,
     );
+    if (writer === undefined) return [unused ?? new GenerationWriter(context, ++this.#lastGeneration)];
+    if (hasPoint(writer.head)) return [writer, unused];
+    const older = hasPoint(heads.at(-2)) ? await this.#resume(context, heads.at(-2)) : undefined;
+    return older === undefined ? [writer] : [older, writer];
   }
 
-  /** Returns undefined if the generation is damaged. */
+  /** Returns undefined if this broker cannot continue the generation. */
   async #resume(
-    store: BackupStore,
-    context: WriterContext,
-    { manifest, hasGaps }: { readonly manifest: Manifest; readonly hasGaps: boolean },
+    context: BackupContext,
+    head: StoredManifest | undefined,
   ): Promise<GenerationWriter | undefined> {
-    const { generation, sequence } = manifest;
-    if (!hasGaps) {
-      const known = [this.#current, this.#next].find((writer) => writer?.head?.token === manifest.token);
-      if (known !== undefined) return known;
-      const state = await store.readState(generation, sequence).catch(ignoreDamage);
-      if (state !== undefined) return new GenerationWriter(context, generation, state);
-    }
-    this.#sources.logger.warn(
-      { event: 'backup.damaged', generation },
-      'backup has missing or invalid manifests, starting a new full copy',
+    if (head === undefined || this.#damaged.has(head.generation)) return undefined;
+    if (!context.ownership.isOwn(head) || !this.#isSameHistory(head)) return undefined;
+    const known = [this.#current, this.#next].find(
+      (writer) => writer?.head?.link.digest === head.link.digest,
     );
+    if (known !== undefined) return known;
+    const state = await context.store.readState(head).catch(catchBackupError);
+    if (!(state instanceof BackupError)) return new GenerationWriter(context, head.generation, state);
+    this.#reportDamage(head.generation, state, true);
     return undefined;
   }
 
-  async #expire(store: BackupStore): Promise<void> {
+  #isSameHistory({ ownerEpoch }: Manifest): boolean {
+    return ownerEpoch === this.#sources.metadata.image.ownerEpoch;
+  }
+
+  /** Looks for missing objects, and deletes the expired generations. The points continue meanwhile. */
+  async #audit({ audit, backupId }: BackupContext, heads: readonly StoredManifest[]): Promise<void> {
     const { clock, logger } = this.#sources;
-    this.#isExpiring = true;
+    this.#isAuditing = true;
+    this.#checks += 1;
     try {
-      const generations = await store.expire(expiryNow(clock) - this.#options.retentionMs);
+      for (const head of heads.toReversed()) {
+        const { generation, inventory } = head;
+        const isWritten = generation >= this.#current!.generation;
+        const isDue =
+          isWritten || this.#checks % Math.ceil(inventory.count / EARLIER_OBJECTS_PER_CHECK) === 0;
+        const damage = isDue && !this.#damaged.has(generation) ? await audit.findDamage(head) : undefined;
+        if (damage !== undefined) this.#reportDamage(generation, damage, isWritten);
+      }
+      const generations = await audit.expire(backupId, expiryNow(clock) - this.#options.retentionMs);
       if (generations.length > 0)
         logger.info({ event: 'backup.expired', generations }, 'deleted expired generations of the backup');
     } catch (err) {
       if (this.#closed.signal.aborted) return;
       this.#failures += 1;
-      logger.warn({ event: 'backup.expiry_failed', err }, 'cannot delete expired generations, will retry');
+      logger.warn({ event: 'backup.audit_failed', err }, 'cannot check or expire the backup, will retry');
     } finally {
-      this.#isExpiring = false;
+      this.#isAuditing = false;
     }
+  }
+
+  /** @param needsRepair false if a later generation has the newest point */
+  #reportDamage(generation: number, { message }: BackupError, needsRepair: boolean): void {
+    if (this.#damaged.has(generation)) return;
+    this.#damaged.add(generation);
+    this.#failures += 1;
+    if (needsRepair && generation > (this.#damage?.generation ?? 0)) this.#damage = { generation, message };
+    this.#sources.logger.warn(
+      { event: 'backup.damaged', generation, reason: message, needsRepair },
+      'backup has a missing or invalid object',
+    );
   }
 
   #reportFailure(err: unknown): void {
     if (this.#closed.signal.aborted) return;
     this.#failures += 1;
-    const isNewlyForeign = !this.#isForeign && err instanceof BackupError && err.code === 'NOT_OWNER';
-    if (isNewlyForeign) {
-      this.#isForeign = true;
-      this.#presence?.stopResponding();
-    }
-    if (this.#error === undefined || isNewlyForeign)
+    if (this.#error === undefined)
       this.#sources.logger.warn({ event: 'backup.failed', err }, 'backup failed, will retry');
     this.#error = (err as Error).message;
   }
@@ -445,9 +539,3 @@ export class Backup {
 
 const hasPoint = (manifest: Manifest | undefined): boolean =>
   manifest !== undefined && manifest.point !== null;
-
-const notOwnerError = ({ objects }: WriterContext, problem: string): BackupError =>
-  new BackupError(
-    'NOT_OWNER',
-    `The backup in ${objects.name} ${problem} Pass an empty prefix or directory to --backup.`,
-  );

@@ -5,17 +5,25 @@
 // - At most MAX_CONCURRENT_UPLOADS + 1 buffers exist. Later rounds reuse them.
 // - After a failure, no further upload starts.
 // - `discard` deletes only the objects of this round, whose names are random.
-import { crc32c } from '@moldau/protocol/records';
-import type { ObjectStore, Random } from '@moldau/runtime';
+import type { ObjectStore, Random, StoredObject } from '@moldau/runtime';
 import type { LogSlice } from '../storage/partition-log.ts';
+import type { BackupCipher } from './backup-cipher.ts';
 import { checkObjectSize } from './backup-store.ts';
-import { type Chunk, dataKey, type DataObject, MAX_OBJECT_BYTES, type RecordsObject } from './manifest.ts';
+import {
+  type Chunk,
+  type ChunkedBatches,
+  dataKey,
+  type DataObject,
+  MAX_OBJECT_BYTES,
+  type RecordsObject,
+} from './manifest.ts';
 
 const MAX_CONCURRENT_UPLOADS = 2;
-const NAME_BYTES = 8;
+const NAME_BYTES = 12;
 
 export interface UploadContext {
   readonly objects: ObjectStore;
+  readonly cipher: BackupCipher;
   readonly random: Random;
   readonly signal: AbortSignal;
   readonly objectBytes: number;
@@ -33,12 +41,13 @@ interface OpenObject {
 export class DataUploads {
   /** The bytes that have been added so far. */
   bytes = 0;
+  /** The objects whose upload has started. */
+  readonly started: StoredObject[] = [];
   readonly #context: UploadContext;
   readonly #generation: number;
   readonly #sequence: number;
   readonly #objects: RecordsObject[] = [];
   readonly #running: Promise<void>[] = [];
-  readonly #startedKeys: string[] = [];
   #hasStoredObject = false;
   #open: OpenObject | undefined;
 
@@ -48,8 +57,12 @@ export class DataUploads {
     this.#sequence = sequence;
   }
 
-  /** Adds batches of the partition `key`, which end before `endOffset`. */
-  async addBatches(key: string, slice: LogSlice, endOffset: number): Promise<void> {
+  /** Adds batches of a partition's copy, which end before `endOffset`. */
+  async addBatches(
+    { key, since }: Pick<Chunk, 'key' | 'since'>,
+    slice: LogSlice,
+    endOffset: number,
+  ): Promise<void> {
     if (this.#open !== undefined && this.#open.bytes + slice.byteLength > this.#open.buffer.length)
       await this.#uploadOpenObject();
     const open = (this.#open ??= { buffer: this.#takeBuffer(slice.byteLength), chunks: [], bytes: 0 });
@@ -58,14 +71,34 @@ export class DataUploads {
       open.bytes += buffer.length;
     }
     const earlier = open.chunks.at(-1)?.key === key ? open.chunks.pop() : undefined;
-    open.chunks.push({ key, bytes: (earlier?.bytes ?? 0) + slice.byteLength, endOffset });
+    open.chunks.push({ key, since, bytes: (earlier?.bytes ?? 0) + slice.byteLength, endOffset });
     this.bytes += slice.byteLength;
   }
 
   async addMetadata(content: Uint8Array): Promise<DataObject> {
-    checkObjectSize('metadata', content.length, MAX_OBJECT_BYTES);
     this.bytes += content.length;
     return await this.#startUpload(content, () => {});
+  }
+
+  /** The number of chunks that have been added. */
+  get chunkCount(): number {
+    return this.#objects.reduce((sum, { chunks }) => sum + chunks.length, this.#open?.chunks.length ?? 0);
+  }
+
+  /** Returns the round's batches instead of uploading them, unless they have more than `maxBytes`. */
+  takeSmallRound(maxBytes: number): ChunkedBatches | undefined {
+    if (this.#objects.length > 0) return undefined;
+    if (this.#open === undefined) return { chunks: [], batches: new Uint8Array() };
+    const { buffer, bytes, chunks } = this.#open;
+    if (bytes > maxBytes) return undefined;
+    this.#open = undefined;
+    if (buffer.length === this.#context.objectBytes) this.#context.spareBuffers.push(buffer);
+    return { chunks, batches: new Uint8Array(buffer.subarray(0, bytes)) };
+  }
+
+  /** Uploads the batches of small rounds, which precede all other objects of this round. */
+  async addEarlierBatches({ chunks, batches }: ChunkedBatches): Promise<void> {
+    if (chunks.length > 0) this.#objects.unshift({ ...(await this.#startUpload(batches, () => {})), chunks });
   }
 
   /** Resolves to the objects with batches, once all objects are stored. */
@@ -77,7 +110,7 @@ export class DataUploads {
 
   /** Resolves to false if an object has been deleted since its upload. */
   async areStored(): Promise<boolean> {
-    for (const key of this.#startedKeys)
+    for (const { key } of this.started)
       if ((await this.#context.objects.list(key)).length === 0) return false;
     return true;
   }
@@ -89,13 +122,13 @@ export class DataUploads {
     const { objects, signal } = this.#context;
     await Promise.allSettled(this.#running);
     // If no upload has succeeded, the store is probably down. What remains expires with the generation.
-    if (this.#hasStoredObject && !signal.aborted) await objects.remove(this.#startedKeys).catch(() => {});
+    if (this.#hasStoredObject && !signal.aborted)
+      await objects.remove(this.started.map(({ key }) => key)).catch(() => {});
   }
 
   #takeBuffer(minBytes: number): Uint8Array {
     const { objectBytes, spareBuffers } = this.#context;
     if (minBytes <= objectBytes) return spareBuffers.pop() ?? Buffer.allocUnsafeSlow(objectBytes);
-    checkObjectSize('a batch', minBytes, MAX_OBJECT_BYTES);
     return Buffer.allocUnsafeSlow(minBytes);
   }
 
@@ -111,15 +144,18 @@ export class DataUploads {
   }
 
   async #startUpload(content: Uint8Array, onSettled: () => void): Promise<DataObject> {
-    const { objects, random, signal } = this.#context;
+    const { objects, cipher, random, signal } = this.#context;
     if (this.#running.length === MAX_CONCURRENT_UPLOADS) await this.#running.shift();
     const name = Buffer.from(random.bytes(NAME_BYTES)).toString('hex');
-    const object = { sequence: this.#sequence, name, bytes: content.length, crc: crc32c(content) };
-    const key = dataKey(this.#generation, object);
-    this.#startedKeys.push(key);
-    const upload = objects.put(key, [content], { signal }).then(() => void (this.#hasStoredObject = true));
+    const sequence = this.#sequence;
+    const key = dataKey(this.#generation, { sequence, name });
+    const body = cipher.seal(key, content);
+    const bytes = body.reduce((sum, { length }) => sum + length, 0);
+    checkObjectSize('a batch or metadata', bytes, MAX_OBJECT_BYTES);
+    this.started.push({ key, bytes });
+    const upload = objects.put(key, body, { signal }).then(() => void (this.#hasStoredObject = true));
     upload.then(onSettled, onSettled);
     this.#running.push(upload);
-    return object;
+    return { sequence, name, bytes };
   }
 }

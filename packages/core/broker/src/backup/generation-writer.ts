@@ -15,7 +15,6 @@
 // - A copy is continued only if the log has the copy's last batch and all tombstones after it.
 import type { CooperativeScheduler } from '@moldau/primitives';
 import { batchCrc, batchLastOffset, batchLeaderEpoch, batchPositions } from '@moldau/protocol/records';
-import type { MetadataImage } from '../metadata-image/image.ts';
 import {
   type ConsistentPoint,
   mayLackTombstones,
@@ -25,27 +24,34 @@ import {
 import { type LogSlice, partitionIdKey, type PartitionLog } from '../storage/partition-log.ts';
 import { checkObjectSize, type GenerationState } from './backup-store.ts';
 import { DataUploads, type UploadContext } from './data-uploads.ts';
+import { type ChainLimits, ManifestChain } from './manifest-chain.ts';
 import {
-  CHECKPOINT_INTERVAL,
+  addToInventory,
+  digestManifest,
+  EMPTY_INVENTORY,
   encodeManifest,
   type Manifest,
   manifestKey,
   MAX_MANIFEST_BYTES,
   type PartitionCopy,
+  type StoredManifest,
   type StoredPoint,
+  sumBytes,
 } from './manifest.ts';
 import type { Ownership } from './ownership.ts';
+import { encodeMetadata, type SecretFiles } from './stored-metadata.ts';
 import type { TombstoneHolds } from './tombstone-holds.ts';
 
 const READ_BYTES = 1024 * 1024;
 
-export interface WriterContext extends UploadContext {
+export interface WriterContext extends UploadContext, ChainLimits {
+  /** For a new generation. It changes if the store turns out to have a backup. */
+  backupId: string;
   readonly ownership: Ownership;
   readonly holds: TombstoneHolds;
   readonly scheduler: CooperativeScheduler;
   readonly roundBytes: number;
   readonly schemasTopic: string | null;
-  encodeMetadata(image: MetadataImage): Promise<Uint8Array>;
   onUploaded(bytes: number): void;
 }
 
@@ -55,6 +61,17 @@ export interface WriterContext extends UploadContext {
  * - `overtaken`: deletion or compaction has changed records of the point before they were read.
  */
 export type RoundOutcome = 'complete' | 'more' | 'overtaken';
+
+export interface BrokerState extends ConsistentPoint {
+  /** The same object for as long as no file changes. */
+  readonly secrets: SecretFiles;
+}
+
+/** What the metadata object of a point was made from. */
+interface MetadataSource {
+  readonly imageVersion: number;
+  readonly secrets: SecretFiles;
+}
 
 interface TrackedCopy {
   readonly copy: PartitionCopy;
@@ -73,11 +90,11 @@ interface Round {
 
 /** A round whose objects are stored. */
 interface UploadedRound extends Round {
-  readonly manifest: Manifest;
-  readonly content: Uint8Array;
-  /** The copies in the manifest. */
+  readonly manifest: StoredManifest;
+  readonly body: readonly Uint8Array[];
+  /** The copies that have changed, or all copies of a checkpoint. */
   readonly listed: ReadonlyMap<string, TrackedCopy>;
-  readonly imageVersion: number;
+  readonly source: MetadataSource;
 }
 
 export class GenerationWriter {
@@ -86,9 +103,9 @@ export class GenerationWriter {
   readonly #copies = new Map<string, TrackedCopy>();
   /** The `cleanedAtStart` of the copies that the latest round has started. */
   readonly #started = new Map<PartitionLog, number>();
-  #head: Manifest | undefined;
-  /** The version of the newest point's image. Undefined until this writer has stored a point. */
-  #imageVersion: number | undefined;
+  readonly #chain: ManifestChain;
+  /** That of the newest point. Undefined until this writer has stored a point. */
+  #source: MetadataSource | undefined;
   /** The round whose manifest was sent, but is not known to be stored. */
   #unconfirmed: UploadedRound | undefined;
 
@@ -96,14 +113,20 @@ export class GenerationWriter {
   constructor(context: WriterContext, generation: number, state?: GenerationState) {
     this.#context = context;
     this.generation = generation;
-    this.#head = state?.manifest;
+    this.#chain = new ManifestChain(context, state?.recent ?? []);
     for (const [key, copy] of state?.copies ?? [])
       this.#copies.set(key, { copy, log: undefined, cleanedAtStart: 0 });
   }
 
   /** The last manifest that is known to be stored. */
-  get head(): Manifest | undefined {
-    return this.#head;
+  get head(): StoredManifest | undefined {
+    return this.#chain.head;
+  }
+
+  /** Returns the partitions that differ from the newest point, or undefined if more than partitions do. */
+  listChanges(point: BrokerState): PartitionPoint[] | undefined {
+    const isAtPoint = this.#unconfirmed === undefined && this.head?.point?.sequence === this.head?.sequence;
+    return isAtPoint && this.#hasMetadata(point) ? this.#listChanged(point) : undefined;
   }
 
   /** Returns the offset from which this generation needs the tombstones of the log, or Infinity. */
@@ -115,16 +138,16 @@ export class GenerationWriter {
   }
 
   /**
-   * Runs one round. It makes no request if the generation already has the point's state.
+   * Runs one round.
    * @throws ObjectStoreError, LogError, DiskError or BackupError
    */
-  async write(point: ConsistentPoint): Promise<RoundOutcome> {
+  async write(point: BrokerState): Promise<RoundOutcome> {
     // An operator can have emptied the store while the manifest was failing.
     if (this.#unconfirmed !== undefined && (await this.#unconfirmed.uploads.areStored()))
       await this.#storeManifest(this.#unconfirmed);
     this.#unconfirmed = undefined;
     this.#started.clear();
-    const sequence = this.#head === undefined ? 0 : this.#head.sequence + 1;
+    const sequence = this.head === undefined ? 0 : this.head.sequence + 1;
     const uploads = new DataUploads(this.#context, this.generation, sequence);
     const round: Round = { sequence, uploads, updates: new Map(), outcome: 'complete' };
     try {
@@ -158,7 +181,7 @@ export class GenerationWriter {
     const { startOffset } = point;
     const { log } = point.partition;
     const key = partitionIdKey(log.id);
-    const { copy, cleanedAtStart } = (await this.#findContinuableCopy(point)) ?? {
+    const { copy, cleanedAtStart }: Omit<TrackedCopy, 'log'> = (await this.#findContinuableCopy(point)) ?? {
       copy: { key, since: round.sequence, startOffset, endOffset: startOffset, lastCrc: 0, lastEpoch: 0 },
       cleanedAtStart: log.cleanedTo ?? 0,
     };
@@ -180,7 +203,7 @@ export class GenerationWriter {
       lastCrc = last?.crc ?? lastCrc;
       lastEpoch = last?.epoch ?? lastEpoch;
       try {
-        if (last !== undefined) await round.uploads.addBatches(key, read.slice, endOffset);
+        if (last !== undefined) await round.uploads.addBatches(copy, read.slice, endOffset);
       } finally {
         release(read.slice);
       }
@@ -207,53 +230,83 @@ export class GenerationWriter {
     return { copy, log, cleanedAtStart: 0 };
   }
 
-  async #commit(point: ConsistentPoint, round: Round): Promise<void> {
+  async #commit(point: BrokerState, round: Round): Promise<void> {
     const { sequence, uploads, updates, outcome } = round;
-    const hasPoint = this.#head !== undefined && this.#head.point?.sequence === this.#head.sequence;
-    if (updates.size === 0 && hasPoint && this.#imageVersion === point.image.version) return;
-    const storedPoint = outcome === 'complete' ? await this.#storePoint(point, round) : this.#head?.point;
-    const objects = await uploads.finish();
-    const isCheckpoint = sequence % CHECKPOINT_INTERVAL === 0;
-    const listed = isCheckpoint ? this.#listAllCopies(point, updates) : updates;
-    const { ownership, signal } = this.#context;
-    signal.throwIfAborted();
-    const manifest: Manifest = {
-      generation: this.generation,
+    const { generation, head } = this;
+    const { ownership, signal, cipher } = this.#context;
+    const storedPoint = outcome === 'complete' ? await this.#storePoint(point, round) : head?.point;
+    const plan = this.#chain.plan({
       sequence,
-      token: await ownership.claim(this.generation, this.#head),
-      totalBytes: (this.#head?.totalBytes ?? 0) + uploads.bytes,
+      partitions: this.#copies.size,
+      entries: updates.size + uploads.chunkCount,
+      small: uploads.takeSmallRound(this.#context.smallRoundBytes),
+    });
+    await uploads.addEarlierBatches(plan.spilled);
+    const objects = [...plan.objects, ...(await uploads.finish())];
+    const listed = plan.isCheckpoint ? this.#listAllCopies(point, updates) : updates;
+    const earlier =
+      head &&
+      addToInventory(head.inventory, { key: manifestKey(generation, head.sequence), bytes: head.link.bytes });
+    signal.throwIfAborted();
+    const fields: Manifest = {
+      backupId: head?.backupId ?? this.#context.backupId,
+      location: this.#context.objects.name,
+      ownerEpoch: head?.ownerEpoch ?? point.image.ownerEpoch,
+      generation,
+      sequence,
+      token: await ownership.claim(generation, head),
+      parent: plan.parent,
+      isCheckpoint: plan.isCheckpoint,
+      inventory: uploads.started.reduce(addToInventory, earlier ?? EMPTY_INVENTORY),
+      totalBytes: (head?.totalBytes ?? 0) + uploads.bytes,
       point: storedPoint ?? null,
-      copies: Array.from(listed.values(), ({ copy }) => copy),
+      copies: [
+        ...plan.copies.filter(({ key }) => !listed.has(key)),
+        ...listed.values().map(({ copy }) => copy),
+      ],
       objects,
+      chunks: plan.embedded.chunks,
     };
-    const content = encodeManifest(manifest);
-    checkObjectSize('a manifest', content.length, MAX_MANIFEST_BYTES);
-    await this.#storeManifest({ ...round, manifest, content, listed, imageVersion: point.image.version });
+    const { batches } = plan.embedded;
+    const content = encodeManifest(fields, batches);
+    const body = cipher.seal(manifestKey(generation, sequence), content);
+    const bytes = body.reduce((sum, { length }) => sum + length, 0);
+    checkObjectSize('a manifest', bytes, MAX_MANIFEST_BYTES);
+    const manifest = { ...fields, batches, link: { sequence, bytes, digest: digestManifest(content) } };
+    const source = { imageVersion: point.image.version, secrets: point.secrets };
+    await this.#storeManifest({ ...round, manifest, body, listed, source });
   }
 
   async #storeManifest(round: UploadedRound): Promise<void> {
-    const { sequence, uploads, outcome, manifest, content, listed, imageVersion } = round;
+    const { sequence, uploads, outcome, manifest, body, listed, source } = round;
     const { objects, signal } = this.#context;
     this.#unconfirmed = round;
-    await objects.put(manifestKey(this.generation, sequence), [content], { ifAbsent: true, signal });
+    await objects.put(manifestKey(this.generation, sequence), body, { ifAbsent: true, signal });
     this.#unconfirmed = undefined;
-    this.#head = manifest;
-    if (outcome === 'complete') this.#imageVersion = imageVersion;
-    if (sequence % CHECKPOINT_INTERVAL === 0) this.#copies.clear();
+    this.#chain.add(manifest);
+    if (outcome === 'complete') this.#source = source;
+    if (manifest.isCheckpoint) this.#copies.clear();
     for (const [partitionKey, tracked] of listed) this.#copies.set(partitionKey, tracked);
-    this.#context.onUploaded(uploads.bytes + content.length);
+    this.#context.onUploaded(sumBytes(uploads.started) + manifest.link.bytes);
   }
 
-  async #storePoint({ image, timeMs }: ConsistentPoint, { sequence, uploads }: Round): Promise<StoredPoint> {
-    const previous = this.#head?.point;
-    const unchanged = this.#imageVersion === image.version ? previous?.metadata : undefined;
+  async #storePoint(point: BrokerState, { sequence, uploads }: Round): Promise<StoredPoint> {
+    const { cipher, scheduler, schemasTopic } = this.#context;
+    const previous = this.head?.point;
+    const unchanged = this.#hasMetadata(point) ? previous?.metadata : undefined;
+    const timeMs = Math.max(point.timeMs, previous?.timeMs ?? 0);
     return {
       sequence,
       timeMs,
       firstTimeMs: previous?.firstTimeMs ?? timeMs,
-      metadata: unchanged ?? (await uploads.addMetadata(await this.#context.encodeMetadata(image))),
-      schemasTopic: this.#context.schemasTopic,
+      changedMs: this.listChanges(point)?.length === 0 ? previous!.changedMs : timeMs,
+      metadata: unchanged ?? (await uploads.addMetadata(await encodeMetadata(point, cipher, scheduler))),
+      schemasTopic,
     };
+  }
+
+  #hasMetadata({ image, secrets }: BrokerState): boolean {
+    return this.#source?.imageVersion === image.version && this.#source.secrets === secrets;
   }
 
   /** Omits the copies of deleted topics. */

@@ -1,17 +1,18 @@
-// The format of a backup. A generation is a full copy and the increments after it. It is a sequence of
-// manifests, each of which lists the data objects that one upload round has added.
+// The format of a backup. A generation is a full copy and the increments after it. Each upload round adds a
+// manifest, which describes the changes since its parent (manifest-chain.ts). All objects are sealed
+// (backup-cipher.ts).
 //
-//   generations/000001/manifests/0000000/042       moldau-backup 2 <CRC-32C of the rest, 8 hex digits>\n JSON
+//   generations/000001/manifests/0000000/042       JSON \n the batches of a small round
 //   generations/000001/data/0000000/042-<name>     record batches in wire format, or a metadata snapshot
 //
 // Invariants:
 // - A manifest is written once, after all objects that it lists. A generation needs no object of another one.
-// - A manifest whose sequence is a multiple of CHECKPOINT_INTERVAL lists all partition copies. The others
-//   list only those that have changed.
+// - A manifest names its parent by a hash, and its data objects by random names. With a key, no object of
+//   another backup or history can therefore take their place.
 // - `decodeManifest` checks the type and the range of every field, because a backup is untrusted input.
-import { crc32c } from '@moldau/protocol/records';
+import { hash } from 'node:crypto';
+import type { StoredObject } from '@moldau/runtime';
 
-export const CHECKPOINT_INTERVAL = 256;
 export const MAX_MANIFEST_BYTES = 64 * 1024 * 1024;
 /** Only an object with a single large batch or the metadata comes close to this size. */
 export const MAX_OBJECT_BYTES = 256 * 1024 * 1024;
@@ -19,30 +20,73 @@ export const MAX_OBJECT_BYTES = 256 * 1024 * 1024;
 const MAX_OFFSET = 2 ** 48;
 /** The highest time that a Date can hold. */
 const MAX_TIME_MS = 8.64e15;
-const FORMAT = 2;
-const FIRST_LINE = /^moldau-backup (\d{1,9}) ([0-9a-f]{8})$/;
-const FIRST_LINE_MAX_BYTES = 40;
+/** The longest time between two points of a running broker. A longer silence is therefore suspicious. */
+export const MAX_POINT_INTERVAL_MS = 120_000;
+export const EMPTY_INVENTORY: Inventory = { count: 0, bytes: 0, checksum: 0 };
 
 export interface Manifest {
+  /** Random, and the same in all generations of a backup. */
+  readonly backupId: string;
+  /** The name of the store to which the broker has written. */
+  readonly location: string;
+  /** Identifies the history. It is the same in all manifests of a generation. */
+  readonly ownerEpoch: number;
   readonly generation: number;
   readonly sequence: number;
   /** Proves which data directory wrote the manifest (ownership.ts). */
   readonly token: string;
-  /** The size of the generation's data objects so far. */
+  /** Null if the manifest describes the generation from its start. */
+  readonly parent: ManifestLink | null;
+  /** True if `copies` has all partitions, and not only those that have changed since the parent. */
+  readonly isCheckpoint: boolean;
+  /** The generation's objects up to this round, without this manifest. */
+  readonly inventory: Inventory;
+  /** The size of the batches and metadata that the generation has copied so far. */
   readonly totalBytes: number;
   /** The generation's newest restorable point. Null until the full copy is complete. */
   readonly point: StoredPoint | null;
   readonly copies: readonly PartitionCopy[];
   readonly objects: readonly RecordsObject[];
+  /** Describes the batches in the manifest itself, which follow those of `objects`. */
+  readonly chunks: readonly Chunk[];
+}
+
+export interface ManifestLink {
+  readonly sequence: number;
+  /** The size of the sealed object. */
+  readonly bytes: number;
+  /** The SHA-256 of the content. */
+  readonly digest: string;
+}
+
+export interface StoredManifest extends Manifest {
+  readonly link: ManifestLink;
+  /** The content of `chunks`. */
+  readonly batches: Uint8Array;
+}
+
+/** Summarizes the names and sizes of objects, so that a listing shows whether all of them exist. */
+export interface Inventory {
+  readonly count: number;
+  readonly bytes: number;
+  readonly checksum: number;
+}
+
+/** The batches of several partitions. */
+export interface ChunkedBatches {
+  readonly chunks: readonly Chunk[];
+  readonly batches: Uint8Array;
 }
 
 export interface StoredPoint {
   /** The manifest that completed the point. */
   readonly sequence: number;
-  /** Milliseconds since the Unix epoch. */
+  /** Milliseconds since the Unix epoch. It never decreases within a generation. */
   readonly timeMs: number;
   /** The time of the generation's first point. */
   readonly firstTimeMs: number;
+  /** The time of the last point that differed from the one before it. */
+  readonly changedMs: number;
   readonly metadata: DataObject;
   /** The topic of the built-in schema registry. Null if the registry is disabled. */
   readonly schemasTopic: string | null;
@@ -52,7 +96,7 @@ export interface StoredPoint {
 export interface PartitionCopy {
   /** The result of `partitionIdKey`. */
   readonly key: string;
-  /** The manifest in which the copy starts. The chunks of earlier manifests belong to a discarded copy. */
+  /** The manifest in which the copy starts. Chunks with another value belong to a discarded copy. */
   readonly since: number;
   readonly startOffset: number;
   readonly endOffset: number;
@@ -67,8 +111,8 @@ export interface DataObject {
   readonly sequence: number;
   /** Random hex digits. */
   readonly name: string;
+  /** The size of the sealed object. */
   readonly bytes: number;
-  readonly crc: number;
 }
 
 export interface RecordsObject extends DataObject {
@@ -79,6 +123,8 @@ export interface RecordsObject extends DataObject {
 /** Consecutive batches of one partition. */
 export interface Chunk {
   readonly key: string;
+  /** That of the copy to which the batches belong. */
+  readonly since: number;
   readonly bytes: number;
   readonly endOffset: number;
 }
@@ -91,7 +137,7 @@ export interface Chunk {
  * - `NOT_OWNER`: another data directory writes the backup.
  * - `TOO_LARGE`: an object would exceed the size that a restore accepts.
  * - `NO_POINT`: there is no consistent point, or none at the requested time.
- * - `INVALID_REQUEST`: the data directory, a topic or the key of a restore is unsuitable.
+ * - `INVALID_REQUEST`: the data directory of a restore is unsuitable.
  */
 export type BackupErrorCode =
   | 'DAMAGED'
@@ -105,9 +151,12 @@ export type BackupErrorCode =
 export class BackupError extends Error {
   override readonly name = 'BackupError';
   readonly code: BackupErrorCode;
-  constructor(code: BackupErrorCode, message: string, options?: { cause?: unknown }) {
+  /** The object that is damaged. */
+  readonly objectKey: string | undefined;
+  constructor(code: BackupErrorCode, message: string, options?: { cause?: unknown; objectKey?: string }) {
     super(message, options);
     this.code = code;
+    this.objectKey = options?.objectKey;
   }
 }
 
@@ -115,7 +164,7 @@ export const isDamage = (error: unknown): error is BackupError =>
   error instanceof BackupError && error.code === 'DAMAGED';
 
 export const damageError = (key: string, problem: string, cause?: unknown): BackupError =>
-  new BackupError('DAMAGED', `The object ${key} ${problem}.`, { cause });
+  new BackupError('DAMAGED', `The object ${key} ${problem}.`, { cause, objectKey: key });
 
 export const generationPrefix = (generation: number): string =>
   `generations/${String(generation).padStart(6, '0')}/`;
@@ -134,40 +183,69 @@ function sequencePath(sequence: number): string {
   return `${digits.slice(0, -3)}/${digits.slice(-3)}`;
 }
 
-export function encodeManifest(manifest: Manifest): Uint8Array {
-  const body = Buffer.from(`${JSON.stringify(manifest)}\n`);
-  const crc = crc32c(body).toString(16).padStart(8, '0');
-  return Buffer.concat([Buffer.from(`moldau-backup ${FORMAT} ${crc}\n`), body]);
+/** Returns the round that has added an object, or undefined if the name is not ours. */
+export function sequenceOf(key: string): number | undefined {
+  const match =
+    /^generations\/\d{6}\/(?:manifests\/(\d{7}\/\d{3})|data\/(\d{7}\/\d{3})-[0-9a-f]{1,64})$/.exec(key);
+  return match === null ? undefined : Number((match[1] ?? match[2]!).replace('/', ''));
 }
 
-/** @throws BackupError `DAMAGED` or `UNSUPPORTED_FORMAT` */
-export function decodeManifest(content: Uint8Array, generation: number, sequence: number): Manifest {
-  const key = manifestKey(generation, sequence);
-  const bytes = Buffer.from(content.buffer, content.byteOffset, content.length);
-  const lineEnd = bytes.subarray(0, FIRST_LINE_MAX_BYTES).indexOf('\n');
-  const [, format, crc = ''] = FIRST_LINE.exec(bytes.toString('latin1', 0, Math.max(0, lineEnd))) ?? [];
-  if (Number.parseInt(crc, 16) !== crc32c(bytes, lineEnd + 1)) throw damageError(key, 'has a wrong checksum');
-  if (Number(format) !== FORMAT)
-    throw new BackupError(
-      'UNSUPPORTED_FORMAT',
-      `The object ${key} has format ${format}, but this release supports format ${FORMAT}. Use the Moldau ` +
-        'release that wrote the backup, or another location. Nothing was changed.',
-    );
+export function addToInventory(inventory: Inventory, { key, bytes }: StoredObject): Inventory {
+  const checksum = Number.parseInt(hash('sha256', `${key} ${bytes}`).slice(0, 8), 16);
+  return {
+    count: inventory.count + 1,
+    bytes: inventory.bytes + bytes,
+    checksum: (inventory.checksum ^ checksum) >>> 0,
+  };
+}
+
+export const sumBytes = (items: readonly { readonly bytes: number }[]): number =>
+  items.reduce((sum, { bytes }) => sum + bytes, 0);
+
+export function* splitChunks({ chunks, batches }: ChunkedBatches): Generator<[Chunk, Uint8Array]> {
+  let position = 0;
+  for (const chunk of chunks) {
+    yield [chunk, batches.subarray(position, position + chunk.bytes)];
+    position += chunk.bytes;
+  }
+}
+
+export const encodeManifest = (manifest: Manifest, batches: Uint8Array): Uint8Array =>
+  Buffer.concat([Buffer.from(`${JSON.stringify(manifest)}\n`), batches]);
+
+export const digestManifest = (content: Uint8Array): string => hash('sha256', content, 'base64url');
+
+/** @throws BackupError `DAMAGED` */
+export function decodeManifest(content: Uint8Array, { key, bytes }: StoredObject): StoredManifest {
+  const lineEnd = content.indexOf(0x0a);
   let manifest: Manifest;
   try {
-    manifest = JSON.parse(bytes.toString('utf8', lineEnd + 1)) as Manifest;
+    manifest = JSON.parse(new TextDecoder().decode(content.subarray(0, lineEnd))) as Manifest;
   } catch (error) {
     throw damageError(key, 'is not JSON', error);
   }
-  if (!isManifest(manifest) || manifest.generation !== generation || manifest.sequence !== sequence)
-    throw damageError(key, 'is not a valid manifest');
-  return manifest;
+  const batches = content.subarray(lineEnd + 1);
+  const isValid =
+    isManifest(manifest) &&
+    manifestKey(manifest.generation, manifest.sequence) === key &&
+    sumBytes(manifest.chunks) === batches.length;
+  if (!isValid) throw damageError(key, 'is not a valid manifest');
+  return {
+    ...manifest,
+    batches,
+    link: { sequence: manifest.sequence, bytes, digest: digestManifest(content) },
+  };
 }
 
 function isManifest(manifest: Manifest): boolean {
   return (
     isObject(manifest) &&
-    typeof manifest.token === 'string' &&
+    [manifest.backupId, manifest.location, manifest.token].every((text) => typeof text === 'string') &&
+    [manifest.ownerEpoch, manifest.generation, manifest.sequence].every((number) => isInteger(number)) &&
+    (manifest.parent === null || isLink(manifest.parent, manifest.sequence - 1)) &&
+    typeof manifest.isCheckpoint === 'boolean' &&
+    isInventory(manifest.inventory) &&
+    isArrayOf(manifest.chunks, isChunk) &&
     isInteger(manifest.totalBytes) &&
     (manifest.point === null || isPoint(manifest.point, manifest.sequence)) &&
     isArrayOf(manifest.copies, (copy) => isCopy(copy, manifest.sequence)) &&
@@ -181,6 +259,7 @@ function isPoint(point: StoredPoint, maxSequence: number): boolean {
     isInteger(point.sequence, maxSequence) &&
     isInteger(point.timeMs, MAX_TIME_MS) &&
     isInteger(point.firstTimeMs, MAX_TIME_MS) &&
+    isInteger(point.changedMs, MAX_TIME_MS) &&
     isDataObject(point.metadata, maxSequence) &&
     (point.schemasTopic === null || typeof point.schemasTopic === 'string')
   );
@@ -198,11 +277,7 @@ function isCopy(copy: PartitionCopy, maxSequence: number): boolean {
 }
 
 function isRecordsObject(object: RecordsObject, maxSequence: number): boolean {
-  return (
-    isDataObject(object, maxSequence) &&
-    isArrayOf(object.chunks, isChunk) &&
-    object.chunks.reduce((sum, { bytes }) => sum + bytes, 0) === object.bytes
-  );
+  return isDataObject(object, maxSequence) && isArrayOf(object.chunks, isChunk);
 }
 
 function isDataObject(object: DataObject, maxSequence: number): boolean {
@@ -212,13 +287,22 @@ function isDataObject(object: DataObject, maxSequence: number): boolean {
     typeof object.name === 'string' &&
     /^[0-9a-f]{1,64}$/.test(object.name) &&
     isInteger(object.bytes, MAX_OBJECT_BYTES) &&
-    object.bytes > 0 &&
-    isInteger(object.crc)
+    object.bytes > 0
   );
 }
 
-const isChunk = ({ key, bytes, endOffset }: Chunk): boolean =>
-  isKey(key) && isInteger(bytes) && isInteger(endOffset, MAX_OFFSET);
+const isLink = (link: ManifestLink, maxSequence: number): boolean =>
+  isObject(link) &&
+  isInteger(link.sequence, maxSequence) &&
+  isInteger(link.bytes) &&
+  typeof link.digest === 'string';
+
+const isInventory = (inventory: Inventory): boolean =>
+  isObject(inventory) &&
+  [inventory.count, inventory.bytes, inventory.checksum].every((number) => isInteger(number));
+
+const isChunk = ({ key, since, bytes, endOffset }: Chunk): boolean =>
+  isKey(key) && isInteger(since) && isInteger(bytes) && isInteger(endOffset, MAX_OFFSET);
 
 const isKey = (key: string): boolean => typeof key === 'string' && /^[\w-]{22}-\d{1,10}$/.test(key);
 

@@ -3,7 +3,7 @@
 //
 // A restored directory and a second node have no token. A token is valid only at the path and on the machine
 // where it was stored. Containers have no machine id. There, a copy of the directory has an outdated token as
-// soon as the original writes its next manifest. Until then, the original responds to it (presence.ts).
+// soon as the original writes its next manifest.
 //
 // Invariants:
 // - A token is durable before a manifest has it.
@@ -35,8 +35,6 @@ interface Claim extends Location {
   readonly token: string;
   /** The token of the manifest before `sequence`. */
   readonly previousToken: string | undefined;
-  /** Set if the broker has shut down since. A snapshot of a running broker never has it. */
-  readonly isStopped?: true;
 }
 
 export class Ownership {
@@ -74,11 +72,6 @@ export class Ownership {
     return new Ownership(disk, directory, random, location, ownClaims);
   }
 
-  /** False if the tokens are those of a broker that has crashed, or that is still running elsewhere. */
-  get wasStopped(): boolean {
-    return this.#claims.at(-1)?.isStopped === true;
-  }
-
   isOwn({ token }: Manifest): boolean {
     return this.#claims.some((claim) => token === claim.token || token === claim.previousToken);
   }
@@ -98,14 +91,6 @@ export class Ownership {
     ].slice(-KEPT_CLAIMS);
     await this.#save();
     return token;
-  }
-
-  /** @throws DiskError */
-  async markStopped(): Promise<void> {
-    const last = this.#claims.at(-1);
-    if (last === undefined || last.isStopped === true) return;
-    this.#claims = [...this.#claims.slice(0, -1), { ...last, isStopped: true }];
-    await this.#save();
   }
 
   async #save(): Promise<void> {

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { ErrorCode, SCHEMA_ID_FLOOR_KEY } from '@moldau/protocol';
-import { crc32c } from '@moldau/protocol/records';
 import { SimulatedObjectStore } from '@moldau/runtime/simulated';
 import {
   type BackupFixture,
@@ -29,13 +28,16 @@ import {
 import type { SimulatedClient } from '../../test-support/simulation/simulated-client.ts';
 import type { SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
-import { dataKey, encodeManifest, type Manifest, manifestKey } from './manifest.ts';
+import { dataKey, encodeManifest, type Manifest, manifestKey, type StoredManifest } from './manifest.ts';
+
+/** Gives every round with records a data object. */
+const DATA_OBJECTS = { limits: { smallRoundBytes: 0 } };
 
 const imageOf = (node: SimulatedCluster): MetadataImage => node.running.brokers[0]!.context.metadata.image;
 
 /** Stores one point for each value of the topic `t`, and returns their manifests. */
 async function storePoints(fixture: BackupFixture, client: SimulatedClient, values: string[]) {
-  const manifests: Manifest[] = [];
+  const manifests: StoredManifest[] = [];
   await createTopic(client, 't');
   for (const value of values) {
     await put(fixture.primary, 't', value);
@@ -64,19 +66,16 @@ describe('contents', () => {
       await fixture.primary.sleep(POINT_MS);
       assert.deepEqual(await fixture.restoreValues('t', { atMs: first!.point!.timeMs }), ['a']);
       assert.deepEqual(await fixture.restoreValues('t', { atMs: second!.point!.timeMs - 1 }), ['a']);
-      await assert.rejects(fixture.restore({ topics: ['t'] }), /The topic t did not exist at/);
-      const { node } = await fixture.restore({ atMs: beforeDeletionMs, topics: ['t'] });
-      assert.deepEqual([...imageOf(node).topics.keys()].sort(), ['_schemas', 't']);
+      const { node } = await fixture.restore({ atMs: beforeDeletionMs });
+      assert.deepEqual([...imageOf(node).topics.keys()].sort(), ['_schemas', 'other', 't']);
       assert.equal((await readCommitted(node, 't', 0)).length, 2);
     }));
 
-  test('the result is a drill, unless it takes over', () =>
+  test('the result is a drill', () =>
     simulateBackup({}, async (fixture, client) => {
       await storePoints(fixture, client, ['a']);
-      for (const takeover of [undefined, true]) {
-        const { node } = await fixture.restore({ takeover });
-        assert.equal(node.running.brokers[0]!.context.owner.isPassive, takeover === undefined);
-      }
+      const { node } = await fixture.restore();
+      assert(node.running.brokers[0]!.context.owner.isPassive);
     }));
 
   test('a fetch in a compaction gap returns the next record, without which KafkaJS would stall', () =>
@@ -94,43 +93,45 @@ describe('contents', () => {
       assert.deepEqual(batchOffsetsIn(records), [0, 1]);
     }));
 
-  test('restores users, ACLs and configs, and passwords only with the key', () =>
-    simulateBackup({ secret: 'the key' }, async (fixture) => {
-      const { metadata } = fixture.primary.running.brokers[0]!.context;
-      const acl = { resourceType: 2, resourceName: 't', patternType: 3, principal: 'User:a', host: '*' };
-      const user = {
-        user: 'a',
-        mechanism: 1,
-        iterations: 4096,
-        salt: 'AA',
-        storedKey: 'AA',
-        serverKey: 'AA',
-      };
-      const configs = {
-        'log.retention.ms': '5000000',
-        'listener.name.x.ssl.keystore.location': '/keys',
-        'listener.name.x.ssl.keystore.password': 'hunter2',
-      };
-      await metadata.propose(() => ({
-        changes: [
-          { kind: 'acls-changed', added: [{ ...acl, operation: 3, permissionType: 3 }], removed: [] },
-          { kind: 'scram-credentials-changed', added: [user], removed: [] },
-          { kind: 'configs-changed', resource: 'broker', name: '7', configs },
-        ],
-        response: undefined,
+  for (const secret of ['the key', undefined])
+    test(`restores users, ACLs and configs, ${secret ? 'and passwords with' : 'but no passwords without'} a key`, () =>
+      simulateBackup({ secret }, async (fixture) => {
+        const { metadata } = fixture.primary.running.brokers[0]!.context;
+        const acl = { resourceType: 2, resourceName: 't', patternType: 3, principal: 'User:a', host: '*' };
+        const user = {
+          user: 'a',
+          mechanism: 1,
+          iterations: 4096,
+          salt: 'AA',
+          storedKey: 'AA',
+          serverKey: 'AA',
+        };
+        const configs = {
+          'log.retention.ms': '5000000',
+          'listener.name.x.ssl.keystore.location': '/keys',
+          'listener.name.x.ssl.keystore.password': 'hunter2',
+        };
+        await metadata.propose(() => ({
+          changes: [
+            { kind: 'acls-changed', added: [{ ...acl, operation: 3, permissionType: 3 }], removed: [] },
+            { kind: 'scram-credentials-changed', added: [user], removed: [] },
+            { kind: 'configs-changed', resource: 'broker', name: '7', configs },
+          ],
+          response: undefined,
+        }));
+        await fixture.primary.sleep(POINT_MS);
+        for (const bytes of fixture.store.objects.values()) assert(!Buffer.from(bytes).includes('hunter2'));
+        const { node, report } = await fixture.restore();
+        const restored = imageOf(node);
+        assert.equal(restored.clusterId, metadata.image.clusterId);
+        for (const field of ['acls', 'scramCredentials'] as const)
+          assert.deepEqual([...restored[field]], [...metadata.image[field]]);
+        assert.deepEqual(
+          Object.fromEntries(restored.brokerConfigs.get('7')!),
+          secret ? configs : { 'log.retention.ms': '5000000' },
+        );
+        assert.equal(report.omittedConfigs.length, secret ? 0 : 2);
       }));
-      await fixture.primary.sleep(POINT_MS);
-      for (const bytes of fixture.store.objects.values()) assert(!Buffer.from(bytes).includes('hunter2'));
-      const restored = imageOf((await fixture.restore({ secret: 'the key' })).node);
-      assert.equal(restored.clusterId, metadata.image.clusterId);
-      for (const field of ['acls', 'scramCredentials'] as const)
-        assert.deepEqual([...restored[field]], [...metadata.image[field]]);
-      assert.deepEqual(Object.fromEntries(restored.brokerConfigs.get('7')!), configs);
-      await assert.rejects(fixture.restore({ secret: 'another' }), /The key does not decrypt/);
-      const { node, report } = await fixture.restore();
-      assert.deepEqual([...imageOf(node).brokerConfigs.get('7')!.keys()], ['log.retention.ms']);
-      assert.equal(report.omittedConfigs.length, 2);
-    }));
 });
 
 describe('the new history', () => {
@@ -222,7 +223,7 @@ describe('the data directory', () => {
 
 describe('damage', () => {
   test('any corrupt or missing object is refused with the last usable time', () =>
-    simulateBackup({}, async (fixture, client) => {
+    simulateBackup(DATA_OBJECTS, async (fixture, client) => {
       const [first, second] = await storePoints(fixture, client, ['a', 'b', 'c']);
       const usable = new Date(first!.point!.timeMs).toISOString();
       for (const key of [manifestKey(1, second!.sequence), dataKey(1, second!.objects[0]!)]) {
@@ -237,26 +238,29 @@ describe('damage', () => {
     }));
 
   test('forged objects with valid checksums are refused', () =>
-    simulateBackup({}, async (fixture, client) => {
+    simulateBackup(DATA_OBJECTS, async (fixture, client) => {
       const manifest = (await storePoints(fixture, client, ['a']))[0]!;
       const { metadata } = manifest.point!;
       const [object] = manifest.objects;
       const [copy] = manifest.copies;
+      const seal = (name: string, content: Uint8Array) => Buffer.concat(fixture.cipher.seal(name, content));
+      const key = manifestKey(1, manifest.sequence);
       const forge = (change: Partial<Manifest>, objects: Record<string, Uint8Array> = {}) =>
         alter(fixture, {
           ...objects,
-          [manifestKey(1, manifest.sequence)]: encodeManifest({ ...manifest, ...change }),
+          [key]: seal(key, encodeManifest({ ...manifest, ...change }, manifest.batches)),
         });
       const forgeMetadata = (from: string, to: string) => {
-        const text = Buffer.from(fixture.store.objects.get(dataKey(1, metadata))!).toString();
-        const content = Buffer.from(text.replace(from, to));
-        const forged = { ...metadata, bytes: content.length, crc: crc32c(content) };
+        const name = dataKey(1, metadata);
+        const text = Buffer.from(fixture.cipher.open(name, fixture.store.objects.get(name)!)).toString();
+        const content = seal(name, Buffer.from(text.replace(from, to)));
+        const forged = { ...metadata, bytes: content.length };
         return forge(
           { point: { ...manifest.point!, metadata: forged } },
           { [dataKey(1, metadata)]: content },
         );
       };
-      const zeros = new Uint8Array(object!.bytes);
+      const zeros = seal(dataKey(1, object!), new Uint8Array(object!.chunks[0]!.bytes));
       const forgeries = [
         forgeMetadata('"name":"t"', '"name":"../../t"'),
         forgeMetadata('"topics":[', '"topics":[null,'),
@@ -264,7 +268,8 @@ describe('damage', () => {
         forge({ point: { ...manifest.point!, metadata: { ...metadata, bytes: 2 ** 40 } } }),
         forge({ copies: [{ ...copy!, endOffset: 2 ** 52 }] }),
         forge({ copies: [null as never] }),
-        forge({ objects: [{ ...object!, crc: crc32c(zeros) }] }, { [dataKey(1, object!)]: zeros }),
+        forge({ parent: manifest.link }),
+        forge({}, { [dataKey(1, object!)]: zeros }),
       ];
       for (const objects of await Promise.all(forgeries))
         await assert.rejects(fixture.restore({ objects }), { code: 'DAMAGED' });

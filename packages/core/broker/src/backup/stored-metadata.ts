@@ -1,28 +1,39 @@
-// Encodes the metadata image for a backup, and decodes it for a restore.
+// Encodes the metadata image and the secret files for a backup, and decodes them for a restore.
+//
+//   the secret files as JSON \n the metadata snapshot
 //
 // Dynamic broker configs that are passwords or unknown are encrypted with the backup's key. Without a key,
 // they are encrypted with a random one that is then forgotten, so that a restore can still name them.
 //
 // Invariants:
-// - A backup has no password in plain text. SCRAM credentials are salted hashes, and the credentials of
-//   mirrors are encrypted with `secrets.key`, which a backup does not contain.
+// - A backup without a key has no secret file and no password. SCRAM credentials are salted hashes, and
+//   `secrets.key` encrypts the credentials of mirrors and connectors.
 // - In a decoded image, every name that becomes part of a path is valid.
+import assert from 'node:assert/strict';
 import { hash } from 'node:crypto';
 import type { CooperativeScheduler } from '@moldau/primitives';
 import { MAX_INT32 } from '@moldau/protocol';
-import type { Random } from '@moldau/runtime';
+import { type Disk, DiskError, type Random, readFileIfExists } from '@moldau/runtime';
 import type { MetadataImage, TopicImage } from '../metadata-image/image.ts';
 import { decodeSnapshot, encodeSnapshotChunks } from '../metadata-image/snapshot.ts';
 import { validateTopicName } from '../metadata-image/topic-name.ts';
-import { configCipher, mapImage, undecryptedConfigs } from '../metadata/postgres/config-cipher.ts';
+import { configCipher, mapImage } from '../metadata/postgres/config-cipher.ts';
 import { ENCRYPTED_PREFIX } from '@moldau/runtime/value-cipher';
-import { BackupError, damageError } from './manifest.ts';
+import { damageError } from './manifest.ts';
 
+export const SECURITY_DIRECTORY = 'security';
+export const SECRETS_KEY_FILE = 'secrets.key';
+const SECRET_PATH = /^(?:secrets\.key|security\/\w[\w.@+-]*)$/;
+/** A larger file is no key or certificate. */
+const MAX_SECRET_BYTES = 1024 * 1024;
 const KEY_BYTES = 32;
 const UUID = /^[\w-]{22}$/;
 /** Leaves room for the increments of a restore. */
 const MAX_LEADER_EPOCH = MAX_INT32 - 2 ** 28;
 const MAX_PRODUCER_ID = Number.MAX_SAFE_INTEGER - 2 ** 50;
+
+/** The content of files in Base64, by their path in the data directory. */
+export type SecretFiles = Readonly<Record<string, string>>;
 
 export interface BackupKey {
   /** The content of the key file, if there is one. */
@@ -32,16 +43,18 @@ export interface BackupKey {
 
 export interface RestoredMetadata {
   readonly image: MetadataImage;
+  readonly secrets: SecretFiles;
   /** The dynamic broker configs that were left out, as `broker/config`. */
   readonly omittedConfigs: readonly string[];
 }
 
 export async function encodeMetadata(
-  image: MetadataImage,
+  { image, secrets }: Pick<RestoredMetadata, 'image' | 'secrets'>,
   key: BackupKey,
   scheduler: CooperativeScheduler,
 ): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = [];
+  assert(key.secret !== undefined || Object.keys(secrets).length === 0, 'secret files need a key');
+  const chunks: Uint8Array[] = [Buffer.from(`${JSON.stringify(secrets)}\n`)];
   for (const chunk of encodeSnapshotChunks(mapImage(image, createCipher(key).encrypt))) {
     chunks.push(chunk);
     await scheduler.yieldIfNeeded(chunks);
@@ -49,23 +62,45 @@ export async function encodeMetadata(
   return Buffer.concat(chunks);
 }
 
-/** @throws BackupError `DAMAGED`, or `INVALID_REQUEST` if the key is wrong */
+/** @throws BackupError `DAMAGED` */
 export function decodeMetadata(content: Uint8Array, objectKey: string, key: BackupKey): RestoredMetadata {
   let image: MetadataImage;
+  let secrets: SecretFiles = {};
   try {
-    image = mapImage(decodeSnapshot(content), createCipher(key).decrypt);
+    const lineEnd = content.indexOf(0x0a);
+    // Without a key, anyone could have planted a CA.
+    if (key.secret !== undefined)
+      secrets = JSON.parse(new TextDecoder().decode(content.subarray(0, lineEnd))) as SecretFiles;
+    image = mapImage(decodeSnapshot(content.subarray(lineEnd + 1)), createCipher(key).decrypt);
   } catch (error) {
     throw damageError(objectKey, 'is not a metadata snapshot', error);
   }
   if (!isValidImage(image)) throw damageError(objectKey, 'has an invalid id, topic name or leader epoch');
-  const undecrypted = undecryptedConfigs(image);
-  if (key.secret !== undefined && undecrypted.length > 0)
-    throw new BackupError(
-      'INVALID_REQUEST',
-      `The key does not decrypt the configs ${undecrypted.join(', ')}. Use the key file that the broker ` +
-        'had at that time, or restore without a key and set those configs again.',
-    );
-  return omitEncryptedConfigs(image);
+  if (!Object.keys(secrets).every((path) => SECRET_PATH.test(path)))
+    throw damageError(objectKey, 'has an invalid file name');
+  return { ...omitEncryptedConfigs(image), secrets };
+}
+
+/** @throws DiskError */
+export async function readSecretFiles(disk: Disk, dir: string): Promise<SecretFiles> {
+  const security = `${dir}/${SECURITY_DIRECTORY}`;
+  const entries = (await disk.exists(security)) ? await disk.list(security) : [];
+  const paths = entries
+    .filter(({ name, kind }) => kind !== 'directory' && !name.endsWith('.tmp'))
+    .map(({ name }) => `${SECURITY_DIRECTORY}/${name}`)
+    .filter((path) => SECRET_PATH.test(path));
+  const secrets: Record<string, string> = {};
+  for (const path of [SECRETS_KEY_FILE, ...paths.sort()]) {
+    try {
+      if ((await disk.fileSize(`${dir}/${path}`)) > MAX_SECRET_BYTES) continue;
+      const content = await readFileIfExists(disk, `${dir}/${path}`);
+      if (content !== undefined) secrets[path] = Buffer.from(content).toString('base64');
+    } catch (error) {
+      // The broker does not use a file that it cannot read.
+      if (!(error instanceof DiskError) || !['NOT_FOUND', 'DENIED'].includes(error.code)) throw error;
+    }
+  }
+  return secrets;
 }
 
 const createCipher = ({ secret, random }: BackupKey): ReturnType<typeof configCipher> =>
@@ -91,7 +126,7 @@ function isValidTopic({ name, id, partitions }: TopicImage): boolean {
 }
 
 /** Also omits the TLS configs beside a password, because a keystore without it fails the startup. */
-function omitEncryptedConfigs(image: MetadataImage): RestoredMetadata {
+function omitEncryptedConfigs(image: MetadataImage): Omit<RestoredMetadata, 'secrets'> {
   const omittedConfigs: string[] = [];
   const brokerConfigs = new Map<string, Map<string, string>>();
   const groupOf = (name: string): string => name.replace(/\bssl\..*/, 'ssl');

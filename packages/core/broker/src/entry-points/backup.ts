@@ -2,18 +2,26 @@
 
 export { Backup } from '../backup/backup.ts';
 export { BackupCipher } from '../backup/backup-cipher.ts';
-export { BackupStore, type Download, downloadInOrder } from '../backup/backup-store.ts';
+export { BackupAudit } from '../backup/backup-audit.ts';
+export { BackupPoint, type OnDownload, parseBatches, readMetadata } from '../backup/backup-point.ts';
+export { BackupStore, catchBackupError, type Download, downloadInOrder } from '../backup/backup-store.ts';
 export {
   BackupError,
   damageError,
   dataKey,
+  type ChunkedBatches,
+  type DataObject,
+  generationPrefix,
   isDamage,
+  manifestKey,
+  MAX_POINT_INTERVAL_MS,
   type PartitionCopy,
-  type RecordsObject,
-  type StoredPoint,
+  sequenceOf,
+  splitChunks,
+  type StoredManifest,
 } from '../backup/manifest.ts';
 export { NewHistory } from '../metadata/controller/new-history.ts';
-export { decodeMetadata } from '../backup/stored-metadata.ts';
+export { type SecretFiles, SECRETS_KEY_FILE, SECURITY_DIRECTORY } from '../backup/stored-metadata.ts';
 export {
   readTransactionRecord,
   transactionTombstone,
@@ -21,3 +29,4 @@ export {
 export { createMetadataFile } from '../metadata/local/metadata-file.ts';
 export { RESTORE_DIRECTORY } from '../process/data-directory.ts';
 export { partitionIdKey } from '../storage/partition-log.ts';
+export { CLOCK_FILE, saveClockCheckpoint } from '../storage/time/local-clock.ts';

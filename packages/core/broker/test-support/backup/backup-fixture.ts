@@ -3,9 +3,16 @@ import assert from 'node:assert/strict';
 import { batchLastOffset, batchPositions, buildBatch, openBatch } from '@moldau/protocol/records';
 import { ObjectStoreError, readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
 import { SimulatedNetwork, SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
-import { restore, type RestoreOptions, type RestoreReport } from '@moldau/storage-tools/restore';
+import {
+  type BackupReport,
+  inspectBackup,
+  restore,
+  type RestoreOptions,
+  type RestoreReport,
+} from '@moldau/storage-tools/restore';
 import { Backup, type BackupOptions } from '../../src/backup/backup.ts';
-import { decodeManifest, type Manifest } from '../../src/backup/manifest.ts';
+import { BackupCipher } from '../../src/backup/backup-cipher.ts';
+import { decodeManifest, type StoredManifest } from '../../src/backup/manifest.ts';
 import { silentLogger } from '../../src/instrumentation/logger.ts';
 import type { Partition } from '../../src/partition/partition.ts';
 import { concatRecords } from '../batches.ts';
@@ -25,9 +32,7 @@ export interface FixtureOptions extends Partial<Omit<BackupOptions, 'openStore'>
   readonly durability?: 'fsync' | 'os';
 }
 
-export type RestoreRequest = Partial<
-  Pick<RestoreOptions, 'atMs' | 'topics' | 'secret' | 'objects' | 'takeover'>
->;
+export type RestoreRequest = Partial<Pick<RestoreOptions, 'atMs' | 'secret' | 'objects' | 'onProgress'>>;
 
 export interface CommittedRecord {
   readonly offset: number;
@@ -40,6 +45,7 @@ export class BackupFixture {
   readonly scheduler: SimulatedScheduler;
   readonly store: SimulatedObjectStore;
   readonly primary: SimulatedCluster;
+  readonly cipher: BackupCipher;
   readonly #network: SimulatedNetwork;
   readonly #options: FixtureOptions;
   readonly #views = new Map<SimulatedCluster, ReturnType<SimulatedObjectStore['forProcess']>>();
@@ -51,14 +57,15 @@ export class BackupFixture {
     this.#network = new SimulatedNetwork({ scheduler: this.scheduler });
     this.store = new SimulatedObjectStore({ scheduler: this.scheduler, timeoutMs: 1000 });
     this.primary = this.createNode(true);
+    this.cipher = new BackupCipher(options.secret, this.primary.random);
   }
 
   /** The manifests in the store, oldest first. */
-  get manifests(): Manifest[] {
-    return [...this.store.objects.keys()].sort().flatMap((key) => {
-      const [, generation, high, low] = /^generations\/(\d+)\/manifests\/(\d+)\/(\d+)$/.exec(key) ?? [];
-      if (generation === undefined) return [];
-      return [decodeManifest(this.store.objects.get(key)!, Number(generation), Number(`${high}${low}`))];
+  get manifests(): StoredManifest[] {
+    const keys = [...this.store.objects.keys()].filter((key) => key.includes('/manifests/'));
+    return keys.sort().map((key) => {
+      const stored = this.store.objects.get(key)!;
+      return decodeManifest(this.cipher.open(key, stored), { key, bytes: stored.length });
     });
   }
 
@@ -109,6 +116,7 @@ export class BackupFixture {
   restoreInto(node: SimulatedCluster, request: RestoreRequest = {}): Promise<RestoreReport> {
     return restore({
       objects: this.store,
+      secret: this.#options.secret,
       dir: '/data',
       disk: node.disk,
       clock: this.scheduler.clock,
@@ -116,6 +124,11 @@ export class BackupFixture {
       logger: silentLogger(),
       ...request,
     });
+  }
+
+  inspect(depth: 'names' | 'content', objects = this.store): Promise<BackupReport> {
+    const { secret, random } = this.cipher;
+    return inspectBackup({ objects, secret, depth, clock: this.scheduler.clock, random });
   }
 
   /** Restores the backup to a new disk, and starts a broker without a backup on it. */

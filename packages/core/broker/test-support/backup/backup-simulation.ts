@@ -33,10 +33,14 @@ class BackupSimulation {
       seed: swarm.seed,
       config: ['log.cleaner.backoff.ms=100', 'log.retention.check.interval.ms=200'],
       retentionMs: swarm.limit('retention', HOUR_MS, 4000, 15_000),
+      secret: swarm.seed % 2 === 0 ? 'key' : undefined,
       limits: {
         intervalMs: swarm.limit('interval', 500, 200, 3000),
-        objectBytes: swarm.limit('object size', 300, 100, 100_000),
+        objectBytes: swarm.limit('object size', 100_000, 100, 300),
         roundBytes: swarm.limit('round size', 8000, 4000, 1_000_000),
+        smallRoundBytes: swarm.limit('small round', 100_000, 0, 2000),
+        mergeFactor: swarm.limit('merge factor', 3, 2, 64),
+        checkpointEntries: swarm.limit('checkpoint', 200, 1, 50_000),
         minWastedBytes: swarm.limit('wasted bytes', 5000, 0, 1e9),
       },
     });
@@ -65,6 +69,7 @@ class BackupSimulation {
     await primary.sleep(120_000);
     const { problems } = await primary.running.health.report();
     assert.deepEqual(problems, [], 'the backup has not caught up');
+    assert(!primary.logged.some((line) => line.includes('"needsRepair":true')), 'false alarm of damage');
     await primary.stop();
   }
 

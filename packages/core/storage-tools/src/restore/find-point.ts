@@ -1,109 +1,240 @@
 // Chooses the point of a backup that a restore uses.
 //
+// A takeover starts a new generation, and the former owner can have stored points until it noticed that. From
+// its first point on, a later generation therefore takes precedence:
+//
+//   generation 1   09:00 ---------------- 10:07          --at 10:04 gets generation 1
+//   generation 2                   10:05 ------- 11:00   --at 10:06 gets generation 2
+//
 // Invariant: damage never makes a restore fall back to an earlier point by itself. The error names the last
 // usable time, and the operator decides.
-import { BackupError, type BackupStore, isDamage, type StoredPoint } from '@moldau/broker/backup';
+import {
+  BackupError,
+  type BackupStore,
+  catchBackupError,
+  damageError,
+  dataKey,
+  generationPrefix,
+  manifestKey,
+  MAX_POINT_INTERVAL_MS,
+  sequenceOf,
+  type StoredManifest,
+} from '@moldau/broker/backup';
 
-export interface FoundPoint extends StoredPoint {
+/** Allows for a slow upload and for different clocks. */
+const SUSPICIOUS_SILENCE_MS = MAX_POINT_INTERVAL_MS + 60_000;
+
+export interface Generation {
   readonly generation: number;
-}
-
-/** A position in a backup. */
-interface ManifestId {
-  readonly generation: number;
-  readonly sequence: number;
-}
-
-interface GenerationScan {
-  readonly point: FoundPoint | undefined;
-  /** The time of the first point after the requested time. */
-  readonly laterMs: number | undefined;
-  /** Set if the scan ended at damage, behind which there could be a better point. */
+  /** The last valid manifest. */
+  readonly head: StoredManifest | undefined;
+  /** Set if an invalid manifest follows it. */
   readonly damage: BackupError | undefined;
 }
 
 /**
- * Returns the last point at or before `atMs`.
+ * Returns a manifest whose point is the last one at or before `atMs`.
  * @throws BackupError or ObjectStoreError
  */
-export async function findPoint(store: BackupStore, atMs: number): Promise<FoundPoint> {
+export async function findPoint(
+  store: BackupStore,
+  generations: readonly Generation[],
+  atMs: number,
+): Promise<StoredManifest> {
   let earliestMs: number | undefined;
-  let damage: BackupError | undefined;
-  for (const generation of (await store.listGenerations()).reverse()) {
-    const scan = await scanGeneration(store, generation, atMs, Infinity);
-    if (scan.damage !== undefined) damage = scan.damage;
-    // Damage in a later generation is irrelevant if this one goes on beyond the requested time.
-    else if (scan.laterMs !== undefined || scan.point?.timeMs === atMs) damage = undefined;
-    earliestMs = scan.laterMs ?? earliestMs;
-    if (scan.point === undefined) continue;
-    if (damage === undefined) return scan.point;
-    throw damagedBackupError(store, damage, scan.point);
+  for (const { generation, head, damage } of generations.toReversed()) {
+    const point = head?.point ?? null;
+    if (point === null) {
+      // The damaged manifest can have had a point, unless the time is within an earlier generation.
+      const isCovered = generations.some(
+        (other) => other.generation < generation && timeOf(other.head) >= atMs,
+      );
+      if (damage !== undefined && !isCovered)
+        throw await explainDamage(store, generations, damage, generation);
+      continue;
+    }
+    earliestMs = point.firstTimeMs;
+    if (point.firstTimeMs > atMs) continue;
+    const found = point.timeMs <= atMs ? { head, damage } : await search(store, head!, atMs);
+    if (found.damage === undefined || timeOf(found.head) === atMs) return found.head!;
+    throw await explainDamage(store, generations, found.damage, generation);
   }
-  if (damage !== undefined) throw damagedBackupError(store, damage, undefined);
-  throw new BackupError(
-    'NO_POINT',
-    earliestMs === undefined
-      ? `There is no complete backup in ${store.objects.name}. Check the location. A new backup can be ` +
-          'restored once the broker has logged backup.full_copy_completed.'
-      : `The backup in ${store.objects.name} has no point at or before ${formatTime(atMs)}. Its earliest ` +
+  throw earliestMs === undefined
+    ? noBackupError(store)
+    : new BackupError(
+        'NO_POINT',
+        `The backup in ${store.objects.name} has no point at or before ${formatTime(atMs)}. Its earliest ` +
           `point is ${formatTime(earliestMs)}.`,
+      );
+}
+
+export const noBackupError = ({ objects }: BackupStore): BackupError =>
+  new BackupError(
+    'NO_POINT',
+    `There is no complete backup in ${objects.name}. Check the location. A new backup can be restored once ` +
+      'the broker has logged backup.full_copy_completed.',
+  );
+
+/**
+ * Returns the generations that have a manifest, oldest first.
+ * @throws BackupError if the key or the format is wrong or several backups are mixed, or ObjectStoreError
+ */
+export async function readGenerations(store: BackupStore): Promise<Generation[]> {
+  const generations: Generation[] = [];
+  for (const generation of await store.listGenerations()) {
+    const found = await readLastValid(store, generation, 0, Infinity);
+    if ((found.head ?? found.damage) !== undefined) generations.push(found);
+  }
+  const [first, ...others] = generations.flatMap(({ head }) => head ?? []);
+  const foreign = others.find(({ backupId }) => backupId !== first!.backupId);
+  if (foreign === undefined) return generations;
+  const [one, other] = [first!, foreign].map(
+    ({ generation, location }) => `${generationPrefix(generation)} (written to ${JSON.stringify(location)})`,
+  );
+  throw new BackupError(
+    'DAMAGED',
+    `In ${store.objects.name}, ${one} and ${other} belong to different backups. Remove the wrong one.`,
   );
 }
 
+/** No key shows that the newest objects were deleted, or that the whole backup was replaced. These hints do. */
+export function listWarnings(
+  store: BackupStore,
+  generations: readonly Generation[],
+  manifest: StoredManifest,
+  wantedMs: number,
+): string[] {
+  const warnings: string[] = [];
+  const silenceMs = wantedMs - timeOf(manifest);
+  if (silenceMs > SUSPICIOUS_SILENCE_MS)
+    warnings.push(
+      `The backup has no point between ${formatTime(timeOf(manifest))} and ${formatTime(wantedMs)}. A broker ` +
+        `stores one at least every ${MAX_POINT_INTERVAL_MS / 60_000} minutes. If it ran longer, its backup ` +
+        'was failing, or the newer points were deleted.',
+    );
+  if (manifest.location !== store.objects.name)
+    warnings.push(`This backup was written to ${manifest.location}. Check that it is the right one.`);
+  if (generations.some(({ head }) => head !== undefined && head.ownerEpoch > manifest.ownerEpoch))
+    warnings.push('This point is from before a takeover. "moldau backup list" shows the later history.');
+  return warnings;
+}
+
 /**
- * Returns the error for a damaged data object, with the last point before the manifest that added it.
+ * Returns the error for a damaged object of `generation`, with the last usable point before it.
  * @throws ObjectStoreError
  */
 export async function explainDamage(
   store: BackupStore,
-  damage: BackupError,
-  damaged: ManifestId,
-): Promise<BackupError> {
-  for (const generation of (await store.listGenerations()).reverse()) {
-    if (generation > damaged.generation) continue;
-    const belowSequence = generation === damaged.generation ? damaged.sequence : Infinity;
-    const { point } = await scanGeneration(store, generation, Infinity, belowSequence);
-    if (point !== undefined) return damagedBackupError(store, damage, point);
-  }
-  return damagedBackupError(store, damage, undefined);
-}
-
-async function scanGeneration(
-  store: BackupStore,
-  generation: number,
-  atMs: number,
-  belowSequence: number,
-): Promise<GenerationScan> {
-  let point: FoundPoint | undefined;
-  try {
-    for await (const manifest of store.readManifests(generation, 0)) {
-      if (manifest.sequence >= belowSequence) break;
-      if (manifest.point?.sequence !== manifest.sequence) continue;
-      if (manifest.point.timeMs > atMs) return { point, laterMs: manifest.point.timeMs, damage: undefined };
-      point = { ...manifest.point, generation };
-      if (point.timeMs === atMs) break;
-    }
-  } catch (error) {
-    if (!isDamage(error)) throw error;
-    return { point, laterMs: undefined, damage: error };
-  }
-  return { point, laterMs: undefined, damage: undefined };
-}
-
-function damagedBackupError(
-  store: BackupStore,
+  generations: readonly Generation[],
   cause: BackupError,
-  usable: FoundPoint | undefined,
-): BackupError {
+  generation: number,
+): Promise<BackupError> {
+  let usableMs = -Infinity;
+  for (const earlier of generations.toReversed()) {
+    if (earlier.generation > generation || usableMs > -Infinity) continue;
+    const below = earlier.generation === generation ? sequenceOf(cause.objectKey!)! : Infinity;
+    usableMs = await findUsableTime(
+      store,
+      earlier.generation,
+      below,
+      findSuccessionMs(generations, earlier.generation),
+    );
+  }
   const remedy =
-    usable === undefined
+    usableMs === -Infinity
       ? 'No earlier point is usable.'
-      : `The last usable time is ${formatTime(usable.timeMs)}. Pass it to --at.`;
+      : `The last usable time is ${formatTime(usableMs)}. Pass it to --at.`;
   return new BackupError(
     'DAMAGED',
-    `The backup in ${store.objects.name} is damaged. ${cause.message} ${remedy}`,
+    `The backup in ${store.objects.name} is damaged. ${cause.message} ${remedy} "moldau backup verify" ` +
+      'shows all usable points, which can include later ones.',
     { cause },
   );
 }
+
+/** Returns the time from which a later generation takes precedence, or Infinity. */
+export function findSuccessionMs(generations: readonly Generation[], generation: number): number {
+  const later = generations.filter((other) => other.generation > generation);
+  return Math.min(...later.map(({ head }) => head?.point?.firstTimeMs ?? Infinity));
+}
+
+/** @throws ObjectStoreError */
+export async function listDataSizes(store: BackupStore, generation: number): Promise<Map<string, number>> {
+  const sizes = new Map<string, number>();
+  for await (const page of store.listObjects(`${generationPrefix(generation)}data/`))
+    for (const { key, bytes } of page) sizes.set(key, bytes);
+  return sizes;
+}
+
+async function findUsableTime(
+  store: BackupStore,
+  generation: number,
+  belowSequence: number,
+  beforeMs: number,
+): Promise<number> {
+  const sizes = await listDataSizes(store, generation);
+  const check = async (head: StoredManifest): Promise<undefined> => {
+    for await (const { objects } of store.readChain(head))
+      for (const object of [...objects, head.point!.metadata]) {
+        const key = dataKey(generation, object);
+        if (sizes.get(key) !== object.bytes) throw damageError(key, 'is missing');
+      }
+  };
+  for (let below = belowSequence; ;) {
+    const { head } = await readLastValid(store, generation, 0, below);
+    if (head === undefined || head.point === null) return -Infinity;
+    const damage = await check(head).catch(catchBackupError);
+    if (damage === undefined) return Math.min(head.point.timeMs, beforeMs - 1);
+    below = sequenceOf(damage.objectKey ?? '') ?? 0;
+  }
+}
+
+/** Finds the last valid manifest whose point is not after `atMs`. That of `later` is. */
+async function search(store: BackupStore, later: StoredManifest, atMs: number): Promise<Generation> {
+  const { generation } = later;
+  let head: StoredManifest | undefined;
+  let low = 0;
+  let high = later.sequence;
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2);
+    const exact = await store.readManifestAt(generation, middle).catch(catchBackupError);
+    const probe =
+      exact instanceof BackupError ? (await readLastValid(store, generation, low, middle)).head : exact;
+    if (probe !== undefined && probe.backupId !== later.backupId)
+      throw damageError(manifestKey(generation, probe.sequence), 'belongs to another backup');
+    if (timeOf(probe) > atMs) high = probe!.sequence;
+    else {
+      head = probe ?? head;
+      low = middle + 1;
+    }
+  }
+  // A manifest between the two valid ones can have had a better point.
+  const next = (head?.sequence ?? -1) + 1;
+  const isExact = next === high && timeOf(head) > -Infinity;
+  return {
+    generation,
+    head,
+    damage: isExact ? undefined : damageError(manifestKey(generation, next), 'is missing or invalid'),
+  };
+}
+
+async function readLastValid(
+  store: BackupStore,
+  generation: number,
+  from: number,
+  below: number,
+): Promise<Generation> {
+  let damage: BackupError | undefined;
+  for (let last = await store.findLast(generation, from, below); last !== undefined;) {
+    const head = await store.readManifest(generation, last).catch(catchBackupError);
+    if (!(head instanceof BackupError)) return { generation, head, damage };
+    if (head.code !== 'DAMAGED') throw head;
+    damage = head;
+    last = await store.findLast(generation, from, last.sequence);
+  }
+  return { generation, head: undefined, damage };
+}
+
+const timeOf = (manifest: StoredManifest | undefined): number => manifest?.point?.timeMs ?? -Infinity;
 
 const formatTime = (timeMs: number): string => new Date(timeMs).toISOString();

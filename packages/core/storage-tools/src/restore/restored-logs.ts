@@ -5,8 +5,9 @@
 // would, and deletes the transactional ids, which makes every producer initialize again.
 //
 // Invariants:
-// - A batch is verified before it is appended. Gaps are filled with empty batches, as in a migration.
+// - Gaps are filled with empty batches, as in a migration.
 // - A transaction is committed only if the point has the coordinator's decision to commit it.
+// - Every step can be repeated on the logs that an interrupted restore has left.
 // - Nothing is appended to a mirrored topic, whose offsets are those of its source.
 import {
   readTransactionRecord,
@@ -18,22 +19,13 @@ import {
 import { type BrokerConfig, getTopicConfig, TRANSACTION_STATE_TOPIC } from '@moldau/broker/config';
 import { Partition, type Storage } from '@moldau/broker/local-storage';
 import type { MetadataImage } from '@moldau/broker/metadata';
-import {
-  type AppendedBatch,
-  emptyBatches,
-  LogError,
-  type PartitionId,
-  plausibleBatchSize,
-} from '@moldau/broker/storage';
+import { type AppendedBatch, emptyBatches, LogError, type PartitionId } from '@moldau/broker/storage';
 import { DecodeError, ErrorCode } from '@moldau/protocol';
 import { CompressionError } from '@moldau/protocol/compression';
 import {
-  batchBaseOffset,
   batchIsControl,
   batchLastOffset,
-  batchLeaderEpoch,
-  batchMaxTimestamp,
-  BatchVerifier,
+  batchPositions,
   buildBatch,
   openBatch,
   RecordError,
@@ -41,6 +33,7 @@ import {
 
 /** The bytes that are appended before the restore waits for them to become durable. */
 const MAX_IN_FLIGHT_BYTES = 16 * 1024 * 1024;
+const READ_BYTES = 1024 * 1024;
 const TOMBSTONES_PER_BATCH = 1000;
 
 export interface RestoredLogsOptions {
@@ -86,34 +79,25 @@ export class RestoredLogs {
         if (copy === undefined && topic !== schemasTopic) continue;
         const partition = new Partition(id, config, storage.clock);
         partition.attach(await storage.logs.open(id, config.log, partition, leaderEpoch));
-        this.#logs.set(partitionIdKey(id), { partition, copy, leaderEpoch });
+        const log = { partition, copy, leaderEpoch };
+        this.#logs.set(partitionIdKey(id), log);
+        if (topic === schemasTopic || topic === TRANSACTION_STATE_TOPIC) await this.#inspectStored(log);
       }
     }
   }
 
-  /** Returns true if the point needs a chunk of the manifest `sequence`. */
-  needs({ key, endOffset }: { readonly key: string; readonly endOffset: number }, sequence: number): boolean {
-    const copy = this.#logs.get(key)?.copy;
-    return copy !== undefined && sequence >= copy.since && endOffset > copy.startOffset;
+  /** Returns the first offset that each log lacks, by `partitionIdKey`. */
+  listEndOffsets(): Map<string, number> {
+    return new Map(this.#logs.entries().map(([key, { partition }]) => [key, partition.log.endOffset]));
   }
 
-  /** Appends a chunk that the point needs. Returns false if the chunk is invalid. */
-  async addChunk(key: string, chunk: Uint8Array): Promise<boolean> {
+  /** Returns false if the batch is invalid. */
+  async add(key: string, batch: AppendedBatch): Promise<boolean> {
     const log = this.#logs.get(key)!;
-    const { startOffset, endOffset } = log.copy!;
-    const verifier = new BatchVerifier(chunk);
-    for (let position = 0; position < chunk.length;) {
-      const size = plausibleBatchSize(chunk, position, log.partition.log.endOffset);
-      if (size === undefined || !verifier.hasValidCrc(position)) return false;
-      const batch = describeBatch(chunk.subarray(position, position + size));
-      position += size;
-      if (batch.lastOffset >= endOffset) return false;
-      if (batch.lastOffset < startOffset) continue;
-      if (!this.#inspect(log, batch.bytes)) return false;
-      this.#fillUpTo(log.partition, batch.baseOffset, batch.leaderEpoch);
-      this.#import(log.partition, batch);
-      if (this.#inFlightBytes >= MAX_IN_FLIGHT_BYTES) await this.#awaitDurable();
-    }
+    if (batch.baseOffset < log.partition.log.endOffset || !this.#inspect(log, batch.bytes)) return false;
+    this.#fillUpTo(log.partition, batch.baseOffset, batch.leaderEpoch);
+    this.#import(log.partition, batch);
+    if (this.#inFlightBytes >= MAX_IN_FLIGHT_BYTES) await this.#awaitDurable();
     return true;
   }
 
@@ -130,6 +114,26 @@ export class RestoredLogs {
     await Promise.all(
       this.#logs.values().map(({ partition, copy }) => partition.log.deleteBefore(copy?.startOffset ?? 0)),
     );
+  }
+
+  /** Inspects the batches that an interrupted restore has imported. */
+  async #inspectStored(restored: RestoredLog): Promise<void> {
+    const { log } = restored.partition;
+    const upToOffset = Math.min(log.endOffset, restored.copy?.endOffset ?? 0);
+    for (let offset = log.startOffset; offset < upToOffset;) {
+      const { buffers, memory = [] } = await log.read(offset, {
+        maxBytes: READ_BYTES,
+        atLeastOneBatch: true,
+        upToOffset,
+      });
+      offset = upToOffset;
+      for (const bytes of buffers)
+        for (const position of batchPositions(bytes)) {
+          this.#inspect(restored, bytes.subarray(position));
+          offset = batchLastOffset(bytes, position) + 1;
+        }
+      for (const buffer of memory) buffer.release();
+    }
   }
 
   /** Reads what `finish` needs from the batch. Returns false if its records are invalid. */
@@ -216,14 +220,4 @@ export class RestoredLogs {
     this.#inFlight.clear();
     this.#inFlightBytes = 0;
   }
-}
-
-function describeBatch(bytes: Uint8Array): AppendedBatch {
-  return {
-    bytes,
-    baseOffset: batchBaseOffset(bytes, 0),
-    lastOffset: batchLastOffset(bytes, 0),
-    leaderEpoch: batchLeaderEpoch(bytes, 0),
-    maxTimestamp: batchMaxTimestamp(bytes, 0),
-  };
 }

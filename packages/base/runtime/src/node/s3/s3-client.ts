@@ -83,6 +83,8 @@ export interface S3Options {
   readonly timeoutMs?: number | undefined;
   /** The factor by which the timeout grows from one attempt to the next. Defaults to 1. */
   readonly timeoutGrowth?: number | undefined;
+  /** The throughput from which the time for a body is derived. Defaults to 1,000, which is 1 MB/s. */
+  readonly minBytesPerMs?: number | undefined;
 }
 
 export interface S3Request {
@@ -131,8 +133,13 @@ export class S3Client {
    * @param read consumes the entire response. It is called only for a successful response.
    * @throws ObjectStoreError, which is an S3Error if the server responded
    */
-  send<T>(request: S3Request, read: (response: IncomingMessage) => Promise<T>): Promise<T> {
-    return this.#retry(request, (action, signal) => this.#sendOnce(request, action, signal, read));
+  send<T>(
+    request: S3Request,
+    read: (response: IncomingMessage, restartTimeout: () => void) => Promise<T>,
+  ): Promise<T> {
+    return this.#retry(request, (action, signal, restartTimeout) =>
+      this.#sendOnce(request, action, signal, (response) => read(response, restartTimeout)),
+    );
   }
 
   /**
@@ -153,7 +160,10 @@ export class S3Client {
     });
   }
 
-  #retry<T>(request: S3Request, work: (action: string, signal: AbortSignal) => Promise<T>): Promise<T> {
+  #retry<T>(
+    request: S3Request,
+    work: (action: string, signal: AbortSignal, restartTimeout: () => void) => Promise<T>,
+  ): Promise<T> {
     const { clock, random, timeoutMs = DEFAULT_TIMEOUT_MS, timeoutGrowth } = this.#options;
     const action = `Cannot ${request.action}`;
     const retryOptions = {
@@ -161,18 +171,19 @@ export class S3Client {
       random,
       action,
       maxAttempts: request.noRetry === true ? 1 : MAX_ATTEMPTS,
-      timeoutMs: timeoutMs + Math.ceil((request.bytes ?? 0) / MIN_BYTES_PER_MS),
+      timeoutMs:
+        timeoutMs + Math.ceil((request.bytes ?? 0) / (this.#options.minBytesPerMs ?? MIN_BYTES_PER_MS)),
       timeoutGrowth,
       signal: request.signal,
     };
-    return withRetries(retryOptions, async (signal) => {
+    return withRetries(retryOptions, async (signal, restartTimeout) => {
       try {
-        return await work(action, signal).catch((error: unknown) => {
+        return await work(action, signal, restartTimeout).catch((error: unknown) => {
           // The credentials may have been rotated, and are reloaded by now. The server has executed nothing.
           const isRevoked =
             error instanceof S3Error && error.code === 'NON_RETRIABLE' && CREDENTIAL_ERRORS.has(error.s3Code);
           if (!isRevoked || this.#options.credentials !== undefined) throw error;
-          return work(action, signal);
+          return work(action, signal, restartTimeout);
         });
       } catch (error) {
         if (error instanceof S3Error) throw error;
@@ -278,7 +289,7 @@ export interface RetryOptions extends Pick<S3Options, 'timeoutGrowth'> {
  */
 export async function withRetries<T>(
   options: RetryOptions,
-  work: (signal: AbortSignal) => Promise<T>,
+  work: (signal: AbortSignal, restartTimeout: () => void) => Promise<T>,
 ): Promise<T> {
   const { clock, random, maxAttempts, signal, timeoutGrowth = 1 } = options;
   for (let attemptNumber = 1; ; attemptNumber++) {
@@ -296,7 +307,7 @@ export async function withRetries<T>(
 
 function withTimeout<T>(
   { clock, action, timeoutMs, signal }: RetryOptions,
-  work: (signal: AbortSignal) => Promise<T>,
+  work: (signal: AbortSignal, restartTimeout: () => void) => Promise<T>,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const controller = new AbortController();
@@ -311,12 +322,16 @@ function withTimeout<T>(
     };
     const cancel = (): void =>
       abort(new ObjectStoreError('CANCELLED', `${action}: the request was cancelled`));
-    const timer = clock.setTimer(timeoutMs, () =>
-      abort(new ObjectStoreError('UNAVAILABLE', `${action}: no response within ${timeoutMs} ms`)),
-    );
+    const expire = (): void =>
+      abort(new ObjectStoreError('UNAVAILABLE', `${action}: no response within ${timeoutMs} ms`));
+    let timer = clock.setTimer(timeoutMs, expire);
+    const restartTimeout = (): void => {
+      timer.cancel();
+      if (!controller.signal.aborted) timer = clock.setTimer(timeoutMs, expire);
+    };
     signal?.addEventListener('abort', cancel);
     if (signal?.aborted === true) cancel();
-    else work(controller.signal).finally(cleanUp).then(resolve, reject);
+    else work(controller.signal, restartTimeout).finally(cleanUp).then(resolve, reject);
   });
 }
 

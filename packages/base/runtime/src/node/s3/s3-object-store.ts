@@ -76,9 +76,16 @@ export class S3ObjectStore implements ObjectStore {
     const action = `read ${key} from ${this.name}`;
     const request = { action, method: 'GET', key: this.#prefixedKey(key), signal } as const;
     if (range === undefined) return this.#client.send(request, (response) => readBody(response));
-    const { start, length, into = new Uint8Array(length) } = range;
+    const { start, length, onProgress, into = new Uint8Array(length) } = range;
     const headers = { range: `bytes=${start}-${start + length - 1}` };
     try {
+      if (onProgress !== undefined)
+        return await this.#client.send({ ...request, headers }, (response, restartTimeout) =>
+          readBody(response, into, (bytes) => {
+            restartTimeout();
+            onProgress(bytes);
+          }),
+        );
       return await this.#client.sendInto({ ...request, headers, bytes: length }, into, (response) =>
         readBody(response, into),
       );
@@ -150,7 +157,11 @@ async function drain(response: IncomingMessage): Promise<void> {
  * @param into the destination, which must be large enough for the body. By default, a new buffer is
  *   allocated.
  */
-async function readBody(response: IncomingMessage, into?: Uint8Array): Promise<Uint8Array> {
+async function readBody(
+  response: IncomingMessage,
+  into?: Uint8Array,
+  onProgress?: ObjectRange['onProgress'],
+): Promise<Uint8Array> {
   const contentLength = response.headers['content-length'];
   // Content-Length can be missing if a proxy removed it.
   if (contentLength === undefined && into === undefined) return buffer(response);
@@ -162,6 +173,7 @@ async function readBody(response: IncomingMessage, into?: Uint8Array): Promise<U
     if (response.destroyed && !response.complete) break;
     bytes.set(chunk, received);
     received += chunk.length;
+    onProgress?.(received);
   }
   if (contentLength === undefined) return bytes.subarray(0, received);
   // Node reports a truncated response as an error. This check catches a wrong Content-Length.

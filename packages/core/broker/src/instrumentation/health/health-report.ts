@@ -79,8 +79,8 @@ export interface BackupFacts {
   readonly ageMs: number;
   /** False until the backup is known to have a point that can be restored. */
   readonly hasPoint: boolean;
-  /** True if the backup belongs to another broker. `error` then has the reason. */
-  readonly isForeign: boolean;
+  /** Names a missing or invalid object, until a new full copy has replaced it. */
+  readonly damage?: string | undefined;
   /** Why the last attempt failed. Undefined once a later one has succeeded. */
   readonly error: string | undefined;
   /** Why the next full copy has been failing for several minutes. */
@@ -311,13 +311,13 @@ function checkConnectors({ failedConnectors: names = [] }: HealthFacts): HealthP
 
 function checkBackup({ backup }: HealthFacts): HealthProblem | undefined {
   if (backup === undefined) return undefined;
-  const { ageMs, hasPoint, isForeign, error, fullCopyError } = backup;
-  if (isForeign)
+  const { ageMs, hasPoint, damage, error, fullCopyError } = backup;
+  if (damage !== undefined)
     return {
       id: 'backup',
       severity: 'warning',
-      message: `This broker is not being backed up. ${error}`,
-      action: 'Restart the broker with a new prefix in --backup, or without --backup if it is a drill.',
+      message: `The backup is damaged. ${damage} ${error ?? 'A new full copy is in progress.'}`,
+      action: 'Find out what changes the store, such as a lifecycle rule. The broker repairs the backup.',
     };
   // A short outage is no problem, unless the backup has not worked since the startup.
   if (ageMs <= MAX_BACKUP_AGE_MS && (hasPoint || error === undefined)) {

@@ -22,6 +22,8 @@ import { JumpGuard, type ClockCheckpoint, type JumpLimits } from './jump-guard.t
  */
 const SAVES_PER_THRESHOLD = 6;
 
+export const CLOCK_FILE = 'clock.json';
+
 export interface LocalClockOptions {
   readonly clock: Clock;
   readonly disk: Disk;
@@ -49,7 +51,7 @@ export interface LocalClock {
  */
 export async function openLocalClock(options: LocalClockOptions): Promise<LocalClock> {
   const { clock, disk, directory, limits, logger } = options;
-  const path = `${directory}/clock.json`;
+  const path = `${directory}/${CLOCK_FILE}`;
   const guard = new JumpGuard(clock, limits, logger);
   const saved = await readFileIfExists(disk, path);
   const checkpoint = saved && parseCheckpoint(saved);
@@ -63,8 +65,7 @@ export async function openLocalClock(options: LocalClockOptions): Promise<LocalC
   const save = async (): Promise<void> => {
     const current: ClockCheckpoint = isGuarded ? guard.checkpoint() : { wallMs: clock.now(), holds: [] };
     try {
-      await replaceFileAtomically(disk, path, Buffer.from(`${JSON.stringify(current)}\n`));
-      await disk.syncDirectory(directory);
+      await saveClockCheckpoint(disk, directory, current);
     } catch (err) {
       if (!(err instanceof DiskError)) throw err;
       logger.debug({ event: 'clock.checkpoint_failed', path, err }, 'clock checkpoint was not saved');
@@ -87,6 +88,20 @@ export async function openLocalClock(options: LocalClockOptions): Promise<LocalC
       await saving?.then(save);
     },
   };
+}
+
+/** @throws DiskError */
+export async function saveClockCheckpoint(
+  disk: Disk,
+  directory: string,
+  checkpoint: ClockCheckpoint,
+): Promise<void> {
+  await replaceFileAtomically(
+    disk,
+    `${directory}/${CLOCK_FILE}`,
+    Buffer.from(`${JSON.stringify(checkpoint)}\n`),
+  );
+  await disk.syncDirectory(directory);
 }
 
 function parseCheckpoint(bytes: Uint8Array): ClockCheckpoint | undefined {

@@ -1,14 +1,15 @@
 // Tier: ci, because it starts brokers as processes.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 import { freePort, testBucket } from '@moldau/runtime/test-support';
-import { createTempDirectory, ServeProcess } from '../test-support/serve-process.ts';
+import { createTempDirectory, ServeProcess } from '../../test-support/serve-process.ts';
 import { toView } from './restore.ts';
 
-const MAIN = join(import.meta.dirname, 'main.ts');
+const MAIN = join(import.meta.dirname, '../main.ts');
 const bucket = await testBucket('restore');
 after(() => bucket.drop());
 
@@ -37,6 +38,10 @@ async function checkRestore(t: TestContext, location: string, ...flags: string[]
   const id = await register(registry, 'orders-value');
   await primary.terminate();
 
+  assert.match(
+    await moldau(['backup', 'verify', location, ...flags]),
+    /Z +1 +1 .* ok\s+All objects are valid/,
+  );
   const data = join(directory, 'new');
   assert.match(await moldau(['restore', location, '--data', data, ...flags]), /^Restored \d+ topics/);
   await assert.rejects(moldau(['restore', location, '--data', data, ...flags]), /is not empty/);
@@ -54,7 +59,7 @@ async function checkRestore(t: TestContext, location: string, ...flags: string[]
 test('restores records and schemas from a directory, and skips the lost schema ids', (t) =>
   checkRestore(t, createTempDirectory(t)));
 
-test('restores from a bucket', { skip: bucket.missing }, async (t) => {
+test('restores an encrypted backup from a bucket', { skip: bucket.missing }, async (t) => {
   const { bucket: url, endpoint, credentials } = bucket.options;
   const { env } = process;
   t.after(() => void (process.env = env));
@@ -63,7 +68,9 @@ test('restores from a bucket', { skip: bucket.missing }, async (t) => {
     AWS_ACCESS_KEY_ID: credentials!.accessKeyId,
     AWS_SECRET_ACCESS_KEY: credentials!.secretAccessKey,
   };
-  await checkRestore(t, url, '--s3-endpoint', endpoint!);
+  const key = join(createTempDirectory(t), 'key');
+  writeFileSync(key, 'k'.repeat(32));
+  await checkRestore(t, url, '--backup-key-file', key, '--s3-endpoint', endpoint!);
 });
 
 test('rejects backup options that cannot be applied', async (t) => {
@@ -71,6 +78,7 @@ test('rejects backup options that cannot be applied', async (t) => {
   for (const [flags, stderr] of [
     [['--backup', join(data, 'backup')], /must be outside the data directory/],
     [['--backup', 'gs://bucket'], /Expected s3:\/\/name\/prefix or a directory/],
+    [['--backup', 's3://name', '--secure'], /requires --backup-key-file/],
     [['--backup-retention', '2d'], /require --backup/],
     [['--backup', 's3://name', '--cluster', 'postgres://db/moldau'], /for a single node/],
   ] as const)
@@ -78,10 +86,19 @@ test('rejects backup options that cannot be applied', async (t) => {
 });
 
 test('escapes the names that come from the backup', () => {
-  const counts = { timeMs: 0, clusterId: 'id', topics: 0, partitions: 0, downloadedBytes: 0 };
+  const counts = {
+    timeMs: 0,
+    clusterId: 'id',
+    topics: 0,
+    partitions: 0,
+    downloadedBytes: 0,
+    retentionDelayMs: 0,
+    isResumed: false,
+    isEncrypted: false,
+  };
   const { tables } = toView(
-    { ...counts, omittedConfigs: ['\x1b[2J'], mirrors: ['\x1b[2J'] },
+    { ...counts, warnings: ['\x1b[2J'], omittedConfigs: ['\x1b[2J'], mirrors: ['\x1b[2J'] },
     { data: 'data' },
   );
-  assert.equal(tables.filter((line) => typeof line === 'string' && line.includes('\\x1b[2J')).length, 2);
+  assert.equal(tables.filter((line) => typeof line === 'string' && line.includes('\\x1b[2J')).length, 3);
 });

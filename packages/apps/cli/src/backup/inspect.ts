@@ -1,0 +1,73 @@
+// `moldau backup list` and `moldau backup verify`: show the times to which a backup can be restored.
+import { escapeControlChars } from '@moldau/primitives';
+import type { BackupReport } from '@moldau/storage-tools/restore';
+import type { Command } from 'commander';
+import { commandAction } from '../command/client-command.ts';
+import { CommandFailure } from '../command/command-failure.ts';
+import { EXIT } from '../command/exit-code.ts';
+import { formatByteSize } from '../output/format.ts';
+import type { View } from '../output/output.ts';
+import { backupCommand, type BackupFlags, readBackup } from './read-backup.ts';
+
+export function addBackupList(parent: Command): void {
+  addInspection(parent, 'list').description(
+    'Show the times that "moldau restore --at" can restore, and any missing objects. A generation is a full ' +
+      'copy and the changes after it. Each takeover starts a new history.',
+  );
+}
+
+export function addBackupVerify(parent: Command): void {
+  addInspection(parent, 'verify').description(
+    'Download and check every object of a backup, and show the usable points. The exit code is 1 if an ' +
+      'object is damaged or no point is usable.',
+  );
+}
+
+function addInspection(parent: Command, label: 'list' | 'verify'): Command {
+  return backupCommand(parent, label).action(
+    commandAction<BackupFlags>(async ({ output, terminal }, flags, location: string) => {
+      const { inspectBackup } = await import('@moldau/storage-tools/restore');
+      const report = await readBackup({ ...flags, location, terminal, label }, (options) =>
+        inspectBackup({ ...options, depth: label === 'list' ? 'names' : 'content' }),
+      );
+      const failure = label === 'verify' ? findFailure(report) : undefined;
+      await output.show(toView(report, label === 'verify' && failure === undefined));
+      if (failure !== undefined) throw failure;
+    }),
+  );
+}
+
+function findFailure({ generations }: BackupReport): CommandFailure | undefined {
+  if (generations.some(({ problems }) => problems.length > 0))
+    return new CommandFailure(
+      EXIT.failed,
+      'The backup is damaged, and only the listed times can be restored.',
+      'Delete any invalid object. If one is missing, a running broker makes a new full copy within an hour.',
+    );
+  if (generations.some(({ usable }) => usable.length > 0)) return undefined;
+  return new CommandFailure(EXIT.failed, 'The backup has no point yet.', 'Wait for its first full copy.');
+}
+
+function toView(report: BackupReport, isVerified: boolean): View {
+  const { generations, warnings } = report;
+  const epochs = [...new Set(generations.flatMap(({ ownerEpoch }) => ownerEpoch ?? []))];
+  const rows = generations.flatMap(({ generation, ownerEpoch, bytes, usable, problems }) => {
+    const history = ownerEpoch === null ? null : epochs.indexOf(ownerEpoch) + 1;
+    const intactState = usable.length > 0 ? 'ok' : 'no point';
+    const ranges = usable.map(({ fromMs, toMs }) => [fromMs, toMs].map((ms) => new Date(ms).toISOString()));
+    return (ranges.length > 0 ? ranges : [[null, null]]).map((range, index) => [
+      ...range,
+      history,
+      generation,
+      index === 0 ? formatByteSize(bytes) : null,
+      problems.length > 0 ? 'damaged' : intactState,
+    ]);
+  });
+  const lines = [
+    ...generations.flatMap(({ problems }) => problems),
+    ...warnings.map((warning) => `Warning: ${warning}`),
+    ...(isVerified ? ['All objects are valid.'] : []),
+  ];
+  const columns = ['FROM', 'TO', 'HISTORY', 'GENERATION', { head: 'SIZE', align: 'right' }, 'STATE'] as const;
+  return { data: report, tables: [{ columns, rows }, ...lines.map(escapeControlChars)] };
+}

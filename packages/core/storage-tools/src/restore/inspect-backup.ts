@@ -1,0 +1,225 @@
+// Finds the usable points of a backup, for `moldau backup list` and `moldau backup verify`.
+//
+// A point is usable if its metadata, its manifest's ancestors and their data objects are. Damage to a
+// manifest that a later one repeats therefore costs only the points in between.
+//
+// Invariants:
+// - The backup is only read.
+// - The ranges do not overlap, and `--at` with a time in a range gets a point of that range's generation.
+import {
+  BackupAudit,
+  BackupCipher,
+  BackupError,
+  BackupStore,
+  catchBackupError,
+  type ChunkedBatches,
+  damageError,
+  dataKey,
+  type DataObject,
+  type Download,
+  downloadInOrder,
+  manifestKey,
+  type OnDownload,
+  parseBatches,
+  readMetadata,
+  splitChunks,
+  type StoredManifest,
+} from '@moldau/broker/backup';
+import type { ObjectStore } from '@moldau/runtime';
+import {
+  findSuccessionMs,
+  listDataSizes,
+  listWarnings,
+  noBackupError,
+  readGenerations,
+} from './find-point.ts';
+import { type RetryOptions, RetryingStore } from './retrying-store.ts';
+
+const MAX_PROBLEMS = 20;
+
+export interface InspectOptions extends RetryOptions {
+  readonly objects: ObjectStore;
+  readonly secret?: string | undefined;
+  /** `names` checks that the objects exist with their sizes. `content` also downloads all of them. */
+  readonly depth: 'names' | 'content';
+  readonly onProgress?: OnDownload;
+}
+
+export interface BackupReport {
+  /** Oldest first. */
+  readonly generations: readonly GenerationReport[];
+  readonly warnings: readonly string[];
+}
+
+export interface GenerationReport {
+  readonly generation: number;
+  /** Identifies the history. Null if no manifest is valid. */
+  readonly ownerEpoch: number | null;
+  readonly bytes: number;
+  readonly usable: readonly TimeRange[];
+  /** The first missing or invalid objects. */
+  readonly problems: readonly string[];
+}
+
+/** Both ends are included, in ms since the Unix epoch. */
+interface TimeRange {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+type Findings = Pick<GenerationReport, 'usable' | 'problems'>;
+
+/** @throws BackupError or ObjectStoreError */
+export async function inspectBackup(options: InspectOptions): Promise<BackupReport> {
+  const { objects, secret, random, clock, depth, onProgress } = options;
+  const store = new BackupStore(new RetryingStore(objects, options), new BackupCipher(secret, random));
+  const generations = await readGenerations(store);
+  if (generations.length === 0) throw noBackupError(store);
+  const totalBytes = generations.reduce((sum, { head }) => sum + sizeOf(head), 0);
+  let checkedBytes = 0;
+  const onChecked = (bytes: number): void => onProgress?.((checkedBytes += bytes), totalBytes);
+  const inspect = async (head: StoredManifest): Promise<Findings> => {
+    if (depth === 'content' || (await new BackupAudit(store).findDamage(head)) !== undefined)
+      return await new GenerationScan(store, head, depth, onChecked).run();
+    onChecked(sizeOf(head));
+    const { point } = head;
+    return {
+      usable: point === null ? [] : [{ fromMs: point.firstTimeMs, toMs: point.timeMs }],
+      problems: [],
+    };
+  };
+  const reports: GenerationReport[] = [];
+  for (const { generation, head, damage } of generations) {
+    const { usable, problems }: Findings =
+      head === undefined ? { usable: [], problems: [] } : await inspect(head);
+    const lastMs = findSuccessionMs(generations, generation) - 1;
+    reports.push({
+      generation,
+      ownerEpoch: head?.ownerEpoch ?? null,
+      bytes: sizeOf(head),
+      usable: usable
+        .filter(({ fromMs }) => fromMs <= lastMs)
+        .map(({ fromMs, toMs }) => ({ fromMs, toMs: Math.min(toMs, lastMs) })),
+      problems: damage === undefined ? problems : [...problems, damage.message],
+    });
+  }
+  const newest = generations.findLast(({ head }) => head !== undefined && head.point !== null)?.head;
+  return {
+    generations: reports,
+    warnings: newest === undefined ? [] : listWarnings(store, generations, newest, clock.now()),
+  };
+}
+
+/** Reads every manifest of a generation. */
+class GenerationScan {
+  readonly #store: BackupStore;
+  readonly #head: StoredManifest;
+  readonly #depth: InspectOptions['depth'];
+  readonly #onChecked: (bytes: number) => void;
+  readonly #problems: string[] = [];
+  /** Whether each data object is valid. */
+  readonly #checked = new Map<string, boolean>();
+  /** The digests of the manifests whose chain has all of its batches, by sequence. */
+  readonly #intact = new Map<number, string>();
+  #sizes: ReadonlyMap<string, number> = new Map();
+
+  constructor(
+    store: BackupStore,
+    head: StoredManifest,
+    depth: InspectOptions['depth'],
+    onChecked: (bytes: number) => void,
+  ) {
+    this.#store = store;
+    this.#head = head;
+    this.#depth = depth;
+    this.#onChecked = onChecked;
+  }
+
+  async run(): Promise<Findings> {
+    this.#sizes = await listDataSizes(this.#store, this.#head.generation);
+    const usable: TimeRange[] = [];
+    let isInRange = false;
+    for await (const manifest of downloadInOrder(this.#planDownloads())) {
+      if (manifest instanceof BackupError) this.#report(manifest);
+      if (manifest instanceof BackupError || !(await this.#checkManifest(manifest))) isInRange = false;
+      else if (manifest.point?.sequence === manifest.sequence) {
+        const toMs = manifest.point.timeMs;
+        usable.push({ fromMs: isInRange ? usable.pop()!.fromMs : toMs, toMs });
+        isInRange = true;
+      }
+    }
+    return { usable, problems: this.#problems };
+  }
+
+  async *#planDownloads(): AsyncGenerator<Download<StoredManifest | BackupError>> {
+    const { generation, sequence: last, link } = this.#head;
+    for (let next = 0; next <= last;) {
+      const page = (await this.#store.listManifests(generation, next)).filter(
+        ({ sequence }) => sequence <= last,
+      );
+      for (const listed of page.length > 0 ? page : [link]) {
+        const key = manifestKey(generation, next);
+        if (listed.sequence > next) yield { bytes: 0, load: async () => damageError(key, 'is missing') };
+        yield { bytes: listed.bytes, load: () => this.#read(listed).catch(catchBackupError) };
+        next = listed.sequence + 1;
+      }
+    }
+  }
+
+  async #read(listed: Pick<StoredManifest['link'], 'sequence' | 'bytes'>): Promise<StoredManifest> {
+    const { generation, backupId } = this.#head;
+    const key = manifestKey(generation, listed.sequence);
+    const manifest = await this.#store.readManifest(generation, listed);
+    this.#onChecked(listed.bytes);
+    if (manifest.backupId !== backupId) throw damageError(key, 'belongs to another backup');
+    checkBatches(key, manifest);
+    return manifest;
+  }
+
+  async #checkManifest(manifest: StoredManifest): Promise<boolean> {
+    const { generation, parent, point, objects, link } = manifest;
+    let isIntact = parent === null || this.#intact.get(parent.sequence) === parent.digest;
+    if (!isIntact && this.#intact.has(parent!.sequence))
+      this.#report(damageError(manifestKey(generation, parent!.sequence), 'belongs to another history'));
+    const checks = objects.map((object) => ({
+      bytes: object.bytes,
+      load: () =>
+        this.#checkObject(object, async (key) =>
+          checkBatches(key, await this.#store.readRecords(generation, object)),
+        ),
+    }));
+    for await (const isValid of downloadInOrder(checks)) isIntact &&= isValid;
+    if (isIntact) this.#intact.set(link.sequence, link.digest);
+    const hasMetadata =
+      point === null || (await this.#checkObject(point.metadata, () => readMetadata(this.#store, manifest)));
+    return isIntact && hasMetadata;
+  }
+
+  async #checkObject(object: DataObject, checkContent: (key: string) => Promise<unknown>): Promise<boolean> {
+    const key = dataKey(this.#head.generation, object);
+    if (this.#checked.has(key)) return this.#checked.get(key)!;
+    try {
+      if (this.#sizes.get(key) !== object.bytes)
+        throw damageError(key, this.#sizes.has(key) ? 'has a wrong size' : 'is missing');
+      if (this.#depth === 'content') await checkContent(key);
+      this.#checked.set(key, true);
+    } catch (error) {
+      this.#report(catchBackupError(error));
+      this.#checked.set(key, false);
+    }
+    this.#onChecked(object.bytes);
+    return this.#checked.get(key)!;
+  }
+
+  #report({ message }: BackupError): void {
+    if (this.#problems.length < MAX_PROBLEMS) this.#problems.push(message);
+  }
+}
+
+function checkBatches(key: string, content: ChunkedBatches): void {
+  for (const [{ endOffset }, bytes] of splitChunks(content))
+    if (parseBatches(bytes, 0, endOffset) === undefined) throw damageError(key, 'has an invalid batch');
+}
+
+const sizeOf = (head: StoredManifest | undefined): number =>
+  head === undefined ? 0 : head.inventory.bytes + head.link.bytes;
