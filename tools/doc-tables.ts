@@ -90,7 +90,7 @@ function formatDefault(definition: ConfigKey): string {
   const text = Array.isArray(value) ? value.join(',') : `${value as string | number | boolean}`;
   if (text === '') return '';
   // The actual default is a path on this machine.
-  return text.endsWith('/moldau-connect')
+  return /\/moldau-connect-\d+$/.test(text)
     ? 'a temporary directory'
     : `\`${text.replaceAll('\n', String.raw`\n`)}\``;
 }

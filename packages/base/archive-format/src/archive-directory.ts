@@ -2,8 +2,8 @@
 //
 // Invariants:
 // - Only the topic's data files, commit files and drafts can be listed or read, whichever path is passed.
-// - With a `root`, nothing outside it is read, and no symbolic link below it is followed. On systems other
-//   than Linux, a link that replaces a directory between the check and the read is not noticed.
+// - No symbolic link below the archive or `root` is followed, and nothing outside `root` is read. Except
+//   on Linux, a link that replaces a directory between the check and the read is not noticed.
 
 import { constants } from 'node:fs';
 import { open, opendir, readdir, readlink, realpath } from 'node:fs/promises';
@@ -50,7 +50,8 @@ export class ArchiveDirectory implements ArchiveFiles {
    */
   static async open(directory: string, topic: string, root?: string): Promise<ArchiveDirectory> {
     if (!TOPIC_NAME.test(topic)) throw invalid(`"${topic}" is not the name of a topic.`);
-    if (root === undefined) return new ArchiveDirectory(resolve(directory), topic, false);
+    if (root === undefined)
+      return new ArchiveDirectory((await ifExists(realpath(directory))) ?? resolve(directory), topic, false);
     const inner = relative(root, resolve(root, directory));
     if (PARENT.test(inner) || isAbsolute(inner)) throw invalid(`${directory} is outside of --connect-dir.`);
     return new ArchiveDirectory(join((await ifExists(realpath(root))) ?? root, inner), topic, true);
@@ -100,10 +101,12 @@ export class ArchiveDirectory implements ArchiveFiles {
       throw invalid(`${path} is not a file of the topic "${this.#topic}".`);
     const location = await this.#locate(path);
     // Opening a named pipe would otherwise block a thread until the pipe has a writer.
-    await using file = await ifExists(open(location, constants.O_RDONLY | constants.O_NONBLOCK));
+    await using file = await ifExists(
+      open(location, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK),
+    );
     if (file === undefined) return undefined;
     // The sink has just renamed a draft, or another program has replaced a directory with a link.
-    const canVerify = this.#isConfined && process.platform === 'linux';
+    const canVerify = process.platform === 'linux';
     if (canVerify && (await readlink(`/proc/self/fd/${file.fd}`)) !== location) return undefined;
     const stats = await file.stat();
     if (!stats.isFile()) throw invalid(`${path} is not a regular file.`);
@@ -121,8 +124,8 @@ export class ArchiveDirectory implements ArchiveFiles {
 
   async #locate(path: string): Promise<string> {
     const location = resolve(`${this.#path}${sep}${path}`);
-    if (!this.#isConfined || ((await ifExists(realpath(location))) ?? location) === location) return location;
-    throw invalid(`The path to ${path} has a symbolic link, which only "moldau sql" follows.`);
+    if (((await ifExists(realpath(location))) ?? location) === location) return location;
+    throw invalid(`The path to ${path} has a symbolic link. Use a mount instead.`);
   }
 }
 

@@ -41,3 +41,12 @@ test('does not fill its file system', async () => {
   await store.put('first', [new Uint8Array(800_000)]);
   await assert.rejects(store.put('second', [new Uint8Array(150_000)]), /100000 must stay free/);
 });
+
+test('deletes its own stale temporary files, and no other name', async () => {
+  const disk = new SimulatedDisk();
+  await disk.makeDirectory('/backup/.tmp');
+  for (const name of ['0-0123456789abcdef', '00000.log'])
+    await (await disk.open(`/backup/.tmp/${name}`, { mode: 'create' })).close();
+  await open(disk).put('key', [Buffer.from('x')]);
+  assert.deepEqual(await disk.list('/backup/.tmp'), [{ name: '00000.log', kind: 'file' }]);
+});

@@ -5,12 +5,14 @@
 //
 // Invariants:
 // - Only one disk call runs at a time, so a file system that hangs occupies only one thread of the pool.
+// - It deletes only the given keys, its own temporary files and empty directories.
 // - A write leaves MIN_FREE_BYTES free, in case the file system is that of the broker's own data.
 import { Mutex } from '@moldau/primitives';
 import type { Clock } from './clock.ts';
 import { type Disk, DiskError } from './disk.ts';
 import {
   assertObjectKey,
+  isObjectKey,
   type ObjectRange,
   type ObjectStore,
   ObjectStoreError,
@@ -21,6 +23,7 @@ import type { Random } from './random.ts';
 import { makeDurableDirectory } from './small-files.ts';
 
 const TEMPORARY_DIRECTORY = '.tmp';
+const TEMPORARY_NAME = /^\d+-[\da-f]{16}$/;
 /** A temporary file of this age was left by a crash. */
 const STALE_AFTER_MS = 3_600_000;
 const MAX_KEYS_PER_LIST = 1000;
@@ -29,6 +32,7 @@ const MIN_FREE_BYTES = 1024 ** 3;
 const MIN_FREE_FRACTION = 0.1;
 
 interface DirectoryDeps {
+  /** Outside a simulation, it must be a SharedDirectoryDisk. */
   readonly disk: Disk;
   readonly clock: Clock;
   readonly random: Random;
@@ -125,8 +129,12 @@ export class DirectoryObjectStore implements ObjectStore {
     const { clock, random } = this.#deps;
     const directory = `${this.name}/${TEMPORARY_DIRECTORY}`;
     await this.#prepareDirectory(directory);
-    for (const { name } of await this.#disk.list(directory))
-      if (Number.parseInt(name, 10) < clock.now() - STALE_AFTER_MS)
+    for (const { name, kind } of await this.#disk.list(directory))
+      if (
+        kind === 'file' &&
+        TEMPORARY_NAME.test(name) &&
+        Number.parseInt(name, 10) < clock.now() - STALE_AFTER_MS
+      )
         await this.#disk.remove(`${directory}/${name}`);
     await this.#checkSpace(body.reduce((sum, { length }) => sum + length, 0));
     const path = `${directory}/${Math.floor(clock.now())}-${Buffer.from(random.bytes(8)).toString('hex')}`;
@@ -165,9 +173,9 @@ export class DirectoryObjectStore implements ObjectStore {
   async #prune(directory: string): Promise<void> {
     for (let key = directory; key !== ''; key = parentOf(key)) {
       const path = `${this.name}/${key}`;
-      if (!(await this.#disk.exists(path)) || (await this.#disk.list(path)).length > 0) return;
+      await this.#disk.removeTree(path, { onlyIfEmpty: true });
+      if (await this.#disk.exists(path)) return;
       this.#durableDirectories.delete(path);
-      await this.#disk.removeTree(path);
     }
   }
 
@@ -175,7 +183,9 @@ export class DirectoryObjectStore implements ObjectStore {
   async #collect(base: string, prefix: string, after: string, found: StoredObject[]): Promise<void> {
     const entries = (await this.#disk.list(`${this.name}/${base}`).catch(ignoreNotFound)) ?? [];
     const keys = entries
-      .filter(({ name, kind }) => kind !== 'other' && name !== TEMPORARY_DIRECTORY)
+      .filter(
+        ({ name, kind }) => kind !== 'other' && name !== TEMPORARY_DIRECTORY && isObjectKey(base + name),
+      )
       .map(({ name, kind }) => `${base}${name}${kind === 'directory' ? '/' : ''}`);
     for (const key of keys.sort()) {
       if (found.length === MAX_KEYS_PER_LIST) return;

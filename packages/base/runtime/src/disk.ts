@@ -57,6 +57,11 @@ export interface OpenOptions {
   readonly ownerOnly?: boolean;
 }
 
+export interface RemoveTreeOptions {
+  /** Leaves a directory that has entries. The check and the removal are one atomic step. */
+  readonly onlyIfEmpty?: boolean;
+}
+
 export interface DiskEntry {
   readonly name: string;
   readonly kind: 'file' | 'directory' | 'other';
@@ -100,7 +105,12 @@ export interface Disk {
   /** Removes a file. Succeeds if the file does not exist. */
   remove(path: string): Promise<void>;
   /** Removes a directory recursively. Succeeds if the directory does not exist. */
-  removeTree(path: string): Promise<void>;
+  removeTree(path: string, options?: RemoveTreeOptions): Promise<void>;
+  /**
+   * Takes the access to a file or directory from other users, if this process may. It skips a symbolic link,
+   * and a directory that is meant for all users, like /tmp. A disk without users lacks this method.
+   */
+  makePrivate?(path: string): Promise<void>;
   /** Makes all creations, renames and removals in this directory durable. */
   syncDirectory(path: string): Promise<void>;
   /** Returns the available and total bytes of the file system that contains `path`. */

@@ -108,6 +108,8 @@ const INVALID_KEY = /[\p{Cc}\p{Cs}\\]|(?:^|\/)\.{0,2}(?:\/|$)/u;
  * data must validate that data first.
  */
 export function assertObjectKey(key: string): void {
-  const valid = Buffer.byteLength(key) <= MAX_KEY_BYTES && !INVALID_KEY.test(key);
-  assert(valid, `${JSON.stringify(key)} is not a valid object key`);
+  assert(isObjectKey(key), `${JSON.stringify(key)} is not a valid object key`);
 }
+
+export const isObjectKey = (key: string): boolean =>
+  Buffer.byteLength(key) <= MAX_KEY_BYTES && !INVALID_KEY.test(key);

@@ -1,5 +1,5 @@
 // Opens the location of a continuous backup, for the server and for `moldau restore`.
-import type { Clock, Disk, ObjectStore, Random } from '@moldau/runtime';
+import type { Clock, ObjectStore, Random } from '@moldau/runtime';
 
 export const MIN_BACKUP_KEY_LENGTH = 32;
 /** A backup is often in another region or behind an office's uplink, and no client waits for it. */
@@ -16,11 +16,12 @@ export interface BackupLocation {
 /** @throws ObjectStoreError */
 export async function openBackupLocation(
   { location, endpoint, mustExist = false }: BackupLocation,
-  deps: { readonly clock: Clock; readonly random: Random; readonly disk: Disk },
+  deps: { readonly clock: Clock; readonly random: Random },
 ): Promise<ObjectStore> {
   if (!isBucketUrl(location)) {
     const { DirectoryObjectStore } = await import('@moldau/runtime/directory-store');
-    return new DirectoryObjectStore(location, deps);
+    const { SharedDirectoryDisk } = await import('@moldau/runtime/node/shared-directory');
+    return new DirectoryObjectStore(location, { ...deps, disk: new SharedDirectoryDisk(location) });
   }
   const { openBucket } = await import('@moldau/runtime/node/s3');
   return await openBucket({ ...deps, ...SLOW_LINK, bucket: location, endpoint, mustExist });

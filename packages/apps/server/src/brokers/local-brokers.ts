@@ -90,10 +90,7 @@ async function prepareBackup(spec: BackupSpec): Promise<Parameters<typeof startB
   const { Backup } = await import('@moldau/broker/backup');
   return (sources) => {
     const { clock, random, disk } = sources;
-    return new Backup(
-      { ...spec, openStore: () => openBackupLocation(spec, { clock, random, disk }) },
-      sources,
-    );
+    return new Backup({ ...spec, openStore: () => openBackupLocation(spec, { clock, random }) }, sources);
   };
 }
 

@@ -155,8 +155,11 @@ export class WorkerProcess implements SupervisedProcess {
     const { temporaryDirectory } = this.#options;
     const setup = await this.#options.setup();
     const workingDirectory = setup.directory ?? temporaryDirectory;
-    for (const directory of [temporaryDirectory, workingDirectory])
-      await mkdir(directory, { recursive: true });
+    for (const directory of [temporaryDirectory, workingDirectory]) {
+      // Other programs can read the archives in a --connect-dir, but nothing in the data directory.
+      const isInData = dirname(directory) === dirname(temporaryDirectory);
+      await mkdir(directory, { recursive: true, mode: isInData ? 0o700 : 0o777 });
+    }
     this.send({ type: 'start', setup: { ...setup, workingDirectory }, password: this.#password });
   }
 

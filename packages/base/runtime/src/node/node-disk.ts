@@ -16,6 +16,7 @@
 //
 // Invariants:
 // - Every failure is a DiskError.
+// - Only the owner has access to a new file or directory.
 // - Directories are synced on every platform that supports it. Windows does not, but NTFS journals directory
 //   entries.
 // - Nothing else in this process opens PATH, because closing any descriptor of a file releases the process's
@@ -31,6 +32,7 @@ import {
   type DiskLock,
   type FileIdentity,
   type OpenOptions,
+  type RemoveTreeOptions,
 } from '../disk.ts';
 import { diskCall, diskError, getErrno } from './disk-call.ts';
 import { identifyFile } from './file-identity.ts';
@@ -47,28 +49,35 @@ const LOCK_TIMEOUT_MS = 500;
 
 const PRIMARY_RESULT_CODE = 0xff;
 
-const OPEN_FLAGS: Readonly<Record<OpenOptions['mode'], number>> = {
+export const OPEN_FLAGS: Readonly<Record<OpenOptions['mode'], number>> = {
   read: fs.constants.O_RDONLY,
   write: fs.constants.O_RDWR,
   create: fs.constants.O_RDWR | fs.constants.O_CREAT,
 };
 
 const OWNER_ONLY = 0o600;
-const DEFAULT_MODE = 0o666;
+const OWNER_ONLY_DIRECTORY = 0o700;
+const STICKY = 0o1000;
+const SET_GROUP_ID = 0o2000;
+const READ_DIRECTORY = fs.constants.O_RDONLY | fs.constants.O_DIRECTORY;
+/** Neither follows a symbolic link nor waits for the writer of a named pipe. */
+const READ_ENTRY = fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK;
+const MAX_OWNER_BYTES = 256;
 
 export class NodeDisk implements Disk {
   async open(path: string, options: OpenOptions): Promise<DiskFile> {
     const flags = OPEN_FLAGS[options.mode];
-    const mode = options.ownerOnly === true ? OWNER_ONLY : DEFAULT_MODE;
-    const fd = await diskCall<number>(path, 'open', (done) => fs.open(path, flags, mode, done));
+    const fd = await diskCall<number>(path, 'open', (done) => fs.open(path, flags, OWNER_ONLY, done));
     // `open` does not change the mode of an existing file, so set it explicitly. A failure is ignored,
     // because some volumes (SMB, FAT) have no modes and only a file's owner can change its mode.
-    if (options.ownerOnly === true) await new Promise((resolve) => fs.fchmod(fd, mode, resolve));
+    if (options.ownerOnly === true) await new Promise((resolve) => fs.fchmod(fd, OWNER_ONLY, resolve));
     return new NodeFile(path, fd, options.mode === 'read' ? 'read' : 'write');
   }
 
   async makeDirectory(path: string): Promise<void> {
-    await diskCall(path, 'create the directory', (done) => fs.mkdir(path, { recursive: true }, done));
+    await diskCall(path, 'create the directory', (done) =>
+      fs.mkdir(path, { recursive: true, mode: OWNER_ONLY_DIRECTORY }, done),
+    );
   }
 
   async list(path: string): Promise<DiskEntry[]> {
@@ -119,7 +128,26 @@ export class NodeDisk implements Disk {
     }
   }
 
-  async removeTree(path: string): Promise<void> {
+  async makePrivate(path: string): Promise<void> {
+    try {
+      await using entry = await fs.promises.open(path, READ_ENTRY);
+      const { mode } = await entry.stat();
+      // Kubernetes gives a volume to its fsGroup with this bit. If the group lost its access, each start of
+      // the pod would change all files again.
+      const removed = (mode & SET_GROUP_ID) === 0 ? 0o077 : 0o007;
+      if ((mode & STICKY) === 0 && (mode & removed) !== 0) await entry.chmod(mode & 0o7777 & ~removed);
+    } catch {
+      // The entry belongs to another user, or its volume has no modes.
+    }
+  }
+
+  async removeTree(path: string, options?: RemoveTreeOptions): Promise<void> {
+    if (options?.onlyIfEmpty === true)
+      return await diskCall(path, 'remove', (done) =>
+        fs.rmdir(path, (error) =>
+          done(['ENOENT', 'ENOTEMPTY', 'EEXIST'].includes(error?.code ?? '') ? null : error, undefined),
+        ),
+      );
     await diskCall(path, 'remove', (done) => {
       fs.rm(path, { recursive: true, force: true, maxRetries: 3 }, (error) => done(error, undefined));
     });
@@ -129,7 +157,7 @@ export class NodeDisk implements Disk {
     if (process.platform === 'win32') {
       return;
     }
-    const fd = await diskCall<number>(path, 'open', (done) => fs.open(path, fs.constants.O_RDONLY, done));
+    const fd = await diskCall<number>(path, 'open', (done) => fs.open(path, READ_DIRECTORY, done));
     try {
       await diskCall(path, 'sync', (done) => fs.fsync(fd, (error) => done(error ?? null, undefined)));
     } finally {
@@ -165,7 +193,7 @@ export async function acquireNodeLock(path: string, timeoutMs = LOCK_TIMEOUT_MS)
   // SQLite's "unable to open". The `wx` flag avoids opening an existing file. This process might already hold
   // a lock on that file, and closing the file would release the lock.
   await diskCall(path, 'create the lock file', (done) => {
-    fs.writeFile(path, '', { flag: 'wx' }, (error) =>
+    fs.writeFile(path, '', { flag: 'wx', mode: OWNER_ONLY }, (error) =>
       done(error?.code === 'EEXIST' ? null : error, undefined),
     );
   });
@@ -267,8 +295,9 @@ async function lockError(path: string, error: unknown): Promise<DiskError> {
   }
   let owner = 'another process';
   try {
-    const ownerPath = `${path}.owner`;
-    const text = await diskCall<string>(ownerPath, 'read', (done) => fs.readFile(ownerPath, 'utf8', done));
+    await using file = await fs.promises.open(`${path}.owner`, READ_ENTRY);
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(MAX_OWNER_BYTES));
+    const text = buffer.toString('utf8', 0, bytesRead);
     owner = `${text === describeProcess() ? 'this' : 'another'} process (${text.trim()})`;
   } catch {
     // The owner file is missing or unreadable. It only adds detail to the message.

@@ -197,8 +197,12 @@ export class SimulatedDisk implements Disk {
     return this.#metadata(path, 'remove', () => this.#machine.tree.remove(path));
   }
 
-  removeTree(path: string): Promise<void> {
-    return this.#metadata(path, 'remove', () => this.#machine.tree.removeTree(path));
+  removeTree(path: string, { onlyIfEmpty = false } = {}): Promise<void> {
+    return this.#metadata(path, 'remove', () => {
+      const { tree } = this.#machine;
+      if (!onlyIfEmpty || (tree.find(path) !== undefined && tree.list(path).length === 0))
+        tree.removeTree(path);
+    });
   }
 
   syncDirectory(path: string): Promise<void> {

@@ -14,6 +14,7 @@
 //   <data>/restoring/   staging area of `moldau restore`; the directory cannot be opened while it exists
 // Invariants:
 // - No data is read or written before the lock is held and the version has been checked.
+// - Other users can read neither records nor secrets, whoever has created the directory.
 // - A directory in another format stays as it is. It does not even get a lock file.
 import { shellQuote } from '@moldau/primitives/shell-quote';
 import {
@@ -31,6 +32,10 @@ const VERSION_FILE = 'moldau.json';
 const MAX_VERSION_FILE_BYTES = 4096;
 
 export const RESTORE_DIRECTORY = 'restoring';
+
+/** The entries that hold records or secrets. */
+const PRIVATE_ENTRY =
+  /^(?:logs|metadata|security|connect(?:-tmp)?|adopting|restoring|process-\d+|secrets\.key|.+\.point)$/;
 
 export interface DataDirectory {
   readonly metadata: string;
@@ -61,6 +66,7 @@ export async function openDataDirectory(
     if ((await checkDataFormat(disk, directory)) === 'new') await writeVersion(disk, directory);
     await checkEngine(disk, directory, isCluster);
     await disk.removeTree(`${directory}/adopting`);
+    await makeDataPrivate(disk, directory);
     return { metadata: `${directory}/metadata`, logs: `${directory}/logs`, release: () => lock.release() };
   } catch (error) {
     await lock.release();
@@ -84,6 +90,21 @@ export class DataDirectoryError extends Error {
     super(message, options);
     this.code = code;
   }
+}
+
+/**
+ * Everything that the broker creates is private from the start. This covers a directory that already existed,
+ * and the result of `cp -r`. The entries matter where the directory itself stays open: a Kubernetes volume
+ * belongs to root, and `--data /srv` must not lock other programs out.
+ */
+export async function makeDataPrivate(disk: Disk, directory: string): Promise<void> {
+  if (disk.makePrivate === undefined) return;
+  let isShared = false;
+  for (const { name, kind } of await disk.list(directory))
+    if (PRIVATE_ENTRY.test(name)) await disk.makePrivate(`${directory}/${name}`);
+    else isShared ||= kind === 'directory' && name !== 'lost+found';
+  // With the dot, the operator's link to the directory is followed.
+  if (!isShared) await disk.makePrivate(`${directory}/.`);
 }
 
 async function acquireLock(disk: Disk, directory: string): Promise<DiskLock> {

@@ -162,7 +162,9 @@ export class ArchiveChain {
    */
   async #clean(names: readonly string[], newest: string): Promise<void> {
     const links = selectLinks(names);
-    const drafts = names.filter((name) => !links.includes(name) && name < newest.slice(0, 20));
+    const drafts = names.filter(
+      (name) => /^\d{20}[-.]/.test(name) && !links.includes(name) && name < newest.slice(0, 20),
+    );
     const old = [...links.slice(0, -RETAINED_LINKS), ...drafts];
     if (old.length > 0) await this.#store.remove(old.map((name) => `${this.#directory}/${name}`));
   }

@@ -9,8 +9,8 @@ import { StagingDirectory } from './archive.ts';
 
 test('releases the lock of an abandoned staging directory that it cannot delete', async (t) => {
   using parent = mkdtempDisposableSync(join(tmpdir(), 'moldau-staging-'));
-  mkdirSync(join(parent.path, 'abandoned'));
-  writeFileSync(join(parent.path, 'abandoned', 'lock'), '');
+  mkdirSync(join(parent.path, 'moldau-staging-1'));
+  writeFileSync(join(parent.path, 'moldau-staging-1', 'lock'), '');
   const disk = new NodeDisk();
   const fail = (path: string) => Promise.reject(new DiskError('NO_SPACE', path, 'planned'));
   t.mock.method(disk, 'removeTree', fail, { times: 1 });

@@ -4,8 +4,8 @@
 // A running connector builds files in its own staging directory before it publishes them, and locks that
 // directory. The operating system releases the lock when the process exits, even after a crash.
 //
-//     staging.dir/4c1f.../lock        held: a running connector owns the directory
-//     staging.dir/9a07.../lock        free: the next connector that starts deletes the directory
+//     staging.dir/moldau-staging-4c1f.../lock  held: a running connector owns the directory
+//     staging.dir/moldau-staging-9a07.../lock  free: the next connector that starts deletes it
 //
 // Invariants:
 // - A staging directory that cannot be locked is never deleted. On a file system without locks, the
@@ -17,6 +17,8 @@ import type { BufferingSinkWriter, Ownership } from '../api/writer-api.ts';
 import { type ArchiveOptions, ArchiveWriter } from './archive-writer.ts';
 import { type FileStore, rethrowClassified } from './file-store.ts';
 
+/** `staging.dir` can be a directory such as /var/tmp, in which other programs have lock files too. */
+const NAME_PREFIX = 'moldau-staging-';
 const LOCK = 'lock';
 /**
  * Error codes that indicate a lost race. Another connector found the new directory before this connector had
@@ -137,9 +139,10 @@ export class StagingDirectory {
   static async open(disk: Disk, parent: string, newId: () => string): Promise<StagingDirectory> {
     await disk.makeDirectory(parent);
     for (const { name, kind } of await disk.list(parent))
-      if (kind === 'directory') await removeIfAbandoned(disk, `${parent}/${name}`);
+      if (kind === 'directory' && name.startsWith(NAME_PREFIX))
+        await removeIfAbandoned(disk, `${parent}/${name}`);
     for (;;) {
-      const path = `${parent}/${newId()}`;
+      const path = `${parent}/${NAME_PREFIX}${newId()}`;
       const file = `${path}/${LOCK}`;
       await disk.makeDirectory(path);
       try {

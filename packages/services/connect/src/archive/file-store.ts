@@ -172,10 +172,7 @@ export class DirectoryStore implements FileStore {
     await this.#disk.makeDirectory(directory);
     for (let current = directory; current.length > this.#root.length; current = parentDirectory(current))
       await this.#disk.syncDirectory(parentDirectory(current));
-    // An ancestor that is not allowed holds a symbolic link to the archive. The sink has not changed it.
-    await makeDurableDirectory(this.#disk, this.#root).catch((error: unknown) => {
-      if (!(error instanceof ConnectorFailure)) throw error;
-    });
+    await makeDurableDirectory(this.#disk, this.#root);
     if (this.#durableDirectories.size >= MAX_CACHED_DIRECTORIES) this.#durableDirectories.clear();
     this.#durableDirectories.add(directory);
     return directory;

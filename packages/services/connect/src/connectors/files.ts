@@ -3,7 +3,7 @@
 import { access, constants } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { randomUUID } from 'node:crypto';
-import { createArchiveDisk } from '../toolkit/allowed-files.ts';
+import { ArchiveDisk } from '../toolkit/allowed-files.ts';
 import { Archive } from '../archive/archive.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
 import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
@@ -21,8 +21,8 @@ export const files = defineSink({
   },
   supportsDryRun: true,
   async open({ config, clock, random, dryRun, allowedPaths, input }) {
-    const disk = createArchiveDisk(allowedPaths);
     const directory = resolve(config.directory);
+    const disk = new ArchiveDisk(directory, allowedPaths);
     if (dryRun !== undefined) await requireWritable(directory);
     const store = new DirectoryStore(disk, directory);
     return new Archive({

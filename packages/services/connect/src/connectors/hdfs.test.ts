@@ -10,7 +10,7 @@ import { test, type TestContext } from 'node:test';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { freePort } from '@moldau/runtime/test-support';
-import { createArchiveDisk } from '../toolkit/allowed-files.ts';
+import { ArchiveDisk } from '../toolkit/allowed-files.ts';
 import { WebHdfsStore } from './hdfs.ts';
 
 /** Starts a fake WebHDFS server, and returns its files by absolute path. */
@@ -80,7 +80,7 @@ function createStore(url: string): WebHdfsStore {
     directory: '/topics',
     authParams: {},
     endpoint,
-    disk: createArchiveDisk([tmpdir()]),
+    disk: new ArchiveDisk(tmpdir(), [tmpdir()]),
   });
 }
 

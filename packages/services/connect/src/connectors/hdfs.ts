@@ -11,7 +11,7 @@ import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { DiskError } from '@moldau/runtime';
-import { type ArchiveDisk, createArchiveDisk, DEFAULT_STAGING_DIRECTORY } from '../toolkit/allowed-files.ts';
+import { ArchiveDisk, DEFAULT_STAGING_DIRECTORY } from '../toolkit/allowed-files.ts';
 import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
 import { Archive } from '../archive/archive.ts';
@@ -125,7 +125,7 @@ export const hdfs = defineSink({
     const user = config['hadoop.user'];
     const token = config['delegation.token'];
     const baseUrl = webHdfsUrl(config['hdfs.url']);
-    const disk = createArchiveDisk(allowedPaths);
+    const disk = new ArchiveDisk(config['staging.dir'], allowedPaths);
     const store = new WebHdfsStore({
       disk,
       url: /\/webhdfs\/v\d+$/.test(baseUrl) ? baseUrl : `${baseUrl}/webhdfs/v1`,

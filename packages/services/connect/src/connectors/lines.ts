@@ -7,13 +7,9 @@ import { dirname } from 'node:path';
 import { Mutex } from '@moldau/primitives';
 import { canonicalPath } from '@moldau/primitives/config';
 import { syncDirectoryIfPossible } from '@moldau/runtime';
+import { NodeDisk } from '@moldau/runtime/node/files';
 import { DataError } from '@moldau/schemas/data/data-error';
-import {
-  type AllowedPaths,
-  checkDiskSpace,
-  createArchiveDisk,
-  openAllowedFile,
-} from '../toolkit/allowed-files.ts';
+import { type AllowedPaths, checkDiskSpace, openAllowedFile } from '../toolkit/allowed-files.ts';
 import { rethrowClassified } from '../archive/file-store.ts';
 import { textLine } from '../archive/line-format.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../api/connector.ts';
@@ -32,7 +28,7 @@ export const lines = defineSink({
     const syncName = async (isEmpty: boolean): Promise<void> => {
       // The worker does not create the file to which /dev/stdout is redirected.
       if ((isNameDurable && !isEmpty) || config.file.startsWith('/dev/')) return;
-      await syncDirectoryIfPossible(createArchiveDisk(allowedPaths), dirname(canonicalPath(config.file)));
+      await syncDirectoryIfPossible(new NodeDisk(), dirname(canonicalPath(config.file)));
       isNameDurable = true;
     };
     return {

@@ -14,7 +14,7 @@ import {
   ObjectStoreError,
   probeObjectStore,
 } from '@moldau/runtime';
-import { createArchiveDisk, DEFAULT_STAGING_DIRECTORY } from '../toolkit/allowed-files.ts';
+import { ArchiveDisk, DEFAULT_STAGING_DIRECTORY } from '../toolkit/allowed-files.ts';
 import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
 import { Archive } from '../archive/archive.ts';
@@ -171,7 +171,7 @@ export const s3 = defineSink({
       // A dry run does not create the bucket, but the task will.
       if (mustExist || dryRun === undefined || !(error.cause instanceof MissingBucketError)) throw error;
     });
-    const disk = createArchiveDisk(allowedPaths);
+    const disk = new ArchiveDisk(config['staging.dir'], allowedPaths);
     const gzip = config.gzip || config['s3.compression.type'] === 'gzip';
     return new Archive({
       store: async () => new BucketStore(disk, await (bucket ??= connectAndProbe())),

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { freePort } from '@moldau/runtime/test-support';
 import fc from 'fast-check';
 import { openSink } from '../../test-support/open-sink.ts';
-import { createArchiveDisk, readAllowedFile } from '../toolkit/allowed-files.ts';
+import { ArchiveDisk, readAllowedFile } from '../toolkit/allowed-files.ts';
 import { workerAccess } from './connector-access.ts';
 
 const succeeds = (work: Promise<unknown>): Promise<boolean> =>
@@ -27,13 +27,13 @@ test('a connector can read a file exactly if the kernel resolves it to an allowe
     for (const [index, target] of directories.entries()) fs.symlinkSync(target, `${directory}/${index}`);
   }
   const allowed = directories.slice(0, 1);
-  const disk = createArchiveDisk(allowed);
   const links = fc.array(fc.nat(directories.length - 1), { maxLength: 3 });
   await fc.assert(
     fc.asyncProperty(fc.constantFrom(...directories), links, async (start, names) => {
       const path = [start, ...names, 'file'].join('/');
       const isInside = fs.realpathSync.native(path).startsWith(`${root}/in/`);
       assert.equal(await succeeds(readAllowedFile(path, allowed)), isInside);
+      const disk = new ArchiveDisk(join(path, '..'), allowed);
       assert.equal(await succeeds(disk.withBlob(path, (blob) => blob.text())), isInside);
     }),
   );

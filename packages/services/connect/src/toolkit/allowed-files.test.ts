@@ -1,17 +1,19 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { diskError, NodeDisk } from '@moldau/runtime/node/files';
 import { openSink, sinkRecord, writeAndFlush } from '../../test-support/open-sink.ts';
-import { createArchiveDisk, readAllowedFile } from './allowed-files.ts';
+import { ArchiveDisk, readAllowedFile } from './allowed-files.ts';
 import type { RawConfig } from '../config/parse-config.ts';
 import { type ConnectorAccess, workerAccess } from '../plan/connector-access.ts';
 import { planConnectors } from '../plan/connector-plan.ts';
 import { nodeLogFiles } from '../connectors/tail/log-files.ts';
 
 const OUTSIDE = { name: 'ConnectorFailure', message: /leads outside the paths that this worker allows/ };
+const LINK = { message: /that path has a symbolic link/ };
 
 /** Creates an allowed directory, and another program's directory that looks like an abandoned staging one. */
 function setUp(t: TestContext) {
@@ -46,25 +48,28 @@ async function write(config: RawConfig, access: ConnectorAccess, afterOpen = ():
 }
 
 for (const link of ['clicks', '_moldau/staging', '_moldau'])
-  test(`the files sink fails if ${link} is a link that leads outside`, async (t) => {
+  test(`the files sink fails if ${link} is a link, even to an allowed path`, async (t) => {
     const { allowed, outside, access, assertUntouched } = setUp(t);
     fs.rmSync(`${allowed}/${link}`, { recursive: true, force: true });
     fs.symlinkSync(outside, `${allowed}/${link}`);
-    await assert.rejects(write({ 'connector.class': 'files', directory: allowed }, access), OUTSIDE);
+    await assert.rejects(write({ 'connector.class': 'files', directory: allowed }, access), LINK);
+    const both = workerAccess({}, { paths: [allowed, outside] }, []);
+    await assert.rejects(write({ 'connector.class': 'files', directory: allowed }, both), LINK);
     assertUntouched();
   });
 
-test('the files sink follows a link that stays inside, and removes only its own staging files', async (t) => {
+test('the files sink removes only its own staging files', async (t) => {
   const { allowed, outside, access, assertUntouched } = setUp(t);
-  const abandoned = `${allowed}/_moldau/staging/abandoned`;
-  for (const directory of [abandoned, `${allowed}/volume`]) fs.mkdirSync(directory, { recursive: true });
-  fs.symlinkSync(`${allowed}/volume`, `${allowed}/clicks`);
+  const abandoned = `${allowed}/_moldau/staging/moldau-staging-1`;
+  const foreign = `${allowed}/_moldau/staging/foreign`;
+  for (const directory of [abandoned, foreign]) fs.mkdirSync(directory, { recursive: true });
+  fs.writeFileSync(`${foreign}/lock`, '');
   fs.writeFileSync(`${abandoned}/lock`, '');
   fs.symlinkSync(`${outside}/app/data`, `${abandoned}/lock.owner`);
   fs.symlinkSync(outside, `${abandoned}/link`);
   await write({ 'connector.class': 'files', directory: allowed }, access);
-  assert.equal(fs.globSync('volume/**/*.jsonl', { cwd: allowed }).length, 1);
-  assert.deepEqual(fs.readdirSync(`${allowed}/_moldau/staging`), []);
+  assert.equal(fs.globSync('clicks/**/*.jsonl', { cwd: allowed }).length, 1);
+  assert.deepEqual(fs.readdirSync(`${allowed}/_moldau/staging`), ['foreign']);
   assertUntouched();
 });
 
@@ -119,12 +124,12 @@ test('the files sink writes to a directory that a link in another directory lead
 test('keystores, staged files and log directories are not read through a link that leads outside', async (t) => {
   const { allowed, outside } = setUp(t);
   fs.symlinkSync(`${outside}/app`, `${allowed}/link`);
-  const [path, disk] = [`${allowed}/link/data`, createArchiveDisk([allowed])];
+  const [path, disk] = [`${allowed}/link/data`, new ArchiveDisk(allowed, [allowed])];
   await assert.rejects(readAllowedFile(path, [allowed]), OUTSIDE);
-  await assert.rejects(disk.open(path, { mode: 'read' }), OUTSIDE);
+  await assert.rejects(disk.open(path, { mode: 'read' }), LINK);
   await assert.rejects(
     disk.withBlob(path, (blob) => blob.text()),
-    OUTSIDE,
+    LINK,
   );
   const logs = nodeLogFiles({ roots: undefined, allowedPaths: [allowed] });
   await assert.rejects(logs.list(`${allowed}/link`), /outside the paths/);
@@ -132,19 +137,13 @@ test('keystores, staged files and log directories are not read through a link th
   assert.equal(await disk.withBlob(`${allowed}/own`, (blob) => blob.text()), 'text');
 });
 
-test(
-  'a directory that becomes a link after the check is not used',
-  { skip: process.platform !== 'linux' },
-  async (t) => {
-    const { allowed, outside, assertUntouched } = setUp(t);
-    const disk = createArchiveDisk([allowed]);
-    // makeDirectory() checks the path synchronously, and needs more turns of the event loop to use it.
-    const created = disk.makeDirectory(`${allowed}/link/new`);
-    fs.symlinkSync(outside, `${allowed}/link`);
-    await assert.rejects(created, /was replaced while it was in use/);
-    assertUntouched();
-  },
-);
+test('neither the lines sink nor a keystore waits for a named pipe', async (t) => {
+  const { allowed, access } = setUp(t);
+  const file = `${allowed}/pipe`;
+  execFileSync('mkfifo', [file]);
+  await assert.rejects(readAllowedFile(file, undefined), /not a regular file/);
+  await assert.rejects(write({ 'connector.class': 'lines', file }, access), /Cannot append/);
+});
 
 test("an s3 sink gets the worker's credentials only for the endpoints that the worker allows", async () => {
   const environment = { AWS_ENDPOINT_URL: 'http://own:9000' };
