@@ -8,7 +8,7 @@ import type { Walk } from '../walk.ts';
 const REVENUE = 'select customer.city, sum(total) as revenue, count(*) as orders from orders group by all';
 
 export default {
-  screens: { 'sql-empty': '/sql', 'sql-chart': `/sql?view=bar&sql=${encodeURIComponent(REVENUE)}` },
+  screens: { 'sql-empty': '/sql', 'sql-link': `/sql?view=bar&sql=${encodeURIComponent(REVENUE)}` },
   async run({ tab }) {
     const { page } = tab;
     const editor = page.getByRole('textbox', { name: 'Query' });
@@ -29,6 +29,19 @@ export default {
       const [file] = await Promise.all([page.waitForEvent('download'), item.click()]);
       return `${file.suggestedFilename()}: ${readFileSync(await file.path(), 'utf8')}`;
     };
+
+    const queries: string[] = [];
+    page.on(
+      'request',
+      (request) => request.url().endsWith('/sql/events') && queries.push(request.postData()!),
+    );
+    for (const link of ['/sql?topic=orders', '/sql?sql=select+6*7+as+linked']) {
+      await page.goto(link);
+      await page.getByText('This query came from a link').waitFor();
+    }
+    assert.deepEqual(queries, []);
+    await page.getByRole('button', { name: 'Run' }).click();
+    await page.getByRole('table', { name: 'Result' }).getByText('linked').waitFor();
 
     await page.goto('/topics/orders');
     await page.getByRole('link', { name: 'Query' }).click();

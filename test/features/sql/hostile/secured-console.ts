@@ -46,6 +46,12 @@ export async function startSecuredConsole(directory: string, cleanup: AsyncDispo
   for (const user of USERS) {
     await kafka.admin.users.set({ user, password: user, mechanism });
     await kafka.admin.acls.create(allow(user, 'read', 'open'));
+    await kafka.admin.acls.create({
+      principal: `User:${user}`,
+      operation: 'describe',
+      resourceType: 'cluster',
+      resourceName: 'kafka-cluster',
+    });
   }
 
   /** Resolves at the response's headers. A relative path belongs to the console's API. */

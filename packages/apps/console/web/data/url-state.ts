@@ -2,6 +2,9 @@
 import { useSearchParams } from 'wouter';
 import { usePathname } from 'wouter/use-browser-location';
 
+/** The state of a history entry whose query the user has asked for. Another site can set only the URL. */
+export const RUN_QUERY = 'run-query';
+
 /**
  * Returns the query parameters named in `defaults`, and a function that changes some of them. A parameter
  * that equals its default is left out of the URL. A change replaces the current history entry.
@@ -19,7 +22,7 @@ export function useUrlState<Name extends string>(
     for (const [name, value] of Object.entries<string | undefined>(changes))
       if (value === undefined || value === defaults[name as Name]) next.delete(name);
       else next.set(name, value);
-    setQuery(next, { replace: true });
+    setQuery(next, { replace: true, state: history.state });
   };
   return [state, update];
 }

@@ -1,9 +1,17 @@
 // Tier: ci, because each test starts DuckDB in a process of its own.
 
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { getPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -69,11 +77,30 @@ describe('on Linux', { skip: process.platform !== 'linux' }, () => {
     assert.match(readProc(pid, 'environ'), /^(?:NODE_(?:CHANNEL|COMPILE_CACHE|V8_COVERAGE)[^\0]*\0)*$/);
     assert.equal(readProc(pid, 'oom_score_adj'), '1000\n');
     assert.equal(getPriority(pid), getPriority());
+    assert.match(readProc(pid, 'limits'), /core file size +0 +0 /);
     process.kill(pid, 'SIGSTOP');
     clock.skip(LIMITS.timeoutMs, 0);
     clock.advance(1);
     await assert.rejects(Readable.from(events).toArray(), { code: 'TIME_LIMIT' });
     assert.ok(!existsSync(`/proc/${pid}`));
+  });
+
+  test('denies its native code other files, the network and all capabilities', async (t) => {
+    if (spawnSync('unshare', ['-Urmn', 'true']).status !== 0) return t.skip('the system forbids namespaces');
+    const events = run(ENDLESS, new SimulatedClock());
+    t.after(() => events.return());
+    await events.next();
+    const pid = findChild();
+    const root = `/proc/${pid}/root`;
+    for (const path of [
+      '/etc/passwd',
+      `/proc/${process.pid}`,
+      join(import.meta.dirname, '../../../../../docs'),
+    ])
+      assert(existsSync(path) && !existsSync(root + path), path);
+    assert.throws(() => writeFileSync(root + import.meta.filename, '', { flag: 'a' }), { code: 'EROFS' });
+    assert.notEqual(readlinkSync(`/proc/${pid}/ns/net`), readlinkSync('/proc/self/ns/net'));
+    assert.match(readProc(pid, 'status'), /CapPrm:\s0+\n/);
   });
 
   test('denies its JavaScript other files and new processes', async () => {

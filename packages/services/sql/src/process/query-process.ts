@@ -1,11 +1,11 @@
-// Starts the process of one query, with as few rights and resources as Node.js can arrange.
+// Starts the process of one query, with as few rights and resources as the system allows.
 //
 // Invariants:
 // - The process inherits neither the environment nor the Node.js options of its parent.
 // - `onExit` is called exactly once, also if the process could not be started.
 
 import { fork } from 'node:child_process';
-import { existsSync, mkdtempSync, realpathSync, rm } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, realpathSync, rm } from 'node:fs';
 import { getCompileCacheDir } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -24,6 +24,7 @@ import { BATCH_PIPE_FD, writeBatches } from './batch-pipe.ts';
 import { checkDuckDbInstalled, listCodeDirectories } from './installation.ts';
 import { type MemoryUsage, readMemoryUsage } from './memory-usage.ts';
 import { OUT_OF_MEMORY, type ParentMessage } from './messages.ts';
+import { sandboxCommand, type SandboxPaths } from './sandbox.ts';
 
 export interface QueryProcess {
   /** Resolves when the message and its batches are sent, or have failed. It frees the batches. */
@@ -46,14 +47,18 @@ export function startQueryProcess(request: QueryRequest, events: ProcessEvents):
   // A confined process must not be able to change the code of any process that has more rights.
   const ownCache = getCompileCacheDir();
   const compileCache = ownCache && (hasFileAccess ? dirname(ownCache) : join(ownCache, 'sql'));
+  const paths = hasFileAccess ? undefined : preparePaths(compileCache);
+  const [execPath, ...sandboxArgs] = paths === undefined ? [process.execPath] : sandboxCommand(paths);
   const child = fork(siblingProgram(import.meta.url, 'query-program'), {
+    execPath,
     execArgv: [
+      ...sandboxArgs,
       ...STARTUP_FLAGS,
       '--no-warnings',
       // Decoded records die young. More room for them only keeps more fetched batches in memory.
       '--max-semi-space-size=8',
       `--max-old-space-size=${Math.ceil(request.limits.memoryBytes / 2 ** 20)}`,
-      ...(hasFileAccess ? [] : permissionFlags(compileCache)),
+      ...(paths === undefined ? [] : permissionFlags(paths)),
     ],
     env: { NODE_COMPILE_CACHE: compileCache },
     serialization: 'advanced',
@@ -93,18 +98,27 @@ export function startQueryProcess(request: QueryRequest, events: ProcessEvents):
   };
 }
 
-/** Confines the JavaScript that decodes records. DuckDB is native code, which the engine must confine. */
-function permissionFlags(compileCache: string | undefined): string[] {
+function preparePaths(compileCache: string | undefined): SandboxPaths {
+  const withRealPaths = (paths: readonly string[]): string[] => [
+    ...new Set(paths.flatMap((path) => (existsSync(path) ? [path, realpathSync(path)] : [path]))),
+  ];
   // Node.js does not use a compile cache that it cannot write.
   const writable = compileCache === undefined ? [] : [compileCache];
-  const readable = [...listCodeDirectories(), ...writable].flatMap((path) =>
-    existsSync(path) ? [path, realpathSync(path)] : [path],
-  );
+  try {
+    for (const path of writable) mkdirSync(path, { recursive: true, mode: 0o700 });
+  } catch {
+    // The query then starts more slowly.
+  }
+  return { readable: withRealPaths(listCodeDirectories()), writable: withRealPaths(writable) };
+}
+
+/** Confines the JavaScript that decodes records, also where the sandbox has no namespaces. */
+function permissionFlags({ readable, writable }: SandboxPaths): string[] {
   return [
     '--permission',
     '--allow-addons',
     '--allow-worker',
-    ...Array.from(new Set(readable), (path) => `--allow-fs-read=${join(path, '*')}`),
+    ...[...readable, ...writable].map((path) => `--allow-fs-read=${join(path, '*')}`),
     ...writable.map((path) => `--allow-fs-write=${join(path, '*')}`),
   ];
 }

@@ -71,9 +71,18 @@ for (const path of ['/sql', '/sql/events'])
     });
   });
 
-test("leaves room for other users, and ends a user's query when the password changes", async () => {
+test("needs a permission, leaves room for other users, and ends a user's query when the password changes", async () => {
   await using api = await startTestConsole({ secure: true }, { sql: { ...NO_TIMEOUT, maxQueries: 2 } });
-  const { texts } = await occupy(await api.createUser('mallory'), '/sql');
+  const mallory = await api.createUser('mallory');
+  for (const path of ['/sql', '/sql/events'])
+    assert.equal((await post(mallory, path, 'select 1')).status, 403);
+  await api.kafka.admin.acls.create({
+    principal: 'User:mallory',
+    operation: 'describe',
+    resourceType: 'cluster',
+    resourceName: 'kafka-cluster',
+  });
+  const { texts } = await occupy(mallory, '/sql');
   assert.equal((await api.request('POST', '/sql', { sql: 'select 1' })).status, 200);
   await api.kafka.admin.users.set({
     user: 'mallory',

@@ -3,6 +3,7 @@
 // Invariants:
 // - A query has no file access, and reads only through the user's own clients. The exception is the built-in
 //   worker's archive of a topic that the user may read.
+// - A login alone starts no process, because DuckDB is a large body of native code.
 // - A query ends with its request: on a disconnect, at the end of the session, and at shutdown.
 import type { Clock } from '@moldau/runtime';
 import {
@@ -59,6 +60,7 @@ export class UserQueries {
     { sql, timeZone }: Query,
     signal: AbortSignal,
   ): AsyncGenerator<QueryEvent, void> {
+    await authorize(context);
     const request = { sql, timeZone, limits: this.#options.limits, hasFileAccess: false };
     // Without a login, all visitors would be one owner. A token may have no name.
     const owner = context.user === '' ? context.kafka : context.user;
@@ -91,6 +93,20 @@ export class UserQueries {
       onBytes: (bytes) => limiter.pace(clock, { bytes, records: 0, cpuMs: 0 }, signal),
     });
   }
+}
+
+async function authorize({ kafka, call, credentials }: ApiEnv['Variables']): Promise<void> {
+  if (credentials === undefined) return;
+  const { authorizedOperations = [] } = await kafka.admin.cluster.describe({
+    ...call,
+    authorizedOperations: true,
+  });
+  if (!authorizedOperations.includes('describe'))
+    throw new ApiError(
+      403,
+      'CLUSTER_AUTHORIZATION_FAILED',
+      'SQL needs DESCRIBE on the cluster. Grant it with "moldau acls add USER may describe cluster".',
+    );
 }
 
 /** A denial keeps the code that the other endpoints use, such as `TOPIC_AUTHORIZATION_FAILED`. */

@@ -1,18 +1,21 @@
 // The SQL section: an editor, and the state or the result of its query.
 //
-// Invariant: the URL holds the query that last ran, its time zone and its chart. Opening it runs the query.
+// Invariants:
+// - The URL holds the query that last ran, its time zone and its chart.
+// - A query from a link outside the console waits for Run, because any web page can navigate here.
 import { Alert, Anchor, Button, Code, Group, Kbd, Paper, Progress, Select, Stack, Text } from '@mantine/core';
 import { quoteTopic } from '@moldau/sql/sql-text';
 import { CircleAlert, CircleSlash, Globe, PackagePlus, Play, Square, SquareTerminal } from 'lucide-react';
 import { lazy, Suspense, useEffect, useState } from 'react';
 import { Link, Redirect } from 'wouter';
+import { useHistoryState } from 'wouter/use-browser-location';
 import type { ListPage } from '../../../src/api/list.ts';
 import type { FirstQuery, QueryEvents, TableList } from '../../../src/api/sql/sql-contract.ts';
 import { WithInlineCode } from '../../components/code-block.tsx';
 import { Page } from '../../components/page.tsx';
 import { EmptyState, Loaded, LoadingState } from '../../components/states.tsx';
 import { path, type RequestError, useApi, useErrorCode, withQuery } from '../../data/api.ts';
-import { useUrlState } from '../../data/url-state.ts';
+import { RUN_QUERY, useUrlState } from '../../data/url-state.ts';
 import { formatCount } from '../../i18n/format.ts';
 import { defineMessages } from '../../i18n/locale.ts';
 import { useQueryRun } from './query-run.ts';
@@ -31,6 +34,8 @@ const t = defineMessages({
     waiting: 'Waiting for other queries to end',
     scanned: (scanned: string, total: string) => `Scanned ${scanned} of ${total} offsets`,
     canceled: 'The query was canceled',
+    fromLink: 'This query came from a link',
+    fromLinkDetail: 'Read it, and then press Run.',
     failed: 'The query failed',
     empty: 'Ask your data a question',
     emptyDetail:
@@ -55,6 +60,8 @@ const t = defineMessages({
     waiting: '다른 쿼리가 끝나기를 기다리는 중',
     scanned: (scanned, total) => `오프셋 ${total}개 중 ${scanned}개 스캔`,
     canceled: '쿼리를 취소했습니다',
+    fromLink: '링크로 전달된 쿼리입니다',
+    fromLinkDetail: '내용을 확인한 뒤 실행을 누르세요.',
     failed: '쿼리가 실패했습니다',
     empty: '데이터에 질문해 보세요',
     emptyDetail:
@@ -98,7 +105,11 @@ export default function Sql() {
 
 function OpenFirstQuery({ topic }: { readonly topic: string }) {
   const query = useApi<FirstQuery>(path`/topics/${topic}/first-query`, {}, { interval: false });
-  return <Loaded query={query}>{({ sql }) => <Redirect href={linkTo(sql)} replace />}</Loaded>;
+  return (
+    <Loaded query={query}>
+      {({ sql }) => <Redirect href={linkTo(sql)} replace state={history.state} />}
+    </Loaded>
+  );
 }
 
 function QueryForm({ tables }: { readonly tables: TableList }) {
@@ -106,9 +117,14 @@ function QueryForm({ tables }: { readonly tables: TableList }) {
   const timeZone = tz || LOCAL_ZONE;
   const [draft, setDraft] = useState(sql);
   useEffect(() => setDraft(sql), [sql]);
-  const { run, cancel, repeat } = useQueryRun({ sql: sql.trim(), timeZone });
+  const isRequested = useHistoryState() === RUN_QUERY;
+  const { run, cancel, repeat } = useQueryRun({ sql: isRequested ? sql.trim() : '', timeZone });
   const isBusy = run.state === 'running' || run.state === 'waiting';
-  const start = (text: string): void => (text === sql ? repeat() : update({ sql: text, tz: timeZone }));
+  const start = (text: string): void => {
+    if (text === sql && isRequested) return repeat();
+    update({ sql: text, tz: timeZone });
+    history.replaceState(RUN_QUERY, '');
+  };
   return (
     <>
       <Suspense fallback={<LoadingState />}>
@@ -139,7 +155,12 @@ function QueryForm({ tables }: { readonly tables: TableList }) {
           onChange={(zone) => update({ tz: zone! })}
         />
       </Group>
-      {run.state === 'idle' && <Examples />}
+      {run.state === 'idle' && sql.trim() === '' && <Examples />}
+      {run.state === 'idle' && sql.trim() !== '' && (
+        <Paper role="status">
+          <EmptyState icon={Play} title={t.fromLink} description={t.fromLinkDetail} />
+        </Paper>
+      )}
       {run.state === 'waiting' && <QueryProgress label={t.waiting} />}
       {run.state === 'running' && <QueryProgress label={t.running} {...run.progress} />}
       {run.state === 'canceled' && (
@@ -176,7 +197,7 @@ function Examples() {
     <Paper>
       <EmptyState icon={SquareTerminal} title={t.empty} description={<WithInlineCode text={t.emptyDetail} />}>
         {examples.map(({ label, href }) => (
-          <Anchor key={href} component={Link} href={href} size="sm" className="name">
+          <Anchor key={href} component={Link} href={href} state={RUN_QUERY} size="sm" className="name">
             {label}
           </Anchor>
         ))}

@@ -11,6 +11,7 @@ import { groupColumns } from '../../components/group-lag.tsx';
 import { Page, PageTabs } from '../../components/page.tsx';
 import { EmptyState, Loaded, LoadingState } from '../../components/states.tsx';
 import { path, useApi, withQuery } from '../../data/api.ts';
+import { RUN_QUERY } from '../../data/url-state.ts';
 import { formatBytes, formatCount, formatRate } from '../../i18n/format.ts';
 import { defineMessages, locale } from '../../i18n/locale.ts';
 import { TopicConfigs } from './topic-configs.tsx';
@@ -150,6 +151,7 @@ export function TopicPage({ name, tab, listTitle }: TopicPageProps) {
       <Button
         component={Link}
         href={withQuery('/sql', { topic: name })}
+        state={RUN_QUERY}
         variant="default"
         leftSection={<SquareTerminal size={15} />}
       >
