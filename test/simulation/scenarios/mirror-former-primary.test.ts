@@ -24,7 +24,7 @@ import {
 import { openRegistry } from '../mirror/registry.ts';
 import { DAY, MINUTE, SECOND } from '../world.ts';
 
-for (const topic of ['tasks', 'app.tasks-repartition'])
+for (const topic of ['tasks', '_streams.app.tasks-repartition'])
   test(`copies the records of ${topic} again that only the lost history has deleted, and saves none`, () =>
     simulatePair({}, async ({ source, target, world }) => {
       await source.kafka.admin.topics.create({ topic, partitions: 1 });

@@ -116,7 +116,7 @@ for (const autoCreate of [true, false])
         partitions: 1,
         configs: { 'max.message.bytes': 100 },
       });
-      const invalid = ['clicks', 'shop.streams.internal', 'a b', '..', 'tiny'].map((site) => ({
+      const invalid = ['clicks', '_streams.shop.metadata', 'a b', '..', 'tiny'].map((site) => ({
         site,
         user: 0,
         time: 0,

@@ -511,7 +511,7 @@ it('leaves a task with its owner until the new instance has restored it', () =>
     const transaction = kafka.producer({ transactionalId: 'blocker' }).transaction(
       async (tx) => {
         for (const partition of [0, 1])
-          await tx.send('shop.counts-changelog', { partition, key: 'x', value: '' });
+          await tx.send('_streams.shop.counts-changelog', { partition, key: 'x', value: '' });
         await blocked.promise;
       },
       { retries: 0 },

@@ -10,9 +10,9 @@ import type { Side } from '../mirror/side.ts';
 import { MINUTE, SECOND } from '../world.ts';
 
 const orders = topic('orders', { key: string(), value: json<number>() });
-const COUNTS = 'shop.counts-changelog';
-const SUMS = 'shop.sums-changelog';
-const METADATA = 'shop.streams.internal';
+const COUNTS = '_streams.shop.counts-changelog';
+const SUMS = '_streams.shop.sums-changelog';
+const METADATA = '_streams.shop.metadata';
 
 /** An application with two stores in one task, whose local state survives its restarts. */
 class Shop {

@@ -9,7 +9,7 @@ interface Key {
   id: number;
 }
 
-const METADATA = 'shop.streams.internal';
+const METADATA = '_streams.shop.metadata';
 const IDS = Array.from({ length: 20 }, (_, id) => id);
 const events = topic('events', { key: string(), value: json<number>() });
 const rows = topic('rows', { key: json<Key>(), value: json<number>() });
@@ -123,7 +123,7 @@ for (const format of [2, 4])
       const readState = async () => [
         await admin.groups.committed('shop'),
         ...(await Promise.all(
-          [METADATA, 'shop.counts-changelog'].flatMap((name) =>
+          [METADATA, '_streams.shop.counts-changelog'].flatMap((name) =>
             [0, 1].map((partition) => admin.offsets.list({ topic: name, partition, at: 'latest' })),
           ),
         )),

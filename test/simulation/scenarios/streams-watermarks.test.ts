@@ -276,7 +276,7 @@ it('reports a window after a processor that needs a later record in its own part
     await world.sleep(90 * SECOND);
     const listHolders = (): string[] =>
       app.status.tasks.flatMap(({ heldBy, heldBecause }) => (heldBy ? `${heldBy} ${heldBecause}` : []));
-    assert.deepEqual(listHolders(), ['shop.counts-repartition-1 processor']);
+    assert.deepEqual(listHolders(), ['_streams.shop.counts-repartition-1 processor']);
     assert.match(holds.join(), /later record in this partition.*`idleTimeout`/);
     await producer.send(orders, { key: 'd', value: 1, timestamp: time + 2 * SECOND });
     await world.sleep(5 * SECOND);

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { queue } from '@moldau/client';
 import { applyPlan, exportProject } from '@moldau/project';
 import { openSecuredProject, SECURE, type SecuredProject, simulateProject } from './secured-project.ts';
 
@@ -93,8 +94,6 @@ test("takes over neither an existing user, nor another project's service, nor ex
     await project.apply(file('api: { produces: [a], password: own }'));
     await assert.rejects(project.plan(file('api', 'other')), /the project shop has a service/);
     assert.deepEqual((await project.plan(file('', 'other'))).changes, []);
-    await project.kafka.admin.topics.create({ topic: 'hr.salaries' });
-    await assert.rejects(project.plan(file('hr: { processes: { from: [a] } }')), /topic hr.salaries/);
     await project.apply(file(''));
     assert.deepEqual(await describe(project), { users: ['api'], resources: [] });
   }));
@@ -206,3 +205,45 @@ for (const [initial, slow, fast] of [
         assert.deepEqual(await describe(project), { users: [], resources: [] });
       }
     }));
+
+test('a service that only produces can neither cancel nor plant a repeating job', () =>
+  simulateProject(async (project) => {
+    await project.apply(file('api: { produces: [q] }, cron: { repeats: [q] }'));
+    const jobs = queue(project.logIn('cron'), 'q');
+    await jobs.repeat('invoices', { cron: '0 9 1 * *' }, 1, { priority: 'high' });
+    const producer = project.logIn('api').producer();
+    const denied = /transactional ids _repeats\.q\/\*/;
+    await assert.rejects(producer.cancelSchedule('q.high', 'repeat:invoices'), denied);
+    await assert.rejects(
+      producer.send('q.high', { value: '1', delay: 1, scheduleId: 'repeat:invoices' }),
+      denied,
+    );
+    const every = { 'moldau.schedule.delay': '0', 'moldau.schedule.every': '1000' };
+    for (const headers of [every, { ...every, 'moldau.schedule.error': 'deliver me' }])
+      await assert.rejects(
+        producer.send('_schedules.q.high', { key: 'planted', value: '1', headers }),
+        denied,
+      );
+    await producer.send('q.high', { value: '1', delay: 1 });
+    assert.partialDeepStrictEqual(await jobs.repeats(), [{ name: 'invoices', state: 'running' }]);
+  }));
+
+test('gives no service the topics, groups or transactional ids of another project', () =>
+  simulateProject(async (project) => {
+    const application = 'processes: { id: shop, from: [a] }';
+    await project.apply(
+      file(`api: { ${application}, produces: [q], transactions: true }, bill: { consumes: [a, r.high] }`),
+    );
+    await project.apply('{ name: other, topics: { shop.public.customers } }');
+    await assert.rejects(send(project, 'shop.public.customers'), { code: 'TOPIC_AUTHORIZATION_FAILED' });
+    for (const [sections, problem] of [
+      [`services: { s: { ${application} } }`, /service api of the project shop has the group shop/],
+      ['services: { shop: { consumes: [a] } }', /has the group shop/],
+      ['queues: { bill }, services: { s: { works: [bill] } }', /has the group bill/],
+      ['services: { s: { transactions: [api.eu] } }', /ids of the service api/],
+      ['topics: { q.high }', /service api of the project shop would have access/],
+      ['queues: { r }', /service bill of the project shop uses the topic r.high/],
+    ] as const)
+      await assert.rejects(project.plan(`{ name: other, ${sections} }`), problem);
+    await project.plan(file('s: { works: [q], consumes: { topics: [a], group: bill } }', 'other'));
+  }));

@@ -8,6 +8,7 @@
 // The topic is compacted and has no retention time. Expired windows are deleted with tombstones, so no state
 // is lost while an application is idle.
 
+import { applicationPrefix } from '@moldau/protocol/reserved-names';
 import type { Encoded } from './encoding.ts';
 
 export interface Entry {
@@ -48,7 +49,7 @@ export const HEADER_KEY = '!';
 const HEADER_FORMAT = 1;
 
 export function changelogTopic(applicationId: string, store: string): string {
-  return `${applicationId}.${store}-changelog`;
+  return `${applicationPrefix(applicationId)}${store}-changelog`;
 }
 
 export function formatEntry({ timestamp, value }: Entry): string {

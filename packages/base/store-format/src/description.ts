@@ -49,8 +49,6 @@ export interface Description {
 
 /** The version of everything that an application stores in Kafka: its description, commits and topics. */
 export const APPLICATION_FORMAT = 3;
-/** The metadata topic's name is the application's id with this suffix. */
-export const METADATA_SUFFIX = '.streams.internal';
 export const DESCRIPTION_PARTITION = 0;
 export const DESCRIPTION_KEY = 'topology';
 export const PROCESSOR_STORE_KIND = "a processor's entries";

@@ -42,18 +42,14 @@ interface ExportedTopic {
   readonly configs: ReadonlyMap<string, string | null>;
 }
 
-const INTERNAL_TOPIC = /^_|^connect-(?:configs|offsets|status)$|\.streams\.internal$/;
-const STREAMS_TOPIC = /^(.+)\.[\w-]+-(?:changelog|repartition)$/;
+const INTERNAL_TOPIC = /^_|^connect-(?:configs|offsets|status)$/;
 
 /** Returns the text of the file. */
 export async function exportProject(target: Target, options: ExportOptions): Promise<string> {
   const topics = await readTopics(target);
   const queues = await exportQueues(topics, target);
   const ofQueues = new Set(queues.keys().flatMap(allTopicsOf));
-  const isInternal = (name: string): boolean =>
-    INTERNAL_TOPIC.test(name) ||
-    ofQueues.has(name) ||
-    topics.has(`${STREAMS_TOPIC.exec(name)?.[1]}.streams.internal`);
+  const isInternal = (name: string): boolean => INTERNAL_TOPIC.test(name) || ofQueues.has(name);
   const project = await exportServices(target, options.name);
   const schemas = options.schemas ? await exportSchemas(await target.registry()) : undefined;
   const ownTopics = new Map<string, object>();

@@ -13,7 +13,7 @@ import { streams } from './application.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<number>() });
 const users = topic('users', { key: string(), value: json<string>() });
-const CHANGELOG = 'shop.counts-changelog';
+const CHANGELOG = '_streams.shop.counts-changelog';
 const never = () => new Promise<number>(() => {});
 
 async function createFixture(partitions = 1) {
@@ -406,7 +406,9 @@ describe('an application', { concurrency: true }, () => {
       return count;
     };
     await countTo('a');
-    await fixture.kafka.admin.groups.seek('shop', 'earliest', { topics: ['shop.counts-repartition'] });
+    await fixture.kafka.admin.groups.seek('shop', 'earliest', {
+      topics: ['_streams.shop.counts-repartition'],
+    });
     assert.equal(await countTo('b'), 1);
   });
 

@@ -103,12 +103,13 @@ export const ACCESS_CASES = {
     const topics = [
       'denied',
       'listed',
-      'listed.streams.internal',
-      `${SECRET}.streams.internal`,
+      '_streams.listed.metadata',
+      `_streams.${SECRET}.metadata`,
       `${SECRET}.x`,
     ];
     await kafka.admin.topics.create([...topics, 'open_forged', 'listed_empty']);
-    await kafka.admin.acls.create(allow('mallory', 'describe', 'listed'));
+    for (const prefix of ['listed', '_streams.listed'])
+      await kafka.admin.acls.create(allow('mallory', 'describe', prefix));
     await using producer = kafka.producer();
     for (const topic of topics) await producer.send(topic, { key: '7', value: SECRET, partition: 0 });
     // It has the id of the denied topic's schema.

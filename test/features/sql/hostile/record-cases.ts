@@ -1,7 +1,8 @@
 // Records that attack their readers. A query reads them in its own process, but completion and the
 // timeline read them in the console's.
 import assert from 'node:assert/strict';
-import { DESCRIPTION_KEY, METADATA_SUFFIX } from '@moldau/store-format/description';
+import { metadataTopicOf } from '@moldau/protocol/reserved-names';
+import { DESCRIPTION_KEY } from '@moldau/store-format/description';
 import type { SecuredConsole } from './secured-console.ts';
 
 const NAMES = [
@@ -36,7 +37,7 @@ export const RECORD_CASES = {
 
   async 'completes names although the description of an application is huge'(site: SecuredConsole) {
     const value = `[${'{},'.repeat(8_000_000)}{}]`;
-    await produce(site, `open_bomb${METADATA_SUFFIX}`, [{ key: DESCRIPTION_KEY, value }]);
+    await produce(site, metadataTopicOf('open_bomb'), [{ key: DESCRIPTION_KEY, value }]);
     assert.match(await site.call('sql/tables'), /^200.*open_bomb/);
   },
 

@@ -45,7 +45,8 @@ export async function startSecuredConsole(directory: string, cleanup: AsyncDispo
   );
   for (const user of USERS) {
     await kafka.admin.users.set({ user, password: user, mechanism });
-    await kafka.admin.acls.create(allow(user, 'read', 'open'));
+    for (const prefix of ['open', '_streams.open'])
+      await kafka.admin.acls.create(allow(user, 'read', prefix));
     await kafka.admin.acls.create({
       principal: `User:${user}`,
       operation: 'describe',

@@ -92,9 +92,9 @@ test('describes an application, and does not reset it while it runs', async () =
     [['clicks'], 'counts', 1, 4],
   );
   assert.deepEqual(internalTopics, [
-    'stats.counts-changelog',
-    'stats.counts-repartition',
-    'stats.streams.internal',
+    '_streams.stats.counts-changelog',
+    '_streams.stats.counts-repartition',
+    '_streams.stats.metadata',
   ]);
   assert.equal(mermaid.out, app.toMermaid());
   assert.equal(reset.status, EXIT.failed);
@@ -114,7 +114,7 @@ test('a running application suggests a reset if an internal topic is deleted', a
   const { app } = f.createApp();
   await app.start();
   const { groups, topics } = f.kafka.admin;
-  await topics.delete('stats.counts-changelog');
+  await topics.delete('_streams.stats.counts-changelog');
   const { memberId } = (await groups.describe('stats')).members[0]!;
   await Promise.all([
     assert.rejects(app.stopped, /was deleted.*"moldau streams reset stats"/),
@@ -127,13 +127,13 @@ test('an application processes all input again after a reset, with its old state
   await f.send(0, 'deleted', 'a', 'a');
   await f.expectCounts({ deleted: 1, a: 2 });
   const listTopics = async () =>
-    (await f.kafka.admin.topics.list()).flatMap(({ name }) => (name.startsWith('_') ? [] : name));
+    (await f.kafka.admin.topics.list()).flatMap(({ name }) => (/^_(?!streams)/.test(name) ? [] : name));
   const [unconfirmed, dryRun] = await Promise.all([
     f.moldau('streams reset stats'),
     f.moldau('streams reset stats --dry-run'),
   ]);
   assert.equal(unconfirmed.status, EXIT.usage);
-  assert.match(dryRun.out, /^stats.counts-changelog would be deleted$/m);
+  assert.match(dryRun.out, /^_streams.stats.counts-changelog would be deleted$/m);
   assert.equal((await listTopics()).length, 4);
 
   await f.kafka.admin.topics.deleteRecords({ topic: 'clicks', partition: 0, before: 1 });
@@ -164,7 +164,7 @@ test('the commands that errors suggest make the application run again', async ()
   await f.send(0, 'd');
   await f.expectCounts({ a: 2, b: 1, c: 1, d: 1 });
 
-  await topics.delete('stats.counts-changelog');
-  await f.followAdvice(/stats.counts-changelog was deleted/, ' --yes');
+  await topics.delete('_streams.stats.counts-changelog');
+  await f.followAdvice(/_streams.stats.counts-changelog was deleted/, ' --yes');
   await f.expectCounts({ d: 1 });
 });

@@ -133,6 +133,6 @@ async function findApplication(context: CommandContext, id: string): Promise<App
   if (application !== undefined) return application;
   throw notFound(
     `There is no @moldau/streams application ${id}.`,
-    'Each application has a topic named ID.streams.internal. "moldau topics list" lists the topics.',
+    'Each application has a topic named _streams.ID.metadata. "moldau topics list" lists the topics.',
   );
 }

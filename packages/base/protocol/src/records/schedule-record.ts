@@ -33,6 +33,8 @@ export const SCHEDULE_HEADER_PREFIX = 'moldau.schedule.';
 export const SCHEDULE_ERROR_HEADER = `${SCHEDULE_HEADER_PREFIX}error`;
 /** Added to each record of a repeating schedule: when it was due, in ms since the Unix epoch. */
 export const OCCURRENCE_HEADER = 'moldau.occurrence';
+/** Starts the schedule id of each repeating job of a queue. */
+export const REPEAT_ID_PREFIX = 'repeat:';
 export const MAX_SCHEDULE_ID_BYTES = 512;
 /** Includes the schedule's own headers. The broker and its scheduler decode each header on the event loop. */
 export const MAX_SCHEDULE_HEADERS = 1000;
@@ -253,6 +255,24 @@ export function readDueMs(cursor: RecordCursor): number {
 /** Returns whether the cursor's record is a schedule that could not be delivered. */
 export function isFailedSchedule(cursor: RecordCursor): boolean {
   return cursor.findHeader(ERROR) !== undefined;
+}
+
+/** Returns true if the record declares, replaces or cancels a repeating job, or repeats under another id. */
+export function affectsRepeats({ key, headers }: RecordCursor): boolean {
+  return (
+    decoder.decode(key ?? EMPTY).startsWith(REPEAT_ID_PREFIX) ||
+    headers.some((header) => REPEAT_HEADERS.some((name) => header.key === SCHEDULE_HEADER_PREFIX + name))
+  );
+}
+
+/**
+ * Returns the prefix of the transactional ids that declare the repeating jobs of a queue. WRITE on it is the
+ * permission to change them. No name has a slash, so the prefix covers no other queue.
+ *
+ * @param topic the topic of any priority
+ */
+export function repeatTransactionPrefix(topic: string): string {
+  return `_repeats.${topic.replace(/\.(?:high|low)$/, '')}/`;
 }
 
 /** Returns the name of the topic that holds the schedules of `target`. */

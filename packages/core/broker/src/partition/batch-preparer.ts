@@ -93,6 +93,8 @@ export interface ProducedBatch {
   readonly clientId?: string | null;
   /** True if the producer is a part of the broker, such as its scheduler. */
   readonly isInternal?: boolean;
+  /** For a schedule topic: returns why the producer may not change repeating schedules, or undefined. */
+  readonly authorizeRepeats?: (() => string | undefined) | undefined;
 }
 
 export interface Preparer {

@@ -11,6 +11,7 @@
 import { ErrorCode } from '@moldau/protocol';
 import { BatchBuilder, batchCodecId, type RecordCursor } from '@moldau/protocol/records';
 import {
+  affectsRepeats,
   decodeSchedule,
   isFailedSchedule,
   MAX_SCHEDULE_HEADERS,
@@ -104,6 +105,9 @@ class ScheduleCheck {
     }
     // A failed schedule has one more header, with the reason.
     if (record.headerCount > MAX_SCHEDULE_HEADERS + 1) return TOO_MANY_HEADERS;
+    const { authorizeRepeats } = this.#batch;
+    const denial = authorizeRepeats !== undefined && affectsRepeats(record) ? authorizeRepeats() : undefined;
+    if (denial !== undefined) return denial;
     if (value === null || isFailedSchedule(record)) return undefined;
     if (record.headerCount > MAX_SCHEDULE_HEADERS) return TOO_MANY_HEADERS;
     if (typeof target === 'string') return target;

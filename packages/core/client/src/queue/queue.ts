@@ -6,6 +6,8 @@
 import { inspect } from 'node:util';
 import type { JobClaim, NewJob } from '@moldau/protocol/records/job';
 import type { RepeatRule } from '@moldau/protocol/records/schedule';
+import { REPEAT_ID_PREFIX } from '@moldau/protocol/records/schedule';
+import { findReservedPrefix } from '@moldau/protocol/reserved-names';
 import type { Run } from '../consumer/run/run.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
@@ -252,7 +254,8 @@ export class Queue<V = unknown, R = unknown> {
     });
     const target = this.#topics.get(result.topic ?? '');
     if (target !== undefined && result.token !== undefined) {
-      await this.#producer.cancelSchedule(target, result.token);
+      // Any producer can have chosen the token, and this client may be allowed to cancel repeating jobs.
+      if (!result.token.includes(REPEAT_ID_PREFIX)) await this.#producer.cancelSchedule(target, result.token);
       await this.#ids.apply({ type: 'abandon', id, token: result.token });
     }
     return result.outcome === 'applied';
@@ -424,6 +427,12 @@ function checkName(name: string): void {
     throw clientError(
       'INVALID_ARGUMENT',
       `a queue's name must have 1 to 200 letters, digits, '.', '_' or '-', and must not end in .high, .low or .ids, got ${inspect(name)}`,
+    );
+  const reserved = findReservedPrefix(name);
+  if (reserved !== undefined)
+    throw clientError(
+      'INVALID_ARGUMENT',
+      `a queue's name must not start with the reserved "${reserved}", got ${inspect(name)}`,
     );
 }
 

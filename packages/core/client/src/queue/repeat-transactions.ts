@@ -3,6 +3,7 @@
 // Invariant: the transactional id is unique, so instances that start together do not fence each other.
 
 import { Mutex } from '@moldau/primitives';
+import { repeatTransactionPrefix } from '@moldau/protocol/records/schedule';
 import type { Kafka } from '../kafka.ts';
 import type { Transaction } from '../producer/transaction/transactional-producer.ts';
 
@@ -24,7 +25,8 @@ export class RepeatTransactions {
   run(body: (tx: Transaction) => Promise<void>): Promise<void> {
     return this.#running.run(async () => {
       const { random } = this.#kafka.cluster;
-      this.#transactionalId ??= `${this.#queue}.repeat-${Buffer.from(random.bytes(12)).toString('hex')}`;
+      this.#transactionalId ??=
+        repeatTransactionPrefix(this.#queue) + Buffer.from(random.bytes(12)).toString('hex');
       const producer = this.#kafka.producer({
         transactionalId: this.#transactionalId,
         transactionTimeout: TRANSACTION_TIMEOUT_MS,

@@ -15,6 +15,7 @@ import {
   encodeSchedule,
   findRepeatError,
   OCCURRENCE_HEADER,
+  REPEAT_ID_PREFIX,
   type RepeatRule,
   SCHEDULE_ERROR_HEADER,
   SCHEDULE_TOMBSTONE_RETENTION_MS,
@@ -42,7 +43,6 @@ import type { AnyTopic } from '../topic.ts';
 import { JOB_RULES, type JobOptions, jobRecord, PRIORITIES, type Priority } from './job-record.ts';
 import type { RepeatTransactions } from './repeat-transactions.ts';
 
-const ID_PREFIX = 'repeat:';
 const MAX_NAME_BYTES = 256;
 /** For one priority of a queue. */
 const MAX_REPEATS = 100_000;
@@ -137,7 +137,7 @@ export class RepeatingJobs {
       const priorities = await this.#findPriorities(name);
       for (const priority of priorities)
         await this.#queue.producer.send(this.#scheduleTopic(priority), {
-          key: ID_PREFIX + name,
+          key: REPEAT_ID_PREFIX + name,
           value: null,
         });
       return priorities.length > 0;
@@ -207,7 +207,7 @@ export class RepeatingJobs {
     const { value, headers } =
       schedule === undefined ? { value: null, headers: [] } : encodeSchedule(schedule);
     const { offset, timestamp } = await tx.send(topic, {
-      key: ID_PREFIX + name,
+      key: REPEAT_ID_PREFIX + name,
       value,
       headers: toPairs(headers),
     });
@@ -290,8 +290,8 @@ export class RepeatingJobs {
 function applyBatch(declarations: Declarations, priority: Priority, batch: StateBatch): void {
   for (const record of recordsOf(batch)) {
     const id = Buffer.from(record.key ?? []).toString();
-    if (!id.startsWith(ID_PREFIX)) continue;
-    const name = id.slice(ID_PREFIX.length);
+    if (!id.startsWith(REPEAT_ID_PREFIX)) continue;
+    const name = id.slice(REPEAT_ID_PREFIX.length);
     declarations.delete(name);
     const decoded = record.value && decodeSchedule(record.value, record.headers);
     if (decoded?.ok !== true) continue;

@@ -138,7 +138,7 @@ void test('only a sink for events with a Moldau name has dead letters by default
     { ...postgres, 'connector.class': 'debezium-postgres' },
   ];
   for (const [configs, topic] of [
-    [events, 'dlq.connect-my-shop'],
+    [events, 'dlq.connect-my-shop-16931e04'],
     [others, undefined],
   ] as const)
     for (const config of configs) {

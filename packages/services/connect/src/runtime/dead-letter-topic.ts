@@ -3,7 +3,11 @@
 // Invariant: the default topic is limited in size and age, because anonymous requests can fill it.
 
 import type { Kafka, Producer } from '@moldau/client';
-import { type DeadLetterDraft, sendDeadLetter } from '@moldau/client/service';
+import {
+  type DeadLetterDraft,
+  defaultDeadLetterTopic as deadLetterTopicOfGroup,
+  sendDeadLetter,
+} from '@moldau/client/service';
 
 export interface DeadLetterTopicOptions {
   readonly kafka: Kafka;
@@ -17,7 +21,6 @@ export interface DeadLetterTopicOptions {
 /** The source of a regular expression that matches every connector's default topic and redrive topic. */
 export const DEFAULT_DEAD_LETTER_TOPICS = String.raw`(?:dlq|redrive)\.connect-.*`;
 
-const MAX_CONNECTOR_NAME_LENGTH = 200;
 const CHECK_INTERVAL_MS = 1000;
 const MIB = 1024 * 1024;
 const DAY_MS = 86_400_000;
@@ -93,9 +96,9 @@ export class DeadLetterTopic {
   }
 }
 
-/** Returns `dlq.connect-NAME`. A connector's name can have characters that a topic's name cannot. */
+/** Returns `dlq.connect-NAME`. A name that is not legal for a topic gets a hash, so no two are equal. */
 export function defaultDeadLetterTopic(connector: string): string {
-  return `dlq.connect-${connector.replaceAll(/[^\w.-]/g, '-').slice(0, MAX_CONNECTOR_NAME_LENGTH)}`;
+  return deadLetterTopicOfGroup(`connect-${connector}`);
 }
 
 /** Returns `redrive.connect-NAME`, from which a collector takes its redriven dead letters. */

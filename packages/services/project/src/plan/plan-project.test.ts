@@ -20,7 +20,11 @@ void test('a project with all sections', async (t) => {
 
   await t.test('has no drift after an apply, although applications create topics', async () => {
     await queue(kafka, 'mails').add({}, { id: 'a', delay: 60_000 });
-    await kafka.admin.topics.create(['stats.streams.internal', 'stats.counts-changelog', 'db.public.orders']);
+    await kafka.admin.topics.create([
+      '_streams.stats.metadata',
+      '_streams.stats.counts-changelog',
+      'db.public.orders',
+    ]);
     assert.deepEqual(await plan(SHOP, SECRETS).then(summarize), []);
   });
 

@@ -2,31 +2,15 @@
 
 import { CONTROL_TOPICS } from '@moldau/protocol';
 import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
-import { topicPrefixOf } from '../file/captured-topics.ts';
 import type { Problem, Project } from '../file/project.ts';
-import {
-  applicationsOf,
-  consumersOf,
-  covers,
-  declaredTopics,
-  deriveAccess,
-  type Grant,
-  listedTopics,
-  type Service,
-} from './derive-access.ts';
+import { applicationsOf, consumersOf, covers, listedTopics, type Service } from './derive-access.ts';
+import { checkReservedNames, checkTransactionalIds } from './name-conflicts.ts';
 import { quoteEnvValue } from './service-files.ts';
-
-const STREAM_TOPIC = /^(?:.+-changelog|.+-repartition|streams\.internal)$/;
 
 /** Needs no cluster. */
 export function* checkServices(project: Project): Iterable<Problem> {
   const { services, queues } = project;
-  const facts = { isMoldau: true, topics: [] };
-  const grants = new Map(services.map((each) => [each.name, deriveAccess(each, project, facts).grants]));
-  const connectorTopics = project.connectors
-    .flatMap((source) => topicPrefixOf(source) ?? [])
-    .map((prefix) => `${prefix}.*`);
-  const topics = [...declaredTopics(project), ...services.flatMap(listedTopics), ...connectorTopics];
+  yield* checkReservedNames(project);
   const groupUses = new Map(queues.map(({ name }) => [name, `the queue ${name}`]));
   for (const service of services) {
     const { name, password } = service;
@@ -41,51 +25,14 @@ export function* checkServices(project: Project): Iterable<Problem> {
           yield { path: [...path, intent, index], message: `${queue} is not a queue. Add it to "queues"` };
     yield* checkControlTopics(service);
     yield* claimGroups(service, groupUses);
-    yield* checkPrefixes(service, topics, grants);
+    yield* checkTransactionalIds(service, services);
   }
-}
-
-/**
- * Reports the prefixes that were derived for the service and that cover something else.
- *
- * @param grants those of any services, by name
- */
-export function* checkPrefixes(
-  service: Service,
-  topics: readonly string[],
-  grants: ReadonlyMap<string, readonly Grant[]>,
-): Iterable<Problem> {
-  const findId = (prefix: string): string | undefined => {
-    const own = `write transactional-id ${prefix}`;
-    const [other] =
-      [...grants].find(
-        ([name, all]) => name !== service.name && all.some((each) => covers(own, each) || covers(each, own)),
-      ) ?? [];
-    return other && `transactional ids of the service ${other}`;
-  };
-  for (const { id } of applicationsOf(service)) {
-    const topic = topics.find(
-      (each) => covers(`${id}.*`, each) && !STREAM_TOPIC.test(each.slice(id.length + 1)),
-    );
-    const covered = topic === undefined ? findId(`${id}.*`) : `the topic ${topic}`;
-    if (covered !== undefined)
-      yield {
-        path: ['services', service.name, 'processes'],
-        message: `the application would own ${id}.*, which includes ${covered}. Give it another "id"`,
-      };
-  }
-  const covered = service.transactions === true ? findId(`${service.name}.*`) : undefined;
-  if (covered !== undefined)
-    yield {
-      path: ['services', service.name, 'transactions'],
-      message: `${service.name}.* includes ${covered}. List other transactional ids`,
-    };
 }
 
 /** These topics hold passwords and create connectors, so a service gets one only by its full name. */
 function* checkControlTopics(service: Service): Iterable<Problem> {
   const topics = [...CONTROL_TOPICS, ...CONTROL_TOPICS.map(scheduleTopicOf)];
-  for (const pattern of [...listedTopics(service), ...applicationsOf(service).map(({ id }) => `${id}.*`)]) {
+  for (const pattern of listedTopics(service)) {
     const topic = topics.find((each) => each !== pattern && covers(pattern, each));
     if (topic !== undefined)
       yield {

@@ -13,13 +13,24 @@ const APP = '{ processes: { from: [clicks] } }';
 
 test('rejects a derived prefix that covers the resources of others', () => {
   read(`stats: ${APP}, stats-eu: ${APP}`);
-  assert.throws(() => read(`stats: ${APP}, stats.eu: ${APP}`), /ids of the service stats.eu/);
-  assert.throws(() => read(`stats: ${APP}`, 'topics: { stats.daily }'), /:2:.*the topic stats.daily/);
+  assert.throws(() => read(`stats: ${APP}, stats.eu: ${APP}`), /stats.eu has a period/);
+  assert.throws(() => read('', 'topics: { _streams.stats.daily }'), /topics of a stream application/);
   assert.throws(
-    () => read(`db: ${APP}`, 'connectors: { c: { connector.class: x, topic.prefix: db } }'),
-    /topic db/,
+    () => read('a: { transactions: true }, a.eu: { transactions: true }'),
+    /ids of the service a.eu/,
   );
-  assert.throws(() => read('q: { transactions: true }, b: { repeats: [q] }', 'queues: { q }'), /service b/);
+  for (const name of ['connect-x', 'dlq.q', 'redrive.connect-x', '_streams', 'moldau-scheduler']) {
+    assert.throws(() => read('', `queues: { ${name} }`), /reserved/);
+    for (const intent of [APP, '{ transactions: true }', '{ consumes: [t] }'])
+      assert.throws(() => read(`${name}: ${intent}`), /reserved/);
+  }
+});
+
+test('derives only reserved prefixes for an application and for repeating jobs', () => {
+  const project = read('shop: { processes: { from: [clicks] }, repeats: [q] }', 'queues: { q }');
+  const { grants } = deriveAccess(project.services[0]!, project, { isMoldau: true, topics: [] });
+  const prefixes = grants.flatMap((grant) => /\S+\*$/.exec(grant)?.[0] ?? []);
+  assert.deepEqual(new Set(prefixes), new Set(['_streams.shop.*', '_repeats.q/*']));
 });
 
 test('rejects a service that cannot work', () => {
@@ -61,6 +72,6 @@ test('writes no credential of the administrator to an env file', () => {
 test('rejects a prefix that covers a topic which controls a worker or a registry', () => {
   assert.throws(() => read('a: { consumes: [con*] }'), /con\* includes the internal topic connect-configs/);
   assert.throws(() => read('a: { produces: [_sche*] }'), /internal topic _schemas/);
-  assert.throws(() => read(`_schedules: ${APP}`), /internal topic _schedules\./);
+  assert.throws(() => read(`_schedules: ${APP}`), /reserved "_"/);
   read('a: { consumes: [connect-status, contracts*] }');
 });

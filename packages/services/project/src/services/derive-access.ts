@@ -1,15 +1,16 @@
 // Derives the least permissions of a service from what it does. docs/guides/services.md has the table.
 //
 // Invariants:
-// - A prefix that the user has not written ends in "." or ".repeat-". check-services.ts rejects it if it
-//   covers anything else.
+// - A derived prefix is reserved (reserved-names.ts), except that of `transactions`. name-conflicts.ts
+//   rejects a derived name that belongs to something else.
 // - Only a stream application may create topics, because its topology decides their names.
 // - A schema reference never gives access to the records of a topic.
 
 import type { Acl, AclOperation } from '@moldau/client/admin';
 import { idsTopic, jobTopicsOf } from '@moldau/client/queue-admin';
 import { defaultDeadLetterTopic, retryTopic } from '@moldau/client/service';
-import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
+import { repeatTransactionPrefix, scheduleTopicOf } from '@moldau/protocol/records/schedule';
+import { applicationPrefix } from '@moldau/protocol/reserved-names';
 import type { Project } from '../file/project.ts';
 
 export type Service = Project['services'][number];
@@ -67,6 +68,10 @@ export function applicationsOf({ name, processes = [] }: Service) {
   return [processes].flat().map(({ id = name, from, to = [] }) => ({ id, from, to }));
 }
 
+export function transactionalIdsOf({ name, transactions }: Service): readonly string[] {
+  return transactions === true ? [name, `${name}.*`] : transactions || [];
+}
+
 /** Returns the names and prefixes of the topics and queues that the service lists as inputs or outputs. */
 export function listedTopics(service: Service): string[] {
   return [
@@ -106,10 +111,8 @@ export function toGrant({ operation, resourceType, resourceName, pattern }: Acl)
 }
 
 function* deriveForTopics(service: Service, isMoldau: boolean): Iterable<Grant> {
-  const { name, produces = [], transactions = false } = service;
-  yield* allow(['write'], 'topic', produces);
-  if (transactions !== false)
-    yield* allow(['write'], 'transactional-id', transactions === true ? [name, `${name}.*`] : transactions);
+  yield* allow(['write'], 'topic', service.produces ?? []);
+  yield* allow(['write'], 'transactional-id', transactionalIdsOf(service));
   for (const { topics, group, retries } of consumersOf(service)) {
     yield* allow(['read'], 'topic', topics);
     yield `read group ${group}`;
@@ -118,9 +121,11 @@ function* deriveForTopics(service: Service, isMoldau: boolean): Iterable<Grant> 
   for (const { id, from, to } of applicationsOf(service)) {
     yield* allow(['read', 'describe-configs'], 'topic', from);
     yield* allow(['write', 'describe-configs'], 'topic', to);
-    yield* allow(['create', 'read', 'write', 'delete', 'describe-configs'], 'topic', [`${id}.*`]);
+    yield* allow(['create', 'read', 'write', 'delete', 'describe-configs'], 'topic', [
+      `${applicationPrefix(id)}*`,
+    ]);
     yield `read group ${id}`;
-    yield `write transactional-id ${id}.*`;
+    yield `write transactional-id ${applicationPrefix(id)}*`;
   }
 }
 
@@ -147,7 +152,7 @@ function* deriveForQueues(service: Service, { queues }: Project, isMoldau: boole
     }
     if (repeats) {
       yield* allow(['read', 'write'], 'topic', schedules);
-      yield `write transactional-id ${name}.repeat-*`;
+      yield `write transactional-id ${repeatTransactionPrefix(name)}*`;
     }
     if (manages) {
       yield* allow(['read'], 'topic', [...jobs, defaultDeadLetterTopic(name)]);

@@ -13,7 +13,6 @@ import { hasQueueExtensions } from '@moldau/client/queue-admin';
 import { topicPrefixOf } from '../file/captured-topics.ts';
 import type { Problem, Project } from '../file/project.ts';
 import type { Change, Planner, SectionPlan, Target } from '../plan/change.ts';
-import { checkPrefixes } from './check-services.ts';
 import {
   declaredTopics,
   deriveAccess,
@@ -23,6 +22,7 @@ import {
   toAcl,
   toGrant,
 } from './derive-access.ts';
+import { checkOtherProjects } from './name-conflicts.ts';
 import { planClientResources } from './plan-client-resources.ts';
 import {
   bypassesAcls,
@@ -56,12 +56,16 @@ export const planServices: Planner = async (project, target) => {
   if (project.name === undefined) return {};
   const hasServices = project.services.length > 0;
   const records = await readServiceRecords(target, { isOptional: !hasServices });
-  if (!hasServices && !records.values().some((each) => each.project === project.name)) return {};
+  if (!hasServices && records.size === 0) return {};
   const { admin, cluster } = target.kafka;
+  const topics = (await admin.topics.list(target.call)).map(({ name }) => name);
+  const problems = [...checkOtherProjects(project, records, topics)];
+  if (problems.length > 0) return { problems };
+  if (!hasServices && !records.values().some((each) => each.project === project.name)) return {};
   return await new ServicePlanner(project, target, {
     ...(await readSecurityState(target)),
     isMoldau: await hasQueueExtensions(cluster),
-    topics: (await admin.topics.list(target.call)).map(({ name }) => name),
+    topics,
     records,
   }).plan();
 };
@@ -215,16 +219,8 @@ class ServicePlanner {
   #deriveGrants(service: Service): readonly Grant[] {
     const { name } = service;
     const project = this.#project;
-    const { topics, records } = this.#state;
+    const { topics } = this.#state;
     const { grants, deniedSubjects } = deriveAccess(service, project, this.#state);
-    const foreign = records.entries().filter(([, record]) => record.project !== project.name);
-    const overlaps = [
-      ...checkPrefixes(service, topics, new Map(foreign.map(([user, each]) => [user, each.grants]))),
-    ];
-    const existing = this.#existingGrants(name);
-    // A topic that someone has created since must not block other changes, such as a revocation.
-    if (grants.some((each) => each.endsWith('.*') && !existing.has(each))) this.#problems.push(...overlaps);
-    else this.#notes.push(...overlaps.map(({ message }) => `Service ${name}: ${message}.`));
     for (const subject of deniedSubjects)
       this.#notes.push(
         `Service ${name} cannot read the referenced subject ${subject}, unless it lists its topic.`,

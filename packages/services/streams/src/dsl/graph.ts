@@ -20,7 +20,7 @@ export interface StoreTraits extends Pick<StoreDefinition, 'reflects' | 'shape' 
 const MAX_ID_LENGTH = 100;
 const TOPIC_NAME = /^[\w.-]{1,249}$/;
 /** The topics of the brokers, the schema registry and any stream application. */
-const INTERNAL_TOPIC = /^_|^[\w-]+\.(?:streams\.internal|[\w-]+-(?:changelog|repartition))$/;
+const INTERNAL_TOPIC = /^_/;
 
 export class Graph {
   readonly id: string;

@@ -4,7 +4,7 @@ import type { Admin } from '@moldau/client';
 import { deleteProcessed } from './committer.ts';
 
 test('deletes no repartition record whose commit a failover has lost', async () => {
-  const topic = 'shop.counts-repartition';
+  const topic = '_streams.shop.counts-repartition';
   let deleted: unknown;
   const admin = {
     groups: { committed: async () => [40, 70].map((offset, partition) => ({ topic, partition, offset })) },

@@ -10,6 +10,7 @@
 import { type Admin, seconds, type Transaction, type TransactionalProducer } from '@moldau/client';
 import { type GroupMetadata, messageOf } from '@moldau/client/service';
 import { invariant, partitionKey } from '@moldau/primitives';
+import { applicationPrefix } from '@moldau/protocol/reserved-names';
 import { toChangelogRecords } from '../state/changelog.ts';
 import { StreamsError } from '../streams-error.ts';
 import type { TaskCommit } from './assigned-task.ts';
@@ -204,7 +205,7 @@ export class Committer {
         .toString(16)
         .padStart(6, '0'),
     );
-    return { transactionalId: `${topology.id}.${parts.join('')}` };
+    return { transactionalId: applicationPrefix(topology.id) + parts.join('') };
   }
 
   #createProducer(): TransactionalProducer {

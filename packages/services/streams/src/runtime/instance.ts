@@ -16,6 +16,7 @@ import type { OffsetResetMessage } from '@moldau/client/diagnostics';
 import type { RawRecord } from '@moldau/client/records';
 import { messageOf, SupervisedLoop } from '@moldau/client/service';
 import { invariant, sleep } from '@moldau/primitives';
+import { applicationPrefix } from '@moldau/protocol/reserved-names';
 import type { Description } from '@moldau/store-format/description';
 import type { StreamsProgress } from '../api/application.ts';
 import type { InputConsumer } from './assigned-task.ts';
@@ -486,6 +487,6 @@ function addPermissionAdvice(id: string, error: unknown): unknown {
   if (codeOf(error)?.endsWith('AUTHORIZATION_FAILED') === true)
     (error as Error).message +=
       ` The application needs to read its inputs and the group ${id}, to write its outputs and the transactional` +
-      ` ids ${id}.*, and to create, read and write the topics ${id}.*.`;
+      ` ids ${applicationPrefix(id)}*, and to create, read and write the topics with that prefix.`;
   return error;
 }

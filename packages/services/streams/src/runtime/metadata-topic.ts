@@ -1,4 +1,4 @@
-// The compacted topic `ID.streams.internal`, which outlives the application's consumer group.
+// The compacted topic `_streams.ID.metadata`, which outlives the application's consumer group.
 //
 //   partition   key               value
 //   0           topology          the description of the topology
@@ -11,12 +11,12 @@ import type { Kafka } from '@moldau/client';
 import { withAbort } from '@moldau/client/cluster';
 import { recordsOf, StaleStateError, StateReader } from '@moldau/client/service';
 import { InternalLimit, partitionKey } from '@moldau/primitives';
+import { metadataTopicOf } from '@moldau/protocol/reserved-names';
 import {
   type Description,
   describeUnsupported,
   DESCRIPTION_KEY,
   DESCRIPTION_PARTITION,
-  METADATA_SUFFIX,
   parseDescription,
 } from '@moldau/store-format/description';
 import { StreamsError } from '../streams-error.ts';
@@ -75,7 +75,7 @@ export class MetadataTopic {
 
   constructor(kafka: Kafka, id: string) {
     this.#kafka = kafka;
-    this.name = id + METADATA_SUFFIX;
+    this.name = metadataTopicOf(id);
   }
 
   /** @throws StreamsError INCOMPATIBLE_CHANGE if the description cannot be understood */

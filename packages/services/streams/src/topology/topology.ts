@@ -9,6 +9,7 @@
 // Invariant: a node comes after its parents, its lookups and the writer of its repartition topic.
 
 import { invariant } from '@moldau/primitives';
+import { applicationPrefix } from '@moldau/protocol/reserved-names';
 import { changelogTopic } from '@moldau/store-format/changelog';
 import { invalidArgument } from '../arguments.ts';
 import { StreamsError } from '../streams-error.ts';
@@ -156,11 +157,13 @@ export function keyFormat(input: Source | undefined): string {
 /** Whether equal keys can differ in their bytes: in spacing, property order or the id of their schema. */
 export const isAmbiguousFormat = (format: string): boolean => /json|avro|protobuf/i.test(format);
 
-export const repartitionTopic = (id: string, name: string): string => `${id}.${name}-repartition`;
+export const repartitionTopic = (id: string, name: string): string =>
+  `${applicationPrefix(id)}${name}-repartition`;
 
 /** Whether the name is one that `changelogTopic()` or `repartitionTopic()` can return for the application. */
 export const isInternalTopic = (id: string, topic: string): boolean =>
-  topic.startsWith(`${id}.`) && /^[\w-]+-(?:changelog|repartition)$/.test(topic.slice(id.length + 1));
+  topic.startsWith(applicationPrefix(id)) &&
+  /^[\w-]+-(?:changelog|repartition)$/.test(topic.slice(applicationPrefix(id).length));
 
 const isGlobal = (node: Node): boolean => node.source?.kind === 'global';
 

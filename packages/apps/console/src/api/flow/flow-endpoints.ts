@@ -3,6 +3,7 @@
 // Invariant: the requests that a poll sends to the cluster are bounded by what a response can contain.
 import { createRoute } from '@hono/zod-openapi';
 import type { TopicPartition } from '@moldau/client';
+import { metadataTopicOf } from '@moldau/protocol/reserved-names';
 import type { Activity } from '../../activity/activity.ts';
 import { ifAvailable } from '../api-error.ts';
 import type { ConnectWorker } from '../connectors/connect-worker.ts';
@@ -18,7 +19,7 @@ import {
   selectFlow,
   toFlowGroup,
 } from './flow-graph.ts';
-import { metadataTopicOf, type StreamsApplication, toStreamsApplication } from './streams-applications.ts';
+import { type StreamsApplication, toStreamsApplication } from './streams-applications.ts';
 
 const tags = ['Data flow'];
 

@@ -106,17 +106,17 @@ test("draws the connectors that a worker reports in place of the worker's shared
 });
 
 test('draws a streams application as one node, without its internal topics and its producers', () => {
-  const internal = ['app.n-repartition', 'app.n-changelog', 'app.streams.internal'];
+  const internal = ['_streams.app.n-repartition', '_streams.app.n-changelog', '_streams.app.metadata'];
   const input = {
     topics: [...topics, ...internal.map((name) => topic(name))],
-    groups: [group('app', 'in', 'app.n-repartition')],
+    groups: [group('app', 'in', '_streams.app.n-repartition')],
     producers: [...['in', 'out', ...internal].map((name) => producer('moldau', name)), producer('x', 'out')],
     applications: new Map([['app', { clientIds: ['moldau'], outputs: ['out', 'unknown'] }]]),
   };
   const own = ['application app > out: 2', 'in > application app: 1'];
   assert.deepEqual(listEdges(input), [own[0], 'producer moldau > in: 2', 'producer x > out: 2', own[1]]);
   assert.deepEqual(listEdges(input, {}, 'app'), own);
-  assert.deepEqual(listEdges(input, {}, 'changelog'), ['application app > app.n-changelog: 2']);
+  assert.deepEqual(listEdges(input, {}, 'changelog'), ['application app > _streams.app.n-changelog: 2']);
   const { nodes, omitted } = buildGraph(selectFlow(input, 'out'), new Map());
   const { group: shown, recordsPerSecond } = nodes.find(({ kind }) => kind === 'application')!;
   assert.deepEqual([shown?.lag, recordsPerSecond, omitted.groups, omitted.producers], [6, 1, 0, 1]);

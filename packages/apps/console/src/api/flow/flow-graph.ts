@@ -8,6 +8,7 @@
 // - Every edge connects a topic and another node, and both are in the graph.
 // - The order of nodes and edges depends only on whether a pipeline is unhealthy, active or idle. It does not
 //   follow the rates, so the page's layout stays still.
+import { applicationOfTopic } from '@moldau/protocol/reserved-names';
 import type { GroupActivity, ProducerActivity } from '../../activity/activity-contract.ts';
 import { sumKnown } from '../../activity/activity-source.ts';
 import { groupCondition } from '../../activity/group-condition.ts';
@@ -15,7 +16,7 @@ import type { ConnectorSummary } from '../connectors/connector-contract.ts';
 import { connectorOfGroup, isUnhealthy, stateOfSinkGroup } from '../connectors/connector-state.ts';
 import { hasInternalName, internalTopics } from '../topics/internal-topics.ts';
 import type { FlowEdge, FlowGraph, FlowGroup, FlowNode } from './flow-contract.ts';
-import { ownerOfTopic, type StreamsApplication } from './streams-applications.ts';
+import { type StreamsApplication } from './streams-applications.ts';
 
 export const MAX_TOPICS = 15;
 export const MAX_CLIENTS = 40;
@@ -110,7 +111,7 @@ function rank<Item extends { readonly name: string }>(
 function listApplicationGroups({ groups, applications }: FlowInput): Map<string, GroupActivity> {
   const found = new Map<string, GroupActivity>();
   for (const group of groups.filter(({ name }) => applications?.has(name))) {
-    const inputs = group.topics.filter(({ name }) => ownerOfTopic(name) !== group.name);
+    const inputs = group.topics.filter(({ name }) => applicationOfTopic(name) !== group.name);
     found.set(group.name, { ...group, recordsPerSecond: sumKnown(inputs.map((it) => it.recordsPerSecond)) });
   }
   return found;
@@ -136,7 +137,7 @@ function listWriters(
     });
   }
   const written = [
-    ...topics.map(({ name }) => ({ name: ownerOfTopic(name) ?? '', topic: name })),
+    ...topics.map(({ name }) => ({ name: applicationOfTopic(name) ?? '', topic: name })),
     ...[...(applications ?? [])].flatMap(([name, { outputs }]) => outputs.map((topic) => ({ name, topic }))),
   ].filter(({ name }) => applicationGroups.has(name));
   for (const [topic, writers] of Map.groupBy(written, ({ topic }) => topic)) {
@@ -174,7 +175,7 @@ export function selectFlow(
   const applicationGroups = listApplicationGroups(input);
   // The name of an application is a part of the names of its internal topics.
   const isFolded = ({ name }: FlowTopic): boolean => {
-    const owner = applicationGroups.get(ownerOfTopic(name) ?? '');
+    const owner = applicationGroups.get(applicationOfTopic(name) ?? '');
     return owner !== undefined && matches(owner);
   };
   const internal = internalTopics(input.topics, input.groups);

@@ -7,7 +7,6 @@ const ASSIGNOR_NAME = 'moldau-streams';
 /** A member's report is larger only if it has tens of thousands of stores. */
 const MAX_USER_DATA_BYTES = 1024 * 1024;
 const MAX_OUTPUTS = 1000;
-const INTERNAL_TOPIC = /^(.+)\.(?:streams\.internal|[\w-]+-(?:changelog|repartition))$/;
 
 export interface StreamsApplication {
   /** The client IDs of the instances. An instance uses one ID for its consumers and its producer. */
@@ -24,12 +23,6 @@ export function toStreamsApplication(group: GroupDescription | undefined): Strea
 
 /** Whether the group's members are instances of an application. */
 export const isStreamsApplication = ({ assignor }: GroupDescription): boolean => assignor === ASSIGNOR_NAME;
-
-/** Returns the topic that every application has from its first start until it is reset. */
-export const metadataTopicOf = (id: string): string => `${id}.streams.internal`;
-
-/** Returns the ID of the application that would have an internal topic with this name. */
-export const ownerOfTopic = (topic: string): string | undefined => INTERNAL_TOPIC.exec(topic)?.[1];
 
 function parseOutputs(userData: Uint8Array | undefined): string[] {
   if (userData === undefined || userData.length > MAX_USER_DATA_BYTES) return [];

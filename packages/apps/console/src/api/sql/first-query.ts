@@ -1,6 +1,7 @@
 // Suggests a query that suits a topic, from its name, its cleanup policy and a few of its records.
 import { isEnvelope } from '@moldau/change-events';
 import type { RecordBytes } from '@moldau/client/record-lines';
+import { applicationPrefix } from '@moldau/protocol/reserved-names';
 import { quoteStore, quoteTopic } from '@moldau/sql/sql-text';
 import { ifAvailable } from '../api-error.ts';
 import type { ApiEnv } from '../endpoint.ts';
@@ -22,7 +23,9 @@ export async function firstQuery(
   const name = quoteTopic(reader.topic);
   const select = (table: string): string => `select *\nfrom ${table}\nlimit 100`;
   const stores = reader.topic.endsWith('-changelog') ? (await listTables()).stores : [];
-  const store = stores.find((each) => reader.topic === `${each.application}.${each.name}-changelog`);
+  const store = stores.find(
+    (each) => reader.topic === `${applicationPrefix(each.application)}${each.name}-changelog`,
+  );
   if (store !== undefined) return select(`store(${quoteStore(store)})`);
   if (await hasChangeEvents(reader, decoder)) return select(`cdc(${name})`);
   const configs = await ifAvailable(

@@ -2,7 +2,6 @@
 // Kafka's metadata marks only the broker's own topics as internal.
 //
 // Invariant: a name that users also choose, such as `prices.high`, is internal only if its owner exists.
-import { metadataTopicOf } from '../flow/streams-applications.ts';
 
 const RESERVED_NAME =
   /^_|(?:^|[._-])connect[._-](?:.+[._-])?(?:configs?|offsets?|status(?:es)?)$|\.internal$/;
@@ -15,14 +14,13 @@ type Names = readonly { readonly name: string }[];
 export function internalTopics(topics: Names, groups: Names): ReadonlySet<string> {
   const names = new Set(topics.map(({ name }) => name));
   const groupIds = new Set(groups.map(({ name }) => name));
-  const isApplication = (id: string): boolean => groupIds.has(id) || names.has(metadataTopicOf(id));
   const isQueue = (name: string): boolean =>
     ['', '.high', '.low'].every((suffix) => names.has(name + suffix)) &&
     (groupIds.has(name) || names.has(`${name}.ids`));
   const isInternal = (name: string): boolean => {
     if (RESERVED_NAME.test(name)) return true;
     if (STREAMS_NAME.test(name))
-      return name.matchAll(/[.-]/g).some(({ index }) => isApplication(name.slice(0, index)));
+      return name.matchAll(/[.-]/g).some(({ index }) => groupIds.has(name.slice(0, index)));
     return isQueue(QUEUE_NAME.exec(name)?.[1] ?? '');
   };
   return new Set(names.values().filter(isInternal));

@@ -84,7 +84,7 @@ test('shows what an overridden config would inherit, and resets it', async () =>
 test('hides the topics of queues, streams and connectors, but not topics with similar names', async () => {
   const visible = ['dlq.mails', 'mails', 'prices', 'prices.high', 'prices.low', 'product-changelog'];
   const queue = ['mails.high', 'mails.low', 'mails.ids', '_retries.mails'];
-  const hidden = [...queue, 'app.streams.internal', 'app.per-page-changelog', 'connect-offsets'];
+  const hidden = [...queue, '_streams.app.metadata', '_streams.app.per-page-changelog', 'connect-offsets'];
   const topics = Object.fromEntries([...visible, ...hidden].map((name) => [name, 1]));
   await using api = await startTestConsole({ topics });
   const list = async (query: string) =>

@@ -41,6 +41,7 @@ import { MAX_RECORDED_DENIALS, TOPIC_DENIED_MESSAGE, TRANSACTIONAL_ID_DENIED_MES
 import { addCurrentLeader, findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import { readBatchIdentity, RejectedBatchTracker } from './rejected-batch-tracker.ts';
+import { repeatPermission } from './repeat-permission.ts';
 import {
   createTransactionGate,
   isTransactional,
@@ -193,8 +194,19 @@ class ProduceOperation {
     const isInternal = principal === BROKER_PRINCIPAL;
     const { leaderEpoch } = image;
     const isIdShared = batch !== undefined && batch.producerId < broker.metadata.image.sharedProducerIdsBelow;
+    const authorizeRepeats = repeatPermission(broker, this.#context, name);
     partition.append(
-      { records, memory, leaderEpoch, owner: connection, clientId, isInternal, isIdShared, done },
+      {
+        records,
+        memory,
+        leaderEpoch,
+        owner: connection,
+        clientId,
+        isInternal,
+        isIdShared,
+        authorizeRepeats,
+        done,
+      },
       gate,
     );
   }

@@ -4,11 +4,11 @@
 
 import { CompressionError } from '@moldau/protocol/compression';
 import { openBatch, RecordError } from '@moldau/protocol/records';
+import { applicationOfTopic, metadataTopicOf } from '@moldau/protocol/reserved-names';
 import {
   type Description,
   DESCRIPTION_KEY,
   DESCRIPTION_PARTITION,
-  METADATA_SUFFIX,
   describeUnsupported,
   parseDescription,
 } from '@moldau/store-format/description';
@@ -68,8 +68,10 @@ export async function findStore(source: TopicSource, { application, name }: Stor
 }
 
 async function listApplications(source: TopicSource): Promise<string[]> {
-  const topics = (await source.listTopics()).filter((topic) => topic.endsWith(METADATA_SUFFIX));
-  return topics.map((topic) => topic.slice(0, -METADATA_SUFFIX.length));
+  return (await source.listTopics()).flatMap((topic) => {
+    const id = applicationOfTopic(topic);
+    return id !== undefined && topic === metadataTopicOf(id) ? id : [];
+  });
 }
 
 function listNames(application: string, stores: Description['stores']): string[] {
@@ -81,7 +83,7 @@ function listNames(application: string, stores: Description['stores']): string[]
 
 /** Reads only the last batch of the partition, to which an application writes nothing but its description. */
 async function readNewestStores(source: TopicSource, application: string): Promise<Description['stores']> {
-  const topic = application + METADATA_SUFFIX;
+  const topic = metadataTopicOf(application);
   const range = (await source.describeTopic(topic)).ranges[DESCRIPTION_PARTITION]!;
   const [fetched] = await source.fetch(topic, [{ ...range, start: Math.max(range.start, range.end - 1) }]);
   const batch = fetched?.batches ?? new Uint8Array();
@@ -92,7 +94,7 @@ async function readNewestStores(source: TopicSource, application: string): Promi
 }
 
 async function readStores(source: TopicSource, application: string): Promise<Description['stores']> {
-  const topic = new StateTopic(application + METADATA_SUFFIX, { source, addProgress: () => undefined });
+  const topic = new StateTopic(metadataTopicOf(application), { source, addProgress: () => undefined });
   let text: string | null = null;
   for await (const records of topic.readHistory({ partitions: [DESCRIPTION_PARTITION] }))
     for (const { key, value } of records)

@@ -156,7 +156,7 @@ test('store()', async (t) => {
     await next.start();
     assert.match((await read('sums')).notices, /^2 records .* another version/);
     await producer.sendMany(
-      'shop.last-changelog',
+      '_streams.shop.last-changelog',
       [0, 1].map((partition) => ({ partition, key: 'x', value: 'x' })),
     );
     assert.match((await read('last')).notices, /counted other entries[^]*could not be read/);
