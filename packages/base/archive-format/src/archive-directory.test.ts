@@ -38,7 +38,7 @@ void test('rejects a directory outside the root, and a topic that is a path', as
     await assert.rejects(ArchiveDirectory.open('archive', topic, root), /not the name of a topic/);
 });
 
-void test('follows a symbolic link only without a root', async () => {
+void test('follows no symbolic link below the archive, also without a root', async () => {
   mkdirSync(join(root, 'linked'));
   symlinkSync(join(root, 'archive/a'), join(root, 'linked/a'));
   symlinkSync(join(root, 'archive/a/notes.txt'), join(root, 'linked/a+0+0+1.jsonl'));
@@ -47,6 +47,9 @@ void test('follows a symbolic link only without a root', async () => {
   await assert.rejects(confined.listFiles('topic'), /symbolic link/);
   for (const path of [OWN, 'a+0+0+1.jsonl']) {
     await assert.rejects(confined.read(path, 0, 1), /symbolic link/);
-    assert.equal((await unconfined.read(path, 0, 1))?.bytes.length, 1);
+    await assert.rejects(unconfined.read(path, 0, 1), /symbolic link/);
   }
+  symlinkSync(join(root, 'archive'), join(root, 'named'));
+  const named = await ArchiveDirectory.open(join(root, 'named'), 'a');
+  assert.equal((await named.read(OWN, 0, 1))?.bytes.length, 1);
 });

@@ -49,6 +49,7 @@ export async function startSecuredConsole(directory: string, cleanup: AsyncDispo
       await kafka.admin.acls.create(allow(user, 'read', prefix));
     await kafka.admin.acls.create({
       principal: `User:${user}`,
+      permission: 'allow',
       operation: 'describe',
       resourceType: 'cluster',
       resourceName: 'kafka-cluster',

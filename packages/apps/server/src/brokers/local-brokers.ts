@@ -89,7 +89,7 @@ export async function prepareLocalBrokers(
 async function prepareBackup(spec: BackupSpec): Promise<Parameters<typeof startBrokers>[0]['startBackup']> {
   const { Backup } = await import('@moldau/broker/backup');
   return (sources) => {
-    const { clock, random, disk } = sources;
+    const { clock, random } = sources;
     return new Backup({ ...spec, openStore: () => openBackupLocation(spec, { clock, random }) }, sources);
   };
 }

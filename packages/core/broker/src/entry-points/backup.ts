@@ -27,6 +27,6 @@ export {
   transactionTombstone,
 } from '../coordinator/transaction/transaction-records.ts';
 export { createMetadataFile } from '../metadata/local/metadata-file.ts';
-export { RESTORE_DIRECTORY } from '../process/data-directory.ts';
+export { makeDataPrivate, RESTORE_DIRECTORY } from '../process/data-directory.ts';
 export { partitionIdKey } from '../storage/partition-log.ts';
 export { CLOCK_FILE, saveClockCheckpoint } from '../storage/time/local-clock.ts';

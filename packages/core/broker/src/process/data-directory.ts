@@ -35,7 +35,7 @@ export const RESTORE_DIRECTORY = 'restoring';
 
 /** The entries that hold records or secrets. */
 const PRIVATE_ENTRY =
-  /^(?:logs|metadata|security|connect(?:-tmp)?|adopting|restoring|process-\d+|secrets\.key|.+\.point)$/;
+  /^(?:logs|metadata|security|connect(?:-tmp)?|divergent|adopting|restoring|process-\d+|secrets\.key|.+\.point)$/;
 
 export interface DataDirectory {
   readonly metadata: string;

@@ -10,6 +10,7 @@ import {
   createMetadataFile,
   damageError,
   isDamage,
+  makeDataPrivate,
   NewHistory,
   type OnDownload,
   saveClockCheckpoint,
@@ -71,6 +72,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
   const lock = await disk.lock(`${dir}/.lock`);
   try {
     await staging.checkEmpty();
+    await makeDataPrivate(disk, dir);
     const store = new BackupStore(new RetryingStore(objects, options), new BackupCipher(secret, random));
     const generations = await readGenerations(store);
     const manifest = await findPoint(store, generations, atMs);

@@ -93,6 +93,6 @@ function probe([program, ...args]: Command, readable: readonly string[]): boolea
     env: {},
     stdio: 'ignore',
   });
-  const code = (error as NodeJS.ErrnoException | undefined)?.code ?? '';
+  const code = error !== undefined && 'code' in error ? String(error.code) : '';
   return signal === 'SIGKILL' || ['EAGAIN', 'ENOMEM', 'EMFILE'].includes(code) ? undefined : status === 0;
 }

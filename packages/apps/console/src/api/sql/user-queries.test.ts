@@ -78,6 +78,7 @@ test("needs a permission, leaves room for other users, and ends a user's query w
     assert.equal((await post(mallory, path, 'select 1')).status, 403);
   await api.kafka.admin.acls.create({
     principal: 'User:mallory',
+    permission: 'allow',
     operation: 'describe',
     resourceType: 'cluster',
     resourceName: 'kafka-cluster',

@@ -197,7 +197,12 @@ function Examples() {
     <Paper>
       <EmptyState icon={SquareTerminal} title={t.empty} description={<WithInlineCode text={t.emptyDetail} />}>
         {examples.map(({ label, href }) => (
-          <Anchor key={href} component={Link} href={href} state={RUN_QUERY} size="sm" className="name">
+          <Anchor
+            key={href}
+            renderRoot={(props) => <Link {...props} href={href} state={RUN_QUERY} />}
+            size="sm"
+            className="name"
+          >
             {label}
           </Anchor>
         ))}

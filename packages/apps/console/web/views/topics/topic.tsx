@@ -149,9 +149,9 @@ export function TopicPage({ name, tab, listTitle }: TopicPageProps) {
   const actions = topic && (
     <>
       <Button
-        component={Link}
-        href={withQuery('/sql', { topic: name })}
-        state={RUN_QUERY}
+        renderRoot={(props) => (
+          <Link {...props} href={withQuery('/sql', { topic: name })} state={RUN_QUERY} />
+        )}
         variant="default"
         leftSection={<SquareTerminal size={15} />}
       >
