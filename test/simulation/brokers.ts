@@ -2,12 +2,13 @@
 //
 // Invariants: the brokers use their real defaults, apart from the configs that the caller passes.
 import type { RunningBrokers } from '@moldau/broker';
+import { Backup } from '@moldau/broker/backup';
 import { internalClientOptions } from '@moldau/broker/internal-client';
 import { type SharedSimulation, SimulatedCluster, SimulatedMachines } from '@moldau/broker/test-support';
 import { MirrorService } from '@moldau/mirror';
 import type { MirrorTarget } from '@moldau/protocol/mirror';
 import type { Address, Disk } from '@moldau/runtime';
-import type { SimulatedNetwork } from '@moldau/runtime/simulated';
+import type { SimulatedNetwork, SimulatedObjectStore } from '@moldau/runtime/simulated';
 import { Scheduler } from '@moldau/scheduler';
 
 export const ENGINES = ['local', 'cluster'] as const;
@@ -24,6 +25,8 @@ export interface BrokersOptions {
   readonly config?: readonly string[];
   /** The memory of each process's scheduler, in bytes. Default: the scheduler's. */
   readonly schedulerBytes?: number;
+  /** The store of the continuous backup, for the local engine. */
+  readonly backup?: SimulatedObjectStore;
   /** Serves the JSON Web Key Set for OAUTHBEARER. */
   readonly readUrl?: (url: string) => Promise<string>;
 }
@@ -47,7 +50,7 @@ export interface Brokers {
 }
 
 export function createBrokers(options: BrokersOptions, shared?: SharedSimulation): Brokers {
-  const { seed = 1, engine = 'local', brokers, config = [], readUrl } = options;
+  const { seed = 1, engine = 'local', brokers, config = [], readUrl, backup } = options;
   const length = brokers ?? (engine === 'local' ? 1 : 2);
   let network: SimulatedNetwork;
   const loadScheduler = async (running: RunningBrokers): Promise<Scheduler> => {
@@ -67,6 +70,10 @@ export function createBrokers(options: BrokersOptions, shared?: SharedSimulation
     const cluster = new SimulatedCluster({
       seed,
       brokers: length,
+      createBackup:
+        backup &&
+        ((sources) =>
+          new Backup({ retentionMs: Infinity, openStore: async () => backup.forProcess() }, sources)),
       config,
       readUrl,
       loadScheduler,

@@ -71,5 +71,5 @@ function describeBackup({ hasBackup, formerOwner, backupError }: TakeOverRespons
   if (formerOwner === null) return 'The backup has no other owner.';
   return dryRun
     ? `The backup belongs to the broker at ${formerOwner}, which a takeover would make a drill.`
-    : `It continues the backup. If the former owner at ${formerOwner} runs, it becomes a drill within 30 seconds.`;
+    : `It continues the backup. If the former owner at ${formerOwner} runs, it becomes a drill within 35 seconds.`;
 }

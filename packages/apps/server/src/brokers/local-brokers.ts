@@ -32,7 +32,7 @@ export async function prepareLocalBrokers(
       ...cluster,
       program: describeVersion(),
     });
-  const startBackup = backup && (await prepareBackup(backup));
+  const createBackup = backup && (await prepareBackup(backup));
   return async (config) => {
     const engine = cluster === undefined ? 'local' : 'cluster';
     if (tuneGarbageCollector) tuneGarbageCollection(engine);
@@ -51,7 +51,7 @@ export async function prepareLocalBrokers(
       dir: data,
       backupLocation: backup?.location,
       storage,
-      startBackup,
+      createBackup,
       version: VERSION,
       processSecret: Buffer.from(random.bytes(32)).toString('hex'),
       config,
@@ -86,7 +86,7 @@ export async function prepareLocalBrokers(
   };
 }
 
-async function prepareBackup(spec: BackupSpec): Promise<Parameters<typeof startBrokers>[0]['startBackup']> {
+async function prepareBackup(spec: BackupSpec): Promise<Parameters<typeof startBrokers>[0]['createBackup']> {
   const { Backup } = await import('@moldau/broker/backup');
   return (sources) => {
     const { clock, random } = sources;

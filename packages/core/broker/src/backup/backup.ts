@@ -11,6 +11,7 @@
 // - The backup never delays an append, retention or compaction, and stages nothing on the disk. It only keeps
 //   unread tombstones, in a fraction of the free space.
 // - A generation is continued only by the data directory and the history that wrote its last manifest.
+// - Each manifest and each expiry follows a check of the owner record (owner/owner.ts).
 // - Every failure is retried, and shows in `status` until a round succeeds.
 import { isDeepStrictEqual } from 'node:util';
 import { CooperativeScheduler, sleep } from '@moldau/primitives';
@@ -29,6 +30,8 @@ import type { Logger } from '../instrumentation/logger.ts';
 import type { BrokerCollection } from '../instrumentation/metrics/catalog.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
+import type { RecordStore } from '../owner/owner-records.ts';
+import type { OwnedBackup, Owner } from '../owner/owner.ts';
 import { type ConsistentPoint, takeConsistentPoint } from '../partition/consistent-point.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
 import type { PartitionLog } from '../storage/partition-log.ts';
@@ -97,6 +100,7 @@ export interface BackupOptions {
 export interface BackupSources {
   readonly metadata: MetadataStore;
   readonly partitions: PartitionManager;
+  readonly owner: Owner;
   readonly staticConfig: BrokerConfig;
   readonly clock: Clock;
   readonly random: Random;
@@ -125,7 +129,7 @@ interface NextFailure {
   readonly retryMs: number;
 }
 
-export class Backup {
+export class Backup implements OwnedBackup {
   readonly #options: BackupOptions;
   readonly #limits: typeof DEFAULT_LIMITS;
   readonly #sources: BackupSources;
@@ -133,7 +137,8 @@ export class Backup {
   readonly #closing = new AbortController();
   /** Aborted when the shutdown no longer waits for the backup. */
   readonly #closed = new AbortController();
-  readonly #running: Promise<void>;
+  #running = Promise.resolve();
+  #opening: Promise<BackupContext> | undefined;
   readonly #holds = new TombstoneHolds((log) => this.#findFirstNeededTombstone(log));
   readonly #renewals = new Renewals();
   /** The generations whose damage has been reported. */
@@ -144,6 +149,7 @@ export class Backup {
   #secrets: ReadSecrets | undefined;
   #lastGeneration = 0;
   #checks = 0;
+  #claimSequence = 0;
   #isProbed = false;
   /** The generation that has the newest point, or else the first one. Undefined until the first check. */
   #current: GenerationWriter | undefined;
@@ -163,13 +169,25 @@ export class Backup {
   #failures = 0;
   #uploadedBytes = 0;
 
-  /** Starts the backup. */
   constructor(options: BackupOptions, sources: BackupSources) {
     this.#options = options;
     this.#limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.#sources = sources;
     this.#upToDateMs = sources.clock.monotonic();
+  }
+
+  /** Starts storing points, whenever this node is the owner. */
+  start(): void {
     this.#running = this.#run();
+  }
+
+  async openRecordStore(): Promise<RecordStore> {
+    return await this.#openOnce();
+  }
+
+  async findAheadEpoch(): Promise<number | undefined> {
+    const { store, ownership } = await this.#openOnce();
+    return await ownership.findAheadEpoch(store, this.#sources.metadata.image.ownerEpoch);
   }
 
   get status(): BackupFacts {
@@ -180,6 +198,7 @@ export class Backup {
       hasPoint: hasPoint(this.#current?.head),
       damage: this.#damage?.message,
       error: this.#error,
+      ownerError: this.#sources.owner.error,
       fullCopyError:
         failure !== undefined && nowMs - failure.sinceMs > REPORTED_FAILURE_MS ? failure.error : undefined,
     };
@@ -204,7 +223,7 @@ export class Backup {
   }
 
   collectMetrics(out: Pick<BrokerCollection, 'set'>): void {
-    out.set('moldau_backup_age_seconds', this.status.ageMs / 1000);
+    if (!this.#sources.owner.isPassive) out.set('moldau_backup_age_seconds', this.status.ageMs / 1000);
     out.set('moldau_backup_uploaded_bytes_total', this.#uploadedBytes);
     out.set('moldau_backup_failures_total', this.#failures);
   }
@@ -217,7 +236,7 @@ export class Backup {
     await Promise.race([this.#running, sleep(clock, CLOSE_TIMEOUT_MS, this.#closed.signal)]);
     this.#closed.abort();
     this.#context?.objects.close();
-    if (this.#upToDateMs < startMs)
+    if (this.#upToDateMs < startMs && !this.#sources.owner.isPassive)
       logger.warn(
         { event: 'backup.incomplete', ageMs: Math.round(this.status.ageMs), reason: this.#error },
         'stopping before the backup has the newest changes',
@@ -251,11 +270,22 @@ export class Backup {
   }
 
   async #runRounds(isLast: boolean): Promise<RoundOutcome> {
-    const context = (this.#context ??= await this.#open());
-    const { clock, disk, dir } = this.#sources;
+    const { clock, disk, dir, owner } = this.#sources;
+    if (owner.isPassive) {
+      this.#forgetWriters();
+      return 'complete';
+    }
     const space = await disk.space(dir).catch(() => undefined);
     if (space !== undefined) this.#holds.limitBytes = space.free * HELD_SPACE_FRACTION;
     this.#holds.releaseUnneeded();
+    if (!owner.isConfirmed && !(await owner.confirm())) {
+      if (owner.error !== undefined) throw new BackupError('NOT_OWNER', owner.error);
+      return 'complete';
+    }
+    const context = await this.#openOnce();
+    // Another node can have written a generation before this one claimed the record again.
+    if (this.#claimSequence !== owner.claimSequence) this.#nextCheckMs = -Infinity;
+    this.#claimSequence = owner.claimSequence;
     const head = this.#current?.head;
     if (clock.monotonic() >= this.#nextCheckMs || (head !== undefined && !this.#isSameHistory(head))) {
       // Another check can be requested during this one.
@@ -273,6 +303,22 @@ export class Backup {
     if (this.#next !== undefined) return await this.#writeNext(this.#next);
     this.#nextFailure = undefined;
     return outcome;
+  }
+
+  /** Another node writes the backup meanwhile, and can expire this node's generations. */
+  #forgetWriters(): void {
+    this.#current = undefined;
+    this.#next = undefined;
+    this.#exactMs = undefined;
+    this.#nextCheckMs = -Infinity;
+    this.#upToDateMs = this.#sources.clock.monotonic();
+    this.#holds.releaseUnneeded();
+  }
+
+  async #confirmOwner(): Promise<void> {
+    const { owner } = this.#sources;
+    if (!(await owner.confirm()))
+      throw new BackupError('NOT_OWNER', owner.error ?? 'The broker is no longer the owner.');
   }
 
   /** A failure of the next generation must not slow down the points of the current one. */
@@ -388,6 +434,11 @@ export class Backup {
     return totalBytes > 2 * logBytes + this.#limits.minWastedBytes;
   }
 
+  async #openOnce(): Promise<BackupContext> {
+    this.#context ??= await (this.#opening ??= this.#open().finally(() => (this.#opening = undefined)));
+    return this.#context;
+  }
+
   async #open(): Promise<BackupContext> {
     const { disk, dir, clock, random, staticConfig } = this.#sources;
     const { enabled, topic } = staticConfig.schemaRegistry;
@@ -399,6 +450,7 @@ export class Backup {
       ...this.#limits,
       backupId: Buffer.from(random.bytes(ID_BYTES)).toString('hex'),
       ownership,
+      confirmOwner: () => this.#confirmOwner(),
       holds: this.#holds,
       objects,
       cipher,
@@ -494,21 +546,23 @@ export class Backup {
   async #audit({ audit, backupId }: BackupContext, heads: readonly StoredManifest[]): Promise<void> {
     const { clock, logger } = this.#sources;
     this.#isAuditing = true;
+    const firstWritten = this.#current!.generation;
     this.#checks += 1;
     try {
       for (const head of heads.toReversed()) {
         const { generation, inventory } = head;
-        const isWritten = generation >= this.#current!.generation;
+        const isWritten = generation >= firstWritten;
         const isDue =
           isWritten || this.#checks % Math.ceil(inventory.count / EARLIER_OBJECTS_PER_CHECK) === 0;
         const damage = isDue && !this.#damaged.has(generation) ? await audit.findDamage(head) : undefined;
         if (damage !== undefined) this.#reportDamage(generation, damage, isWritten);
       }
+      await this.#confirmOwner();
       const generations = await audit.expire(backupId, expiryNow(clock) - this.#options.retentionMs);
       if (generations.length > 0)
         logger.info({ event: 'backup.expired', generations }, 'deleted expired generations of the backup');
     } catch (err) {
-      if (this.#closed.signal.aborted) return;
+      if (this.#closed.signal.aborted || this.#sources.owner.isPassive) return;
       this.#failures += 1;
       logger.warn({ event: 'backup.audit_failed', err }, 'cannot check or expire the backup, will retry');
     } finally {
@@ -529,7 +583,7 @@ export class Backup {
   }
 
   #reportFailure(err: unknown): void {
-    if (this.#closed.signal.aborted) return;
+    if (this.#closed.signal.aborted || this.#sources.owner.isPassive) return;
     this.#failures += 1;
     if (this.#error === undefined)
       this.#sources.logger.warn({ event: 'backup.failed', err }, 'backup failed, will retry');

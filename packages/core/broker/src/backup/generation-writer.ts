@@ -48,6 +48,8 @@ export interface WriterContext extends UploadContext, ChainLimits {
   /** For a new generation. It changes if the store turns out to have a backup. */
   backupId: string;
   readonly ownership: Ownership;
+  /** Rejects unless the owner record still names this process. */
+  readonly confirmOwner: () => Promise<void>;
   readonly holds: TombstoneHolds;
   readonly scheduler: CooperativeScheduler;
   readonly roundBytes: number;
@@ -281,6 +283,7 @@ export class GenerationWriter {
     const { sequence, uploads, outcome, manifest, body, listed, source } = round;
     const { objects, signal } = this.#context;
     this.#unconfirmed = round;
+    await this.#context.confirmOwner();
     await objects.put(manifestKey(this.generation, sequence), body, { ifAbsent: true, signal });
     this.#unconfirmed = undefined;
     this.#chain.add(manifest);

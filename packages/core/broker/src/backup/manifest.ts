@@ -134,7 +134,7 @@ export interface Chunk {
  * - `DAMAGED`: an object is missing or invalid.
  * - `UNSUPPORTED_FORMAT`: an older or a newer release wrote the backup.
  * - `WRONG_KEY`: an object has another key than the reader, or only one of them has a key.
- * - `NOT_OWNER`: another data directory writes the backup.
+ * - `NOT_OWNER`: the owner record does not confirm this broker.
  * - `TOO_LARGE`: an object would exceed the size that a restore accepts.
  * - `NO_POINT`: there is no consistent point, or none at the requested time.
  * - `INVALID_REQUEST`: the data directory of a restore is unsuitable.

@@ -23,8 +23,8 @@ import type { DrillKind } from '../metadata-image/image.ts';
 import type { Place } from './owner-file.ts';
 import type { OwnerRecord } from './owner-records.ts';
 
-/** How often the owner reads the record. This makes 2,880 requests per day. */
-export const POLL_MS = 30_000;
+/** How often the owner reads the record. With the checks of an idle backup, this makes 2,880 reads per day. */
+export const POLL_MS = 35_000;
 /** How long a running owner gets to respond. */
 export const RESPONSE_MS = POLL_MS + 10_000;
 
@@ -46,6 +46,8 @@ export interface NodeFacts {
   readonly tokens: readonly string[];
   /** The sequence of its last successful claim, or 0. */
   readonly sequence: number;
+  /** Whether this process has been the owner. */
+  readonly hasClaimed: boolean;
   readonly predecessor: Predecessor;
   readonly nowMs: number;
 }
@@ -69,7 +71,11 @@ export function decide(node: NodeFacts, { record, aheadEpoch = -1 }: StoreFacts)
   const isCurrent = record?.epoch === node.epoch && record.sequence >= node.sequence;
   if (isCurrent && record.token === node.token)
     return record.claimSequence === record.sequence ? 'owner' : 'claim';
+  // Only a takeover displaces a running owner. If it was cut off from the store when a snapshot asked, it
+  // claims the record again, and the snapshot yields.
+  if (isCurrent && record.silentToken === node.token) return 'claim';
   if (isCurrent && !node.tokens.includes(record.token)) return 'replaced';
+  if (isCurrent && node.hasClaimed) return 'copied';
   // A token lasts as long as its process, so an old snapshot can have the current one.
   if (aheadEpoch === node.epoch) return 'copied';
   const { predecessor } = node;

@@ -23,6 +23,8 @@ export interface OwnerRecord {
   readonly epoch: number;
   /** Identifies the owner's process. */
   readonly token: string;
+  /** The token of the previous owner, if that has not responded to a question. */
+  readonly silentToken?: string | undefined;
   /** The owner's advertised address, for messages. */
   readonly address: string;
   /** The clusters that have owned this backup. A standby has an id of its own. */
@@ -31,9 +33,11 @@ export interface OwnerRecord {
 
 export interface RecordStore {
   readonly objects: ObjectStore;
-  seal(key: string, content: Uint8Array): readonly Uint8Array[];
-  /** Throws if the object was not sealed under this name, with the backup's key. */
-  unseal(key: string, stored: Uint8Array): Uint8Array;
+  readonly cipher: {
+    seal(key: string, content: Uint8Array): readonly Uint8Array[];
+    /** Throws if the object was not sealed under this name, with the backup's key. */
+    open(key: string, stored: Uint8Array): Uint8Array;
+  };
 }
 
 export interface Head {
@@ -84,7 +88,7 @@ export class OwnerRecords {
         `The last object of ${PREFIX} in ${this.location} is forged. Delete it.`,
       );
     try {
-      const body = this.#store.seal(key, Buffer.from(JSON.stringify(record)));
+      const body = this.#store.cipher.seal(key, Buffer.from(JSON.stringify(record)));
       await this.#store.objects.put(key, body, { ifAbsent: true });
     } catch (error) {
       if (error instanceof ObjectStoreError && error.code === 'EXISTS') return false;
@@ -99,7 +103,7 @@ export class OwnerRecords {
     if (bytes === 0 || bytes > MAX_RECORD_BYTES) return undefined;
     const stored = await this.#store.objects.get(key, { start: 0, length: bytes });
     try {
-      const record = JSON.parse(Buffer.from(this.#store.unseal(key, stored)).toString()) as OwnerRecord;
+      const record = JSON.parse(Buffer.from(this.#store.cipher.open(key, stored)).toString()) as OwnerRecord;
       return record.sequence === toSequence(object) && isValid(record) ? record : undefined;
     } catch {
       return undefined;

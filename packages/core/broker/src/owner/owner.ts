@@ -149,6 +149,11 @@ export class Owner {
     return this.#standing === 'confirmed' && !this.isPassive;
   }
 
+  /** Changes whenever this node has claimed the record again. */
+  get claimSequence(): number {
+    return this.#file.content.sequence;
+  }
+
   /** Why the last check of the owner record failed. */
   get error(): string | undefined {
     return this.#error;
@@ -296,12 +301,13 @@ export class Owner {
     for (let attempt = 0; this.#needsRecord; attempt++) {
       if (attempt === MAX_ATTEMPTS) throw new OwnerError('The owner record keeps changing.');
       const head = await this.#readHead();
-      const isFirstLook = !this.#hasClaimed && !this.isPassive && this.#predecessor.state !== 'asked';
-      const aheadEpoch = isFirstLook ? await this.#backup!.findAheadEpoch() : undefined;
+      // The record comes first, so that an unreadable manifest cannot hide a takeover.
+      const isFirstWrite = !this.#hasClaimed && isWrite(this.#decide(head, undefined));
+      const aheadEpoch = isFirstWrite ? await this.#backup!.findAheadEpoch() : undefined;
       if (!this.#needsRecord) break;
       const decision = this.#decide(head, aheadEpoch);
       await this.#perform(decision, head);
-      if (decision !== 'claim' && decision !== 'ask') return;
+      if (!isWrite(decision)) return;
     }
     this.#standing = 'presumed';
   }
@@ -314,6 +320,7 @@ export class Owner {
       drill: this.#drillKind,
       clusterIds: listClusterIds(image),
       token: this.#token,
+      hasClaimed: this.#hasClaimed,
       predecessor: this.#predecessor,
       // The record is at least as new as the start of the check.
       nowMs: this.#checkedMs,
@@ -383,6 +390,7 @@ export class Owner {
       claimSequence: floor + 1,
       epoch: image.ownerEpoch,
       token: this.#token,
+      silentToken: this.#predecessor.state === 'asked' ? record?.token : undefined,
       address: formatAddress(image.brokers.values().next().value!),
       clusterIds: [...clusterIds].slice(0, KEPT_CLUSTER_IDS),
     });
@@ -436,6 +444,8 @@ export class Owner {
 class OwnerError extends Error {
   override readonly name = 'OwnerError';
 }
+
+const isWrite = (decision: Decision): boolean => decision === 'claim' || decision === 'ask';
 
 const listClusterIds = ({ clusterId, mirrors }: MetadataImage): string[] => [
   clusterId,

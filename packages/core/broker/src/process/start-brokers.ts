@@ -140,8 +140,8 @@ export interface StartOptions {
     | undefined;
   /** Makes a new node a standby. With `stored`, the data directory has the node's role. */
   readonly standbyOf?: JoinedPrimary | 'stored' | undefined;
-  /** Starts the continuous backup, which needs the local engine. `stop` closes it. */
-  readonly startBackup?: ((sources: BackupSources) => Backup) | undefined;
+  /** Creates the continuous backup, which needs the local engine. `stop` closes it. */
+  readonly createBackup?: ((sources: BackupSources) => Backup) | undefined;
   /** The value of --backup, which a standby compares with its primary's. */
   readonly backupLocation?: string | undefined;
   /** A test hook that sees every request before the request's handler does. */
@@ -230,7 +230,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     cleanup.push(async () => partitions.close());
     cleanup.push(() => shared.owner.close());
     // The backup starts last, but stops after the listeners, so that its last point has all records.
-    let backup: Backup | undefined = undefined;
+    const backup = options.createBackup?.({ ...shared, disk: options.runtime.disk, dir: options.dir });
     cleanup.push(async () => backup?.close());
     storage.reportUnopened?.(() => partitions.unopened());
     const dynamicConfig = new DynamicBrokerConfig(
@@ -276,7 +276,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     const stopLeaderLog = logLeaderChanges(metadata, storage.brokerIds, logger);
     cleanup.push(async () => stopLeaderLog());
     await storage.join(buildBrokerRegistrations(config, brokers, listeners, options.precedingBrokers));
-    if (storage.shared === undefined) await shared.owner.start(undefined);
+    if (storage.shared === undefined) await shared.owner.start(backup);
     await partitions.start();
     const placement = new CoordinatorPlacement(brokers, metadata, partitions, clock, logger);
     cleanup.push(async () => placement.close());
@@ -353,10 +353,10 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       const host = new SchedulerHost(shared, storage.brokerIds, () => loadScheduler(running));
       cleanup.push(() => host.close());
     }
-    backup = options.startBackup?.({ ...shared, disk: options.runtime.disk, dir: options.dir });
     if (backup !== undefined) {
+      backup.start();
       shared.mirrors.backup = backup;
-      health.watchBackup(() => backup.status);
+      health.watchBackup(() => (shared.owner.isPassive ? undefined : backup.status));
       metrics.register((out) => backup.collectMetrics(out));
     }
     return running;

@@ -1,7 +1,12 @@
 // A simulated broker with a continuous backup, and further brokers on restores of that backup.
 import assert from 'node:assert/strict';
 import { batchLastOffset, batchPositions, buildBatch, openBatch } from '@moldau/protocol/records';
-import { ObjectStoreError, readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
+import {
+  type FileIdentity,
+  ObjectStoreError,
+  readFileIfExists,
+  replaceFileAtomically,
+} from '@moldau/runtime';
 import { SimulatedNetwork, SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
 import {
   type BackupReport,
@@ -46,6 +51,8 @@ export class BackupFixture {
   readonly store: SimulatedObjectStore;
   readonly primary: SimulatedCluster;
   readonly cipher: BackupCipher;
+  /** Overrides where a node's data directory appears to be. By default, only the nodes' mounts differ. */
+  readonly identities = new Map<SimulatedCluster, Partial<FileIdentity>>();
   readonly #network: SimulatedNetwork;
   readonly #options: FixtureOptions;
   readonly #views = new Map<SimulatedCluster, ReturnType<SimulatedObjectStore['forProcess']>>();
@@ -77,11 +84,14 @@ export class BackupFixture {
       this.#views.set(node, view);
       return view;
     };
+    const place = { path: '/data', inode: '1', birthTime: '1', machine: undefined, mount: `${this.#nodes}` };
+    const identify = async () => ({ ...place, ...this.identities.get(node) });
     const node: SimulatedCluster = new SimulatedCluster({
       shared: { scheduler: this.scheduler, network: this.#network, hostPrefix: `n${this.#nodes++}-` },
       config,
       durability,
-      startBackup: hasBackup
+      wrapDisk: (disk) => Object.assign(disk, { identify }),
+      createBackup: hasBackup
         ? (sources) => new Backup({ retentionMs: 24 * HOUR_MS, ...options, openStore }, sources)
         : undefined,
     });

@@ -59,7 +59,7 @@ export interface ClusterOptions {
   readonly loadSchemaValidator?: Parameters<typeof startBrokers>[0]['loadSchemaValidator'];
   readonly loadScheduler?: Parameters<typeof startBrokers>[0]['loadScheduler'];
   readonly loadMirrors?: Parameters<typeof startBrokers>[0]['loadMirrors'];
-  readonly startBackup?: Parameters<typeof startBrokers>[0]['startBackup'];
+  readonly createBackup?: Parameters<typeof startBrokers>[0]['createBackup'];
 }
 
 /** Keeps tests short: small internal topics and no initial rebalance delay. */
@@ -152,7 +152,7 @@ export class SimulatedCluster implements SimulatedBrokers {
         loadSchemaValidator: this.#options.loadSchemaValidator,
         loadScheduler: this.#options.loadScheduler,
         loadMirrors: this.#options.loadMirrors,
-        startBackup: this.#options.startBackup,
+        createBackup: this.#options.createBackup,
         onFatal: (reason) => {
           if (this.#clock === clock) this.fatal ??= reason;
         },

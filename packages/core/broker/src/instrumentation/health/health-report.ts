@@ -83,6 +83,8 @@ export interface BackupFacts {
   readonly damage?: string | undefined;
   /** Why the last attempt failed. Undefined once a later one has succeeded. */
   readonly error: string | undefined;
+  /** Why the owner record cannot be checked. */
+  readonly ownerError?: string | undefined;
   /** Why the next full copy has been failing for several minutes. */
   readonly fullCopyError?: string | undefined;
 }
@@ -329,13 +331,14 @@ function checkBackup({ backup }: HealthFacts): HealthProblem | undefined {
       action: 'Remove the cause. The broker retries by itself, and clients are not affected.',
     };
   }
+  const unconfirmed = backup.ownerError === undefined ? '' : ' The broker would not notice a takeover.';
   const state = hasPoint
     ? `The newest point of the backup is ${Math.floor(ageMs / 1000)} seconds old.`
     : 'The backup has not stored a point since the broker started.';
   return {
     id: 'backup',
     severity: 'warning',
-    message: `${state} ${error ?? 'The upload is in progress.'}`,
+    message: `${state} ${error ?? 'The upload is in progress.'}${unconfirmed}`,
     action:
       'Check the location of --backup, its credentials and its bandwidth. The broker retries and catches up ' +
       'by itself, and clients are not affected.',

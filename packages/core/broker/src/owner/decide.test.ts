@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { decide, isCopy, type NodeFacts } from './decide.ts';
+import type { Place } from './owner-file.ts';
+
+const PLACE: Place = { path: '/data', inode: '1', birthTime: '1', machine: 'a', mount: 'a' };
+const CHANGES: Record<string, [change: Partial<Place>, isCopy: boolean]> = {
+  'cp -a to the same path': [{ inode: '2', birthTime: '2' }, true],
+  'a snapshot at another path': [{ path: '/snapshot', mount: 'b' }, true],
+  'a snapshot on another machine': [{ machine: 'b', mount: 'b' }, true],
+  'a renamed directory': [{ path: '/new' }, false],
+  'a volume in a container on another node': [{ machine: undefined, mount: 'b' }, false],
+  'a file system that numbers its inodes at each mount': [{ inode: '2', mount: 'b' }, false],
+  'a chown that changes the birth time': [{ birthTime: '2' }, false],
+};
+
+for (const [name, [change, expected]] of Object.entries(CHANGES))
+  test(`${name} is ${expected ? 'a' : 'no'} copy`, () => {
+    assert.equal(isCopy(PLACE, { ...PLACE, ...change }), expected);
+  });
+
+test('another record of the same epoch replaces a node, unless it is a replay of an older one', () => {
+  const common = { epoch: 7, clusterIds: ['c'] };
+  const node: NodeFacts = {
+    ...common,
+    drill: null,
+    token: 'own',
+    tokens: ['own'],
+    sequence: 5,
+    hasClaimed: true,
+    predecessor: { state: 'ended' },
+    nowMs: 0,
+  };
+  const decideOn = (sequence: number) =>
+    decide(node, {
+      record: { ...common, sequence, claimSequence: sequence, token: 'other', address: '' },
+      aheadEpoch: undefined,
+    });
+  assert.deepEqual([4, 6].map(decideOn), ['claim', 'replaced']);
+});

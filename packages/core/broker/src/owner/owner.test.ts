@@ -1,0 +1,295 @@
+// Tier: ci, because each test starts several simulated nodes.
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import {
+  type BackupFixture,
+  HOUR_MS,
+  POINT_MS,
+  put,
+  simulateBackup,
+} from '../../test-support/backup/backup-fixture.ts';
+import { createTopic } from '../../test-support/requests/topics.ts';
+import type { SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
+import { BackupCipher } from '../backup/backup-cipher.ts';
+import { POLL_MS, RESPONSE_MS } from './decide.ts';
+
+const secret = 'k'.repeat(32);
+/** Longer than a question, the backoff of the backup, and a round. */
+const SETTLE_MS = 120_000;
+
+/** Runs `body` once the backup has the record `a` of the topic `t`. */
+const simulate = (body: (fixture: BackupFixture, primary: SimulatedCluster) => Promise<void>, seed = 1) =>
+  simulateBackup({ secret, seed }, async (fixture, client) => {
+    await createTopic(client, 't');
+    await put(fixture.primary, 't', 'a');
+    await fixture.primary.sleep(2 * POINT_MS);
+    await body(fixture, fixture.primary);
+  });
+
+const contextOf = (node: SimulatedCluster) => node.running.brokers[0]!.context;
+const takeOver = (node: SimulatedCluster) => contextOf(node).owner.takeOver(false);
+const backedUp = (fixture: BackupFixture, atMs?: number) => fixture.restoreValues('t', { secret, atMs });
+const listRecords = ({ store }: BackupFixture) =>
+  [...store.objects.keys()].filter((key) => key.startsWith('owner/'));
+
+function stateOf(node: SimulatedCluster): string {
+  const { owner, metadata } = contextOf(node);
+  if (owner.suspension !== undefined) return metadata.image.drill ?? 'checking';
+  return owner.isConfirmed ? 'confirmed' : 'presumed';
+}
+
+async function problemsOf(node: SimulatedCluster): Promise<string> {
+  const { problems } = await node.running.health.report();
+  return problems.map(({ severity, id, message }) => `${severity} ${id}: ${message}`).join('\n');
+}
+
+async function startRestored(fixture: BackupFixture): Promise<SimulatedCluster> {
+  const node = fixture.createNode(true);
+  await fixture.restoreInto(node, { secret });
+  await node.start();
+  return node;
+}
+
+async function createSnapshot(fixture: BackupFixture, hasBackup = true): Promise<SimulatedCluster> {
+  const node = fixture.createNode(hasBackup);
+  await fixture.snapshotInto(node);
+  return node;
+}
+
+describe('a takeover', () => {
+  test('is needed before a restored node changes the store, and keeps the older points', () =>
+    simulate(async (fixture, primary) => {
+      const restored = await startRestored(fixture);
+      await put(primary, 't', 'abandoned');
+      await primary.stop();
+      const stoppedMs = primary.now();
+      const before = { ...fixture.store.requests };
+      await put(restored, 't', 'b');
+      assert.match((await contextOf(restored).owner.takeOver(true)).formerOwner!, /^n0-/);
+      await restored.sleep(SETTLE_MS);
+      assert.deepEqual(
+        [fixture.store.requests.put, fixture.store.requests.remove],
+        [before.put, before.remove],
+      );
+      assert.match(await problemsOf(restored), /^warning drill: .*restored.*$/);
+      await takeOver(restored);
+      await restored.sleep(POINT_MS);
+      assert.equal(await problemsOf(restored), '');
+      assert.deepEqual(await backedUp(fixture), ['a', 'b']);
+      assert.deepEqual(await backedUp(fixture, stoppedMs), ['a', 'abandoned']);
+    }));
+
+  test('makes a former owner refuse producers from its start, also in a later outage, until it takes over', () =>
+    simulate(async (fixture, primary) => {
+      fixture.crash('powerCut');
+      const restored = await startRestored(fixture);
+      await takeOver(restored);
+      await primary.start();
+      await assert.rejects(put(primary, 't', 'lost'));
+      await primary.stop();
+      fixture.store.setAvailable(false);
+      await primary.start();
+      await assert.rejects(put(primary, 't', 'lost'));
+      assert.match(await problemsOf(primary), /^critical drill/);
+      fixture.store.setAvailable(true);
+      await takeOver(primary);
+      await put(primary, 't', 'b');
+      await primary.sleep(SETTLE_MS);
+      assert.deepEqual([primary, restored].map(stateOf), ['confirmed', 'replaced']);
+      assert.deepEqual(await backedUp(fixture), ['a', 'b']);
+    }));
+
+  test('is noticed by a running owner before its next point', () =>
+    simulate(async (fixture, primary) => {
+      await takeOver(await startRestored(fixture));
+      const countPoints = () =>
+        [...fixture.store.objects.keys()].filter((key) => key.includes('000001/manifests')).length;
+      const points = countPoints();
+      await put(primary, 't', 'lost');
+      await primary.sleep(POINT_MS);
+      assert.deepEqual([stateOf(primary), countPoints()], ['replaced', points]);
+    }));
+
+  test('is noticed by a partitioned owner once it reaches the store', () =>
+    simulate(async (fixture, primary) => {
+      const reconnect = fixture.cutOffFromStore(primary);
+      await takeOver(await startRestored(fixture));
+      await primary.sleep(SETTLE_MS);
+      assert.match(await problemsOf(primary), /cut off.*would not notice a takeover/);
+      reconnect();
+      await primary.sleep(POINT_MS);
+      assert.equal(stateOf(primary), 'replaced');
+    }));
+
+  test('works during an outage, and reaches a former owner that has restarted during it', () =>
+    simulate(async (fixture, primary) => {
+      const restored = await startRestored(fixture);
+      fixture.crash('powerCut');
+      fixture.store.setAvailable(false);
+      assert.notEqual((await takeOver(restored)).backupError, null);
+      await put(restored, 't', 'b');
+      await primary.start();
+      assert.deepEqual([primary, restored].map(stateOf), ['presumed', 'presumed']);
+      fixture.store.setAvailable(true);
+      await primary.sleep(SETTLE_MS);
+      assert.deepEqual([primary, restored].map(stateOf), ['replaced', 'confirmed']);
+      assert.deepEqual(await backedUp(fixture), ['a', 'b']);
+    }));
+
+  for (const seed of [1, 2, 3])
+    test(`at the same time as another leaves one owner (seed ${seed})`, () =>
+      simulate(async (fixture, primary) => {
+        const nodes = [await startRestored(fixture), await startRestored(fixture)];
+        await Promise.all(nodes.map((node, index) => put(node, 't', `${index}`)));
+        await Promise.all(nodes.map(takeOver));
+        await primary.sleep(SETTLE_MS);
+        const states = [...nodes, primary].map(stateOf);
+        assert.deepEqual(states.toSorted(), ['confirmed', 'replaced', 'replaced']);
+        assert.deepEqual(await backedUp(fixture), ['a', `${states.indexOf('confirmed')}`]);
+      }, seed));
+});
+
+describe('a copy', () => {
+  for (const hasBackup of [true, false])
+    test(`of the files is a drill ${hasBackup ? 'with' : 'without'} --backup, even if it starts first`, () =>
+      simulate(async (fixture, primary) => {
+        await primary.stop();
+        const copy = await createSnapshot(fixture, hasBackup);
+        fixture.identities.set(copy, { inode: '2', birthTime: '2' });
+        await copy.start();
+        await put(copy, 't', 'test');
+        await copy.stop();
+        await copy.start();
+        await primary.start();
+        assert.deepEqual([primary, copy].map(stateOf), ['confirmed', 'copied']);
+        await takeOver(copy);
+        await copy.stop();
+        await copy.start();
+        assert.equal(contextOf(copy).owner.suspension, undefined);
+      }));
+
+  test('of the volume of an idle owner never runs connectors, even if it restarts while it asks', () =>
+    simulate(async (fixture, primary) => {
+      const nodes = [
+        await createSnapshot(fixture),
+        await createSnapshot(fixture),
+        await createSnapshot(fixture, false),
+      ];
+      for (const node of nodes) await node.start();
+      await nodes[0]!.stop();
+      await nodes[0]!.start();
+      for (let ms = 0; ms < SETTLE_MS; ms += 1000) {
+        for (const node of nodes) assert.match(stateOf(node), /checking|copied/);
+        await primary.sleep(1000);
+      }
+      assert.deepEqual([primary, ...nodes].map(stateOf), ['confirmed', 'copied', 'copied', 'copied']);
+    }));
+
+  test('of the volume is a drill if the backup is ahead of it, although the owner has stopped', () =>
+    simulate(async (fixture, primary) => {
+      const stale = await createSnapshot(fixture);
+      await put(primary, 't', 'b');
+      await primary.stop();
+      await stale.start();
+      assert.equal(stateOf(stale), 'copied');
+    }));
+
+  test('of the volume yields to an original that could not respond', () =>
+    simulate(async (fixture, primary) => {
+      const snapshot = await createSnapshot(fixture);
+      const reconnect = fixture.cutOffFromStore(primary);
+      await snapshot.start();
+      await put(snapshot, 't', 'test');
+      await primary.sleep(SETTLE_MS);
+      reconnect();
+      await primary.sleep(SETTLE_MS);
+      assert.deepEqual([primary, snapshot].map(stateOf), ['confirmed', 'copied']);
+      assert.deepEqual(await backedUp(fixture), ['a']);
+    }));
+
+  test('of a stopped volume and its original do not both become the owner', () =>
+    simulate(async (fixture, primary) => {
+      await primary.stop();
+      const nodes = [primary, await createSnapshot(fixture)];
+      await Promise.all(nodes.map((node) => node.start()));
+      assert.deepEqual(nodes.map(stateOf).toSorted(), ['confirmed', 'replaced']);
+    }));
+});
+
+describe('the owner', () => {
+  test('continues unattended when its volume moves, and waits only after a crash', () =>
+    simulate(async (fixture, primary) => {
+      await primary.stop();
+      fixture.identities.set(primary, { mount: 'second' });
+      await primary.start();
+      assert.equal(stateOf(primary), 'confirmed');
+      fixture.crash('powerCut');
+      fixture.identities.set(primary, { mount: 'third' });
+      await primary.start();
+      await put(primary, 't', 'b');
+      assert.equal(stateOf(primary), 'checking');
+      await primary.sleep(RESPONSE_MS + 2 * POINT_MS);
+      assert.deepEqual(await backedUp(fixture), ['a', 'b']);
+    }));
+
+  test('runs its connectors without a pause if its machine restarts during an outage', () =>
+    simulate(async (fixture, primary) => {
+      fixture.crash('powerCut');
+      fixture.identities.set(primary, { mount: 'second' });
+      fixture.store.setAvailable(false);
+      await primary.start();
+      await put(primary, 't', 'b');
+      fixture.store.setAvailable(true);
+      for (let ms = 0; ms < SETTLE_MS; ms += 1000) {
+        assert.match(stateOf(primary), /presumed|confirmed/);
+        await primary.sleep(1000);
+      }
+      assert.deepEqual(await backedUp(fixture), ['a', 'b']);
+    }));
+
+  test('ignores a forged record', () =>
+    simulate(async (fixture, primary) => {
+      const key = 'owner/000000000002';
+      const clusterIds = [contextOf(primary).metadata.image.clusterId];
+      const forged = { sequence: 2, claimSequence: 2, epoch: 9, token: '', address: '', clusterIds };
+      const cipher = new BackupCipher(undefined, primary.random);
+      await fixture.store.put(key, cipher.seal(key, Buffer.from(JSON.stringify(forged))));
+      await primary.stop();
+      await primary.start();
+      assert.equal(stateOf(primary), 'confirmed');
+    }));
+
+  test('writes a deleted record again, and a former owner does not', () =>
+    simulate(async (fixture, primary) => {
+      await primary.stop();
+      const restored = await startRestored(fixture);
+      await takeOver(restored);
+      await primary.sleep(POINT_MS);
+      await fixture.store.remove(listRecords(fixture));
+      await primary.start();
+      assert.equal(stateOf(primary), 'replaced');
+      await primary.sleep(POLL_MS);
+      assert.deepEqual([stateOf(restored), listRecords(fixture).length], ['confirmed', 1]);
+    }));
+
+  test('keeps its backup from an unrelated cluster, even if that takes over', () =>
+    simulate(async (fixture, primary) => {
+      const other = fixture.createNode(true);
+      await other.start();
+      await takeOver(other);
+      await other.sleep(SETTLE_MS);
+      assert.match(await problemsOf(other), /belongs to another cluster/);
+      assert.deepEqual([stateOf(primary), await backedUp(fixture)], ['confirmed', ['a']]);
+    }));
+
+  test('makes at most 3,000 requests per day for its record while it is idle', (t) =>
+    simulate(async ({ store }, primary) => {
+      const methods = (['list', 'get', 'put'] as const).map((name) => t.mock.method(store, name));
+      await primary.sleep(HOUR_MS);
+      const count = methods.flatMap(({ mock }) =>
+        mock.calls.filter((call) => call.arguments[0]!.startsWith('owner/')),
+      ).length;
+      t.diagnostic(`${24 * count} requests per day`);
+      assert(count > 0 && 24 * count <= 3000);
+    }));
+});
