@@ -24,14 +24,16 @@ function readCommit(): string | undefined {
   if (!import.meta.url.endsWith('.ts')) return manifest.gitHead;
   const root = new URL('../../../../', import.meta.url);
   if (!existsSync(new URL('.git', root))) return undefined;
+  // `git describe` would read the whole history.
   const { status, stdout } = process
     .getBuiltinModule('node:child_process')
-    .spawnSync('git', ['describe', '--always', '--dirty', '--abbrev=40', '--exclude=*'], {
+    .spawnSync('git', ['status', '--porcelain=v2', '--branch', '--untracked-files=no'], {
       cwd: root,
       encoding: 'utf8',
       timeout: GIT_TIMEOUT_MS,
     });
-  return status === 0 ? stdout.trim() : undefined;
+  const commit = status === 0 ? /^# branch\.oid (\w+)$/m.exec(stdout)?.[1] : undefined;
+  return commit !== undefined && /^[^#\n]/m.test(stdout) ? `${commit}-dirty` : commit;
 }
 
 /**
