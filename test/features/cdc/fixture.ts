@@ -224,11 +224,9 @@ export class Fixture implements AsyncDisposable {
   }
 
   /** Follows a topic as a `read_committed` consumer. The result grows as records arrive. */
-  follow(topic: string, partition = 0): RawRecord[] {
+  follow(topic: string, partition = 0, cleanup = this.cleanup): RawRecord[] {
     const records: RawRecord[] = [];
-    const consumer = this.cleanup.use(
-      this.kafka.consumer({ assign: [{ topic, partition }], from: 'earliest' }),
-    );
+    const consumer = cleanup.use(this.kafka.consumer({ assign: [{ topic, partition }], from: 'earliest' }));
     void (async () => {
       for await (const record of consumer) records.push(record);
     })().catch(() => {});

@@ -193,7 +193,7 @@ async function startWriters(f: Fixture): Promise<() => Promise<unknown>> {
           : id % 10 === 1
             ? `update t set id = -id where id = ${id}`
             : `update t set version = version + 1 where id = ${id}`;
-      await client.query(`${statement}; select pg_sleep(0.001)`);
+      await client.query(`${statement}; select pg_sleep(0.003)`);
     }
   };
   const writers = Promise.all([write(), write()]);

@@ -210,7 +210,8 @@ async function checkCompaction(f: Fixture, format: 'json' | 'avro'): Promise<voi
   await configure(f, { 'min.compaction.lag.ms': 0, 'segment.ms': 1, 'min.cleanable.dirty.ratio': 0 });
   await f.until(async () => {
     await f.sql('update t set n = n + 1 where id > 10');
-    const firsts = [0, 1, 2].map((partition) => f.follow(topicOf(f), partition));
+    await using consumers = new AsyncDisposableStack();
+    const firsts = [0, 1, 2].map((partition) => f.follow(topicOf(f), partition, consumers));
     await f.until(() => firsts.every((records) => records.some(({ value }) => value !== null)));
     return firsts.every((records) => records[0]!.offset > 0 && !hasDeleteEvent(records));
   });

@@ -12,7 +12,8 @@ const PROJECT = `topics:
 connectors:
   collect: { connector.class: http, topic: clicks, key.field: visitor }
 `;
-const CLICK_INTERVAL_MS = 50;
+/** A host that still responds during its restart gets the most clicks. */
+const CLICK_INTERVAL_MS = { restarting: 50, otherwise: 250 };
 
 interface Host {
   readonly broker: BrokerProcess;
@@ -103,7 +104,9 @@ async function sendClicks(host: Host, signal: AbortSignal): Promise<string[]> {
     const isRetriable = status === 503 || status === 'no response';
     if (status === 204) host.accepted.push(visitor);
     else if (!isRetriable || !(wasRestarting || host.isRestarting)) failures.push(`${visitor}: ${status}`);
-    await delay(CLICK_INTERVAL_MS);
+    await delay(
+      CLICK_INTERVAL_MS[host.isRestarting && status !== 'no response' ? 'restarting' : 'otherwise'],
+    );
   }
   return failures;
 }

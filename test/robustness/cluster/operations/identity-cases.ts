@@ -137,7 +137,7 @@ async function rotateCa(deployment: Deployment): Promise<void> {
   let isRotating = true;
   const load = (async () => {
     // oxlint-disable-next-line no-unmodified-loop-condition -- the case clears it
-    while (isRotating) await writeToAllBrokers(bothTrust).then(() => delay(500));
+    while (isRotating) await writeToAllBrokers(bothTrust).then(() => delay(1500));
   })();
   load.catch(() => {});
   try {
