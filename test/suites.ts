@@ -109,7 +109,8 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, a C++ compiler (see test/compatibility/conformance/librdkafka/README.md)`,
     covers: [...brokerModules('api', 'coordinator')],
     runs: [
-      ['ci', 40, '--tests 0012,0015,0017,0031,0054,0073,0090,0099,0129'],
+      // It takes 40 s, but mostly waits. As the last step, it would leave both cores idle.
+      ['ci', 140, '--tests 0012,0015,0017,0031,0054,0073,0090,0099,0129'],
       ['nightly', 2400, ''],
     ],
   },
@@ -122,6 +123,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   crash: {
     program: 'robustness/crash/main.ts',
+    usesRelease: true,
     description: 'Acknowledged data, transactions, groups, Kafka Streams and Kafka Connect survive SIGKILL',
     needs: `${JAVA}, Python 3`,
     covers: [...brokerModules('storage/local', 'partition', 'coordinator', 'process')],
@@ -158,6 +160,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   cluster: {
     program: 'robustness/cluster/main.ts',
+    usesRelease: true,
     description: 'Cluster mode under broker, database, object storage and network faults',
     needs: `${JAVA}, ${SERVICES}`,
     covers: [
@@ -171,6 +174,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   operations: {
     program: 'robustness/cluster/operations/main.ts',
+    usesRelease: true,
     description: 'Backup, restore, upgrade, failover and operator mistakes in cluster mode',
     needs: SERVICES,
     covers: [
@@ -203,6 +207,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   monitoring: {
     program: 'operations/monitoring/main.ts',
+    usesRelease: true,
     description: 'Prometheus scrapes correct metrics, and each fault raises the right alert',
     needs: `${JAVA}, ${SERVICES}, Prometheus`,
     covers: [
@@ -218,6 +223,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   registry: {
     program: 'features/registry/main.ts',
+    usesRelease: true,
     description: 'The schema registry, with third-party clients and while its processes are killed',
     needs: `${JAVA}, Go, Python 3, ${SERVICES}`,
     covers: [...packages('registry', 'schemas')],
@@ -275,6 +281,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   cdc: {
     program: 'features/cdc/main.ts',
+    usesRelease: true,
     description: 'The PostgreSQL source: events, snapshots and faults, and a comparison with Debezium',
     needs: `micromamba, ${JAVA}`,
     covers: [...packages('cdc', 'change-events', 'postgres'), 'packages/services/connect/src/source/'],
@@ -298,6 +305,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   mirror: {
     program: 'features/mirror/main.ts',
+    usesRelease: true,
     description: 'Mirrors Apache Kafka under faults, and moves running clients to the promoted copy',
     needs: `${JAVA}, Go, Python 3; for --on cluster: ${SERVICES}`,
     covers: [...packages('mirror'), ...brokerModules('process/mirrors')],

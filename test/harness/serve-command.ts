@@ -1,5 +1,11 @@
-// Builds command lines for `moldau serve`.
+// Builds command lines for `moldau`.
 import { join } from 'node:path';
+
+/** Set by test/main.ts for a suite with `usesRelease`. */
+const RELEASE_CLI = process.env['MOLDAU_TEST_CLI'];
+
+/** The file with which Node.js runs `moldau`. */
+export const CLI: string = RELEASE_CLI ?? join(import.meta.dirname, '../../packages/apps/cli/src/main.ts');
 
 /** The flags with which `npm start` and a release archive start Node.js. */
 const NODE_FLAGS = ['--v8-pool-size=0'];
@@ -7,16 +13,13 @@ const NODE_FLAGS = ['--v8-pool-size=0'];
 /** A flag of Node.js that saves a third of the start of a program that imports Moldau's sources. */
 export const OWN_IMPORTS = `--import=${import.meta.resolve('../../tools/own-imports.ts')}`;
 
-/** Returns the command that `npm start` runs in the checkout at `root`. */
+/** Returns the command that `npm start` runs in the checkout at `root`, or that of the release. */
 export function serveCommand(root: string, nodeFlags: readonly string[] = []): string[] {
-  return [
-    process.execPath,
-    ...NODE_FLAGS,
-    ...nodeFlags,
-    join(root, 'tools', 'run.mjs'),
-    'packages/apps/cli/src/main.ts',
-    'serve',
-  ];
+  const program =
+    RELEASE_CLI === undefined
+      ? [join(root, 'tools', 'run.mjs'), 'packages/apps/cli/src/main.ts']
+      : [RELEASE_CLI];
+  return [process.execPath, ...NODE_FLAGS, ...nodeFlags, ...program, 'serve'];
 }
 
 /** @param configs broker configs as `key=value` */

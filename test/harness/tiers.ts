@@ -24,6 +24,8 @@ export interface SuiteEntry {
    * suite. A change of the suite's own code needs no entry.
    */
   readonly covers: readonly string[];
+  /** With CI=true, the suite runs `moldau` from the release build, which starts twice as fast. */
+  readonly usesRelease?: true;
   /** The runs of the suite: the lowest tier, the approximate seconds within that tier's run, the flags. */
   readonly runs: readonly (readonly [tier: Tier, seconds: number, flags: string])[];
 }

@@ -1,8 +1,8 @@
 // Builds the contents of this platform's release archive, once for all suites that run it.
 //
 // Invariant: the build is repeated if the name or the content of any of its inputs has changed.
-import { hash } from 'node:crypto';
-import { globSync, rmSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { globSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { cacheDirectory, installOnce, root } from './install-cache.ts';
 import { runCommand } from './run-command.ts';
@@ -16,6 +16,8 @@ const SOURCES = [
 ];
 /** Replaces the commit of the checkout, which would be one more input. */
 const COMMIT = '0123456789abcdef0123456789abcdef01234567';
+/** A suite may still run an earlier build. */
+const KEEP_MS = 2 * 3_600_000;
 const BUILD_TIMEOUT_MS = 1_200_000;
 
 /** Returns the directory `moldau-VERSION-PLATFORM`. It is shared, so the caller must not change it. */
@@ -27,11 +29,14 @@ export async function buildUnpackedRelease(): Promise<string> {
   })
     .flatMap((entry) => (entry.isFile() ? [join(entry.parentPath, entry.name)] : []))
     .toSorted();
-  // installOnce compares only the contents, but it also builds if the directory is missing.
-  const names = inputs.map((path) => relative(root, path)).join('\n');
-  const out = join(BUILDS, hash('sha256', names).slice(0, 12));
-  await installOnce('unpacked-release', out, inputs, () => {
-    rmSync(BUILDS, { recursive: true, force: true });
+  const hash = createHash('sha256');
+  for (const path of inputs) hash.update(relative(root, path)).update(readFileSync(path));
+  const out = join(BUILDS, hash.digest('hex').slice(0, 12));
+  const marker = join(out, 'built');
+  await installOnce('unpacked-release', marker, [], async () => {
+    for (const build of globSync('*', { cwd: BUILDS }).map((name) => join(BUILDS, name)))
+      if (build === out || Date.now() - statSync(build).mtimeMs > KEEP_MS)
+        rmSync(build, { recursive: true, force: true });
     const flags = [
       '--platform',
       `linux-${process.arch}`,
@@ -42,9 +47,10 @@ export async function buildUnpackedRelease(): Promise<string> {
       '--out',
       out,
     ];
-    return runCommand(process.execPath, [join(root, 'tools', 'release', 'main.ts'), ...flags], {
+    await runCommand(process.execPath, [join(root, 'tools', 'release', 'main.ts'), ...flags], {
       deadlineMs: BUILD_TIMEOUT_MS,
     });
+    writeFileSync(marker, '');
   });
   return globSync(join(out, 'moldau-*'))[0]!;
 }

@@ -1,12 +1,9 @@
 // `moldau cdc`, and the source on a worker.
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { CLEAN_EXIT, freePort, ProgramProcess } from '@moldau/runtime/test-support';
-import { root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
+import { CLI } from '../../harness/serve-command.ts';
 import { brief, type CaseTable, type Fixture } from './fixture.ts';
-
-export const CLI = join(root, 'packages/apps/cli/src/main.ts');
 
 export const CASES: CaseTable = {
   async '`moldau cdc` checks, copies, follows, copies again and drops its slot'(f) {

@@ -6,7 +6,7 @@ import { connect, queue } from '@moldau/client';
 import { freePort, ProgramProcess } from '@moldau/runtime/test-support';
 import { root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
-import { CLI } from './command-cases.ts';
+import { CLI } from '../../harness/serve-command.ts';
 import { brief, type CaseTable, type Fixture, toEvent } from './fixture.ts';
 
 export const CASES: CaseTable = {

@@ -11,7 +11,8 @@ import { eventually, freePort, ProgramProcess } from '@moldau/runtime/test-suppo
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { PostgresServer } from '../../harness/postgres-server.ts';
 import { runCommand } from '../../harness/run-command.ts';
-import { CLI, startWorker } from './command-cases.ts';
+import { CLI } from '../../harness/serve-command.ts';
+import { startWorker } from './command-cases.ts';
 import { assertSameRows, type CaseTable, dump, type Fixture, sinkConfig, WITH_SCHEMAS } from './fixture.ts';
 
 const SCHEMA = `

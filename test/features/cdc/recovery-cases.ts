@@ -7,8 +7,8 @@ import { connect, sendToOutbox } from '@moldau/client';
 import { releaseSources } from '@moldau/connect';
 import { Client } from 'pg';
 import type { BrokerProcess } from '../../harness/broker-process.ts';
-import { root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
+import { CLI } from '../../harness/serve-command.ts';
 import { type CaseTable, type Fixture, toEvent, WITH_SCHEMAS } from './fixture.ts';
 import { waitUntilTopicIsEqual } from './repair-cases.ts';
 
@@ -306,5 +306,5 @@ async function breakBackup(directory: string): Promise<void> {
 }
 
 export function moldau(...args: readonly string[]): Promise<unknown> {
-  return runCommand(process.execPath, [join(root, 'packages/apps/cli/src/main.ts'), ...args]);
+  return runCommand(process.execPath, [CLI, ...args]);
 }

@@ -6,9 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { BrokerProcess } from '../../harness/broker-process.ts';
-import { root } from '../../harness/install-cache.ts';
-
-const MAIN = join(root, 'packages/apps/cli/bin/moldau.mjs');
+import { CLI } from '../../harness/serve-command.ts';
 
 const avro = (...fields: readonly object[]): string =>
   JSON.stringify({ type: 'record', name: 'Order', fields: [{ name: 'id', type: 'long' }, ...fields] });
@@ -37,7 +35,7 @@ export async function run(): Promise<void> {
   const moldau: Moldau = (line, { input = '', exitCode = 0 } = {}) =>
     new Promise((resolve, reject) => {
       const options = { cwd: directory, env, timeout: 120_000 };
-      const child = execFile(process.execPath, [MAIN, ...line.split(' ')], options, (_, stdout, stderr) =>
+      const child = execFile(process.execPath, [CLI, ...line.split(' ')], options, (_, stdout, stderr) =>
         child.exitCode === exitCode
           ? resolve(stdout + stderr)
           : reject(

@@ -1,9 +1,8 @@
 // Runs `moldau registry serve` as a process that can be killed and restarted on the same port.
-import { join } from 'node:path';
 import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
-import { root } from '../../harness/install-cache.ts';
+import { CLI } from '../../harness/serve-command.ts';
 
-export const MOLDAU = [process.execPath, join(root, 'packages/apps/cli/src/main.ts')] as const;
+export const MOLDAU = [process.execPath, CLI] as const;
 
 export class RegistryProcess implements AsyncDisposable {
   url = '';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually, ProgramProcess } from '@moldau/runtime/test-support';
-import { root } from '../../harness/install-cache.ts';
+import { CLI } from '../../harness/serve-command.ts';
 import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 
 /** Resolves once the connectors are created. The worker is killed when this process exits. */
@@ -17,11 +17,10 @@ export async function startConnectWorker(
   mkdirSync(home);
   const file = join(home, 'input.log');
   writeFileSync(file, '{"path":"/"}\n');
-  const main = join(root, 'packages', 'apps', 'cli', 'src', 'main.ts');
   const flags = ['--brokers', bootstrap, '--listen', address, '--collector', collector, '--allow-path', home];
   void new ProgramProcess({
     name: 'the Connect worker',
-    command: [process.execPath, main, 'connect', 'serve', ...flags],
+    command: [process.execPath, CLI, 'connect', 'serve', ...flags],
     logFile: `${home}.log`,
     signalAtExit: 'SIGKILL',
   });

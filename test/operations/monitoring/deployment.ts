@@ -9,7 +9,7 @@ import { BrokerProcess } from '../../harness/broker-process.ts';
 import { root } from '../../harness/install-cache.ts';
 import { requireCommand } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';
-import { configFlags, serveCommand } from '../../harness/serve-command.ts';
+import { CLI, configFlags, serveCommand } from '../../harness/serve-command.ts';
 import { BUCKET, Services, UPLOAD_LARGE_BATCHES } from '../../harness/services.ts';
 
 /**
@@ -78,7 +78,7 @@ export class Deployment {
   /** Runs `moldau` against this deployment and returns its output. Rejects if the command fails. */
   cli(...args: readonly string[]): Promise<string> {
     const env = { ...this.services?.credentials, MOLDAU_BROKERS: this.bootstrap };
-    return runCommand(process.execPath, [join(root, 'packages', 'apps', 'cli', 'src', 'main.ts'), ...args], {
+    return runCommand(process.execPath, [CLI, ...args], {
       env,
     });
   }

@@ -6,8 +6,8 @@ import { setTimeout } from 'node:timers/promises';
 import { cdcConnectors } from '@moldau/cdc';
 import { type RawConfig, startConnectors } from '@moldau/connect';
 import type { TableVerdict } from '@moldau/cdc/verify';
+import { CLI } from '../../../harness/serve-command.ts';
 import { COLUMN_TYPES, PREREQUISITES, quote } from '../column-types.ts';
-import { CLI } from '../command-cases.ts';
 import { type CaseTable, type Fixture, WITH_SCHEMAS } from '../fixture.ts';
 
 const NO_CONVERTERS = { 'key.converter': undefined, 'value.converter': undefined };

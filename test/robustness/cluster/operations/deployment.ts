@@ -15,7 +15,7 @@ import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { openBucket } from '@moldau/runtime/node/s3';
 import { freePort, waitUntil } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../../harness/broker-process.ts';
-import { root } from '../../../harness/install-cache.ts';
+import { CLI } from '../../../harness/serve-command.ts';
 import { BUCKET, Services, UPLOAD_LARGE_BATCHES } from '../../../harness/services.ts';
 
 const run = promisify(execFile);
@@ -148,7 +148,7 @@ export class Deployment {
 
   /** Runs `moldau` with these arguments. A non-zero exit status is a result, not an error. */
   cli(...args: readonly string[]): Promise<CommandResult> {
-    const program = [join(root, 'packages', 'apps', 'cli', 'src', 'main.ts'), ...args];
+    const program = [CLI, ...args];
     const env = { ...process.env, ...this.shared.credentials };
     const options = { env, timeout: WAIT_TIMEOUT_MS, maxBuffer: MAX_OUTPUT_BYTES };
     return new Promise((resolve, reject) => {

@@ -6,13 +6,14 @@ import { join } from 'node:path';
 import { cacheDirectory, installOnce, root } from '../../../harness/install-cache.ts';
 import { MissingToolError } from '../../../harness/missing-tool.ts';
 import { runCommand } from '../../../harness/run-command.ts';
+import { CLI } from '../../../harness/serve-command.ts';
 
 const RECORD = join(root, 'tools', 'release', 'previous-release.json');
 const CLI_PATH = 'packages/apps/cli/bin/moldau.mjs';
 const INSTALL_TIMEOUT_MS = 400_000;
 
 /** The command that runs the CLI of this checkout. */
-export const CURRENT_CLI: readonly string[] = [process.execPath, join(root, CLI_PATH)];
+export const CURRENT_CLI: readonly string[] = [process.execPath, CLI];
 
 /**
  * Returns the command that runs the previous release's CLI.
