@@ -29,7 +29,6 @@ async function assertReplaced(
 const kafkaTools = defineProcedure({
   name: 'password-with-kafka-tools',
   modes: SECURE,
-  fullFormOnly: true,
   blocks: { set: 'security.md#scram-users kafka-configs.sh' },
   async run(site, { set }) {
     await site.installKafkaTool('kafka-configs.sh');
@@ -126,7 +125,6 @@ const adminPassword = defineProcedure({
 const rotateCa = defineProcedure({
   name: 'rotate-the-ca',
   modes: SECURE,
-  fullFormOnly: true,
   blocks: {
     prepare: 'security.md#rotating-the-ca prepare',
     activate: 'security.md#rotating-the-ca activate',

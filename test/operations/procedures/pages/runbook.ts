@@ -159,7 +159,6 @@ const consumers = defineProcedure({
 const stuckGroups = defineProcedure({
   name: 'runbook-stuck-groups',
   modes: EVERY_MODE,
-  fullFormOnly: true,
   blocks: {
     neverCommitted: 'runbook.md#moldauconsumergroupnevercommitted',
     shareStuck: 'runbook.md#moldausharegroupstuck',

@@ -59,7 +59,6 @@ export function connectWithToken(site: Site, created: string, status = 0): Promi
 const tokens = defineProcedure({
   name: 'delegation-tokens',
   modes: SECURE,
-  fullFormOnly: true,
   blocks: { tokens: 'security.md#delegation-tokens' },
   async run(site, blocks) {
     const { host } = site;
@@ -223,7 +222,6 @@ const auditLog = defineProcedure({
 const quotas = defineProcedure({
   name: 'quotas',
   modes: EVERY_MODE,
-  fullFormOnly: true,
   blocks: { quotas: 'quotas.md#setting-quotas' },
   async run(site, blocks) {
     const { host } = site;
