@@ -100,7 +100,6 @@ async function repairAllKeyTypes(f: Fixture, converter: string | undefined): Pro
   const definitions = COLUMN_TYPES.map(({ type }, at) => `c${at} ${type}`);
   await f.sql(`${PREREQUISITES} create table t (id int primary key, ${definitions.join()});
     alter table t replica identity full; insert into t values ${rows.join()}`);
-  await f.useOwnBroker();
   const hasRegistry = converter === 'avro' || converter === 'protobuf';
   const config = {
     'message.key.columns': 'public.t:.*',

@@ -54,12 +54,11 @@ export class Fixture implements AsyncDisposable {
   readonly slot = `moldau_${this.name}`;
   readonly cleanup = new AsyncDisposableStack();
   readonly logged: LoggedEvent[] = [];
-  broker: TestBroker;
+  readonly broker: TestBroker;
   kafka: Kafka;
   readonly options: RunOptions;
   postgres: PostgresServer;
   readonly #brokers: BrokerProcess[] = [];
-  #ownBroker: TestBroker | undefined;
   #source: RunningConnectors | undefined;
 
   private constructor({ broker, postgres }: Services, options: RunOptions) {
@@ -96,15 +95,7 @@ export class Fixture implements AsyncDisposable {
     this.kafka = connect({ brokers: [bootstrap], logger: recordInto([]) });
   }
 
-  /** Moves the fixture to a broker of its own in this process, before anything has started. */
-  async useOwnBroker(): Promise<void> {
-    await this.kafka.close();
-    this.broker = this.#ownBroker = await startBroker();
-    this.kafka = connect({ brokers: this.broker.brokers });
-  }
-
   async takeOver(): Promise<void> {
-    assert(this.#ownBroker ?? this.#brokers[0], 'a takeover would restart the sources of the other cases');
     await takeOver(this.kafka);
   }
 
@@ -304,7 +295,6 @@ export class Fixture implements AsyncDisposable {
     await this.cleanup.disposeAsync();
     await this.kafka.close();
     for (const broker of this.#brokers) await broker.kill();
-    await this.#ownBroker?.[Symbol.asyncDispose]();
   }
 }
 

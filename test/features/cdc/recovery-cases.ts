@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { cdcConnectors } from '@moldau/cdc';
 import { connect, sendToOutbox } from '@moldau/client';
 import { releaseSources } from '@moldau/connect';
+import { startBroker } from '@moldau/testing';
 import { Client } from 'pg';
 import type { BrokerProcess } from '../../harness/broker-process.ts';
 import { runCommand } from '../../harness/run-command.ts';
@@ -115,8 +116,6 @@ export const CASES: CaseTable = {
   async 'an outdated cluster leaves the slot alone, and a takeover evicts its client, with minimal privileges'(
     f,
   ) {
-    const sharedBroker = f.broker;
-    await f.useOwnBroker();
     await f.sql(`${TABLE}; create role ${f.name} login replication; grant select on t to ${f.name};
       create publication ${f.slot} for table t with (publish_via_partition_root = true);
       create role ${f.name}_other; set role ${f.name}_other;
@@ -150,7 +149,8 @@ export const CASES: CaseTable = {
     await f.events('t', 1);
     await f.stopAndRelease();
 
-    await using former = connect({ brokers: sharedBroker.brokers });
+    await using formerBroker = await startBroker();
+    await using former = connect({ brokers: formerBroker.brokers });
     await assert.rejects(release(former), /Another cluster has taken over the slot/);
     await release();
     assert.deepEqual(await f.sql('select oid from pg_largeobject_metadata'), [{ oid: 1 }]);

@@ -61,7 +61,6 @@ export const CASES: CaseTable = {
   },
 
   async 'a repair survives restarts beside a writer, and deletes no row that exists'(f) {
-    await f.useOwnBroker();
     const topic = `${f.name}.public.t`;
     await f.kafka.admin.topics.create({ topic, partitions: 3, configs: { 'retention.ms': -1 } });
     await f.sql(`${TABLE}; insert into t select generate_series(1, 6000), 0`);
@@ -129,7 +128,6 @@ export const CASES: CaseTable = {
   },
 
   async 'a repair omits the table of an EventRouter, and reports expired keys'(f) {
-    await f.useOwnBroker();
     await f.sql(`${TABLE}; insert into t values (1, 0), (2, 0);
       create table outbox (id int primary key, aggregatetype text, aggregateid text, payload text);
       insert into outbox values (1, '${f.name}', '1', '1')`);

@@ -60,7 +60,6 @@ export const CASES: CaseTable = {
   },
 
   async 'a missing, advanced or invalidated slot stops a source with trust_offset'(f) {
-    await f.useOwnBroker();
     const server = await f.useOwnServer(18, ['max_slot_wal_keep_size = 16MB']);
     await f.sql(TABLE);
     const faults: readonly (readonly [RegExp, () => Promise<unknown>])[] = [
