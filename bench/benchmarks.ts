@@ -56,7 +56,7 @@ export const BENCHMARKS = {
   },
   cdc: {
     description: 'change data capture, beside Debezium',
-    smoke: '--rows 1000 --rounds 1',
+    smoke: '--rows 1000 --rounds 1 --no-warm-up',
     run: async (...args) => (await import('./connectors/cdc-bench.ts')).cdcBench(...args),
   },
   sql: {

@@ -9,6 +9,7 @@ import { root } from '../test/harness/install-cache.ts';
 import { cpuSeconds } from '../test/harness/process-tree.ts';
 import { summarizeProfile, type CpuProfile, type SelfTime } from './cpu-profile.ts';
 import { findKafka } from './systems/kafka.ts';
+import { createTopic } from './load/create-topic.ts';
 import { JavaLoad } from './load/java.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
 import { readOptions } from './options.ts';
@@ -61,7 +62,7 @@ async function drive(
   librdkafka: LibrdkafkaLoad,
 ): Promise<string> {
   const { address } = server;
-  await java.createTopic(address, TOPIC, partitions);
+  await createTopic(address, TOPIC, partitions);
   switch (load) {
     case 'produce':
       return `${number(await librdkafka.produce(address, TOPIC, size, records), 0)} records/s produced`;

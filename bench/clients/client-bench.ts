@@ -9,6 +9,7 @@
 import { flag, type FlagValues } from '../../test/harness/flags.ts';
 import { root } from '../../test/harness/install-cache.ts';
 import { startChild } from '../child.ts';
+import { createTopic } from '../load/create-topic.ts';
 import { JavaLoad } from '../load/java.ts';
 import { coresInUse, machine } from '../machine.ts';
 import { NOTE_FLAG, OUT_FLAG, readOptions } from '../options.ts';
@@ -154,9 +155,9 @@ async function runLibrary(
   shared: string,
   fraction: number,
 ): Promise<CellResult> {
-  const { script, server, java, plan, load, bytes } = cell;
+  const { script, server, plan, load, bytes } = cell;
   const topic = load === 'consume' ? shared : `${load}-${bytes}-${library}-${Date.now()}`;
-  if (load !== 'consume') await java.createTopic(server.address, topic, PARTITIONS);
+  if (load !== 'consume') await createTopic(server.address, topic, PARTITIONS);
   const records = amount(library, load, bytes, plan.scale * fraction);
   return runWorker(script, server, library, load, topic, records, bytes);
 }
@@ -183,7 +184,7 @@ async function runCell(
   const shared = `consume-${bytes}`;
   if (load === 'consume') {
     const records = amount('moldau', load, bytes, plan.scale);
-    await java.createTopic(server.address, shared, PARTITIONS);
+    await createTopic(server.address, shared, PARTITIONS);
     await java.produce(server.address, { topic: shared, recordSize: bytes, records, warmupRecords: 0 });
   }
   const { order, warmup } = runOrder(plan.libraries, cell.index, cell.round);
@@ -222,7 +223,7 @@ async function measure(
       for (const system of systems) {
         log(`round ${round}/${plan.rounds}, ${bytes} B on ${system.name}`);
         await withNewServer(system, dataDir, async (server) => {
-          await java.createTopic(server.address, 'warmup', PARTITIONS);
+          await createTopic(server.address, 'warmup', PARTITIONS);
           await java.produce(server.address, {
             topic: 'warmup',
             recordSize: 1_024,

@@ -21,6 +21,7 @@ import { LOAD_CORE, onLoadCore, SERVER_CORE } from '../systems/system.ts';
 const FLAGS = {
   rounds: flag.integer('the number of rounds after the warm-up', 3),
   rows: flag.integer('the rows of the largest table', 240_000, 1000),
+  'no-warm-up': flag.boolean('omits the round of warm-up'),
   out: OUT_FLAG,
 };
 /** The flags of Kafka's connect-distributed.sh. */
@@ -31,7 +32,7 @@ const CONVERTERS = Object.fromEntries(
     [`${part}.converter.schemas.enable`, 'false'],
   ]),
 );
-const LATENCY_SECONDS = 5;
+const MAX_LATENCY_SECONDS = 5;
 const TIMEOUT = { timeoutMs: 300_000, intervalMs: 20 };
 
 interface Worker {
@@ -48,7 +49,12 @@ interface Services {
 
 /** Returns the path of the report. */
 export async function cdcBench(args: readonly string[], dataDir: string): Promise<string> {
-  const { rounds, rows, out } = readOptions('npm run bench -- cdc [FLAG...]', FLAGS, args);
+  const {
+    rounds,
+    rows,
+    out,
+    'no-warm-up': isCold,
+  } = readOptions('npm run bench -- cdc [FLAG...]', FLAGS, args);
   await using cleanup = new AsyncDisposableStack();
   const broker = await moldau(root).start(join(dataDir, 'broker'));
   cleanup.defer(() => broker.stop());
@@ -75,7 +81,7 @@ export async function cdcBench(args: readonly string[], dataDir: string): Promis
     { title: 'Moldau', pid: ours.pid, rest: new ConnectRestClient(port), samples: [] },
     { title: 'Debezium', pid: debezium.process.child.pid!, rest: debezium.rest, samples: [] },
   ];
-  for (let round = 0; round <= rounds; round++)
+  for (let round = isCold ? 1 : 0; round <= rounds; round++)
     for (const worker of round % 2 === 0 ? workers : workers.toReversed()) {
       const sample = {};
       for (const [size, perTransaction] of [
@@ -102,7 +108,7 @@ export async function cdcBench(args: readonly string[], dataDir: string): Promis
   const md = page(
     `# Change data capture (${today()})`,
     `Debezium 3.7.1 on Kafka Connect delivers at least once, and Moldau exactly once. Medians of ${rounds} rounds,\n` +
-      'after one round of warm-up. See [the method](../README.md#change-data-capture).',
+      `${isCold ? 'without' : 'after one round of'} warm-up. See [the method](../README.md#change-data-capture).`,
     table(['Load', ...workers.map(({ title }) => title), 'Times better'], lines),
   );
   return writeReport(out, `${today()}-cdc`, { md });
@@ -188,7 +194,7 @@ async function measure(
       '-R',
       '1000',
       '-T',
-      String(LATENCY_SECONDS),
+      String(Math.min(MAX_LATENCY_SECONDS, Math.ceil(rows / 1000))),
       '-f',
       '-',
       postgres.url(name),

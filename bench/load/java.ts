@@ -18,7 +18,6 @@ export const JVM_OPTIONS = [
 ];
 const DEFAULT_HEAP = '512M';
 export const TOOLS_PACKAGE = 'org.apache.kafka.tools';
-const ADMIN_TIMEOUT_MS = 90_000;
 const LOAD_TIMEOUT_MS = 300_000;
 /**
  * How long the consumer waits for its first records. Its default of 10 s is too short for a cold JVM to
@@ -138,18 +137,6 @@ export class JavaLoad {
     return run([...javaCommand(this.#home, DEFAULT_HEAP), `${TOOLS_PACKAGE}.${tool}`, ...args], {
       timeoutMs,
     });
-  }
-
-  /** @param configs topic configs as `name=value` */
-  async createTopic(
-    address: string,
-    topic: string,
-    partitions: number,
-    configs: readonly string[] = [],
-  ): Promise<void> {
-    const createArgs = ['--create', '--topic', topic, '--partitions', String(partitions)];
-    createArgs.push(...configs.flatMap((config) => ['--config', config]));
-    await this.#java('TopicCommand', ['--bootstrap-server', address, ...createArgs], ADMIN_TIMEOUT_MS);
   }
 
   async produce(address: string, load: ProduceRun): Promise<ProduceResult> {

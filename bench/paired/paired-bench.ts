@@ -30,7 +30,7 @@ interface Burst {
 /** Mimics the default requests of the Java producer. */
 const JAVA_PRODUCER_CONFIGS = ['batch.size=16384', 'max.in.flight=5'];
 /** Number of discarded bursts. The consume bursts read the records that these wrote. */
-const WARMUP_BURSTS = 4;
+const countWarmupBursts = (scale: number): number => Math.ceil(4 * Math.min(1, scale));
 
 const SHAPES = [
   { title: '1 KB, batches of 1 MB', bytes: 1_024, records: 100_000, configs: [] },
@@ -58,7 +58,7 @@ const BURSTS: readonly Burst[] = [
         topic,
         metric,
         run: (load, address, scale) =>
-          load.consume(address, topic, WARMUP_BURSTS * Math.ceil(records * scale)),
+          load.consume(address, topic, countWarmupBursts(scale) * Math.ceil(records * scale)),
       },
     ];
   }),
@@ -132,9 +132,9 @@ async function runPairs(
     return { value, cpu: threadSeconds(pids) - used };
   };
   const pairs: Both<Measured>[] = [];
-  while (pairs.length < WARMUP_BURSTS + count)
+  while (pairs.length < countWarmupBursts(scale) + count)
     pairs.push(await inTurns(pairs.length + round, ['now', 'before'], (side) => measure(servers[side])));
-  return pairs.slice(WARMUP_BURSTS);
+  return pairs.slice(-count);
 }
 
 function renderReport(

@@ -6,10 +6,9 @@
 // - A load that is sized in seconds takes about that long on every system, which bounds the run's duration.
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { connect } from '@moldau/client';
 import type { Mutex } from '@moldau/primitives';
-import { eventually } from '@moldau/runtime/test-support';
 import { run } from '../child.ts';
+import { createTopic } from '../load/create-topic.ts';
 import type { JavaLoad } from '../load/java.ts';
 import type { LibrdkafkaLoad, Pace, PacedLatency } from '../load/librdkafka.ts';
 import type { LoadJvm } from '../load/load-jvm.ts';
@@ -64,8 +63,6 @@ export interface Setup {
 
 /** The default delay of 3 s would count as idle time in the rows with a Java consumer. */
 const CONFIGS = ['group.initial.rebalance.delay.ms=0'];
-/** Kafka can need minutes to create thousands of partitions. */
-const LEADERS_TIMEOUT_MS = 300_000;
 const SYNC_TIMEOUT_MS = 60_000;
 const SETTLE_TIMEOUT_MS = 3_000;
 const SETTLE_SAMPLE_MS = 200;
@@ -175,18 +172,7 @@ export class Session {
   /** Creates the topic unless this session already has, and returns its name. */
   createTopic(topic: string, partitions: number): Promise<string> {
     return this.once(`topic ${topic}`, async () => {
-      await using kafka = connect({ brokers: [this.address] });
-      const replicationFactor = (await kafka.admin.cluster.describe()).brokers.length;
-      await kafka.admin.topics.create({ topic, partitions, replicationFactor });
-      // Wait for every leader. If Kafka rejects a producer's first batch while the leader starts, it may
-      // accept the second one, and then rejects every retry of the first as out of order.
-      const ends = Array.from(
-        { length: partitions },
-        (_, partition) => ({ topic, partition, at: 'latest' }) as const,
-      );
-      await eventually(async () => (await kafka.admin.offsets.list(ends)).orThrow(), {
-        timeoutMs: LEADERS_TIMEOUT_MS,
-      });
+      await createTopic(this.address, topic, partitions);
       return topic;
     });
   }
