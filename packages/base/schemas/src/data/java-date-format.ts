@@ -42,8 +42,10 @@ interface DateFields {
   weekBased?: boolean;
 }
 
-const MONTHS = Array.from({ length: 12 }, (_, month) => englishName('month', Date.UTC(2000, month, 1)));
-const DAYS = Array.from({ length: 7 }, (_, day) => englishName('weekday', Date.UTC(2023, 0, 1 + day)));
+const MONTHS = 'January February March April May June July August September October November December'.split(
+  ' ',
+);
+const DAYS = 'Sunday Monday Tuesday Wednesday Thursday Friday Saturday'.split(' ');
 const DAY_MS = 86_400_000;
 /** A two-digit year below this is in the 2000s. Others are in the 1900s. */
 const TWO_DIGIT_YEAR_PIVOT = 50;
@@ -237,10 +239,6 @@ export class JavaDateFormat {
     // letters.
     return next === undefined || typeof next === 'string' ? '(\\d+)' : `(\\d{${token.count}})`;
   }
-}
-
-function englishName(field: 'month' | 'weekday', time: number): string {
-  return new Intl.DateTimeFormat('en', { [field]: 'long', timeZone: 'UTC' }).format(time);
 }
 
 /**
