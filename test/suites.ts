@@ -38,7 +38,8 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     runs: [
       ['quick', 650, ''],
       ['ci', 1800, '--tier ci'],
-      ['nightly', 200, '--long year-of-cron'],
+      ['nightly', 300, '--long'],
+      ['nightly', 900, '--long --tier ci'],
     ],
   },
   check: {

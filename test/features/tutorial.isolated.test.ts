@@ -87,7 +87,7 @@ test('the tutorial leads from a clone to a secured deployment', async () => {
   const expectJoin = () => service.waitFor(joined, () => user.run(click));
   await expectJoin();
   assert.match(await user.run(runTest), /pass 1/);
-  await user.run(`node "$CHECKOUT/node_modules/typescript/bin/tsc"`);
+  await user.run(`node "$CHECKOUT/node_modules/typescript/bin/tsc" --singleThreaded`);
 
   await user.stopAll();
   const [runSecure, runAgain] = nextLines();

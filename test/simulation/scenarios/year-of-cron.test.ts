@@ -5,17 +5,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { queue } from '@moldau/client';
+import { shortOrLong } from '@moldau/runtime/test-support';
 import { ENGINES } from '../brokers.ts';
 import { loadCronLibrary, readOccurrences } from '../jobs/occurrences.ts';
 import { HOUR, MINUTE, SECOND, simulate, type World } from '../world.ts';
 
 /** `npm test -- --long` runs the whole year. The short periods contain all changes of the clocks. */
-const PERIODS: readonly (readonly [from: string, to: string])[] = process.env['MOLDAU_LONG_TESTS']
-  ? [['2030-01-01', '2031-01-01']]
-  : [
-      ['2030-03-08', '2030-04-09'],
-      ['2030-10-04', '2030-11-05'],
-    ];
+const PERIODS: readonly (readonly [from: string, to: string])[] = shortOrLong(
+  [
+    ['2030-03-08', '2030-03-12'],
+    ['2030-03-29', '2030-04-09'],
+    ['2030-10-04', '2030-10-08'],
+    ['2030-10-25', '2030-11-05'],
+  ],
+  [['2030-01-01', '2031-01-01']],
+);
 const START_MS = toMs('2030-01-01');
 const END_MS = toMs('2031-01-01');
 const STEP_MS = 15 * MINUTE;

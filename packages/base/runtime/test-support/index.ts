@@ -3,6 +3,7 @@
 export { freePort, freePorts, isFree } from './free-ports.ts';
 export { eventually, poll, waitUntil } from './poll.ts';
 export { CLEAN_EXIT, ProgramProcess, READY_LINE, signalGroup } from './program-process.ts';
+export { shortOrLong } from './run-length.ts';
 export { type ProxyLink, type ProxyTarget, TcpProxy } from './tcp-proxy.ts';
 export { testBucket } from './test-bucket.ts';
 export { createTestCa, type TestCertificate } from './test-certificates.ts';

@@ -12,6 +12,7 @@ import { createMembership, type Membership } from '@moldau/client/service';
 import type { GroupOptions } from '@moldau/client/test-support/internals';
 import type { TopicPartition } from '@moldau/client';
 import type { SeededRandom, SimulatedProcessClock } from '@moldau/runtime/simulated';
+import { shortOrLong } from '@moldau/runtime/test-support';
 import { createTopic } from './create-topic.ts';
 import { GroupLedger } from './group-ledger.ts';
 
@@ -179,7 +180,7 @@ async function run(seed: number, options: GroupOptions): Promise<readonly string
   return events;
 }
 
-const SEEDS = Number(process.env['GROUP_SEEDS'] ?? 12);
+const SEEDS = Number(process.env['GROUP_SEEDS'] ?? shortOrLong(4, 12));
 
 for (const assignors of [['cooperative-sticky'], ['range'], ['cooperative-sticky', 'range']] as const) {
   test(`no partition has two owners, and each has one at the end: ${assignors.join(', ')}`, async () => {

@@ -32,6 +32,7 @@ import {
   RECORD_BATCH_OVERHEAD,
 } from '@moldau/protocol/records';
 import { SimulatedClock } from '@moldau/runtime/simulated';
+import { shortOrLong } from '@moldau/runtime/test-support';
 import { CountingSemaphore } from '../../test-support/counting-semaphore.ts';
 import { Decompressor } from '../resources/decompressor.ts';
 import { emptyImage } from '../metadata-image/apply-change.ts';
@@ -148,7 +149,7 @@ describe('recompression', () => {
           assert.equal(batchMaxTimestamp(result, 0), Math.max(...list.map(({ timestamp }) => timestamp)));
         }
       }),
-      { numRuns: 60 },
+      { numRuns: shortOrLong(20, 60) },
     ));
 });
 
@@ -295,7 +296,7 @@ describe('a produced batch', () => {
           }
         },
       ),
-      { numRuns: 300 },
+      { numRuns: shortOrLong(100, 300) },
     ));
 
   it('completes even if more batches arrive than the thread pool admits', async () => {

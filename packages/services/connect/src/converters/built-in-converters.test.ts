@@ -2,6 +2,7 @@
 // Round trips of every type through every converter that carries a schema.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { shortOrLong } from '@moldau/runtime/test-support';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { parseJson } from '@moldau/schemas/data/json';
 import { decimalValue, getLogicalType, temporalText } from '@moldau/schemas/data/logical-type';
@@ -68,6 +69,7 @@ for (const [name, expected] of Object.entries(REJECTED))
     assert.deepEqual([...rejected], expected);
     await fc.assert(
       fc.asyncProperty(recordArbitrary(), async (data) => void (await roundTrips(converter, data))),
+      { numRuns: shortOrLong(25, 100) },
     );
   });
 

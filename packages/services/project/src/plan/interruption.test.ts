@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { shortOrLong } from '@moldau/runtime/test-support';
 import { SHOP } from '../../test-support/sample-project.ts';
 import { startTestTarget } from '../../test-support/test-target.ts';
 import { applyPlan, exportProject } from '../index.ts';
@@ -11,6 +12,8 @@ const REMOVAL = `
 topics: { clicks: { partitions: 3, removeOtherConfigs: true } }
 queues: { mails: { absent: true } }
 connectors: { hook: { absent: true } }`;
+/** A read leaves the state unchanged, so only the long form counts reads. */
+const COUNTS_READS = shortOrLong(false, true);
 
 for (const [name, before, text] of [
   ['creation', '{}', SHOP],
@@ -62,9 +65,16 @@ function cutOffAfter(
     const original = owner[name]!.bind(owner);
     t.mock.method(owner, name, async (...args: unknown[]) => {
       if (sent.length === limit) throw new Error('interrupted');
+      if (!COUNTS_READS && isRead(args)) return original(...args);
       sent.push(original(...args));
       return sent.at(-1);
     });
   }
   return sent;
+}
+
+/** @param args of a Kafka request or of a call to the worker's API */
+function isRead([method, api]: readonly unknown[]): boolean {
+  const name = (api as { request?: { name: string } }).request?.name ?? '';
+  return method === 'GET' || /^(?:Metadata|Describe|List|Fetch|Find)/.test(name);
 }

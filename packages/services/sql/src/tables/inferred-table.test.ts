@@ -5,6 +5,7 @@ import { after, test } from 'node:test';
 import { connect } from '@moldau/client';
 import { overrideLimits } from '@moldau/primitives';
 import { REDRIVE_FOR_HEADER } from '@moldau/protocol/records/dead-letter';
+import { shortOrLong } from '@moldau/runtime/test-support';
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { startBroker } from '@moldau/testing';
 import fc from 'fast-check';
@@ -126,7 +127,7 @@ test('gives the same result and notices for any order of the records and any sam
         if (sql === REPORT) assert.equal(rows, '2026-02-28,70,10,100,1970-01-01T00:00:01.5,red,200,4,100');
       }
     }),
-    { numRuns: 4, examples: [[worst]], endOnFailure: true },
+    { numRuns: shortOrLong(2, 4), examples: [[worst]], endOnFailure: true },
   );
 });
 

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated';
+import { shortOrLong } from '@moldau/runtime/test-support';
 import fc from 'fast-check';
 import { startTestConsole, type TestCaller } from '../../../test-support/test-console.ts';
 import { SESSION_LIFETIME_MS } from './authenticator.ts';
@@ -59,5 +60,5 @@ test('a session is valid exactly until its logout, its expiry or any change of t
         assert.equal((await browser.request('GET', '/session')).status, clock.now() < endMs ? 200 : 401);
     }
   });
-  await fc.assert(property, { numRuns: 15 });
+  await fc.assert(property, { numRuns: shortOrLong(6, 15) });
 });

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { readFileIfExists } from '@moldau/runtime';
 import { SeededRandom, SimulatedDisk } from '@moldau/runtime/simulated';
+import { shortOrLong } from '@moldau/runtime/test-support';
 import {
   createTopic,
   describeMetadataStore,
@@ -128,7 +129,7 @@ describe('the local metadata store on a failing disk', () => {
 
 describe('recovery of the local metadata store', () => {
   it('never loses an acknowledged change, whenever the power fails', async () => {
-    for (let seed = 0; seed < 300; seed += 1) {
+    for (let seed = 0; seed < shortOrLong(100, 300); seed += 1) {
       const disk = await newDisk(seed);
       const random = new SeededRandom(seed);
       const acknowledged = new Set<string>();

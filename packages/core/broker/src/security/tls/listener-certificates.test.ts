@@ -142,7 +142,10 @@ test(
     t.after(() => rmSync(directory, { recursive: true }));
     const password = ['-storepass', 'planted'];
     const keytool = (...args: string[]): void => {
-      execFileSync('keytool', [...args, ...password, '-noprompt'], { cwd: directory, stdio: 'ignore' });
+      execFileSync('keytool', ['-J-XX:TieredStopAtLevel=1', ...args, ...password, '-noprompt'], {
+        cwd: directory,
+        stdio: 'ignore',
+      });
     };
     for (const [algorithm, type] of [
       ['RSA', 'JKS'],
@@ -157,6 +160,7 @@ test(
         'a',
         '-keyalg',
         algorithm,
+        ...(algorithm === 'RSA' ? ['-keysize', '2048'] : []),
         '-dname',
         'CN=a',
         '-keystore',

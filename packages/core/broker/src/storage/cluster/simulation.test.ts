@@ -3,11 +3,12 @@
 // check in turn, to prove that the checker detects the result. `npm run simulate` runs more seeds.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { shortOrLong } from '@moldau/runtime/test-support';
 
 import { Swarm } from '../../../test-support/simulation/swarm.ts';
 import { simulate, type SimulationOptions } from '../../../test-support/storage/cluster/simulation.ts';
 
-const SEEDS = 6;
+const SEEDS = shortOrLong(2, 6);
 
 /**
  * Tries seeds until the checker reports a matching problem.

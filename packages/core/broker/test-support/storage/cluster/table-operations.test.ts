@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node';
 import { SeededRandom } from '@moldau/runtime/simulated';
+import { shortOrLong } from '@moldau/runtime/test-support';
 import { append, type PartitionRows, readChanges } from '../../../src/metadata/postgres/metadata-tables.ts';
 import { MAX_OBJECTS, PostgresMaintenance } from '../../../src/storage/cluster/maintenance/maintenance.ts';
 import { PostgresOwnership } from '../../../src/storage/cluster/ownership/postgres-ownership.ts';
@@ -20,7 +21,7 @@ import { SimulatedDatabase } from './simulated-brokers.ts';
 import { SimulatedSequencer } from './simulated-sequencer.ts';
 import { DAY_MS, SESSION, TableOperations, type Tables } from './table-operations.ts';
 
-const SEEDS = 4;
+const SEEDS = shortOrLong(2, 4);
 const STEPS = 800;
 
 const real = await testDatabase('table_operations');

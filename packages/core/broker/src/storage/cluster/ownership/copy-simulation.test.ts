@@ -2,10 +2,11 @@
 // `npm run simulate` runs more seeds.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { shortOrLong } from '@moldau/runtime/test-support';
 import { Swarm } from '../../../../test-support/simulation/swarm.ts';
 import { simulateCopies } from '../../../../test-support/storage/cluster/copy-simulation.ts';
 
-const SEEDS = 3;
+const SEEDS = shortOrLong(1, 3);
 
 describe('a simulated cluster whose database is copied, restored and failed over', () => {
   it('never deletes a needed object, and never loses a batch silently', async (t) => {

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '@moldau/runtime/simulated';
+import { shortOrLong } from '@moldau/runtime/test-support';
 import {
   checkContent,
   COMPACTED,
@@ -20,10 +21,10 @@ import {
 } from '../../../../test-support/storage/local-log-fixture.ts';
 import type { CompactionResult, LogConfig, PartitionLog } from '../../partition-log.ts';
 
-const SEEDS = 15;
+const SEEDS = shortOrLong(6, 15);
 /** For a longer run, set `COMPACTION_CRASH_SEEDS=200 COMPACTION_CUTS=30`. */
 const FIRST_SEED = Number(process.env['COMPACTION_FIRST_SEED'] ?? 1);
-const CRASH_SEEDS = Number(process.env['COMPACTION_CRASH_SEEDS'] ?? 5);
+const CRASH_SEEDS = Number(process.env['COMPACTION_CRASH_SEEDS'] ?? shortOrLong(3, 5));
 /** The number of crash points per history. */
 const CUTS = Number(process.env['COMPACTION_CUTS'] ?? 5);
 

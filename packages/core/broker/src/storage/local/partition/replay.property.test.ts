@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { replaceFileAtomically } from '@moldau/runtime';
+import { shortOrLong } from '@moldau/runtime/test-support';
 import fc from 'fast-check';
 import {
   appendMany,
@@ -71,5 +72,5 @@ test('every batch after the restored state is replayed once', () =>
         range(offset, log.endOffset).map((at) => `replay ${at}`),
       );
     }),
-    { numRuns: 1000 },
+    { numRuns: shortOrLong(300, 1000) },
   ));

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sleep } from '@moldau/primitives';
 import { SimulatedDisk, SimulatedScheduler } from '@moldau/runtime/simulated';
+import { shortOrLong } from '@moldau/runtime/test-support';
 import fc from 'fast-check';
 import { FilePool, PooledFile } from './file-pool.ts';
 
@@ -58,5 +59,5 @@ test('every operation ends, and a synced write survives a power failure', () =>
       };
       await scheduler.run(run());
     }),
-    { numRuns: 5000 },
+    { numRuns: shortOrLong(1500, 5000) },
   ));
