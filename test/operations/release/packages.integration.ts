@@ -27,6 +27,11 @@ import { runCommand } from '../../harness/run-command.ts';
 import { NODE_VERSIONS, tarballFile, TIMEOUT_MS, toolsDirectory } from './release-files.ts';
 import { produceTwoZstdFrames } from './zstd-frames-batch.ts';
 
+interface TypesChecker {
+  createPackageFromTarballData(tarball: Uint8Array): unknown;
+  checkPackage(unpacked: unknown): Promise<{ types: unknown; problems?: { resolutionKind?: string }[] }>;
+}
+
 /** The packages that run on Node.js 22. The others need Node.js 24. */
 const ON_NODE_22: ReadonlySet<string> = new Set(['client', 'kafkajs', 'otel', 'registry']);
 const BUNDLER = ['rollup@4.71.1', '@rollup/plugin-node-resolve@16.1.0'];
@@ -71,12 +76,13 @@ after(() => rmSync(directory, { recursive: true, force: true }));
 async function findImportedPackages(files: readonly string[], directory: string): Promise<string[]> {
   const { metafile } = await build({
     absWorkingDir: directory,
-    entryPoints: [...files],
-    outdir: directory,
+    // With one entry point, each file is linked only once.
+    stdin: {
+      contents: files.map((file) => `import(${JSON.stringify(`./${file}`)});`).join(''),
+      resolveDir: directory,
+    },
     write: false,
     bundle: true,
-    // Otherwise each file would get its own copy of all files that it imports.
-    splitting: true,
     format: 'esm',
     platform: 'node',
     packages: 'external',
@@ -103,18 +109,6 @@ void describe('the packages', { concurrency: 4 }, () => {
         deadlineMs: TIMEOUT_MS,
       });
       assert.ok(output.startsWith(`${name}\n`) && output.endsWith('\nKafkaJS API\n'), output);
-    });
-
-  for (const name of PUBLISHED)
-    void test(`publint and arethetypeswrong accept @moldau/${name}`, async () => {
-      const check = (command: string, ...args: readonly string[]): Promise<string> =>
-        runCommand(process.execPath, [tool(command), ...args], { cwd: directory, deadlineMs: TIMEOUT_MS });
-      await check('publint', 'run', tarballFile(name), '--strict');
-      const profile = `--profile=${name === 'server' ? 'esm-only' : 'strict'}`;
-      const report = await check('attw', tarballFile(name), profile, '--no-definitely-typed', '--no-color');
-      // arethetypeswrong also succeeds if it finds no types.
-      if (name === 'server') assert.match(report, /node16 \(from ESM\)[^\n]*🟢/);
-      else assert.match(report, name === 'cli' ? /does not contain types/ : /No problems found/);
     });
 
   const pinned = { version: process.versions.node, command: process.execPath };
@@ -321,6 +315,27 @@ void describe('the packages', { concurrency: 4 }, () => {
     assert.doesNotMatch(proxy.output(), /cannot be decoded/);
   });
 });
+
+// These tests block the event loop, so they run alone. A process for each would warm up TypeScript again.
+for (const name of PUBLISHED)
+  void test(`publint and arethetypeswrong accept @moldau/${name}`, async () => {
+    await runCommand(process.execPath, [tool('publint'), 'run', tarballFile(name), '--strict'], {
+      cwd: directory,
+      deadlineMs: TIMEOUT_MS,
+    });
+    const attw = createRequire(join(toolsDirectory, 'package.json'))(
+      '@arethetypeswrong/core',
+    ) as TypesChecker;
+    const tarball = new Uint8Array(readFileSync(tarballFile(name)));
+    const { types, problems = [] } = await attw.checkPackage(attw.createPackageFromTarballData(tarball));
+    assert.deepEqual(types, name === 'cli' ? false : { kind: 'included' });
+    // The server has only ES modules.
+    const ignored = name === 'server' ? ['node10', 'node16-cjs'] : [];
+    assert.deepEqual(
+      problems.filter(({ resolutionKind = '' }) => !ignored.includes(resolutionKind)),
+      [],
+    );
+  });
 
 /**
  * Bundles `bundled-program.ts` and runs it from an empty directory. Also checks the error on an unsupported
