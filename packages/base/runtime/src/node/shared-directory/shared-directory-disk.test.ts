@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { NodeDisk } from './node-disk.ts';
+import { NodeDisk } from '../node-disk.ts';
 import { SharedDirectoryDisk } from './shared-directory-disk.ts';
 
 const DENIED = { name: 'DiskError', code: 'DENIED' };

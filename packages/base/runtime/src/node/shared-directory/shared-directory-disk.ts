@@ -22,10 +22,10 @@ import {
   type DiskLock,
   type OpenOptions,
   type RemoveTreeOptions,
-} from '../disk.ts';
-import { diskCall, diskError, getErrno } from './disk-call.ts';
-import { NodeDisk, OPEN_FLAGS } from './node-disk.ts';
-import { NodeFile, type NodeFileAccess } from './node-file.ts';
+} from '../../disk.ts';
+import { diskCall, diskError, getErrno } from '../disk-call.ts';
+import { NodeDisk, OPEN_FLAGS } from '../node-disk.ts';
+import { NodeFile, type NodeFileAccess } from '../node-file.ts';
 
 const CAN_PIN = process.platform === 'linux' && fs.existsSync('/proc/self/fd');
 /** Linux's flag for opening a directory without permission to list it. Node.js does not export it. */
