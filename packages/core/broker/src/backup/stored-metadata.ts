@@ -18,11 +18,11 @@ import type { MetadataImage, TopicImage } from '../metadata-image/image.ts';
 import { decodeSnapshot, encodeSnapshotChunks } from '../metadata-image/snapshot.ts';
 import { validateTopicName } from '../metadata-image/topic-name.ts';
 import { configCipher, mapImage } from '../metadata/postgres/config-cipher.ts';
+import { SECRETS_KEY_FILE } from '../security/secrets-key.ts';
 import { ENCRYPTED_PREFIX } from '@moldau/runtime/value-cipher';
 import { damageError } from './manifest.ts';
 
 export const SECURITY_DIRECTORY = 'security';
-export const SECRETS_KEY_FILE = 'secrets.key';
 const SECRET_PATH = /^(?:secrets\.key|security\/\w[\w.@+-]*)$/;
 /** A larger file is no key or certificate. */
 const MAX_SECRET_BYTES = 1024 * 1024;

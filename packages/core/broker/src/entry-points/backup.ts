@@ -21,12 +21,13 @@ export {
   type StoredManifest,
 } from '../backup/manifest.ts';
 export { NewHistory } from '../metadata/controller/new-history.ts';
-export { type SecretFiles, SECRETS_KEY_FILE, SECURITY_DIRECTORY } from '../backup/stored-metadata.ts';
+export { type SecretFiles, SECURITY_DIRECTORY } from '../backup/stored-metadata.ts';
 export {
   readTransactionRecord,
   transactionTombstone,
 } from '../coordinator/transaction/transaction-records.ts';
 export { createMetadataFile } from '../metadata/local/metadata-file.ts';
 export { makeDataPrivate, RESTORE_DIRECTORY } from '../process/data-directory.ts';
+export { SECRETS_KEY_FILE } from '../security/secrets-key.ts';
 export { partitionIdKey } from '../storage/partition-log.ts';
 export { CLOCK_FILE, saveClockCheckpoint } from '../storage/time/local-clock.ts';

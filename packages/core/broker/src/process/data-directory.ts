@@ -14,7 +14,7 @@
 //   <data>/restoring/   staging area of `moldau restore`; the directory cannot be opened while it exists
 // Invariants:
 // - No data is read or written before the lock is held and the version has been checked.
-// - Other users can read neither records nor secrets, whoever has created the directory.
+// - Other users can read neither records nor secrets, however the directory was created.
 // - A directory in another format stays as it is. It does not even get a lock file.
 import { shellQuote } from '@moldau/primitives/shell-quote';
 import {

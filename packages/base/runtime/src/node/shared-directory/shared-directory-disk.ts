@@ -7,7 +7,7 @@
 //     open the parent directory ──> verify its real path ──> use /proc/self/fd/N/name, without following it
 //
 // Invariants:
-// - No symbolic link below the directory is followed. Without /proc, a short race remains.
+// - No symbolic link below the directory is followed. A short race remains for locks, and without /proc.
 // - A link on the way to the directory is followed only if it belongs to this user or to root.
 // - Only regular files are opened, and none that has a second name is written.
 
