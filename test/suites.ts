@@ -153,6 +153,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
         'registry',
       ),
       'packages/services/cdc/src/source/',
+      'packages/services/connect/src/sink/',
     ],
     runs: [
       ['ci', 250, '--regressions'],

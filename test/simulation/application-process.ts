@@ -8,6 +8,8 @@ import type { Clock, Dialer, Network, Timer } from '@moldau/runtime';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import type { Brokers } from './brokers.ts';
 
+type BrokerHosts = Pick<Brokers, 'cluster' | 'addresses' | 'hosts'>;
+
 /** More reads at one instant indicate a loop of microtasks, which would freeze the simulation. */
 const MAX_CLOCK_READS = 1_000_000;
 
@@ -17,14 +19,14 @@ export class ApplicationProcess {
   readonly runtime: { readonly clock: Clock; readonly random: SeededRandom; readonly network: Network };
   /** How early a timer can fire, in ms. In Node.js, it is almost 2 ms. */
   timerErrorMs = 0;
-  readonly #brokers: Brokers;
+  readonly #brokers: BrokerHosts;
   readonly #timers = new Set<Timer>();
   /** The callbacks that became due during a pause. Undefined while the process runs. */
   #postponed: (() => void)[] | undefined;
   #alive = true;
   #clockReads = { atMs: 0, count: 0 };
 
-  constructor(host: string, brokers: Brokers) {
+  constructor(host: string, brokers: BrokerHosts) {
     this.host = host;
     this.#brokers = brokers;
     const { scheduler, network } = brokers.cluster;

@@ -231,6 +231,12 @@ export const SIMULATIONS = {
       return [];
     },
   },
+  owners: {
+    description: 'Restores, snapshots and former owners that compete for the same destinations and slot',
+    weight: 1,
+    seeds: [1],
+    run: async (swarm) => (await import('./owners/owners-simulation.ts')).runOwnersSimulation(swarm),
+  },
 } satisfies Record<string, Simulation>;
 
 export type Kind = keyof typeof SIMULATIONS;

@@ -26,18 +26,25 @@ export async function backUpDataDirectory(
   };
 }
 
-async function copyTree(disk: Disk, from: string, to: string): Promise<void> {
-  await disk.makeDirectory(to);
+/** Copies the data directory of a stopped broker to the disk of another. */
+export async function copyDataDirectory(from: SimulatedCluster, to: SimulatedCluster): Promise<void> {
+  await copyTree(from.disk, '/data', '/data', to.disk);
+  await to.disk.syncDirectory('/');
+}
+
+async function copyTree(disk: Disk, from: string, to: string, targetDisk = disk): Promise<void> {
+  await targetDisk.makeDirectory(to);
   for (const { name, kind } of await disk.list(from)) {
     const copy = kind === 'directory' ? copyTree : copySparseFile;
-    await copy(disk, `${from}/${name}`, `${to}/${name}`);
+    await copy(disk, `${from}/${name}`, `${to}/${name}`, targetDisk);
   }
+  await targetDisk.syncDirectory(to);
 }
 
 /** Skips blocks of zeros, of which the preallocated write-ahead log has many megabytes. */
-async function copySparseFile(disk: Disk, from: string, to: string): Promise<void> {
+async function copySparseFile(disk: Disk, from: string, to: string, targetDisk: Disk): Promise<void> {
   const source = await disk.open(from, { mode: 'read' });
-  const target = await disk.open(to, { mode: 'create' });
+  const target = await targetDisk.open(to, { mode: 'create' });
   const size = await source.size();
   const block = Buffer.alloc(Math.min(size, ZEROS.length));
   await target.truncate(size);
@@ -45,5 +52,6 @@ async function copySparseFile(disk: Disk, from: string, to: string): Promise<voi
     const bytes = block.subarray(0, await source.read(block, position));
     if (!bytes.equals(ZEROS)) await target.write([Buffer.from(bytes)], position);
   }
+  await target.sync();
   await Promise.all([source.close(), target.close()]);
 }

@@ -1,5 +1,8 @@
 // Internals that only the suites, the benchmarks, the tools and the tests of other packages need.
 
+export { Archive } from '../src/archive/archive.ts';
+export { jsonLines } from '../src/archive/line-format.ts';
+export { BucketStore } from '../src/connectors/s3.ts';
 export { parseConfigSection } from '../src/config/parse-config.ts';
 export { trustedAccess, workerAccess } from '../src/plan/connector-access.ts';
 export { planConnectors } from '../src/plan/connector-plan.ts';

@@ -1,0 +1,233 @@
+// Copies of one broker run the same connectors against the same external systems. The copies are restores,
+// snapshots and former owners. They take over in turn, while workers freeze and the backup's bucket fails.
+//
+// Invariants:
+// - A node that has never been the owner changes no external system.
+// - After a new owner has changed a system, or has run for CLAIM_MS, no earlier owner changes it.
+// - The owner's connectors deliver everything, and no connector fails.
+
+import assert from 'node:assert/strict';
+import { BackupFixture, copyDataDirectory, type SimulatedCluster } from '@moldau/broker/test-support';
+import type { Swarm } from '@moldau/broker/test-support/swarm';
+import { SharedDatabase } from '@moldau/cdc/test-support/shared-database';
+import type { Kafka, Producer } from '@moldau/client';
+import { createLogger } from '@moldau/client/logger';
+import { RetriableError, type RunningConnectors, startConnectors } from '@moldau/connect';
+import { takeOver } from '@moldau/connect/test-support';
+import { sleep } from '@moldau/primitives';
+import type { SeededRandom } from '@moldau/runtime/simulated';
+import { ApplicationProcess } from '../application-process.ts';
+import { HOUR, MINUTE, SECOND } from '../world.ts';
+import { CONNECTORS, ExternalSystems, type System, SYSTEMS } from './external-systems.ts';
+
+const MAX_NODES = 4;
+/** A restored group first waits for the members of its original. */
+const CLAIM_MS = 20 * SECOND;
+const QUIET = { logger: createLogger(() => {}) };
+
+interface Node {
+  readonly name: string;
+  readonly broker: SimulatedCluster;
+  readonly worker: ApplicationProcess;
+  readonly kafka: Kafka;
+  readonly producer: Producer;
+  connectors?: RunningConnectors;
+  /** The number of its last turn as the owner, or 0. */
+  turn: number;
+}
+
+/** Resolves to the violated guarantees. */
+export async function runOwnersSimulation(swarm: Swarm): Promise<readonly string[]> {
+  return await new Copies(swarm, await SharedDatabase.open()).run();
+}
+
+class Copies {
+  readonly #swarm: Swarm;
+  readonly #fixture: BackupFixture;
+  readonly #systems: ExternalSystems;
+  /** Without a backup, only the external systems can stop a copy. */
+  readonly #hasBackup: boolean;
+  readonly #nodes: Node[] = [];
+  /** The lowest turn that may still change each system. */
+  readonly #turns: Record<System, number> = { slot: 1, archive: 1, replica: 1 };
+  readonly #violations = new Set<string>();
+  #owner!: Node;
+  #clicks = 0;
+
+  constructor(swarm: Swarm, database: SharedDatabase) {
+    this.#swarm = swarm;
+    this.#fixture = new BackupFixture({ seed: swarm.seed });
+    this.#systems = new ExternalSystems(this.#fixture.scheduler, database);
+    this.#hasBackup = swarm.enables('backup');
+  }
+
+  async run(): Promise<readonly string[]> {
+    await this.#fixture.scheduler.run(this.#runSteps(), { limitMs: HOUR });
+    return [...this.#violations];
+  }
+
+  async #runSteps(): Promise<void> {
+    this.#owner = await this.#start(this.#fixture.createNode(this.#hasBackup));
+    this.#owner.turn = 1;
+    await this.#owner.kafka.admin.topics.create({ topic: 'clicks', partitions: 1 });
+    await this.#settle();
+    for (let step = 0; step < this.#swarm.limit('steps', 3, 8) && this.#violations.size === 0; step++) {
+      const random = this.#fixture.primary.random.fork();
+      if (!this.#swarm.runs(`step ${step}`)) continue;
+      const others = this.#nodes.filter((node) => node !== this.#owner);
+      const addsCopy = others.length === 0 || (this.#nodes.length < MAX_NODES && random.chance(0.4));
+      const copy = addsCopy ? await this.#createCopy(random) : undefined;
+      const heal = await this.#injectFault(random);
+      const node = copy === undefined ? others[random.integer(others.length)]! : await this.#start(copy);
+      await this.#runTraffic(this.#nodes, 1 + random.integer(20));
+      if (random.chance(0.7)) await this.#takeOver(node);
+      await heal();
+      await this.#runTraffic(this.#nodes, 5);
+      await this.#settle();
+      // A later takeover can return to an abandoned history, whose clicks the archive then gets again.
+      const clicks = this.#owner.turn <= 2 ? this.#systems.archivedClicks : [];
+      if (new Set(clicks).size < clicks.length) this.#violations.add('the archive has a click twice');
+    }
+  }
+
+  async #createCopy(random: SeededRandom): Promise<SimulatedCluster> {
+    const { broker } = this.#owner;
+    const copy = this.#fixture.createNode(this.#hasBackup);
+    if (this.#hasBackup && random.chance(0.5)) {
+      this.#note('restore');
+      await this.#fixture.restoreInto(copy);
+      return copy;
+    }
+    this.#note('snapshot');
+    this.#fixture.crash('processCrash', broker);
+    await copyDataDirectory(broker, copy);
+    await broker.start();
+    // Until the original has moved on, no external system can tell the two apart.
+    await this.#settle();
+    return copy;
+  }
+
+  /** Resolves to a function that ends the fault. */
+  async #injectFault(random: SeededRandom): Promise<() => unknown> {
+    const { broker, worker } = this.#owner;
+    const { store } = this.#fixture;
+    const faults: Record<string, () => () => unknown> = {
+      'frozen worker': () => {
+        worker.pause();
+        return () => worker.resume();
+      },
+      partition: () => {
+        broker.network.partition(worker.host, broker.address().host);
+        return () => broker.network.heal(worker.host, broker.address().host);
+      },
+      'power cut': () => {
+        this.#fixture.crash('powerCut', broker);
+        return () => broker.start();
+      },
+      'lost replication connection': () => {
+        worker.pause();
+        this.#systems.database.model.sender?.fail(new RetriableError('The connection was reset.'));
+        return () => worker.resume();
+      },
+      ...(this.#hasBackup && {
+        'owner without bucket': () => this.#fixture.cutOffFromStore(broker),
+        'bucket outage': () => {
+          store.setAvailable(false);
+          return () => store.setAvailable(true);
+        },
+      }),
+    };
+    await this.#runTraffic([this.#owner], 1);
+    const name = random.chance(0.8) ? this.#swarm.pick(random, Object.keys(faults)) : undefined;
+    if (name === undefined) return () => {};
+    this.#note(name);
+    return faults[name]!();
+  }
+
+  async #takeOver(node: Node): Promise<void> {
+    this.#note(`${node.name} takes over`);
+    node.turn = this.#owner.turn + 1;
+    this.#owner = node;
+    await takeOver(node.kafka);
+    // The new owner gets no click, so it must claim the archive without one.
+    const others = this.#nodes.filter((each) => each !== node);
+    await this.#runTraffic(others, 4);
+    await this.#sleep(CLAIM_MS);
+    for (const system of SYSTEMS) this.#turns[system] = node.turn;
+    await this.#runTraffic(others, 4);
+    const { database, replica } = this.#systems;
+    await this.#waitFor('the new owner to stream', () => replica.has(database.orders));
+  }
+
+  async #start(broker: SimulatedCluster): Promise<Node> {
+    await broker.start();
+    const address = broker.address();
+    const name = `node ${this.#nodes.length}`;
+    const brokers = { cluster: broker, addresses: [address], hosts: [address.host] };
+    const worker = new ApplicationProcess(`${address.host}-worker`, brokers);
+    const kafka = new ApplicationProcess(`${address.host}-shop`, brokers).connect(QUIET);
+    const node: Node = { name, broker, worker, kafka, producer: kafka.producer(), turn: 0 };
+    this.#nodes.push(node);
+    node.connectors = await startConnectors({
+      kafka: worker.connect(QUIET),
+      connectors: CONNECTORS,
+      plugins: this.#systems.createPlugins((system) => this.#onChange(node, system)),
+      logger: createLogger((level, fields) => {
+        if (level !== 'info') this.#note(`${name}: ${JSON.stringify(fields).slice(0, 300)}`);
+        if (fields.event === 'connector.failed') this.#violations.add('a connector has failed');
+      }),
+    });
+    return node;
+  }
+
+  #onChange({ name, turn }: Node, system: System): void {
+    if (turn >= this.#turns[system]) this.#turns[system] = turn;
+    else {
+      this.#note(`${name} changes the ${system}`);
+      this.#violations.add(`${turn === 0 ? 'a copy' : 'a former owner'} has changed the ${system}`);
+    }
+  }
+
+  async #runTraffic(nodes: readonly Node[], seconds: number): Promise<void> {
+    for (let second = 0; second < seconds; second++) {
+      this.#systems.database.addOrder();
+      // A node can be down, or refuse applications.
+      for (const node of nodes) this.#click(node).catch(() => {});
+      await this.#sleep(SECOND);
+    }
+  }
+
+  async #click({ producer }: Pick<Node, 'producer'>): Promise<number> {
+    const click = ++this.#clicks;
+    await producer.send('clicks', { value: JSON.stringify({ click }) });
+    return click;
+  }
+
+  /** Waits until the owner has moved every system on. */
+  async #settle(): Promise<void> {
+    const { database, replica } = this.#systems;
+    await using producer = this.#owner.kafka.producer();
+    const click = await this.#click({ producer });
+    database.addOrder();
+    const { endLsn } = database.model;
+    await this.#waitFor('the archive', () => this.#systems.archivedClicks.includes(click));
+    await this.#waitFor('the replica', () => replica.size === database.orders);
+    await this.#waitFor('the slot', () => (database.model.slot?.confirmedLsn ?? 0) >= endLsn);
+  }
+
+  async #waitFor(subject: string, condition: () => boolean): Promise<void> {
+    for (let waitedMs = 0; !condition() && this.#violations.size === 0; waitedMs += SECOND) {
+      if (waitedMs > 3 * MINUTE)
+        assert.fail(`waited in vain for ${subject}: ${JSON.stringify(this.#owner.connectors!.status)}`);
+      await this.#sleep(SECOND);
+    }
+  }
+
+  #sleep(ms: number): Promise<void> {
+    return sleep(this.#fixture.scheduler.clock, ms);
+  }
+
+  #note(text: string): void {
+    this.#swarm.note(this.#fixture.scheduler.clock.monotonic(), text);
+  }
+}
