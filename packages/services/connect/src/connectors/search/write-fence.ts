@@ -13,7 +13,7 @@
 
 import { hash } from 'node:crypto';
 import type { TopicPartition } from '@moldau/client';
-import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
+import { ConnectorFailure, RetriableError, RewindError } from '../../api/connector.ts';
 import type { HistoryIndex } from './history-index.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';
 
@@ -60,7 +60,7 @@ export class WriteFence {
   /**
    * Calls `write` with this task's alias of an existing index.
    *
-   * @throws RetriableError if another task has opened the partition
+   * @throws RewindError if another task has opened the partition
    */
   async run<T>(name: string, write: (alias: string) => Promise<T>): Promise<T> {
     // An operator can have deleted the index, or have moved its name to another one.
@@ -93,9 +93,9 @@ export class WriteFence {
     const { histories, partition, taskId, signal } = this.#options;
     const stored = await histories.read({ ...partition, page: OWNER_PAGE }, signal);
     if (stored === undefined || stored.endsWith(`-${taskId}`)) return;
-    throw new RetriableError(
-      `Another task has opened ${partition.topic}-${partition.partition}. If this one keeps the partition, restart the connector.`,
-    );
+    // The other task can be that of a snapshot, which has opened an idle partition. This task opens it again,
+    // unless its session in the group has expired or another cluster has taken over.
+    throw new RewindError(`Another task has opened ${partition.topic}-${partition.partition}.`);
   }
 
   async #findWriteIndex(name: string): Promise<IndexAliases & { readonly index: string }> {
