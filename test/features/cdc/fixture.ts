@@ -12,7 +12,7 @@ import {
 } from '@moldau/connect';
 import { type LoggedEvent, recordInto, takeOver } from '@moldau/connect/test-support';
 import { eventually, waitUntil } from '@moldau/runtime/test-support';
-import { startBroker, type TestBroker } from '@moldau/testing';
+import type { TestBroker } from '@moldau/testing';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { PostgresServer } from '../../harness/postgres-server.ts';
 
