@@ -13,7 +13,6 @@ import { SharedDatabase } from '@moldau/cdc/test-support/shared-database';
 import type { Kafka, Producer } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
 import { RetriableError, type RunningConnectors, startConnectors } from '@moldau/connect';
-import { takeOver } from '@moldau/connect/test-support';
 import { sleep } from '@moldau/primitives';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import { ApplicationProcess } from '../application-process.ts';
@@ -148,7 +147,7 @@ class Copies {
     this.#note(`${node.name} takes over`);
     node.turn = this.#owner.turn + 1;
     this.#owner = node;
-    await takeOver(node.kafka);
+    await node.broker.running.brokers[0]!.context.owner.takeOver(false);
     // The new owner gets no click, so it must claim the archive without one.
     const others = this.#nodes.filter((each) => each !== node);
     await this.#runTraffic(others, 4);
