@@ -22,6 +22,7 @@ const modules: Record<string, readonly string[]> = {
     'index.ts',
     'entry-points',
     'process', // startup and shutdown, which wire everything together
+    'undelete',
     'backup',
     'network',
     'collectors', // read the state of lower modules: consumer lag and state metrics

@@ -446,4 +446,14 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
       await import('./fetch-topic-keys.ts');
     return { request, response };
   },
+  21016: async () => {
+    const { alterDeletedTopicRequest: request, alterDeletedTopicResponse: response } =
+      await import('./alter-deleted-topic.ts');
+    return { request, response };
+  },
+  21017: async () => {
+    const { describeDeletedTopicsRequest: request, describeDeletedTopicsResponse: response } =
+      await import('./describe-deleted-topics.ts');
+    return { request, response };
+  },
 };

@@ -112,6 +112,8 @@ export const ApiKey = {
   UpdateJobs: 21010,
   TakeOver: 21011,
   FetchTopicKeys: 21015,
+  AlterDeletedTopic: 21016,
+  DescribeDeletedTopics: 21017,
 } as const;
 
 export type ApiName = keyof typeof ApiKey;
@@ -1080,6 +1082,24 @@ const API_LIST: readonly Api[] = [
   {
     key: 21015,
     name: 'FetchTopicKeys',
+    lowestVersion: 0,
+    highestVersion: 0,
+    flexibleFrom: 0,
+    listeners: ['broker'],
+    latestVersionUnstable: false,
+  },
+  {
+    key: 21016,
+    name: 'AlterDeletedTopic',
+    lowestVersion: 0,
+    highestVersion: 0,
+    flexibleFrom: 0,
+    listeners: ['broker'],
+    latestVersionUnstable: false,
+  },
+  {
+    key: 21017,
+    name: 'DescribeDeletedTopics',
     lowestVersion: 0,
     highestVersion: 0,
     flexibleFrom: 0,

@@ -116,4 +116,7 @@ export const INCREMENTAL_CODECS: Readonly<Record<number, () => Promise<Increment
   21010: async () => (await import('./incremental/update-jobs.ts')).updateJobsIncremental,
   21011: async () => (await import('./incremental/take-over.ts')).takeOverIncremental,
   21015: async () => (await import('./incremental/fetch-topic-keys.ts')).fetchTopicKeysIncremental,
+  21016: async () => (await import('./incremental/alter-deleted-topic.ts')).alterDeletedTopicIncremental,
+  21017: async () =>
+    (await import('./incremental/describe-deleted-topics.ts')).describeDeletedTopicsIncremental,
 };

@@ -166,6 +166,8 @@ const REQUESTS: Readonly<Record<string, RequestBuilder>> = {
   TakeOver: () => ({ dryRun: true }),
   DescribeMirrors: () => ({ includePartitions: true }),
   UpdateJobs: ({ topic }) => ({ topic }),
+  DescribeDeletedTopics: () => ({ name: null }),
+  AlterDeletedTopic: () => ({ name: 'purged', purge: true }),
   DescribeActivity: () => ({
     includeTopics: true,
     includeGroups: true,

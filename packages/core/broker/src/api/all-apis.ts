@@ -27,6 +27,7 @@ import {
   electLeaders,
   listPartitionReassignments,
 } from './admin/reassignments.ts';
+import { alterDeletedTopic, describeDeletedTopics } from './admin/deleted-topics.ts';
 import { createPartitions, createTopics, deleteTopics } from './admin/topics.ts';
 import { apiVersions } from './api-versions.ts';
 import { fetch } from './fetch/fetch.ts';
@@ -118,6 +119,8 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     deleteShareGroupOffsets,
     deleteShareGroupState,
     deleteTopics,
+    describeDeletedTopics,
+    alterDeletedTopic,
     describeAcls,
     describeActivity,
     updateJobs,

@@ -16,3 +16,4 @@ export { MetadataError, type MetadataStore } from '../metadata/metadata-store.ts
 export { createAcls } from '../security/acls/alter-acls.ts';
 export { alterClientQuotas } from '../security/quotas/alter-client-quotas.ts';
 export { allHavePassword, findCredentials } from '../security/scram-credentials.ts';
+export { planPurgeOfAll } from '../metadata/controller/deleted-topics.ts';

@@ -34,6 +34,7 @@ import type {
   TopicImage,
 } from './image.ts';
 import { unifiedName } from './topic-name.ts';
+import { type DeletedTopicImage, listAwaitingOutcome, type Undeletion } from './deleted-topic.ts';
 
 /** The length of `MetadataImage.deletedTopicIds` at most. */
 const MAX_DELETED_TOPIC_IDS = 10_000;
@@ -98,6 +99,8 @@ export class ImageDraft {
   #drill: DrillKind | null;
   readonly #deletedTopicIds: { readonly before: readonly string[]; readonly added: string[] };
   readonly #deletedTopicEpochs: DraftMap<string, number>;
+  readonly #deletedTopics: DraftMap<string, readonly DeletedTopicImage[]>;
+  readonly #undeletions: DraftMap<string, Undeletion>;
   /** Partition lists that this draft has copied. Only these may be modified in place. */
   readonly #copiedPartitions = new Map<string, PartitionImage[]>();
 
@@ -136,6 +139,8 @@ export class ImageDraft {
     this.#drill = image.drill;
     this.#deletedTopicIds = { before: image.deletedTopicIds, added: [] };
     this.#deletedTopicEpochs = new DraftMap(image.deletedTopicEpochs);
+    this.#deletedTopics = new DraftMap(image.deletedTopics);
+    this.#undeletions = new DraftMap(image.undeletions);
   }
 
   get version(): number {
@@ -170,10 +175,25 @@ export class ImageDraft {
           this.#configs.topic.writable().delete(change.name);
         }
         this.#mirroredTopics.update([[change.name, null]]);
+        this.#undeletions.update([[change.name, null]]);
         this.#deletedTopicIds.added.push(change.id);
         this.#rememberEpoch(change.name, topic.partitions);
         break;
       }
+      case 'deleted-topic-added':
+        assert(!this.#topicNamesById.current.has(change.topic.id), `topic id ${change.topic.id} is in use`);
+        this.#changeDeleted(change.topic.name, (topics) => [...topics, change.topic]);
+        break;
+      case 'deleted-topic-removed':
+        this.#changeDeleted(change.name, (topics) => topics.filter(({ id }) => id !== change.id));
+        break;
+      case 'transaction-ended':
+        this.#addOutcome(change);
+        break;
+      case 'undeletion-changed':
+        this.#requireTopic(change.name);
+        this.#undeletions.update([[change.name, change.undeletion]]);
+        break;
       case 'partitions-added':
         this.#writablePartitions(change.topic).push(...change.partitions);
         countPartitions(this.#partitionsByLeader, change.partitions, 1);
@@ -228,6 +248,10 @@ export class ImageDraft {
         break;
       case 'mirrors-changed':
         for (const [name] of change.topics ?? []) this.#requireTopic(name);
+        // A topic that becomes a copy follows its source, so its own undeletion ends.
+        for (const [name, mirrored] of change.topics ?? [])
+          if (mirrored !== null && this.#undeletions.current.get(name)?.step !== 'done')
+            this.#undeletions.update([[name, null]]);
         this.#mirrors.update(change.mirrors ?? []);
         this.#mirroredTopics.update(change.topics ?? []);
         this.#mirroredEntries.update(change.entries ?? []);
@@ -256,6 +280,22 @@ export class ImageDraft {
         assert.fail(`unknown kind of metadata change: ${String((change as { kind?: unknown }).kind)}`);
     }
     this.#version += 1;
+  }
+
+  #changeDeleted(name: string, change: (topics: readonly DeletedTopicImage[]) => DeletedTopicImage[]): void {
+    const topics = change(this.#deletedTopics.current.get(name) ?? []);
+    this.#deletedTopics.update([[name, topics.length === 0 ? null : topics]]);
+  }
+
+  #addOutcome({ name, producerId, committed }: Extract<MetadataChange, { kind: 'transaction-ended' }>): void {
+    const awaiting = listAwaitingOutcome({ deletedTopics: this.#deletedTopics.current }, name, producerId);
+    this.#changeDeleted(name, (topics) =>
+      topics.map((topic) =>
+        awaiting.includes(topic)
+          ? { ...topic, outcomes: { ...topic.outcomes, [producerId]: committed } }
+          : topic,
+      ),
+    );
   }
 
   #rememberEpoch(name: string, partitions: readonly PartitionImage[]): void {
@@ -302,6 +342,8 @@ export class ImageDraft {
       drill: this.#drill,
       deletedTopicIds: added.length === 0 ? before : before.concat(added).slice(-MAX_DELETED_TOPIC_IDS),
       deletedTopicEpochs: this.#deletedTopicEpochs.current,
+      deletedTopics: this.#deletedTopics.current,
+      undeletions: this.#undeletions.current,
     };
   }
 
@@ -488,5 +530,7 @@ export function emptyImage(): MetadataImage {
     drill: null,
     deletedTopicIds: [],
     deletedTopicEpochs: new Map(),
+    deletedTopics: new Map(),
+    undeletions: new Map(),
   };
 }

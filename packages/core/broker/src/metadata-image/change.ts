@@ -6,6 +6,7 @@ import type { Mirror, MirroredTopic } from '@moldau/protocol/mirror';
 import type { QuotaEntity } from './client-quota-entity.ts';
 import type { DelegationToken, Logouts, ScramCredential, StaticOverride } from './credentials.ts';
 import type { BrokerImage, DrillKind, PartitionImage, StandbyImage } from './image.ts';
+import type { DeletedTopicImage, Undeletion } from './deleted-topic.ts';
 
 export type ConfigResource = 'topic' | 'broker' | 'group' | 'client-metrics';
 
@@ -23,6 +24,18 @@ export type MetadataChange =
       readonly configs: Readonly<Record<string, string>>;
     }
   | { readonly kind: 'topic-deleted'; readonly name: string; readonly id: string }
+  /** Keeps the logs of a topic that is not live. It follows `topic-deleted` in the same proposal. */
+  | { readonly kind: 'deleted-topic-added'; readonly topic: DeletedTopicImage }
+  /** Purges the topic, unless the same proposal creates it again. */
+  | { readonly kind: 'deleted-topic-removed'; readonly name: string; readonly id: string }
+  /** Stores the outcome of a transaction in the deleted topics with this name that await it. */
+  | {
+      readonly kind: 'transaction-ended';
+      readonly name: string;
+      readonly producerId: number;
+      readonly committed: boolean;
+    }
+  | { readonly kind: 'undeletion-changed'; readonly name: string; readonly undeletion: Undeletion | null }
   | {
       readonly kind: 'partitions-added';
       readonly topic: string;

@@ -8,6 +8,7 @@ import type { AclBinding } from '@moldau/protocol/acls';
 import type { MirrorImage } from '@moldau/protocol/mirror';
 import type { QuotaEntity } from './client-quota-entity.ts';
 import type { DelegationToken, Logouts, ScramCredential, StaticOverride } from './credentials.ts';
+import type { DeletionsImage } from './deleted-topic.ts';
 
 export interface BrokerImage {
   readonly id: number;
@@ -78,7 +79,7 @@ export interface StandbyImage {
 /** Why a node is not the owner of its history. owner/drills.ts describes each kind. */
 export type DrillKind = 'restored' | 'copied' | 'replaced';
 
-export interface MetadataImage extends MirrorImage {
+export interface MetadataImage extends MirrorImage, DeletionsImage {
   readonly version: number;
   /** The cluster ID: 16 bytes as base64url. */
   readonly clusterId: string;

@@ -31,6 +31,7 @@ import type {
   StandbyImage,
   TopicImage,
 } from './image.ts';
+import type { DeletedTopicImage, Undeletion } from './deleted-topic.ts';
 
 type PartitionRow = [
   leader: number,
@@ -86,6 +87,8 @@ interface SnapshotDocument {
   readonly lastFailoverMs: number;
   readonly ownerEpoch?: number;
   readonly drill?: DrillKind | null;
+  readonly deletedTopics?: readonly (readonly [name: string, topics: readonly DeletedTopicImage[]])[];
+  readonly undeletions?: readonly (readonly [name: string, undeletion: Undeletion])[];
   readonly deletedTopicIds: readonly string[];
   readonly deletedTopicEpochs: readonly (readonly [name: string, leaderEpoch: number])[];
 }
@@ -143,6 +146,8 @@ function encodeDocument(image: MetadataImage): JsonFragments {
     lastFailoverMs: jsonValue(image.lastFailoverMs),
     ownerEpoch: jsonValue(image.ownerEpoch),
     drill: jsonValue(image.drill),
+    deletedTopics: jsonArray(image.deletedTopics.entries()),
+    undeletions: jsonArray(image.undeletions.entries()),
     deletedTopicIds: jsonValue(image.deletedTopicIds),
     deletedTopicEpochs: jsonArray(image.deletedTopicEpochs.entries()),
     clientQuotas: jsonArray(
@@ -200,6 +205,8 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
     lastFailoverMs: document.lastFailoverMs,
     ownerEpoch: document.ownerEpoch ?? 0,
     drill: document.drill ?? null,
+    deletedTopics: new Map(document.deletedTopics),
+    undeletions: new Map(document.undeletions),
     deletedTopicIds: document.deletedTopicIds,
     deletedTopicEpochs: new Map(document.deletedTopicEpochs),
     acls: new Map(document.acls.map((acl) => [aclKey(acl), acl])),

@@ -110,8 +110,14 @@ export class ImagePublisher {
 export function getChangedTopics(changes: readonly MetadataChange[]): ReadonlySet<string> {
   const topics = new Set<string>();
   for (const change of changes) {
-    if (change.kind === 'topic-created' || change.kind === 'topic-deleted') {
+    if (
+      change.kind === 'topic-created' ||
+      change.kind === 'topic-deleted' ||
+      change.kind === 'deleted-topic-removed'
+    ) {
       topics.add(change.name);
+    } else if (change.kind === 'deleted-topic-added') {
+      topics.add(change.topic.name);
     } else if (change.kind === 'partitions-added' || change.kind === 'partition-changed') {
       topics.add(change.topic);
     } else if (change.kind === 'configs-changed' && change.resource === 'topic') {

@@ -10,7 +10,8 @@
 //
 // Invariants:
 // - A partition is visible only after its log is open and recovered.
-// - A deleted topic's disk space is freed.
+// - A deleted topic's logs are closed before another topic with its name is opened.
+// - A purged topic's disk space is freed.
 // - A partition never has more than one open log.
 import { CooperativeScheduler, forEachConcurrent, KeyedMutex } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
@@ -25,6 +26,7 @@ import type { Preparer } from './batch-preparer.ts';
 import { FollowerPartitions } from './follower-partitions.ts';
 import { Partition } from './partition.ts';
 import type { ProducerMemory } from './producer-state-manager.ts';
+import { type DeletedTopicImage, findDeletedTopic, undeletionStep } from '../metadata-image/deleted-topic.ts';
 
 /**
  * Delay before retrying a topic whose partitions failed to open, close or be removed. Only the cluster engine
@@ -34,6 +36,8 @@ const RETRY_MS = 500;
 
 /** The local engine opens this many topics at a time at startup, which bounds their memory and open files. */
 const LOCAL_STARTUP_TOPICS = 8;
+
+const RETAINED_AT_ONCE = 1000;
 
 /** The delay between startup and opening the deferred partitions in the background. */
 const DEFERRED_DELAY_MS = 1000;
@@ -78,10 +82,14 @@ export class PartitionManager {
   readonly #options: PartitionManagerOptions;
   readonly #byId = new Map<string, Topic>();
   readonly #byName = new Map<string, Topic>();
-  /** The deleted topics whose logs are not all removed yet, by name. */
+  /** The deleted topics whose logs are not all removed or retained yet, by name. */
   readonly #deleted = new Map<string, Topic>();
+  /** The purged topics whose logs are not all removed yet, by name. */
+  readonly #purged = new Map<string, DeletedTopicImage[]>();
   /** Serializes the work on each topic, by topic name. */
   readonly #topicMutex = new KeyedMutex<string>();
+  /** Serializes the use and the removal of a deleted topic's logs, by topic ID. */
+  readonly #deletedMutex = new KeyedMutex<string>();
   /** The truncations that wait for their topic's turn, by topic name. */
   readonly #truncations = new Map<string, (() => Promise<void>)[]>();
   readonly #scheduler: CooperativeScheduler;
@@ -117,12 +125,18 @@ export class PartitionManager {
     const { metadata, logs, shared } = this.#options;
     const image = metadata.image;
     for (const id of await logs.listPartitions()) {
-      if (image.topicNamesById.get(id.topicId) !== id.topic) await logs.remove(id);
+      if (image.topicNamesById.get(id.topicId) === id.topic) continue;
+      if (findDeletedTopic(image, id.topic, id.topicId) === undefined) await logs.remove(id);
+      else if (!id.isDeleted) await this.#resumeDeletion(id);
     }
     this.#unsubscribe = metadata.subscribe((next, previous, topics) =>
       this.#onMetadataChange(next, previous, topics),
     );
     logs.onRecovered?.((id) => this.#onRecovered(id));
+    const interrupted = new Set(this.#deleted.keys());
+    // On a full disk, this fails until the topic is purged, which must not prevent the startup.
+    for (const name of interrupted) this.#scheduleReconcile(name);
+    await this.whenIdle();
     const getConfig = createTopicConfigLookup(image, this.#options.config);
     const reconcile = (name: string): Promise<void> =>
       this.#topicMutex
@@ -136,7 +150,7 @@ export class PartitionManager {
         });
     // The cluster engine opens concurrent logs with one query.
     await forEachConcurrent(
-      image.topics.keys(),
+      image.topics.keys().filter((name) => !interrupted.has(name)),
       shared ? image.topics.size : LOCAL_STARTUP_TOPICS,
       reconcile,
     );
@@ -153,10 +167,36 @@ export class PartitionManager {
    * leaders, so it is not returned even if the leadership has come back.
    */
   get(topicId: string, index: number): Partition | undefined {
+    const partition = this.getUndeleting(topicId, index);
+    const step = partition && undeletionStep(this.#options.metadata.image, partition.id.topic);
+    return step === 'merging' || step === 'regrouping' ? undefined : partition;
+  }
+
+  /** Like `get`, but also returns a partition that an undeletion has made unavailable. */
+  getUndeleting(topicId: string, index: number): Partition | undefined {
     const topic = this.#byId.get(topicId);
     if (topic?.deferred !== undefined) this.#openDeferred(topic, index);
     const partition = topic?.opened[index]?.partition;
     return partition?.closed === false ? partition : undefined;
+  }
+
+  /** Opens a partition of a deleted topic while `use` runs. Neither retention nor compaction applies. */
+  withDeleted<Result>(
+    { name, id: topicId, leaderEpochs }: DeletedTopicImage,
+    index: number,
+    use: (partition: Partition) => Promise<Result>,
+  ): Promise<Result> {
+    const id: PartitionId = { topic: name, topicId, partition: index, isDeleted: true };
+    const { logs } = this.#options;
+    return this.#deletedMutex.run(topicId, async () => {
+      const partition = await this.#openDeleted(id, leaderEpochs[index]!);
+      try {
+        if (partition.log.offlineError !== undefined) throw partition.log.offlineError;
+        return await use(partition);
+      } finally {
+        await logs.retain(id);
+      }
+    });
   }
 
   /** Returns why the partition is offline, if it is. Unlike `get`, it does not open a deferred partition. */
@@ -275,6 +315,22 @@ export class PartitionManager {
       );
   }
 
+  async #openDeleted(id: PartitionId, leaderEpoch: number): Promise<Partition> {
+    const { logs, metadata, clock } = this.#options;
+    const config = getTopicConfig(metadata.image, this.#options.config, id.topic);
+    const partition = new Partition(id, config, clock);
+    const logConfig = { ...config.log, deletes: false, compacts: false };
+    partition.attach(await logs.open(id, logConfig, partition, leaderEpoch));
+    return partition;
+  }
+
+  /** The log is opened, because its last batches and its producer state can be only in the write-ahead log. */
+  async #resumeDeletion(id: PartitionId): Promise<void> {
+    const topic = this.#deleted.get(id.topic) ?? this.#addTopic(id.topicId, id.topic);
+    this.#deleted.set(id.topic, topic);
+    topic.opened[id.partition] = { partition: await this.#openDeleted(id, 0), leaderEpoch: 0 };
+  }
+
   #addTopic(id: string, name: string): Topic {
     const topic = { id, name, opened: [], traffic: new TopicTraffic(), deferred: undefined };
     this.#byName.set(name, topic);
@@ -308,7 +364,9 @@ export class PartitionManager {
     for (const name of changed) {
       const topic = image.topics.get(name);
       const before = previous.topics.get(name);
-      if (topic === before) continue;
+      const purged = previous.deletedTopics.get(name)?.filter((each) => !isStored(image, each)) ?? [];
+      if (purged.length > 0) this.#purged.set(name, [...(this.#purged.get(name) ?? []), ...purged]);
+      else if (topic === before) continue;
       this.#closeMoved(topic, before);
       this.#scheduleReconcile(name);
     }
@@ -359,7 +417,11 @@ export class PartitionManager {
       'failed to apply a topic change to the partition logs',
     );
     // A local log that is not removed would keep the write-ahead log from being reused.
-    const isRetried = shared !== undefined || this.#deleted.has(name);
+    const isRetried =
+      shared !== undefined ||
+      this.#deleted.has(name) ||
+      this.#purged.has(name) ||
+      undeletionStep(this.#options.metadata.image, name) === 'merging';
     if (!isRetried || this.#closed || this.#retryTimers.has(name)) return;
     const retry = (): void => {
       this.#retryTimers.delete(name);
@@ -373,7 +435,9 @@ export class PartitionManager {
     const image = this.#options.metadata.image;
     const topic = image.topics.get(name);
     const before = this.#deleted.get(name) ?? this.#byName.get(name);
-    if (before !== undefined && before.id !== topic?.id) await this.#remove(before);
+    if (before !== undefined && (before.id !== topic?.id || this.#deleted.has(name)))
+      await this.#remove(before);
+    while (this.#purged.has(name)) await this.#purge(this.#purged.get(name)![0]!);
     if (topic === undefined) return;
     const local = this.#byName.get(name) ?? this.#addTopic(topic.id, name);
     const outdated = topic.partitions.flatMap((partition, index) => {
@@ -435,16 +499,35 @@ export class PartitionManager {
   }
 
   async #remove(topic: Topic): Promise<void> {
+    const { logs, metadata } = this.#options;
+    const isRetained = isStored(metadata.image, topic);
+    if (isRetained) for (const index of topic.deferred?.indexes ?? []) this.#openDeferred(topic, index);
     this.#byId.delete(topic.id);
     this.#byName.delete(topic.name);
     this.#deleted.set(topic.name, topic);
-    for (const [index, entry] of topic.opened.entries()) {
-      entry?.partition.close();
-      await this.#options.logs.remove({ topic: topic.name, topicId: topic.id, partition: index });
-      entry?.partition.releaseProducers();
-      topic.opened[index] = undefined;
-    }
+    for (const entry of topic.opened) entry?.partition.close();
+    // Retained logs are closed together, so that they share their checkpoints.
+    await forEachConcurrent(
+      topic.opened.entries(),
+      isRetained ? RETAINED_AT_ONCE : 1,
+      async ([index, entry]) => {
+        const id = { topic: topic.name, topicId: topic.id, partition: index };
+        await (isRetained ? logs.retain(id) : logs.remove(id));
+        entry?.partition.releaseProducers();
+        topic.opened[index] = undefined;
+      },
+    );
     this.#deleted.delete(topic.name);
+  }
+
+  async #purge({ name, id: topicId, leaderEpochs }: DeletedTopicImage): Promise<void> {
+    await this.#deletedMutex.run(topicId, async () => {
+      for (const partition of leaderEpochs.keys())
+        await this.#options.logs.remove({ topic: name, topicId, partition, isDeleted: true });
+    });
+    const remaining = this.#purged.get(name)!;
+    remaining.shift();
+    if (remaining.length === 0) this.#purged.delete(name);
   }
 
   #configure(image: MetadataImage, name: string, getConfig: (topic: string) => TopicConfig): void {
@@ -466,6 +549,9 @@ export class PartitionManager {
     });
   }
 }
+
+const isStored = (image: MetadataImage, { name, id }: Pick<Topic, 'name' | 'id'>): boolean =>
+  image.topicNamesById.has(id) || findDeletedTopic(image, name, id) !== undefined;
 
 const isUnreadable = (error: unknown): boolean =>
   error instanceof LogError && (error.code === 'IO' || error.code === 'CORRUPT');

@@ -32,6 +32,7 @@ import { ShareRateLimits } from '../share/share-rate-limits.ts';
 import { type ShareSession, ShareSessionCache } from '../share/share-session-cache.ts';
 import { createPacer } from '../share/state-call-pacer.ts';
 import { RemoteShareStateStore } from '../share/share-state-store.ts';
+import { isDeletedTopic } from '../metadata-image/deleted-topic.ts';
 
 const PRODUCE = { request: produceRequest, response: produceResponse };
 const ALL_REPLICAS = -1;
@@ -96,6 +97,7 @@ export function createShareServices(
         if (!wasOpen && !sessions.hasGroup(id.groupId)) partitions.closePartition(id);
       }
     },
+    store,
     persister: {
       initializeState: (initialState) => pace(() => store.initializeState(initialState)),
       deleteState: (id) => pace(() => store.deleteState(id)),
@@ -114,7 +116,8 @@ export function createShareServices(
       partitions: statePartitionCount,
       hasPartition: (topicId, partition) => {
         const name = metadata.image.topicNamesById.get(topicId);
-        return name !== undefined && metadata.image.topics.get(name)?.partitions[partition] !== undefined;
+        if (name === undefined) return isDeletedTopic(metadata.image, topicId);
+        return metadata.image.topics.get(name)?.partitions[partition] !== undefined;
       },
       onError: (error) =>
         logger.error(

@@ -74,6 +74,8 @@ import { ProcessHealth } from './process-health.ts';
 import { type HostedScheduler, SchedulerHost } from './scheduler-host.ts';
 import { StepDown } from './step-down.ts';
 import type { OpenStorage, Storage } from './storage.ts';
+import { DeletedTopicPurger } from '../undelete/deleted-topic-purger.ts';
+import { Undeleter } from '../undelete/undeleter.ts';
 
 /** The maximum total size of the unused buffers that the Produce buffer pool retains. */
 const MAX_IDLE_BUFFER_BYTES = 16 * 1024 * 1024;
@@ -282,6 +284,8 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     cleanup.push(async () => placement.close());
     for (const broker of brokers) broker.open();
     const contexts = brokers.map(({ context }) => context);
+    for (const service of [new Undeleter(contexts), new DeletedTopicPurger(shared)])
+      cleanup.push(async () => service.close());
     const stateMetrics = new StateMetrics(contexts, brokers[0]!.monitoringPeers);
     const unregisterStateMetrics = metrics.register((out) => stateMetrics.collect(out));
     cleanup.push(async () => {

@@ -16,13 +16,14 @@ import type { MetadataImage } from '../metadata-image/image.ts';
 import { GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC } from '../config/internal-topics.ts';
 import { ProducerIdManager } from '../metadata/controller/producer-ids.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
+import { listAwaitingOutcome } from '../metadata-image/deleted-topic.ts';
 
 const WRITE_MARKERS = { request: writeTxnMarkersRequest, response: writeTxnMarkersResponse };
 const ADD_PARTITIONS = { request: addPartitionsToTxnRequest, response: addPartitionsToTxnResponse };
 
 /** @param groupPartition returns the index of the `__consumer_offsets` partition that stores a group */
 export function createTransactionCoordinator(
-  { clock, random, staticConfig: config, metadata, peers, logger }: BaseBrokerContext,
+  { brokerId: ownId, clock, random, staticConfig: config, metadata, peers, logger }: BaseBrokerContext,
   groupPartition: (groupId: string) => number,
 ): TransactionCoordinator {
   return new TransactionCoordinator({
@@ -40,7 +41,13 @@ export function createTransactionCoordinator(
       }),
     },
     producerIds: new ProducerIdManager(metadata),
-    findLeader: (topic, partition) => findMarkerLeader(metadata.image, topic, partition),
+    findLeader: (topic, partition, producerId) => {
+      const leader = findMarkerLeader(metadata.image, topic, partition);
+      // Any broker can store the outcome for a deleted topic.
+      const isAwaited =
+        leader.kind === 'gone' && listAwaitingOutcome(metadata.image, topic, producerId).length > 0;
+      return isAwaited ? { kind: 'leader', brokerId: ownId } : leader;
+    },
     writeTxnMarkers: (brokerId, request) => peers.send(brokerId, WRITE_MARKERS, request),
     onMarkerDelay: (delay) =>
       logger.warn(

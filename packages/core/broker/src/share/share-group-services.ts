@@ -9,9 +9,11 @@ import type { LeaderPartition, SharePartitionManager } from './share-partition-m
 import type { SharePartition } from './share-partition.ts';
 import type { ShareRateLimits } from './share-rate-limits.ts';
 import type { ShareSessionCache } from './share-session-cache.ts';
+import type { ShareStateStore } from './share-state-store.ts';
 
 /** The share group (KIP-932) components that API handlers use. */
 export interface ShareGroupServices {
+  readonly store: ShareStateStore;
   /** Persists share partition state for the partition leaders. */
   readonly coordinator: ShareCoordinator;
   /** The share partitions that this broker leads. */

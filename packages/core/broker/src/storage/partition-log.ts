@@ -26,6 +26,8 @@ export interface PartitionId {
   /** 16 bytes as base64url. */
   readonly topicId: string;
   readonly partition: number;
+  /** Set for a deleted topic that can be undeleted. Its name can belong to another topic. */
+  readonly isDeleted?: true;
 }
 
 /** A record batch that is ready to be stored unchanged. */
@@ -331,6 +333,11 @@ export interface LogStore {
   openNow?(id: PartitionId, config: LogConfig, observer: LogObserver): PartitionLog | undefined;
   /** Closes the log if it is open and frees its disk space. */
   remove(id: PartitionId): Promise<void>;
+  /**
+   * Closes the open log of a deleted topic, and frees its name but keeps its data. The log can then be opened
+   * with `isDeleted`, or without it to take the name again.
+   */
+  retain(id: PartitionId): Promise<void>;
   /**
    * Makes the local engine retry the partitions whose files are inaccessible. It calls `listener` when it has
    * recovered a partition and closed its offline log. The listener must open the partition again.

@@ -375,7 +375,9 @@ class Adoption {
     const { logs } = this.#target!;
     // Partitions without a topic are leftovers of an interrupted adoption or topic deletion.
     const kept = [...recovered.partitions.values()].filter(
-      ({ id }) => image.topicNamesById.get(id.topicId) === id.topic,
+      ({ id }) =>
+        image.topicNamesById.get(id.topicId) === id.topic ||
+        image.deletedTopics.get(id.topic)?.some((deleted) => deleted.id === id.topicId),
     );
     const names = new Set(kept.map(({ id }) => partitionDirectoryName(id)));
     for (const { id } of recovered.partitions.values()) {

@@ -46,6 +46,7 @@ import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { type Guard, splitByAccess, TOPIC_DENIAL } from '../guard.ts';
 import { propose, proposeOnPrimary } from '../propose.ts';
 import { canCreateScheduleTopic } from '../schedule-topic-creation.ts';
+import { deletedTopicRetentionMs } from './deleted-topics.ts';
 
 /** From this version, clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599). */
 const CREATE_TOPICS_STRICT_QUOTA_VERSION = 6;
@@ -249,7 +250,7 @@ const deleteTopicsGuard: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (acl
   };
 };
 
-/** Deletes topics by name or, from v6, by ID. The disk space is freed before the response is sent. */
+/** Deletes topics by name or, from v6, by ID. On a full disk, the space is freed before the response. */
 export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>({
   request: deleteTopicsRequest,
   response: deleteTopicsResponse,
@@ -288,8 +289,9 @@ export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>
       context,
       context.apiVersion >= DELETE_TOPICS_STRICT_QUOTA_VERSION,
     );
+    const retainedFromMs = deletedTopicRetentionMs(broker) > 0 ? broker.clock.now() : undefined;
     const { result, failure } = await propose(broker, (image) =>
-      decideDeleteTopics(image, requested, { config, quota }),
+      decideDeleteTopics(image, requested, { config, quota, retainedFromMs }),
     );
     if (quota !== undefined) context.throttle(quota.throttleMs);
     const results = result ?? requested.map((topic) => ({ ...topic, ...failure }));

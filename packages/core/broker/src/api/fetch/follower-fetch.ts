@@ -9,6 +9,7 @@ import type { MetadataImage, PartitionImage } from '../../metadata-image/image.t
 import { getTopicConfig } from '../../config/topic-config.ts';
 import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
 import type { BrokerContext } from '../context.ts';
+import { undeletionStep } from '../../metadata-image/deleted-topic.ts';
 
 /** Returns the broker that a client in `rack` should read from instead of this one, or -1. */
 export function findPreferredReadReplica(
@@ -36,6 +37,8 @@ export function findReadablePartition(
 ): LeaderLookup {
   const resolved = findLeaderPartition(broker, topic, index);
   const { partitions, metadata, brokerId } = broker;
+  if (undeletionStep(metadata.image, topic) !== 'done')
+    return { ...resolved, error: ErrorCode.NOT_LEADER_OR_FOLLOWER, partition: undefined, image: undefined };
   const isSameRack = rack !== '' && metadata.image.brokers.get(brokerId)?.rack === rack;
   if (resolved.error !== ErrorCode.NOT_LEADER_OR_FOLLOWER || !partitions.supportsFollowerFetch || !isSameRack)
     return resolved;

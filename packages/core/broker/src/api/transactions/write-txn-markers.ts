@@ -24,6 +24,8 @@ import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import { defineApi } from '../define-api.ts';
 import { findLeaderPartition } from '../leader-partition.ts';
 import type { BrokerContext } from '../context.ts';
+import { listAwaitingOutcome } from '../../metadata-image/deleted-topic.ts';
+import { propose } from '../propose.ts';
 
 export const writeTxnMarkers = defineApi<WriteTxnMarkersRequest, WriteTxnMarkersResponse>({
   request: writeTxnMarkersRequest,
@@ -94,6 +96,7 @@ async function writeMarker(
     transactionVersion: requested.transactionVersion,
   };
   const topics = requested.topics.map(async ({ name, partitionIndexes }) => {
+    if (isOutcomeAwaited(broker, name, marker)) await storeOutcome(broker, name, marker);
     const partitions = partitionIndexes.map(async (partitionIndex) => {
       const errorCode = broker.metadata.image.mirroredTopics.has(name)
         ? mirroredError
@@ -105,12 +108,26 @@ async function writeMarker(
   return newWritableTxnMarkerResult({ producerId: requested.producerId, topics: await Promise.all(topics) });
 }
 
+const isOutcomeAwaited = ({ metadata }: BrokerContext, name: string, { producerId }: TransactionMarker) =>
+  listAwaitingOutcome(metadata.image, name, producerId).length > 0;
+
+/** The logs of a deleted topic are closed, so an undeletion writes the marker. */
+async function storeOutcome(
+  broker: BrokerContext,
+  name: string,
+  { producerId, committed }: TransactionMarker,
+): Promise<void> {
+  const change = { kind: 'transaction-ended', name, producerId, committed } as const;
+  await propose(broker, () => ({ changes: [change], response: undefined }));
+}
+
 function appendMarker(
   broker: BrokerContext,
   topic: string,
   index: number,
   marker: TransactionMarker,
 ): Promise<ErrorCode> {
+  if (isOutcomeAwaited(broker, topic, marker)) return Promise.resolve(ErrorCode.NOT_LEADER_OR_FOLLOWER);
   const resolved = findLeaderPartition(broker, topic, index);
   if (resolved.partition === undefined) return Promise.resolve(toMarkerError(resolved.error));
   if (topic === GROUP_METADATA_TOPIC)

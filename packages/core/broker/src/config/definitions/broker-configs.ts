@@ -20,6 +20,10 @@ export const GENERAL_CONFIGS = {
   deleteTopicEnable: boolean('delete.topic.enable', true, {
     doc: 'Whether DeleteTopics requests are allowed.',
   }),
+  deletedTopicRetentionMs: long('moldau.deleted.topic.retention.ms', 86_400_000, {
+    valid: '[0,...]',
+    doc: 'How long a deleted topic can be undeleted. A nearly full disk ends this time early. 0 purges at once.',
+  }),
   numPartitions: int('num.partitions', 1, {
     valid: '[1,...]',
     doc: 'The number of partitions of topics that are created without a partition count.',

@@ -85,7 +85,7 @@ export function deleteGroups(
       consumerOrStreamsGroup === undefined ? classicGroup?.state !== 'Empty' : !consumerOrStreamsGroup.isEmpty
     )
       return 'NON_EMPTY_GROUP';
-    for (const [topic, partitions] of state.offsets.forGroup(groupId)) {
+    for (const [topic, partitions] of state.offsets.withRetained(groupId)) {
       for (const [partition] of partitions) records.push(offsetTombstone(groupId, topic, partition));
     }
     for (const { topic, partition } of state.pendingOffsets.forGroup(groupId)) {

@@ -105,6 +105,7 @@ import {
 } from './streams/streams-requests.ts';
 import type { TopicCatalog } from './topic-catalog.ts';
 import { handleListTopicReaders } from './topic-readers.ts';
+import { GroupUndeletions } from './group-undeletions.ts';
 
 export type { ClientContext } from './classic/classic-requests.ts';
 export type { TopicCatalog } from './topic-catalog.ts';
@@ -121,6 +122,7 @@ export interface GroupCoordinatorOptions extends GroupShardsOptions {
  * in the response. A rejected promise indicates a bug.
  */
 export class GroupCoordinator {
+  readonly undeletions: GroupUndeletions;
   readonly #shards: GroupShards;
   readonly #topics: TopicCatalog;
   readonly #regexResolver: RegexResolver;
@@ -130,6 +132,7 @@ export class GroupCoordinator {
 
   constructor(options: GroupCoordinatorOptions) {
     this.#shards = new GroupShards(options);
+    this.undeletions = new GroupUndeletions(this.#shards);
     this.#topics = options.topics;
     this.#regexResolver = new RegexResolver(options.topics, options.clock);
     this.#verifier = options.verifier;

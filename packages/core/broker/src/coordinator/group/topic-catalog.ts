@@ -2,6 +2,7 @@
 import { ErrorCode, type ErrorName, PRODUCER_ID_RANGE } from '@moldau/protocol';
 import type { MetadataImage, TopicImage } from '../../metadata-image/image.ts';
 import { topicHash } from './topic-hash.ts';
+import { isDeletedTopic, undeletionStep } from '../../metadata-image/deleted-topic.ts';
 
 /** The topic metadata that the group coordinator needs. */
 export interface TopicCatalog {
@@ -11,6 +12,10 @@ export interface TopicCatalog {
   mirroredSinceMs?(name: string): number | undefined;
   /** Returns true while a failover returns the topic to a consistent point. */
   isRewinding?(name: string): boolean;
+  /** Returns true for a deleted topic that can still be undeleted. */
+  isDeleted?(id: string): boolean;
+  /** Returns true while an undeletion changes the meaning of the topic's offsets. */
+  isRegrouping?(name: string): boolean;
   /** True since the cluster's first mirror. The running clients of a source can arrive at any later time. */
   readonly hasHadMirror?: boolean;
   /** Returns the name for a topic ID (base64url), or undefined if the topic does not exist. */
@@ -133,6 +138,15 @@ export class ImageTopicCatalog implements TopicCatalog {
 
   isRewinding(name: string): boolean {
     return this.#image().mirroredTopics.get(name)?.failover?.step === 'rewinding';
+  }
+
+  isDeleted(id: string): boolean {
+    return isDeletedTopic(this.#image(), id);
+  }
+
+  isRegrouping(name: string): boolean {
+    const step = undeletionStep(this.#image(), name);
+    return step !== 'done' && step !== 'draining';
   }
 
   get hasHadMirror(): boolean {

@@ -42,7 +42,8 @@ export async function handleListTopicReaders(
 function listReaders(state: GroupMetadataManager, topics: ReadonlySet<string>): Readers {
   const readers: Readers = { shareGroups: [], consumers: [] };
   for (const { groupId, initialized } of state.shareGroups.values())
-    for (const { name } of initialized.values()) readers.shareGroups.push({ groupId, topic: name });
+    for (const [id, { name }] of initialized)
+      if (state.topics.isDeleted?.(id) !== true) readers.shareGroups.push({ groupId, topic: name });
   if (topics.size === 0) return readers;
   for (const group of summarizeGroups(state)) {
     const subscribed = group.members > 0 ? group.uncommittedTopics() : [];

@@ -19,6 +19,7 @@ import { applyChanges } from '../../metadata-image/apply-change.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage, TopicImage } from '../../metadata-image/image.ts';
 import { addPartitions, createTopics } from './topics.ts';
+import { isDeletedTopic } from '../../metadata-image/deleted-topic.ts';
 
 /** How far the leader epochs of a copy are set above the source's, so that they seldom have to change. */
 export const EPOCH_MARGIN = 10_000;
@@ -173,7 +174,10 @@ class FollowPlan {
     if (created?.kind !== 'topic-created') return response[0]!.errorMessage ?? 'The topic cannot be created.';
     const { topicNamesById, deletedTopicIds } = this.#image;
     const isUsable =
-      !isZeroUuid(uuidFromString(id)) && !topicNamesById.has(id) && !deletedTopicIds.includes(id);
+      !isZeroUuid(uuidFromString(id)) &&
+      !topicNamesById.has(id) &&
+      !deletedTopicIds.includes(id) &&
+      !isDeletedTopic(this.#image, id);
     const partitions = created.partitions.map((state, index) => ({
       ...state,
       leaderEpoch: Math.max(leaderEpochs[index]!, 0) + EPOCH_MARGIN,

@@ -26,6 +26,7 @@ import { describeCopyDeletion, findMirroredTopicError } from '../../metadata-ima
 import { unifiedName, validateTopicName } from '../../metadata-image/topic-name.ts';
 import { PartitionLimits } from './partition-limits.ts';
 import { newPartition, ReplicaPlacer, validateManualAssignment } from './replica-placement.ts';
+import { toDeletedTopic } from './deleted-topics.ts';
 
 /** One topic of the request. */
 export interface TopicToCreate {
@@ -460,6 +461,11 @@ export interface TopicToDelete {
   readonly topicId: string | null;
 }
 
+interface DeleteTopicsContext extends Pick<CreateTopicsContext, 'config' | 'quota'> {
+  /** The current time, if the topics can be undeleted. Otherwise they are purged. */
+  readonly retainedFromMs?: number | undefined;
+}
+
 export interface DeletedTopic extends Outcome {
   readonly name: string | null;
   readonly topicId: string | null;
@@ -475,10 +481,15 @@ export interface DeletedTopic extends Outcome {
 export function deleteTopics(
   image: MetadataImage,
   topics: readonly TopicToDelete[],
-  { config, quota }: { readonly config: BrokerConfig; readonly quota?: MutationQuota | undefined },
+  { config, quota, retainedFromMs }: DeleteTopicsContext,
 ): { readonly changes: readonly MetadataChange[]; readonly response: readonly DeletedTopic[] } {
   quota?.begin();
   const changes: MetadataChange[] = [];
+  const remove = (topic: TopicImage): void => {
+    changes.push({ kind: 'topic-deleted', name: topic.name, id: topic.id });
+    if (retainedFromMs !== undefined)
+      changes.push({ kind: 'deleted-topic-added', topic: toDeletedTopic(image, topic, retainedFromMs) });
+  };
   const occurrences = new Map<string, number>();
   for (const topic of topics) {
     const found = findTopic(image, topic);
@@ -524,7 +535,7 @@ export function deleteTopics(
     if (quotaError !== undefined) {
       return { ...named, ...quotaError };
     }
-    changes.push({ kind: 'topic-deleted', name: topic.name, id: topic.id });
+    remove(topic);
     return { ...named, ...SUCCESS };
   });
   // Scheduled records are data of their target, and must not reach a later topic with its name.
@@ -533,8 +544,7 @@ export function deleteTopics(
   );
   for (const name of deleted) {
     const schedules = image.topics.get(scheduleTopicOf(name));
-    if (schedules !== undefined && !deleted.has(schedules.name))
-      changes.push({ kind: 'topic-deleted', name: schedules.name, id: schedules.id });
+    if (schedules !== undefined && !deleted.has(schedules.name)) remove(schedules);
   }
   return { changes, response };
 }

@@ -17,8 +17,9 @@
 // - A partition row has the same leader epoch as the metadata image.
 // - Deleting a partition raises its leader epoch, which fences its last leader.
 import { InternalLimit } from '@moldau/primitives';
+import { MAX_INT32 } from '@moldau/protocol';
 import type { Queries, Statement } from '../../storage/postgres/database.ts';
-import type { MetadataImage, TopicImage } from '../../metadata-image/image.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 
 export interface PartitionRows {
   readonly added: readonly PartitionRow[];
@@ -204,30 +205,34 @@ export function diffPartitionRows(
 ): PartitionRows {
   const rows = { added: [] as PartitionRow[], raised: [] as PartitionRow[], deleted: [] as PartitionRow[] };
   for (const name of topics) {
-    const oldTopic = before.topics.get(name);
-    const newTopic = next.topics.get(name);
-    const isSameTopic = oldTopic?.id === newTopic?.id;
-    if (oldTopic !== undefined && !isSameTopic) addAll(rows.deleted, oldTopic, 0, 1);
-    if (newTopic !== undefined)
-      addAll(rows.added, newTopic, isSameTopic ? (oldTopic as TopicImage).partitions.length : 0, 0);
-    if (oldTopic !== undefined && newTopic !== undefined && isSameTopic)
-      addRaised(rows.raised, oldTopic, newTopic);
+    const oldTopics = listStoredEpochs(before, name);
+    const newTopics = listStoredEpochs(next, name);
+    for (const [topicId, epochs] of oldTopics) {
+      if (newTopics.has(topicId)) continue;
+      for (const [partition, epoch] of epochs.entries())
+        rows.deleted.push({ topicId, partition, epoch: Math.min(epoch + 1, MAX_INT32) });
+    }
+    for (const [topicId, epochs] of newTopics) {
+      for (const [partition, epoch] of epochs.entries()) {
+        const oldEpoch = oldTopics.get(topicId)?.[partition];
+        if (epoch !== oldEpoch)
+          rows[oldEpoch === undefined ? 'added' : 'raised'].push({ topicId, partition, epoch });
+      }
+    }
   }
   return rows;
 }
 
-function addAll(rows: PartitionRow[], topic: TopicImage, from: number, epochIncrement: 0 | 1): void {
-  for (let partition = from; partition < topic.partitions.length; partition++) {
-    const epoch = (topic.partitions[partition]?.leaderEpoch ?? 0) + epochIncrement;
-    rows.push({ topicId: topic.id, partition, epoch });
-  }
-}
-
-function addRaised(rows: PartitionRow[], oldTopic: TopicImage, newTopic: TopicImage): void {
-  for (const [partition, { leaderEpoch }] of oldTopic.partitions.entries()) {
-    const epoch = newTopic.partitions[partition]?.leaderEpoch ?? leaderEpoch;
-    if (epoch !== leaderEpoch) rows.push({ topicId: newTopic.id, partition, epoch });
-  }
+/** Returns the leader epochs by topic id. The rows of a deleted topic stay until it is purged. */
+function listStoredEpochs(image: MetadataImage, name: string): Map<string, readonly number[]> {
+  const epochs = new Map(image.deletedTopics.get(name)?.map(({ id, leaderEpochs }) => [id, leaderEpochs]));
+  const live = image.topics.get(name);
+  if (live !== undefined)
+    epochs.set(
+      live.id,
+      live.partitions.map(({ leaderEpoch }) => leaderEpoch),
+    );
+  return epochs;
 }
 
 export const CHAIN_START: ChainPosition = { version: 0, id: '' };

@@ -284,6 +284,10 @@ export class ClusterLogStore implements SharedLogStore {
     return this.release(id);
   }
 
+  retain(id: PartitionId): Promise<void> {
+    return this.release(id);
+  }
+
   /**
    * Always returns an empty list. The caller uses this method only to find and remove leftover logs of
    * deleted partitions. In this engine, the garbage collector removes those logs.

@@ -37,7 +37,12 @@ import type { LogContext } from './log-context.ts';
 import { isCorruption, runUnlessInaccessible } from './partition/corruption.ts';
 import { LocalPartitionLog } from './partition/local-partition-log.ts';
 import { LogTruncator } from './partition/log-truncator.ts';
-import { partitionDirectoryName, removedDirectoryName } from './partition/partition-files.ts';
+import {
+  partitionDirectoryName,
+  removedDirectoryName,
+  withDeletedFlag,
+} from './partition/partition-files.ts';
+import { moveDirectory } from './partition/move-directory.ts';
 import { removePartitionDirectory } from './partition/remove-directory.ts';
 import { isSelfContained, replayInto, restoreFromCheckpoint } from './partition/replay.ts';
 import { PartitionRecovery } from './partition-recovery.ts';
@@ -260,6 +265,7 @@ export class LocalLogStore implements LogStore {
     if (this.#open.has(key))
       throw new LogError('FAILED', `The log ${partitionDirectoryName(id)} is already open.`);
     await this.#names.register(id, () => this.#removeStaleTopicPartitions(id));
+    await this.#move(id);
     const checkpoint = this.#stored.get(key) ?? emptyCheckpoint(id);
     const log = new LocalPartitionLog(this.#context, this.#nextWalNumber++, checkpoint, config);
     if (log.offlineError !== undefined) {
@@ -318,6 +324,7 @@ export class LocalLogStore implements LogStore {
   #canOpenNow(id: PartitionId, key: string): boolean {
     if (this.#closing !== undefined || this.#diskState.failed || this.#open.has(key)) return false;
     const checkpoint = this.#stored.get(key);
+    if (checkpoint?.id.isDeleted) return false;
     return this.#names.isFree(id) && (checkpoint === undefined || isSelfContained(checkpoint));
   }
 
@@ -366,6 +373,41 @@ export class LocalLogStore implements LogStore {
     await this.#truncator.truncate(log, offset, onClosing);
   }
 
+  async retain(id: PartitionId): Promise<void> {
+    this.#throwIfClosed();
+    const log = this.#open.get(partitionIdKey(id));
+    if (log?.isInaccessible === true) await this.#recovery.exclude(() => this.#closeDurably(log));
+    else if (log !== undefined) await this.#closeDurably(log);
+    await this.#move(withDeletedFlag(id, true));
+    this.#names.unregister(id);
+  }
+
+  /** Afterwards, the log needs no frame of the WAL that its entry does not list. */
+  async #closeDurably(log: LocalPartitionLog): Promise<void> {
+    const key = partitionIdKey(log.id);
+    if (this.#open.get(key) !== log) return;
+    log.close();
+    this.#removing.add(log);
+    await this.#drain(log, new LogError('CLOSED', `The topic of ${log.name} was deleted.`));
+    await log.state.compaction.run(async () => {});
+    const hasEntry = log.hasReservedEntry || log.dirtyFrom !== 0;
+    if (log.dirtyFrom !== 0 || (hasEntry && !log.id.isDeleted)) await this.#checkpointer.awaitCheckpoint(log);
+    await log.detach();
+    log.state.dirtyFrom = 0;
+    log.release();
+    this.#open.delete(key);
+    if (hasEntry) this.#stored.set(key, log.state.checkpoint);
+  }
+
+  async #move(id: PartitionId): Promise<void> {
+    const entry = this.#stored.get(partitionIdKey(id));
+    if (entry === undefined || entry.id.isDeleted === id.isDeleted) return;
+    await moveDirectory(this.#reserve.controlDisk, this.#options.directory, id).catch((error: unknown) => {
+      throw this.#diskState.writeFailed(error);
+    });
+    this.#stored.set(partitionIdKey(id), { ...entry, id });
+  }
+
   remove(id: PartitionId): Promise<void> {
     const isInaccessible = this.#open.get(partitionIdKey(id))?.isInaccessible === true;
     return isInaccessible ? this.#recovery.exclude(() => this.#remove(id)) : this.#remove(id);
@@ -374,6 +416,7 @@ export class LocalLogStore implements LogStore {
   async #remove(id: PartitionId): Promise<void> {
     this.#throwIfClosed();
     const key = partitionIdKey(id);
+    if (id.isDeleted && !this.#open.has(key) && !this.#stored.has(key)) return;
     const log =
       this.#open.get(key) ??
       new LocalPartitionLog(
@@ -388,7 +431,7 @@ export class LocalLogStore implements LogStore {
       await this.#drain(log, new LogError('CLOSED', `The log ${log.state.directory} was removed.`));
       await log.detach();
       log.release();
-      await removePartitionDirectory(this.#reserve.controlDisk, this.#options.directory, id);
+      await removePartitionDirectory(this.#reserve.controlDisk, this.#options.directory, log.id);
     } catch (error) {
       // The directory can still exist. Checkpoints must keep its entry, so that the next startup removes it.
       const reason = this.#diskState.writeFailed(error);
@@ -581,7 +624,8 @@ export class LocalLogStore implements LogStore {
 
   async #removeStaleTopicPartitions({ topic, topicId }: PartitionId): Promise<void> {
     const ids = [...this.#stored.values().map(({ id }) => id), ...this.#open.values().map(({ id }) => id)];
-    for (const id of ids) if (id.topic === topic && id.topicId !== topicId) await this.remove(id);
+    for (const id of ids)
+      if (id.topic === topic && id.topicId !== topicId && !id.isDeleted) await this.remove(id);
   }
 }
 

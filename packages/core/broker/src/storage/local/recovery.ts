@@ -10,7 +10,6 @@
 // - The WAL is unchanged until a checkpoint covers the recovered data, so recovery can be repeated after a
 //   crash.
 // - Frames of a removed partition are never applied to a recreated partition with the same name.
-import type { Disk } from '@moldau/runtime';
 import { CarriedOverBatches, writeCarryOverFrame } from './carry-over.ts';
 import {
   type PartitionCheckpoint,
@@ -21,8 +20,12 @@ import {
 import { DEFAULT_LOCAL_LOG_CONFIG } from './config.ts';
 import { isAccessError } from './partition/corruption.ts';
 import { isRetriable } from './partition/log-state.ts';
-import { parseRemovedDirectoryName } from './partition/partition-files.ts';
-import { type RecoveryOptions, WalReplay } from './wal-replay.ts';
+import {
+  parseRemovedDirectoryName,
+  parseRetainedDirectoryName,
+  withDeletedFlag,
+} from './partition/partition-files.ts';
+import { emptyCheckpoint, type RecoveryOptions, WalReplay } from './wal-replay.ts';
 import { type WalFile, walFileNameOf } from './wal/wal-files.ts';
 import { partitionIdKey } from '../partition-log.ts';
 
@@ -58,12 +61,13 @@ export async function recoverStore(
 ): Promise<RecoveredStore> {
   const { disk, directory } = options;
   const checkpoint = await readCheckpoint(disk, directory);
-  const removedDirectories = await removedPartitions(disk, directory);
+  const names = (await disk.exists(directory)) ? (await disk.list(directory)).map(({ name }) => name) : [];
+  const removedDirectories = removedPartitions(directory, names);
   const removed = new Set([
     ...removedDirectories.keys(),
     ...(checkpoint?.removed ?? []).map((partition) => partition.key),
   ]);
-  const recovery = new WalReplay(options, checkpoint?.partitions ?? [], removed);
+  const recovery = new WalReplay(options, locateEntries(checkpoint?.partitions ?? [], names), removed);
   const from = { fromSequence: checkpoint?.walSequence ?? 1, fromEpoch: checkpoint?.walEpoch ?? 1 };
   const scanned = await recovery.replay({ ...from, durableSequence: checkpoint?.carryOverSequence });
   const carried = await recovery.finish(options.config.maxFlushedAtStartup);
@@ -183,12 +187,25 @@ async function dropUndersizedFiles(
  * Finds partitions whose removal was not checkpointed before a crash. Maps each partition key to the
  * `-delete` directory that marks the removal.
  */
-async function removedPartitions(disk: Disk, directory: string): Promise<Map<string, string>> {
+function removedPartitions(directory: string, names: readonly string[]): Map<string, string> {
   const removed = new Map<string, string>();
-  if (!(await disk.exists(directory))) return removed;
-  for (const entry of await disk.list(directory)) {
-    const parsed = parseRemovedDirectoryName(entry.name);
-    if (parsed !== undefined) removed.set(partitionIdKey(parsed), `${directory}/${entry.name}`);
+  for (const name of names) {
+    const parsed = parseRemovedDirectoryName(name);
+    if (parsed !== undefined) removed.set(partitionIdKey(parsed), `${directory}/${name}`);
   }
   return removed;
+}
+
+/** Makes the entries agree with the names of the directories. See move-directory.ts. */
+function locateEntries(
+  entries: readonly PartitionCheckpoint[],
+  names: readonly string[],
+): PartitionCheckpoint[] {
+  const ids = names.flatMap((name) => parseRetainedDirectoryName(name) ?? []);
+  const retained = new Map(ids.map((id) => [partitionIdKey(id), id]));
+  const located = entries.map((entry) => {
+    const isDeleted = retained.size > 0 && retained.delete(partitionIdKey(entry.id));
+    return isDeleted || entry.id.isDeleted ? { ...entry, id: withDeletedFlag(entry.id, isDeleted) } : entry;
+  });
+  return [...located, ...retained.values().map((id) => emptyCheckpoint(id))];
 }

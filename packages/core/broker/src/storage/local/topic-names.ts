@@ -24,6 +24,7 @@ export class TopicNameIndex {
 
   constructor(stored: Iterable<PartitionId>) {
     for (const id of stored) {
+      if (id.isDeleted) continue;
       const known = this.#owners.get(id.topic);
       this.#set(id, known === undefined || known.topicId === id.topicId ? id.topicId : undefined);
     }
@@ -35,6 +36,7 @@ export class TopicNameIndex {
    *   once, and only if such partitions might exist.
    */
   register(id: PartitionId, removeOthers: () => Promise<void>): Promise<void> {
+    if (id.isDeleted) return DONE;
     const known = this.#owners.get(id.topic);
     if (known?.topicId === id.topicId) {
       known.partitions.add(id.partition);

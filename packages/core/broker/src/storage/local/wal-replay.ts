@@ -29,7 +29,7 @@ import type { LogContext } from './log-context.ts';
 import { isCorruption } from './partition/corruption.ts';
 import { LocalPartitionLog } from './partition/local-partition-log.ts';
 import type { LogState } from './partition/log-state.ts';
-import { offsetName, partitionDirectoryName } from './partition/partition-files.ts';
+import { offsetName } from './partition/partition-files.ts';
 import { FilePool } from './segment/file-pool.ts';
 import { ReadCache } from './segment/read-cache.ts';
 import { WAL_DIRECTORY, type WalFile, walFileNameOf } from './wal/wal-files.ts';
@@ -304,7 +304,7 @@ export class WalReplay {
     // after that checkpoint.
     const covered = this.partitions.get(partitionIdKey(id))?.endOffset ?? 0;
     if (section.batches.every((batch) => batch.lastOffset < covered)) return undefined;
-    const path = `${this.#options.directory}/${partitionDirectoryName(id)}/${offsetName(section.segmentBase)}.log`;
+    const path = `${this.#log(id).state.directory}/${offsetName(section.segmentBase)}.log`;
     if (!(await this.#options.disk.exists(path))) return `${path} is missing`;
     const file = await this.#options.disk.open(path, { mode: 'read' });
     const timestamps: number[] = [];

@@ -32,6 +32,11 @@ const TOPIC_BYTES = 300;
 export const offsetBytes = (offset: { readonly metadata: string } | undefined): number =>
   offset === undefined ? 0 : OFFSET_BYTES + offset.metadata.length;
 
+/** The name under which the offsets of a deleted topic are kept. See retained-offsets.ts. */
+export const retainedName = (topic: string, topicId: string): string => `${topic}:${topicId}`;
+export const isRetainedName = (name: string): boolean => name.includes(':');
+
+type TopicOffsets = [topic: string, partitions: Iterable<[partition: number, offset: OffsetAndMetadata]>];
 type ByPartition = UndoMap<number, OffsetAndMetadata>;
 type ByTopic = UndoMap<string, ByPartition>;
 
@@ -97,9 +102,15 @@ export class CommittedOffsets {
   }
 
   /** The group's offsets by topic and partition. */
-  forGroup(
-    groupId: string,
-  ): Iterable<[topic: string, partitions: Iterable<[partition: number, offset: OffsetAndMetadata]>]> {
+  forGroup(groupId: string): Iterable<TopicOffsets> {
+    return {
+      [Symbol.iterator]: () =>
+        Iterator.from(this.withRetained(groupId)).filter(([topic]) => !isRetainedName(topic)),
+    };
+  }
+
+  /** Like `forGroup`, but includes the offsets of deleted topics. */
+  withRetained(groupId: string): Iterable<TopicOffsets> {
     return this.#groups.get(groupId) ?? [];
   }
 

@@ -24,7 +24,7 @@ import type { GroupDecision } from '../group-decision.ts';
 import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import { offsetRecord, offsetTombstone } from '../group-records.ts';
 import type { CommitPartition } from '../topic-catalog.ts';
-import { type OffsetAndMetadata, offsetBytes } from './committed-offsets.ts';
+import { type OffsetAndMetadata, offsetBytes, retainedName } from './committed-offsets.ts';
 import { validateOffsetCommit } from './offset-group.ts';
 
 export interface CommitRequest {
@@ -120,6 +120,7 @@ function buildOffsetRecords(
     const { metadata, topic, partition: index } = partition;
     if (metadata !== null && metadata.length > state.config.offsetMetadataMaxBytes)
       return 'OFFSET_METADATA_TOO_LARGE';
+    if (state.topics.isRegrouping?.(topic) === true) return 'COORDINATOR_LOAD_IN_PROGRESS';
     const offset = toOffsetAndMetadata(partition, retentionTimeMs, context.nowMs);
     const committed = state.offsets.get(groupId, topic, index);
     if (mirroredSinceMs !== undefined && !mayMirrorReplace(committed, mirroredSinceMs(topic)))
@@ -137,6 +138,10 @@ function buildOffsetRecords(
       offsetBytes(offset) <= offsetBytes(committed) && !state.pendingOffsets.has(groupId, topic, index);
     if (extraBytes > 0 && extraBytes > availableBytes && !isExemptFromLimit()) return 'POLICY_VIOLATION';
     availableBytes -= extraBytes;
+    // The coordinator can have been unavailable when the previous topic with this name was deleted.
+    const previousId = committed?.topicId ?? offset.topicId!;
+    if (previousId !== offset.topicId && state.topics.isDeleted?.(previousId) === true)
+      records.push(offsetRecord(groupId, retainedName(topic, previousId), index, committed!));
     const isMirrored = mirroredSinceMs !== undefined;
     records.push(offsetRecord(groupId, topic, index, isMirrored ? { ...offset, isMirrored } : offset));
     return 'NONE';
@@ -369,10 +374,15 @@ export function deleteTopicOffsets(
     ids.has(topic) && (topicId === undefined || topicId === ids.get(topic));
   const records: CoordinatorRecord[] = [];
   for (const groupId of new Set([...state.offsets.groupIds(), ...state.pendingOffsets.groupIds()])) {
-    for (const { name } of topics) {
+    for (const { name, id } of topics) {
       const partitions = new Set<number>();
-      for (const [partition, offset] of state.offsets.forTopic(groupId, name))
-        if (isDeleted(name, offset)) partitions.add(partition);
+      for (const [partition, offset] of state.offsets.forTopic(groupId, name)) {
+        if (!isDeleted(name, offset)) continue;
+        partitions.add(partition);
+        // An undeletion can have begun while this shard was loading.
+        if (state.topics.isDeleted?.(id) === true || state.topics.isRegrouping?.(name) === true)
+          records.push(offsetRecord(groupId, retainedName(name, id), partition, { ...offset, topicId: id }));
+      }
       for (const { topic, partition, offset } of state.pendingOffsets.forGroup(groupId))
         if (topic === name && isDeleted(name, offset)) partitions.add(partition);
       for (const partition of partitions) records.push(offsetTombstone(groupId, name, partition));

@@ -14,12 +14,14 @@ import type { CoordinatorRecord } from '../../runtime/coordinator-log.ts';
 import { type ClassicGroup, CONSUMER_PROTOCOL_TYPE, isSubscribedTo } from '../classic/classic-group.ts';
 import type { GroupCoordinatorConfig } from '../group-coordinator-config.ts';
 import { groupTombstone, offsetTombstone } from '../group-records.ts';
-import type { CommittedOffsets, OffsetAndMetadata } from './committed-offsets.ts';
+import type { TopicCatalog } from '../topic-catalog.ts';
+import { type CommittedOffsets, isRetainedName, type OffsetAndMetadata } from './committed-offsets.ts';
 import type { OffsetGroup } from './offset-group.ts';
 import type { TransactionalOffsets } from './transactional-offsets.ts';
 
 export interface ExpirableOffsets {
   readonly config: GroupCoordinatorConfig;
+  readonly topics: TopicCatalog;
   readonly offsets: CommittedOffsets;
   readonly pendingOffsets: TransactionalOffsets;
   classicGroups(): Iterable<ClassicGroup>;
@@ -68,14 +70,21 @@ function expireGroupOffsets(
   records: CoordinatorRecord[],
 ): boolean {
   let allExpired = !state.pendingOffsets.hasOffsets(groupId);
-  for (const [topic, partitions] of state.offsets.forGroup(groupId)) {
+  for (const [topic, partitions] of state.offsets.withRetained(groupId)) {
     for (const [partition, offset] of partitions) {
-      if (expires(topic, offset) && !state.pendingOffsets.has(groupId, topic, partition)) {
+      const isDue = isRetainedName(topic) ? isPurged(state.topics, offset) : expires(topic, offset);
+      if (isDue && !state.pendingOffsets.has(groupId, topic, partition)) {
         records.push(offsetTombstone(groupId, topic, partition));
       } else allExpired = false;
     }
   }
   return allExpired;
+}
+
+function isPurged(topics: TopicCatalog, { topicId = '' }: OffsetAndMetadata): boolean {
+  return (
+    topics.isDeleted?.(topicId) !== true && topics.isRegrouping?.(topics.topicName(topicId) ?? '') !== true
+  );
 }
 
 function isExpired(

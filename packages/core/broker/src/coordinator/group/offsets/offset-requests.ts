@@ -162,7 +162,8 @@ async function fetchGroup(
     const resolvedTopics = topics.map((topic) => toFetchTopic(catalog, topic, options.byId));
     const requested = resolvedTopics.filter((topic) => topic !== undefined);
     const fetched = await shards.decideConfirmed<FetchedTopic[] | ErrorName>(groupId, (state, context) => {
-      const error = validateFetch(state, request);
+      const isRegrouping = requested.some(({ topic }) => catalog.isRegrouping?.(topic));
+      const error = isRegrouping ? 'COORDINATOR_LOAD_IN_PROGRESS' : validateFetch(state, request);
       return respondWith(context, error ?? fetchOffsets(state, groupId, requested, options.requireStable));
     });
     if (typeof fetched === 'string')

@@ -303,9 +303,10 @@ function maybeReassign(
   return { ...group, targets, assignmentEpoch: group.groupEpoch, assignedAtMs: nowMs };
 }
 
-/** Drops deleted topics from the initializing and initialized sets. */
+/** Drops purged topics from the initializing and initialized sets. */
 function withoutDeletedTopics(group: ShareGroup, topics: TopicCatalog): ShareGroup {
-  const exists = ([id]: readonly [string, unknown]): boolean => topics.topicName(id) !== undefined;
+  const exists = ([id]: readonly [string, unknown]): boolean =>
+    topics.topicName(id) !== undefined || topics.isDeleted?.(id) === true;
   const { initialized, initializing } = group;
   if ([...initialized].every(exists) && [...initializing].every(exists)) return group;
   return {

@@ -9,6 +9,7 @@
 //     00000000000000001234.kept                      unflushed batches of an offline partition
 //     leader-epoch-checkpoint                        the start offset of each leader epoch
 //     partition.metadata                             the topic ID
+//   <topic>-<partition>.<topic id, hex>-retained/    a partition of a deleted topic that can be undeleted
 //   <topic>-<partition>.<topic id, hex>-delete/      a removed partition that awaits deletion
 import type { PartitionId } from '../../partition-log.ts';
 
@@ -24,11 +25,27 @@ export const KEPT_SUFFIX = '.kept';
 const MAX_NAME_BYTES = 255;
 
 export function partitionDirectoryName(id: PartitionId): string {
-  return `${id.topic}-${id.partition}`;
+  return id.isDeleted ? uniqueDirectoryName(id, 'retained') : `${id.topic}-${id.partition}`;
 }
 
 export function removedDirectoryName(id: PartitionId): string {
-  const suffix = `-${id.partition}.${Buffer.from(id.topicId, 'base64url').toString('hex')}-delete`;
+  return uniqueDirectoryName(id, 'delete');
+}
+
+export function withDeletedFlag({ topic, topicId, partition }: PartitionId, isDeleted: boolean): PartitionId {
+  return isDeleted ? { topic, topicId, partition, isDeleted } : { topic, topicId, partition };
+}
+
+/** Parses the directory name of a deleted topic's partition. A long topic name is incomplete. */
+export function parseRetainedDirectoryName(name: string): PartitionId | undefined {
+  const match = /^(.+)-(\d+)\.([0-9a-f]{32})-retained$/.exec(name);
+  if (match === null) return undefined;
+  const topicId = Buffer.from(match[3]!, 'hex').toString('base64url');
+  return { topic: match[1]!, topicId, partition: Number(match[2]), isDeleted: true };
+}
+
+function uniqueDirectoryName(id: PartitionId, state: 'delete' | 'retained'): string {
+  const suffix = `-${id.partition}.${Buffer.from(id.topicId, 'base64url').toString('hex')}-${state}`;
   return id.topic.slice(0, MAX_NAME_BYTES - suffix.length) + suffix;
 }
 
