@@ -51,6 +51,10 @@ export const COMMANDS: CommandTable = {
         aliases: ['rm'],
         add: async (parent) => (await import('./topics/delete.ts')).addTopicsDelete(parent),
       },
+      undelete: {
+        summary: 'bring back a deleted topic',
+        add: async (parent) => (await import('./topics/undelete.ts')).addTopicsUndelete(parent),
+      },
       'add-partitions': {
         summary: 'add partitions to a topic',
         add: async (parent) => (await import('./topics/add-partitions.ts')).addTopicsAddPartitions(parent),

@@ -121,8 +121,8 @@ export async function resetApplication(
   call: CallOptions = {},
 ): Promise<void> {
   await kafka.admin.groups.delete(id, call).catch(ignore('GROUP_ID_NOT_FOUND'));
-  (await kafka.admin.topics.delete(topics.slice(0, -1), call)).orThrow();
-  await kafka.admin.topics.delete(topics.at(-1)!, call);
+  (await kafka.admin.topics.delete(topics.slice(0, -1), { ...call, purge: true })).orThrow();
+  await kafka.admin.topics.delete(topics.at(-1)!, { ...call, purge: true });
 }
 
 function ignore(code: string): (error: unknown) => undefined {

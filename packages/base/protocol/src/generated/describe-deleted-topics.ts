@@ -81,6 +81,7 @@ export interface UndeletedTopic extends Flexible {
   name: string;
   topicId: Uint8Array;
   step: string;
+  hasSuccessor: boolean;
   merges: DescribedMerge[];
 }
 
@@ -139,6 +140,7 @@ export function newUndeletedTopic(init: Partial<UndeletedTopic> = {}): Undeleted
     name: init.name ?? '',
     topicId: init.topicId ?? ZERO_UUID,
     step: init.step ?? '',
+    hasSuccessor: init.hasSuccessor ?? false,
     merges: init.merges ?? [],
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
@@ -159,7 +161,7 @@ function readDescribeDeletedTopicsResponse(r: Reader, v: number): DescribeDelete
   const m: DescribeDeletedTopicsResponse = {
     retentionMs: r.int64('retentionMs'),
     deleted: readArray(r, v, readDescribedDeletedTopic, r.compactArrayLength('deleted', 31), 'deleted'),
-    undeleted: readArray(r, v, readUndeletedTopic, r.compactArrayLength('undeleted', 20), 'undeleted'),
+    undeleted: readArray(r, v, readUndeletedTopic, r.compactArrayLength('undeleted', 21), 'undeleted'),
   };
   readUnknownTags(r, m);
   return m;
@@ -237,6 +239,7 @@ function readUndeletedTopic(r: Reader, v: number): UndeletedTopic {
     name: r.compactString('name'),
     topicId: r.uuid('topicId'),
     step: r.compactString('step'),
+    hasSuccessor: r.bool('hasSuccessor'),
     merges: readArray(r, v, readDescribedMerge, r.compactArrayLength('merges', 34), 'merges'),
   };
   readUnknownTags(r, m);
@@ -247,6 +250,7 @@ function writeUndeletedTopic(w: Writer, m: UndeletedTopic, v: number): void {
   w.compactString(m.name, 'name');
   w.uuid(m.topicId, 'topicId');
   w.compactString(m.step, 'step');
+  w.bool(m.hasSuccessor, 'hasSuccessor');
   w.compactArrayLength(m.merges, 'merges');
   writeArray(w, v, writeDescribedMerge, m.merges, 'merges');
   w.unknownTags(m.unknownTaggedFields);

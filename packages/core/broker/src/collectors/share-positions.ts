@@ -13,6 +13,7 @@ import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts
 import { PeerError, type Peers } from '../peers/peers.ts';
 import type { ShareGroupServices } from '../share/share-group-services.ts';
 import type { GroupPosition, TrackedGroup } from './consumer-lag.ts';
+import { isDeletedTopic } from '../metadata-image/deleted-topic.ts';
 
 /** Each partition costs one request, which shares the peer connections with transaction markers. */
 const CONCURRENT_READS = 100;
@@ -42,6 +43,7 @@ export class SharePositions {
   /** Lists the last known position of each of the group's partitions. */
   *forGroup(groupId: string): TrackedGroup['offsets'] {
     for (const [topicId, { name, partitions }] of this.#groups.sharePartitions(groupId) ?? []) {
+      if (isDeletedTopic(this.#metadata.image, topicId)) continue;
       const known = this.#known.get(groupId)?.get(topicId);
       yield [name, Array.from(partitions, (partition) => [partition, known?.get(partition) ?? UNKNOWN])];
     }
@@ -54,6 +56,7 @@ export class SharePositions {
     for (const groupId of groupIds) {
       const topics = new Map<string, Map<number, GroupPosition>>();
       for (const [topicId, { partitions }] of this.#groups.sharePartitions(groupId) ?? []) {
+        if (isDeletedTopic(this.#metadata.image, topicId)) continue;
         const positions = new Map(this.#known.get(groupId)?.get(topicId));
         const read = async (partition: number): Promise<void> => {
           const position = await this.#read(groupId, topicId, partition);

@@ -509,7 +509,7 @@ export class PartitionManager {
     // Retained logs are closed together, so that they share their checkpoints.
     await forEachConcurrent(
       topic.opened.entries(),
-      isRetained ? RETAINED_AT_ONCE : 1,
+      isRetained ? Math.min(topic.opened.length, RETAINED_AT_ONCE) : 1,
       async ([index, entry]) => {
         const id = { topic: topic.name, topicId: topic.id, partition: index };
         await (isRetained ? logs.retain(id) : logs.remove(id));

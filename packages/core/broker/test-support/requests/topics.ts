@@ -56,6 +56,14 @@ import {
 import { recordsIn } from '../batches.ts';
 import type { SimulatedBrokers } from '../simulation/run-state.ts';
 import type { SimulatedClient } from '../simulation/simulated-client.ts';
+import {
+  alterDeletedTopicRequest,
+  alterDeletedTopicResponse,
+} from '@moldau/protocol/messages/alter-deleted-topic';
+import {
+  describeDeletedTopicsRequest,
+  describeDeletedTopicsResponse,
+} from '@moldau/protocol/messages/describe-deleted-topics';
 
 /** The last versions that identify topics by name. */
 export const PRODUCE_BY_NAME = 12;
@@ -89,6 +97,27 @@ export async function deleteTopic(client: SimulatedClient, name: string): Promis
   const message = newDeleteTopicsRequest({ topics: [newDeleteTopicState({ name })], timeoutMs: 5000 });
   const response = await client.request(deleteTopicsRequest, deleteTopicsResponse, message);
   return response.responses[0]!.errorCode as ErrorCode;
+}
+
+export function describeDeleted(client: SimulatedClient, name: string | null = null) {
+  return client.request(describeDeletedTopicsRequest, describeDeletedTopicsResponse, { name });
+}
+
+export async function alterDeleted(
+  client: SimulatedClient,
+  action: 'undelete' | 'purge',
+  name: string,
+  topicId: Uint8Array,
+): Promise<ErrorCode> {
+  const message = { name, topicId, purge: action === 'purge' };
+  return (await client.request(alterDeletedTopicRequest, alterDeletedTopicResponse, message))
+    .errorCode as ErrorCode;
+}
+
+/** Deletes the topic, and frees its space. */
+export async function purgeTopic(client: SimulatedClient, name: string): Promise<ErrorCode> {
+  const { topicId } = await describeTopic(client, name);
+  return (await deleteTopic(client, name)) || alterDeleted(client, 'purge', name, topicId);
 }
 
 /** Returns the topic's metadata without auto-creating it. */

@@ -1,15 +1,29 @@
 // A simulated administrator that repeatedly creates a topic, writes to it, reads it back and deletes it. It
 // checks that a created topic exists, a deleted topic does not, and a recreated topic has no records from its
-// predecessor.
+// predecessor. It also purges the predecessor, or undeletes it and expects the records of both topics.
 import { ErrorCode } from '@moldau/protocol';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import { testBatch } from '../batches.ts';
-import { createTopic, deleteTopic, describeTopic, produce, readAll } from '../requests/topics.ts';
+import {
+  alterDeleted,
+  createTopic,
+  deleteTopic,
+  describeDeleted,
+  describeTopic,
+  produce,
+  readAll,
+} from '../requests/topics.ts';
 import { retryUntilResponse, type BrokerConnections } from './broker-connections.ts';
 import { checkRetriable, recordViolation, type ClusterRun } from './run-state.ts';
 
 const TOPIC = 'churn';
 const PARTITIONS = 2;
+
+interface Contents {
+  readonly id: string;
+  /** The values of each partition. */
+  readonly values: readonly (readonly unknown[])[];
+}
 
 export class TopicChurn {
   readonly #state: ClusterRun;
@@ -24,11 +38,16 @@ export class TopicChurn {
   }
 
   async run(): Promise<void> {
+    let previous: Contents | undefined;
     while (!this.#state.draining) {
       const id = await this.#create();
       if (id === undefined) return;
       for (let i = this.#random.integer(4); i > 0; i--) await this.#write(id);
       await this.#verify(id);
+      const current = { id, values: await this.#read(id) };
+      const action = this.#random.integer(3) === 0 ? 'purge' : 'undelete';
+      const isChanged = previous !== undefined && (await this.#alter(action, previous.id));
+      previous = isChanged && action === 'undelete' ? await this.#verifyMerge(previous!, current) : current;
       await this.#delete();
       this.rounds += 1;
       await this.#state.cluster.sleep(this.#random.integer(200));
@@ -98,6 +117,55 @@ export class TopicChurn {
       }
       return true;
     });
+  }
+
+  /** Returns false if a full disk has purged the topic, or has no room for the merge. */
+  async #alter(action: 'undelete' | 'purge', id: string): Promise<boolean> {
+    const isDone = await this.#retry(async () => {
+      const error = await this.#connections.use(0, (client) =>
+        alterDeleted(client, action, TOPIC, Buffer.from(id, 'base64url')),
+      );
+      if (error === ErrorCode.NONE) return true;
+      if (error === ErrorCode.RESOURCE_NOT_FOUND || error === ErrorCode.POLICY_VIOLATION) return false;
+      checkRetriable(this.#state, 'AlterDeletedTopic', error);
+      return undefined;
+    });
+    return isDone === true;
+  }
+
+  async #verifyMerge(earlier: Contents, later: Contents): Promise<Contents> {
+    await this.#retry(async () => {
+      const { undeleted } = await this.#connections.use(0, (client) => describeDeleted(client, TOPIC));
+      return undeleted.find(({ step }) => step === 'done');
+    });
+    const values = await this.#read(earlier.id);
+    for (const [partition, found] of values.entries()) {
+      const expected = [...earlier.values[partition]!, ...later.values[partition]!];
+      if (!this.#state.finished && found.join() !== expected.join())
+        recordViolation(
+          this.#state,
+          `the undeleted ${TOPIC}/${partition} has [${found.join()}] instead of [${expected.join()}]`,
+        );
+    }
+    return { id: earlier.id, values };
+  }
+
+  async #read(id: string): Promise<Contents['values']> {
+    const values: unknown[][] = [];
+    for (let partition = 0; partition < PARTITIONS; partition++) {
+      const records = await this.#retry(async () => {
+        this.#connections.invalidateLeaders();
+        return await this.#connections.use(
+          await this.#connections.leader(TOPIC, partition),
+          async (client) => {
+            const isCurrent = idText((await describeTopic(client, TOPIC)).topicId) === id;
+            return isCurrent ? readAll(client, TOPIC, partition) : undefined;
+          },
+        );
+      });
+      values.push(records?.map(({ value }) => value) ?? []);
+    }
+    return values;
   }
 
   async #delete(): Promise<void> {

@@ -26,7 +26,9 @@ export const ADMIN_RULES = {
       { topic: 'opaque', partitions: true, replicationFactor: true, assignments: true, configs: true },
       { ...CALL, validateOnly: 'boolean' },
     ],
-    delete: ['opaque', CALL],
+    delete: ['opaque', { ...CALL, purge: 'boolean' }],
+    listDeleted: [CALL],
+    undelete: ['opaque', CALL],
     addPartitions: [
       { topic: 'opaque', total: true, assignments: true },
       { ...CALL, validateOnly: 'boolean' },

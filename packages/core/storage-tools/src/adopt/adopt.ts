@@ -253,6 +253,11 @@ class Adoption {
           `The data directory ${data} already has a topic ${conflicting}. ${hint}`,
         );
       }
+      if (image.deletedTopics.has(name))
+        throw new AdoptError(
+          'INVALID_TARGET',
+          `${data} still has a deleted topic ${name}. Run "moldau topics delete ${name} --purge" first.`,
+        );
       if (image.topicNamesById.has(id)) {
         throw new AdoptError(
           'INVALID_TARGET',

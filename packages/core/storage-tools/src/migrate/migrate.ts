@@ -116,6 +116,12 @@ class Migration {
         'INVALID_SOURCE',
         'There is nothing to migrate: no broker has ever started on the source.',
       );
+    const [undeleting] = this.#image.undeletions.entries().find(([, { step }]) => step !== 'done') ?? [];
+    if (undeleting !== undefined)
+      throw new MigrateError(
+        'INVALID_SOURCE',
+        `The topic ${undeleting} is being undeleted. Start the broker, and let it finish first.`,
+      );
     await this.#withTarget((to) => this.#copy(to));
     return this.#withTarget((to) => this.#finish(to));
   }

@@ -18,7 +18,7 @@ import {
 import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config';
 import { localStorageEngine } from '@moldau/broker/local-storage';
 import type { Logger } from '@moldau/broker/logger';
-import { applyChanges, createTopics, type MetadataImage, planDrill } from '@moldau/broker/metadata';
+import { applyChanges, createTopics, type MetadataImage, planDrill, planPurgeOfAll } from '@moldau/broker/metadata';
 import { type Disk, makeDurableDirectory, type ObjectStore } from '@moldau/runtime';
 import { explainDamage, findPoint, listWarnings, readGenerations } from './find-point.ts';
 import { RestoredLogs } from './restored-logs.ts';
@@ -111,6 +111,7 @@ class Restore {
     const isResumed = await this.#staging.prepare(this.#point);
     const selected = this.#addSchemasTopic(metadata.image);
     const image = applyChanges(selected, [
+      ...planPurgeOfAll(selected),
       ...this.#history.planMetadataChanges(selected),
       ...planDrill(selected, 'restored'),
     ]);

@@ -209,7 +209,7 @@ async function reverse(running: RunningMirror, context: FollowContext): Promise<
   }
   // Only a failback has saved the records of these topics.
   if (mirror.switchId === undefined)
-    (await targetSite.admin.topics.delete(comparison.targetOnlyTopics, call)).orThrow();
+    (await targetSite.admin.topics.delete(comparison.targetOnlyTopics, { ...call, purge: true })).orThrow();
   await target.apply(mirror.name, { kind: 'keep-progress' });
   const { existing, claims } = comparison;
   const view = await running.follower.followTopics(context, { readsConfigs: true, existing });

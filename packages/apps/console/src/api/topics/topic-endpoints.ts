@@ -1,6 +1,6 @@
 // Lists, describes, creates, alters and deletes topics.
 import { createRoute, z } from '@hono/zod-openapi';
-import type { TopicDescription } from '@moldau/client/admin';
+import { AdminContext, describeDeletedTopics, type TopicDescription } from '@moldau/client/admin';
 import type { TopicInfo } from '@moldau/client/cluster';
 import type { Activity } from '../../activity/activity.ts';
 import { groupCondition } from '../../activity/group-condition.ts';
@@ -38,6 +38,7 @@ export function topicEndpoints(): Endpoints {
   const endpoints = createEndpoints();
   addQueries(endpoints);
   addChanges(endpoints);
+  addDeletionQuery(endpoints);
   return endpoints;
 }
 
@@ -254,6 +255,24 @@ function addChanges(endpoints: Endpoints): void {
       const { topic } = c.req.valid('param');
       await c.var.kafka.admin.topics.delete(topic, c.var.call);
       return c.json({ name: topic }, 200);
+    },
+  );
+}
+
+function addDeletionQuery(endpoints: Endpoints): void {
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/topics/{topic}/deletion',
+      tags,
+      summary: 'Get the time for which a deletion of the topic could be undone',
+      request: { params: TopicParams },
+      responses: returnsJson('The time is 0 if a deletion is final.', z.object({ retentionMs: z.number() })),
+    }),
+    async (c) => {
+      const context = new AdminContext(c.var.kafka.cluster);
+      const { retentionMs } = await describeDeletedTopics(context, c.req.valid('param').topic, c.var.call);
+      return c.json({ retentionMs }, 200);
     },
   );
 }

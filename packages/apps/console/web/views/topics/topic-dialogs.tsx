@@ -5,7 +5,7 @@ import { useLocation } from 'wouter';
 import type { TopicSummary } from '../../../src/api/topics/topic-contract.ts';
 import { moldauCommand, operands } from '../../../src/command-line.ts';
 import { ActionDialog } from '../../components/action.tsx';
-import { path, request } from '../../data/api.ts';
+import { path, request, useApi } from '../../data/api.ts';
 import { formatCount, formatDuration } from '../../i18n/format.ts';
 import { defineMessages } from '../../i18n/locale.ts';
 
@@ -40,7 +40,10 @@ const t = defineMessages({
     deletedRecords: 'Deleted the records',
     delete: 'Delete topic',
     deleteWarning: (records: string, groups: string) =>
-      `The topic and its ${records} records cannot be restored. Groups that read it: ${groups}.`,
+      `The topic and its ${records} records will be deleted. Groups that read it: ${groups}.`,
+    deleteIsFinal: 'The broker keeps no copy.',
+    canUndelete: (time: string) =>
+      `For ${time}, "moldau topics undelete" brings it back, unless the disk fills up.`,
     deleted: (name: string) => `Deleted topic ${name}`,
   },
   ko: {
@@ -72,7 +75,10 @@ const t = defineMessages({
     deletedRecords: '레코드를 삭제했습니다',
     delete: '토픽 삭제',
     deleteWarning: (records, groups) =>
-      `토픽과 레코드 ${records}개는 복구할 수 없습니다. 이 토픽을 읽는 그룹은 ${groups}개입니다.`,
+      `토픽과 레코드 ${records}개를 삭제합니다. 이 토픽을 읽는 그룹은 ${groups}개입니다.`,
+    deleteIsFinal: '브로커는 사본을 보관하지 않습니다.',
+    canUndelete: (time) =>
+      `디스크가 가득 차지 않는 한 ${time} 동안 "moldau topics undelete"로 복구할 수 있습니다.`,
     deleted: (name) => `${name} 토픽을 삭제했습니다`,
   },
 });
@@ -224,11 +230,15 @@ export function DeleteRecords({ topic: { name, partitions }, close }: DialogProp
 
 export function DeleteTopic({ topic: { name, records, groups }, close }: DialogProps) {
   const [, navigate] = useLocation();
+  const { data } = useApi<{ retentionMs: number }>(path`/topics/${name}/deletion`);
+  const warning = [t.deleteWarning(formatCount(records), formatCount(groups))];
+  if (data !== undefined)
+    warning.push(data.retentionMs > 0 ? t.canUndelete(formatDuration(data.retentionMs)) : t.deleteIsFinal);
   return (
     <ActionDialog
       title={t.delete}
       submit={t.delete}
-      warning={t.deleteWarning(formatCount(records), formatCount(groups))}
+      warning={warning.join(' ')}
       confirmName={name}
       cli={moldauCommand('topics', 'delete', operands(name))}
       run={() => request('DELETE', path`/topics/${name}`)}

@@ -45,6 +45,7 @@ function* writeUndeletedTopic(w: Writer, m: UndeletedTopic, v: number): Generato
   w.compactString(m.name, 'name');
   w.uuid(m.topicId, 'topicId');
   w.compactString(m.step, 'step');
+  w.bool(m.hasSuccessor, 'hasSuccessor');
   w.compactArrayLength(m.merges, 'merges');
   yield* writeArray(w, v, writeDescribedMerge, m.merges, 'merges');
   w.unknownTags(m.unknownTaggedFields);

@@ -64,6 +64,7 @@ export const describeDeletedTopics = defineApi<DescribeDeletedTopicsRequest, Des
         name,
         topicId: uuidFromString(undeletion.topicId),
         step: undeletion.step,
+        hasSuccessor: undeletion.successorId !== null,
         merges,
       });
     });
@@ -106,7 +107,7 @@ export const alterDeletedTopic = defineApi<AlterDeletedTopicRequest, AlterDelete
     }
     if (isZeroUuid(topicId)) {
       const message = `The broker has no deleted topic ${name}, and no backup from which to read it.`;
-      return newAlterDeletedTopicResponse(errorOutcome(ErrorCode.UNKNOWN_TOPIC_ID, message));
+      return newAlterDeletedTopicResponse(errorOutcome(ErrorCode.RESOURCE_NOT_FOUND, message));
     }
     const mergeError = await findMergeError(broker, key);
     if (mergeError !== undefined) return newAlterDeletedTopicResponse(mergeError);

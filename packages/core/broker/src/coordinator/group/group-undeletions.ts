@@ -36,7 +36,7 @@ export class GroupUndeletions {
   async removeMembers(groupId: string): Promise<void> {
     await this.#shards.decide(groupId, (state, context) => {
       const group = state.consumerGroups.get(groupId) ?? state.classicGroup(groupId);
-      const leaving = Array.from(group?.members.keys() ?? [], (memberId) => ({
+      const leaving = [...(group?.members.values() ?? [])].map(({ memberId }) => ({
         memberId,
         groupInstanceId: null,
       }));

@@ -45,7 +45,7 @@ export type MarkerLeader =
 export interface MarkerSenderOptions {
   readonly clock: Clock;
   readonly random: Random;
-  findLeader(topic: string, partition: number): MarkerLeader;
+  findLeader(topic: string, partition: number, producerId: number): MarkerLeader;
   /** Sends the request to a broker, which may be this one. Rejects if there is no response. */
   writeTxnMarkers(brokerId: number, request: WriteTxnMarkersRequest): Promise<WriteTxnMarkersResponse>;
   /** Called when a marker is still not written after many attempts. */
@@ -145,7 +145,11 @@ export class MarkerSender {
     const leaderless: TopicPartition[] = [];
     let deleted = 0;
     for (const topicPartition of partitions) {
-      const leader = this.#options.findLeader(topicPartition.topic, topicPartition.partition);
+      const leader = this.#options.findLeader(
+        topicPartition.topic,
+        topicPartition.partition,
+        job.transaction.producerId,
+      );
       if (leader.kind === 'gone') deleted++;
       else if (leader.kind === 'none') leaderless.push(topicPartition);
       else {

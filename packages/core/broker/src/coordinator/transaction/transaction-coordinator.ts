@@ -83,7 +83,7 @@ export class TransactionCoordinator {
     this.#markers = new MarkerSender({
       clock,
       random,
-      findLeader: (topic, partition) => options.findLeader(topic, partition),
+      findLeader: (topic, partition, producerId) => options.findLeader(topic, partition, producerId),
       writeTxnMarkers: (brokerId, request) => options.writeTxnMarkers(brokerId, request),
       onDelay: options.onMarkerDelay,
     });

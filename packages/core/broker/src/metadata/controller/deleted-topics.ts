@@ -68,7 +68,7 @@ export function hashReaders({ acls }: MetadataImage, name: string): string {
     operation: AclOperation.ANY,
     permissionType: PermissionType.ANY,
   };
-  const matching = [...acls.values().filter((acl) => matchesFilter(filter, acl))];
+  const matching = [...acls.values()].filter((acl) => matchesFilter(filter, acl));
   const readers = matching.filter(
     ({ operation }) => operation === AclOperation.READ || operation === AclOperation.ALL,
   );
@@ -130,7 +130,7 @@ export function undeleteTopic(
   const topics = withSchedules(image, key);
   if (topics.length === 0) {
     const message = `No deleted topic ${key.name} has the id ${key.id}. Run "moldau topics list --deleted".`;
-    return { changes: [], response: errorOutcome(ErrorCode.UNKNOWN_TOPIC_ID, message) };
+    return { changes: [], response: errorOutcome(ErrorCode.RESOURCE_NOT_FOUND, message) };
   }
   const error = topics.map((topic) => findUndeleteError(image, topic, config)).find(Boolean);
   if (error !== undefined) return { changes: [], response: error };
@@ -222,7 +222,10 @@ export function planJunctions(
   const merge = undeletion.merges.at(-1)!;
   const junctions = merge.junctions.map((stored, index) => stored ?? found.get(index) ?? null);
   return [
-    setUndeletion(name, { ...undeletion, merges: undeletion.merges.with(-1, { ...merge, junctions }) }),
+    setUndeletion(name, {
+      ...undeletion,
+      merges: [...undeletion.merges.slice(0, -1), { ...merge, junctions }],
+    }),
   ];
 }
 

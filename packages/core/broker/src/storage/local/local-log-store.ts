@@ -402,6 +402,7 @@ export class LocalLogStore implements LogStore {
   async #move(id: PartitionId): Promise<void> {
     const entry = this.#stored.get(partitionIdKey(id));
     if (entry === undefined || entry.id.isDeleted === id.isDeleted) return;
+    this.#throwIfClosed();
     await moveDirectory(this.#reserve.controlDisk, this.#options.directory, id).catch((error: unknown) => {
       throw this.#diskState.writeFailed(error);
     });

@@ -25,6 +25,7 @@ import type { CallOptions } from '../core/call-options.ts';
 import { executeBatch, routeToLeaders } from '../core/executor.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import type { TopicRef } from './describe-topics.ts';
+import { purgeTopic } from './deleted-topics.ts';
 
 export interface NewPartitions {
   readonly topic: TopicName;
@@ -87,6 +88,11 @@ export function addPartitions(
   });
 }
 
+export interface DeleteTopicsOptions extends CallOptions {
+  /** Frees the space at once, so that the topic cannot be undeleted. Default: false. */
+  readonly purge?: boolean;
+}
+
 /** DeleteTopics, by name or by topic ID (KIP-516). */
 const deleteTopicsApi = { request: deleteTopicsRequest, response: deleteTopicsResponse };
 /** The first DeleteTopics version that accepts topic IDs (Kafka 2.8). */
@@ -98,7 +104,7 @@ const DELETE_BY_ID_MIN_VERSION = 6;
  * Per-topic errors: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, TOPIC_DELETION_DISABLED,
  * TOPIC_AUTHORIZATION_FAILED.
  */
-export function deleteTopics(context: AdminContext): OneOrMany<TopicRef, void, CallOptions, string> {
+export function deleteTopics(context: AdminContext): OneOrMany<TopicRef, void, DeleteTopicsOptions, string> {
   return oneOrMany(async (topics, options = {}) => {
     const items = topics.map((topic) =>
       typeof topic === 'object' && 'id' in topic && !('name' in topic)
@@ -109,6 +115,7 @@ export function deleteTopics(context: AdminContext): OneOrMany<TopicRef, void, C
             topicId: ZERO_UUID,
           },
     );
+    const deleted: { name: string; id: string }[] = [];
     const byId = items.some(({ name }) => name === null);
     const results = await executeBatch(
       context,
@@ -139,7 +146,10 @@ export function deleteTopics(context: AdminContext): OneOrMany<TopicRef, void, C
                 message: 'the response of the broker does not include this topic',
               };
             if (response.errorCode === 0) {
-              if (response.name !== null) context.onTopicDeleted(response.name);
+              if (response.name !== null) {
+                context.onTopicDeleted(response.name);
+                deleted.push({ name: response.name, id: uuidToString(response.topicId) });
+              }
               return { value: undefined };
             }
             return { errorCode: response.errorCode, message: response.errorMessage };
@@ -149,6 +159,7 @@ export function deleteTopics(context: AdminContext): OneOrMany<TopicRef, void, C
       },
       options,
     );
+    if (options.purge === true) for (const topic of deleted) await purgeTopic(context, topic, options);
     return results.mapItems(({ key }) => key);
   });
 }

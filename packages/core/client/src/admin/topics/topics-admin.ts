@@ -10,11 +10,18 @@ import {
   addPartitions,
   deleteRecords,
   deleteTopics,
+  type DeleteTopicsOptions,
   type NewPartitions,
   type RecordsToDelete,
 } from './alter-topics.ts';
 import { type ApplyOptions, applyTopics } from './apply-topics.ts';
 import { type CreatedTopic, createTopics, type CreateTopicsOptions, type NewTopic } from './create-topics.ts';
+import {
+  type DeletedTopic,
+  listDeletedTopics,
+  type UndeletedTopic,
+  undeleteTopic,
+} from './deleted-topics.ts';
 import {
   describeTopics,
   type DescribeTopicsOptions,
@@ -52,12 +59,23 @@ export interface TopicsAdmin {
    */
   readonly create: OneOrMany<NewTopic | string, CreatedTopic, CreateTopicsOptions, string>;
   /**
-   * Deletes topics and all their records, by name or `{ id }`.
+   * Deletes topics and all their records, by name or `{ id }`. Moldau keeps them for `undelete`, by default
+   * for a day, unless `purge` is true.
    *
    * Per-topic errors: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, TOPIC_DELETION_DISABLED,
    * TOPIC_AUTHORIZATION_FAILED.
    */
-  readonly delete: OneOrMany<TopicRef, void, CallOptions, string>;
+  readonly delete: OneOrMany<TopicRef, void, DeleteTopicsOptions, string>;
+  /** Lists the deleted topics that the broker still has, oldest first. Apache Kafka has none. */
+  listDeleted(options?: CallOptions): Promise<readonly DeletedTopic[]>;
+  /**
+   * Brings back the last deleted topic of this name, with its id, offsets, configs and groups. The records of
+   * a newer topic with that name are appended. A purged topic is read from the broker's backup. Moldau only.
+   *
+   * @throws KafkaError RESOURCE_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, CLUSTER_AUTHORIZATION_FAILED or
+   *   POLICY_VIOLATION. After TIMED_OUT, the broker continues.
+   */
+  undelete(topic: TopicName, options?: CallOptions): Promise<UndeletedTopic>;
   /**
    * Increases the partition count of topics. Fails with INVALID_PARTITIONS if the new total is not higher.
    */
@@ -114,6 +132,8 @@ export function topicsAdmin(context: AdminContext): TopicsAdmin {
     describe,
     create: createTopics(context),
     delete: deleteTopics(context),
+    listDeleted: (options) => listDeletedTopics(context, options),
+    undelete: async (topic, options) => await undeleteTopic(context, topicName(topic), options),
     addPartitions: addPartitions(context),
     deleteRecords: deleteRecordsBefore,
     empty: async (topic, options) => {

@@ -281,11 +281,13 @@ async function describeGroupOffsets(
       partitions,
       id: topics.topic(topicName)?.id,
     })) ??
-    [...group.initialized].map(([id, { name, partitions }]) => ({
-      topicName: name,
-      partitions: [...partitions].toSorted((a, b) => a - b),
-      id,
-    }));
+    [...group.initialized]
+      .filter(([id]) => topics.isDeleted?.(id) !== true)
+      .map(([id, { name, partitions }]) => ({
+        topicName: name,
+        partitions: [...partitions].toSorted((a, b) => a - b),
+        id,
+      }));
   const described = targets.map(async ({ topicName, partitions, id }) => ({
     topicName,
     topicId: id === undefined ? ZERO_UUID : uuidFromString(id),
