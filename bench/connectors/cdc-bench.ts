@@ -74,7 +74,9 @@ export async function cdcBench(args: readonly string[], dataDir: string): Promis
   // PostgreSQL and pgbench inherit the core.
   pin([process.pid], SERVER_CORE);
   const services = {
-    postgres: cleanup.use(await PostgresServer.start(18, ['fsync = on', 'max_wal_size = 4GB', 'autovacuum = off'])),
+    postgres: cleanup.use(
+      await PostgresServer.start(18, ['fsync = on', 'max_wal_size = 4GB', 'autovacuum = off']),
+    ),
     kafka: cleanup.use(connect({ brokers: [broker.address] })),
   };
   const workers: Worker[] = [
@@ -211,6 +213,6 @@ async function measure(
   await call('DELETE', '');
   await waitUntil(async () => !(await isStreaming()), TIMEOUT);
   await postgres.sql(`drop database ${name} with (force)`);
-  await kafka.admin.topics.delete(topic);
+  await kafka.admin.topics.delete(topic, { purge: true });
   return result;
 }

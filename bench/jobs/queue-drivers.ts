@@ -37,7 +37,7 @@ async function moldau(port: number, topic: string): Promise<QueueDriver> {
       return () => Promise.all([run.close(), run]);
     },
     async close() {
-      await kafka.admin.topics.delete(topic);
+      await kafka.admin.topics.delete(topic, { purge: true });
       await kafka.close();
     },
   };

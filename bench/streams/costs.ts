@@ -60,7 +60,7 @@ export async function measureBacklogs(setup: Setup, dailyClicks: number): Promis
     await fill(kafka, clicks, records, (index) => toVisit(index, days(1) / dailyClicks), PARTITIONS);
     const stateDirectory = join(dataDir, id);
     const peaks = await applications.processBacklog({ broker, id, stateDirectory, clicks, records });
-    await kafka.admin.topics.delete(clicks);
+    await kafka.admin.topics.delete(clicks, { purge: true });
     const openSessions = records / CLICKS_PER_VISIT - peaks.sessions;
     assert(peaks.late === 0 && openSessions < dailyClicks / CLICKS_PER_VISIT / 4, JSON.stringify(peaks));
     const counts = [length, records, peaks.entries, peaks.heapBytes / 1e6, peaks.residentBytes / 1e6];

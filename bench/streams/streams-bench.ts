@@ -129,7 +129,7 @@ export async function streamsBench(args: readonly string[], dataDir: string): Pr
         await checkOutputs(kafka, result);
         results.push(result);
         rmSync(stateDirectory, { recursive: true });
-        await kafka.admin.topics.delete(id);
+        await kafka.admin.topics.delete(id, { purge: true });
       }
   }
   await applications.close();

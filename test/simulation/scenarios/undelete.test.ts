@@ -19,7 +19,7 @@ async function send(kafka: Kafka, ...values: string[]): Promise<void> {
 function consume(world: World, group: string, protocol: 'classic' | 'consumer' = 'consumer') {
   const values: string[] = [];
   const consumer = world.connect().consumer({ group, topics: [TOPIC], from: 'earliest', protocol });
-  void consumer.run({ handler: ({ value }) => void values.push(String(value)) });
+  void consumer.run({ handler: ({ value }) => void values.push(Buffer.from(value!).toString()) });
   return { values, consumer };
 }
 
@@ -91,9 +91,22 @@ for (const engine of ['local', 'cluster'] as const) {
       const kafka = world.connect();
       await create(kafka);
       const begin = async (value: string) => {
-        const transaction = await kafka.producer({ transactionalId: value }).begin();
-        await transaction.send(TOPIC, { value });
-        return transaction;
+        const { promise: decision, resolve, reject } = Promise.withResolvers<void>();
+        const ended = kafka.producer({ transactionalId: value }).transaction(async (transaction) => {
+          await transaction.send(TOPIC, { value });
+          await decision;
+        });
+        await world.sleep(SECOND);
+        return {
+          commit: async () => {
+            resolve();
+            await ended;
+          },
+          abort: async () => {
+            reject(new Error('abort'));
+            await assert.rejects(ended);
+          },
+        };
       };
       const early = await begin('early');
       const aborted = await begin('aborted');
@@ -120,7 +133,7 @@ for (const engine of ['local', 'cluster'] as const) {
       const work = async (): Promise<string[]> => {
         const values: string[] = [];
         await using consumer = world.connect().shareConsumer({ group: 'workers', topics: [TOPIC] });
-        void consumer.run({ handler: ({ value }) => void values.push(String(value)) });
+        void consumer.run({ handler: ({ value }) => void values.push(Buffer.from(value!).toString()) });
         await world.sleep(10 * SECOND);
         return values;
       };

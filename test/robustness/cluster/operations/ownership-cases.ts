@@ -51,7 +51,7 @@ async function clusterDbCopy(deployment: Deployment): Promise<void> {
       'the copy does not send clients to the original',
     );
     await assert.rejects(kafka.producer().send('orders', { value: 'x' }), { code: 'POLICY_VIOLATION' });
-    await kafka.admin.topics.delete('orders');
+    await kafka.admin.topics.delete('orders', { purge: true });
   }
   await deployment.sql(`update objects set since = since - interval '30 days'`, url);
   await drill.stop();
@@ -282,7 +282,7 @@ async function writeOrders(deployment: Deployment, broker: BrokerProcess): Promi
 /** Deletes the topic, and waits until every unreferenced object is marked for deletion. */
 async function deleteOrders(deployment: Deployment, broker: BrokerProcess, url: string): Promise<void> {
   await using kafka = connect({ brokers: [broker.bootstrap] });
-  await kafka.admin.topics.delete('orders');
+  await kafka.admin.topics.delete('orders', { purge: true });
   await until('the objects are marked', async () => {
     await deployment.sql(`update objects set since = since - interval '1 hour' where state = 'used'`, url);
     const pending = `

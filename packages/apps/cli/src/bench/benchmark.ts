@@ -46,7 +46,7 @@ export async function ensureTopic(
       { topic, ...(partitions === undefined ? {} : { partitions }) },
       context.call,
     );
-    context.note(`Created topic ${topic}. Remove it with "moldau topics delete ${topic}".`);
+    context.note(`Created topic ${topic}. Remove it with "moldau topics delete ${topic} --purge".`);
   } catch (error) {
     if ((error as { code?: unknown }).code !== 'TOPIC_ALREADY_EXISTS') throw error;
   }

@@ -17,6 +17,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'topics describe': ['moldau topics describe orders'],
   'topics alter': ['moldau topics alter orders -c retention.ms=3600000 -u cleanup.policy'],
   'topics delete': ["moldau topics delete 'test-*'"],
+  'topics undelete': ['moldau topics undelete orders'],
   'topics add-partitions': ['moldau topics add-partitions orders -n 12'],
   'topics delete-records': ['moldau topics delete-records orders --partition 0 --before 1000'],
   'topics empty': ['moldau topics empty orders --yes'],
