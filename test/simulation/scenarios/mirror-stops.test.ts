@@ -203,3 +203,18 @@ test('continues after a long outage in which the source has only replaced the la
     await expectSoon(() => readState(target, 'state'), 'running');
     await expectSoon(() => readKeys(target), 'abc');
   }));
+
+test('continues the copy of a recreated topic once the source has undeleted it', () =>
+  simulatePair({}, async ({ source, target, expectSoon }) => {
+    const { topics } = source.kafka.admin;
+    await send(source, ['a']);
+    await target.follow(source, { standby: true });
+    await expectSoon(() => readValues(target), ['a']);
+    await topics.delete('orders');
+    await topics.create({ topic: 'orders', partitions: 1 });
+    await send(source, ['b']);
+    await expectSoon(() => readState(target), 'recreated');
+    await topics.undelete('orders');
+    await expectSoon(() => readValues(target), ['a', 'b']);
+    await expectSoon(() => readState(target), 'running');
+  }));

@@ -1,9 +1,9 @@
 // Identifies the records that a destination has received from a log that can be rewound. The destination
 // stores the log's history as text:
 //
-//     POSITION BRANCH BRANCH ... epochs=OWNER/WRITER
+//     POSITION BRANCH BRANCH ... left=PREDECESSOR ... moved=MOVE ... epochs=OWNER/WRITER
 //
-// These are the position after the last record, the offset of each rewind, and the `OwnerEpochs`.
+// These are the position after the last record, the `Lineage` and the `OwnerEpochs`.
 //
 // Each rewind of the log starts a generation. With the branches 100 and 80, the offsets before 80 belong to
 // generation 0 and the others to generation 2.
@@ -14,10 +14,30 @@ export interface GenerationOffset {
   readonly offset: number;
 }
 
-export interface StoredHistory {
+export interface Lineage {
+  /** The offset of each rewind. */
+  readonly branches: readonly number[];
+  /** Oldest first. */
+  readonly predecessors?: readonly Predecessor[] | undefined;
+  readonly moves?: readonly Move[] | undefined;
+}
+
+/** How far the destination had come in an earlier topic of the same name, which can be undeleted. */
+interface Predecessor {
+  readonly topicId: string;
+  readonly generation: number;
+  readonly offset: number;
+}
+
+/**
+ * An undeletion has added `shift` to the offsets of the generations `from` to `to`. Their records now have
+ * the offsets from `start` up to `end`.
+ */
+export type Move = Readonly<Record<'from' | 'to' | 'start' | 'end' | 'shift', number>>;
+
+export interface StoredHistory extends Lineage {
   /** The client's text of a log position. */
   readonly position: string;
-  readonly branches: readonly number[];
   /** Undefined for Apache Kafka. */
   readonly epochs?: OwnerEpochs | undefined;
 }
@@ -47,16 +67,52 @@ export function splitUniqueOffset(unique: bigint): { readonly generation: number
   };
 }
 
-export function formatHistory({ position, branches, epochs }: StoredHistory): string {
-  const suffix = epochs === undefined ? '' : ` epochs=${epochs.owner}/${epochs.writer}`;
-  return [position, ...branches].join(' ') + suffix;
+/** Returns the first generation of the current topic. */
+export function firstGeneration({ predecessors }: Lineage): number {
+  return (predecessors?.at(-1)?.generation ?? -1) + 1;
 }
 
-/** Returns undefined if a branch is invalid. Without a text, the history is that of an unread log. */
+/** Returns the branches as they apply to the current log, in which moved records have replaced no others. */
+export function effectiveBranches({ branches, moves = [] }: Lineage): number[] {
+  return branches.map((branch, index) =>
+    moves.some(({ from, to }) => from <= index + 1 && index < to) ? Infinity : branch,
+  );
+}
+
+export function formatHistory({
+  position,
+  branches,
+  predecessors = [],
+  moves = [],
+  epochs,
+}: StoredHistory): string {
+  const left = predecessors.map(
+    ({ topicId, generation, offset }) => `left=${topicId}/${generation}/${offset}`,
+  );
+  const moved = moves.map(
+    ({ from, to, start, end, shift }) => `moved=${from}/${to}/${start}/${end}/${shift}`,
+  );
+  const suffix = epochs === undefined ? '' : ` epochs=${epochs.owner}/${epochs.writer}`;
+  return [position, ...branches, ...left, ...moved].join(' ') + suffix;
+}
+
+/** Returns undefined if a word is invalid. Without a text, the history is that of an unread log. */
 export function splitHistory(text = '0/'): StoredHistory | undefined {
   const suffix = / epochs=(\d{1,16})\/(-1|\d{1,16})$/.exec(text);
   const epochs = suffix && { epochs: { owner: Number(suffix[1]), writer: Number(suffix[2]) } };
-  const [position = '', ...branches] = text.slice(0, suffix?.index).split(' ');
-  const isValid = branches.every((branch) => /^\d{1,15}$/.test(branch));
-  return isValid ? { position, branches: branches.map(Number), ...epochs } : undefined;
+  const [position = '', ...words] = text.slice(0, suffix?.index).split(' ');
+  const branches: number[] = [];
+  const predecessors: Predecessor[] = [];
+  const moves: Move[] = [];
+  for (const word of words) {
+    const fields = word.split(/[=/]/).slice(1);
+    if (/^\d{1,15}$/.test(word)) branches.push(Number(word));
+    else if (/^left=[\w-]{1,22}(?:\/\d{1,15}){2}$/.test(word))
+      predecessors.push({ topicId: fields[0]!, generation: Number(fields[1]), offset: Number(fields[2]) });
+    else if (/^moved=(?:\d{1,15}\/){4}-?\d{1,15}$/.test(word)) {
+      const [from = 0, to = 0, start = 0, end = 0, shift = 0] = fields.map(Number);
+      moves.push({ from, to, start, end, shift });
+    } else return undefined;
+  }
+  return { position, branches, ...(words.length > branches.length && { predecessors, moves }), ...epochs };
 }

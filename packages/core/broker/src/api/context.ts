@@ -41,6 +41,7 @@ import type { LogStore } from '../storage/partition-log.ts';
 import type { Standbys } from './admin/standbys.ts';
 import type { DelayedFetches } from './fetch/delayed-fetches.ts';
 import type { FetchSessionCache } from './fetch/fetch-session.ts';
+import type { Outcome } from '../config/outcome.ts';
 
 /** The part of the process's state that the storage engine provides. */
 export interface StorageContext {
@@ -140,6 +141,8 @@ export interface ProcessContext extends StorageContext {
   readonly scheduler: CooperativeScheduler;
   readonly decompression: Decompressor;
   readonly fence: Fence;
+  /** `load` reads a purged topic from the backup. It is set once the broker has started its backup. */
+  readonly purgedTopics: { load?: (name: string) => Promise<BackupLoad> };
   readonly owner: Owner;
   readonly jobs: JobStores;
 }
@@ -258,3 +261,8 @@ export interface AnyApi extends ApiHandler<unknown, unknown> {
   /** True if the API writes its changes to the audit log. */
   readonly isAudited?: boolean;
 }
+
+export type BackupLoad =
+  | { readonly state: 'loading' }
+  | { readonly state: 'loaded'; readonly topicId: string }
+  | { readonly state: 'failed'; readonly error: Outcome };

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { testBatch } from '../../test-support/batches.ts';
 import { setConfig, topicResource } from '../../test-support/requests/configs.ts';
-import { createTopic, deleteTopic, produce } from '../../test-support/requests/topics.ts';
+import { createTopic, produce, purgeTopic } from '../../test-support/requests/topics.ts';
 import { simulate, type SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
 
 const batch = (): Uint8Array => testBatch(['a'], { producerId: 7, producerEpoch: 0, baseSequence: 0 });
@@ -42,7 +42,7 @@ test('applies a new config and retention to a partition that is never used', () 
 test('deletes the log of a partition that was never opened', () =>
   simulate({}, async (cluster) => {
     const client = await restartAfterWrite(cluster, 'stop');
-    await deleteTopic(client, 'orders');
+    await purgeTopic(client, 'orders');
     await cluster.sleep(2000);
     assert.deepEqual(await cluster.running.brokers[0]!.context.logs.listPartitions(), []);
     assert.deepEqual(listOpen(cluster), []);

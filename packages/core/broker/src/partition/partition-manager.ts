@@ -180,21 +180,24 @@ export class PartitionManager {
     return partition?.closed === false ? partition : undefined;
   }
 
-  /** Opens a partition of a deleted topic while `use` runs. Neither retention nor compaction applies. */
+  /** Opens partitions of a deleted topic while `use` runs. Neither retention nor compaction applies. */
   withDeleted<Result>(
     { name, id: topicId, leaderEpochs }: DeletedTopicImage,
-    index: number,
-    use: (partition: Partition) => Promise<Result>,
+    indexes: readonly number[],
+    use: (partitions: readonly Partition[]) => Promise<Result>,
   ): Promise<Result> {
-    const id: PartitionId = { topic: name, topicId, partition: index, isDeleted: true };
-    const { logs } = this.#options;
     return this.#deletedMutex.run(topicId, async () => {
-      const partition = await this.#openDeleted(id, leaderEpochs[index]!);
+      const opened: Partition[] = [];
       try {
-        if (partition.log.offlineError !== undefined) throw partition.log.offlineError;
-        return await use(partition);
+        for (const partition of indexes) {
+          const id: PartitionId = { topic: name, topicId, partition, isDeleted: true };
+          opened.push(await this.#openDeleted(id, leaderEpochs[partition]!));
+          const { offlineError } = opened.at(-1)!.log;
+          if (offlineError !== undefined) throw offlineError;
+        }
+        return await use(opened);
       } finally {
-        await logs.retain(id);
+        await forEachConcurrent(opened, opened.length, ({ id }) => this.#options.logs.retain(id));
       }
     });
   }

@@ -74,6 +74,7 @@ import { ProcessHealth } from './process-health.ts';
 import { type HostedScheduler, SchedulerHost } from './scheduler-host.ts';
 import { StepDown } from './step-down.ts';
 import type { OpenStorage, Storage } from './storage.ts';
+import { BackupLoader } from '../undelete/backup-loader.ts';
 import { DeletedTopicPurger } from '../undelete/deleted-topic-purger.ts';
 import { Undeleter } from '../undelete/undeleter.ts';
 
@@ -361,6 +362,8 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       backup.start();
       shared.mirrors.backup = backup;
       health.watchBackup(() => (shared.owner.isPassive ? undefined : backup.status));
+      const loader = new BackupLoader(backup, contexts);
+      shared.purgedTopics.load = (name) => loader.load(name);
       metrics.register((out) => backup.collectMetrics(out));
     }
     return running;
@@ -453,6 +456,7 @@ function createProcessContext(
     activity: { producers: new ProducerRates() },
     deliversSchedules: loadScheduler !== undefined && config.schedulerEnabled && logs.readOnly !== true,
     verifiesFetches,
+    purgedTopics: {},
     mirrors: { standbys, backupLocation },
     staticConfig: config,
     scheduler,

@@ -338,6 +338,8 @@ export interface LogStore {
    * with `isDeleted`, or without it to take the name again.
    */
   retain(id: PartitionId): Promise<void>;
+  /** Creates empty logs with `isDeleted` in place of removed ones. Only the local engine has this method. */
+  createRetained?(ids: readonly PartitionId[]): Promise<void>;
   /**
    * Makes the local engine retry the partitions whose files are inaccessible. It calls `listener` when it has
    * recovered a partition and closed its offline log. The listener must open the partition again.

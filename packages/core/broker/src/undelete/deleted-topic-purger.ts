@@ -69,8 +69,7 @@ export class DeletedTopicPurger {
     const { logs, logger } = this.#context;
     // The store leaves its full state only at its next probe, so that state counts once for each check.
     for (let isFull = logs.isDiskFull === true; this.#state === 'checking'; isFull = false) {
-      const { free, total } = await logs.space();
-      if (!isFull && (total < 0 || free >= Math.min(total * MIN_FREE_FRACTION, MIN_FREE_BYTES))) return;
+      if (!isFull && !(await isShortOfSpace(logs))) return;
       const topics = await this.#purge((image) => {
         const purgeable = listPurgeable(image);
         return purgeable.slice(0, Math.ceil(purgeable.length * PURGED_FRACTION));
@@ -91,4 +90,9 @@ export class DeletedTopicPurger {
     await partitions.whenIdle();
     return names;
   }
+}
+
+export async function isShortOfSpace(logs: ProcessContext['logs']): Promise<boolean> {
+  const { free, total } = await logs.space();
+  return total >= 0 && free < Math.min(total * MIN_FREE_FRACTION, MIN_FREE_BYTES);
 }

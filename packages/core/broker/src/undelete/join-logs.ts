@@ -17,67 +17,71 @@ import {
 import type { AppendResult } from '../partition/append-result.ts';
 import type { Partition } from '../partition/partition.ts';
 import { emptyBatches } from '../storage/batches.ts';
-import { LogError } from '../storage/partition-log.ts';
+import { type AppendedBatch, LogError } from '../storage/partition-log.ts';
 
 export interface JoinTarget {
   readonly partition: Partition;
   readonly leaderEpoch: number;
+  /** The end of the appended batches. The log ends earlier after a failed commit, which is no gap to fill. */
+  endOffset: number;
 }
 
 const READ_BYTES = 4 << 20;
 const MAX_TRAILING_MARKERS = 100;
 
 /**
- * Appends the batches, which must follow the end of the target, and fills the gaps up to `end`.
- * @param chunks each has complete batches, which are changed in place
+ * Appends the batches of the successor that the target does not have yet.
  * @throws LogError
  */
 export async function joinLogs(
-  { partition, leaderEpoch: currentEpoch }: JoinTarget,
-  chunks: AsyncIterable<Uint8Array>,
-  { shift, end }: Pick<Junction, 'shift' | 'end'>,
+  target: JoinTarget,
+  successor: Partition,
+  { shift, end }: Junction,
 ): Promise<void> {
-  const { log } = partition;
-  const fillTo = (offset: number): void => {
-    for (const filler of emptyBatches(log.endOffset, offset, log.latestEpoch ?? 0))
-      partition.appendCopy(filler, currentEpoch);
-  };
-  for await (const chunk of chunks) {
-    for (const at of batchPositions(chunk)) {
-      const bytes = chunk.subarray(at, batchEnd(chunk, at));
-      const baseOffset = batchBaseOffset(bytes, 0) + shift;
-      const lastOffset = batchLastOffset(bytes, 0) + shift;
-      if (lastOffset < log.endOffset) continue;
-      const leaderEpoch = Math.max(batchLeaderEpoch(bytes, 0), log.latestEpoch ?? 0);
-      setBatchBaseOffset(bytes, 0, baseOffset);
-      setBatchLeaderEpoch(bytes, 0, leaderEpoch);
-      fillTo(baseOffset);
-      const maxTimestamp = batchMaxTimestamp(bytes, 0);
-      partition.appendCopy({ bytes, baseOffset, lastOffset, leaderEpoch, maxTimestamp }, currentEpoch);
-    }
-    await flush(partition);
+  while (target.endOffset < end) {
+    const chunk = await readChunk(
+      successor,
+      Math.max(target.endOffset - shift, successor.logStartOffset),
+      READ_BYTES,
+    );
+    // Compaction can have removed the last batches.
+    if (chunk.length === 0) fillTo(target, end);
+    for (const at of batchPositions(chunk))
+      appendBatch(target, chunk.subarray(at, batchEnd(chunk, at)), shift);
+    await flush(target);
   }
-  fillTo(end);
-  await flush(partition);
 }
 
-/** @throws LogError if a commit has failed. A filler would otherwise take the place of its batches. */
-export async function flush(partition: Partition): Promise<void> {
-  const { endOffset } = partition.log;
+/** Adds `shift` to the offsets of the batch, in place, and appends it. */
+export function appendBatch(target: JoinTarget, bytes: Uint8Array, shift: number): void {
+  const baseOffset = batchBaseOffset(bytes, 0) + shift;
+  const lastOffset = batchLastOffset(bytes, 0) + shift;
+  const leaderEpoch = Math.max(batchLeaderEpoch(bytes, 0), target.partition.log.latestEpoch ?? 0);
+  setBatchBaseOffset(bytes, 0, baseOffset);
+  setBatchLeaderEpoch(bytes, 0, leaderEpoch);
+  fillTo(target, baseOffset);
+  append(target, { bytes, baseOffset, lastOffset, leaderEpoch, maxTimestamp: batchMaxTimestamp(bytes, 0) });
+}
+
+export function fillTo(target: JoinTarget, offset: number): void {
+  for (const filler of emptyBatches(target.endOffset, offset, target.partition.log.latestEpoch ?? 0))
+    append(target, filler);
+}
+
+/** @throws LogError if a commit has failed */
+export async function flush({ partition, endOffset }: JoinTarget): Promise<void> {
   await partition.drain();
-  if (partition.highWatermark < endOffset || partition.closed)
-    throw new LogError('UNAVAILABLE', `${partition.id.topic}-${partition.id.partition} cannot be written.`);
+  if (partition.highWatermark < endOffset || partition.closed) throw writeError(partition);
 }
 
-/** Yields copies of the batches from `from` on. */
-export async function* readChunks(source: Partition, from: number): AsyncGenerator<Uint8Array> {
-  for (let offset = Math.max(from, source.logStartOffset); offset < source.highWatermark;) {
-    const chunk = await readChunk(source, offset, READ_BYTES);
-    if (chunk.length === 0) return;
-    for (const at of batchPositions(chunk)) offset = batchLastOffset(chunk, at) + 1;
-    yield chunk;
-  }
+function append(target: JoinTarget, batch: AppendedBatch): void {
+  if (target.partition.log.endOffset !== batch.baseOffset) throw writeError(target.partition);
+  target.partition.appendCopy(batch, target.leaderEpoch);
+  target.endOffset = batch.lastOffset + 1;
 }
+
+const writeError = ({ id }: Partition): LogError =>
+  new LogError('UNAVAILABLE', `A write to ${id.topic}-${id.partition} has failed.`);
 
 /** Returns where the successor's records will be, if they are appended now. */
 export async function findJunction(target: Partition, successor: Partition): Promise<Junction> {
@@ -100,9 +104,10 @@ export async function findJunction(target: Partition, successor: Partition): Pro
  * @param isCommitted returns undefined for a transaction that is still open
  */
 export async function endTransactions(
-  { partition, leaderEpoch }: JoinTarget,
+  target: JoinTarget,
   isCommitted: (producerId: number) => boolean | undefined,
 ): Promise<void> {
+  const { partition, leaderEpoch } = target;
   const open = [...partition.producers.entries()].filter(([, entry]) => entry.transactionFirstOffset >= 0);
   for (const [producerId, entry] of open) {
     const committed = isCommitted(producerId);
@@ -120,6 +125,7 @@ export async function endTransactions(
     );
     if (error !== ErrorCode.NONE)
       throw new LogError('UNAVAILABLE', `A transaction cannot be ended. ${message}`);
+    target.endOffset += 1;
   }
 }
 

@@ -17,10 +17,7 @@ export async function joinShareState(
   { name, partitions }: TopicImage,
   { topicId, successorId, junctions }: TopicMerge,
 ): Promise<void> {
-  const check = (code: ErrorCode): void => {
-    if (code !== ErrorCode.NONE)
-      throw new Error(`Cannot restore the share group ${groupId}: ${errorMessage(code)}`);
-  };
+  const check = (code: ErrorCode): void => checkShareResult(groupId, code);
   const initialized = groups.sharePartitions(groupId);
   if (initialized === undefined) return check(ErrorCode.NOT_COORDINATOR);
   const joined = initialized.get(successorId)?.partitions;
@@ -64,5 +61,10 @@ export async function joinShareState(
       }),
     );
   }
-  await groups.undeletions.markInitialized(groupId, new Map([[topicId, { name, partitions: joined }]]));
+  await groups.undeletions.markInitialized(groupId, { name, id: topicId }, joined);
+}
+
+export function checkShareResult(groupId: string, code: ErrorCode): void {
+  if (code !== ErrorCode.NONE)
+    throw new Error(`Cannot restore the share group ${groupId}: ${errorMessage(code)}`);
 }

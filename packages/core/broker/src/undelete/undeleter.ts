@@ -14,7 +14,7 @@ import { findDeletedTopic, type Undeletion } from '../metadata-image/deleted-top
 import type { MetadataImage } from '../metadata-image/image.ts';
 import { planJunctions, planProgress } from '../metadata/controller/deleted-topics.ts';
 import { LogError } from '../storage/partition-log.ts';
-import { endTransactions, findJunction, flush, joinLogs, type JoinTarget, readChunks } from './join-logs.ts';
+import { endTransactions, findJunction, flush, joinLogs, type JoinTarget } from './join-logs.ts';
 import { joinShareState } from './join-share-state.ts';
 
 /** With default configs, every consumer commits and sends a heartbeat within this time. */
@@ -123,27 +123,24 @@ export class Undeleter {
     for (const { index, leaderEpoch } of tasks) {
       const partition = partitions.getUndeleting(topicId, index);
       if (partition === undefined) throw new LogError('UNAVAILABLE', `${name}-${index} is not open.`);
-      const target = { partition, leaderEpoch };
+      const target = { partition, leaderEpoch, endOffset: partition.log.endOffset };
       targets.set(index, target);
-      await flush(partition);
+      await flush(target);
       // An open transaction can now be a later one, of the successor.
       if (stored[index]) continue;
       await endTransactions(target, (producerId) => outcomes[producerId]);
       if (stored[index] === null)
         found.set(
           index,
-          await partitions.withDeleted(successor!, index, (source) => findJunction(partition, source)),
+          await partitions.withDeleted(successor!, [index], ([source]) => findJunction(partition, source!)),
         );
     }
     if (found.size > 0)
       await this.#propose(name, undeletion, tasks, (image) => planJunctions(image, name, found));
     for (const [index, target] of targets) {
       const junction = stored[index] ?? found.get(index);
-      const { endOffset } = target.partition.log;
-      if (junction !== undefined && endOffset < junction.end)
-        await partitions.withDeleted(successor!, index, (source) =>
-          joinLogs(target, readChunks(source, endOffset - junction.shift), junction),
-        );
+      if (junction !== undefined && target.endOffset < junction.end)
+        await partitions.withDeleted(successor!, [index], ([source]) => joinLogs(target, source!, junction));
     }
   }
 

@@ -386,11 +386,16 @@ export class ConsumerCore {
           reason: 'topic-recreated',
           previousOffset: position < 0 ? undefined : position,
         };
+        // A new member can get the commit of the current topic before its metadata has that topic's id.
+        const isAtCommit = partition.lastCommit?.offset === fetchOffset && partition.highWatermark < 0;
+        const asksGroup =
+          this.config.group !== undefined && (partition.state.phase === 'finding' || isAtCommit);
         partition.onTopicRecreated();
         // Every record in the recreated topic is new, so read from the start. With `from: 'error'`, treat the
         // old position as out of range instead, so that the application gets an error.
         if (this.config.from === 'error') partition.resetTo(undefined, fetchOffset);
         else partition.resetTo('earliest');
+        if (asksGroup) partition.state = { phase: 'finding' };
       },
       interrupt: (partition) => this.interrupt(partition),
       waitForProcessing: (partitions, deadline) => this.source.waitForRevocation(partitions, deadline),

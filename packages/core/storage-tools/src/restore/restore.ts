@@ -18,7 +18,13 @@ import {
 import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config';
 import { localStorageEngine } from '@moldau/broker/local-storage';
 import type { Logger } from '@moldau/broker/logger';
-import { applyChanges, createTopics, type MetadataImage, planDrill, planPurgeOfAll } from '@moldau/broker/metadata';
+import {
+  applyChanges,
+  createTopics,
+  type MetadataImage,
+  planDrill,
+  planPurgeOfAll,
+} from '@moldau/broker/metadata';
 import { type Disk, makeDurableDirectory, type ObjectStore } from '@moldau/runtime';
 import { explainDamage, findPoint, listWarnings, readGenerations } from './find-point.ts';
 import { RestoredLogs } from './restored-logs.ts';

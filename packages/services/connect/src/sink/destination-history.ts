@@ -13,14 +13,23 @@ import {
   joinMarks,
   type LogHistory,
   type LogPosition,
-  type LogReader,
   parsePosition,
 } from '@moldau/client/service';
-import { formatHistory, type OwnerEpochs, splitHistory } from '@moldau/protocol/records/generations';
+import {
+  effectiveBranches,
+  firstGeneration,
+  formatHistory,
+  type GenerationOffset,
+  type Lineage,
+  type Move,
+  type OwnerEpochs,
+  splitHistory,
+} from '@moldau/protocol/records/generations';
 import { ConnectorFailure } from '../api/connector.ts';
 import type { Ownership, PartitionWriter, SinkRecord } from '../api/writer-api.ts';
 import type { TaskScope } from '../runtime/task-scope.ts';
 import { NotOwnerError } from '../toolkit/not-owner-error.ts';
+import { followMerge, type MergedHistory, type SinkLog } from './undeleted-logs.ts';
 
 /** The log no longer has the records that the sink has received from `offset` up to `previousOffset`. */
 export interface LogRewind {
@@ -28,14 +37,13 @@ export interface LogRewind {
   readonly previousOffset: number;
 }
 
-interface ParsedHistory {
-  readonly position: LogPosition;
-  readonly branches: readonly number[];
+interface ParsedHistory extends MergedHistory {
   readonly epochs: OwnerEpochs | undefined;
 }
 
 /** A new cluster has the owner epoch 0, so it claims nothing, but may continue after Apache Kafka. */
 const NO_EPOCHS: OwnerEpochs = { owner: 0, writer: -1 };
+const MAX_PREDECESSORS = 4;
 
 export class DestinationHistory {
   /** Set if the check has found that the log was rewound. */
@@ -43,18 +51,18 @@ export class DestinationHistory {
   /** True if neither a common batch nor the topic id shows that the log is the one that was read. */
   readonly canBeRecreated: boolean;
   readonly #checked: LogPosition;
-  readonly #branches: readonly number[];
+  readonly #lineage: Lineage;
   #current: LogPosition;
   #epochs: OwnerEpochs | undefined;
 
   private constructor(
-    { position, branches, epochs }: ParsedHistory,
+    { position, epochs, ...lineage }: ParsedHistory,
     rewind?: LogRewind,
     canBeRecreated = false,
   ) {
     this.#checked = position;
     this.#current = position;
-    this.#branches = branches;
+    this.#lineage = lineage;
     this.#epochs = epochs;
     this.rewind = rewind;
     this.canBeRecreated = canBeRecreated;
@@ -68,13 +76,19 @@ export class DestinationHistory {
    */
   static async check(
     { position: offset, history }: Pick<PartitionWriter, 'position' | 'history'>,
-    log: LogReader,
+    log: SinkLog,
     ownerEpoch?: number,
   ): Promise<DestinationHistory> {
     const stored = parseHistory(history, ownerEpoch);
     const position = { ...stored.position, offset: Math.max(offset, stored.position.offset) };
     if (position.offset === 0) return new DestinationHistory({ ...stored, position });
     const checked = await checkPosition(log, position);
+    // A writer with a position has exactly the records before it. Its history can be ahead.
+    const received = { ...stored, position: { ...position, offset: offset || position.offset } };
+    const hasOtherId = position.topicId !== undefined && checked.position.topicId !== position.topicId;
+    const merges = hasOtherId ? await log.listMerges?.() : undefined;
+    const merged = (merges ?? []).reduce<MergedHistory>(followMerge, received);
+    if (merged !== received) return new DestinationHistory({ ...stored, ...merged }, undefined, true);
     if (checked.outcome === 'intact')
       return new DestinationHistory({ ...stored, position: checked.position });
     const rewind = { offset: checked.position.offset, previousOffset: position.offset };
@@ -83,7 +97,11 @@ export class DestinationHistory {
     const canBeRecreated = checked.outcome === 'replaced' && !hasSameId;
     const branches = [...stored.branches, rewind.offset];
     const rewound = new DestinationHistory(
-      { ...stored, position: checked.position, branches },
+      {
+        ...(canBeRecreated ? addPredecessor(received) : cutMoves(stored, rewind)),
+        position: checked.position,
+        branches,
+      },
       rewind,
       canBeRecreated,
     );
@@ -91,6 +109,22 @@ export class DestinationHistory {
     throw NotOwnerError.outdated(
       `The destination has the offsets ${rewind.offset} to ${position.offset - 1} of a partition, but the log lacks those records.`,
     );
+  }
+
+  /** True if the check has found that the topic was undeleted. The writer continues at `checkedOffset`. */
+  get isUndeleted(): boolean {
+    return this.canBeRecreated && this.rewind === undefined;
+  }
+
+  /** False if there was no rewind, or if an undeletion has undone each one. */
+  get hasLostRecords(): boolean {
+    // The recreation and the undeletion each start a generation.
+    return this.generation > 2 * (this.#lineage.moves?.length ?? 0);
+  }
+
+  /** True if the destination has received the record at another offset, before an undeletion. */
+  hasMoved(offset: number): boolean {
+    return this.#findMove(offset) !== undefined;
   }
 
   get ownerEpoch(): number | undefined {
@@ -104,7 +138,7 @@ export class DestinationHistory {
 
   /** True if the destination has received no record since the last rewind, which is at `checkedOffset`. */
   get isAtRewind(): boolean {
-    return this.#branches.at(-1) === this.#checked.offset;
+    return this.#lineage.branches.at(-1) === this.#checked.offset;
   }
 
   /** The offset up to which the destination had received this log when it was checked. */
@@ -114,13 +148,13 @@ export class DestinationHistory {
 
   /** The number of rewinds. */
   get generation(): number {
-    return this.#branches.length;
+    return this.#lineage.branches.length;
   }
 
   get text(): string {
     return formatHistory({
       position: formatPosition(this.#current),
-      branches: this.#branches,
+      ...this.#lineage,
       epochs: this.#epochs,
     });
   }
@@ -133,20 +167,51 @@ export class DestinationHistory {
   }
 
   withGenerations(records: readonly SinkRecord[]): readonly SinkRecord[] {
-    if (this.#branches.length === 0) return records;
-    const locate = ({ offset }: { readonly offset: number }) => ({
-      offset,
-      generation: this.#branches.findLastIndex((branch) => branch <= offset) + 1,
+    if (this.generation === 0) return records;
+    const branches = effectiveBranches(this.#lineage);
+    return records.map((record) => {
+      const { offset } = record.original ?? record;
+      const original = this.#locateMoved(offset) ?? (record.original && locate(branches, offset));
+      return { ...record, ...locate(branches, record.offset), ...(original && { original }) };
     });
-    return records.map((record) => ({
-      ...record,
-      ...locate(record),
-      ...(record.original && { original: locate(record.original) }),
-    }));
+  }
+
+  #locateMoved(offset: number): GenerationOffset | undefined {
+    const move = this.#findMove(offset);
+    if (move === undefined) return undefined;
+    const { branches, moves = [] } = this.#lineage;
+    const before = { branches: branches.slice(0, move.to), moves: moves.slice(0, moves.indexOf(move)) };
+    return locate(effectiveBranches(before), offset - move.shift);
+  }
+
+  #findMove(offset: number): Move | undefined {
+    return this.#lineage.moves?.find(
+      ({ from, start, end }) => start <= offset && offset < end && from >= firstGeneration(this.#lineage),
+    );
   }
 }
 
-export function createOwnership(log: LogReader, ownerEpoch: number | undefined): Ownership {
+function locate(branches: readonly number[], offset: number): GenerationOffset {
+  return { offset, generation: branches.findLastIndex((branch) => branch <= offset) + 1 };
+}
+
+function addPredecessor(history: ParsedHistory): ParsedHistory {
+  const {
+    position: { topicId, offset },
+    branches,
+    predecessors = [],
+  } = history;
+  if (topicId === undefined) return history;
+  const added = { topicId, offset, generation: branches.length };
+  return { ...history, predecessors: [...predecessors, added].slice(-MAX_PREDECESSORS) };
+}
+
+/** After a rewind, other records get the offsets of the moved ones. */
+function cutMoves(history: ParsedHistory, { offset }: LogRewind): ParsedHistory {
+  return { ...history, moves: history.moves?.map((move) => ({ ...move, end: Math.min(move.end, offset) })) };
+}
+
+export function createOwnership(log: SinkLog, ownerEpoch: number | undefined): Ownership {
   return {
     claim(history) {
       const { epochs } = parseHistory(history, ownerEpoch);
@@ -177,8 +242,8 @@ function parseHistory(text: string | undefined, ownerEpoch: number | undefined):
       `The destination's stored history ${JSON.stringify(text!.slice(0, 100))} is invalid. Restore it, or ` +
         'remove it to continue at the stored offset without a check.',
     );
-  const { branches, epochs = NO_EPOCHS } = stored;
-  if (ownerEpoch === undefined) return { position, branches, epochs: undefined };
+  const { epochs = NO_EPOCHS } = stored;
+  if (ownerEpoch === undefined) return { ...stored, position, epochs: undefined };
   if (ownerEpoch < epochs.owner) throw NotOwnerError.replaced('the destination', epochs.owner, ownerEpoch);
-  return { position, branches, epochs: { ...epochs, owner: ownerEpoch } };
+  return { ...stored, position, epochs: { ...epochs, owner: ownerEpoch } };
 }

@@ -37,6 +37,8 @@ export interface PartitionPipelineOptions {
 export interface OpenedWriter {
   readonly writer: PartitionWriter;
   readonly history: DestinationHistory;
+  /** True if the writer must not get the records that it has stored before an undeletion moved them. */
+  readonly skipsMoved?: boolean;
 }
 
 export interface ConvertedBatch {
@@ -149,7 +151,8 @@ export class PartitionPipeline {
       if (validations !== this.#validations && this.#readOffset < history.checkedOffset)
         throw new RewindError('The log can have changed since the destination was checked.');
       const deliveries = (this.#deliveries ??= new DeliveryLog(Math.max(this.#readOffset, writer.position)));
-      const batch = await this.#retry(() => convert(writer.position, deliveries, this.#signal));
+      const converted = await this.#retry(() => convert(writer.position, deliveries, this.#signal));
+      const batch = this.#opened.skipsMoved === true ? withoutMoved(converted, history) : converted;
       const mustProbe =
         this.isProbing || this.#options.breaker?.mustProbe(this.partition, this.#readOffset) === true;
       if (!mustProbe) return await this.#deliver(this.#opened, batch, { ...read, offset: next }, raw);
@@ -331,4 +334,12 @@ export function whenAborted(signal: AbortSignal): Promise<void> {
     if (signal.aborted) resolve();
     else signal.addEventListener('abort', () => resolve(), { once: true });
   });
+}
+
+function withoutMoved(batch: ConvertedBatch, history: DestinationHistory): ConvertedBatch {
+  if (history.generation === 0) return batch;
+  return {
+    records: batch.records.filter(({ offset }) => !history.hasMoved(offset)),
+    rejected: batch.rejected.filter(({ record }) => !history.hasMoved(record.offset)),
+  };
 }

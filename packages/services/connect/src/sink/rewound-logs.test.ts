@@ -431,3 +431,68 @@ void test('a replica reports that deleted rows can be missing until a record fol
     assert.equal(isWaiting(), false);
     await running.close();
   }));
+
+for (const deletions of [1, 2])
+  void test(`sinks have each record once after ${deletions} deletions of their topic are undone`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const { topics } = simulation.kafka.admin;
+      const destination = new Destination();
+      const documents = new Map<bigint, number>();
+      let history: string | undefined;
+      const writer: SinkWriter = {
+        write: async (records) => {
+          for (const record of records)
+            documents.set(uniqueOffset(record.original ?? record), Number(record.value));
+        },
+        histories: {
+          read: async () => history,
+          update: async (_, change) => void (history = change(history) ?? history),
+        },
+      };
+      const start = () =>
+        startConnectors({
+          kafka: simulation.connect('worker'),
+          plugins: [
+            destination.sink,
+            defineSink({ name: 'index', doc: '', configDef: {}, open: () => writer }),
+          ],
+          connectors: {
+            own: { 'connector.class': 'own', topics: 'clicks' },
+            index: { 'connector.class': 'index', topics: 'clicks' },
+          },
+          logger: simulation.logger,
+        });
+      const sent: number[] = [];
+      const send = async (): Promise<void> => {
+        sent.push(sent.length);
+        await simulation.produce('clicks', sent.at(-1)!);
+        await simulation.sleep(10 * SECOND);
+      };
+      await simulation.createTopic('clicks');
+      for (let count = 0; count < deletions; count++) {
+        const stopped = await start();
+        await send();
+        await stopped.close();
+        await send();
+        await topics.delete('clicks');
+        await simulation.createTopic('clicks');
+      }
+      const running = await start();
+      await send();
+      destination.isFlushing = false;
+      await send();
+      for (let count = 0; count < deletions; count++) await topics.undelete('clicks');
+      destination.isFlushing = true;
+      await send();
+
+      for (const values of [
+        destination.records.map((record) => Number.parseInt(record)),
+        [...documents.values()],
+      ])
+        assert.deepEqual(
+          values.sort((a, b) => a - b),
+          sent,
+        );
+      for (const { warning } of running.status.connectors) assert.equal(warning, undefined);
+      await running.close();
+    }));

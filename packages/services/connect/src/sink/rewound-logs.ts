@@ -18,11 +18,13 @@ import type { OpenedWriter } from './partition-pipeline.ts';
 import { NotOwnerError } from '../toolkit/not-owner-error.ts';
 import { errorMessage, isRetriableKafkaError } from '../toolkit/retry.ts';
 import type { RewindReport } from './rewind-warning.ts';
+import { openSinkLog } from './undeleted-logs.ts';
 
 export interface RewoundLogsOptions {
   readonly kafka: Kafka;
   readonly writer: BufferingSinkWriter;
   readonly logger: Logger;
+  readonly isReplica?: boolean;
 }
 
 export interface CheckedWriter extends OpenedWriter {
@@ -81,7 +83,7 @@ export class RewoundLogs {
     const { kafka } = this.#options;
     // Even opening a writer can fence the real one, or remove its unfinished files.
     const ownerEpoch = await rejectDrill(kafka, { signal }).catch(rethrowAsSinkError);
-    const log = openLogReader(kafka.cluster, partition, { signal });
+    const log = openSinkLog(kafka, partition, signal);
     const { claim, verify } = createOwnership(log, ownerEpoch);
     const writer = await this.#options.writer.openPartition(partition, signal, {
       claim,
@@ -97,13 +99,25 @@ export class RewoundLogs {
             'but the log was rewound or recreated, and the sink cannot continue. Configure another destination.',
         );
       if (rewind !== undefined) this.report(partition, rewind);
-      if (generation > 0) this.#withStoredRewind.add(partitionKey(partition));
+      if (history.hasLostRecords) this.#withStoredRewind.add(partitionKey(partition));
+      else if (history.isUndeleted)
+        for (const reported of [this.#withStoredRewind, this.#rewinds])
+          reported.delete(partitionKey(partition));
       const storedPosition = writer.position;
-      const position = Math.min(storedPosition, history.checkedOffset);
+      const { checkedOffset, isUndeleted } = history;
+      const position = isUndeleted ? checkedOffset : Math.min(storedPosition, checkedOffset);
       writer.start?.({ position, readFrom, generation, history: () => history.text });
       const undone = await this.#undoInserts(partition, { writer, history }, signal);
-      const rereads = history.isAtRewind && undone?.hasEverDeleted === true;
-      return { writer, history, storedPosition, rereadOffset: rereads ? history.checkedOffset : undefined };
+      const rereads = history.isAtRewind && (isUndeleted || undone?.hasEverDeleted === true);
+      // A replica writes moved records again, because they must replace the older ones of the same keys.
+      const skipsMoved = storedPosition > 0 && this.#options.isReplica !== true;
+      return {
+        writer,
+        history,
+        storedPosition,
+        skipsMoved,
+        rereadOffset: rereads ? checkedOffset : undefined,
+      };
     } catch (error) {
       await writer.discard();
       return rethrowAsSinkError(error);

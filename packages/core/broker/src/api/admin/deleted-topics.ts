@@ -27,7 +27,7 @@ import {
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 import { findDeletedTopic } from '../../metadata-image/deleted-topic.ts';
 import { hashReaders, purgeTopic, undeleteTopic } from '../../metadata/controller/deleted-topics.ts';
-import type { BrokerContext } from '../context.ts';
+import type { BackupLoad, BrokerContext } from '../context.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import { TOPIC_DENIAL } from '../guard.ts';
 import { propose, proposeOnPrimary } from '../propose.ts';
@@ -97,7 +97,10 @@ export const alterDeletedTopic = defineApi<AlterDeletedTopicRequest, AlterDelete
     };
   },
   audit: ({ name, purge }, response) => [
-    { action: purge ? 'topic.purge' : 'topic.undelete', resources: succeeded(response) ? [name] : [] },
+    {
+      action: purge ? 'topic.purge' : 'topic.undelete',
+      resources: succeeded(response) && !isZeroUuid(response.topicId) ? [name] : [],
+    },
   ],
   async handle(broker, context, { name, topicId, purge }) {
     const key = { name, id: uuidToString(topicId) };
@@ -106,8 +109,10 @@ export const alterDeletedTopic = defineApi<AlterDeletedTopicRequest, AlterDelete
       return newAlterDeletedTopicResponse({ ...(result ?? failure), topicId });
     }
     if (isZeroUuid(topicId)) {
-      const message = `The broker has no deleted topic ${name}, and no backup from which to read it.`;
-      return newAlterDeletedTopicResponse(errorOutcome(ErrorCode.RESOURCE_NOT_FOUND, message));
+      const load = await loadFromBackup(broker, name);
+      if (load.state !== 'loaded')
+        return newAlterDeletedTopicResponse(load.state === 'failed' ? load.error : {});
+      key.id = load.topicId;
     }
     const mergeError = await findMergeError(broker, key);
     if (mergeError !== undefined) return newAlterDeletedTopicResponse(mergeError);
@@ -121,6 +126,15 @@ export const alterDeletedTopic = defineApi<AlterDeletedTopicRequest, AlterDelete
 /** Returns how long a topic that is deleted now can be undeleted. */
 export function deletedTopicRetentionMs({ config, logs }: BrokerContext): number {
   return logs.isDiskFull === true ? 0 : config.deletedTopicRetentionMs;
+}
+
+async function loadFromBackup({ metadata, purgedTopics }: BrokerContext, name: string): Promise<BackupLoad> {
+  const running = metadata.image.undeletions.get(name);
+  // A client repeats the request if the response was lost.
+  if (running !== undefined && running.step !== 'done') return { state: 'loaded', topicId: running.topicId };
+  if (purgedTopics.load !== undefined) return await purgedTopics.load(name);
+  const message = `The broker has no deleted topic ${name}, and no backup from which to read it.`;
+  return { state: 'failed', error: errorOutcome(ErrorCode.RESOURCE_NOT_FOUND, message) };
 }
 
 /** A merge that cannot finish would keep the name unavailable. */

@@ -184,7 +184,7 @@ test('a recreated topic has a new ID and none of the old records, even after a p
 test('a topic deletion interrupted by a power failure is completed at the next startup', async () => {
   let interrupted = 0;
   for (let seed = 1; seed <= 30; seed++) {
-    await simulate({ seed }, async (cluster) => {
+    await simulate({ seed, config: ['moldau.deleted.topic.retention.ms=0'] }, async (cluster) => {
       const client = await cluster.connect();
       await createTopic(client, 'topic', 3);
       for (const partition of [0, 1, 2]) await produce(client, 'topic', testBatch(['a']), { partition });

@@ -5,9 +5,11 @@ import { respondWith } from '../runtime/coordinator-runtime.ts';
 import { isSubscribedTo } from './classic/classic-group.ts';
 import { decideLeave } from './classic/classic-requests.ts';
 import type { GroupShards } from './group-shards.ts';
+import { offsetRecord } from './group-records.ts';
+import { type CommittedOffsets, retainedName } from './offsets/committed-offsets.ts';
+import type { DeletedTopic } from './offsets/offset-decisions.ts';
 import { restoreOffsets } from './offsets/retained-offsets.ts';
 import { decideInitialized } from './share/share-group-decisions.ts';
-import type { ShareTopics } from './share/share-group.ts';
 
 export class GroupUndeletions {
   readonly #shards: GroupShards;
@@ -54,7 +56,25 @@ export class GroupUndeletions {
     });
   }
 
-  markInitialized(groupId: string, topics: ShareTopics): Promise<void> {
+  /** Stores the offsets that a group has in `source` as those of a deleted topic. */
+  retainOffsets(groupId: string, { name, id }: DeletedTopic, source: CommittedOffsets): Promise<void> {
+    const records = [...source.forTopic(groupId, name)]
+      .filter(([, { topicId = id }]) => topicId === id)
+      .map(([partition, offset]) =>
+        offsetRecord(groupId, retainedName(name, id), partition, { ...offset, topicId: id }),
+      );
+    return this.#shards.decide(groupId, (state, context) => ({
+      ...respondWith(context, undefined, state.shareGroups.get(groupId) === undefined ? records : []),
+      splittable: true,
+    }));
+  }
+
+  markInitialized(
+    groupId: string,
+    { name, id }: DeletedTopic,
+    partitions: ReadonlySet<number>,
+  ): Promise<void> {
+    const topics = new Map([[id, { name, partitions }]]);
     return this.#shards.decide(groupId, (state, context) =>
       decideInitialized(state, context, groupId, topics),
     );

@@ -243,7 +243,7 @@ export class Checkpointer {
    * Like `awaitCheckpoint`, but syncs all partitions. Resolves to true if recovery no longer replays any of
    * the frames so far. A full disk or a partition that is not open yet can prevent that.
    */
-  async releaseWal(log: CheckpointMember): Promise<boolean> {
+  async releaseWal(log: CheckpointMember | undefined): Promise<boolean> {
     const { nextSequence } = this.#deps.commit;
     this.#wantedWalSequence = nextSequence;
     await this.awaitCheckpoint(log);

@@ -37,17 +37,13 @@ import type { LogContext } from './log-context.ts';
 import { isCorruption, runUnlessInaccessible } from './partition/corruption.ts';
 import { LocalPartitionLog } from './partition/local-partition-log.ts';
 import { LogTruncator } from './partition/log-truncator.ts';
-import {
-  partitionDirectoryName,
-  removedDirectoryName,
-  withDeletedFlag,
-} from './partition/partition-files.ts';
-import { moveDirectory } from './partition/move-directory.ts';
+import { partitionDirectoryName, removedDirectoryName } from './partition/partition-files.ts';
 import { removePartitionDirectory } from './partition/remove-directory.ts';
 import { isSelfContained, replayInto, restoreFromCheckpoint } from './partition/replay.ts';
 import { PartitionRecovery } from './partition-recovery.ts';
 import { PeriodicChecks } from './periodic-checks.ts';
 import { type RecoveredStore, recoverStore } from './recovery.ts';
+import { RetainedLogs } from './retained-logs.ts';
 import { FilePool } from './segment/file-pool.ts';
 import { ReadCache } from './segment/read-cache.ts';
 import { SpaceReserve } from './space-reserve.ts';
@@ -95,6 +91,7 @@ export class LocalLogStore implements LogStore {
   readonly #names: TopicNameIndex;
   readonly #pressureListeners = new Set<(pressure: boolean) => void>();
   readonly #recovery: PartitionRecovery;
+  readonly #retained: RetainedLogs;
   readonly #truncator: LogTruncator;
   /** Why the startup could not recover a partition that is not open yet. */
   readonly #startupFailures: Map<string, Error>;
@@ -195,6 +192,15 @@ export class LocalLogStore implements LogStore {
       onRecovered: (log) => this.#closeRecovered(log),
     });
     this.#truncator = new LogTruncator(this.#checkpointer, (log) => this.#closeRecovered(log));
+    this.#retained = new RetainedLogs({
+      context: this.#context,
+      disk: reserve.controlDisk,
+      checkpointer: this.#checkpointer,
+      open: this.#open,
+      stored: this.#stored,
+      stop: (log) => this.#stop(log),
+      throwIfClosed: () => this.#throwIfClosed(),
+    });
     this.#connectCallbacks();
     if (this.#carried !== undefined) this.#checkpointer.markDirty(this.#carried);
     this.#updateAllowance();
@@ -265,7 +271,7 @@ export class LocalLogStore implements LogStore {
     if (this.#open.has(key))
       throw new LogError('FAILED', `The log ${partitionDirectoryName(id)} is already open.`);
     await this.#names.register(id, () => this.#removeStaleTopicPartitions(id));
-    await this.#move(id);
+    await this.#retained.moveTo(id);
     const checkpoint = this.#stored.get(key) ?? emptyCheckpoint(id);
     const log = new LocalPartitionLog(this.#context, this.#nextWalNumber++, checkpoint, config);
     if (log.offlineError !== undefined) {
@@ -374,44 +380,27 @@ export class LocalLogStore implements LogStore {
   }
 
   async retain(id: PartitionId): Promise<void> {
-    this.#throwIfClosed();
-    const log = this.#open.get(partitionIdKey(id));
-    if (log?.isInaccessible === true) await this.#recovery.exclude(() => this.#closeDurably(log));
-    else if (log !== undefined) await this.#closeDurably(log);
-    await this.#move(withDeletedFlag(id, true));
+    await this.#withoutRecovery(id, () => this.#retained.retain(id));
     this.#names.unregister(id);
   }
 
-  /** Afterwards, the log needs no frame of the WAL that its entry does not list. */
-  async #closeDurably(log: LocalPartitionLog): Promise<void> {
-    const key = partitionIdKey(log.id);
-    if (this.#open.get(key) !== log) return;
-    log.close();
-    this.#removing.add(log);
-    await this.#drain(log, new LogError('CLOSED', `The topic of ${log.name} was deleted.`));
-    await log.state.compaction.run(async () => {});
-    const hasEntry = log.hasReservedEntry || log.dirtyFrom !== 0;
-    if (log.dirtyFrom !== 0 || (hasEntry && !log.id.isDeleted)) await this.#checkpointer.awaitCheckpoint(log);
-    await log.detach();
-    log.state.dirtyFrom = 0;
-    log.release();
-    this.#open.delete(key);
-    if (hasEntry) this.#stored.set(key, log.state.checkpoint);
-  }
-
-  async #move(id: PartitionId): Promise<void> {
-    const entry = this.#stored.get(partitionIdKey(id));
-    if (entry === undefined || entry.id.isDeleted === id.isDeleted) return;
-    this.#throwIfClosed();
-    await moveDirectory(this.#reserve.controlDisk, this.#options.directory, id).catch((error: unknown) => {
-      throw this.#diskState.writeFailed(error);
-    });
-    this.#stored.set(partitionIdKey(id), { ...entry, id });
+  createRetained(ids: readonly PartitionId[]): Promise<void> {
+    return this.#retained.create(ids);
   }
 
   remove(id: PartitionId): Promise<void> {
+    return this.#withoutRecovery(id, () => this.#remove(id));
+  }
+
+  #withoutRecovery(id: PartitionId, work: () => Promise<void>): Promise<void> {
     const isInaccessible = this.#open.get(partitionIdKey(id))?.isInaccessible === true;
-    return isInaccessible ? this.#recovery.exclude(() => this.#remove(id)) : this.#remove(id);
+    return isInaccessible ? this.#recovery.exclude(work) : work();
+  }
+
+  #stop(log: LocalPartitionLog): Promise<void> {
+    log.close();
+    this.#removing.add(log);
+    return this.#drain(log, new LogError('CLOSED', `The log ${log.state.directory} was removed.`));
   }
 
   async #remove(id: PartitionId): Promise<void> {
@@ -427,9 +416,7 @@ export class LocalLogStore implements LogStore {
         RECOVERY_CONFIG,
       );
     try {
-      log.close();
-      this.#removing.add(log);
-      await this.#drain(log, new LogError('CLOSED', `The log ${log.state.directory} was removed.`));
+      await this.#stop(log);
       await log.detach();
       log.release();
       await removePartitionDirectory(this.#reserve.controlDisk, this.#options.directory, log.id);

@@ -196,7 +196,7 @@ function removedPartitions(directory: string, names: readonly string[]): Map<str
   return removed;
 }
 
-/** Makes the entries agree with the names of the directories. See move-directory.ts. */
+/** Makes the entries agree with the names of the directories. See retained-logs.ts. */
 function locateEntries(
   entries: readonly PartitionCheckpoint[],
   names: readonly string[],
