@@ -24,7 +24,8 @@ export { DEFAULT_CLUSTER_LOG_CONFIG, READ_LIMITS } from '../src/storage/cluster/
 export { OutageTracker } from '../src/storage/cluster/outage-tracker.ts';
 export { StorageHealth } from '../src/storage/cluster/storage-health.ts';
 export { readOnlyStore } from '../src/storage/cluster/store-identity.ts';
-export { type LocalLogStore, openLocalLogStore } from '../src/storage/local/local-log-store.ts';
+export type { LocalLogStore } from '../src/storage/local/local-log-store.ts';
+export { openLocalLogStore } from '../src/storage/local/open-store.ts';
 export { MANY_SEGMENTS } from '../src/storage/local/partition/local-partition-log.ts';
 export type { LogConfig, LogObserver } from '../src/storage/partition-log.ts';
 export { findTopicKey, storeTopicKey } from '../src/metadata/stored-secrets.ts';

@@ -1,7 +1,7 @@
 // Opens the local storage engine: the metadata log and the partitions in a data directory that this process
 // owns.
 import { openDataDirectory } from './data-directory.ts';
-import { openLocalLogStore } from '../storage/local/local-log-store.ts';
+import { openLocalLogStore } from '../storage/local/open-store.ts';
 import { DEFAULT_LOCAL_LOG_CONFIG } from '../storage/local/config.ts';
 import { SpaceReserve } from '../storage/local/space-reserve.ts';
 import { planMembershipChange } from '../metadata/controller/membership.ts';

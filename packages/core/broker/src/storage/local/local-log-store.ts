@@ -12,9 +12,8 @@
 // - On a full disk, the store rejects producers' batches, but can still delete records and partitions.
 // - After a failed write or fsync, the store rejects all appends.
 import { CooperativeScheduler, KeyedMutex } from '@moldau/primitives';
-import type { Clock, Disk } from '@moldau/runtime';
 import type { BrokerCollection } from '../../instrumentation/metrics/catalog.ts';
-import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
+import { Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
 import {
   type LogConfig,
   LogError,
@@ -23,7 +22,6 @@ import {
   type PartitionId,
   partitionIdKey,
   type PartitionLog,
-  type StorageLogger,
   type StorageMemory,
 } from '../partition-log.ts';
 import { StorageMetrics } from '../storage-metrics.ts';
@@ -31,7 +29,7 @@ import { TailMemory } from '../tail-memory.ts';
 import type { CarriedOverBatches } from './carry-over.ts';
 import { estimateEntryBytes, type PartitionCheckpoint } from './checkpoint-file.ts';
 import { Checkpointer, type CheckpointMember } from './checkpointer.ts';
-import { DEFAULT_LOCAL_LOG_CONFIG, type LocalLogConfig, tailAllowance } from './config.ts';
+import { type LocalLogConfig, tailAllowance } from './config.ts';
 import { DiskState } from './disk-state.ts';
 import type { LogContext } from './log-context.ts';
 import { isCorruption, runUnlessInaccessible } from './partition/corruption.ts';
@@ -42,32 +40,16 @@ import { removePartitionDirectory } from './partition/remove-directory.ts';
 import { isSelfContained, replayInto, restoreFromCheckpoint } from './partition/replay.ts';
 import { PartitionRecovery } from './partition-recovery.ts';
 import { PeriodicChecks } from './periodic-checks.ts';
-import { type RecoveredStore, recoverStore } from './recovery.ts';
+import type { RecoveredStore } from './recovery.ts';
 import { RetainedLogs } from './retained-logs.ts';
 import { FilePool } from './segment/file-pool.ts';
 import { ReadCache } from './segment/read-cache.ts';
-import { SpaceReserve } from './space-reserve.ts';
+import type { SpaceReserve } from './space-reserve.ts';
+import type { LocalLogOptions } from './store-options.ts';
 import { TopicNameIndex } from './topic-names.ts';
 import { emptyCheckpoint, RECOVERY_CONFIG } from './wal-replay.ts';
 import { type CommitMember, GroupCommit } from './wal/group-commit.ts';
 import { WalFiles } from './wal/wal-files.ts';
-
-export interface LocalLogOptions {
-  readonly disk: Disk;
-  readonly clock: Clock;
-  /** The store's directory. Created if missing. */
-  readonly directory: string;
-  readonly config?: Partial<LocalLogConfig>;
-  /** Returns the log cleaner config. Called on each use, so changes take effect immediately. */
-  readonly cleaner?: () => Partial<CleanerConfig>;
-  /** The reserve in `directory`, if the caller also uses it. By default, the store opens the reserve. */
-  readonly reserve?: SpaceReserve;
-  /** Topics that can still be written on a full disk, as long as the space reserve lasts. */
-  readonly essentialTopics?: ReadonlySet<string>;
-  readonly logger?: StorageLogger;
-  /** Called once if a write or fsync fails. The broker must stop and recover by restarting. */
-  readonly onFatal: (reason: LogError) => void;
-}
 
 export class LocalLogStore implements LogStore {
   readonly #options: LocalLogOptions;
@@ -615,30 +597,4 @@ export class LocalLogStore implements LogStore {
     for (const id of ids)
       if (id.topic === topic && id.topicId !== topicId && !id.isDeleted) await this.remove(id);
   }
-}
-
-/**
- * Opens the store and recovers the WAL.
- * @throws LogError `CORRUPT` or `IO`
- */
-export async function openLocalLogStore(options: LocalLogOptions): Promise<LocalLogStore> {
-  const config = { ...DEFAULT_LOCAL_LOG_CONFIG, ...options.config };
-  const recover = async () => {
-    const reserve =
-      options.reserve ?? (await SpaceReserve.open(options.disk, options.directory, config.reserveBytes));
-    const recovered = await recoverStore({ ...options, disk: reserve.dataDisk, config }, reserve.controlDisk);
-    const store = new LocalLogStore(options, config, recovered, reserve);
-    await store.prepareReserve().catch(async (error: unknown) => {
-      await store.close().catch(() => {});
-      throw error;
-    });
-    return store;
-  };
-  return recover().catch((error: unknown) => {
-    throw error instanceof LogError
-      ? error
-      : new LogError('IO', `Cannot recover the log in ${options.directory}: ${(error as Error).message}`, {
-          cause: error,
-        });
-  });
 }
