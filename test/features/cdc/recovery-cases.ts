@@ -6,7 +6,6 @@ import { cdcConnectors } from '@moldau/cdc';
 import { connect, sendToOutbox } from '@moldau/client';
 import { releaseSources } from '@moldau/connect';
 import { startBroker } from '@moldau/testing';
-import { startBroker } from '@moldau/testing';
 import { Client } from 'pg';
 import type { BrokerProcess } from '../../harness/broker-process.ts';
 import { runCommand } from '../../harness/run-command.ts';

@@ -61,7 +61,7 @@ export class ArchiveChain {
   }
 
   /**
-   * Replaces the history with a link that has no files. The former owner would need its name for the next one.
+   * Replaces the history with a link that has no files. The former owner needs that name to commit.
    *
    * @throws RewindError if another worker has added a link first
    */
