@@ -1,4 +1,5 @@
 // Starts a Kafka with every kind of listener: plaintext, TLS, mutual TLS, and SASL with and without TLS.
+import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,6 +10,9 @@ import { requireCommand } from '../../../harness/missing-tool.ts';
 import { runCommand } from '../../../harness/run-command.ts';
 import { KafkaProcess } from '../../../harness/kafka-process.ts';
 import { installKafka } from '../../../compatibility/interop/java/tools.ts';
+
+/** The private keys by name. RSA keys are slow to generate, so the servers of one process share them. */
+const keys = new Map<string, string | Buffer>();
 
 interface Certificates {
   /** All certificates and keys are in PEM format. */
@@ -145,8 +149,14 @@ async function createCertificates(directory: string): Promise<Certificates> {
   const pathTo = (name: string): string => join(directory, name);
   const text = (name: string): string => readFileSync(pathTo(name), 'utf8');
   const run = (line: string): Promise<string> => runCommand(openssl, line.split(' '), { cwd: directory });
-  const requestFor = (name: string): string =>
-    `req -newkey rsa:2048 -nodes -subj /CN=${name} -keyout ${name}.key`;
+  const requestFor = (name: string): string => {
+    if (!keys.has(name)) {
+      const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
+      keys.set(name, privateKey.export({ type: 'pkcs8', format: 'pem' }));
+    }
+    writeFileSync(pathTo(`${name}.key`), keys.get(name)!);
+    return `req -new -subj /CN=${name} -key ${name}.key`;
+  };
   const createCa = (name: string): Promise<string> =>
     run(`${requestFor(name)} -x509 -days 2 -out ${name}.pem`);
   writeFileSync(pathTo('extensions'), 'subjectAltName=DNS:localhost\n');
