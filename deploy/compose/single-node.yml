@@ -8,14 +8,17 @@
 name: moldau
 
 services:
-  kafka:
+  kafka: &broker
     image: ${MOLDAU_IMAGE:-moldau}
     build:
       context: ../..
       dockerfile: deploy/docker/Dockerfile
     # No image is published, so the name must never be looked up in a registry.
     pull_policy: never
-    environment:
+    command: >-
+      serve ${MOLDAU_BACKUP:+--backup=$MOLDAU_BACKUP}
+      ${MOLDAU_BACKUP_KEY_FILE:+--backup-key-file=/run/backup.key}
+    environment: &environment
       KAFKA_LISTENERS: HOST://:9092,INTERNAL://:19092
       KAFKA_ADVERTISED_LISTENERS: HOST://localhost:9092,INTERNAL://kafka:19092
       KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: HOST:PLAINTEXT,INTERNAL:PLAINTEXT
@@ -25,6 +28,11 @@ services:
       # Runs connectors without a login. Their files are in the data volume, under connect/.
       MOLDAU_CONNECT: 'on'
       MOLDAU_SCHEMA_REGISTRY: 0.0.0.0:8081
+      # For the backup. The values come from your environment.
+      AWS_ACCESS_KEY_ID:
+      AWS_SECRET_ACCESS_KEY:
+      AWS_REGION:
+      AWS_ENDPOINT_URL:
     # The listeners have no authentication, so they are published on the loopback address only.
     ports:
       - 127.0.0.1:9092:9092
@@ -33,11 +41,30 @@ services:
       - 127.0.0.1:9070:9070
     volumes:
       - data:/var/lib/kafka/data
+      - &backup-key ${MOLDAU_BACKUP_KEY_FILE:-/dev/null}:/run/backup.key:ro
     read_only: true
     cap_drop: [ALL]
     security_opt: [no-new-privileges:true]
     restart: unless-stopped
     stop_grace_period: 25s
+
+  # Starts with --profile standby.
+  standby:
+    <<: *broker
+    profiles: [standby]
+    environment:
+      <<: *environment
+      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:9192,INTERNAL://standby:19092
+      KAFKA_LISTENERS: HOST://:9192,INTERNAL://:19092
+      MOLDAU_STANDBY_OF: kafka:19092
+    ports:
+      - 127.0.0.1:9192:9192
+      - 127.0.0.1:9180:9080
+      - 127.0.0.1:8181:8081
+      - 127.0.0.1:9170:9070
+    volumes:
+      - standby:/var/lib/kafka/data
+      - *backup-key
 
   # Applies the moldau.yaml of the current directory: docker compose -f .../single-node.yml run --rm apply
   apply:
@@ -60,3 +87,4 @@ services:
 
 volumes:
   data:
+  standby:

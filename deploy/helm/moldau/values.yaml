@@ -23,6 +23,19 @@ local:
   storageClass: ''
   # An existing PersistentVolumeClaim to use instead of a new one.
   existingClaim: ''
+  backup:
+    # s3://name/prefix. If it is set, the broker backs itself up continuously.
+    bucket: ''
+    # The Secret with the key that encrypts the backup. Required with SASL.
+    keySecret:
+      name: ''
+      key: key
+    # How far back a restore can go. Default: 7d.
+    retention: ''
+    # latest, or a time such as 2027-01-05T09:30Z. If the volume is empty, the pod first restores that point.
+    restore: ''
+  # The HOST:PORT of another release's broker. If the volume is empty, this broker becomes its standby.
+  standbyOf: ''
 
 # Applies to the cluster engine only.
 cluster:
@@ -33,13 +46,6 @@ cluster:
     key: url
   # Required. s3://name or s3://name/prefix.
   bucket: ''
-  s3:
-    # The endpoint of S3-compatible storage other than Amazon S3.
-    endpoint: ''
-    region: ''
-    # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Omit it to use the role of the
-    # service account.
-    credentialsSecret: ''
   # How long a broker may be unresponsive before its partitions fail over.
   lease: 6s
   # How long a restarted broker must be ready before a rolling update continues.
@@ -56,6 +62,15 @@ cluster:
     source: auto
     # DoNotSchedule enforces an even spread over zones, and requires the zone label on the nodes.
     whenUnsatisfiable: ScheduleAnyway
+
+# The object store of cluster.bucket or local.backup.bucket.
+s3:
+  # The endpoint of S3-compatible storage other than Amazon S3.
+  endpoint: ''
+  region: ''
+  # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Omit it to use the role of the
+  # service account.
+  credentialsSecret: ''
 
 # Broker configs, such as num.partitions: 6. A password must be a placeholder of a config provider.
 config: {}
@@ -106,8 +121,6 @@ project:
   files: {}
   # A Secret whose keys are the variables for ${env:NAME}.
   secret: ''
-  # With TLS: the key of the CA certificate in tls.secret, or '' for a public CA.
-  caKey: ca.crt
   # How long the Job waits for the brokers.
   wait: 4m
   # Confirms changes that delete data or break an application, but only in this revision of the release.
@@ -116,6 +129,8 @@ project:
 tls:
   # A Secret with tls.crt and tls.key. If it is set, all listeners but that of the collectors use TLS.
   secret: ''
+  # The key of the CA certificate in it, or '' for a public CA. The project's Job and a standby trust it.
+  caKey: ca.crt
 
 sasl:
   # The Secret with the password of the super user "admin". If it is set, clients must authenticate and ACLs

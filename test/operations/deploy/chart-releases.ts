@@ -1,7 +1,7 @@
 // Installs and upgrades the chart for each engine, and uses the brokers with kcat. Both namespaces enforce
 // the "restricted" Pod Security Standard.
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually, freePorts, waitUntil } from '@moldau/runtime/test-support';
 import { root } from '../../harness/install-cache.ts';
@@ -45,17 +45,18 @@ services:
 const PROJECT_SECRET = { HOOK_URL: 'http://hook.invalid/', API_PASSWORD: 'correct-horse-battery' };
 const MONITORING = 'monitoring.coreos.com';
 
-/** Creates the nodes, a volume, and schemaless stand-ins for the Prometheus Operator's resource types. */
+/** Creates the nodes, the volumes, and schemaless stand-ins for the Prometheus Operator's resource types. */
 export async function prepareCluster(plane: ControlPlane): Promise<void> {
   for (const [name, zone] of Object.entries(NODES))
     await plane.call('POST', '/api/v1/nodes', {
       metadata: { name, labels: { 'kubernetes.io/hostname': name, 'topology.kubernetes.io/zone': zone } },
       status: { capacity: { cpu: zone === 'a' ? '64' : '4', memory: '64Gi', pods: '10' } },
     });
-  await plane.call('POST', '/api/v1/persistentvolumes', {
-    metadata: { name: 'disk' },
-    spec: { capacity: { storage: '100Gi' }, accessModes: ['ReadWriteOnce'], hostPath: { path: '/unused' } },
-  });
+  for (const name of ['disk-1', 'disk-2', 'disk-3', 'disk-4'])
+    await plane.call('POST', '/api/v1/persistentvolumes', {
+      metadata: { name },
+      spec: { capacity: { storage: '100Gi' }, accessModes: ['ReadWriteOnce'], hostPath: { path: '/unused' } },
+    });
   for (const kind of ['ServiceMonitor', 'PrometheusRule']) {
     const plural = `${kind.toLowerCase()}s`;
     const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
@@ -217,10 +218,49 @@ export async function checkLocalEngine(fixture: Fixture): Promise<void> {
   await assert.rejects(release.deploy({ ports, engine: 'cluster', cluster }), /StatefulSet.* is invalid/);
 }
 
+/** The ownership moves from a secured release to its standby, and then to a restored release. */
+export async function checkRecovery(fixture: Fixture, services: Services): Promise<void> {
+  const directory = mkdtempSync(join(fixture.directory, 'recovery-'));
+  const { AWS_REGION: region, ...keys } = services.credentials;
+  const tls = await createTlsSecret(directory, ['primary', 'standby', 'restored']);
+  const secrets = { s3: keys, admin: { password: PASSWORD }, tls, backup: { key: 'k'.repeat(64) } };
+  const values = {
+    ports: await choosePorts(),
+    s3: { endpoint: `http://127.0.0.1:${services.storePort}`, region, credentialsSecret: 's3' },
+    tls: { secret: 'tls' },
+    sasl: { adminSecret: { name: 'admin' } },
+  };
+  writeFileSync(join(directory, 'password'), PASSWORD);
+  const login = `--tls-ca ${directory}/tls.crt --sasl scram-sha-512 --sasl-user admin --sasl-password-file ${directory}/password`;
+  const install = async (namespace: string, local: object) => {
+    const release = await Release.create(fixture, namespace, secrets);
+    const address = bootstrapServers(await release.deploy({ ...values, local }));
+    const moldau = (args: string, input?: string): Promise<string> =>
+      release.client(`/opt/moldau/bin/moldau ${args} -b ${address} ${login}`.split(' '), input);
+    const restart = () => release.deploy({ ...values, local, podAnnotations: { restarted: 'true' } });
+    return { address, moldau, restart };
+  };
+
+  const backup = { bucket: `s3://${BUCKET}/backup`, keySecret: { name: 'backup' }, retention: '2d' };
+  const primary = await install('primary', { backup });
+  await primary.moldau('produce orders', 'one\n');
+  const standby = await install('standby', { backup, standbyOf: primary.address });
+  assert.match(await standby.moldau('takeover'), /without loss/);
+  await standby.moldau('produce orders', 'two\n');
+  // A shutdown stores a last point.
+  await standby.restart();
+
+  const restored = await install('restored', { backup: { ...backup, restore: 'latest' } });
+  assert.match(await restored.moldau('takeover'), /is now the owner/);
+  await restored.moldau('produce orders', 'three\n');
+  await restored.restart();
+  assert.equal(await restored.moldau('consume orders --exit'), 'one\ntwo\nthree\n');
+}
+
 export async function checkClusterEngine(fixture: Fixture, services: Services): Promise<void> {
   const { plane, directory } = fixture;
   const { AWS_REGION: region, ...keys } = services.credentials;
-  const tls = await createTlsSecret(directory);
+  const tls = await createTlsSecret(directory, ['cluster']);
   const release = await Release.create(fixture, 'cluster', {
     postgres: { url: `postgres://postgres@127.0.0.1:${services.primaryPort}/postgres` },
     s3: keys,
@@ -234,11 +274,11 @@ export async function checkClusterEngine(fixture: Fixture, services: Services): 
     engine: 'cluster',
     cluster: {
       postgresSecret: { name: 'postgres' },
-      bucket: `s3://${BUCKET}`,
-      s3: { endpoint: `http://127.0.0.1:${services.storePort}`, region, credentialsSecret: 's3' },
+      bucket: `s3://${BUCKET}/cluster`,
       minReadySeconds: 0,
       zones: { whenUnsatisfiable: 'DoNotSchedule' },
     },
+    s3: { endpoint: `http://127.0.0.1:${services.storePort}`, region, credentialsSecret: 's3' },
     ports,
     config: { 'num.partitions': 6 },
     tls: { secret: 'tls' },
@@ -305,9 +345,15 @@ export async function checkClusterEngine(fixture: Fixture, services: Services): 
 }
 
 /** Creates a self-signed certificate with the names that docs/operations/kubernetes.md lists. */
-async function createTlsSecret(directory: string): Promise<Record<string, string>> {
-  const domain = 'cluster.svc.cluster.local';
-  const names = `DNS:moldau.${domain},DNS:*.moldau-brokers.${domain},DNS:*.example.test`;
+async function createTlsSecret(
+  directory: string,
+  namespaces: readonly string[],
+): Promise<Record<string, string>> {
+  const names = namespaces
+    .map((namespace) => `${namespace}.svc.cluster.local`)
+    .map((domain) => `DNS:moldau.${domain},DNS:*.moldau-brokers.${domain}`)
+    .concat('DNS:*.example.test')
+    .join(',');
   const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout tls.key -out tls.crt';
   const args = [...request.split(' '), '-subj', '/CN=moldau', '-addext', `subjectAltName=${names}`];
   await runCommand('openssl', args, { cwd: directory });

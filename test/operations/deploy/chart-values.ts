@@ -33,6 +33,11 @@ const REJECTED: readonly (readonly [string, string])[] = [
   ['collector.ingress.tlsSecret=t', 'needs a host'],
   ['collector.ingress.host=clicks.example', 'connect.allowAnonymous'],
   ['collector.trustedProxies={nginx}', '/collector/trustedProxies'],
+  [`${CLUSTER},local.standbyOf=a:9092`, 'need the local engine'],
+  ['local.backup.restore=latest', 'needs a bucket'],
+  ['local.backup.bucket=s3://b,sasl.adminSecret.name=a', 'keySecret.name'],
+  ['local.backup.bucket=s3://b,local.backup.restore=latest,local.standbyOf=a:9092', 'only one'],
+  ['s3.region=r', 'need cluster.bucket'],
   ['ports.http=9092', 'must differ'],
   ['monitoring.rules=alerts.yml', '--set-file'],
 ];

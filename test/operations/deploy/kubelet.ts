@@ -203,7 +203,12 @@ export class Kubelet {
     for (const { name, mountPath, readOnly = false } of container.volumeMounts) {
       const volume = pod.spec.volumes.find((each) => each.name === name)!;
       const claim = volume.persistentVolumeClaim?.claimName;
-      const source = join(this.#directory, 'volumes', claim ?? `${pod.metadata.uid}-${name}`);
+      const source = join(
+        this.#directory,
+        'volumes',
+        pod.metadata.namespace,
+        claim ?? `${pod.metadata.uid}-${name}`,
+      );
       mkdirSync(source, { recursive: true });
       for (const [file, content] of Object.entries(await this.#volumeFiles(pod, volume))) {
         mkdirSync(dirname(join(source, file)), { recursive: true });

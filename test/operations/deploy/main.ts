@@ -5,7 +5,7 @@ import { Services } from '../../harness/services.ts';
 import { buildUnpackedRelease } from '../../harness/unpacked-release.ts';
 import { flag } from '../../harness/flags.ts';
 import { Suite } from '../../harness/suite.ts';
-import { checkClusterEngine, checkLocalEngine, prepareCluster } from './chart-releases.ts';
+import { checkClusterEngine, checkLocalEngine, checkRecovery, prepareCluster } from './chart-releases.ts';
 import { checkChartValues } from './chart-values.ts';
 import { ControlPlane } from './control-plane.ts';
 import { Kubelet } from './kubelet.ts';
@@ -13,7 +13,7 @@ import { installPrograms } from './programs.ts';
 import { checkSystemdUnit } from './systemd-unit.ts';
 
 const suite = new Suite('deploy', {
-  only: flag.choices('the checks', ['values', 'systemd', 'local', 'cluster']),
+  only: flag.choices('the checks', ['values', 'systemd', 'local', 'recovery', 'cluster']),
   release: flag.text('uses an unpacked archive instead of building one', 'DIR'),
 });
 const { flags } = suite;
@@ -27,17 +27,18 @@ async function check(
 }
 
 async function checkReleases(directory: string, release: Promise<string>): Promise<void> {
-  if (!flags.only.includes('local') && !flags.only.includes('cluster')) return;
+  if (flags.only.every((name) => name === 'values' || name === 'systemd')) return;
   const plane = await ControlPlane.start(directory);
   await prepareCluster(plane);
   const kubelet = new Kubelet(plane, directory, await release);
   const fixture = { plane, kubelet, directory };
+  const services = await Services.start({ standby: false });
   await Promise.all([
     check('local', 'upgrades apply configs and keep the data', () => checkLocalEngine(fixture)),
-    check('cluster', 'secured brokers keep their ids, racks and data in a rolling upgrade', async () => {
-      const services = await Services.start({ standby: false });
-      await checkClusterEngine(fixture, services);
-    }),
+    check('cluster', 'secured brokers keep their ids, racks and data in a rolling upgrade', () =>
+      checkClusterEngine(fixture, services),
+    ),
+    check('recovery', 'a standby and a restored release take over', () => checkRecovery(fixture, services)),
   ]);
   await kubelet.stop();
   await plane.stop();

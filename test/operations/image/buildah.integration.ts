@@ -151,7 +151,9 @@ void test('runs as user 1000, which cannot modify the program', async () => {
 
 void test("the single-node compose file's environment starts a working broker", async (t) => {
   const { kafka } = await renderCompose('single-node.yml');
-  await start(t, { ...kafka!.environment, KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS: '0' });
+  // Compose does not pass on a variable that its own environment lacks.
+  const defined = Object.entries(kafka!.environment).filter(([name]) => !name.startsWith('AWS_'));
+  await start(t, { ...Object.fromEntries(defined), KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS: '0' });
   assert.equal(await produceAndConsume('127.0.0.1:9092', 'orders', 'first'), 'first');
   assert.match(await exec('moldau', 'sql', '-o', 'csv', 'select upper(value) from orders'), /^FIRST$/m);
 });

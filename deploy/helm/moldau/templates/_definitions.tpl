@@ -105,6 +105,29 @@ INTERNAL://$(POD_NAME).{{ include "moldau.name" . }}-brokers.{{ include "moldau.
 {{ end -}}
 {{- end -}}
 
+{{- define "moldau.s3Env" -}}
+{{- with .Values.s3.region }}
+- name: AWS_REGION
+  value: {{ quote . }}
+{{- end }}
+{{- with $secret := .Values.s3.credentialsSecret }}
+{{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+- name: {{ . }}
+  valueFrom: { secretKeyRef: { name: {{ quote $secret }}, key: {{ . }} } }
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* The flags that "moldau serve" and "moldau restore" share. */}}
+{{- define "moldau.storeArgs" -}}
+{{- with .Values.s3.endpoint }}
+- --s3-endpoint={{ . }}
+{{- end }}
+{{- if .Values.local.backup.keySecret.name }}
+- --backup-key-file=/etc/moldau/backup/key
+{{- end }}
+{{- end -}}
+
 {{/* Checks that compare two values, which JSON Schema cannot do. */}}
 {{- define "moldau.validate" -}}
 {{- if ne (values .Values.ports | toStrings | uniq | len) (len .Values.ports) -}}
@@ -116,6 +139,22 @@ INTERNAL://$(POD_NAME).{{ include "moldau.name" . }}-brokers.{{ include "moldau.
 {{- $hasConnectors := regexMatch "(?m)^connectors:" .Values.project.file -}}
 {{- if and $hasConnectors .Values.connect.enabled (not (or .Values.sasl.adminSecret.name .Values.connect.allowAnonymous)) -}}
 {{- fail "project.file has connectors, which need sasl.adminSecret.name or connect.allowAnonymous." -}}
+{{- end -}}
+{{- $backup := .Values.local.backup -}}
+{{- if and (eq .Values.engine "cluster") (or $backup.bucket .Values.local.standbyOf) -}}
+{{- fail "local.backup and local.standbyOf need the local engine." -}}
+{{- end -}}
+{{- if and (not $backup.bucket) (or $backup.keySecret.name $backup.retention $backup.restore) -}}
+{{- fail "local.backup needs a bucket." -}}
+{{- end -}}
+{{- if and $backup.bucket .Values.sasl.adminSecret.name (not $backup.keySecret.name) -}}
+{{- fail "With SASL, the backup needs local.backup.keySecret.name." -}}
+{{- end -}}
+{{- if and $backup.restore .Values.local.standbyOf -}}
+{{- fail "Set only one of local.backup.restore and local.standbyOf." -}}
+{{- end -}}
+{{- if and (values .Values.s3 | compact) (not (or $backup.bucket .Values.cluster.bucket)) -}}
+{{- fail "The values in s3 need cluster.bucket or local.backup.bucket." -}}
 {{- end -}}
 {{- $ingress := .Values.collector.ingress -}}
 {{- if and (not $ingress.host) (or $ingress.className $ingress.tlsSecret $ingress.annotations) -}}

@@ -3,7 +3,7 @@
 {{- $host := printf "%s.%s" $name (include "moldau.domain" .) }}
 {{- $project := .Values.project }}
 {{- $files := merge (dict "moldau.yaml" $project.file) $project.files }}
-{{- $hasCa := and .Values.tls.secret $project.caKey -}}
+{{- $hasCa := and .Values.tls.secret .Values.tls.caKey -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -114,7 +114,7 @@ spec:
         - name: ca
           secret:
             secretName: {{ quote .Values.tls.secret }}
-            items: [{ key: {{ quote $project.caKey }}, path: ca.crt }]
+            items: [{ key: {{ quote .Values.tls.caKey }}, path: ca.crt }]
         {{- end }}
         {{- with .Values.sasl.adminSecret }}
         {{- if .name }}

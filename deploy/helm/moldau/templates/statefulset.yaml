@@ -1,6 +1,7 @@
 {{- include "moldau.validate" . }}
 {{- $name := include "moldau.name" . }}
 {{- $isCluster := eq .Values.engine "cluster" }}
+{{- $backup := .Values.local.backup }}
 {{- $zoneSource := include "moldau.zoneSource" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -80,6 +81,35 @@ spec:
             - { name: config, mountPath: /etc/moldau/config, readOnly: true }
             - { name: zoned-config, mountPath: /etc/moldau/zoned-config }
             - { name: kubernetes, mountPath: /etc/moldau/kubernetes, readOnly: true }
+      {{- else if $backup.restore }}
+      initContainers:
+        - name: restore
+          image: {{ include "moldau.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          # Leaves existing data alone, and continues an interrupted restore.
+          command:
+            - /bin/sh
+            - -c
+            - '[ -e "$0/metadata" ] && [ ! -e "$0/restoring" ] || exec /opt/moldau/bin/moldau restore --data "$0" "$@"'
+            - /var/lib/moldau/data
+          args:
+            - {{ quote $backup.bucket }}
+            {{- if ne $backup.restore "latest" }}
+            - --at={{ $backup.restore }}
+            {{- end }}
+            {{- include "moldau.storeArgs" . | nindent 12 }}
+          env:
+            {{- include "moldau.s3Env" . | nindent 12 }}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/moldau }
+            {{- if $backup.keySecret.name }}
+            - { name: backup, mountPath: /etc/moldau/backup, readOnly: true }
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       {{- end }}
       containers:
         - name: moldau
@@ -120,9 +150,16 @@ spec:
             {{- if $isCluster }}
             - --bucket={{ .Values.cluster.bucket }}
             - --lease={{ .Values.cluster.lease }}
-            {{- with .Values.cluster.s3.endpoint }}
-            - --s3-endpoint={{ . }}
             {{- end }}
+            {{- with $backup.bucket }}
+            - --backup={{ . }}
+            {{- end }}
+            {{- with $backup.retention }}
+            - --backup-retention={{ . }}
+            {{- end }}
+            {{- include "moldau.storeArgs" . | nindent 12 }}
+            {{- with .Values.local.standbyOf }}
+            - --standby-of={{ . }}
             {{- end }}
             {{- if eq $zoneSource "podLabel" }}
             - --rack=$(ZONE)
@@ -147,16 +184,12 @@ spec:
             {{- if $isCluster }}
             - name: MOLDAU_CLUSTER
               valueFrom: { secretKeyRef: {{ toJson .Values.cluster.postgresSecret }} }
-            {{- with .Values.cluster.s3.region }}
-            - name: AWS_REGION
-              value: {{ quote . }}
             {{- end }}
-            {{- with $secret := .Values.cluster.s3.credentialsSecret }}
-            {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
-            - name: {{ . }}
-              valueFrom: { secretKeyRef: { name: {{ quote $secret }}, key: {{ . }} } }
-            {{- end }}
-            {{- end }}
+            {{- include "moldau.s3Env" . | nindent 12 }}
+            {{- if and (not $isCluster) .Values.tls.secret .Values.tls.caKey }}
+            # A primary and its standby verify each other.
+            - name: NODE_EXTRA_CA_CERTS
+              value: /etc/moldau/tls/{{ .Values.tls.caKey }}
             {{- end }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
@@ -205,6 +238,9 @@ spec:
             {{- if .Values.sasl.adminSecret.name }}
             - { name: admin, mountPath: /etc/moldau/admin, readOnly: true }
             {{- end }}
+            {{- if $backup.keySecret.name }}
+            - { name: backup, mountPath: /etc/moldau/backup, readOnly: true }
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: config
@@ -245,6 +281,13 @@ spec:
             defaultMode: 288 # 0440
             items: [{ key: {{ quote .key }}, path: password }]
         {{- end }}
+        {{- end }}
+        {{- if $backup.keySecret.name }}
+        - name: backup
+          secret:
+            secretName: {{ quote $backup.keySecret.name }}
+            defaultMode: 288 # 0440
+            items: [{ key: {{ quote $backup.keySecret.key }}, path: key }]
         {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   {{- if not (or $isCluster .Values.local.existingClaim) }}

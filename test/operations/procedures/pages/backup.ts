@@ -1,8 +1,6 @@
-// Tests of backup-and-restore.md and continuous-backup.md, and of the migration in cluster.md.
+// Tests of backup-and-restore.md and the backup in recovery.md, and of the migration in cluster.md.
 import assert from 'node:assert/strict';
-import { eventually } from '@moldau/runtime/test-support';
 import { UPLOAD_LARGE_BATCHES } from '../../../harness/services.ts';
-import { POLLING } from '../fixture/host.ts';
 import { DATA, DATABASE_URL } from '../fixture/site.ts';
 import { CLUSTER, defineProcedure, type Procedure } from '../procedure.ts';
 import { assertShows } from './runbook.ts';
@@ -11,65 +9,48 @@ const PAGE = 'backup-and-restore.md';
 /** The second record is stored in an object, and the first in PostgreSQL. */
 const ORDERS = ['small', 'large'.padEnd(500_000, '.')];
 
-const singleProcess = defineProcedure({
-  name: 'restore-a-single-process',
+const singleNode = defineProcedure({
+  name: 'restore-a-single-node',
   modes: ['local-secure', 'local'],
-  blocks: { backup: `${PAGE}#a-single-process tar -czf`, restore: `${PAGE}#a-single-process tar -xzf` },
-  async run(site, { backup, restore }) {
-    await site.startBroker();
-    await site.produce('orders', ['saved']);
-    await site.host.run(backup);
-    await site.waitUntilReady();
-    await site.produce('orders', ['lost']);
-    await site.host.run(restore);
-    await site.waitUntilReady();
-    await site.produce('orders', ['new']);
-    assert.deepEqual(await site.consume('orders'), ['saved', 'new']);
-  },
-});
-
-const continuous = defineProcedure({
-  name: 'back-up-continuously',
-  modes: ['local'],
   blocks: {
-    start: 'continuous-backup.md#starting-the-backup',
-    restore: 'continuous-backup.md#restoring moldau restore s3:',
-    resume: 'continuous-backup.md#restoring shop-2',
-    diagnosis: 'runbook.md#moldaubackupstale',
-    recover: 'continuous-backup.md#bringing-back-a-deleted-topic moldau restore',
-    mirror: 'continuous-backup.md#bringing-back-a-deleted-topic moldau mirror',
+    key: 'recovery.md#starting-the-backup openssl',
+    flags: 'recovery.md#starting-the-backup MOLDAU_BACKUP_FLAGS',
+    check: 'recovery.md#checking-the-backup',
+    undelete: 'recovery.md#bringing-back-a-deleted-topic',
+    restore: 'recovery.md#restoring',
+    takeover: 'recovery.md#taking-over',
+    health: 'runbook.md#moldaubackupstale',
   },
   async run(site, blocks) {
-    const { host } = site;
-    const kcat = 'kcat -q -m 30 -b 127.0.0.1:9092';
+    const { host: original } = site;
     await site.startServices();
-    const original = await host.start(blocks.start);
-    await site.produce('orders', ['saved'], kcat);
-    await eventually(async () => {
-      await host.sh('rm -rf drill; moldau restore s3://my-backups/shop --data drill --topic orders');
-      await host.sh('grep -rq saved drill/logs');
-    }, POLLING);
-    const beforeDeletion = new Date().toISOString();
-    await host.sh('moldau topics delete orders --yes');
+    const replacement = await site.addHost('host-2');
+    for (const host of [original, replacement]) {
+      await site.installUnit(host);
+      await host.run(blocks.key);
+      await host.sh('cat >/etc/moldau/backup.key', { input: original.read('/etc/moldau/backup.key') });
+      await host.sh('cat >>/etc/moldau/moldau.env', { input: blocks.flags.text });
+    }
+    await site.restartBroker();
+    await site.produce('orders', ['deleted']);
+    await original.sh('moldau topics delete orders --yes');
+    await site.produce('orders', ['recreated']);
+    await original.run(blocks.undelete);
+    await original.sh('systemctl stop moldau');
+    assert.match(await replacement.run(blocks.check), /All objects are valid/);
 
-    const [recover, serve] = blocks.recover.commands;
-    await host.run(recover!, { replace: { '-10m': beforeDeletion } });
-    const second = await host.start(serve!);
-    await host.run(blocks.mirror);
-    await second.terminate();
-    await site.produce('orders', ['lost'], kcat);
-    assert.deepEqual(await site.consume('orders', kcat), ['saved', 'lost']);
-    await original.terminate();
-
-    await host.run(blocks.restore, { replace: { '2027-01-05T09:30Z': beforeDeletion } });
-    const intruder = await host.start(blocks.resume, { replace: { 'shop-2': 'shop' } });
-    await assertShows(site, blocks.diagnosis, /another data directory/, { replace: { HOST: '127.0.0.1' } });
-    await intruder.terminate();
-    const restored = await host.start(blocks.resume);
+    await assert.rejects(site.restartBroker(replacement), /moldau restore/);
+    await replacement.sh('systemctl stop moldau');
+    await replacement.run(blocks.restore);
+    await site.waitUntilReady(replacement);
+    await replacement.run(blocks.takeover);
+    // The client has the CA and the password of the original.
+    const kcat = `${site.kcat()} -b host-2:9092`;
     await site.produce('orders', ['new'], kcat);
-    assert.deepEqual(await site.consume('orders', kcat), ['saved', 'new']);
-    await restored.terminate();
-    await host.sh('moldau restore s3://my-backups/shop-2 --data again && grep -rq new again/logs/orders-0');
+    assert.deepEqual(await site.consume('orders', kcat), ['deleted', 'recreated', 'new']);
+
+    await original.sh('systemctl start moldau');
+    await assertShows(site, blocks.health, /another copy of its data has become the owner/);
   },
 });
 
@@ -175,4 +156,4 @@ const migrate = defineProcedure({
   },
 });
 
-export const BACKUP_PROCEDURES: readonly Procedure[] = [cluster, singleProcess, continuous, secrets, migrate];
+export const BACKUP_PROCEDURES: readonly Procedure[] = [cluster, singleNode, secrets, migrate];

@@ -58,7 +58,7 @@ const cluster = defineProcedure({
       kubectl -n streaming create secret tls moldau-tls --cert ca.crt --key tls.key
       kubectl -n streaming create secret generic moldau-admin --from-file=password=admin-password.txt`);
     await host.sh('cat >values.yaml', { input: `${blocks.values.text}\n${blocks.secured.text}\n` });
-    const append = `${OWN_ADDRESS} --set cluster.s3.endpoint=$AWS_ENDPOINT_URL`;
+    const append = `${OWN_ADDRESS} --set s3.endpoint=$AWS_ENDPOINT_URL`;
     await host.run(blocks.install, { append });
     await host.sh(ROLLOUT);
 

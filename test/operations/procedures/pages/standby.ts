@@ -1,4 +1,4 @@
-// Tests of standby.md, and of the runbook's entries for mirrors.
+// Tests of the standby in recovery.md, and of the runbook's entries for mirrors.
 import assert from 'node:assert/strict';
 import { eventually } from '@moldau/runtime/test-support';
 import type { Block } from '../blocks.ts';
@@ -6,15 +6,13 @@ import { type Host, POLLING } from '../fixture/host.ts';
 import type { Site } from '../fixture/site.ts';
 import { defineProcedure, type Procedure } from '../procedure.ts';
 
-const PAGE = 'standby.md';
+const PAGE = 'recovery.md';
 const PASSWORD = 'a-long-password';
 const CONFIRM = { append: '--yes' };
 
 const SETUP = {
-  user: `${PAGE}#creating-the-standby users set`,
-  flags: `${PAGE}#creating-the-standby MOLDAU_FLAGS`,
-  certificate: `${PAGE}#creating-the-standby certificates renew`,
-  create: `${PAGE}#creating-the-standby mirror create`,
+  token: `${PAGE}#adding-a-standby standby token`,
+  flags: `${PAGE}#adding-a-standby MOLDAU_STANDBY_FLAGS`,
 };
 
 /** An application that knows only the name kafka.example, and the password that it got on host-1. */
@@ -49,15 +47,7 @@ class Application {
 async function createStandby(site: Site, blocks: Readonly<Record<keyof typeof SETUP, Block>>) {
   const { host: primary } = site;
   const [standby] = await Promise.all([site.addHost('host-2'), site.startBroker()]);
-  const clusterId = /^Cluster (\S+)/m.exec(await primary.run(blocks.user))![1]!;
-  standby.write('/root/mirror.password', primary.read('/root/mirror.password'));
-  await site.installUnit(standby);
-  await site.copySecurityFiles(standby);
-  const flags = blocks.flags.text.replace('CLUSTER_ID', clusterId);
-  standby.write('/etc/moldau/moldau.env', `${flags}\n`);
-  await site.restartBroker(standby);
-  for (const host of [primary, standby]) await host.run(blocks.certificate);
-
+  await primary.sh('sudo -u moldau moldau certificates renew --data /var/lib/moldau --host kafka.example');
   await primary.sh(`echo ${PASSWORD} >billing.password; moldau users set billing --password-file billing.password
     moldau acls add billing may read,write topic orders; moldau acls add billing may read group billing
     moldau topics create orders --partitions 1`);
@@ -65,7 +55,12 @@ async function createStandby(site: Site, blocks: Readonly<Record<keyof typeof SE
   await eventually(() => application.produce('one'), POLLING);
   assert.deepEqual(await application.resume(), ['one']);
   await application.produce('two', 'three');
-  await standby.run(blocks.create);
+
+  await primary.run(blocks.token);
+  await site.installUnit(standby);
+  standby.write('/etc/moldau/join.token', primary.read('/etc/moldau/join.token'));
+  await standby.sh('cat >>/etc/moldau/moldau.env', { input: blocks.flags.text });
+  await site.restartBroker(standby);
   return { primary, standby, application };
 }
 
@@ -78,8 +73,9 @@ const plannedSwitch = defineProcedure({
   modes: ['local-secure'],
   blocks: {
     ...SETUP,
-    status: `${PAGE}#monitoring`,
-    switch: `${PAGE}#switching-without-loss`,
+    status: `${PAGE}#adding-a-standby mirror status`,
+    switch: `${PAGE}#taking-over`,
+    remove: `${PAGE}#removing-a-standby`,
   },
   async run(site, blocks) {
     const { primary, standby, application } = await createStandby(site, blocks);
@@ -112,6 +108,12 @@ const plannedSwitch = defineProcedure({
     assert.deepEqual(await application.readAll(), [...records, 'six']);
     await primary.sh('moldau schemas register refunds-value order.avsc');
     await assertPrints(standby, 'moldau mirror status', /^standby +following .* 0$/m);
+
+    await standby.sh('systemctl stop moldau');
+    await site.restartBroker(primary);
+    assert.match(await primary.sh('moldau takeover --dry-run'), /standby .* has not responded/);
+    await primary.run(blocks.remove);
+    assert.match(await primary.sh('moldau takeover --dry-run'), /is not a drill/);
   },
 });
 
@@ -120,10 +122,8 @@ const failover = defineProcedure({
   modes: ['local-secure'],
   blocks: {
     ...SETUP,
-    failover: `${PAGE}#failing-over`,
-    failback: `${PAGE}#failing-back mirror failback`,
-    replay: `${PAGE}#failing-back produce`,
-    switch: `${PAGE}#switching-without-loss`,
+    takeover: `${PAGE}#taking-over`,
+    replay: `${PAGE}#after-a-failover`,
   },
   async run(site, blocks) {
     const { primary, standby, application } = await createStandby(site, blocks);
@@ -138,18 +138,16 @@ const failover = defineProcedure({
     await register(primary, 'long');
     await primary.sh('systemctl kill --signal=KILL moldau; systemctl stop moldau');
     await standby.sh('ip link set eth0 up');
-    assert.match(await standby.run(blocks.failover, CONFIRM), /\[missing-records\] /);
+    assert.match(await standby.run(blocks.takeover, CONFIRM), /\[missing-records\] /);
     await application.moveTo(standby);
     await application.produce('new');
     await register(standby, 'string');
     assert.deepEqual(await application.resume(), ['two', 'three', 'new']);
 
     await site.restartBroker(primary);
-    await assertPrints(primary, 'moldau mirror status standby', /^\[fenced\] The standby has failed over/m);
-    await assertPrints(primary, 'moldau schemas list', /long-value/);
-    assert.match(await primary.run(blocks.failback), /\[discarded-records\] orders-0: The offsets 3 to 3 /);
+    await assertPrints(primary, 'moldau mirror status standby', /^\[saved-records\] /m);
     await primary.run(blocks.replay);
-    assert.doesNotMatch(await primary.run(blocks.switch), /another id/);
+    assert.doesNotMatch(await primary.run(blocks.takeover), /another id/);
     await application.moveTo(primary);
     assert.deepEqual(await application.readAll(), ['one', 'two', 'three', 'new', 'lost']);
     assert.deepEqual(await application.resume(), ['lost']);
@@ -167,9 +165,9 @@ const problems = defineProcedure({
     ...SETUP,
     lagging: 'runbook.md#moldaumirrorlagging',
     raiseLimit: 'runbook.md#moldaumirrorlagging --rate-limit',
-    stopped: 'runbook.md#moldaumirrorstopped',
+    stopped: 'runbook.md#moldaumirrorstopped mirror status',
     incomplete: 'runbook.md#moldaumirrorincomplete',
-    copyAgain: `${PAGE}#stopped-partitions`,
+    copyAgain: 'runbook.md#moldaumirrorstopped delete-copy',
   },
   async run(site, blocks) {
     const { primary, standby, application } = await createStandby(site, blocks);
@@ -187,7 +185,7 @@ const problems = defineProcedure({
     await site.restartBroker(primary);
     await assertShows(blocks.stopped, /^\[diverged\] orders-0: /m);
     assert.match(await standby.sh('moldau consume orders --exit'), /four/);
-    await standby.run(blocks.copyAgain, CONFIRM);
+    await standby.run(blocks.copyAgain, { ...named, ...CONFIRM });
     await assertShows(blocks.stopped, /^orders +0 +running +3 /m);
 
     for (const host of [standby, primary]) await host.sh('moldau topics create audit');
