@@ -6,7 +6,7 @@ export class MigratedDatabase {
   readonly #fixture: Fixture;
   readonly #owner: string;
   readonly #topics = new Map<string, RawRecord[]>();
-  readonly #operations = new WeakMap<RawRecord, string>();
+  readonly #operations = new Map<string, string[]>();
 
   private constructor(fixture: Fixture) {
     this.#fixture = fixture;
@@ -32,9 +32,11 @@ export class MigratedDatabase {
 
   /** Returns the operations of a table's events so far, such as `rrd`. */
   listOperations(table: string): string {
-    return this.#follow(table)
-      .map((record) => this.#operations.getOrInsertComputed(record, () => toEvent(record).value?.op ?? ''))
-      .join('');
+    const operations = this.#operations.get(table) ?? [];
+    this.#operations.set(table, operations);
+    for (const record of this.#follow(table).slice(operations.length))
+      operations.push(toEvent(record).value?.op ?? '');
+    return operations.join('');
   }
 
   /** Waits until a consumer of the topic has the table's rows. A missing field equals null. */
