@@ -115,7 +115,7 @@ describe('a takeover', () => {
       const reconnect = fixture.cutOffFromStore(primary);
       await takeOver(await startRestored(fixture));
       await primary.sleep(SETTLE_MS);
-      assert.match(await problemsOf(primary), /cut off.*would not notice a takeover/);
+      assert.match(await problemsOf(primary), /would not notice a takeover.*cut off/);
       reconnect();
       await primary.sleep(POINT_MS);
       assert.equal(stateOf(primary), 'replaced');

@@ -338,7 +338,7 @@ function checkBackup({ backup }: HealthFacts): HealthProblem | undefined {
   return {
     id: 'backup',
     severity: 'warning',
-    message: `${state} ${error ?? 'The upload is in progress.'}${unconfirmed}`,
+    message: `${state}${unconfirmed} ${error ?? 'The upload is in progress.'}`,
     action:
       'Check the location of --backup, its credentials and its bandwidth. The broker retries and catches up ' +
       'by itself, and clients are not affected.',
