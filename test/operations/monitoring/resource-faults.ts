@@ -1,10 +1,10 @@
 // Faults that exhaust a resource of a broker process: connections, files, series, heap, CPU time, the
-// validity of a certificate and the location of the backup.
+// validity of a certificate, the location of the backup and the ownership of its data.
 import { once } from 'node:events';
-import { readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { runCommand } from '../../harness/run-command.ts';
-import type { Fault } from './fault.ts';
+import { DELAYED_CONSUMERS, type Fault } from './fault.ts';
 
 const LEAKED_CONNECTIONS = 400;
 /** A Metadata request: size, API key, version, correlation id, no client id, all topics. */
@@ -35,6 +35,20 @@ export const RESOURCE_FAULTS: readonly Fault[] = [
       rmSync(staging, { recursive: true, force: true, maxRetries: 3 });
       writeFileSync(staging, '');
       return { remove: async () => rmSync(staging) };
+    },
+  },
+  {
+    name: 'copied-directory',
+    on: ['low-limits'],
+    fires: ['MoldauDrill'],
+    consequences: [...DELAYED_CONSUMERS, 'MoldauClusterDown', 'MoldauProcessDown'],
+    async inject(deployment) {
+      const { data, process: broker } = deployment.brokers[0]!;
+      await broker.kill();
+      renameSync(data, `${data}.original`);
+      cpSync(`${data}.original`, data, { recursive: true });
+      await broker.start();
+      return { remove: async () => void (await deployment.cli('takeover')) };
     },
   },
   {

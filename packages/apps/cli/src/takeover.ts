@@ -33,7 +33,7 @@ export function addTakeover(parent: Command): void {
         if (brokers.length > 1)
           throw usageFailure(
             `A takeover needs one address, but got ${brokers.join(', ')}.`,
-            'Pass that of the new owner with -b.',
+            'Pass that of the new owner with -b, or use its own profile.',
           );
         const { takeOverStandby } = await import('./mirror/take-over.ts');
         return (

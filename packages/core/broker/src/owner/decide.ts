@@ -23,7 +23,7 @@ import type { DrillKind } from '../metadata-image/image.ts';
 import type { Place } from './owner-file.ts';
 import type { OwnerRecord } from './owner-records.ts';
 
-/** How often the owner reads the record. With the checks of an idle backup, this makes 2,880 reads per day. */
+/** How often the owner reads the record. With an idle backup's checks, that is 2,880 times a day. */
 export const POLL_MS = 35_000;
 /** How long a running owner gets to respond. */
 export const RESPONSE_MS = POLL_MS + 10_000;

@@ -25,7 +25,7 @@ export const DRILLS: Readonly<Record<DrillKind, DrillFacts>> = {
   },
 };
 
-/** The drill of a restarted primary whose standby can have taken over. It is not stored, and ends on contact. */
+/** The drill of a restarted primary whose standby can have taken over. It ends on contact. */
 export function describeSilentStandby(address: string): DrillFacts {
   return {
     reason: `The broker is a drill, because its standby ${address} has not responded since the restart, and can have taken over.`,

@@ -67,7 +67,7 @@ export interface OwnerSources {
 /** The part of the backup that the owner uses. */
 export interface OwnedBackup {
   openRecordStore(): Promise<RecordStore>;
-  /** Returns the owner epoch of the newest point, if another directory has written it after this one's last. */
+  /** Returns the owner epoch of the newest point, if that point is ahead of this data directory. */
   findAheadEpoch(): Promise<number | undefined>;
 }
 

@@ -211,6 +211,7 @@ describe('recovery commands', { skip: server.missing }, () => {
     assert.deepEqual([generation, takeover, blocked], [9, 9, null]);
     assert((await tables.logEnds(true))[0]!.leaderEpoch > 5000);
     assert(context.metadata.image.nextProducerId > 9 * 2 ** 20);
+    assert(context.metadata.image.ownerEpoch > 0);
     const marked = await sql<{ id: string }>(
       `select id from objects where state = 'doomed' and since > now() - interval '1 hour'`,
     );
