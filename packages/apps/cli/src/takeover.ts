@@ -1,5 +1,5 @@
 // `moldau takeover`: says that a node, or a cluster's database, is now the real one.
-import type { TakeOverResponse } from '@moldau/protocol/messages/take-over';
+import type { TakeoverResponse } from '@moldau/protocol/messages/takeover';
 import type { Command } from 'commander';
 import { addBucketOptions } from './cluster/connection.ts';
 import { type DatabaseTakeoverOptions, takeOverDatabase } from './cluster/takeover.ts';
@@ -35,7 +35,7 @@ export function addTakeover(parent: Command): void {
             `A takeover needs one address, but got ${brokers.join(', ')}.`,
             'Pass that of the new owner with -b, or use its own profile.',
           );
-        const { takeOverStandby } = await import('./mirror/take-over.ts');
+        const { takeOverStandby } = await import('./mirror/takeover.ts');
         return (
           (await takeOverStandby(context, options)) ?? (await takeOverNode(context, options.dryRun === true))
         );
@@ -45,8 +45,8 @@ export function addTakeover(parent: Command): void {
 
 async function takeOverNode(context: CommandContext, dryRun: boolean): Promise<void> {
   const { ErrorCode } = await import('@moldau/protocol');
-  const { takeOverRequest, takeOverResponse } = await import('@moldau/protocol/messages/take-over');
-  const api = { request: takeOverRequest, response: takeOverResponse };
+  const { takeoverRequest, takeoverResponse } = await import('@moldau/protocol/messages/takeover');
+  const api = { request: takeoverRequest, response: takeoverResponse };
   const cluster = await context.cluster();
   const { brokers } = context.connection;
   if ((await cluster.version('any', api, context.call)) === undefined)
@@ -64,7 +64,7 @@ async function takeOverNode(context: CommandContext, dryRun: boolean): Promise<v
   });
 }
 
-function describeBackup({ hasBackup, formerOwner, backupError }: TakeOverResponse, dryRun: boolean): string {
+function describeBackup({ hasBackup, formerOwner, backupError }: TakeoverResponse, dryRun: boolean): string {
   const advice = 'Make sure that the former owner is stopped, because it would still accept records.';
   if (!hasBackup) return `The broker has no --backup through which to tell other copies. ${advice}`;
   if (backupError !== null) return `The broker cannot claim the backup yet (${backupError}). ${advice}`;

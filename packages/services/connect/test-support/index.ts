@@ -16,4 +16,4 @@ export { openSink, sinkRecord, type TestSink, writeAndFlush } from './open-sink.
 export { type LoggedEvent, recordInto } from './recorded-log.ts';
 export { deliverAcrossRewinds, DELIVERED_ACROSS_REWINDS } from './rewound-log.ts';
 export { startTestRegistry, type TestRegistry } from './test-registry.ts';
-export { takeOver } from './take-over.ts';
+export { takeOver } from './takeover.ts';

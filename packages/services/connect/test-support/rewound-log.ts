@@ -9,7 +9,7 @@ import { waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
 import type { RawConfig } from '../src/config/parse-config.ts';
 import { startConnectors } from '../src/process/start-connectors.ts';
-import { takeOver } from './take-over.ts';
+import { takeOver } from './takeover.ts';
 
 /** The field `n` of the records in each log. A new log can be longer or shorter than the previous one. */
 const LOGS = [

@@ -438,7 +438,7 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
     return { request, response };
   },
   21011: async () => {
-    const { takeOverRequest: request, takeOverResponse: response } = await import('./take-over.ts');
+    const { takeoverRequest: request, takeoverResponse: response } = await import('./takeover.ts');
     return { request, response };
   },
   21015: async () => {

@@ -110,7 +110,7 @@ export const ApiKey = {
   AcquireSharePermits: 21006,
   ListTopicReaders: 21007,
   UpdateJobs: 21010,
-  TakeOver: 21011,
+  Takeover: 21011,
   FetchTopicKeys: 21015,
   AlterDeletedTopic: 21016,
   DescribeDeletedTopics: 21017,
@@ -1072,7 +1072,7 @@ const API_LIST: readonly Api[] = [
   },
   {
     key: 21011,
-    name: 'TakeOver',
+    name: 'Takeover',
     lowestVersion: 0,
     highestVersion: 0,
     flexibleFrom: 0,

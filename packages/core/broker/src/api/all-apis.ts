@@ -21,7 +21,7 @@ import { describeTopicPartitions } from './admin/describe-topic-partitions.ts';
 import { alterReplicaLogDirs, describeLogDirs } from './admin/log-dirs.ts';
 import { fetchPoint } from './admin/fetch-point.ts';
 import { alterMirror, describeMirrors } from './admin/mirrors.ts';
-import { takeOver } from './admin/take-over.ts';
+import { takeover } from './admin/takeover.ts';
 import {
   alterPartitionReassignments,
   electLeaders,
@@ -179,7 +179,7 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     streamsGroupHeartbeat,
     streamsGroupTopologyDescriptionUpdate,
     syncGroup,
-    takeOver,
+    takeover,
     txnOffsetCommit,
     unregisterBroker,
     unregisterController,

@@ -38,7 +38,7 @@ const LOOKUPS: ReadonlySet<number> = new Set([ApiKey.Metadata, ApiKey.FindCoordi
 const READS: ReadonlySet<number> = new Set([
   ...LOOKUPS,
   // These two end the fence.
-  ApiKey.TakeOver,
+  ApiKey.Takeover,
   ApiKey.AlterMirror,
   ApiKey.Fetch,
   ApiKey.FetchPoint,

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import type { Kafka } from '@moldau/client';
-import { newTakeOverRequest, takeOverRequest, takeOverResponse } from '@moldau/protocol/messages/take-over';
+import { newTakeoverRequest, takeoverRequest, takeoverResponse } from '@moldau/protocol/messages/takeover';
 
 export async function takeOver({ cluster }: Kafka): Promise<void> {
-  const api = { request: takeOverRequest, response: takeOverResponse };
-  const { message } = await cluster.request('any', api, newTakeOverRequest());
+  const api = { request: takeoverRequest, response: takeoverResponse };
+  const { message } = await cluster.request('any', api, newTakeoverRequest());
   assert.equal(message.errorCode, 0, message.errorMessage ?? '');
 }

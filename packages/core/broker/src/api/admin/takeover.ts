@@ -1,24 +1,24 @@
-// TakeOver, a Moldau extension that makes this node the owner of its history (owner/owner.ts). It requires
+// Takeover, a Moldau extension that makes this node the owner of its history (owner/owner.ts). It requires
 // ALTER on the cluster.
 import { ErrorCode } from '@moldau/protocol';
 import { AclOperation, CLUSTER_NAME } from '@moldau/protocol/acls';
 import {
-  newTakeOverResponse,
-  type TakeOverRequest,
-  takeOverRequest,
-  type TakeOverResponse,
-  takeOverResponse,
-} from '@moldau/protocol/messages/take-over';
+  newTakeoverResponse,
+  type TakeoverRequest,
+  takeoverRequest,
+  type TakeoverResponse,
+  takeoverResponse,
+} from '@moldau/protocol/messages/takeover';
 import { MetadataError } from '../../metadata/metadata-store.ts';
 import { defineApi } from '../define-api.ts';
 
-export const takeOver = defineApi<TakeOverRequest, TakeOverResponse>({
-  request: takeOverRequest,
-  response: takeOverResponse,
+export const takeover = defineApi<TakeoverRequest, TakeoverResponse>({
+  request: takeoverRequest,
+  response: takeoverResponse,
   guard: (acl, request) =>
     acl.allowsCluster(AclOperation.ALTER)
       ? { allowed: request }
-      : { denied: newTakeOverResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }) },
+      : { denied: newTakeoverResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }) },
   audit: ({ dryRun }, { errorCode }) =>
     dryRun || errorCode !== ErrorCode.NONE ? [] : [{ action: 'cluster.takeover', resources: [CLUSTER_NAME] }],
   async handle({ logs, owner, partitions }, _context, { dryRun }) {
@@ -31,14 +31,14 @@ export const takeOver = defineApi<TakeOverRequest, TakeOverResponse>({
     try {
       const report = await owner.takeOver(dryRun);
       await partitions.whenIdle();
-      if (dryRun || owner.drill === undefined) return newTakeOverResponse(report);
+      if (dryRun || owner.drill === undefined) return newTakeoverResponse(report);
       return reject('Another node has taken over at the same time, so this one is a drill.');
     } catch (error) {
       if (!(error instanceof MetadataError)) throw error;
-      return newTakeOverResponse({ errorCode: ErrorCode.KAFKA_STORAGE_ERROR, errorMessage: error.message });
+      return newTakeoverResponse({ errorCode: ErrorCode.KAFKA_STORAGE_ERROR, errorMessage: error.message });
     }
   },
 });
 
-const reject = (errorMessage: string): TakeOverResponse =>
-  newTakeOverResponse({ errorCode: ErrorCode.POLICY_VIOLATION, errorMessage });
+const reject = (errorMessage: string): TakeoverResponse =>
+  newTakeoverResponse({ errorCode: ErrorCode.POLICY_VIOLATION, errorMessage });
