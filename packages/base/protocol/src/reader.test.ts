@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { unicodeText } from '@moldau/schemas/test-support/unicode-text';
 import fc from 'fast-check';
 import { DecodeError } from './protocol-error.ts';
 import { Reader } from './reader.ts';
@@ -51,7 +50,7 @@ test('round-trips every integer type and consumes all bytes', () => {
 
 test('round-trips arbitrary strings with both compact and non-compact lengths', () => {
   fc.assert(
-    fc.property(unicodeText({ maxLength: 300 }), (text) => {
+    fc.property(fc.string({ unit: 'binary', maxLength: 300 }), (text) => {
       const wellFormed = text.toWellFormed();
       const bytes = writeAndOpen((writer) => {
         writer.string(text, 's');

@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { unicodeText } from '@moldau/schemas/test-support/unicode-text';
 import fc from 'fast-check';
 import { decodeUtf8, encodeUtf8, utf8Length } from './text.ts';
 
 test('matches the platform encoder and decoder for both Buffer and Uint8Array', () => {
   fc.assert(
-    fc.property(unicodeText({ maxLength: 40 }), (text) => {
+    fc.property(fc.string({ unit: 'binary', maxLength: 40 }), (text) => {
       const bytes = new Uint8Array(3 * text.length + 2);
       const length = encodeUtf8(text, bytes, 1);
       assert.equal(length, utf8Length(text));

@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { unicodeText } from '@moldau/schemas/test-support/unicode-text';
 import fc from 'fast-check';
 import { CODEC_NAMES, CompressionError } from '../compression/codec.ts';
 import { batchComputedCrc, batchRecordCount, RECORD_BATCH_OVERHEAD } from './batch-header.ts';
@@ -13,7 +12,7 @@ import { BatchBuilder, buildBatch, type NewRecord } from './record-writer.ts';
 
 const utf8 = new TextEncoder();
 const bytes = fc.uint8Array({ maxLength: 40 });
-const header = fc.record({ key: unicodeText({ maxLength: 8 }), value: fc.option(bytes) });
+const header = fc.record({ key: fc.string({ unit: 'binary', maxLength: 8 }), value: fc.option(bytes) });
 const newRecord = fc.record({
   timestamp: fc.oneof(fc.constant(-1), fc.nat(1000), fc.nat(2 ** 52)),
   key: fc.option(bytes),

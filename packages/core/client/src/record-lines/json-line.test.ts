@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
-import { unicodeText } from '@moldau/schemas/test-support/unicode-text';
 import fc from 'fast-check';
 import { LineError, toJsonRecord, parseJsonLine } from './json-line.ts';
 import { encodeUtf8, type RecordBytes } from './record-bytes.ts';
@@ -10,7 +9,7 @@ import { encodeUtf8, type RecordBytes } from './record-bytes.ts';
  */
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 40 }),
-  unicodeText().map((text) => encodeUtf8(text)),
+  fc.string({ unit: 'binary' }).map((text) => encodeUtf8(text)),
   fc.constantFrom(
     encodeUtf8('\uFEFFx'),
     encodeUtf8('{"base64":"AA=="}'),

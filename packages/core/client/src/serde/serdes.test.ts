@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { MoldauError } from '@moldau/primitives';
-import { unicodeText } from '@moldau/schemas/test-support/unicode-text';
 import fc from 'fast-check';
 import { json, type StandardSchema } from './json.ts';
 import { bigint, boolean, bytes, double, float, int, long, short, string, uuid } from './primitives.ts';
@@ -42,7 +41,7 @@ describe("compatibility with Java's serializers", () => {
 
 describe('round trips', () => {
   const pairs: [Serde<never>, fc.Arbitrary<unknown>][] = [
-    [string() as Serde<never>, unicodeText()],
+    [string() as Serde<never>, fc.string({ unit: 'binary' })],
     [short() as Serde<never>, fc.integer({ min: -32_768, max: 32_767 })],
     [int() as Serde<never>, fc.integer()],
     [long() as Serde<never>, fc.maxSafeInteger()],
