@@ -99,11 +99,11 @@ export const CASES: CaseTable = {
   },
 
   async 'a running source resumes exactly after a restore from a backup that was behind'(f) {
-    await checkRestore(f, ['--takeover'], (start) => start());
+    await checkRestore(f, async (start) => moldau('takeover', '-b', (await start()).bootstrap));
   },
 
   async 'a source leaves its slot alone on a drill, and resumes exactly when that takes over'(f) {
-    await checkRestore(f, [], async (start) => {
+    await checkRestore(f, async (start) => {
       const confirmed = await f.readSlot('confirmed_flush_lsn');
       const broker = await start();
       await f.until(() => f.status.reason?.includes('is a drill') === true);
@@ -257,7 +257,6 @@ async function checkExact(f: Fixture, recovery: Recovery): Promise<void> {
 
 async function checkRestore(
   f: Fixture,
-  flags: readonly string[],
   resume: (startRestored: () => Promise<BrokerProcess>) => Promise<unknown>,
 ): Promise<void> {
   const directory = f.options.scratch();
@@ -268,7 +267,7 @@ async function checkRestore(
     interrupt: () => breakBackup(backup),
     async recover() {
       await broker.kill();
-      await moldau('restore', `${backup}.kept`, ...flags, '--data', join(directory, 'b'));
+      await moldau('restore', `${backup}.kept`, '--data', join(directory, 'b'));
       await resume(() => f.startBroker(join(directory, 'b'), [], broker.port));
     },
   });

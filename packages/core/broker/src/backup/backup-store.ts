@@ -31,6 +31,14 @@ const MAX_RECENT_BYTES = 4 * MAX_MANIFEST_BYTES;
 const MAX_CONCURRENT_DOWNLOADS = 16;
 const MAX_DOWNLOAD_BYTES = 48 * 1024 * 1024;
 
+export interface Generation {
+  readonly generation: number;
+  /** The last valid manifest. */
+  readonly head: StoredManifest | undefined;
+  /** Set if an invalid manifest follows it. */
+  readonly damage: BackupError | undefined;
+}
+
 /** The state of a generation after one of its manifests. */
 export interface GenerationState {
   /** The manifest and its ancestors back to the last checkpoint, oldest first. */
@@ -81,14 +89,36 @@ export class BackupStore {
   async readHead(generation: number): Promise<StoredManifest | undefined> {
     const hint = this.#lastSequences.get(generation) ?? 0;
     const last =
-      (await this.findLast(generation, hint, MAX_SEQUENCE)) ?? (await this.findLast(generation, 0, hint));
+      (await this.#findLast(generation, hint, MAX_SEQUENCE)) ?? (await this.#findLast(generation, 0, hint));
     if (last === undefined) return undefined;
     this.#lastSequences.set(generation, last.sequence);
     return await this.readManifest(generation, last);
   }
 
+  /** Returns the id in the oldest generation that has a valid manifest. */
+  async findBackupId(): Promise<string | undefined> {
+    for (const generation of await this.listGenerations()) {
+      const { head } = await this.readLastValid(generation, 0, Infinity);
+      if (head !== undefined) return head.backupId;
+    }
+    return undefined;
+  }
+
+  /** Reads the last valid manifest whose sequence is at least `from` and less than `below`. */
+  async readLastValid(generation: number, from: number, below: number): Promise<Generation> {
+    let damage: BackupError | undefined;
+    for (let last = await this.#findLast(generation, from, below); last !== undefined;) {
+      const head = await this.readManifest(generation, last).catch(catchBackupError);
+      if (!(head instanceof BackupError)) return { generation, head, damage };
+      if (head.code !== 'DAMAGED') throw head;
+      damage = head;
+      last = await this.#findLast(generation, from, last.sequence);
+    }
+    return { generation, head: undefined, damage };
+  }
+
   /** Finds the last manifest whose sequence is at least `from` and less than `below`. */
-  async findLast(generation: number, from: number, below: number): Promise<ListedManifest | undefined> {
+  async #findLast(generation: number, from: number, below: number): Promise<ListedManifest | undefined> {
     let last: ListedManifest | undefined;
     let low = from;
     let high = Math.min(below, MAX_SEQUENCE);

@@ -75,7 +75,7 @@ const CLOSE_TIMEOUT_MS = 5000;
 /** The fraction of the free disk space that unread tombstones can take. */
 const HELD_SPACE_FRACTION = 0.1;
 
-const DEFAULT_LIMITS = {
+export const DEFAULT_LIMITS = {
   /** The time between two points. */
   intervalMs: 5000,
   objectBytes: 8 * MIB,
@@ -475,7 +475,8 @@ export class Backup implements OwnedBackup {
     const point = current.head?.point ?? null;
     if (this.#current === undefined && point !== null)
       this.#upToDateMs = clock.monotonic() - Math.max(0, clock.now() - point.timeMs);
-    context.backupId = (current.head ?? heads[0])?.backupId ?? context.backupId;
+    context.backupId =
+      (current.head ?? heads[0])?.backupId ?? (await context.store.findBackupId()) ?? context.backupId;
     this.#current = current;
     this.#next = next;
     if (!this.#isAuditing) void this.#audit(context, heads);

@@ -1,10 +1,14 @@
+// Tier: ci, because it starts many simulated brokers.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { ErrorCode, SCHEMA_ID_FLOOR_KEY } from '@moldau/protocol';
+import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
 import { SimulatedObjectStore } from '@moldau/runtime/simulated';
 import {
   type BackupFixture,
+  countRequests,
   findPartition,
+  HOUR_MS,
   POINT_MS,
   put,
   readCommitted,
@@ -28,6 +32,8 @@ import {
 import type { SimulatedClient } from '../../test-support/simulation/simulated-client.ts';
 import type { SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
+import { BackupPoint } from './backup-point.ts';
+import { BackupStore } from './backup-store.ts';
 import { dataKey, encodeManifest, type Manifest, manifestKey, type StoredManifest } from './manifest.ts';
 
 /** Gives every round with records a data object. */
@@ -68,6 +74,9 @@ describe('contents', () => {
       assert.deepEqual(await fixture.restoreValues('t', { atMs: second!.point!.timeMs - 1 }), ['a']);
       const { node } = await fixture.restore({ atMs: beforeDeletionMs });
       assert.deepEqual([...imageOf(node).topics.keys()].sort(), ['_schemas', 'other', 't']);
+      const store = new BackupStore(fixture.store, fixture.cipher);
+      const last = await BackupPoint.findLast(store, first!.backupId, ({ topics }) => topics.has('t'));
+      assert.deepEqual([...last!.image.topics.keys()].sort(), ['other', 't']);
       assert.equal((await readCommitted(node, 't', 0)).length, 2);
     }));
 
@@ -132,6 +141,161 @@ describe('contents', () => {
         );
         assert.equal(report.omittedConfigs.length, secret ? 0 : 2);
       }));
+});
+
+describe('a bad day', () => {
+  test('needs few requests for many points, also with a time', () =>
+    simulateBackup({ limits: { intervalMs: 100 } }, async (fixture, client) => {
+      const values = Array.from({ length: 264 }, (_, index) => `v${index}`);
+      await createTopic(client, 't');
+      await fixture.primary.sleep(POINT_MS);
+      for (const value of values) {
+        await put(fixture.primary, 't', value);
+        await fixture.primary.sleep(300);
+      }
+      assert(fixture.manifests.length > values.length);
+      for (const back of [0, 130]) {
+        const objects = await alter(fixture, {});
+        const before = countRequests(objects);
+        const atMs = fixture.manifests.at(-1 - back)!.point!.timeMs;
+        assert.deepEqual(
+          await fixture.restoreValues('t', { objects, atMs }),
+          values.slice(0, values.length - back),
+        );
+        assert(countRequests(objects) - before < 40, `${countRequests(objects) - before} requests`);
+      }
+    }));
+
+  test('outlasts an outage of nine minutes, and frequent errors', () =>
+    simulateBackup(DATA_OBJECTS, async (fixture, client) => {
+      await storePoints(fixture, client, ['a', 'b']);
+      await fixture.primary.stop();
+      fixture.store.setAvailable(false);
+      fixture.store.faults.setRates({ get: 0.5, list: 0.5 });
+      fixture.scheduler.clock.setTimer(540_000, () => fixture.store.setAvailable(true));
+      assert.deepEqual(await fixture.restoreValues('t'), ['a', 'b']);
+    }));
+
+  for (const [target, values] of [
+    ['the same', 'abc'],
+    ['a later', 'abcd'],
+    ['an earlier', 'a'],
+  ] as const)
+    test(`after an interruption, restores ${target} point, and reuses the logs if they fit`, () =>
+      simulateBackup(DATA_OBJECTS, async (fixture, client) => {
+        await createTopic(client, '_schemas');
+        await put(fixture.primary, '_schemas', '{"id":900000000}');
+        const manifests = await storePoints(fixture, client, ['a', 'b', 'c', 'd']);
+        const keys = manifests.map(({ objects }) => dataKey(1, objects[0]!));
+        const node = fixture.createNode(false);
+        fixture.store.faults.fail({ operation: 'get', path: keys[2]!, code: 'FAILED', times: 1e9 });
+        await assert.rejects(
+          fixture.restoreInto(node, { atMs: manifests[2]!.point!.timeMs }),
+          /failed for 10 minutes/,
+        );
+        node.powerCut();
+        const fits = target !== 'an earlier';
+        const objects = await alter(fixture, fits ? { [keys[0]!]: null, [keys[1]!]: null } : {});
+        const atMs = manifests[values.length - 1]!.point!.timeMs;
+        assert.equal((await fixture.restoreInto(node, { objects, atMs })).isResumed, fits);
+        await node.start();
+        assert.equal((await readCommitted(node, 't', 0)).map(({ value }) => value).join(''), values);
+        assert.match((await readCommitted(node, '_schemas', 0)).at(-1)!.value, /"maxId":9000/);
+      }));
+
+  test('the records of an old point keep the rest of their retention', () =>
+    simulateBackup({}, async (fixture, client) => {
+      await createTopic(client, 't', 1, { 'retention.ms': String(HOUR_MS / 2) });
+      await put(fixture.primary, 't', 'a');
+      await fixture.primary.sleep(POINT_MS);
+      await fixture.primary.stop();
+      await fixture.primary.sleep(10 * HOUR_MS);
+      const { node } = await fixture.restore();
+      await node.sleep(HOUR_MS / 3);
+      assert.equal((await readCommitted(node, 't', 0)).length, 1);
+      await node.sleep(HOUR_MS / 3);
+      assert.deepEqual(await readCommitted(node, 't', 0), []);
+    }));
+
+  test('lists and restores the histories before and after a takeover', () =>
+    simulateBackup({}, async (fixture, client) => {
+      const [first, second] = await storePoints(fixture, client, ['a', 'mistake']);
+      await fixture.primary.stop();
+      const node = fixture.createNode(true);
+      await fixture.restoreInto(node, { atMs: first!.point!.timeMs });
+      await node.start();
+      await node.running.brokers[0]!.context.owner.takeOver(false);
+      await node.sleep(60_000);
+      await put(node, 't', 'b');
+      await node.sleep(POINT_MS);
+      const [before, after, ...others] = (await fixture.inspect('names')).generations;
+      assert.deepEqual(others, []);
+      assert(after!.ownerEpoch! > before!.ownerEpoch!);
+      assert.deepEqual(await fixture.restoreValues('t', { atMs: before!.usable[0]!.toMs }), ['a', 'mistake']);
+      assert.deepEqual(await fixture.restoreValues('t', { atMs: after!.usable[0]!.fromMs }), ['a']);
+      assert.deepEqual(await fixture.restoreValues('t'), ['a', 'b']);
+      const { report } = await fixture.restore({ atMs: second!.point!.timeMs });
+      assert.match(report.warnings.join(), /before a takeover/);
+    }));
+});
+
+describe('an untrusted store', () => {
+  for (const secret of ['key', undefined])
+    test(
+      secret ? 'hides everything with a key, and has the secret files' : 'has no secret file without a key',
+      () =>
+        simulateBackup({ secret }, async (fixture, client) => {
+          const { primary, store } = fixture;
+          await storePoints(fixture, client, ['card number']);
+          await primary.disk.makeDirectory('/data/security');
+          const paths = ['/data/secrets.key', '/data/security/ca.key'];
+          const content = new Uint8Array(32).fill(7);
+          for (const path of paths) await replaceFileAtomically(primary.disk, path, content);
+          await primary.sleep(60_000);
+          const stored = Buffer.concat([...store.objects.values()]);
+          for (const text of ['card number', imageOf(primary).clusterId])
+            assert.equal(stored.includes(text), !secret);
+          assert(!stored.includes('ca.key'));
+          const { node } = await fixture.restore();
+          for (const path of paths)
+            assert.deepEqual(await readFileIfExists(node.disk, path), secret && content);
+          await assert.rejects(fixture.restore({ secret: 'another' }), { code: 'WRONG_KEY' });
+          if (secret === undefined) return;
+          const used = fixture.createNode(false);
+          await used.disk.makeDirectory('/data');
+          await replaceFileAtomically(used.disk, paths[0]!, new Uint8Array(32));
+          await assert.rejects(fixture.restoreInto(used), /secrets.key differs/);
+        }),
+    );
+
+  test('rejects a manifest or a generation of another backup with the same key', () =>
+    simulateBackup({ secret: 'key' }, async (fixture, client) => {
+      const { link: _, batches, ...own } = (await storePoints(fixture, client, ['a', 'b']))[0]!;
+      for (const generation of [1, 2]) {
+        const key = manifestKey(generation, own.sequence);
+        const foreign = { ...own, generation, backupId: 'f'.repeat(own.backupId.length) };
+        const objects = await alter(fixture, { [key]: null });
+        await objects.put(key, fixture.cipher.seal(key, encodeManifest(foreign, batches)));
+        await assert.rejects(fixture.restore({ objects }), /another backup|different backups/);
+      }
+    }));
+
+  test('warns if the newest points of an idle broker were deleted', () =>
+    simulateBackup({ secret: 'key' }, async (fixture, client) => {
+      const [kept] = await storePoints(fixture, client, ['a']);
+      await fixture.primary.sleep(600_000);
+      assert.deepEqual((await fixture.restore()).report.warnings, []);
+      const newer = fixture.manifests.slice(kept!.sequence + 1);
+      const objects = await alter(
+        fixture,
+        Object.fromEntries(newer.map(({ sequence }) => [manifestKey(1, sequence), null])),
+      );
+      for (const { warnings } of [
+        (await fixture.restore({ objects })).report,
+        await fixture.inspect('names', objects),
+      ])
+        assert.match(warnings.join(), /newer points were deleted/);
+    }));
 });
 
 describe('the new history', () => {
@@ -273,6 +437,44 @@ describe('damage', () => {
       ];
       for (const objects of await Promise.all(forgeries))
         await assert.rejects(fixture.restore({ objects }), { code: 'DAMAGED' });
+    }));
+
+  test('after the loss or corruption of any object, exactly the listed points can be restored', () =>
+    simulateBackup({ limits: { smallRoundBytes: 100, mergeFactor: 2 } }, async (fixture, client) => {
+      await storePoints(fixture, client, ['a', 'b', 'large'.repeat(20), 'd', 'e']);
+      await fixture.primary.stop();
+      const times = fixture.manifests.map(({ point }) => point!.timeMs);
+      for (const [key, bytes] of fixture.store.objects) {
+        if (!key.startsWith('generations/')) continue;
+        for (const damaged of [null, bytes.with(30, bytes[30]! ^ 1)]) {
+          const objects = await alter(fixture, { [key]: damaged });
+          const { usable } = (await fixture.inspect(damaged ? 'content' : 'names', objects)).generations[0]!;
+          for (const atMs of times) {
+            const isRestored = await fixture.restoreInto(fixture.createNode(false), { objects, atMs }).then(
+              ({ timeMs }) => timeMs === atMs,
+              (error: unknown) => {
+                assert.match(String(error), /is damaged/);
+                return false;
+              },
+            );
+            assert.equal(
+              usable.some(({ fromMs, toMs }) => fromMs <= atMs && atMs <= toMs),
+              isRestored,
+              `${key} at ${atMs}`,
+            );
+          }
+        }
+      }
+    }));
+
+  test('a restarted broker repairs a backup whose last manifest is corrupt', () =>
+    simulateBackup({}, async (fixture, client) => {
+      await storePoints(fixture, client, ['a', 'b']);
+      await fixture.primary.stop();
+      fixture.store.objects.get(manifestKey(1, fixture.manifests.at(-1)!.sequence))!.fill(0, 30, 40);
+      await fixture.primary.start();
+      await fixture.primary.sleep(60_000);
+      assert.deepEqual(await fixture.restoreValues('t'), ['a', 'b']);
     }));
 
   test('an empty location is reported', () =>

@@ -20,6 +20,7 @@ import { validateTopicName } from '../metadata-image/topic-name.ts';
 import { configCipher, mapImage } from '../metadata/postgres/config-cipher.ts';
 import { SECRETS_KEY_FILE } from '../security/secrets-key.ts';
 import { ENCRYPTED_PREFIX } from '@moldau/runtime/value-cipher';
+import { SECRETS_KEY_FILE } from '../security/secrets-key.ts';
 import { damageError } from './manifest.ts';
 
 export const SECURITY_DIRECTORY = 'security';

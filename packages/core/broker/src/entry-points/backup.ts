@@ -4,7 +4,13 @@ export { Backup } from '../backup/backup.ts';
 export { BackupCipher } from '../backup/backup-cipher.ts';
 export { BackupAudit } from '../backup/backup-audit.ts';
 export { BackupPoint, type OnDownload, parseBatches, readMetadata } from '../backup/backup-point.ts';
-export { BackupStore, catchBackupError, type Download, downloadInOrder } from '../backup/backup-store.ts';
+export {
+  BackupStore,
+  catchBackupError,
+  type Download,
+  downloadInOrder,
+  type Generation,
+} from '../backup/backup-store.ts';
 export {
   BackupError,
   damageError,

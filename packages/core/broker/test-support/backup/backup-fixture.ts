@@ -171,6 +171,9 @@ export async function simulateBackup(
   await fixture.scheduler.run(run(), { limitMs: 24 * HOUR_MS });
 }
 
+export const countRequests = ({ requests }: SimulatedObjectStore): number =>
+  requests.get + requests.list + requests.put + requests.remove;
+
 export function findPartition(node: SimulatedCluster, topic: string, index = 0): Partition {
   const { metadata, partitions } = node.running.brokers[0]!.context;
   return partitions.get(metadata.image.topics.get(topic)!.id, index)!;

@@ -36,7 +36,7 @@ class BackupSimulation {
       secret: swarm.seed % 2 === 0 ? 'key' : undefined,
       limits: {
         intervalMs: swarm.limit('interval', 500, 200, 3000),
-        objectBytes: swarm.limit('object size', 100_000, 100, 300),
+        objectBytes: swarm.limit('object size', swarm.seed % 2 === 0 ? 100_000 : 300, 100, 300, 100_000),
         roundBytes: swarm.limit('round size', 8000, 4000, 1_000_000),
         smallRoundBytes: swarm.limit('small round', 100_000, 0, 2000),
         mergeFactor: swarm.limit('merge factor', 3, 2, 64),

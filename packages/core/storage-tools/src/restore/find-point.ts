@@ -14,6 +14,7 @@ import {
   catchBackupError,
   damageError,
   dataKey,
+  type Generation,
   generationPrefix,
   manifestKey,
   MAX_POINT_INTERVAL_MS,
@@ -23,14 +24,6 @@ import {
 
 /** Allows for a slow upload and for different clocks. */
 const SUSPICIOUS_SILENCE_MS = MAX_POINT_INTERVAL_MS + 60_000;
-
-export interface Generation {
-  readonly generation: number;
-  /** The last valid manifest. */
-  readonly head: StoredManifest | undefined;
-  /** Set if an invalid manifest follows it. */
-  readonly damage: BackupError | undefined;
-}
 
 /**
  * Returns a manifest whose point is the last one at or before `atMs`.
@@ -82,7 +75,7 @@ export const noBackupError = ({ objects }: BackupStore): BackupError =>
 export async function readGenerations(store: BackupStore): Promise<Generation[]> {
   const generations: Generation[] = [];
   for (const generation of await store.listGenerations()) {
-    const found = await readLastValid(store, generation, 0, Infinity);
+    const found = await store.readLastValid(generation, 0, Infinity);
     if ((found.head ?? found.damage) !== undefined) generations.push(found);
   }
   const [first, ...others] = generations.flatMap(({ head }) => head ?? []);
@@ -181,7 +174,7 @@ async function findUsableTime(
       }
   };
   for (let below = belowSequence; ;) {
-    const { head } = await readLastValid(store, generation, 0, below);
+    const { head } = await store.readLastValid(generation, 0, below);
     if (head === undefined || head.point === null) return -Infinity;
     const damage = await check(head).catch(catchBackupError);
     if (damage === undefined) return Math.min(head.point.timeMs, beforeMs - 1);
@@ -199,7 +192,7 @@ async function search(store: BackupStore, later: StoredManifest, atMs: number): 
     const middle = Math.floor((low + high) / 2);
     const exact = await store.readManifestAt(generation, middle).catch(catchBackupError);
     const probe =
-      exact instanceof BackupError ? (await readLastValid(store, generation, low, middle)).head : exact;
+      exact instanceof BackupError ? (await store.readLastValid(generation, low, middle)).head : exact;
     if (probe !== undefined && probe.backupId !== later.backupId)
       throw damageError(manifestKey(generation, probe.sequence), 'belongs to another backup');
     if (timeOf(probe) > atMs) high = probe!.sequence;
@@ -216,23 +209,6 @@ async function search(store: BackupStore, later: StoredManifest, atMs: number): 
     head,
     damage: isExact ? undefined : damageError(manifestKey(generation, next), 'is missing or invalid'),
   };
-}
-
-async function readLastValid(
-  store: BackupStore,
-  generation: number,
-  from: number,
-  below: number,
-): Promise<Generation> {
-  let damage: BackupError | undefined;
-  for (let last = await store.findLast(generation, from, below); last !== undefined;) {
-    const head = await store.readManifest(generation, last).catch(catchBackupError);
-    if (!(head instanceof BackupError)) return { generation, head, damage };
-    if (head.code !== 'DAMAGED') throw head;
-    damage = head;
-    last = await store.findLast(generation, from, last.sequence);
-  }
-  return { generation, head: undefined, damage };
 }
 
 const timeOf = (manifest: StoredManifest | undefined): number => manifest?.point?.timeMs ?? -Infinity;

@@ -22,6 +22,8 @@ import { type Disk, makeDurableDirectory, readFileIfExists, replaceFileAtomicall
 const PROGRESS_FILE = 'progress.json';
 /** What a restore moves into the data directory. */
 const RESULTS = ['logs', 'metadata', 'moldau.json', CLOCK_FILE];
+/** With another version of these, clients would not trust the broker, or connectors would lack passwords. */
+const IDENTITY_FILES = [SECRETS_KEY_FILE, `${SECURITY_DIRECTORY}/ca.pem`, `${SECURITY_DIRECTORY}/ca.key`];
 /** What an otherwise empty data directory may contain. */
 const IGNORED_ENTRIES: ReadonlySet<string> = new Set([
   '.lock',
@@ -67,9 +69,24 @@ export class Staging {
       );
   }
 
+  /** @throws BackupError `INVALID_REQUEST` if the data directory has secrets that differ from the backup's */
+  async #checkSecrets(secrets: SecretFiles): Promise<void> {
+    for (const [name, content] of Object.entries(secrets)) {
+      if (!IDENTITY_FILES.includes(name)) continue;
+      const existing = await readFileIfExists(this.#disk, `${this.#dir}/${name}`);
+      if (existing !== undefined && Buffer.from(existing).toString('base64') !== content)
+        throw new BackupError(
+          'INVALID_REQUEST',
+          `${this.#dir}/${name} differs from that in the backup. Move ${name.split('/')[0]} out of the data ` +
+            'directory, and run the restore again.',
+        );
+    }
+  }
+
   /** Removes what an earlier attempt has left, except logs that fit the point. Returns true if they do. */
   async prepare(point: BackupPoint): Promise<boolean> {
     const disk = this.#disk;
+    await this.#checkSecrets(point.metadata.secrets);
     await makeDurableDirectory(disk, this.path);
     const earlier = await this.#readProgress();
     const isResumed = earlier !== undefined && canResume(earlier, point);
@@ -98,16 +115,13 @@ export class Staging {
     await disk.syncDirectory(this.#dir);
   }
 
-  /** The operator's own files stay. A CA of theirs is not mixed with the files of another one. */
+  /** The operator's own files stay. */
   async #writeSecrets(secrets: SecretFiles): Promise<void> {
     const disk = this.#disk;
     const security = `${this.#dir}/${SECURITY_DIRECTORY}`;
-    const ca = await readFileIfExists(disk, `${security}/ca.pem`);
-    const hasOtherCa =
-      ca !== undefined && Buffer.from(ca).toString('base64') !== secrets[`${SECURITY_DIRECTORY}/ca.pem`];
     for (const [name, content] of Object.entries(secrets)) {
       const parent = name === SECRETS_KEY_FILE ? this.#dir : security;
-      if ((parent === security && hasOtherCa) || (await disk.exists(`${this.#dir}/${name}`))) continue;
+      if (await disk.exists(`${this.#dir}/${name}`)) continue;
       await makeDurableDirectory(disk, parent);
       const temporary = `${this.path}/secret`;
       const file = await disk.open(temporary, { mode: 'create', ownerOnly: !name.endsWith('/ca.pem') });

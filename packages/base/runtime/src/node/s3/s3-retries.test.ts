@@ -44,6 +44,18 @@ describe('withRetries', () => {
     }
   });
 
+  it('times out only after a transfer has stopped reporting progress', async () => {
+    const { clock, random, run } = createFixture(1);
+    const startMs = clock.monotonic();
+    const options = { clock, random, action: 'Cannot read', maxAttempts: 1, timeoutMs: 1000 };
+    const work = withRetries(options, (_, restartTimeout) => {
+      for (const delayMs of [900, 1800, 2700]) clock.setTimer(delayMs, restartTimeout);
+      return new Promise(() => {});
+    });
+    await assert.rejects(run(work), { code: 'UNAVAILABLE' });
+    assert(clock.monotonic() - startMs >= 3700);
+  });
+
   it('completes a slow transfer if the timeout grows', async () => {
     const { clock, random, run } = createFixture(1);
     const options = {

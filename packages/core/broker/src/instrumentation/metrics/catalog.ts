@@ -218,7 +218,7 @@ const HEALTH_METRICS = defineMetrics('Health', {
   moldau_backup_uploaded_bytes_total: counter([], 'Bytes added to the backup. Only with `--backup`.'),
   moldau_backup_failures_total: counter(
     [],
-    'Failed attempts to extend the backup or to delete its expired parts. Only with `--backup`.',
+    'Failed attempts to extend, check or expire the backup, and damage found. Only with `--backup`.',
   ),
 });
 
