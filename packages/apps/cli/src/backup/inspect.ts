@@ -11,8 +11,8 @@ import { backupCommand, type BackupFlags, readBackup } from './read-backup.ts';
 
 export function addBackupList(parent: Command): void {
   addInspection(parent, 'list').description(
-    'Show the times that "moldau restore --at" can restore, and any missing objects. A generation is a full ' +
-      'copy and the changes after it. Each takeover starts a new history.',
+    'Show the times that "moldau restore --at" can restore, and any missing objects. A generation is a ' +
+      'full copy and the changes after it. Each takeover starts a new history.',
   );
 }
 

@@ -21,7 +21,7 @@ test('an idle application makes at most 6,800 requests a day, and a change still
     const idle = async (durationMs: number): Promise<void> => {
       for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs += 10_000) {
         assert.equal(await commitOffset(client, SINK, 't', 0, 0), 0);
-        await put(primary, 'connect-offsets', `lsn ${elapsedMs}`, 'db');
+        await put(primary, 'connect-offsets', `{"lsn":${elapsedMs}}`, 'db');
         await primary.sleep(10_000);
         // A CDC source must not confirm a position that the backup lacks.
         if (durationMs === HOUR_MS) continue;
@@ -38,6 +38,10 @@ test('an idle application makes at most 6,800 requests a day, and a change still
     assert(perDay <= 6800, `${perDay} requests a day`);
     assert.deepEqual((await primary.running.health.report()).problems, []);
 
+    const farAhead = '{"lsn":99000000}';
+    await put(primary, 'connect-offsets', farAhead, 'db');
+    await primary.sleep(POINT_MS);
+    assert.equal((await fixture.restoreValues('connect-offsets', { atMs: primary.now() })).at(-1), farAhead);
     await put(primary, 't', 'a');
     await primary.sleep(POINT_MS);
     assert.deepEqual(await fixture.restoreValues('t', { atMs: primary.now() }), ['a']);

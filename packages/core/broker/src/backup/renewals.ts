@@ -6,21 +6,30 @@
 //
 // Invariant: a record of any other topic, and a commit that moves an offset, are never renewals.
 import { hash } from 'node:crypto';
-import { batchIsControl, batchLastOffset, batchPositions, openBatch } from '@moldau/protocol/records';
+import { CompressionError } from '@moldau/protocol/compression';
+import {
+  batchIsControl,
+  batchLastOffset,
+  batchPositions,
+  openBatch,
+  RecordError,
+} from '@moldau/protocol/records';
 import { GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC } from '../config/internal-topics.ts';
 import { readGroupRecord } from '../coordinator/group/group-records.ts';
 import type { PartitionPoint } from '../partition/consistent-point.ts';
 import type { PartitionLog } from '../storage/partition-log.ts';
 
-/** A transaction or a source position that matters comes with records or markers in other topics. */
-const POSITION_TOPICS: ReadonlySet<string> = new Set([TRANSACTION_STATE_TOPIC, 'connect-offsets']);
+const SOURCE_OFFSETS_TOPIC = 'connect-offsets';
+const INSPECTED_TOPICS: ReadonlySet<string> = new Set([GROUP_METADATA_TOPIC, SOURCE_OFFSETS_TOPIC]);
+/** A replication slot retains the WAL after the backup's position, so each new segment is worth a point. */
+const WAL_SEGMENT_BYTES = 16 * 1024 * 1024;
 /** More commits than this in one interval are not inspected. */
 const MAX_READ_BYTES = 256 * 1024;
 const MAX_KEYS_PER_LOG = 2000;
 
 interface InspectedLog {
   endOffset: number;
-  /** The hash of each last committed offset and its metadata, by the hash of the record's key. */
+  /** The last result of `identifyOffset`, by the hash of the record's key. */
   readonly offsets: Map<string, string>;
 }
 
@@ -32,8 +41,9 @@ export class Renewals {
    * @throws LogError
    */
   async explain(changes: readonly PartitionPoint[]): Promise<boolean> {
-    const others = changes.filter(({ partition }) => !POSITION_TOPICS.has(partition.id.topic));
-    if (others.some(({ partition }) => partition.id.topic !== GROUP_METADATA_TOPIC)) return false;
+    // A transaction that matters comes with records or markers in other topics.
+    const others = changes.filter(({ partition }) => partition.id.topic !== TRANSACTION_STATE_TOPIC);
+    if (others.some(({ partition }) => !INSPECTED_TOPICS.has(partition.id.topic))) return false;
     let areRenewals = true;
     for (const change of others) if (!(await this.#inspect(change))) areRenewals = false;
     return areRenewals;
@@ -52,9 +62,13 @@ export class Renewals {
     try {
       for (const bytes of buffers)
         for (const position of batchPositions(bytes)) {
-          changes += applyBatch(known.offsets, bytes, position);
+          changes += applyBatch(log.id.topic, known.offsets, bytes, position);
           known.endOffset = batchLastOffset(bytes, position) + 1;
         }
+    } catch (error) {
+      // Any client can write to the topic of the source offsets. Its records must not stop the backup.
+      if (error instanceof RecordError || error instanceof CompressionError) return false;
+      throw error;
     } finally {
       for (const buffer of memory) buffer.release();
     }
@@ -65,8 +79,14 @@ export class Renewals {
 }
 
 /** Returns the number of records that are no renewals. */
-function applyBatch(offsets: Map<string, string>, bytes: Uint8Array, position: number): number {
+function applyBatch(
+  topic: string,
+  offsets: Map<string, string>,
+  bytes: Uint8Array,
+  position: number,
+): number {
   if (batchIsControl(bytes, position)) {
+    if (topic === SOURCE_OFFSETS_TOPIC) return 0;
     // The marker can have aborted commits.
     offsets.clear();
     return 1;
@@ -74,14 +94,22 @@ function applyBatch(offsets: Map<string, string>, bytes: Uint8Array, position: n
   let changes = 0;
   for (const cursor = openBatch(bytes, position); cursor.next();) {
     const { key, value } = cursor;
-    if (key === null) continue;
-    const name = hash('sha1', key);
-    const record = readGroupRecord({ key, value });
-    const commit = record.kind === 'offset' ? record.offset : undefined;
-    const offset = commit && hash('sha1', `${commit.offset} ${commit.metadata}`);
+    const name = hash('sha1', key ?? '');
+    const offset = key === null || value === null ? undefined : identifyOffset(topic, key, value);
     if (offset === undefined || offset !== offsets.get(name)) changes += 1;
     if (offset === undefined) offsets.delete(name);
     else offsets.set(name, offset);
   }
   return changes;
+}
+
+/** Returns a short text that a renewal does not change, or undefined if the record is no offset. */
+function identifyOffset(topic: string, key: Uint8Array, value: Uint8Array): string | undefined {
+  if (topic === SOURCE_OFFSETS_TOPIC) {
+    const lsn = /"lsn":(\d+)/.exec(new TextDecoder().decode(value))?.[1];
+    return lsn === undefined ? hash('sha1', value) : String(Math.floor(Number(lsn) / WAL_SEGMENT_BYTES));
+  }
+  const record = readGroupRecord({ key, value });
+  const commit = record.kind === 'offset' ? record.offset : undefined;
+  return commit && hash('sha1', `${commit.offset} ${commit.metadata}`);
 }

@@ -90,7 +90,7 @@ export async function readGenerations(store: BackupStore): Promise<Generation[]>
   );
 }
 
-/** No key shows that the newest objects were deleted, or that the whole backup was replaced. These hints do. */
+/** No key shows that the newest objects were deleted, or that the whole backup was replaced. */
 export function listWarnings(
   store: BackupStore,
   generations: readonly Generation[],
@@ -101,9 +101,9 @@ export function listWarnings(
   const silenceMs = wantedMs - timeOf(manifest);
   if (silenceMs > SUSPICIOUS_SILENCE_MS)
     warnings.push(
-      `The backup has no point between ${formatTime(timeOf(manifest))} and ${formatTime(wantedMs)}. A broker ` +
-        `stores one at least every ${MAX_POINT_INTERVAL_MS / 60_000} minutes. If it ran longer, its backup ` +
-        'was failing, or the newer points were deleted.',
+      `The backup has no point between ${formatTime(timeOf(manifest))} and ${formatTime(wantedMs)}. ` +
+        `A broker stores one at least every ${MAX_POINT_INTERVAL_MS / 60_000} minutes. If it ran longer, ` +
+        'its backup was failing, or the newer points were deleted.',
     );
   if (manifest.location !== store.objects.name)
     warnings.push(`This backup was written to ${manifest.location}. Check that it is the right one.`);

@@ -77,8 +77,8 @@ export class Staging {
       if (existing !== undefined && Buffer.from(existing).toString('base64') !== content)
         throw new BackupError(
           'INVALID_REQUEST',
-          `${this.#dir}/${name} differs from that in the backup. Move ${name.split('/')[0]} out of the data ` +
-            'directory, and run the restore again.',
+          `${this.#dir}/${name} differs from that in the backup. Move ${name.split('/')[0]} out of ` +
+            'the data directory, and run the restore again.',
         );
     }
   }
