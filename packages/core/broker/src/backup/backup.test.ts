@@ -166,7 +166,7 @@ describe('uploads', () => {
       await put(primary, 't', 'new');
       store.setAvailable(true);
       await primary.sleep(60_000);
-      assert.deepEqual(await fixture.restoreValues('t'), values.with(-1, 'new'));
+      assert.deepEqual(await fixture.restoreValues('t'), [...values.slice(0, -1), 'new']);
     }));
 });
 

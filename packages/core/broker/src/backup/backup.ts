@@ -217,7 +217,7 @@ export class Backup implements OwnedBackup {
     if (this.#context === undefined || this.#current === undefined)
       throw new BackupError(
         'NO_POINT',
-        `The broker has not opened its backup. ${this.#error ?? 'Try again.'}`,
+        `The broker has not opened its backup. ${this.#error ?? 'Retry later.'}`,
       );
     return await BackupPoint.findLast(this.#context.store, this.#context.backupId, matches);
   }

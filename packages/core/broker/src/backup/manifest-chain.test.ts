@@ -37,7 +37,7 @@ class Model {
     ];
     const manifest = { sequence, link: { sequence }, parent, isCheckpoint, copies, objects, ...embedded };
     this.manifests.length = this.manifests.findLastIndex(({ link }) => link === parent) + 1;
-    this.manifests.push(manifest as StoredManifest);
+    this.manifests.push(manifest as unknown as StoredManifest);
     this.#chain.add(this.manifests.at(-1)!);
   }
 }
