@@ -34,7 +34,7 @@ export async function join(connection: ConnectOptions, call: CallOptions): Promi
   const site = new Site({ ...connection, clientId: MIRROR_CLIENT_ID });
   try {
     const { clusterId } = await site.metadata([], call);
-    if (connection.sasl !== undefined)
+    if (connection.sasl !== undefined && 'delegationToken' in connection.sasl)
       return {
         clusterId,
         secrets: await alterMirror(site.cluster, { name: STANDBY_MIRROR, operation: 'join' }, call),

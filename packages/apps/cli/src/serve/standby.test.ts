@@ -114,21 +114,30 @@ test('joins with a token, fails over, fails back, replays and switches, all with
   assert.equal((await copy.admin.offsets.list({ topic: 'orders', partition: 0, at: 'latest' })).offset, 1);
 });
 
-test('waits for a primary without a token, and rejects the data of an independent broker', async (t) => {
+test('joins a late primary with the admin password, and rejects the data of an independent broker', async (t) => {
   const port = await freePorts(2);
-  const first = createNode(t, port);
-  const second = createNode(t, port + 1, '--standby-of', first.address);
+  const passwordFile = join(createTempDirectory(t), 'admin.password');
+  const sasl = { mechanism: 'SCRAM-SHA-256', username: 'admin', password: 'the shared password' } as const;
+  writeFileSync(passwordFile, sasl.password);
+  const flags = [
+    `--admin-password-file=${passwordFile}`,
+    '--set=listeners=SASL_PLAINTEXT://127.0.0.1:0',
+    `--set=sasl.enabled.mechanisms=${sasl.mechanism}`,
+    '--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    '--set=super.users=User:admin',
+  ];
+  const first = createNode(t, port, ...flags);
+  const second = createNode(t, port + 1, ...flags, '--standby-of', first.address);
   const independent = first.start();
   await independent.ready();
   await independent.terminate();
-  const standby = second.start();
-  await waitUntil(() => standby.output.includes('standby.waiting'), WAIT);
-  await standby.terminate();
   const rejected = first.start('--standby-of', second.address);
   assert.equal(await rejected.exited, 'ended with status 1');
   assert.match(rejected.output, /never been or had a standby/);
-  await Promise.all([second.start().ready(), first.start().ready()]);
-  await using kafka = connect({ brokers: [first.address] });
+  const standby = second.start();
+  await waitUntil(() => standby.output.includes('standby.waiting'), WAIT);
+  await Promise.all([standby.ready(), first.start().ready()]);
+  await using kafka = connect({ brokers: [first.address], sasl });
   await kafka.admin.topics.create('orders');
-  await awaitNotice({ brokers: [second.address] }, 'consistent-point');
+  await awaitNotice({ brokers: [second.address], sasl }, 'consistent-point');
 });

@@ -12,7 +12,7 @@ import { checkDataFormat, RESTORE_DIRECTORY } from '@moldau/broker/data-director
 import { KafkaError } from '@moldau/client';
 import { type Admission, join, parseJoinToken } from '@moldau/mirror/join';
 import { sleep } from '@moldau/primitives';
-import { newMirrorSasl, newMirrorSource, newMirrorTls } from '@moldau/protocol/messages/alter-mirror';
+import { newMirrorSasl, newMirrorTls } from '@moldau/protocol/messages/alter-mirror';
 import { type JoinedPrimary, MirrorError } from '@moldau/protocol/mirror';
 import { formatAddress } from '@moldau/runtime';
 import { NodeDisk } from '@moldau/runtime/node/files';
@@ -23,6 +23,7 @@ import { ADMIN, getCertificateHosts, SecurityDirectory } from './security-direct
 
 const STATE_FILE = 'joining.json';
 const SECRET_FILES = ['ca.key', 'next-ca.key', 'token.key', 'admin.password'];
+const MECHANISMS = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN'] as const;
 const ATTEMPT_MS = 5000;
 const PAUSE_MS = 1000;
 const LOG_INTERVAL_MS = 60_000;
@@ -49,12 +50,7 @@ export async function joinPrimary(
   if (!existsSync(path)) {
     if (existsSync(`${data}/metadata`) || existsSync(`${data}/${RESTORE_DIRECTORY}`)) return 'stored';
     await checkDataFormat(new NodeDisk(), data);
-    if (options.secure !== true && config.listeners.every(({ sasl, tls }) => (sasl ?? tls) !== undefined))
-      throw new Error(
-        '--standby-of needs --secure or a PLAINTEXT listener. With your own TLS or SASL configs, start without ' +
-          'it, and run "moldau mirror create standby --standby --from ...".',
-      );
-    const { clusterId, secrets } = await awaitAdmission(options, brokers, deps);
+    const { clusterId, secrets } = await awaitAdmission(options, config, deps);
     if ((config.clusterId ?? clusterId) !== clusterId)
       throw new Error(
         `moldau.cluster.id (CLUSTER_ID) is ${config.clusterId}, but the primary has ${clusterId}. Remove it.`,
@@ -69,7 +65,18 @@ export async function joinPrimary(
     deps.logger.info({ event: 'standby.joined', primary: brokers[0], clusterId }, 'joined the primary');
   }
   const { clusterId, login } = JSON.parse(readFileSync(path, 'utf8')) as JoinState;
-  if (login === undefined) return { clusterId, source: newMirrorSource({ brokers }), sharedUsers: [] };
+  if (login === undefined) {
+    const { tls, sasl } = chooseOwnSecurity(options, config);
+    const source = {
+      brokers,
+      tls: tls === undefined ? null : newMirrorTls(),
+      sasl:
+        sasl === undefined
+          ? null
+          : newMirrorSasl({ mechanism: sasl.mechanism, user: ADMIN, password: sasl.password }),
+    };
+    return { clusterId, source, sharedUsers: sasl === undefined ? [] : [ADMIN] };
+  }
   const tls = newMirrorTls({ ca: readFileSync(directory.file('ca.pem')) });
   const sasl = newMirrorSasl({ mechanism: 'SCRAM-SHA-512', ...login });
   return { clusterId, source: { brokers, tls, sasl }, sharedUsers: [ADMIN] };
@@ -82,22 +89,24 @@ export function finishJoin(data: string): void {
 
 async function awaitAdmission(
   options: ServerOptions,
-  brokers: string[],
+  config: BrokerConfig,
   { clock, logger }: HostDeps,
 ): Promise<Admission> {
   const { secure, signal } = options;
+  const brokers = [formatAddress(options.standbyOf!)];
   const silent = { info() {}, warn() {}, error() {} };
   let nextLogMs = 0;
   for (;;) {
     signal?.throwIfAborted();
-    const token = secure === true ? readToken(options) : {};
+    const security = secure === true ? readToken(options) : chooseOwnSecurity(options, config);
     let reason = `The file ${options.joinTokenFile} is missing or empty. ${NEW_TOKEN}`;
     try {
-      if (token !== undefined)
-        return await join({ brokers, ...token, logger: silent }, { timeout: ATTEMPT_MS, signal });
+      if (security !== undefined)
+        return await join({ brokers, ...security, logger: silent }, { timeout: ATTEMPT_MS, signal });
     } catch (cause) {
       if (!(cause instanceof KafkaError || cause instanceof MirrorError)) throw cause;
-      if (cause instanceof KafkaError && cause.code === 'SASL_AUTHENTICATION_FAILED')
+      // Without a token, a primary that is starting may not have created its admin yet.
+      if (secure === true && cause instanceof KafkaError && cause.code === 'SASL_AUTHENTICATION_FAILED')
         throw new Error(
           `the join token has expired, was revoked, or another standby has used it. ${NEW_TOKEN}`,
           { cause },
@@ -113,6 +122,23 @@ async function awaitAdmission(
     }
     await sleep(clock, PAUSE_MS, signal);
   }
+}
+
+/** Without --secure, both nodes have the same listeners and admin password. Node's default CAs apply. */
+function chooseOwnSecurity({ standbyOf, users = [] }: ServerOptions, config: BrokerConfig) {
+  const listener =
+    config.listeners.find(({ address }) => address?.port === standbyOf!.port) ?? config.peerListener;
+  const tls = listener.tls && {};
+  if (listener.sasl === undefined) return { tls, sasl: undefined };
+  const { mechanisms } = listener.sasl;
+  const mechanism = MECHANISMS.find((each) => mechanisms.some(({ name }) => name === each));
+  const password = users.find(({ name }) => name === ADMIN)?.password;
+  if (mechanism !== undefined && password !== undefined)
+    return { tls, sasl: { mechanism, username: ADMIN, password } };
+  throw new Error(
+    `--standby-of needs --admin-password-file, and SCRAM or PLAIN on the listener ${listener.name}. Otherwise ` +
+      'start without it, and run "moldau mirror create standby --standby --from ...".',
+  );
 }
 
 /** Returns undefined while the file has no token, which only a running primary can create. */

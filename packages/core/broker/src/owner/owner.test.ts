@@ -293,3 +293,14 @@ describe('the owner', () => {
       assert(count > 0 && 24 * count <= 3000);
     }));
 });
+
+for (const sharesBackup of [true, false])
+  test(`the owner record ${sharesBackup ? 'rules out' : 'cannot show'} the takeover of a silent standby with ${sharesBackup ? 'the same' : 'another'} backup`, () =>
+    simulate(async (_, primary) => {
+      const standby = { principal: 'ANONYMOUS', address: 'host-2:9092', sharesBackup, isAwaited: true };
+      const changes = [{ kind: 'mirrors-changed', standbys: [['1', standby]] }] as const;
+      await contextOf(primary).metadata.propose(() => ({ changes, response: undefined }));
+      await primary.stop();
+      await primary.start();
+      assert.equal(/drill: .*host-2:9092/.test(await problemsOf(primary)), !sharesBackup);
+    }));

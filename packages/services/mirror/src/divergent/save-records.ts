@@ -94,7 +94,7 @@ function isServiceTopic({ image, schemasTopic }: MirrorTarget, name: string): bo
     topic === schemasTopic ||
     CONTROL_TOPICS.includes(topic) ||
     topic.startsWith(RETRY_TOPIC_PREFIX) ||
-    /^__|-(?:changelog|repartition)$/.test(topic)
+    /^__|^_streams\.|-(?:changelog|repartition)$/.test(topic)
   );
 }
 

@@ -207,7 +207,7 @@ function listWritableTopics(
   if (circular === undefined) return writable;
   throw invalidRequest(
     `The source's topic ${circular.name} is itself a read-only copy, so no cluster could write to it. Run ` +
-      '"moldau mirror failover" or "moldau mirror promote" on the source first.',
+      '"moldau takeover" or "moldau mirror promote" on the source first.',
   );
 }
 

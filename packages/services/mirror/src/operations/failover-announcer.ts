@@ -18,7 +18,8 @@ const ATTEMPT_MS = 2000;
 const PAUSE_MS = 1000;
 /** One failed attempt must not let the connectors of a drill continue. */
 const STOPPED_AFTER_MS = 15_000;
-const FAILBACK_TIMEOUT_MS = 10 * 60_000;
+/** A dead connection must be noticed soon, but the comparison of large logs takes long. */
+const FAILBACK_TIMEOUT_MS = { initial: 30_000, max: 3_600_000 };
 /** The former primary audits each failback that it rejects. */
 const FAILBACK_RETRY_MS = 5000;
 /** The former primary is expected to be unreachable. */
@@ -37,6 +38,7 @@ export class FailoverAnnouncer {
   #lastRunningMs: number | undefined;
   #hasWarned = false;
   #nextFailbackMs = 0;
+  #failbackTimeoutMs = FAILBACK_TIMEOUT_MS.initial;
 
   constructor(mirror: Mirror, environment: MirrorEnvironment) {
     this.#mirror = mirror;
@@ -128,11 +130,13 @@ export class FailoverAnnouncer {
       const { permit } = await alterMirror(site.cluster, { name, operation: 'permit' }, quick);
       const config = await decryptSourceConfig(target, name, encryptedSource);
       const source = sealForPermit(target, permit, toReverseSource(config, [...failbackBrokers]));
-      const call = { ...quick, timeout: FAILBACK_TIMEOUT_MS };
+      const call = { ...quick, timeout: this.#failbackTimeoutMs };
       await alterMirror(site.cluster, { name, operation: 'failback', definition, source, permit }, call);
       return true;
     } catch (error) {
       this.#nextFailbackMs = clock.monotonic() + FAILBACK_RETRY_MS;
+      if (error instanceof KafkaError && error.code === 'REQUEST_TIMED_OUT')
+        this.#failbackTimeoutMs = Math.min(4 * this.#failbackTimeoutMs, FAILBACK_TIMEOUT_MS.max);
       const reason = describeError(error);
       this.#report(
         `The failback fails: ${reason} To give it another address or user, run "moldau mirror update ${name} --from ..." on it.`,
