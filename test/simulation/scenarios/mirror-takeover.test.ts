@@ -3,6 +3,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { defineSink, type PartitionWriter, startConnectors } from '@moldau/connect';
+import { uniqueOffset } from '@moldau/protocol/records/generations';
 import {
   createState,
   listBlocking,
@@ -13,7 +15,7 @@ import {
   send,
   simulatePair,
 } from '../mirror/pair.ts';
-import type { Side } from '../mirror/side.ts';
+import { Side } from '../mirror/side.ts';
 import { SECOND } from '../world.ts';
 
 const contextOf = (side: Side) => localCluster(side).running.brokers[0]!.context;
@@ -153,3 +155,105 @@ test('does not replay records that the primary can have had and deleted', () =>
     await source.alter('replay');
     assert.deepEqual(await readValues(target), []);
   }));
+
+test('forgets a standby that another one has replaced at its address', () =>
+  simulatePair({}, async (pair) => {
+    const { source, target, world } = pair;
+    await disconnect(pair);
+    await target.brokers.stop(0);
+    await localCluster(target).disk.removeTree('/data');
+    await target.brokers.start(0);
+    target.setLink(source, 'heal');
+    await new Side(world, 'new', target.brokers).follow(source, { standby: true });
+    await world.sleep(10 * SECOND);
+    source.brokers.crash(0);
+    await source.brokers.start(0);
+    assert.equal(contextOf(source).owner.suspension, undefined);
+  }));
+
+test('a replayed record reaches each sink once, whether or not the sink has had the original', () =>
+  simulatePair({}, async (pair) => {
+    const { source, target, world } = pair;
+    const { plugins, rows, documents } = createSinks();
+    const connectors = Object.fromEntries(
+      plugins.map(({ name }) => [
+        name,
+        { 'connector.class': name, topics: 'orders', 'value.converter': 'string' },
+      ]),
+    );
+    const run = async ({ kafka }: Side): Promise<void> => {
+      await using _ = await startConnectors({
+        kafka,
+        plugins,
+        connectors,
+        logger: { info() {}, warn() {}, error() {} },
+      });
+      await world.sleep(20 * SECOND);
+    };
+    await disconnect(pair);
+    await send(source, ['stored']);
+    await run(source);
+    await send(source, ['unread']);
+    await failOverAndBack(pair);
+    await world.sleep(5 * SECOND);
+    // The second failover loses other records at the same offsets.
+    target.setLink(source, 'partition');
+    await send(target, ['second', 'third']);
+    await run(target);
+    await failOverAndBack({ ...pair, source: target, target: source });
+    for (const side of [source, target]) await side.alter('replay');
+    await run(source);
+    const expected = ['common', 'stored', 'second', 'third', 'unread'];
+    assert.deepEqual(rows, expected);
+    assert.deepEqual([...documents.values()], expected);
+  }));
+
+/** Returns a sink that stores its offset with its rows, and one whose ids come from the offsets. */
+function createSinks() {
+  const rows: string[] = [];
+  const documents = new Map<bigint, string>();
+  const stored: { position: number; history?: string } = { position: 0 };
+  let indexHistory: string | undefined;
+  const table = defineSink({
+    name: 'table',
+    doc: '',
+    configDef: {},
+    storesOffsets: true,
+    open: () => ({
+      async openPartition() {
+        let history: () => string;
+        const writer: PartitionWriter & { position: number } = {
+          ...stored,
+          start(start) {
+            writer.position = start.position;
+            history = start.history;
+          },
+          async put(records, next) {
+            rows.push(...records.map(({ value }) => String(value)));
+            writer.position = next;
+            Object.assign(stored, { position: next, history: history() });
+          },
+          flush: async () => writer.position,
+          discard: async () => {},
+        };
+        return writer;
+      },
+    }),
+  });
+  const index = defineSink({
+    name: 'index',
+    doc: '',
+    configDef: {},
+    open: () => ({
+      async write(records) {
+        for (const record of records)
+          documents.set(uniqueOffset(record.original ?? record), String(record.value));
+      },
+      histories: {
+        read: async () => indexHistory,
+        update: async (_, change) => void (indexHistory = change(indexHistory) ?? indexHistory),
+      },
+    }),
+  });
+  return { plugins: [table, index], rows, documents };
+}

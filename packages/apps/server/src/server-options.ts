@@ -81,8 +81,8 @@ export interface ServerOptions {
   readonly backupKey?: string | undefined;
 
   /**
-   * Makes a new node the standby of this primary. The startup waits for the primary. A data directory that has
-   * joined keeps its role, also after a takeover.
+   * Makes a new node the standby of this primary. The startup waits for the primary. A data directory that
+   * has joined keeps its role, also after a takeover.
    */
   readonly standbyOf?: Address | undefined;
   /** With `secure`, the path of the output of "moldau standby token". Only a new standby reads it. */

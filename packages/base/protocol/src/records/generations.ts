@@ -1,12 +1,13 @@
 // Identifies the records that a destination has received from a log that can be rewound. The destination
 // stores the log's history as text:
 //
-//     POSITION BRANCH BRANCH ... left=PREDECESSOR ... moved=MOVE ... epochs=OWNER/WRITER
+//     POSITION BRANCH BRANCH ... left=PREDECESSOR ... moved=MOVE ... lost=LOSS ... epochs=OWNER/WRITER
 //
 // These are the position after the last record, the `Lineage` and the `OwnerEpochs`.
 //
 // Each rewind of the log starts a generation. With the branches 100 and 80, the offsets before 80 belong to
 // generation 0 and the others to generation 2.
+import type { LostPosition } from './replay-header.ts';
 
 export interface GenerationOffset {
   /** The number of earlier rewinds. Default: 0. */
@@ -20,6 +21,7 @@ export interface Lineage {
   /** Oldest first. */
   readonly predecessors?: readonly Predecessor[] | undefined;
   readonly moves?: readonly Move[] | undefined;
+  readonly losses?: readonly Loss[] | undefined;
 }
 
 /** How far the destination had come in an earlier topic of the same name, which can be undeleted. */
@@ -40,6 +42,15 @@ export interface StoredHistory extends Lineage {
   readonly position: string;
   /** Undefined for Apache Kafka. */
   readonly epochs?: OwnerEpochs | undefined;
+}
+
+/** What a destination had received when a rewind ended one of its generations. */
+interface Loss {
+  readonly generation: number;
+  /** The destination has the lost records before this offset. It is 0 for a sink that stores no offsets. */
+  readonly storedEnd: number;
+  /** The leader epoch of the last batch, which tells this history from others with the same offsets. */
+  readonly leaderEpoch: number;
 }
 
 /** The owner epochs that a destination has seen. They differ from a takeover until the next record. */
@@ -79,11 +90,34 @@ export function effectiveBranches({ branches, moves = [] }: Lineage): number[] {
   );
 }
 
+/** Returns where the destination can have the original of a replayed record, and whether it surely has. */
+export function findReplayedOriginal(
+  lineage: Lineage,
+  positions: readonly LostPosition[],
+): { readonly original: GenerationOffset; readonly isStored: boolean } | undefined {
+  const { branches, moves, losses = [] } = lineage;
+  const found = positions.flatMap(({ offset, leaderEpoch, branchOffset, lastLeaderEpoch }) =>
+    losses.flatMap((loss) => {
+      // A recreated topic can repeat the leader epochs. An earlier topic counts only if the failover lost it.
+      const isLostTopic = branchOffset === 0 && loss.generation === branches.length - 1;
+      if (loss.generation < firstGeneration(lineage) && !isLostTopic) return [];
+      const isSameHistory = leaderEpoch <= loss.leaderEpoch && loss.leaderEpoch <= lastLeaderEpoch;
+      // Any producer can set the header, so it must not give the identity of a record that the log still has.
+      if (!isSameHistory || offset < (branches[loss.generation] ?? Infinity)) return [];
+      const before = effectiveBranches({ branches: branches.slice(0, loss.generation), moves });
+      const generation = before.findLastIndex((branch) => branch <= offset) + 1;
+      return { original: { offset, generation }, isStored: offset < loss.storedEnd };
+    }),
+  );
+  return found.find(({ isStored }) => isStored) ?? found[0];
+}
+
 export function formatHistory({
   position,
   branches,
   predecessors = [],
   moves = [],
+  losses = [],
   epochs,
 }: StoredHistory): string {
   const left = predecessors.map(
@@ -93,7 +127,8 @@ export function formatHistory({
     ({ from, to, start, end, shift }) => `moved=${from}/${to}/${start}/${end}/${shift}`,
   );
   const suffix = epochs === undefined ? '' : ` epochs=${epochs.owner}/${epochs.writer}`;
-  return [position, ...branches, ...left, ...moved].join(' ') + suffix;
+  const lost = losses.map((loss) => `lost=${loss.generation}/${loss.storedEnd}/${loss.leaderEpoch}`);
+  return [position, ...branches, ...left, ...moved, ...lost].join(' ') + suffix;
 }
 
 /** Returns undefined if a word is invalid. Without a text, the history is that of an unread log. */
@@ -104,6 +139,7 @@ export function splitHistory(text = '0/'): StoredHistory | undefined {
   const branches: number[] = [];
   const predecessors: Predecessor[] = [];
   const moves: Move[] = [];
+  const losses: Loss[] = [];
   for (const word of words) {
     const fields = word.split(/[=/]/).slice(1);
     if (/^\d{1,15}$/.test(word)) branches.push(Number(word));
@@ -112,7 +148,15 @@ export function splitHistory(text = '0/'): StoredHistory | undefined {
     else if (/^moved=(?:\d{1,15}\/){4}-?\d{1,15}$/.test(word)) {
       const [from = 0, to = 0, start = 0, end = 0, shift = 0] = fields.map(Number);
       moves.push({ from, to, start, end, shift });
+    } else if (/^lost=\d{1,15}(?:\/\d{1,15}){2}$/.test(word)) {
+      const [generation = 0, storedEnd = 0, leaderEpoch = 0] = fields.map(Number);
+      losses.push({ generation, storedEnd, leaderEpoch });
     } else return undefined;
   }
-  return { position, branches, ...(words.length > branches.length && { predecessors, moves }), ...epochs };
+  return {
+    position,
+    branches,
+    ...(words.length > branches.length && { predecessors, moves, losses }),
+    ...epochs,
+  };
 }

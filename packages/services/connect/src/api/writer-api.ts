@@ -13,7 +13,7 @@ export interface SinkRecord extends TopicPartition {
    * Only a sink that stores its history gets it. Default: 0. See `uniqueOffset`.
    */
   readonly generation?: number | undefined;
-  /** The position before a redrive or an undeletion. An id that comes from the offset should use it. */
+  /** The position before a redrive, replay or undeletion. An id that comes from the offset should use it. */
   readonly original?: Pick<SinkRecord, 'offset' | 'generation'> | undefined;
   /** Milliseconds since the Unix epoch, or -1 if the record has no timestamp. */
   readonly timestamp: number;

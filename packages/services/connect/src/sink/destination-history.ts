@@ -17,6 +17,7 @@ import {
 } from '@moldau/client/service';
 import {
   effectiveBranches,
+  findReplayedOriginal,
   firstGeneration,
   formatHistory,
   type GenerationOffset,
@@ -29,6 +30,7 @@ import { ConnectorFailure } from '../api/connector.ts';
 import type { Ownership, PartitionWriter, SinkRecord } from '../api/writer-api.ts';
 import type { TaskScope } from '../runtime/task-scope.ts';
 import { NotOwnerError } from '../toolkit/not-owner-error.ts';
+import { findReplayed } from '../toolkit/replayed-record.ts';
 import { followMerge, type MergedHistory, type SinkLog } from './undeleted-logs.ts';
 
 /** The log no longer has the records that the sink has received from `offset` up to `previousOffset`. */
@@ -44,6 +46,9 @@ interface ParsedHistory extends MergedHistory {
 /** A new cluster has the owner epoch 0, so it claims nothing, but may continue after Apache Kafka. */
 const NO_EPOCHS: OwnerEpochs = { owner: 0, writer: -1 };
 const MAX_PREDECESSORS = 4;
+
+/** A replay after more rewinds than this can repeat records. */
+const MAX_LOSSES = 16;
 
 export class DestinationHistory {
   /** Set if the check has found that the log was rewound. */
@@ -96,11 +101,15 @@ export class DestinationHistory {
     const hasSameId = position.topicId !== undefined && checked.position.topicId === position.topicId;
     const canBeRecreated = checked.outcome === 'replaced' && !hasSameId;
     const branches = [...stored.branches, rewind.offset];
+    const leaderEpoch = position.marks.at(-1)?.leaderEpoch ?? -1;
+    const loss = { generation: stored.branches.length, storedEnd: offset, leaderEpoch };
+    const losses = leaderEpoch < 0 ? stored.losses : [...(stored.losses ?? []), loss].slice(-MAX_LOSSES);
     const rewound = new DestinationHistory(
       {
         ...(canBeRecreated ? addPredecessor(received) : cutMoves(stored, rewind)),
         position: checked.position,
         branches,
+        losses,
       },
       rewind,
       canBeRecreated,
@@ -166,12 +175,16 @@ export class DestinationHistory {
     this.#current = { offset, topicId: read.topicId, marks: joinMarks(this.#checked, read.marks) };
   }
 
+  /** Omits a replayed record if the destination has its original, or gives it the original's identity. */
   withGenerations(records: readonly SinkRecord[]): readonly SinkRecord[] {
     if (this.generation === 0) return records;
     const branches = effectiveBranches(this.#lineage);
-    return records.map((record) => {
+    return records.flatMap((record) => {
+      const replayed = findReplayedOriginal(this.#lineage, findReplayed(record));
+      if (replayed?.isStored === true) return [];
       const { offset } = record.original ?? record;
-      const original = this.#locateMoved(offset) ?? (record.original && locate(branches, offset));
+      const original =
+        replayed?.original ?? this.#locateMoved(offset) ?? (record.original && locate(branches, offset));
       return { ...record, ...locate(branches, record.offset), ...(original && { original }) };
     });
   }

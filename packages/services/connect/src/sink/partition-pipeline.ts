@@ -261,11 +261,11 @@ export class PartitionPipeline {
   ): Promise<void> {
     if (!this.isProbing && this.bufferedPosition !== undefined) await this.#flush(writer, true);
     this.#probedOffset = next;
-    if (records.length === 0) return;
-    history.advance(next, read);
     const probed = history.withGenerations(records);
+    if (probed.length === 0) return;
+    history.advance(next, read);
     const success = await this.#retry(async () => {
-      const accepted = new Set(records.map(({ offset }) => offset));
+      const accepted = new Set(probed.map(({ offset }) => offset));
       const effect = await writer.probe?.(probed, next, ({ offset }) => void accepted.delete(offset));
       return accepted.size === 0 ? undefined : { stored: effect === 'stored' ? accepted : [] };
     });

@@ -12,6 +12,7 @@ import { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { startBroker } from '@moldau/testing';
 import { query } from '../../../test-support/query.ts';
 import { KafkaSource } from '../../source/kafka-source.ts';
+import { replayHeader } from '@moldau/protocol/records/replay';
 import { openTable } from '../open-table.ts';
 import type { ScanBounds } from '../table.ts';
 
@@ -470,4 +471,23 @@ void test('takes the types from most records of the files and the topic, not fro
   const sql = `select count(*) filter (page like '/%'), count(n), max(coupon) from archive(clicks, '${f.directory.replaceAll("'", "''")}')`;
   const { rows, notices } = await query(f.kafka, sql, { hasFileAccess: true });
   assert.deepEqual([rows, notices.map(({ count }) => count)], [[['600', '600', 'X']], [501, 501]]);
+});
+
+void test('has a replayed record once, before and after the sink has read it', async (t) => {
+  const f = await setUp(t);
+  await f.send(0, 2);
+  await f.archive(2);
+  await f.kafka.admin.topics.delete('clicks');
+  await f.kafka.admin.topics.create({ topic: 'clicks', partitions: 1, configs: { 'retention.ms': '-1' } });
+  const lost = { leaderEpoch: 0, branchOffset: 0, lastLeaderEpoch: 100 };
+  const replayed = range(0, 3).map((offset) => ({
+    ...click(offset),
+    headers: [replayHeader({ ...lost, offset })],
+  }));
+  await f.kafka.producer().sendMany('clicks', replayed);
+  await f.expect([0, 1, 2]);
+  await f.archive(3);
+  await f.expect([0, 1, 2]);
+  await f.expire(3);
+  await f.expect([0, 1, 2]);
 });

@@ -90,6 +90,7 @@ export async function openArchiveTable(
         valuesOnly,
         followsCompaction: true,
         skipsRedriven: true,
+        hasOriginal: archive.hasOriginal.bind(archive),
         isReplaced: (position: Position) => archive.replaces(position),
       };
       for await (const fetched of readRecords(live)) {

@@ -15,15 +15,18 @@ import {
 import { countRows, readRows } from '@moldau/archive-format/read-rows';
 import { formatPosition, parsePosition } from '@moldau/client/service';
 import { binarySearch } from '@moldau/primitives';
+import { findReplayedOriginal } from '@moldau/protocol/records/generations';
+import { findLostPositions } from '@moldau/protocol/records/replay';
 import type { Position } from '../../columns/notice-log.ts';
 import type { Notice } from '../../query.ts';
 import { QueryError } from '../../query-error.ts';
 import type { ArchiveRequest, OffsetRange, TopicSource } from '../../source/topic-source.ts';
 import { findExpiredPeriod } from '../expired-period.ts';
-import { countOffsets } from '../read-records.ts';
+import { countOffsets, type TopicRecord } from '../read-records.ts';
 import type { ScanBounds, TableContext } from '../table.ts';
 import {
   ANY_TIME,
+  withPendingLoss,
   type LocatedPartition,
   planPartition,
   type Span,
@@ -58,6 +61,7 @@ export class ArchivedRows {
   readonly #overlapping = new Map<number, Span[]>();
   /** The scanned spans whose overlap comes from the files. Any other overlap comes from the topic. */
   readonly #undivided = new Set<Span>();
+  readonly #lineages = new Map<number, LocatedPartition>();
   readonly #hasAllBytes = new Map<number, Promise<boolean>>();
   #canBeCompacted = false;
   #hasExpiredPeriod = false;
@@ -92,6 +96,13 @@ export class ArchivedRows {
     const spans = this.#overlapping.get(partition) ?? [];
     const span = spans[binarySearch(0, spans.length, overlapEndsBefore, spans, offset)];
     return span !== undefined && span.overlap.start <= offset && this.#undivided.has(span);
+  }
+
+  /** Returns whether the files have the lost original of a replayed record. */
+  hasOriginal({ partition, headers }: TopicRecord): boolean {
+    const history = this.#lineages.get(partition);
+    const positions = findLostPositions(headers.map(({ key, value }) => [key, value] as const));
+    return history !== undefined && findReplayedOriginal(history, positions)?.isStored === true;
   }
 
   /**
@@ -184,6 +195,7 @@ export class ArchivedRows {
         commonEnd: commonEnds[partition] ?? 0,
         canBeCompacted,
       };
+      this.#lineages.set(partition, withPendingLoss(archive, log));
       const { spans, gaps } = planPartition(archive, log);
       for (const gap of gaps) this.#gaps.push(gap);
       for (const span of spans) this.#spans.push(span);

@@ -90,6 +90,18 @@ export function planPartition(archive: LocatedPartition, log: LiveLog): Partitio
   return { spans, gaps };
 }
 
+/** Includes a rewind that the sink has not stored yet, because it has published no file since. */
+export function withPendingLoss(
+  archive: LocatedPartition,
+  { commonEnd }: Pick<LiveLog, 'commonEnd'>,
+): LocatedPartition {
+  const { branches, losses = [], position, next } = archive;
+  const leaderEpoch = position.marks.at(-1)?.leaderEpoch;
+  if (leaderEpoch === undefined || commonEnd >= next) return archive;
+  const loss = { generation: branches.length, storedEnd: next, leaderEpoch };
+  return { ...archive, branches: [...branches, commonEnd], losses: [...losses, loss] };
+}
+
 /** Deleting the oldest files is the archive's retention, which also covers any omission before them. */
 function findFirstOmitted({ hasAllFiles, lost, skipped }: LocatedPartition): number {
   return hasAllFiles ? Math.min(lost?.start ?? Infinity, skipped?.start ?? Infinity) : Infinity;
