@@ -295,7 +295,7 @@ const EVENT_BY_NAME: Record<EventName, (system: System) => Promise<void>> = {
     await system.fault(async () => {
       ledger.forgetTopic(TOPIC);
       for (const { inbox } of system.readers) inbox.forgetOffsets();
-      await operator.admin.topics.delete(TOPIC);
+      await operator.admin.topics.delete(TOPIC, { purge: true });
       await world.sleep(chooseDuration(system, MINUTE));
       await system.createTopic(TOPIC, partitions);
       // An offset that is left over from the old topic would skip some of these records.

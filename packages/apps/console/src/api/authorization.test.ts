@@ -51,6 +51,7 @@ const ENDPOINTS: Readonly<Record<string, Row>> = {
   'POST /topics': { body: { name: 'new' } },
   'GET /topics/{topic}': {},
   'DELETE /topics/{topic}': {},
+  'GET /topics/{topic}/deletion': { filtered: true },
   'GET /topics/{topic}/configs': {},
   'PATCH /topics/{topic}/configs': { body: { set: { 'retention.ms': '1' } } },
   'GET /topics/{topic}/consumers': {},

@@ -327,7 +327,7 @@ export class PartitionManager {
     return partition;
   }
 
-  /** The log is opened, because its last batches and its producer state can be only in the write-ahead log. */
+  /** The log is opened, because its last batches can be only in the write-ahead log. */
   async #resumeDeletion(id: PartitionId): Promise<void> {
     const topic = this.#deleted.get(id.topic) ?? this.#addTopic(id.topicId, id.topic);
     this.#deleted.set(id.topic, topic);

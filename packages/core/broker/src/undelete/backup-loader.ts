@@ -6,6 +6,7 @@
 import { sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
+import { isShortOfSpace } from '../api/admin/deleted-topics.ts';
 import type { BackupLoad, BrokerContext } from '../api/context.ts';
 import type { BackupPoint } from '../backup/backup-point.ts';
 import type { Backup } from '../backup/backup.ts';
@@ -16,7 +17,6 @@ import { toDeletedTopic } from '../metadata/controller/deleted-topics.ts';
 import type { Partition } from '../partition/partition.ts';
 import { LogError, type PartitionId, partitionIdKey } from '../storage/partition-log.ts';
 import { BackupGroups } from './backup-groups.ts';
-import { isShortOfSpace } from './deleted-topic-purger.ts';
 import { appendBatch, endTransactions, fillTo, flush } from './join-logs.ts';
 
 const POLL_MS = 2000;

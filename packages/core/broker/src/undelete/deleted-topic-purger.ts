@@ -2,15 +2,13 @@
 //
 // Invariant: no timer runs while there is no deleted topic.
 import { expiryNow, type Timer } from '@moldau/runtime';
+import { isShortOfSpace } from '../api/admin/deleted-topics.ts';
 import type { ProcessContext } from '../api/context.ts';
 import type { DeletedTopicImage } from '../metadata-image/deleted-topic.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
 import { listExpired, listPurgeable, planPurge } from '../metadata/controller/deleted-topics.ts';
 
 const CHECK_INTERVAL_MS = 10_000;
-/** The disk is short of space below both of these. Purging then spares producers the errors of a full one. */
-const MIN_FREE_FRACTION = 0.05;
-const MIN_FREE_BYTES = 1 << 30;
 /** The share of the deleted topics that is purged before the free space is measured again. */
 const PURGED_FRACTION = 0.1;
 
@@ -90,9 +88,4 @@ export class DeletedTopicPurger {
     await partitions.whenIdle();
     return names;
   }
-}
-
-export async function isShortOfSpace(logs: ProcessContext['logs']): Promise<boolean> {
-  const { free, total } = await logs.space();
-  return total >= 0 && free < Math.min(total * MIN_FREE_FRACTION, MIN_FREE_BYTES);
 }

@@ -32,12 +32,19 @@ import { defineApi, succeeded } from '../define-api.ts';
 import { TOPIC_DENIAL } from '../guard.ts';
 import { propose, proposeOnPrimary } from '../propose.ts';
 
+/** The disk is short of space below both of these. Purging then spares producers the errors of a full one. */
+const MIN_FREE_FRACTION = 0.05;
+const MIN_FREE_BYTES = 1 << 30;
+
 export const describeDeletedTopics = defineApi<DescribeDeletedTopicsRequest, DescribeDeletedTopicsResponse>({
   request: describeDeletedTopicsRequest,
   response: describeDeletedTopicsResponse,
   async handle(broker, context, request) {
+    const isPurging = await isShortOfSpace(broker.logs).catch(() => false);
     const { image } = broker.metadata;
-    const response = newDescribeDeletedTopicsResponse({ retentionMs: deletedTopicRetentionMs(broker) });
+    const response = newDescribeDeletedTopicsResponse({
+      retentionMs: isPurging ? 0 : deletedTopicRetentionMs(broker),
+    });
     const names = request.name === null ? image.deletedTopics.keys() : [request.name];
     await broker.scheduler.forEach(context.connection, names, (name) => {
       if (!broker.access.isAllowed(context, AclOperation.DESCRIBE, ResourceType.TOPIC, name)) return;
@@ -126,6 +133,11 @@ export const alterDeletedTopic = defineApi<AlterDeletedTopicRequest, AlterDelete
 /** Returns how long a topic that is deleted now can be undeleted. */
 export function deletedTopicRetentionMs({ config, logs }: BrokerContext): number {
   return logs.isDiskFull === true ? 0 : config.deletedTopicRetentionMs;
+}
+
+export async function isShortOfSpace(logs: BrokerContext['logs']): Promise<boolean> {
+  const { free, total } = await logs.space();
+  return total >= 0 && free < Math.min(total * MIN_FREE_FRACTION, MIN_FREE_BYTES);
 }
 
 async function loadFromBackup({ metadata, purgedTopics }: BrokerContext, name: string): Promise<BackupLoad> {

@@ -68,7 +68,7 @@ export class RetainedLogs {
     this.#options.throwIfClosed();
     // Recovery must neither replay the frames of the removed logs, nor ignore those of the new ones.
     if (!(await checkpointer.releaseWal(undefined)))
-      throw new LogError('UNAVAILABLE', 'The write-ahead log cannot be released yet. Try again.');
+      throw new LogError('UNAVAILABLE', 'The write-ahead log cannot be released yet. Retry later.');
     await this.#changeDirectory(async (directory) => {
       for (const id of ids) {
         await disk.removeTree(`${directory}/${removedDirectoryName(id)}`);

@@ -109,9 +109,13 @@ export async function undeleteTopic(
     topicId = await alter(context, request, call);
   }
   const id = uuidToString(topicId);
-  for (; ; await pause()) {
+  for (let hasStarted = false; ; await pause()) {
     const [state] = (await describeDeletedTopics(context, name, call)).undeleted;
-    if (state?.step !== 'done' || uuidToString(state.topicId) !== id) continue;
+    const isCurrent = state !== undefined && uuidToString(state.topicId) === id;
+    if (hasStarted && !isCurrent)
+      throw clientError('ABORTED', `The topic ${name} was deleted again during its undeletion.`);
+    hasStarted = isCurrent;
+    if (!isCurrent || state.step !== 'done') continue;
     context.markTopicAsNew(name);
     const junctions = state.hasSuccessor ? state.merges.at(-1)!.junctions : [];
     const appended = junctions.flatMap(({ start, end }, partition) =>

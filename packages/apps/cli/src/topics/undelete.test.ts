@@ -1,0 +1,24 @@
+// Tier: ci, because it starts the CLI many times.
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { startBroker } from '@moldau/testing';
+import { EXIT } from '../command/exit-code.ts';
+
+const MAIN = fileURLToPath(new URL('../main.ts', import.meta.url));
+
+test('undeletes a topic until it is purged', async () => {
+  await using broker = await startBroker({ topics: { clicks: {}, orders: {} } });
+  const topics = async (line: string): Promise<string> => {
+    const args = [MAIN, 'topics', ...line.split(' '), '-b', broker.brokers.join()];
+    return (await promisify(execFile)(process.execPath, args)).stdout;
+  };
+
+  assert.match(await topics('delete clicks orders --yes'), /For 24 h, "moldau topics undelete clicks"/);
+  assert.equal(await topics('delete orders --purge --yes'), 'orders deleted\n');
+  assert.equal(await topics('list --deleted -q'), 'clicks\n');
+  assert.equal(await topics('undelete clicks'), 'clicks undeleted\n');
+  await assert.rejects(topics('undelete orders'), { code: EXIT.notFound });
+});
