@@ -122,6 +122,14 @@ describe('an application', { concurrency: true }, () => {
     await assert.rejects(fixture.countTo(2), { code: 'DATA_LOST', message: /was deleted/ });
   });
 
+  it('does not continue from the offsets of its group without any internal topic', async () => {
+    await using fixture = await createFixture();
+    await fixture.countTo(1);
+    const { topics } = fixture.kafka.admin;
+    for (const { name } of await topics.list()) if (name.startsWith('_streams.')) await topics.delete(name);
+    await assert.rejects(fixture.countTo(2), { code: 'DATA_LOST' });
+  });
+
   it('stops if input was deleted before it was processed', async () => {
     await using fixture = await createFixture();
     await fixture.countTo(1);
