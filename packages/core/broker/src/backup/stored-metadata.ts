@@ -18,7 +18,6 @@ import type { MetadataImage, TopicImage } from '../metadata-image/image.ts';
 import { decodeSnapshot, encodeSnapshotChunks } from '../metadata-image/snapshot.ts';
 import { validateTopicName } from '../metadata-image/topic-name.ts';
 import { configCipher, mapImage } from '../metadata/postgres/config-cipher.ts';
-import { SECRETS_KEY_FILE } from '../security/secrets-key.ts';
 import { ENCRYPTED_PREFIX } from '@moldau/runtime/value-cipher';
 import { SECRETS_KEY_FILE } from '../security/secrets-key.ts';
 import { damageError } from './manifest.ts';
