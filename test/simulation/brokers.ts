@@ -64,7 +64,26 @@ export function createBrokers(options: BrokersOptions, shared?: SharedSimulation
     const { brokers: addresses, runtime } = internalClientOptions(running);
     const connection = { brokers: addresses, runtime: { ...runtime, clock, random } };
     const sourceRuntime = { clock, random, network: network.host(running.addresses[0]!.host) };
-    return new MirrorService({ target, connection, clock, random, logger, sourceRuntime });
+    return new MirrorService({
+      target,
+      connection,
+      clock,
+      random,
+      logger,
+      sourceRuntime,
+      async openRegistry(primary) {
+        const { RegistryServer } = await import('@moldau/registry/server');
+        const { createInThreadAnalyzer } = await import('@moldau/schemas/analyzer/in-thread-analyzer');
+        const analyzer = createInThreadAnalyzer();
+        return new RegistryServer({
+          connection: primary,
+          topic: target.schemasTopic,
+          clock,
+          logger,
+          analyzer,
+        });
+      },
+    });
   };
   if (engine === 'local') {
     const cluster = new SimulatedCluster({

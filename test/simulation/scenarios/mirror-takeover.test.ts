@@ -15,6 +15,7 @@ import {
   send,
   simulatePair,
 } from '../mirror/pair.ts';
+import { openRegistry } from '../mirror/registry.ts';
 import { Side } from '../mirror/side.ts';
 import { SECOND } from '../world.ts';
 
@@ -130,6 +131,19 @@ test('replays each lost record of an application once, also after a retry and a 
     assert.deepEqual(await readValues(target, 'state'), ['new a', 'old b']);
     assert.deepEqual(await readValues(target, 'late'), ['late']);
     assert((await readSaved(source)).includes('derived'));
+  }));
+
+test('a replay restores the lost schemas with their ids, also if a client has restored one', () =>
+  simulatePair({}, async (pair) => {
+    const { source, target } = pair;
+    await disconnect(pair);
+    const former = openRegistry(pair, source);
+    const ids = [await former.register('int'), await former.register('long')];
+    await failOverAndBack(pair);
+    const primary = openRegistry(pair, target);
+    await primary.restoreId('int', ids[0]!);
+    await source.alter('replay');
+    assert.deepEqual([await primary.register('int'), await primary.register('long')], ids);
   }));
 
 test('replays on a former primary that has taken over again', () =>

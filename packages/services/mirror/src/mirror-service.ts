@@ -325,13 +325,20 @@ export class MirrorService extends BaseService implements HostedMirrors {
 
   /** This node is the primary itself, if it has taken over again since the failback. */
   async #replay({ name, dryRun }: AlterMirrorRequest, signal: AbortSignal): Promise<CutOverResult> {
-    const { target, targetSite } = this.#environment;
+    const { target, targetSite, openRegistry } = this.#environment;
     const mirror = target.image.mirrors.values().find((each) => each.definition.standby && !hasEnded(each));
     if (mirror !== undefined && (mirror.name !== name || mirror.state !== 'following'))
       throw invalidRequest(`The mirror ${mirror.name} is ${mirror.state}. See "moldau mirror status".`);
     const running = mirror && this.#require(name);
     const primary = (await running?.openSource()) ?? targetSite;
-    const findings = await replayRecords({ files: target.divergent, primary, dryRun, call: { signal } });
+    const findings = await replayRecords({
+      files: target.divergent,
+      schemasTopic: target.schemasTopic,
+      openRegistry,
+      primary,
+      dryRun,
+      call: { signal },
+    });
     running?.wake();
     return { isApplied: !dryRun, topics: [], findings };
   }

@@ -14,6 +14,7 @@ import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mi
 import type { Clock, Random } from '@moldau/runtime';
 import { describeMirroredTopics, hasContact, STOPPED_STATES } from './admin.ts';
 import { Copier } from './copy/copier.ts';
+import type { OpenRegistry } from './divergent/restore-schemas.ts';
 import { describeSaved } from './divergent/save-records.ts';
 import { describeError, finding, type Finding, isBlocked } from './finding.ts';
 import { type RunningContext, listMirroredTopics } from './follow/follow-context.ts';
@@ -40,6 +41,7 @@ export interface MirrorEnvironment {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  readonly openRegistry?: OpenRegistry;
   /** Replaces the runtime of the clients of sources, in a simulation. */
   readonly sourceRuntime?: ConnectOptions['runtime'];
 }

@@ -62,7 +62,17 @@ export async function prepareLocalBrokers(
         const { MirrorService } = await import('@moldau/mirror');
         const { clock: brokerClock, random } = brokers.brokers[0]!.context;
         const connection = internalClientOptions(brokers);
-        return new MirrorService({ target, connection, clock: brokerClock, random, logger });
+        return new MirrorService({
+          target,
+          connection,
+          clock: brokerClock,
+          random,
+          logger,
+          async openRegistry(primary) {
+            const { RegistryServer } = await import('@moldau/registry/server');
+            return new RegistryServer({ connection: primary, topic: target.schemasTopic, clock, logger });
+          },
+        });
       },
       onFatal: (reason) => {
         logger.fatal(

@@ -16,6 +16,7 @@ import { findLostPositions, type LostPosition } from '@moldau/protocol/records/r
 import { describeError, finding, type Finding, invalidRequest, isBlocked } from '../finding.ts';
 import type { Site } from '../site/site.ts';
 import { readCommitted } from './read-committed.ts';
+import { type OpenRegistry, restoreSchemas } from './restore-schemas.ts';
 import { SUFFIXES } from './save-records.ts';
 
 /** The length of the lines that are compared with the primary at once. */
@@ -33,6 +34,8 @@ interface SavedRecord {
 interface Replay {
   readonly files: LineFiles;
   readonly primary: Site;
+  readonly schemasTopic: string;
+  readonly openRegistry: OpenRegistry | undefined;
   readonly dryRun: boolean;
   readonly call: CallOptions;
 }
@@ -59,10 +62,17 @@ async function replayFile(replay: Replay, name: string): Promise<Finding[]> {
   const { files, primary, dryRun, call } = replay;
   await using kafka = connect(primary.options);
   const producer = kafka.producer({ maxRequestSize: MAX_RECORD_BYTES, bufferMemory: 2 * MAX_RECORD_BYTES });
+  const restored: Finding[] = [];
   const failures = new Map<string, Finding>();
   const counts = new Map<string, { saved: number; sent: number }>();
   for await (const part of readParts(files, name)) {
     const at = part[0]!.content;
+    if (at.topic === replay.schemasTopic) {
+      const records = part.map(({ content }) => content);
+      if (!dryRun) await restoreSchemas(records, primary.options, replay.openRegistry);
+      restored.push(finding('replayed', `Lost schemas: ${part.length}.`, { topic: at.topic }));
+      continue;
+    }
     if (failures.has(partitionKey(at))) continue;
     try {
       const missing = await selectMissing(replay, part);
@@ -87,7 +97,7 @@ async function replayFile(replay: Replay, name: string): Promise<Finding[]> {
       { topic },
     );
   });
-  return [...failures.values(), ...replayed];
+  return [...failures.values(), ...restored, ...replayed];
 }
 
 /** Yields consecutive records of one partition. */

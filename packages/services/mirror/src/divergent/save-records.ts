@@ -1,6 +1,6 @@
 // Saves the committed records that only a former primary has, in the format of "moldau produce -F json".
 //
-//   ID.pending.jsonl    what applications have sent. A replay renames it to ID.replayed.jsonl.
+//   ID.pending.jsonl    what applications have sent, schemas first. A replay renames it to ID.replayed.jsonl.
 //   ID.other.jsonl      the rest, which a replay would duplicate or cannot write atomically
 //
 // Invariant: each such record is in one of the two files.
@@ -16,6 +16,7 @@ import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import { finding, type Finding } from '../finding.ts';
 import type { TargetContext } from '../follow/follow-context.ts';
 import { readCommitted } from './read-committed.ts';
+import { parseRegistration } from './restore-schemas.ts';
 
 export const SUFFIXES = { pending: '.pending.jsonl', replayed: '.replayed.jsonl', other: '.other.jsonl' };
 
@@ -65,9 +66,13 @@ async function* readLines(
   tails: readonly DivergentTail[],
   file: 'pending' | 'other',
 ): AsyncGenerator<string> {
-  for (const { topic, partition, from: branchOffset, isUncertain, abortedTransactions } of tails) {
+  const rank = ({ topic }: DivergentTail): number => (topic === target.schemasTopic ? 0 : 1);
+  for (const { topic, partition, from: branchOffset, isUncertain, abortedTransactions } of tails.toSorted(
+    (a, b) => rank(a) - rank(b),
+  )) {
+    const hasSchemas = topic === target.schemasTopic;
     const canReplay = !isUncertain && !isServiceTopic(target, topic);
-    if (!canReplay && file === 'pending') continue;
+    if (!canReplay && !hasSchemas && file === 'pending') continue;
     const lastLeaderEpoch = target.image.topics.get(topic)!.partitions[partition]!.leaderEpoch;
     const abortedFrom = new Map(abortedTransactions.map((each) => [each.producerId, each.firstOffset]));
     const from = Math.min(branchOffset, ...abortedFrom.values());
@@ -76,7 +81,9 @@ async function* readLines(
       const history = { leaderEpoch: batchLeaderEpoch(batch, 0), branchOffset, lastLeaderEpoch };
       for (const record of records) {
         // Streams, CDC and the scheduler write in transactions, and have written their records again.
-        const isPending = canReplay && !batchIsTransactional(batch, 0) && !isCopy(record);
+        const isPending = hasSchemas
+          ? parseRegistration(record) !== undefined
+          : canReplay && !batchIsTransactional(batch, 0) && !isCopy(record);
         if (record.offset < lostFrom || isPending !== (file === 'pending')) continue;
         const headers = [...record.headers, replayHeader({ ...history, offset: record.offset })];
         yield JSON.stringify(toJsonRecord({ ...record, headers }));

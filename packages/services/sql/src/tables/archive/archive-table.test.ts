@@ -6,7 +6,7 @@ import { dirname, join, relative } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { connect } from '@moldau/client';
 import { startConnectors } from '@moldau/connect';
-import { deliverAcrossRewinds } from '@moldau/connect/test-support';
+import { deliverAcrossRewinds, takeOver } from '@moldau/connect/test-support';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { startBroker } from '@moldau/testing';
@@ -401,6 +401,7 @@ void test('has each record once after failovers, whether or not the sink has see
   for (const n of [8, 10, 11])
     await f.producer.send('clicks', { value: JSON.stringify({ n }), timestamp: 1 });
   await f.expect(range(1, 12));
+  await takeOver(f.kafka);
   await f.archive(3);
   for (const start of range(0, 4)) {
     await f.expire(start);
