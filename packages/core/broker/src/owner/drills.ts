@@ -20,7 +20,8 @@ export const DRILLS: Readonly<Record<DrillKind, DrillFacts>> = {
   replaced: {
     reason: 'The broker is a drill, because another copy of its data has become the owner.',
     remedy:
-      'Stop it, and use the owner. To abandon the newer records of the owner instead, run "moldau takeover".',
+      'Use the owner. If that was the standby, leave this broker running for the failback, and otherwise stop it. ' +
+      'To abandon the newer records of the owner instead, run "moldau takeover".',
     refusesClients: true,
   },
 };

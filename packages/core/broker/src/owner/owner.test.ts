@@ -287,7 +287,7 @@ describe('the owner', () => {
       const methods = (['list', 'get', 'put'] as const).map((name) => t.mock.method(store, name));
       await primary.sleep(HOUR_MS);
       const count = methods.flatMap(({ mock }) =>
-        mock.calls.filter((call) => call.arguments[0]!.startsWith('owner/')),
+        mock.calls.filter((call) => call.arguments[0].startsWith('owner/')),
       ).length;
       t.diagnostic(`${24 * count} requests per day`);
       assert(count > 0 && 24 * count <= 3000);
