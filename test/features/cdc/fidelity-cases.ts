@@ -107,6 +107,8 @@ async function repairAllKeyTypes(f: Fixture, converter: string | undefined): Pro
     ...(hasRegistry && { 'key.converter.schema.registry.url': f.broker.schemaRegistryUrl }),
   };
   await f.start(config);
+  // If the new registry is slow, a later session copies the table while it streams.
+  await f.waitForLog('postgres.table_copied');
   await f.loseChanges(`delete from t where id < ${count}`);
   await f.takeOver();
   await f.start(config);
