@@ -78,8 +78,10 @@ class Copies {
       const copy = addsCopy ? await this.#createCopy(random) : undefined;
       const heal = await this.#injectFault(random);
       const node = copy === undefined ? others[random.integer(others.length)]! : await this.#start(copy);
-      await this.#runTraffic(this.#nodes, 1 + random.integer(20));
-      if (random.chance(0.7)) await this.#takeOver(node);
+      const seconds = 1 + random.integer(20);
+      const takesOver = random.chance(0.7);
+      await this.#runTraffic(takesOver ? [this.#owner] : this.#nodes, seconds);
+      if (takesOver) await this.#takeOver(node);
       await heal();
       await this.#runTraffic(this.#nodes, 5);
       await this.#settle();

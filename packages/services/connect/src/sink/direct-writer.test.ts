@@ -46,3 +46,26 @@ void test('repeats only the failed request, with its size, when the destination 
   const errors = [new OverloadError(), undefined, new RetriableError()];
   assert.deepEqual((await deliver(8, (_, request) => errors[request - 1])).sizes, [8, 4, 4, 4]);
 });
+
+void test('writes no further batch after another cluster has claimed the history', async () => {
+  let history: string | undefined;
+  const sink = toBufferingWriter({
+    write: () => assert.fail('the former owner has written'),
+    histories: {
+      read: async () => history,
+      update: async (_, change) => void (history = change(history) ?? history),
+    },
+  });
+  const partition = { topic: 'clicks', partition: 0 };
+  const { signal } = new AbortController();
+  const former = await sink.openPartition(partition, signal);
+  former.start!({ position: 0, generation: 0, history: () => '1/ epochs=0/0' });
+  await sink.openPartition(partition, signal, { claim: () => '0/ epochs=1/-1', verify: async () => {} });
+  await former.put(
+    [sinkRecord(0, null, 1)],
+    1,
+    () => {},
+    async () => {},
+  );
+  await assert.rejects(former.flush(true), { name: 'RewindError' });
+});
