@@ -19,6 +19,7 @@ const singleNode = defineProcedure({
     undelete: 'recovery.md#bringing-back-a-deleted-topic',
     restore: 'recovery.md#restoring',
     takeover: 'recovery.md#taking-over',
+    drill: 'runbook.md#moldaudrill',
     health: 'runbook.md#moldaubackupstale',
   },
   async run(site, blocks) {
@@ -43,6 +44,7 @@ const singleNode = defineProcedure({
     await replacement.sh('systemctl stop moldau');
     await replacement.run(blocks.restore);
     await site.waitUntilReady(replacement);
+    assert.match(await replacement.run(blocks.drill), /is a drill/);
     await replacement.run(blocks.takeover);
     // The client has the CA and the password of the original.
     const kcat = `${site.kcat()} -b host-2:9092`;
