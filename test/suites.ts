@@ -18,15 +18,16 @@ const CRASH_IN_CI = '--seed 1 --records 10000 --copy-kills 2';
 const CDC_WITH_OWN_PROCESSES = 'faults,debezium,recovery,search,replicas,servers,urls,commands,safety';
 /** Together, the two sequences have every operation, sink and kind of worker. */
 const APPLICATION_ON_SEARCH_AND_HDFS =
-  '--seed 1 --workers built-in --sinks search,hdfs --rewinds --queries-after restore --operations ' +
-  'kill-services,kill-worker,kill-primary,failover,failback,switch,restore,hostile-visitor';
+  '--seed 1 --workers built-in --sinks search,hdfs --rewinds --queries-after former-owner --operations ' +
+  'kill-services,kill-worker,kill-primary,failover,failback,switch,copy,undelete,unreliable-restore,' +
+  'former-owner,hostile-visitor';
 const APPLICATION_ON_OTHER_SINKS =
   '--seed 1 --workers separate --sinks table,files,bucket --rewinds --queries-after deploy,migrate --operations ' +
   'kill-shop,kill-standby,deploy,alter-table,recreate-topic,idle,restore-without-wal,migrate,hostile-visitor';
 const APPLICATION_ON_ALL_SINKS =
   '--sinks table,files,bucket,search,hdfs --events 500 --operations ' +
   'kill-worker,kill-services,kill-primary,deploy,failover,failback,switch,recreate-topic,idle,restore,' +
-  'restore-without-wal,migrate,hostile-visitor';
+  'former-owner,copy,undelete,unreliable-restore,restore-without-wal,migrate,hostile-visitor';
 
 export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   unit: {
@@ -266,12 +267,13 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   application: {
     program: 'robustness/application/main.ts',
+    usesRelease: true,
     description:
       'A whole application stays exact through kills, switches, failovers, restores and migrations',
     needs: 'micromamba, S3, OpenSearch, HDFS',
     covers: [
       ...packages('mirror', 'project', 'server'),
-      ...brokerModules('backup'),
+      ...brokerModules('backup', 'owner', 'undelete'),
       'packages/services/connect/src/sink/',
     ],
     runs: [

@@ -5,8 +5,9 @@
 //   that.
 // - All processes have the same shifted clock.
 import assert from 'node:assert/strict';
-import { appendFileSync, cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { randomBytes } from 'node:crypto';
+import { appendFileSync, cpSync, globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
 import { formatLogEvent } from '@moldau/client/logger';
@@ -16,13 +17,13 @@ import { loadConnection } from '@moldau/runtime/node/connection-variables';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import { freePorts, ProgramProcess, READY_LINE, TcpProxy, waitUntil } from '@moldau/runtime/test-support';
 import type pg from 'pg';
-import { cacheDirectory, root } from '../../harness/install-cache.ts';
+import { cacheDirectory } from '../../harness/install-cache.ts';
 import { type CommandOptions, runCommand } from '../../harness/run-command.ts';
-import { OWN_IMPORTS } from '../../harness/serve-command.ts';
-import { KINDS, Ledger } from './ledger.ts';
+import { CLI, OWN_IMPORTS } from '../../harness/serve-command.ts';
+import { type Kind, KINDS, Ledger } from './ledger.ts';
 import { projectFile } from './project-file.ts';
-import type { Notice, Request } from './shop-program.ts';
-import { S3_CREDENTIALS, type Storage } from './sinks.ts';
+import type { Notice, Request, Role } from './shop-program.ts';
+import { S3_CREDENTIALS, serviceUrl, type Storage } from './sinks.ts';
 import type { StreamVersion } from './stream-versions.ts';
 import { TopicReader } from './topic-reader.ts';
 
@@ -30,6 +31,7 @@ export interface DeploymentOptions extends Storage {
   readonly sinks: readonly string[];
   /** The seed selects one of these. */
   readonly workers: readonly string[];
+  readonly backupStore: 'directory' | 's3';
   readonly random: SeededRandom;
   readonly eventsPerBurst: number;
   readonly clockShiftMs: number;
@@ -42,8 +44,10 @@ export interface Host {
   /** The HTTP listener has the next port, and the collectors the one after that. */
   readonly port: number;
   readonly address: string;
-  /** Holds the directories `data` and `backup`. */
+  /** Holds the directory `data`. */
   disk: string;
+  /** The address of the primary that it has joined. The flag stays after a takeover. */
+  standbyOf?: string;
 }
 
 const LOOPBACK = '127.0.0.1';
@@ -51,11 +55,14 @@ const LOOPBACK = '127.0.0.1';
 const BURST_INTERVAL_MS = 1500;
 const INPUTS_PER_BURST = 3;
 const MAX_BURST_AGE_MS = 300;
-const MOLDAU = join(root, 'packages/apps/cli/src/main.ts');
 const SHOP = ['--env-file=.moldau/services/shop.env', join(import.meta.dirname, 'shop-program.ts')];
-/** The files of `--secure` that an operator copies to each new disk. */
-const SHARED_SECRETS = ['ca.pem', 'ca.key', 'token.key', 'admin.password'];
-const PRELOAD = [OWN_IMPORTS, '--import', import.meta.resolve('./shifted-clock.ts')];
+/** The files of `--secure` that the operator's own clients need. */
+const ADMIN_SECRETS = ['ca.pem', 'admin.password'];
+const SHIFTED_CLOCK = `--import=${import.meta.resolve('./shifted-clock.ts')}`;
+/** The file of the release build that defines the clock. */
+const CLOCK_CHUNK = globSync('*.js', { cwd: dirname(CLI) })
+  .map((name) => join(dirname(CLI), name))
+  .find((file) => readFileSync(file, 'utf8').includes('NodeClock = class'));
 
 export class Deployment implements AsyncDisposable {
   readonly options: DeploymentOptions;
@@ -64,12 +71,20 @@ export class Deployment implements AsyncDisposable {
   readonly doneJobs: number[] = [];
   primary: Host;
   standby: Host;
+  /** Runs a second copy of the primary's data. */
+  readonly spare: Host;
+  /** The disk of the primary that the last restore has replaced. */
+  replacedDisk: string | undefined;
   schemaVersion = 0;
   streamVersion: StreamVersion = 1;
   /** The events that a running shop had in flight when the primary was last lost. */
   retriedEvents: readonly number[] = [];
-  /** The acknowledged jobs that the last failover has reported as possibly lost. */
-  jobsAtRisk: readonly number[] = [];
+  /** The acknowledged inputs that the last failover has reported as possibly lost, and that a replay owes. */
+  readonly atRisk = new Map<Kind, readonly number[]>();
+  /** The events that a sink can have stored before their replay, or only after their undeletion. */
+  readonly unorderedEvents = new Set<number>();
+  /** The jobs that a replay has appended in the current operation. */
+  replayedJobs: readonly number[] = [];
   /** Whether the current operation handles an exit of the shop. */
   mayShopStop = false;
   /** The clients' addresses of the broker and of its HTTP listener. They stand in for a DNS name. */
@@ -98,6 +113,7 @@ export class Deployment implements AsyncDisposable {
     });
     this.primary = createHost('host-1', firstPort);
     this.standby = createHost('host-2', firstPort + 3);
+    this.spare = createHost('host-3', firstPort + 8);
     const worker = options.workers.at(options.random.chance(0.5) ? -1 : 0);
     this.#workerAddress = worker === 'separate' ? `${LOOPBACK}:${firstPort + 6}` : undefined;
     this.#workerCollector = worker === 'separate' ? `${LOOPBACK}:${firstPort + 7}` : undefined;
@@ -106,7 +122,7 @@ export class Deployment implements AsyncDisposable {
   }
 
   static async create(options: DeploymentOptions): Promise<Deployment> {
-    const port = await freePorts(8);
+    const port = await freePorts(11);
     return new Deployment(options, port, [
       await TcpProxy.start({ host: LOOPBACK, port }),
       await TcpProxy.start({ host: LOOPBACK, port: port + 1 }),
@@ -117,12 +133,13 @@ export class Deployment implements AsyncDisposable {
   async start(): Promise<void> {
     const { directory } = this.options;
     mkdirSync(join(directory, 'archive'));
+    writeFileSync(join(directory, 'backup.key'), randomBytes(32).toString('hex'), { mode: 0o600 });
     await this.sql(`
       create table orders (id int primary key, total int not null);
       create table payments (id int primary key, lsn pg_lsn not null);
       insert into orders select -n, n from generate_series(1, 20) n`);
     await this.startBroker(this.primary);
-    for (const file of SHARED_SECRETS)
+    for (const file of ADMIN_SECRETS)
       cpSync(join(directory, this.primary.disk, 'data/security', file), join(directory, 'secrets', file));
     if (this.hasSeparateWorker) await this.startWorker();
     await this.applyProject({ collectsClicks: false });
@@ -151,6 +168,7 @@ export class Deployment implements AsyncDisposable {
       AWS_SECRET_ACCESS_KEY: S3_CREDENTIALS.secretAccessKey,
       AWS_REGION: 'us-east-1',
       CLOCK_SHIFT_FILE: join(directory, 'clock-shift'),
+      CLOCK_CHUNK,
       NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? join(cacheDirectory, 'compiled'),
     };
   }
@@ -184,20 +202,29 @@ export class Deployment implements AsyncDisposable {
     return disk;
   }
 
-  startBroker({ name, address, port, disk }: Host, flags = `--backup ${disk}/backup`): Promise<void> {
-    const secrets = join(this.options.directory, 'secrets');
-    const security = join(this.options.directory, disk, 'data/security');
-    if (existsSync(secrets) && !existsSync(join(security, 'ca.key')))
-      cpSync(secrets, security, { recursive: true });
+  /** Returns the location of the one backup, with its flags. */
+  backup(endpoint?: string): string {
+    const { options } = this;
+    const location =
+      options.backupStore === 's3'
+        ? `s3://test/${options.name}-backup --s3-endpoint ${endpoint ?? serviceUrl(options, 's3')}`
+        : 'backup';
+    return `${location} --backup-key-file backup.key`;
+  }
+
+  /** @param clusterFlags replace the flags of a single node */
+  startBroker({ name, address, port, disk, standbyOf }: Host, clusterFlags?: string): Promise<void> {
+    const standby = standbyOf === undefined ? '' : ` --standby-of ${standbyOf} --join-token-file join.token`;
+    const flags = clusterFlags ?? `--backup ${this.backup()}${standby}`;
     const line = `serve --secure --listen ${address} --http ${LOOPBACK}:${port + 1} --data ${disk}/data ${flags}`;
     const connectors = ['--connect-dir', 'archive', '--collector', `${LOOPBACK}:${port + 2}`];
-    return this.#spawn(name, [MOLDAU, ...line.split(' '), ...connectors]);
+    return this.#spawn(name, [CLI, ...line.split(' '), ...connectors]);
   }
 
   /** Starts the separate worker. */
   startWorker(): Promise<void> {
     const args = ['connect', 'serve', '--listen', this.#workerAddress!, '--allow-path', 'archive'];
-    return this.#spawn('worker', [MOLDAU, ...args, '--collector', this.collectorAddress], {
+    return this.#spawn('worker', [CLI, ...args, '--collector', this.collectorAddress], {
       env: { ...process.env, ...this.#env, ...this.#adminVariables(), NODE_EXTRA_CA_CERTS: 'secrets/ca.pem' },
     });
   }
@@ -216,9 +243,9 @@ export class Deployment implements AsyncDisposable {
     this.#mayWorkerExit = false;
   }
 
-  async startShop(): Promise<void> {
+  async startShop(role: Role = 'all'): Promise<void> {
     this.ledger.failPending();
-    await this.#spawn('shop', [...SHOP, `${this.streamVersion}`], {
+    await this.#spawn('shop', [...SHOP, `${this.streamVersion}`, role], {
       onLine: (line) => {
         const notice = JSON.parse(line) as Notice;
         if (notice.type === 'job-done') this.doneJobs.push(notice.id);
@@ -233,6 +260,11 @@ export class Deployment implements AsyncDisposable {
     return this.#spawn('extra', [...SHOP, `${this.streamVersion}`, 'extra']);
   }
 
+  #nodeFlags(args: readonly string[]): string[] {
+    if (args.some((arg) => arg.endsWith('.ts'))) return [OWN_IMPORTS, SHIFTED_CLOCK];
+    return this.options.clockShiftMs === 0 ? [] : [SHIFTED_CLOCK];
+  }
+
   async #spawn(
     name: string,
     args: readonly string[],
@@ -241,7 +273,7 @@ export class Deployment implements AsyncDisposable {
     this.log(`starting ${name}: ${args.slice(1).join(' ')}`);
     const program = new ProgramProcess({
       name,
-      command: [process.execPath, ...PRELOAD, ...args],
+      command: [process.execPath, ...this.#nodeFlags(args), ...args],
       cwd: this.options.directory,
       env: { ...process.env, ...this.#env },
       signalAtExit: 'SIGKILL',
@@ -262,8 +294,9 @@ export class Deployment implements AsyncDisposable {
       const { msg, ...fields } = JSON.parse(line) as { msg: string; event: string; workerPid: number };
       if (fields.event === 'connect.started') this.#workerPids.set(name, fields.workerPid);
       if (fields.event === 'connect.exited' && !this.#mayWorkerExit) this.#failure ??= new Error(report);
-      // The built-in worker logs through its broker.
-      if ('connector' in fields) report = `worker: ${formatLogEvent(fields, msg)}`;
+      // The built-in worker logs through its broker. The reports of a second copy excuse nothing.
+      const worker = name === this.spare.name ? 'spare-worker' : 'worker';
+      if ('connector' in fields) report = `${worker}: ${formatLogEvent(fields, msg)}`;
     }
     this.log(report);
     this.#reports.push(report);
@@ -284,18 +317,18 @@ export class Deployment implements AsyncDisposable {
   ): Promise<string> {
     this.log(`$ moldau ${line}`);
     const { directory: cwd, timeoutMs } = this.options;
-    const args = [...PRELOAD, MOLDAU, ...line.split(' ')];
+    const args = [...this.#nodeFlags([CLI]), CLI, ...line.split(' ')];
     // On an overloaded machine, a broker can need more than the default to load its mirror service or worker.
-    if (/^(?:mirror|apply|sql) /.test(line)) args.push('--timeout', `${timeoutMs}ms`);
+    if (/^(?:mirror|standby|takeover|apply|sql)\b/.test(line)) args.push('--timeout', `${timeoutMs}ms`);
     const env = { ...this.#env, ...this.#adminVariables(host) };
     const output = await runCommand(process.execPath, args, { ...options, cwd, env, deadlineMs: timeoutMs });
     this.log(output);
     return output;
   }
 
-  connect(host = this.primary): Kafka {
+  connect(host = this.primary, clientId = ADMIN_CLIENT_ID): Kafka {
     // A former primary redirects other clients.
-    return connect({ ...loadConnection(this.#adminVariables(host)), clientId: ADMIN_CLIENT_ID });
+    return connect({ ...loadConnection(this.#adminVariables(host)), clientId });
   }
 
   async readMetrics(): Promise<string> {
@@ -392,6 +425,7 @@ export class Deployment implements AsyncDisposable {
   /** Forgets the reports, so that those of one operation excuse nothing in the next. */
   beginOperation(name: string): void {
     this.#reports = [];
+    this.replayedJobs = [];
     this.log(
       `## ${name}, from event ${this.ledger.nextId('events')} and other input ${this.ledger.nextId('jobs')}`,
     );

@@ -61,7 +61,14 @@ const DESTINATIONS: Readonly<Record<string, Destination>> = {
       { waiting: 0, running: 0, scheduled: 0, dead: 0 },
     );
     const sourceIds = (await deployment.topics.read('jobs')).map(jobNumber);
-    return { kind: 'jobs', ids: deployment.doneJobs, sourceIds, mayKeepLost: true, isAtLeastOnce: true };
+    return {
+      kind: 'jobs',
+      ids: deployment.doneJobs,
+      sourceIds,
+      replayedIds: deployment.replayedJobs,
+      mayKeepLost: true,
+      isAtLeastOnce: true,
+    };
   },
 
   async outbox(deployment) {
@@ -147,6 +154,7 @@ async function readSink(deployment: Deployment, sink: string): Promise<Contents>
     assert(row[`v${version}`] === id, `an event was decoded with another schema: ${JSON.stringify(row)}`);
     const index = indexes.get(id!);
     if (partition === undefined || index === undefined || lastCopies.get(id) !== row) continue;
+    if (deployment.unorderedEvents.has(id!)) continue;
     const isInOrder = records[index]!.partition === partition && index >= (lastIndexes.get(partition) ?? 0);
     assert(isInOrder, `the event ${id} is out of order in the files of partition ${partition}`);
     lastIndexes.set(partition, index);

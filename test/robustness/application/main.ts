@@ -9,8 +9,9 @@ import { PostgresServer } from '../../harness/postgres-server.ts';
 import { print, Suite } from '../../harness/suite.ts';
 import { Deployment } from './deployment.ts';
 import { checkDestinations } from './destinations.ts';
-import { awaitStandby, createStandby, generateSequence, IDLE_MS, OPERATIONS } from './operations.ts';
+import { generateSequence, IDLE_MS, OPERATIONS } from './operations.ts';
 import { QUERIES } from './queries.ts';
+import { awaitStandby, createStandby } from './recovery.ts';
 import { SINKS, type Storage } from './sinks.ts';
 
 const WORKERS = ['built-in', 'separate'];
@@ -69,6 +70,7 @@ async function runSequence(
     ...storage,
     sinks: flags.sinks,
     workers: flags.workers,
+    backupStore: sequence.includes('unreliable-restore') ? 's3' : 'directory',
     random: new SeededRandom(seed).fork(),
     eventsPerBurst: flags.events,
     clockShiftMs: sequence.includes('idle') ? -IDLE_MS : 0,
@@ -93,6 +95,7 @@ async function runSequence(
     verdict = await runStep(name, () => deployment.runLoad().then(() => OPERATIONS[name]!.run(deployment)));
   // It fails if an operation has lost a part of the project.
   await deployment.moldau('apply --dry-run');
+  await deployment.moldau(`backup verify ${deployment.backup()}`);
   return `${deployment.ledger.nextId('events')} events, ${verdict}`;
 }
 
@@ -110,7 +113,8 @@ async function runRewinds(postgres: PostgresServer, sink: string): Promise<void>
 }
 
 await suite.run(async () => {
-  const postgres = suite.cleanup.use(await PostgresServer.start());
+  // The cluster of `migrate` rejects a server without fsync.
+  const postgres = suite.cleanup.use(await PostgresServer.start(18, ['fsync = on']));
   for (let seed = flags.seed; seed < flags.seed + flags.sequences; seed++) {
     const operations =
       flags.operations.length > 0 ? flags.operations : generateSequence(new SeededRandom(seed), flags.length);

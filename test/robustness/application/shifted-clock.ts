@@ -6,7 +6,8 @@
 import childProcess, { type ChildProcess, type ForkOptions } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { flushCompileCache, syncBuiltinESMExports } from 'node:module';
-import { NodeClock } from '@moldau/runtime/node';
+import { pathToFileURL } from 'node:url';
+import type * as Runtime from '@moldau/runtime/node';
 
 const readShiftMs = (): number => Number(readFileSync(process.env['CLOCK_SHIFT_FILE']!, 'utf8'));
 const initialShiftMs = readShiftMs();
@@ -16,6 +17,12 @@ const realNow = Date.now;
 const realMonotonic = performance.now.bind(performance);
 Date.now = () => realNow() + shiftMs;
 performance.now = () => realMonotonic() + shiftMs - initialShiftMs;
+
+// The release build has a class of its own. A program of the suite always uses that of the sources.
+const clockFile = process.argv[1]?.endsWith('.js') ? process.env['CLOCK_CHUNK'] : undefined;
+const { NodeClock } = (await import(
+  clockFile === undefined ? '@moldau/runtime/node' : pathToFileURL(clockFile).href
+)) as typeof Runtime;
 
 /** Each function sets one pending timer again. */
 const pending = new Set<() => void>();
@@ -48,7 +55,8 @@ childProcess.fork = new Proxy(childProcess.fork, {
     const [program, options] = args;
     if (!program.includes('connect-process')) return fork(...args);
     const execArgv = [...options.execArgv!, '--import', import.meta.url];
-    const env = { ...options.env, CLOCK_SHIFT_FILE: process.env['CLOCK_SHIFT_FILE'] };
+    const { CLOCK_SHIFT_FILE, CLOCK_CHUNK } = process.env;
+    const env = { ...options.env, CLOCK_SHIFT_FILE, CLOCK_CHUNK };
     return (worker = fork(program, { ...options, execArgv, env }));
   },
 });

@@ -1,6 +1,6 @@
 // The application under test: producers, database transactions, a job worker and a stream application. It
 // reads a `Request` from each line of stdin, and prints a `Notice` on each line of stdout. Its first argument
-// is the version of the stream application. With the second argument `extra`, it works on no jobs.
+// is the version of the stream application. The second is its `Role`.
 import { createInterface } from 'node:readline';
 import { connect, json, queue, sendToOutbox, string, topic } from '@moldau/client';
 import { createLogger, formatLogEvent } from '@moldau/client/logger';
@@ -9,6 +9,9 @@ import { streams } from '@moldau/streams';
 import pg from 'pg';
 import type { Kind } from './ledger.ts';
 import { defineStream, type StreamVersion } from './stream-versions.ts';
+
+/** `extra` works on no jobs, and `no-stream` omits the stream application. */
+export type Role = 'all' | 'extra' | 'no-stream';
 
 export interface Request {
   readonly kind: Kind;
@@ -26,7 +29,8 @@ const SHORT_DELAY_MS = 1000;
 const LONG_DELAY_MS = 6 * 86_400_000;
 const PLANNED_FAILURE = new Error('the first attempt fails');
 
-const isExtraInstance = process.argv[3] === 'extra';
+const role = process.argv[3] as Role;
+const isExtraInstance = role === 'extra';
 const logger = createLogger((_, fields, message) => {
   if (fields.err !== PLANNED_FAILURE) console.error(formatLogEvent(fields, message));
 });
@@ -116,7 +120,7 @@ try {
   await Promise.all([
     isExtraInstance || work(),
     app.stopped,
-    app.start().then(() => console.error('STREAM STARTED')),
+    role === 'no-stream' || app.start().then(() => console.error('STREAM STARTED')),
   ]);
 } catch (error) {
   console.error(`STOPPED ${(error as { code?: string }).code}: ${String(error)}`);
