@@ -7,7 +7,10 @@ import { test, type TestContext } from 'node:test';
 import { connect } from '@moldau/client';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
+import { type LoggedEvent, recordInto } from '../../test-support/recorded-log.ts';
 import { type RunningConnectors, startConnectors } from '../process/start-connectors.ts';
+import { Refills } from './refills.ts';
+import type { CheckedWriter } from './rewound-logs.ts';
 
 const PARTITION = { topic: 'clicks', partition: 0 };
 
@@ -108,6 +111,19 @@ void test('writes neither pruned files again, nor records that an operator has s
     { ...PARTITION, offset: 3, metadata: commit!.metadata },
   ]);
   assert.equal((await f.expect([3])).warning, undefined);
+});
+
+void test('reports no loss if the destination has a position in the successor of an undeleted topic', async (t) => {
+  const { kafka } = await setUp(t);
+  const committed = () => kafka.admin.groups.committed('connect-archive');
+  const consumer = { committed, position: () => undefined, seek() {} };
+  for (const isUndeleted of [false, true]) {
+    const logged: LoggedEvent[] = [];
+    const opened = { writer: { position: 2 }, storedPosition: 1, history: { isUndeleted } } as CheckedWriter;
+    const refills = new Refills({ kafka, consumer, logger: recordInto(logged) });
+    await refills.open(PARTITION, { signal: t.signal, readFrom: undefined }, async () => opened);
+    assert.equal(logged.length, isUndeleted ? 0 : 1);
+  }
 });
 
 void test('fails instead of storing records twice if only the commit files are lost', async (t) => {

@@ -71,7 +71,8 @@ export class Refills {
         signal.throwIfAborted();
         const offset = writer.position;
         const mustSeek = (readFrom ?? consumer.position(partition) ?? Infinity) > offset;
-        if (mustSeek || expiredOffsets > 0)
+        // After an undeletion, one of the two positions is that of the successor, so they prove no loss.
+        if ((mustSeek && !opened.history.isUndeleted) || expiredOffsets > 0)
           logger.warn(
             { event: 'sink.refilling', ...partition, offset, previousOffset: expected, expiredOffsets },
             'the destination has lost records, writing them again',
