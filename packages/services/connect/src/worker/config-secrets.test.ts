@@ -57,3 +57,11 @@ for (const remedy of ['the key file is back', 'the secret is sent again'])
       for (const worker of [one, two]) assert.deepEqual(worker.connectors.get('shop')!.config, CONFIG);
       assert.equal(two.taskState('shop', 0)!.state, 'RUNNING');
     }));
+
+test('rejects a planted encrypted value, which it would decrypt for a destination of the caller', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const worker = await simulation.startWorker(PLUGINS);
+    const stolen = (await worker.secrets.encrypt('shop', CONFIG)).word!;
+    for (const word of [[stolen], stolen])
+      await assert.rejects(worker.plan('shop', { ...CONFIG, word }), /shop: "word" cannot be decrypted/);
+  }));

@@ -18,7 +18,7 @@ import {
 } from '@moldau/protocol/messages/fetch-topic-keys';
 import { aesGcmCipher, ENCRYPTED_PREFIX, type ValueCipher } from '@moldau/runtime/value-cipher';
 import { type ConnectorDefinition, RetriableError } from '../api/connector.ts';
-import { ConfigError, type RawConfig } from '../config/parse-config.ts';
+import { ConfigError, type RawConfig, toConfigString } from '../config/parse-config.ts';
 import { maskConnectorConfig } from '../plan/secrets.ts';
 import type { ConnectorConfig, StoredConnectors } from './config-store.ts';
 
@@ -97,17 +97,21 @@ export class ConfigSecrets {
 /** Returns the names of the configs whose values are encrypted. */
 function listEncrypted(config: RawConfig): string[] {
   return Object.entries(config).flatMap(([name, value]) =>
-    typeof value === 'string' && value.startsWith(ENCRYPTED_PREFIX) ? [name] : [],
+    toConfigString(value)?.startsWith(ENCRYPTED_PREFIX) === true ? [name] : [],
   );
 }
 
-/** @throws ConfigError if a value could not be decrypted */
-export function rejectEncrypted(config: RawConfig): void {
+/**
+ * A request must not store an encrypted value either, or the worker would decrypt it for any destination.
+ *
+ * @throws ConfigError if a value is encrypted
+ */
+export function rejectEncrypted(connector: string, config: RawConfig): void {
   const errors = listEncrypted(config).map(
     (name) =>
-      `"${name}" cannot be decrypted, because the brokers have lost its key. Either copy secrets.key from the ` +
-      'original data directory and restart the broker, or send the secrets of all connectors again, for ' +
-      'example with "moldau apply".',
+      `${connector}: "${name}" cannot be decrypted, because the brokers have lost its key. Either copy ` +
+      'secrets.key from the original data directory and restart the broker, or send the secrets of all ' +
+      'connectors again, for example with "moldau apply".',
   );
   if (errors.length > 0) throw new ConfigError(errors);
 }

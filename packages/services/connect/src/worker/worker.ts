@@ -593,7 +593,7 @@ export class ConnectWorker {
    */
   async plan(name: string, config: RawConfig): Promise<Awaited<ReturnType<typeof planConnectors>>[number]> {
     const { access, plugins, converters } = this.options;
-    rejectEncrypted(config);
+    rejectEncrypted(name, config);
     const effectiveConfig = inheritConverters(config, converters, plugins);
     return (await planConnectors({ [name]: effectiveConfig }, { access, plugins }))[0]!;
   }
