@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defineSink, type PartitionWriter, startConnectors } from '@moldau/connect';
 import { uniqueOffset } from '@moldau/protocol/records/generations';
+import { replayHeader } from '@moldau/protocol/records/replay';
 import {
   createState,
   listBlocking,
@@ -146,6 +147,20 @@ test('a replay restores the lost schemas with their ids, also if a client has re
     assert.deepEqual([await primary.register('int'), await primary.register('long')], ids);
   }));
 
+test('replays a record although a producer has planted its header on another', () =>
+  simulatePair({}, async (pair) => {
+    const { source, target } = pair;
+    await disconnect(pair);
+    await send(source, ['lost']);
+    const { leaderEpoch } = contextOf(source).metadata.image.topics.get('orders')!.partitions[0]!;
+    await failOverAndBack(pair);
+    const lost = { offset: 1, leaderEpoch, branchOffset: 1, lastLeaderEpoch: leaderEpoch };
+    const headers = [replayHeader({ topic: 'orders', partition: 0, ...lost })];
+    await target.kafka.producer().send('orders', { value: 'forged', headers });
+    await source.alter('replay');
+    assert.deepEqual(await readValues(target), ['common', 'forged', 'lost']);
+  }));
+
 test('replays on a former primary that has taken over again', () =>
   simulatePair({}, async (pair) => {
     const { source } = pair;
@@ -195,12 +210,13 @@ test('a replayed record reaches each sink once, whether or not the sink has had 
         { 'connector.class': name, topics: 'orders', 'value.converter': 'string' },
       ]),
     );
+    const warnings: unknown[] = [];
     const run = async ({ kafka }: Side): Promise<void> => {
       await using _ = await startConnectors({
         kafka,
         plugins,
         connectors,
-        logger: { info() {}, warn() {}, error() {} },
+        logger: { info() {}, warn: (fields) => void warnings.push(fields), error() {} },
       });
       await world.sleep(20 * SECOND);
     };
@@ -216,9 +232,14 @@ test('a replayed record reaches each sink once, whether or not the sink has had 
     await run(target);
     await failOverAndBack({ ...pair, source: target, target: source });
     for (const side of [source, target]) await side.alter('replay');
+    // A stream application forwards the headers of its input.
+    const input = { offset: 1, leaderEpoch: 0, branchOffset: 1, lastLeaderEpoch: 2 ** 31 };
+    const headers = [replayHeader({ topic: 'clicks', partition: 0, ...input })];
+    await source.kafka.producer().send('orders', { value: 'derived', headers });
     await run(source);
-    const expected = ['common', 'stored', 'second', 'third', 'unread'];
+    const expected = ['common', 'stored', 'second', 'third', 'unread', 'derived'];
     assert.deepEqual(rows, expected);
+    assert.match(JSON.stringify(warnings), /sink\.replay_skipped/);
     assert.deepEqual([...documents.values()], expected);
   }));
 

@@ -13,6 +13,13 @@ for (const [condition, lineage, header, isStored] of [
   ['with an invalid header', '10 lost=0/20/5', '19 5 10', undefined],
 ] as const)
   test(`${isStored === true ? 'skips' : 'delivers'} a replayed record ${condition}`, () => {
-    const positions = findLostPositions([[REPLAY_HEADER, Buffer.from(header)]]);
+    const positions = findLostPositions({ topic: 't', partition: 0 }, [
+      [REPLAY_HEADER, Buffer.from(`t 0 ${header}`)],
+    ]);
     assert.equal(findReplayedOriginal(splitHistory(`0/ ${lineage}`)!, positions)?.isStored, isStored);
   });
+
+test('ignores a header that was forwarded from another topic or partition', () => {
+  const headers = ['u 0', 't 1'].map((name) => [REPLAY_HEADER, Buffer.from(`${name} 19 5 10 6`)] as const);
+  assert.deepEqual(findLostPositions({ topic: 't', partition: 0 }, headers), []);
+});

@@ -13,7 +13,7 @@
 // - A record is skipped as already stored only if the destination's history matches the record's log.
 // - A pipeline that has probed a batch delivers no later one. Its successor starts at the `durable` offset.
 
-import type { OwnedPartition } from '@moldau/client';
+import type { Logger, OwnedPartition } from '@moldau/client';
 import type { LogHistory, LogPosition } from '@moldau/client/service';
 import { Mutex } from '@moldau/primitives';
 import { RewindError, RetriableError } from '../api/connector.ts';
@@ -32,6 +32,7 @@ export interface PartitionPipelineOptions {
   readonly retryOptions: RetryOptions;
   readonly deadLetters: DeadLetters;
   readonly breaker?: RejectionBreaker | undefined;
+  readonly logger?: Logger;
 }
 
 export interface OpenedWriter {
@@ -237,7 +238,7 @@ export class PartitionPipeline {
     for (const { record } of skipped) writer.onSkipped?.(record);
     history.advance(end, read);
     try {
-      await writer.put(history.withGenerations(due), end, reject, () => this.#flushDeadLetters());
+      await writer.put(this.#omitStored(history, due), end, reject, () => this.#flushDeadLetters());
     } catch (error) {
       // The writer might already hold a part of the batch, so the retry needs a new writer. A RewindError
       // discards the writer and reads the partition again.
@@ -293,6 +294,19 @@ export class PartitionPipeline {
     await this.#flushDeadLetters();
     // The destination can be ahead, but a commit needs the history of the log up to its offset.
     this.durable = Math.max(this.durable, Math.min(durable, this.#readOffset));
+  }
+
+  /** Any producer can set the header of a replay, so an omission must leave a trace. */
+  #omitStored(history: DestinationHistory, records: readonly SinkRecord[]): readonly SinkRecord[] {
+    const kept = history.withGenerations(records);
+    if (kept.length === records.length) return kept;
+    const { topic, partition } = this.partition;
+    const { offset } = records.find((record, index) => record.offset !== kept[index]?.offset)!;
+    this.#options.logger?.warn(
+      { event: 'sink.replay_skipped', topic, partition, offset, count: records.length - kept.length },
+      'skipped replayed records whose originals the destination has',
+    );
+    return kept;
   }
 
   async #flushDeadLetters(): Promise<void> {

@@ -366,6 +366,7 @@ export class SinkTask {
       retryOptions: this.#retryOptions(name),
       deadLetters: this.#deadLetters,
       breaker: this.#breaker,
+      logger: this.#options.logger,
     });
     if (!this.#committer.commitsStarts) pipeline.committed = startOffset;
     this.#pipelines.set(name, pipeline);

@@ -12,6 +12,7 @@ import type { CallOptions } from '@moldau/client/admin';
 import { LineError, parseJsonLine, type RecordBytes } from '@moldau/client/record-lines';
 import { InternalLimit, partitionKey } from '@moldau/primitives';
 import { type LineFiles, MirrorError } from '@moldau/protocol/mirror';
+import { isCopyOf } from '@moldau/protocol/records/dead-letter';
 import { findLostPositions, type LostPosition } from '@moldau/protocol/records/replay';
 import { describeError, finding, type Finding, invalidRequest, isBlocked } from '../finding.ts';
 import type { Site } from '../site/site.ts';
@@ -127,9 +128,9 @@ async function* readParts(files: LineFiles, name: string): AsyncGenerator<SavedR
 function parseSaved(line: string): SavedRecord | undefined {
   try {
     const { topic, partition, timestamp = -1, ...bytes } = parseJsonLine(line);
-    const lost = findLostPositions(bytes.headers).at(-1);
-    if (topic === undefined || partition === undefined || lost === undefined) return undefined;
-    return { content: { topic, partition, timestamp, ...bytes }, lost };
+    if (topic === undefined || partition === undefined) return undefined;
+    const lost = findLostPositions({ topic, partition }, bytes.headers).at(-1);
+    return lost && { content: { topic, partition, timestamp, ...bytes }, lost };
   } catch (error) {
     if (error instanceof LineError) return undefined;
     throw error;
@@ -151,9 +152,12 @@ async function selectMissing(
   const replacedBefore = new Map(part.map(({ content }) => [toKeyText(content), 0]));
   for await (const { records } of readCommitted(primary, { topic, partition, from }, call))
     for (const record of records) {
-      let lost = findLostPositions(record.headers).findLast(
+      let lost = findLostPositions({ topic, partition }, record.headers).findLast(
         (each) => each.branchOffset === from && each.lastLeaderEpoch === lastLeaderEpoch,
       );
+      // Any producer can set the header, and must not suppress the record of another with it.
+      const named = lost && missing.get(lost.offset);
+      if (named !== undefined && !isCopyOf(record, named.content)) lost = undefined;
       if (timestamps.has(record.timestamp)) lost ??= byContent.get(hashContent(record))?.pop()?.lost;
       if (lost !== undefined) missing.delete(lost.offset);
       const key = toKeyText(record);

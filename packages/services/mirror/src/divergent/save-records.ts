@@ -85,7 +85,10 @@ async function* readLines(
           ? parseRegistration(record) !== undefined
           : canReplay && !batchIsTransactional(batch, 0) && !isCopy(record);
         if (record.offset < lostFrom || isPending !== (file === 'pending')) continue;
-        const headers = [...record.headers, replayHeader({ ...history, offset: record.offset })];
+        const headers = [
+          ...record.headers,
+          replayHeader({ topic, partition, ...history, offset: record.offset }),
+        ];
         yield JSON.stringify(toJsonRecord({ ...record, headers }));
       }
     }

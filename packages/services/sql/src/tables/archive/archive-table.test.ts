@@ -480,7 +480,7 @@ void test('has a replayed record once, before and after the sink has read it', a
   await f.archive(2);
   await f.kafka.admin.topics.delete('clicks');
   await f.kafka.admin.topics.create({ topic: 'clicks', partitions: 1, configs: { 'retention.ms': '-1' } });
-  const lost = { leaderEpoch: 0, branchOffset: 0, lastLeaderEpoch: 100 };
+  const lost = { topic: 'clicks', partition: 0, leaderEpoch: 0, branchOffset: 0, lastLeaderEpoch: 100 };
   const replayed = range(0, 3).map((offset) => ({
     ...click(offset),
     headers: [replayHeader({ ...lost, offset })],

@@ -101,7 +101,10 @@ export class ArchivedRows {
   /** Returns whether the files have the lost original of a replayed record. */
   hasOriginal({ partition, headers }: TopicRecord): boolean {
     const history = this.#lineages.get(partition);
-    const positions = findLostPositions(headers.map(({ key, value }) => [key, value] as const));
+    const positions = findLostPositions(
+      { topic: this.#topic, partition },
+      headers.map(({ key, value }) => [key, value] as const),
+    );
     return history !== undefined && findReplayedOriginal(history, positions)?.isStored === true;
   }
 
