@@ -111,6 +111,8 @@ export interface Disk {
    * and a directory that is meant for all users, like /tmp. A disk without users lacks this method.
    */
   makePrivate?(path: string): Promise<void>;
+  /** Throws `DENIED` if another user has created a part of the path in a directory like /tmp. */
+  checkOwner?(path: string): Promise<void>;
   /** Makes all creations, renames and removals in this directory durable. */
   syncDirectory(path: string): Promise<void>;
   /** Returns the available and total bytes of the file system that contains `path`. */

@@ -56,6 +56,8 @@ export async function joinPrimary(
         `moldau.cluster.id (CLUSTER_ID) is ${config.clusterId}, but the primary has ${clusterId}. Remove it.`,
       );
     mkdirSync(secrets === undefined ? data : directory.path, { recursive: true, mode: 0o700 });
+    // Another user can have created the directory during the wait.
+    await new NodeDisk().checkOwner(data);
     if (secrets !== undefined) storeSecrets(directory, secrets, deps.clock.now());
     const state: JoinState = {
       clusterId,

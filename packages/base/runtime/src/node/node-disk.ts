@@ -23,6 +23,7 @@
 //   fcntl locks on that file.
 
 import fs from 'node:fs';
+import { dirname, resolve as resolvePath } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
 import {
   type Disk,
@@ -58,6 +59,7 @@ export const OPEN_FLAGS: Readonly<Record<OpenOptions['mode'], number>> = {
 const OWNER_ONLY = 0o600;
 const OWNER_ONLY_DIRECTORY = 0o700;
 const STICKY = 0o1000;
+const PUBLIC_DIRECTORY = STICKY | 0o002;
 const SET_GROUP_ID = 0o2000;
 const READ_DIRECTORY = fs.constants.O_RDONLY | fs.constants.O_DIRECTORY;
 /** Neither follows a symbolic link nor waits for the writer of a named pipe. */
@@ -138,6 +140,22 @@ export class NodeDisk implements Disk {
       if ((mode & STICKY) === 0 && (mode & removed) !== 0) await entry.chmod(mode & 0o7777 & ~removed);
     } catch {
       // The entry belongs to another user, or its volume has no modes.
+    }
+  }
+
+  async checkOwner(path: string): Promise<void> {
+    for (let part = resolvePath(path); part !== dirname(part); part = dirname(part)) {
+      // The next use of the path reports a failure.
+      const stats = await Promise.all([fs.promises.lstat(part), fs.promises.stat(dirname(part))]).catch(
+        () => undefined,
+      );
+      if (stats !== undefined && isPlanted(...stats))
+        throw new DiskError(
+          'DENIED',
+          path,
+          `Cannot use ${path}: ${part} belongs to user ${stats[0].uid}, who can replace the keys and data in it. ` +
+            'Choose another directory, or run the command as that user.',
+        );
     }
   }
 
@@ -310,4 +328,12 @@ function getEntryKind(entry: fs.Dirent): DiskEntry['kind'] {
     return 'file';
   }
   return entry.isDirectory() ? 'directory' : 'other';
+}
+
+/** Linux's fs.protected_symlinks applies a similar rule to links. */
+function isPlanted(entry: fs.Stats, parent: fs.Stats): boolean {
+  if ((parent.mode & PUBLIC_DIRECTORY) !== PUBLIC_DIRECTORY) return false;
+  // A container runs as any user, on a mount or on a directory of root's group. On macOS, groups are inherited.
+  const isVolume = entry.dev !== parent.dev || (entry.gid === 0 && process.platform === 'linux');
+  return !isVolume && ![0, parent.uid, process.geteuid?.()].includes(entry.uid);
 }

@@ -131,11 +131,12 @@ async function checkNoRestore(disk: Disk, directory: string): Promise<void> {
 }
 
 /**
- * Writes nothing, so it needs no lock.
+ * Also rejects a directory that another user has planted. Writes nothing, so it needs no lock.
  *
  * @throws DataDirectoryError `UNSUPPORTED_FORMAT`, or DiskError
  */
 export async function checkDataFormat(disk: Disk, directory: string): Promise<'new' | 'supported'> {
+  await disk.checkOwner?.(directory);
   const path = `${directory}/${VERSION_FILE}`;
   if (!(await disk.exists(path))) {
     if (await disk.exists(`${directory}/meta.properties`)) {

@@ -74,6 +74,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
   const { disk, dir, objects, secret, random, clock, atMs = Infinity } = options;
   const staging = new Staging(disk, dir);
   await makeDurableDirectory(disk, dir);
+  await disk.checkOwner?.(staging.path);
   await staging.checkEmpty();
   const lock = await disk.lock(`${dir}/.lock`);
   try {

@@ -58,8 +58,13 @@ export class Staging {
 
   /** @throws BackupError `INVALID_REQUEST` */
   async checkEmpty(): Promise<void> {
-    const names = (await this.#disk.list(this.#dir)).map(({ name }) => name);
-    const leftovers = names.includes(RESTORE_DIRECTORY) ? [RESTORE_DIRECTORY, ...RESULTS] : [];
+    const entries = await this.#disk.list(this.#dir);
+    const names = entries.map(({ name }) => name);
+    // `prepare` would empty the target of a link.
+    const isInterrupted = entries.some(
+      ({ name, kind }) => name === RESTORE_DIRECTORY && kind === 'directory',
+    );
+    const leftovers = isInterrupted ? [RESTORE_DIRECTORY, ...RESULTS] : [];
     const other = names.find((name) => !IGNORED_ENTRIES.has(name) && !leftovers.includes(name));
     if (other !== undefined)
       throw new BackupError(
