@@ -447,7 +447,8 @@ class OwnerError extends Error {
 
 const isWrite = (decision: Decision): boolean => decision === 'claim' || decision === 'ask';
 
-const listClusterIds = ({ clusterId, mirrors }: MetadataImage): string[] => [
+/** Returns the id of this cluster, and that of its former primary. */
+export const listClusterIds = ({ clusterId, mirrors }: MetadataImage): string[] => [
   clusterId,
   ...mirrors
     .values()

@@ -14,6 +14,7 @@ import { errorOutcome } from '../config/outcome.ts';
 import type { DeletedTopicImage } from '../metadata-image/deleted-topic.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
 import { toDeletedTopic } from '../metadata/controller/deleted-topics.ts';
+import { listClusterIds } from '../owner/owner.ts';
 import type { Partition } from '../partition/partition.ts';
 import { LogError, type PartitionId, partitionIdKey } from '../storage/partition-log.ts';
 import { BackupGroups } from './backup-groups.ts';
@@ -53,7 +54,11 @@ export class BackupLoader {
 
   async #load(name: string): Promise<BackupLoad> {
     const { metadata, logs, partitions, clock } = this.#context;
-    const point = await this.#backup.findLastPoint((image) => this.#hasMissingTopic(image, name));
+    // The store can have been given the backup of another cluster with the same key.
+    const clusterIds = listClusterIds(metadata.image);
+    const point = await this.#backup.findLastPoint(
+      (image) => clusterIds.includes(image.clusterId) && this.#hasMissingTopic(image, name),
+    );
     if (point === undefined)
       return failure(
         ErrorCode.RESOURCE_NOT_FOUND,

@@ -1,7 +1,7 @@
 // Tests crashes, ACLs, a full disk and the backup.
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
-import { ErrorCode, ZERO_UUID } from '@moldau/protocol';
+import { BUILT_IN_CONNECT, ErrorCode, ZERO_UUID } from '@moldau/protocol';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/protocol/acls';
 import { AUTHORIZER_CONFIG, connectAsAlice } from '../../test-support/authorized-cluster.ts';
 import { POINT_MS, put, simulateBackup } from '../../test-support/backup/backup-fixture.ts';
@@ -167,4 +167,31 @@ test('a restored broker has no deleted topics, because a point lacks their recor
     await fixture.primary.sleep(POINT_MS);
     const { node } = await fixture.restore();
     assert.deepEqual((await describeDeleted(await node.connect())).deleted, []);
+  }));
+
+test('brings back no connectors while strangers can reach the broker', () =>
+  simulate({}, async (cluster) => {
+    const name = BUILT_IN_CONNECT.configTopic;
+    const client = await cluster.connect();
+    const { topicId } = await createTopic(client, name);
+    await deleteTopic(client, name);
+    Object.assign(cluster.running.brokers[0]!.context, { exposureLockReason: 'Exposed.' });
+    assert.equal(await alterDeleted(client, 'undelete', name, topicId), ErrorCode.POLICY_VIOLATION);
+  }));
+
+test('reads no topic from the planted backup of another cluster with the same key', () =>
+  simulateBackup({ secret: 'key' }, async (fixture, client) => {
+    const { primary: other, store } = fixture;
+    await createTopic(client, TOPIC);
+    await other.sleep(POINT_MS);
+    await other.stop();
+    await store.remove([...store.objects.keys()].filter((key) => key.startsWith('owner/')));
+    const node = fixture.createNode(true);
+    await node.start();
+    await node.running.brokers[0]!.context.owner.takeOver(false);
+    await node.sleep(2 * POINT_MS);
+    assert.equal(
+      await alterDeleted(await node.connect(), 'undelete', TOPIC, ZERO_UUID),
+      ErrorCode.RESOURCE_NOT_FOUND,
+    );
   }));

@@ -8,7 +8,7 @@
 // ACLs belong to a name, which can have passed to another team. If the topic's readers have changed since the
 // deletion, or if it comes from the backup, an undeletion also requires ALTER on the cluster. That permission
 // can grant any other.
-import { ErrorCode, isZeroUuid, uuidFromString, uuidToString } from '@moldau/protocol';
+import { ErrorCode, isZeroUuid, PRIVILEGED_TOPICS, uuidFromString, uuidToString } from '@moldau/protocol';
 import { AclOperation, ResourceType } from '@moldau/protocol/acls';
 import {
   type AlterDeletedTopicRequest,
@@ -115,6 +115,10 @@ export const alterDeletedTopic = defineApi<AlterDeletedTopicRequest, AlterDelete
       const { result, failure } = await propose(broker, (image) => purgeTopic(image, key));
       return newAlterDeletedTopicResponse({ ...(result ?? failure), topicId });
     }
+    if (broker.exposureLockReason !== undefined && PRIVILEGED_TOPICS.includes(name))
+      return newAlterDeletedTopicResponse(
+        errorOutcome(ErrorCode.POLICY_VIOLATION, broker.exposureLockReason),
+      );
     if (isZeroUuid(topicId)) {
       const load = await loadFromBackup(broker, name);
       if (load.state !== 'loaded')
