@@ -25,6 +25,8 @@ import {
 
 /** A shorter page of a listing is usually the last one. */
 const FULL_PAGE = 1000;
+/** Leaves room for further generations, whose names have six digits. */
+const MAX_GENERATION = 900_000;
 const MAX_SEQUENCE = 10 ** 10;
 /** Bounds the memory for a forged backup. A writer makes a checkpoint long before. */
 const MAX_RECENT_BYTES = 4 * MAX_MANIFEST_BYTES;
@@ -266,4 +268,10 @@ export function checkObjectSize(content: string, bytes: number, maxBytes: number
       'TOO_LARGE',
       `Cannot back up ${content} of ${bytes} bytes, because the limit is ${maxBytes} bytes.`,
     );
+}
+
+/** @throws BackupError `DAMAGED` if a restore could overlook the generations after this one */
+export function checkGeneration(generation: number): void {
+  if (generation > MAX_GENERATION)
+    throw new BackupError('DAMAGED', `In the backup, ${generationPrefix(generation)} is forged. Delete it.`);
 }

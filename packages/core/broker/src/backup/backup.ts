@@ -38,7 +38,7 @@ import type { PartitionLog } from '../storage/partition-log.ts';
 import { BackupAudit } from './backup-audit.ts';
 import { BackupCipher } from './backup-cipher.ts';
 import { BackupPoint } from './backup-point.ts';
-import { BackupStore, catchBackupError } from './backup-store.ts';
+import { BackupStore, catchBackupError, checkGeneration } from './backup-store.ts';
 import {
   type BrokerState,
   GenerationWriter,
@@ -486,8 +486,9 @@ export class Backup implements OwnedBackup {
   async #readHeads({ store }: BackupContext): Promise<StoredManifest[]> {
     const heads: StoredManifest[] = [];
     for (const generation of (await store.listGenerations()).reverse()) {
-      this.#lastGeneration = Math.max(this.#lastGeneration, generation);
       const head = await store.readHead(generation).catch(catchBackupError);
+      if (head === undefined || head instanceof BackupError) checkGeneration(generation);
+      this.#lastGeneration = Math.max(this.#lastGeneration, generation);
       if (head === undefined) continue;
       if (!(head instanceof BackupError)) heads.unshift(head);
       else if (heads.length === 0 && head.code !== 'DAMAGED') throw head;

@@ -250,13 +250,14 @@ export class GenerationWriter {
       head &&
       addToInventory(head.inventory, { key: manifestKey(generation, head.sequence), bytes: head.link.bytes });
     signal.throwIfAborted();
+    const { backupId } = head ?? this.#context;
     const fields: Manifest = {
-      backupId: head?.backupId ?? this.#context.backupId,
+      backupId,
       location: this.#context.objects.name,
       ownerEpoch: head?.ownerEpoch ?? point.image.ownerEpoch,
       generation,
       sequence,
-      token: await ownership.claim(generation, head),
+      token: await ownership.claim(backupId, generation, head),
       parent: plan.parent,
       isCheckpoint: plan.isCheckpoint,
       inventory: uploads.started.reduce(addToInventory, earlier ?? EMPTY_INVENTORY),

@@ -20,6 +20,7 @@ const TOKEN_BYTES = 16;
 const KEPT_CLAIMS = 2;
 
 interface Claim {
+  readonly backupId: string;
   readonly generation: number;
   readonly sequence: number;
   readonly token: string;
@@ -62,6 +63,8 @@ export class Ownership {
       const head = await store.readHead(generation).catch(catchBackupError);
       if (head instanceof BackupError && head.code !== 'DAMAGED') throw head;
       if (head === undefined || head instanceof BackupError) continue;
+      // Whoever can write to the store can plant the manifest of another backup with the same key.
+      if (head.backupId !== (this.#claims.at(-1) ?? head).backupId) continue;
       // A store that has lost its last manifests is behind, and must not make the owner a drill.
       const isBehind = this.#claims.some(
         (claim) => (claim.generation - generation || claim.sequence - head.sequence) > 0,
@@ -75,14 +78,14 @@ export class Ownership {
    * Returns the token for the manifest that follows `previous`, or for the generation's first manifest.
    * @throws DiskError
    */
-  async claim(generation: number, previous: Manifest | undefined): Promise<string> {
+  async claim(backupId: string, generation: number, previous: Manifest | undefined): Promise<string> {
     const sequence = previous === undefined ? 0 : previous.sequence + 1;
     const last = this.#claims.find((claim) => claim.generation === generation);
     const token =
       last?.sequence === sequence ? last.token : Buffer.from(this.#random.bytes(TOKEN_BYTES)).toString('hex');
     this.#claims = [
       ...this.#claims.filter((claim) => claim !== last),
-      { generation, sequence, token, previousToken: previous?.token },
+      { backupId, generation, sequence, token, previousToken: previous?.token },
     ].slice(-KEPT_CLAIMS);
     await this.#save();
     return token;

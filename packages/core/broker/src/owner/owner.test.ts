@@ -11,6 +11,7 @@ import {
 import { createTopic } from '../../test-support/requests/topics.ts';
 import type { SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
 import { BackupCipher } from '../backup/backup-cipher.ts';
+import { encodeManifest, manifestKey } from '../backup/manifest.ts';
 import { POLL_MS, RESPONSE_MS } from './decide.ts';
 
 const secret = 'k'.repeat(32);
@@ -257,6 +258,29 @@ describe('the owner', () => {
       await primary.stop();
       await primary.start();
       assert.equal(stateOf(primary), 'confirmed');
+    }));
+
+  test('ignores a planted manifest of another backup with the same key', () =>
+    simulate(async (fixture, primary) => {
+      const { link: _, batches, ...own } = fixture.manifests[0]!;
+      const foreign = { ...own, backupId: 'other', token: 'other', generation: 2, ownerEpoch: 9 };
+      const key = manifestKey(2, 0);
+      await fixture.store.put(key, fixture.cipher.seal(key, encodeManifest(foreign, batches)));
+      await primary.stop();
+      await primary.start();
+      assert.equal(stateOf(primary), 'confirmed');
+    }));
+
+  test('reports a planted last generation, and writes none that a restore would overlook', () =>
+    simulate(async (fixture, primary) => {
+      await fixture.store.put('generations/999999/x', [Buffer.from('x')]);
+      await takeOver(primary);
+      await put(primary, 't', 'b');
+      await primary.sleep(SETTLE_MS);
+      assert.match(await problemsOf(primary), /generations\/999999\/ is forged/);
+      await fixture.store.remove(['generations/999999/x']);
+      await primary.sleep(SETTLE_MS);
+      assert.deepEqual(await backedUp(fixture), ['a', 'b']);
     }));
 
   test('writes a deleted record again, and a former owner does not', () =>
