@@ -64,7 +64,7 @@ export function toView(report: RestoreReport, { data }: RestoreFlags): View {
     );
   if (!report.isEncrypted)
     lines.push(
-      'This backup is not encrypted. If the broker had --backup-key-file, it is forged: do not start the result.',
+      'This backup is not encrypted. If the broker had --backup-key-file, it is forged: do not start it.',
       'A backup without a key has no secrets. If connectors have passwords, run "moldau apply" again, or ' +
         "copy the original's secrets.key into the data directory before you start it.",
     );

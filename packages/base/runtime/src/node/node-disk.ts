@@ -153,7 +153,7 @@ export class NodeDisk implements Disk {
         throw new DiskError(
           'DENIED',
           path,
-          `Cannot use ${path}: ${part} belongs to user ${stats[0].uid}, who can replace the keys and data in it. ` +
+          `Cannot use ${path}: ${part} belongs to user ${stats[0].uid}, who can replace its content. ` +
             'Choose another directory, or run the command as that user.',
         );
     }
@@ -333,7 +333,7 @@ function getEntryKind(entry: fs.Dirent): DiskEntry['kind'] {
 /** Linux's fs.protected_symlinks applies a similar rule to links. */
 function isPlanted(entry: fs.Stats, parent: fs.Stats): boolean {
   if ((parent.mode & PUBLIC_DIRECTORY) !== PUBLIC_DIRECTORY) return false;
-  // A container runs as any user, on a mount or on a directory of root's group. On macOS, groups are inherited.
+  // A container runs as any user, on a mount or on a directory of root's group. macOS inherits groups.
   const isVolume = entry.dev !== parent.dev || (entry.gid === 0 && process.platform === 'linux');
   return !isVolume && ![0, parent.uid, process.geteuid?.()].includes(entry.uid);
 }
