@@ -90,6 +90,8 @@ test('the tutorial leads from a clone to a secured deployment', async () => {
   await user.run(`node "$CHECKOUT/node_modules/typescript/bin/tsc" --singleThreaded`);
 
   await user.stopAll();
+  // A move of the project to another disk gives it new files.
+  await user.run('cp -a .moldau moved && rm -r .moldau && mv moved .moldau');
   const [runSecure, runAgain] = nextLines();
   broker = await user.start(`${runSecure} ${listen}`, 'Ready.');
   service = await user.start(runAgain, '');

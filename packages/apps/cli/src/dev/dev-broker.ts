@@ -4,10 +4,11 @@
 // - Neither command sees the user's profiles or MOLDAU_* variables, which can name a production cluster.
 // - The broker exits with this process, because its IPC channel closes.
 
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
+import { promisify } from 'node:util';
 import { formatForTerminal } from '@moldau/broker/logger';
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { MAIN_PROGRAM } from '../main-program.ts';
@@ -55,6 +56,7 @@ export class DevBroker implements AsyncDisposable {
     const started = Promise.withResolvers<LogEntry>();
     // After a successful start, this is only advice for creating users by hand.
     let startupText: string[] | undefined = [];
+    let isCopy = false;
     lines.on('line', (line) => {
       const entry = parseLogLine(line);
       if (entry === undefined) {
@@ -63,7 +65,8 @@ export class DevBroker implements AsyncDisposable {
         return;
       }
       onLog(entry);
-      if (entry.level !== 'info') process.stderr.write(formatForTerminal(line));
+      if (entry.event === 'owner.drill' && entry.kind === 'copied') isCopy = true;
+      else if (entry.level !== 'info') process.stderr.write(formatForTerminal(line));
       if (entry.event !== 'broker.ready') return;
       startupText = undefined;
       started.resolve(entry);
@@ -72,8 +75,11 @@ export class DevBroker implements AsyncDisposable {
       const reason = startupText?.join('\n').replaceAll(/^moldau: /gm, '');
       started.reject(new CommandFailure(EXIT.failed, reason || 'The broker did not start.'));
     }, started.reject);
-    this.ready = started.promise.then((entry) => {
+    this.ready = started.promise.then(async (entry) => {
       writeProfiles({ use: 'dev', profiles: { dev: toProfile(entry, options) } }, DEV_PATHS.profiles);
+      // A project that was moved or copied has no production to protect.
+      if (isCopy)
+        await promisify(execFile)(process.execPath, [MAIN_PROGRAM, 'takeover'], { env: this.#environment });
       return { Brokers: entry.bootstrapServers, Console: entry.console };
     });
   }
