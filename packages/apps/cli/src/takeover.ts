@@ -51,6 +51,14 @@ async function takeOverNode(context: CommandContext, dryRun: boolean): Promise<v
   const { brokers } = context.connection;
   if ((await cluster.version('any', api, context.call)) === undefined)
     throw new CommandFailure(EXIT.failed, `${brokers[0]} is not a Moldau broker, so it has no owner.`);
+  // A practice restore looks like the real one, and a takeover on it would stop production.
+  if (!dryRun && context.terminal.canPrompt) {
+    const { message: preview } = await cluster.request('any', api, { dryRun: true }, context.call);
+    if (preview.drillReason !== null && preview.formerOwner !== null)
+      await context.confirm(
+        `${preview.drillReason} It will replace the owner at ${preview.formerOwner}, without the newer records of that broker.`,
+      );
+  }
   const { message } = await cluster.request('any', api, { dryRun }, context.call);
   const { errorCode, errorMessage, ownerEpoch, drillReason, formerOwner, backupError } = message;
   if (errorCode !== ErrorCode.NONE)
