@@ -4,7 +4,7 @@
 //                                              applications   connectors   backup
 //   confirmed by the owner record              yes            yes          yes
 //   presumed: no backup, or no response of it  yes            yes          no
-//   checking the record, or asking             yes            no           no
+//   checking the record, or asking             yes            collectors   no
 //   a drill                                    see drills.ts  no           no
 //
 // Invariants:

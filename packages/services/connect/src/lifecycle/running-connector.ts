@@ -345,7 +345,8 @@ async function openSource(
   };
   const produce = (batch: readonly SourceRecord[], reject?: RejectSourceRecord) =>
     writes.run(async () => {
-      await owner.rejectDrill();
+      // A collector takes nothing from the original, and a browser does not repeat a refused click.
+      if (definition.collectorPath === undefined) await owner.rejectDrill();
       return await sendRecords(sending, batch, reject);
     });
   const source = await openInScope(scope, () =>

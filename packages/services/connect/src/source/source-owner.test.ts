@@ -38,3 +38,27 @@ void test('a running source stops when its broker becomes a drill, and learns ea
     }
     await assert.rejects(context.ownerEpoch(), /is a drill/);
   }));
+
+void test('a collector stores events wherever a producer can', () =>
+  SimulatedConnect.run(async (simulation) => {
+    let context!: Pick<SourceContext<never>, 'send'>;
+    const collector = defineSource({
+      name: 'own',
+      doc: '',
+      configDef: {},
+      collectorPath: () => '/own',
+      async open(opened) {
+        context = opened;
+        return { close: async () => {} };
+      },
+    });
+    await simulation.createTopic('clicks');
+    await simulation.startDrill();
+    await using _ = await startConnectors({
+      kafka: simulation.kafka,
+      plugins: [collector],
+      connectors: { shop: { 'connector.class': 'own', topic: 'clicks' } },
+      logger: simulation.logger,
+    });
+    assert.equal((await context.send({ value: 1 }))?.offset, 0);
+  }));

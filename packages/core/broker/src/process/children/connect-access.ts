@@ -33,10 +33,12 @@ export interface ConnectAccess {
 
 export function describeConnectState(context: BrokerContext): ConnectState {
   const { clusterId, topics } = context.metadata.image;
+  // A node that only awaits its confirmation must collect clicks. Its other connectors wait by themselves.
+  const isCertain = context.owner.isPassive || context.logs.readOnly === true;
   return {
     clusterId,
     hasConfigTopic: topics.has(BUILT_IN_CONNECT.configTopic),
-    suspension: explainConfiguredDrill(context) ?? explainCopy(context),
+    suspension: (isCertain ? explainConfiguredDrill(context) : undefined) ?? explainCopy(context),
   };
 }
 
