@@ -144,10 +144,17 @@ export async function isShortOfSpace(logs: BrokerContext['logs']): Promise<boole
   return total >= 0 && free < Math.min(total * MIN_FREE_FRACTION, MIN_FREE_BYTES);
 }
 
-async function loadFromBackup({ metadata, purgedTopics }: BrokerContext, name: string): Promise<BackupLoad> {
+async function loadFromBackup(
+  { metadata, owner, purgedTopics }: BrokerContext,
+  name: string,
+): Promise<BackupLoad> {
   const running = metadata.image.undeletions.get(name);
   // A client repeats the request if the response was lost.
   if (running !== undefined && running.step !== 'done') return { state: 'loaded', topicId: running.topicId };
+  if (owner.isPassive) {
+    const message = `The broker has no deleted topic ${name}, and is a standby or a drill. Undelete it on the owner.`;
+    return { state: 'failed', error: errorOutcome(ErrorCode.RESOURCE_NOT_FOUND, message) };
+  }
   if (purgedTopics.load !== undefined) return await purgedTopics.load(name);
   const message = `The broker has no deleted topic ${name}, and no backup from which to read it.`;
   return { state: 'failed', error: errorOutcome(ErrorCode.RESOURCE_NOT_FOUND, message) };
