@@ -3,15 +3,18 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { describeConnectState } from '@moldau/broker/connect-access';
 import { defineSink, type PartitionWriter, startConnectors } from '@moldau/connect';
 import { uniqueOffset } from '@moldau/protocol/records/generations';
 import { replayHeader } from '@moldau/protocol/records/replay';
 import {
+  backUp,
   createState,
   listBlocking,
   localCluster,
   type Pair,
   readSaved,
+  readState,
   readValues,
   send,
   simulatePair,
@@ -71,12 +74,46 @@ for (const ending of ['contact', 'a takeover', 'its retirement'])
         source.brokers.crash(0);
         await source.brokers.start(0);
         assert.match(contextOf(source).owner.suspension!, /standby target-broker:9092 has not responded/);
+        assert.equal(describeConnectState(contextOf(source)).suspension, undefined, 'collectors must run');
       }
       if (ending === 'contact') target.setLink(source, 'heal');
       else if (ending === 'a takeover') await contextOf(source).owner.takeOver(false);
       else await source.alter('retire');
       await expectSoon(async () => contextOf(source).owner.suspension, undefined);
     }));
+
+for (const isRunning of [true, false])
+  test(`a ${isRunning ? 'running' : 'stopped'} standby follows a restored primary once that takes over`, () =>
+    simulatePair({}, async (pair) => {
+      const { source, target, world, expectSoon } = pair;
+      const registry = openRegistry(pair, source);
+      await registry.register('int');
+      await send(source, ['common']);
+      const restore = await backUp(source, 'new');
+      await registry.register('long');
+      await registry.close();
+      await send(source, ['lost']);
+      await target.follow(source, { standby: true });
+      await world.sleep(3 * SECOND);
+      if (!isRunning) await target.brokers.stop(0);
+      await restore();
+      await send(source, ['new']);
+      if (isRunning) await expectSoon(() => readState(target), 'diverged');
+      await contextOf(source).owner.takeOver(false);
+      if (!isRunning) await target.brokers.start(0);
+      await world.sleep(15 * SECOND);
+      assert.deepEqual(await readValues(target), ['common', 'new']);
+      assert((await target.status()).notices.some(({ kind }) => kind === 'saved-records'));
+      assert.deepEqual(listBlocking(await target.alter('replay')), []);
+      assert.equal(await target.takeOver(), 'switch');
+      assert.deepEqual(await readValues(target), ['common', 'new', 'lost']);
+    }));
+
+test('a standby refers an undeletion to the owner', () =>
+  simulatePair({}, async ({ source, target }) => {
+    await target.follow(source, { standby: true });
+    await assert.rejects(target.kafka.admin.topics.undelete('orders'), /on the owner/);
+  }));
 
 test('retires only a standby that is not connected', () =>
   simulatePair({}, async (pair) => {

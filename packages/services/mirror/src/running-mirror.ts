@@ -22,6 +22,7 @@ import { Follower } from './follow/follower.ts';
 import { renewGroupOffsets } from './follow/group-offsets.ts';
 import { releaseClosingTopics } from './follow/release.ts';
 import { Selection } from './follow/selection.ts';
+import { followTakeover } from './operations/follow-takeover.ts';
 import { describeNoPoint, describePoint } from './point/held-point.ts';
 import { PointFollower } from './point/point-follower.ts';
 import { Site } from './site/site.ts';
@@ -52,7 +53,9 @@ type Resume = (running: RunningMirror, context: () => RunningContext, logger: Lo
 export class RunningMirror {
   readonly name: string;
   readonly copier: Copier;
-  readonly follower = new Follower();
+  readonly follower = new Follower((context, epoch) =>
+    followTakeover(context, epoch, this.#environment.logger),
+  );
   /** The findings of the latest round. Only the coordinator has any. */
   findings: readonly Finding[] = [];
   /** The groups that were ahead of the copy, and the time, when topics and offsets were last followed. */
@@ -273,7 +276,9 @@ export class RunningMirror {
     return [
       ...view.findings,
       ...unverified,
-      ...(context.mirror.primary === undefined ? [] : await describeSaved(context.target)),
+      ...(context.mirror.definition.standby && context.target.canTruncate
+        ? await describeSaved(context.target)
+        : []),
       ...this.#points.checkProgress(),
       ...findings.filter(({ kind }) => kind !== 'offsets-clamped'),
     ];

@@ -55,7 +55,7 @@ export async function describeSaved({ divergent }: MirrorTarget): Promise<Findin
     .map((name) =>
       finding(
         'saved-records',
-        `${divergent.directory}/${name} has records that a failover has lost. Run "moldau standby replay" on ` +
+        `${divergent.directory}/${name} has records that a takeover has lost. Run "moldau standby replay" on ` +
           'this node, or delete the file.',
       ),
     );

@@ -33,10 +33,18 @@ export interface SourceView {
   readonly findings: readonly Finding[];
 }
 
+/** Runs before a standby copies a higher owner epoch. */
+type OnTakeover = (context: FollowContext, ownerEpoch: number) => Promise<void>;
+
 export class Follower {
   readonly #topics = new TopicFollower();
   readonly #offsets = new OffsetFollower();
   readonly #shares = new ShareFollower();
+  readonly #onTakeover: OnTakeover | undefined;
+
+  constructor(onTakeover?: OnTakeover) {
+    this.#onTakeover = onTakeover;
+  }
 
   /** @throws KafkaError or MirrorError if the source cannot be used */
   async followTopics(context: FollowContext, options: FollowOptions = {}): Promise<SourceView> {
@@ -50,8 +58,10 @@ export class Follower {
     const isMoldau = moldau !== undefined;
     if (isMoldau)
       await target.apply(mirror.name, { kind: 'separate-producer-ids', sourceNextId: moldau.nextProducerId });
-    if (isMoldau && mirror.definition.standby && moldau.ownerEpoch > target.image.ownerEpoch)
+    if (isMoldau && mirror.definition.standby && moldau.ownerEpoch > target.image.ownerEpoch) {
+      await this.#onTakeover?.(context, moldau.ownerEpoch);
       await target.apply(mirror.name, { kind: 'copy-owner-epoch', epoch: moldau.ownerEpoch });
+    }
     const copies = listSourceCopies(moldau);
     const findings = await this.#topics.follow(context, metadata, { ...options, isMoldau, copies });
     const mirrored = listMirroredTopics(context);

@@ -16,6 +16,7 @@ import { ErrorCode, errorName } from '@moldau/protocol';
 import { MirrorError, type SourceTopic } from '@moldau/protocol/mirror';
 import { batchLeaderEpoch, batchMaxTimestamp } from '@moldau/protocol/records';
 import { LogComparer, type LogPair } from '../compare/log-comparer.ts';
+import type { DivergentTail } from '../divergent/save-records.ts';
 import { finding, type Finding } from '../finding.ts';
 import type { FollowContext } from '../follow/follow-context.ts';
 import type { PartitionLeader, Site, TopicMetadata } from '../site/site.ts';
@@ -82,11 +83,12 @@ export async function findDivergence(
   const sourceIds = new Map(topics.map(({ name, id }) => [name, id]));
   const targetMetadata = await targetSite.metadata([...sourceIds.keys()], call);
   const targetTopics = [...targetMetadata.topics.values()];
-  const [expiries, targetLogs, sourceLogs] = await Promise.all([
+  const [expiries, targetLogs] = await Promise.all([
     readExpiries(context, targetTopics),
     readLogs(targetSite, targetTopics, context),
-    readLogs(source, topics, context),
   ]);
+  // In the other order, a copy that is growing would seem to be ahead of its source.
+  const sourceLogs = await readLogs(source, topics, context);
   const findings: Finding[] = [];
   const comparer = new LogComparer(clock);
   const timestamps = new Map<string, Record<number, number>>(targetTopics.map(({ name }) => [name, {}]));
@@ -147,6 +149,19 @@ export async function findDivergence(
   findings.sort((a, b) => a.topic!.localeCompare(b.topic!) || a.partition - b.partition);
   tails.sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition);
   return { existing, relatedTopics, tails, findings };
+}
+
+/** Adds the transactions that the source has aborted at the start of each tail. */
+export async function toDivergentTails(
+  { source, call }: Pick<CompareContext, 'source' | 'call'>,
+  tails: readonly Tail[],
+): Promise<DivergentTail[]> {
+  const listed: DivergentTail[] = [];
+  for (const { topic, partition, from, isUncertain, sourceLeader } of tails) {
+    const aborted = sourceLeader === undefined ? [] : await source.abortedAt(sourceLeader, from, call);
+    listed.push({ topic, partition, from, isUncertain, abortedTransactions: aborted });
+  }
+  return listed;
 }
 
 function describeDivergence({ at, start, end }: Log, from: number): Finding {

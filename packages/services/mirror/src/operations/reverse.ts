@@ -33,6 +33,7 @@ import type { MirrorEnvironment, RunningMirror } from '../running-mirror.ts';
 import type { SiteMetadata } from '../site/site.ts';
 import { type CutOverResult, requireSingleNode } from './cut-over.ts';
 import { compareClusters, type Comparison, requireDefinition, withNewSource } from './define-mirror.ts';
+import { toDivergentTails } from './divergence.ts';
 
 /** Clients wait until the primary has learned the outcome of a switch. */
 const OUTCOME_POLL_MS = 25;
@@ -287,11 +288,7 @@ async function listTails(
   { source, targetSite, call }: FollowContext,
   { tails, targetOnlyTopics }: Comparison,
 ): Promise<DivergentTail[]> {
-  const listed: DivergentTail[] = [];
-  for (const { topic, partition, from, isUncertain, sourceLeader } of tails) {
-    const aborted = sourceLeader === undefined ? [] : await source.abortedAt(sourceLeader, from, call);
-    listed.push({ topic, partition, from, isUncertain, abortedTransactions: aborted });
-  }
+  const listed = await toDivergentTails({ source, call }, tails);
   const { topics } = await targetSite.metadata(targetOnlyTopics, call);
   for (const { topic, partition } of [...topics.values()].flatMap(({ partitions }) => partitions))
     listed.push({ topic, partition, from: 0, isUncertain: false, abortedTransactions: [] });
