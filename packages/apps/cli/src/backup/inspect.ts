@@ -25,9 +25,9 @@ export function addBackupVerify(parent: Command): void {
 
 function addInspection(parent: Command, label: 'list' | 'verify'): Command {
   return backupCommand(parent, label).action(
-    commandAction<BackupFlags>(async ({ output, terminal }, flags, location: string) => {
+    commandAction<BackupFlags>(async ({ output, terminal, signal }, flags, location: string) => {
       const { inspectBackup } = await import('@moldau/storage-tools/restore');
-      const report = await readBackup({ ...flags, location, terminal, label }, (options) =>
+      const report = await readBackup({ ...flags, location, terminal, signal, label }, (options) =>
         inspectBackup({ ...options, depth: label === 'list' ? 'names' : 'content' }),
       );
       const failure = label === 'verify' ? findFailure(report) : undefined;

@@ -1,5 +1,5 @@
 // What the commands that read a backup have in common: its location and key, retries and a progress bar.
-import { setMaxListeners } from 'node:events';
+import { addAbortListener, setMaxListeners } from 'node:events';
 import type { ObjectStore } from '@moldau/runtime';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk } from '@moldau/runtime/node/files';
@@ -10,6 +10,7 @@ import type { Command } from 'commander';
 import { parseBackupLocation, readKeyFile } from '../command/backup-options.ts';
 import { localCommand } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
+import { EXIT } from '../command/exit-code.ts';
 import { formatByteSize, formatDuration } from '../output/format.ts';
 import { formatProgressLine, StatusLine } from '../output/progress.ts';
 import type { Terminal } from '../output/terminal.ts';
@@ -25,13 +26,15 @@ export interface BackupFlags {
 interface BackupRequest extends BackupFlags {
   readonly location: string;
   readonly terminal: Terminal;
+  /** Ends the process. */
+  readonly signal: AbortSignal;
   /** The label of the progress bar. */
   readonly label: string;
 }
 
 /** Opens the backup, and runs `work` on it. */
 export async function readBackup<Result>(
-  { location, terminal, label, s3Endpoint: endpoint, backupKeyFile: secret }: BackupRequest,
+  { location, terminal, signal, label, s3Endpoint: endpoint, backupKeyFile: secret }: BackupRequest,
   work: (options: Omit<RestoreOptions, 'dir' | 'logger'>) => Promise<Result>,
 ): Promise<Result> {
   if (endpoint !== undefined && !isBucketUrl(location))
@@ -40,6 +43,11 @@ export async function readBackup<Result>(
   const clock = new NodeClock({ keepAlive: true });
   const deps = { clock, random: new NodeRandom(), disk: new NodeDisk() };
   const line = new StatusLine(terminal.errorInteractive);
+  // A restore continues after a crash at any step, so Ctrl-C need not wait for a slow store.
+  addAbortListener(signal, () => {
+    line.clear();
+    process.exit(EXIT.interrupted);
+  });
   const startMs = clock.monotonic();
   const onProgress = (done: number, total: number): void => {
     if (!line.due) return;

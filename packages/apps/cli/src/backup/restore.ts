@@ -29,13 +29,16 @@ export function addRestore(program: Command): void {
       parseAt,
     )
     .action(
-      commandAction<RestoreFlags>(async ({ output, terminal }, flags, location: string) => {
+      commandAction<RestoreFlags>(async ({ output, terminal, signal }, flags, location: string) => {
         const { restore } = await import('@moldau/storage-tools/restore');
         const { createLogger } = await import('@moldau/broker/logger');
-        const report = await readBackup({ ...flags, location, terminal, label: 'restore' }, (options) => {
-          const logger = createLogger('warn', process.stderr.isTTY, options.clock);
-          return restore({ ...options, dir: resolve(flags.data), atMs: flags.at, logger });
-        });
+        const report = await readBackup(
+          { ...flags, location, terminal, signal, label: 'restore' },
+          (options) => {
+            const logger = createLogger('warn', process.stderr.isTTY, options.clock);
+            return restore({ ...options, dir: resolve(flags.data), atMs: flags.at, logger });
+          },
+        );
         await output.show(toView(report, flags));
       }),
     );
