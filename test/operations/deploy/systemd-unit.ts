@@ -52,7 +52,9 @@ async function traceBroker(directory: string, release: string): Promise<string> 
   ];
   const [port, httpPort] = [await freePort(), await freePort()];
   const flags = `--secure --listen 0.0.0.0:${port} --advertise localhost:${port}`;
-  const command = directive('ExecStart')[0]!.replace(/\$MOLDAU_FLAGS.*/, flags).split(' ');
+  const command = directive('ExecStart')[0]!
+    .replace(/\$MOLDAU_FLAGS.*/, flags)
+    .split(' ');
   const broker = new ProgramProcess({
     name: 'moldau.service',
     command: sandboxed(['strace', '--follow-forks', '--output=/var/lib/moldau/trace', ...command], mounts),
