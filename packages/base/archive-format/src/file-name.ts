@@ -7,9 +7,9 @@
 //
 // Confluent's HDFS sink omits the timestamps, and its S3 sink also the last offset.
 //
-// Invariant: the time range includes every record of the file, in whichever order their timestamps are. It also
-// includes the records that the sink has omitted since the previous files, so a reader knows which periods
-// lack records.
+// Invariant: the time range includes every record of the file, in whichever order their timestamps are. It
+// also includes the records that the sink has omitted since the previous files, so a reader knows which
+// periods lack records.
 
 export interface TimeRange {
   readonly minMs: number;
@@ -28,7 +28,9 @@ export interface FileName {
 const AFTER_TOPIC = /^(\D+)(\d+)\1(\d+)(?:\1(\d+)(?:\1(\d+)\1(\d+))?)?(?!\1?\d)(.*)$/;
 /** A name has no sign and at most 13 digits for a time. Zero and this time stand for an open end. */
 const MAX_TIME_MS = 9_999_999_999_999;
-/** Bounds the timestamps of records that a sink has never read: the default message.timestamp.after.max.ms. */
+/**
+ * Bounds the timestamps of records that a sink has never read: the default message.timestamp.after.max.ms.
+ */
 export const MAX_TIMESTAMP_AHEAD_MS = 3_600_000;
 
 /** Returns a name without its extension. */

@@ -2,15 +2,7 @@
 // implementations are in `@moldau/runtime/node` and the simulated ones in `@moldau/runtime/simulated`.
 export { expiryNow, type Clock, type Timer } from './clock.ts';
 export type { Random } from './random.ts';
-export {
-  type Disk,
-  DiskError,
-  type DiskEntry,
-  type DiskFile,
-  type OpenOptions,
-  type DiskLock,
-  type FileIdentity,
-} from './disk.ts';
+export { type Disk, DiskError, type DiskFile, type DiskLock, type FileIdentity } from './disk.ts';
 export type {
   Address,
   Connection,

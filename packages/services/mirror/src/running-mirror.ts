@@ -22,7 +22,7 @@ import { Follower } from './follow/follower.ts';
 import { renewGroupOffsets } from './follow/group-offsets.ts';
 import { releaseClosingTopics } from './follow/release.ts';
 import { Selection } from './follow/selection.ts';
-import { followTakeover } from './operations/follow-takeover.ts';
+import { followTakeover } from './divergent/follow-takeover.ts';
 import { describeNoPoint, describePoint } from './point/held-point.ts';
 import { PointFollower } from './point/point-follower.ts';
 import { Site } from './site/site.ts';

@@ -1,7 +1,7 @@
 // The entry point for the Node.js implementations that use files. It is separate from `@moldau/runtime/node`,
 // so that clients do not load this code.
 
-export { diskCall, diskError } from './disk-call.ts';
+export { diskError } from './disk-call.ts';
 export { NodeDisk } from './node-disk.ts';
 export { NodeFile } from './node-file.ts';
 export { availableCores } from './cpu-quota.ts';

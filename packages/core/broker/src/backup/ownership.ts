@@ -63,7 +63,7 @@ export class Ownership {
       const head = await store.readHead(generation).catch(catchBackupError);
       if (head instanceof BackupError && head.code !== 'DAMAGED') throw head;
       if (head === undefined || head instanceof BackupError) continue;
-      // Whoever can write to the store can plant the manifest of another backup with the same key.
+      // A writer of the store can plant the manifest of another backup with the same key.
       if (head.backupId !== (this.#claims.at(-1) ?? head).backupId) continue;
       // A store that has lost its last manifests is behind, and must not make the owner a drill.
       const isBehind = this.#claims.some(

@@ -27,7 +27,7 @@ export interface DeletedTopicImage {
 }
 
 /** By producer id, whether its first transaction that ended after the deletion was committed. */
-export type TransactionOutcomes = Readonly<Record<number, boolean>>;
+type TransactionOutcomes = Readonly<Record<number, boolean>>;
 
 export interface TopicMerge {
   readonly topicId: string;

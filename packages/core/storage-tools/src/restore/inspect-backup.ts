@@ -51,7 +51,7 @@ export interface BackupReport {
   readonly warnings: readonly string[];
 }
 
-export interface GenerationReport {
+interface GenerationReport {
   readonly generation: number;
   /** Identifies the history. Null if no manifest is valid. */
   readonly ownerEpoch: number | null;

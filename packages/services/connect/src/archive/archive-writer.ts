@@ -118,7 +118,9 @@ export class ArchiveWriter implements PartitionWriter {
   #start: WriterStart | undefined;
   /** Set until the first put(). The writer never receives the offsets from its position up to this one. */
   #readFrom: number | undefined;
-  /** The times of the omitted records that the next files' names must include, and the end of their offsets. */
+  /**
+   * The times of the omitted records that the next files' names must include, and the end of their offsets.
+   */
   #omitted: (TimeRange & { readonly end: number }) | undefined;
   #failure: { readonly error: unknown } | undefined;
 

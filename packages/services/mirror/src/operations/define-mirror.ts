@@ -20,7 +20,7 @@ import {
   type SourceConfig,
   toSourceConfig,
 } from '../site/source-options.ts';
-import { type Divergence, findDivergence } from './divergence.ts';
+import { type Divergence, findDivergence } from '../divergent/divergence.ts';
 
 const ONLY_HERE =
   'The source lacks the topic, so it stays writable on this cluster and has no copy. Move its records, or delete it.';

@@ -33,7 +33,7 @@ import type { MirrorEnvironment, RunningMirror } from '../running-mirror.ts';
 import type { SiteMetadata } from '../site/site.ts';
 import { type CutOverResult, requireSingleNode } from './cut-over.ts';
 import { compareClusters, type Comparison, requireDefinition, withNewSource } from './define-mirror.ts';
-import { toDivergentTails } from './divergence.ts';
+import { toDivergentTails } from '../divergent/divergence.ts';
 
 /** Clients wait until the primary has learned the outcome of a switch. */
 const OUTCOME_POLL_MS = 25;

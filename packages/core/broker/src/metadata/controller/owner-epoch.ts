@@ -8,7 +8,7 @@ import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { DrillKind, MetadataImage } from '../../metadata-image/image.ts';
 
 /** @param knownEpoch the highest epoch that another node or the owner record is known to have */
-export function nextOwnerEpoch({ ownerEpoch }: MetadataImage, nowMs: number, knownEpoch = 0): number {
+function nextOwnerEpoch({ ownerEpoch }: MetadataImage, nowMs: number, knownEpoch = 0): number {
   return Math.max(ownerEpoch + 1, knownEpoch + 1, Math.floor(nowMs));
 }
 

@@ -108,8 +108,8 @@ function findFirstOmitted({ hasAllFiles, lost, skipped }: LocatedPartition): num
 }
 
 /**
- * Without an upper bound, one dead letter or one lost disk would give a notice to every future query. The names
- * of the neighboring files include the times of skipped records.
+ * Without an upper bound, one dead letter or one lost disk would give a notice to every future query. The
+ * names of the neighboring files include the times of skipped records.
  */
 function boundTimes(
   { lost, skipped }: LocatedPartition,

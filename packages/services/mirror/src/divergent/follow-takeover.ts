@@ -7,7 +7,7 @@
 import type { Logger } from '@moldau/client';
 import { ErrorCode } from '@moldau/protocol';
 import { MirrorError } from '@moldau/protocol/mirror';
-import { saveRecords } from '../divergent/save-records.ts';
+import { saveRecords } from './save-records.ts';
 import { type FollowContext, listMirroredTopics } from '../follow/follow-context.ts';
 import { findDivergence, toDivergentTails } from './divergence.ts';
 

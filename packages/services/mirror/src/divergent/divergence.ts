@@ -16,7 +16,7 @@ import { ErrorCode, errorName } from '@moldau/protocol';
 import { MirrorError, type SourceTopic } from '@moldau/protocol/mirror';
 import { batchLeaderEpoch, batchMaxTimestamp } from '@moldau/protocol/records';
 import { LogComparer, type LogPair } from '../compare/log-comparer.ts';
-import type { DivergentTail } from '../divergent/save-records.ts';
+import type { DivergentTail } from './save-records.ts';
 import { finding, type Finding } from '../finding.ts';
 import type { FollowContext } from '../follow/follow-context.ts';
 import type { PartitionLeader, Site, TopicMetadata } from '../site/site.ts';
