@@ -256,6 +256,8 @@ void describe('@moldau/client', () => {
         addPartitions: request,
         deleteRecords: second,
         empty: second,
+        listDeleted: first,
+        undelete: second,
         apply: request,
       },
       configs: { describe: request, alter: request, listResources: first },

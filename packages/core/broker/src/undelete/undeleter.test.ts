@@ -144,6 +144,7 @@ test('reads a purged topic and its groups from the backup, and backs it up again
     async (fixture, client) => {
       const { primary } = fixture;
       const topicId = await fill(primary, 'a', 'b');
+      await commitOffset(client, { groupId: 'idle', memberId: '', generationId: -1 }, TOPIC, 0, 1);
       await primary.sleep(POINT_MS);
       await purgeTopic(client, TOPIC);
       await fill(primary, 'c');
@@ -153,6 +154,7 @@ test('reads a purged topic and its groups from the backup, and backs it up again
       assert.equal(await alterDeleted(client, 'undelete', TOPIC, ZERO_UUID), ErrorCode.NONE);
       await primary.sleep(POINT_MS);
       assert.equal(await alterDeleted(client, 'undelete', TOPIC, ZERO_UUID), ErrorCode.RESOURCE_NOT_FOUND);
+      assert.equal((await committedOffset(client, 'idle', TOPIC, 0)).offset, 1);
       fixture.crash('powerCut');
       await primary.start();
       await assertUndeleted(primary, topicId, ['a', 'b', 'c']);

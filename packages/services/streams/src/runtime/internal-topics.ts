@@ -121,7 +121,8 @@ export function requireTopics(existing: ReadonlyMap<string, TopicInfo>, names: r
     throw new StreamsError(
       'INVALID_TOPICS',
       `the application needs the topic ${missing.join(', ')}, which does not exist. Create an input topic ` +
-        `first, for example with "moldau topics create ${missing[0]}".`,
+        `first, for example with "moldau topics create ${missing[0]}". If it was deleted by mistake, run ` +
+        `"moldau topics undelete ${missing[0]}" instead.`,
     );
 }
 
