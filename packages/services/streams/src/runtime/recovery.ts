@@ -297,7 +297,8 @@ async function checkInput(
   if (outcome === 'replaced' && !isSameTopic)
     throw dataLost(
       id,
-      `the topic ${input.topic} was deleted and created again. To keep the state, stop every instance ` +
+      `the topic ${input.topic} was deleted and created again. If that was a mistake, run ` +
+        `"moldau topics undelete ${input.topic}". To keep the state, stop every instance ` +
         `and run "moldau groups seek ${id} --topic ${input.topic} --to earliest".`,
     );
   if (outcome === 'replaced' && marks[0]!.offset > position.offset)
