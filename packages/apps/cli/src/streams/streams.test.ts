@@ -69,7 +69,9 @@ async function setUp() {
         .then(() => app.stopped)
         .catch((failure: unknown) => failure);
       assert.match(String(error), problem);
-      const { status, err } = await moldau(/"moldau ([^"]+)"/.exec(String(error))![1] + flags);
+      const { status, err } = await moldau(
+        /"moldau (?!topics undelete)([^"]+)"/.exec(String(error))![1] + flags,
+      );
       assert.equal(status, EXIT.ok, err);
     },
     [Symbol.asyncDispose]: () => resources.disposeAsync(),
