@@ -143,6 +143,46 @@ test('a source that crashes while it replaces an invalidated slot still repairs 
   assert.match((await source.findProblem())!, /Outbox events may be lost/);
 });
 
+test('a gap during a retried first copy deletes only the rows that the topic has', async () => {
+  for (const [lastStep, expected] of [
+    ['emit a watermark', 'rr'],
+    ['commit', 'rrrrddrr'],
+  ]) {
+    const source = new SimulatedSource({
+      seed: 1,
+      config,
+      partitions: 1,
+      routedTopic: undefined,
+      maxLatencyMs: 0,
+    });
+    const { model, kafka, writers } = source;
+    const orders = model.createTable('orders', 'keyed');
+    writers.fill(orders, 4);
+    let chunks = 0;
+    source.onStep = (name) => {
+      // The initial snapshot fails, so the next session copies the table while it streams.
+      if (name === 'read a chunk' && chunks++ === 0) return 'error';
+      if (name !== lastStep || (name === 'commit' && readEvents(kafka, orders).length === 0))
+        return undefined;
+      source.onStep = () => undefined;
+      model.transact((writer) => {
+        for (const id of ['0', '1'])
+          model.write(writer, orders, model.lock(writer, orders, id)!.row, undefined);
+      });
+      model.slot!.isInvalidated = true;
+      return 'crash';
+    };
+    await source.run(() => copy(source));
+    checkTopics(model, kafka, { maySplit: false });
+    assert.equal(
+      readEvents(kafka, orders)
+        .map(({ op }) => op)
+        .join(''),
+      expected,
+    );
+  }
+});
+
 test('the first snapshot of an outbox has small transactions while its events are sent singly', async () => {
   const routedTopic = 'shop.public.outbox';
   for (const isResumed of [false, true]) {
