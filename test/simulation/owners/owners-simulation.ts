@@ -52,6 +52,7 @@ class Copies {
   readonly #violations = new Set<string>();
   #owner!: Node;
   #clicks = 0;
+  #duplicates = 0;
 
   constructor(swarm: Swarm, database: SharedDatabase) {
     this.#swarm = swarm;
@@ -80,15 +81,27 @@ class Copies {
       const node = copy === undefined ? others[random.integer(others.length)]! : await this.#start(copy);
       const seconds = 1 + random.integer(20);
       const takesOver = random.chance(0.7);
+      const isFirstTurn = takesOver && node.turn === 0;
       await this.#runTraffic(takesOver ? [this.#owner] : this.#nodes, seconds);
       if (takesOver) await this.#takeOver(node);
       await heal();
       await this.#runTraffic(this.#nodes, 5);
       await this.#settle();
-      // A later takeover can return to an abandoned history, whose clicks the archive then gets again.
-      const clicks = this.#owner.turn <= 2 ? this.#systems.archivedClicks : [];
-      if (new Set(clicks).size < clicks.length) this.#violations.add('the archive has a click twice');
+      this.#checkDuplicates(isFirstTurn);
     }
+  }
+
+  /** Only a node that has never been the owner can have just a part of an abandoned history. */
+  #checkDuplicates(isFirstTurn: boolean): void {
+    const clicks = this.#systems.archivedClicks;
+    const duplicates = clicks.length - new Set(clicks).size;
+    const { turn, connectors } = this.#owner;
+    const { warning = '' } = connectors!.status.connectors.find(({ name }) => name === 'archive')!;
+    if (duplicates > 0 && !warning.includes('records twice'))
+      this.#violations.add('the status omits duplicates');
+    if (duplicates > this.#duplicates && !(isFirstTurn && turn > 2))
+      this.#violations.add('the archive has a click twice');
+    this.#duplicates = duplicates;
   }
 
   async #createCopy(random: SeededRandom): Promise<SimulatedCluster> {

@@ -248,14 +248,15 @@ test('a replayed record reaches each sink once, whether or not the sink has had 
       ]),
     );
     const warnings: unknown[] = [];
-    const run = async ({ kafka }: Side): Promise<void> => {
-      await using _ = await startConnectors({
+    const run = async ({ kafka }: Side) => {
+      await using running = await startConnectors({
         kafka,
         plugins,
         connectors,
         logger: { info() {}, warn: (fields) => void warnings.push(fields), error() {} },
       });
       await world.sleep(20 * SECOND);
+      return running.status.connectors;
     };
     await disconnect(pair);
     await send(source, ['stored']);
@@ -273,7 +274,8 @@ test('a replayed record reaches each sink once, whether or not the sink has had 
     const input = { offset: 1, leaderEpoch: 0, branchOffset: 1, lastLeaderEpoch: 2 ** 31 };
     const headers = [replayHeader({ topic: 'clicks', partition: 0, ...input })];
     await source.kafka.producer().send('orders', { value: 'derived', headers });
-    await run(source);
+    for (const { warning } of await run(source))
+      assert.match(warning!, /replay\.of were skipped.*of orders-0/);
     const expected = ['common', 'stored', 'second', 'third', 'unread', 'derived'];
     assert.deepEqual(rows, expected);
     assert.match(JSON.stringify(warnings), /sink\.replay_skipped/);

@@ -1,7 +1,7 @@
 // Identifies the records that a destination has received from a log that can be rewound. The destination
 // stores the log's history as text:
 //
-//     POSITION BRANCH BRANCH ... left=PREDECESSOR ... moved=MOVE ... lost=LOSS ... epochs=OWNER/WRITER
+//     POSITION BRANCH ... left=PREDECESSOR ... moved=MOVE ... lost=LOSS ... twice=RANGE epochs=OWNER/WRITER
 //
 // These are the position after the last record, the `Lineage` and the `OwnerEpochs`.
 //
@@ -22,6 +22,8 @@ export interface Lineage {
   readonly predecessors?: readonly Predecessor[] | undefined;
   readonly moves?: readonly Move[] | undefined;
   readonly losses?: readonly Loss[] | undefined;
+  /** The offsets whose records the destination can have in two generations. */
+  readonly repeated?: { readonly start: number; readonly end: number } | undefined;
 }
 
 /** How far the destination had come in an earlier topic of the same name, which can be undeleted. */
@@ -33,7 +35,7 @@ interface Predecessor {
 
 /**
  * An undeletion has added `shift` to the offsets of the generations `from` to `to`. Their records now have
- * the offsets from `start` up to `end`.
+ * the offsets from `start` up to `end`. See also `isReturn`.
  */
 export type Move = Readonly<Record<'from' | 'to' | 'start' | 'end' | 'shift', number>>;
 
@@ -51,6 +53,8 @@ interface Loss {
   readonly storedEnd: number;
   /** The leader epoch of the last batch, which tells this history from others with the same offsets. */
   readonly leaderEpoch: number;
+  /** Identifies that batch. Undefined until the sink has found the rewind. */
+  readonly lastBatch?: { readonly nextOffset: number; readonly crc: number };
 }
 
 /** The owner epochs that a destination has seen. They differ from a takeover until the next record. */
@@ -81,6 +85,11 @@ export function splitUniqueOffset(unique: bigint): { readonly generation: number
 /** Returns the first generation of the current topic. */
 export function firstGeneration({ predecessors }: Lineage): number {
   return (predecessors?.at(-1)?.generation ?? -1) + 1;
+}
+
+/** True if a takeover has brought records of the generation `to` back, in the later generation `from`. */
+export function isReturn({ from, to }: Move): boolean {
+  return from > to;
 }
 
 /** Returns the branches as they apply to the current log, in which moved records have replaced no others. */
@@ -118,6 +127,7 @@ export function formatHistory({
   predecessors = [],
   moves = [],
   losses = [],
+  repeated,
   epochs,
 }: StoredHistory): string {
   const left = predecessors.map(
@@ -127,8 +137,12 @@ export function formatHistory({
     ({ from, to, start, end, shift }) => `moved=${from}/${to}/${start}/${end}/${shift}`,
   );
   const suffix = epochs === undefined ? '' : ` epochs=${epochs.owner}/${epochs.writer}`;
-  const lost = losses.map((loss) => `lost=${loss.generation}/${loss.storedEnd}/${loss.leaderEpoch}`);
-  return [position, ...branches, ...left, ...moved, ...lost].join(' ') + suffix;
+  const lost = losses.map(({ generation, storedEnd, leaderEpoch, lastBatch }) => {
+    const batch = lastBatch === undefined ? '' : `/${lastBatch.nextOffset}/${lastBatch.crc}`;
+    return `lost=${generation}/${storedEnd}/${leaderEpoch}${batch}`;
+  });
+  const twice = repeated === undefined ? [] : [`twice=${repeated.start}/${repeated.end}`];
+  return [position, ...branches, ...left, ...moved, ...lost, ...twice].join(' ') + suffix;
 }
 
 /** Returns undefined if a word is invalid. Without a text, the history is that of an unread log. */
@@ -140,6 +154,7 @@ export function splitHistory(text = '0/'): StoredHistory | undefined {
   const predecessors: Predecessor[] = [];
   const moves: Move[] = [];
   const losses: Loss[] = [];
+  let repeated: Lineage['repeated'];
   for (const word of words) {
     const fields = word.split(/[=/]/).slice(1);
     if (/^\d{1,15}$/.test(word)) branches.push(Number(word));
@@ -148,15 +163,23 @@ export function splitHistory(text = '0/'): StoredHistory | undefined {
     else if (/^moved=(?:\d{1,15}\/){4}-?\d{1,15}$/.test(word)) {
       const [from = 0, to = 0, start = 0, end = 0, shift = 0] = fields.map(Number);
       moves.push({ from, to, start, end, shift });
-    } else if (/^lost=\d{1,15}(?:\/\d{1,15}){2}$/.test(word)) {
-      const [generation = 0, storedEnd = 0, leaderEpoch = 0] = fields.map(Number);
-      losses.push({ generation, storedEnd, leaderEpoch });
-    } else return undefined;
+    } else if (/^lost=\d{1,15}(?:\/\d{1,15}){2}(?:\/\d{1,15}\/-?\d{1,10})?$/.test(word)) {
+      const [generation = 0, storedEnd = 0, leaderEpoch = 0, nextOffset = 0, crc = 0] = fields.map(Number);
+      losses.push({
+        generation,
+        storedEnd,
+        leaderEpoch,
+        ...(nextOffset > 0 && { lastBatch: { nextOffset, crc } }),
+      });
+    } else if (/^twice=\d{1,15}\/\d{1,15}$/.test(word))
+      repeated = { start: Number(fields[0]), end: Number(fields[1]) };
+    else return undefined;
   }
   return {
     position,
     branches,
     ...(words.length > branches.length && { predecessors, moves, losses }),
+    ...(repeated && { repeated }),
     ...epochs,
   };
 }

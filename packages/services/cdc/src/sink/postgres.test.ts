@@ -251,7 +251,7 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
     const { position, history } = await open(sinkWriter);
     await sinkWriter.close?.();
     assert.equal(position, 0);
-    assert.match(history!, / 2 0 epochs=/);
+    assert.match(history!, / 2 0 (?:\w+=\S+ )*epochs=/);
   });
 
   void test('rejects the open writer of a former owner after a claim without records', async () => {

@@ -14,7 +14,14 @@ export interface SinkRecord extends TopicPartition {
    */
   readonly generation?: number | undefined;
   /** The position before a redrive, replay or undeletion. An id that comes from the offset should use it. */
-  readonly original?: Pick<SinkRecord, 'offset' | 'generation'> | undefined;
+  readonly original?:
+    | {
+        readonly offset: number;
+        readonly generation?: number | undefined;
+        /** True if only a header names the position. The record must not replace what is stored there. */
+        readonly isUnverified?: boolean;
+      }
+    | undefined;
   /** Milliseconds since the Unix epoch, or -1 if the record has no timestamp. */
   readonly timestamp: number;
   /** The key after conversion: a JSON value, a string or bytes. The same applies to `value`. */

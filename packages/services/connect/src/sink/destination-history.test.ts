@@ -37,3 +37,16 @@ void test('a claim changes only the owner, and only for a higher epoch', () => {
   assert.throws(() => claim('5/a epochs=8/2'), /owner epoch 8/);
   assert.equal(createOwnership(LOG, 0).claim(undefined), undefined);
 });
+
+void test('a snapshot from before the topic was recreated needs a takeover', async () => {
+  const history = '5/b 0 left=a/0/3 epochs=7/7';
+  await assert.rejects(check(history, 7), /later topic.*"moldau takeover"/);
+  assert.equal((await check(history, 8)).generation, 2);
+});
+
+void test('a sink gets returned records again after a reset of its offsets', async () => {
+  const log = { ...LOG, describe: async () => ({ ...(await LOG.describe()), endOffset: 9 }) };
+  const history = '9/a 1 1 moved=2/0/1/5/0 lost=0/5/0/5/77 epochs=7/7';
+  for (const position of [9, 0])
+    assert.equal((await DestinationHistory.check({ position, history }, log, 7)).hasMoved(3), position > 0);
+});

@@ -6,6 +6,7 @@
 // - A record keeps its generation when it is delivered again, unless a rewind has reached back before it.
 // - A cluster with a lower owner epoch than the destination's gets no history.
 // - The rewind of a topic is followed only after a takeover. Without one, the cluster can be an old snapshot.
+//   The same holds for a return to a topic that has since been recreated.
 
 import {
   checkPosition,
@@ -21,6 +22,7 @@ import {
   firstGeneration,
   formatHistory,
   type GenerationOffset,
+  isReturn,
   type Lineage,
   type Move,
   type OwnerEpochs,
@@ -31,6 +33,7 @@ import type { Ownership, PartitionWriter, SinkRecord } from '../api/writer-api.t
 import type { TaskScope } from '../runtime/task-scope.ts';
 import { NotOwnerError } from '../toolkit/not-owner-error.ts';
 import { findReplayed } from '../toolkit/replayed-record.ts';
+import { addReturns, forgetReturns, hasLeftTopic } from './returned-records.ts';
 import { followMerge, type MergedHistory, type SinkLog } from './undeleted-logs.ts';
 
 /** The log no longer has the records that the sink has received from `offset` up to `previousOffset`. */
@@ -84,9 +87,11 @@ export class DestinationHistory {
     log: SinkLog,
     ownerEpoch?: number,
   ): Promise<DestinationHistory> {
-    const stored = parseHistory(history, ownerEpoch);
+    const parsed = parseHistory(history, ownerEpoch);
+    const stored = offset === 0 && parsed.position.offset > 0 ? forgetReturns(parsed) : parsed;
     const position = { ...stored.position, offset: Math.max(offset, stored.position.offset) };
-    if (position.offset === 0) return new DestinationHistory({ ...stored, position });
+    if (position.offset === 0)
+      return new DestinationHistory(await followTakeover({ ...stored, position }, log));
     const checked = await checkPosition(log, position);
     // A writer with a position has exactly the records before it. Its history can be ahead.
     const received = { ...stored, position: { ...position, offset: offset || position.offset } };
@@ -95,26 +100,30 @@ export class DestinationHistory {
     const merged = (merges ?? []).reduce<MergedHistory>(followMerge, received);
     if (merged !== received) return new DestinationHistory({ ...stored, ...merged }, undefined, true);
     if (checked.outcome === 'intact')
-      return new DestinationHistory({ ...stored, position: checked.position });
+      return new DestinationHistory(await followTakeover({ ...stored, position: checked.position }, log));
     const rewind = { offset: checked.position.offset, previousOffset: position.offset };
     // A leader epoch proves nothing, because a restart raises it too.
     const hasSameId = position.topicId !== undefined && checked.position.topicId === position.topicId;
     const canBeRecreated = checked.outcome === 'replaced' && !hasSameId;
     const branches = [...stored.branches, rewind.offset];
-    const leaderEpoch = position.marks.at(-1)?.leaderEpoch ?? -1;
-    const loss = { generation: stored.branches.length, storedEnd: offset, leaderEpoch };
-    const losses = leaderEpoch < 0 ? stored.losses : [...(stored.losses ?? []), loss].slice(-MAX_LOSSES);
-    const rewound = new DestinationHistory(
-      {
-        ...(canBeRecreated ? addPredecessor(received) : cutMoves(stored, rewind)),
-        position: checked.position,
-        branches,
-        losses,
-      },
-      rewind,
-      canBeRecreated,
-    );
-    if (canBeRecreated || rewound.mayLackRecords) return rewound;
+    const lastBatch = position.marks.at(-1);
+    const loss = { generation: stored.branches.length, storedEnd: offset };
+    const losses =
+      lastBatch === undefined
+        ? stored.losses
+        : [...(stored.losses ?? []), { ...loss, leaderEpoch: lastBatch.leaderEpoch, lastBatch }].slice(
+            -MAX_LOSSES,
+          );
+    const branched = {
+      ...(canBeRecreated ? addPredecessor(received) : cutMoves(stored, rewind)),
+      position: checked.position,
+      branches,
+      losses,
+    };
+    const rewound = new DestinationHistory(await followTakeover(branched, log), rewind, canBeRecreated);
+    if (rewound.mayLackRecords || (canBeRecreated && !hasLeftTopic(stored, checked.position))) return rewound;
+    if (canBeRecreated)
+      throw NotOwnerError.outdated('The destination has records of a later topic with the same name.');
     throw NotOwnerError.outdated(
       `The destination has the offsets ${rewind.offset} to ${position.offset - 1} of a partition, but the log lacks those records.`,
     );
@@ -128,10 +137,15 @@ export class DestinationHistory {
   /** False if there was no rewind, or if an undeletion has undone each one. */
   get hasLostRecords(): boolean {
     // The recreation and the undeletion each start a generation.
-    return this.generation > 2 * (this.#lineage.moves?.length ?? 0);
+    return this.generation > 2 * (this.#lineage.moves?.filter((move) => !isReturn(move)).length ?? 0);
   }
 
-  /** True if the destination has received the record at another offset, before an undeletion. */
+  /** The offsets whose records the destination can have twice. */
+  get repeated(): Lineage['repeated'] {
+    return this.#lineage.repeated;
+  }
+
+  /** True if the destination has received the record before an undeletion, or in an abandoned history. */
   hasMoved(offset: number): boolean {
     return this.#findMove(offset) !== undefined;
   }
@@ -184,7 +198,9 @@ export class DestinationHistory {
       if (replayed?.isStored === true) return [];
       const { offset } = record.original ?? record;
       const original =
-        replayed?.original ?? this.#locateMoved(offset) ?? (record.original && locate(branches, offset));
+        (replayed && { ...replayed.original, isUnverified: true }) ??
+        this.#locateMoved(offset) ??
+        (record.original && locate(branches, offset));
       return { ...record, ...locate(branches, record.offset), ...(original && { original }) };
     });
   }
@@ -204,6 +220,11 @@ export class DestinationHistory {
   }
 }
 
+async function followTakeover(history: ParsedHistory, log: SinkLog): Promise<ParsedHistory> {
+  const { epochs } = history;
+  return epochs !== undefined && epochs.owner > epochs.writer ? await addReturns(history, log) : history;
+}
+
 function locate(branches: readonly number[], offset: number): GenerationOffset {
   return { offset, generation: branches.findLastIndex((branch) => branch <= offset) + 1 };
 }
@@ -221,7 +242,8 @@ function addPredecessor(history: ParsedHistory): ParsedHistory {
 
 /** After a rewind, other records get the offsets of the moved ones. */
 function cutMoves(history: ParsedHistory, { offset }: LogRewind): ParsedHistory {
-  return { ...history, moves: history.moves?.map((move) => ({ ...move, end: Math.min(move.end, offset) })) };
+  const moves = history.moves?.map((move) => ({ ...move, end: Math.min(move.end, offset) }));
+  return { ...history, moves: moves?.filter((move) => !isReturn(move) || move.start < move.end) };
 }
 
 export function createOwnership(log: SinkLog, ownerEpoch: number | undefined): Ownership {

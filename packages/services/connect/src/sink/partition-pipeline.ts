@@ -13,7 +13,7 @@
 // - A record is skipped as already stored only if the destination's history matches the record's log.
 // - A pipeline that has probed a batch delivers no later one. Its successor starts at the `durable` offset.
 
-import type { Logger, OwnedPartition } from '@moldau/client';
+import type { OwnedPartition } from '@moldau/client';
 import type { LogHistory, LogPosition } from '@moldau/client/service';
 import { Mutex } from '@moldau/primitives';
 import { RewindError, RetriableError } from '../api/connector.ts';
@@ -32,7 +32,8 @@ export interface PartitionPipelineOptions {
   readonly retryOptions: RetryOptions;
   readonly deadLetters: DeadLetters;
   readonly breaker?: RejectionBreaker | undefined;
-  readonly logger?: Logger;
+  /** Gets the offsets of the replayed records that are skipped if the destination has their originals. */
+  readonly onReplayed?: (offsets: readonly number[]) => void;
 }
 
 export interface OpenedWriter {
@@ -299,13 +300,14 @@ export class PartitionPipeline {
   /** Any producer can set the header of a replay, so an omission must leave a trace. */
   #omitStored(history: DestinationHistory, records: readonly SinkRecord[]): readonly SinkRecord[] {
     const kept = history.withGenerations(records);
-    if (kept.length === records.length) return kept;
-    const { topic, partition } = this.partition;
-    const { offset } = records.find((record, index) => record.offset !== kept[index]?.offset)!;
-    this.#options.logger?.warn(
-      { event: 'sink.replay_skipped', topic, partition, offset, count: records.length - kept.length },
-      'skipped replayed records whose originals the destination has',
+    if (kept === records) return kept;
+    const certain = new Set(
+      kept.filter(({ original }) => original?.isUnverified !== true).map(({ offset }) => offset),
     );
+    if (certain.size < records.length)
+      this.#options.onReplayed?.(
+        records.map(({ offset }) => offset).filter((offset) => !certain.has(offset)),
+      );
     return kept;
   }
 

@@ -2,6 +2,7 @@
 //
 // Invariant: the warning says that all lost rows are deleted only if that holds for every partition.
 
+import { REPLAY_HEADER } from '@moldau/protocol/records/replay';
 import type { UndoneInserts } from '../api/writer-api.ts';
 import type { LogRewind } from './destination-history.ts';
 
@@ -13,7 +14,18 @@ export interface RewindReport {
   readonly undone: UndoneInserts | undefined;
   /** True if the partition has had no record since the sink deleted rows. */
   readonly awaitsSource: boolean;
+  /** The destination can have these records twice. */
+  readonly repeated?: OffsetRange | undefined;
+  /** Includes each record that the task may have skipped because of the header of a replay. */
+  readonly replayed?: OffsetRange | undefined;
 }
+
+interface OffsetRange {
+  readonly start: number;
+  readonly end: number;
+}
+
+const MAX_LISTED_RANGES = 3;
 
 export function rewindWarning(reports: readonly RewindReport[]): string | undefined {
   const shown =
@@ -32,7 +44,26 @@ export function rewindWarning(reports: readonly RewindReport[]): string | undefi
     );
   else if (reports.some(({ undone }) => undone !== undefined && undone.deletedRows > 0))
     sentences.push('The source sends the existing rows again. Check its status for a failure or a warning.');
+  const repeated = listRanges(reports, 'repeated');
+  if (repeated !== '')
+    sentences.push(
+      `The destination can have records twice, because a takeover may have brought them back: ${repeated}.`,
+    );
+  const replayed = listRanges(reports, 'replayed');
+  if (replayed !== '')
+    sentences.push(
+      `Records with the header ${REPLAY_HEADER} were skipped if the destination had their originals: ` +
+        `${replayed}. Unless you have run "moldau standby replay", find their producer.`,
+    );
   return sentences.join(' ');
+}
+
+function listRanges(reports: readonly RewindReport[], kind: 'repeated' | 'replayed'): string {
+  const texts = reports.flatMap(({ name, [kind]: range }) =>
+    range === undefined ? [] : `offsets ${range.start} to ${range.end - 1} of ${name}`,
+  );
+  const omitted = texts.splice(MAX_LISTED_RANGES).length;
+  return texts.join(', ') + (omitted > 0 ? `, and ${omitted} more partitions` : '');
 }
 
 function describePartition({ name, rewind, undone }: RewindReport): string {

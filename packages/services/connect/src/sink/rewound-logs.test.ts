@@ -93,6 +93,33 @@ async function restore(simulation: SimulatedConnect, backup: () => Promise<void>
   await simulation.sleep(60 * SECOND);
 }
 
+function createTableAndIndex(simulation: SimulatedConnect) {
+  const destination = new Destination();
+  const documents = new Map<bigint, number>();
+  let history: string | undefined;
+  const writer: SinkWriter = {
+    write: async (records) => {
+      for (const record of records)
+        documents.set(uniqueOffset(record.original ?? record), Number(record.value));
+    },
+    histories: {
+      read: async () => history,
+      update: async (_, change) => void (history = change(history) ?? history),
+    },
+  };
+  const start = () =>
+    startConnectors({
+      kafka: simulation.connect('worker'),
+      plugins: [destination.sink, defineSink({ name: 'index', doc: '', configDef: {}, open: () => writer })],
+      connectors: {
+        own: { 'connector.class': 'own', topics: 'clicks' },
+        index: { 'connector.class': 'index', topics: 'clicks' },
+      },
+      logger: simulation.logger,
+    });
+  return { destination, documents, start };
+}
+
 const NEW = 1_000_000_000_000_000;
 
 for (const added of [[5], [5, 6], [5, 6, 7]])
@@ -436,32 +463,7 @@ for (const deletions of [1, 2])
   void test(`sinks have each record once after ${deletions} deletions of their topic are undone`, () =>
     SimulatedConnect.run(async (simulation) => {
       const { topics } = simulation.kafka.admin;
-      const destination = new Destination();
-      const documents = new Map<bigint, number>();
-      let history: string | undefined;
-      const writer: SinkWriter = {
-        write: async (records) => {
-          for (const record of records)
-            documents.set(uniqueOffset(record.original ?? record), Number(record.value));
-        },
-        histories: {
-          read: async () => history,
-          update: async (_, change) => void (history = change(history) ?? history),
-        },
-      };
-      const start = () =>
-        startConnectors({
-          kafka: simulation.connect('worker'),
-          plugins: [
-            destination.sink,
-            defineSink({ name: 'index', doc: '', configDef: {}, open: () => writer }),
-          ],
-          connectors: {
-            own: { 'connector.class': 'own', topics: 'clicks' },
-            index: { 'connector.class': 'index', topics: 'clicks' },
-          },
-          logger: simulation.logger,
-        });
+      const { destination, documents, start } = createTableAndIndex(simulation);
       const sent: number[] = [];
       const send = async (): Promise<void> => {
         sent.push(sent.length);
@@ -496,3 +498,39 @@ for (const deletions of [1, 2])
       for (const { warning } of running.status.connectors) assert.equal(warning, undefined);
       await running.close();
     }));
+
+void test('sinks repeat no record if an abandoned history returns, and warn if only a part does', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { destination, documents, start } = createTableAndIndex(simulation);
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1);
+    const early = await simulation.backUp();
+    await simulation.produce('clicks', 2);
+    const partial = await simulation.backUp();
+    await simulation.produce('clicks', 3);
+    let running = await start();
+    await simulation.sleep(20 * SECOND);
+    await running.close();
+    await simulation.produce('clicks', 5);
+    const whole = await simulation.backUp();
+    await restore(simulation, early, 4);
+    running = await start();
+    await simulation.sleep(20 * SECOND);
+    await restore(simulation, whole, 6);
+    assert.deepEqual(
+      destination.records.map((record) => Number.parseInt(record)),
+      [1, 2, 3, 4, 5, 6],
+    );
+    assert.deepEqual([...documents.values()], [1, 2, 3, 4, 5, 6]);
+    for (const { warning } of running.status.connectors) assert.doesNotMatch(warning!, /twice/);
+
+    await restore(simulation, early, 7);
+    await restore(simulation, partial, 8);
+    await running.close();
+    running = await start();
+    await simulation.produce('clicks', 9);
+    await simulation.sleep(20 * SECOND);
+    for (const { warning } of running.status.connectors)
+      assert.match(warning!, /twice.*offsets 1 to 4 of clicks-0/);
+    await running.close();
+  }));

@@ -44,19 +44,28 @@ export class RewoundLogs {
   readonly #undone = new Map<string, UndoneInserts>();
   /** The offset at which the writer has deleted rows, for each partition that has had no later record. */
   readonly #awaitingSource = new Map<string, number>();
+  readonly #repeated = new Map<string, RewindReport['repeated']>();
+  readonly #replayed = new Map<string, RewindReport['replayed']>();
 
   constructor(options: RewoundLogsOptions) {
     this.#options = options;
   }
 
   get reports(): readonly RewindReport[] {
-    const names = new Set([...this.#rewinds.keys(), ...this.#undone.keys(), ...this.#withStoredRewind]);
+    const names = new Set([
+      ...this.#rewinds.keys(),
+      ...this.#undone.keys(),
+      ...this.#withStoredRewind,
+      ...this.#replayed.keys(),
+    ]);
     return Array.from(names, (name) => ({
       // A key is `topic:partition`, and a topic's name has no colon.
       name: name.replace(':', '-'),
       rewind: this.#rewinds.get(name),
       undone: this.#undone.get(name),
       awaitsSource: this.#awaitingSource.has(name),
+      repeated: this.#repeated.get(name),
+      replayed: this.#replayed.get(name),
     }));
   }
 
@@ -65,6 +74,18 @@ export class RewoundLogs {
     if (this.#awaitingSource.size === 0) return;
     const name = partitionKey(partition);
     if (offset >= (this.#awaitingSource.get(name) ?? Infinity)) this.#awaitingSource.delete(name);
+  }
+
+  /** Reports replayed records that are skipped if the destination has their originals. */
+  onReplayed({ topic, partition }: TopicPartition, offsets: readonly number[]): void {
+    const name = partitionKey({ topic, partition });
+    const offset = offsets[0]!;
+    const { start = offset, end = 0 } = this.#replayed.get(name) ?? {};
+    this.#replayed.set(name, { start: Math.min(start, offset), end: Math.max(end, offsets.at(-1)! + 1) });
+    this.#options.logger.warn(
+      { event: 'sink.replay_skipped', topic, partition, offset, count: offsets.length },
+      'skipping replayed records if the destination has their originals',
+    );
   }
 
   /** @throws RetriableError, ConnectorFailure, or the error of the sink */
@@ -103,6 +124,7 @@ export class RewoundLogs {
       else if (history.isUndeleted)
         for (const reported of [this.#withStoredRewind, this.#rewinds])
           reported.delete(partitionKey(partition));
+      if (this.#options.isReplica !== true) this.#repeated.set(partitionKey(partition), history.repeated);
       const storedPosition = writer.position;
       const { checkedOffset, isUndeleted } = history;
       const position = isUndeleted ? checkedOffset : Math.min(storedPosition, checkedOffset);

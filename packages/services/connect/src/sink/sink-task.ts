@@ -366,7 +366,7 @@ export class SinkTask {
       retryOptions: this.#retryOptions(name),
       deadLetters: this.#deadLetters,
       breaker: this.#breaker,
-      logger: this.#options.logger,
+      onReplayed: (offsets) => this.#rewoundLogs.onReplayed(partition, offsets),
     });
     if (!this.#committer.commitsStarts) pipeline.committed = startOffset;
     this.#pipelines.set(name, pipeline);

@@ -52,6 +52,15 @@ void test('writes a redriven copy as the document of its original', () => {
   assert.deepEqual(lines(copy, options), lines(original, options));
 });
 
+void test('never replaces a document whose id comes from the header of a replay', () => {
+  const record = { ...sinkRecord(9, 'k', { n: 1 }), topic: 't', original: { offset: 7, isUnverified: true } };
+  for (const method of ['insert', 'upsert'] as const)
+    assert.deepEqual(lines(record, { method, idSource: () => 'offset' }), [
+      { create: { _index: 't', _id: 't+0+7' } },
+      { n: 1 },
+    ]);
+});
+
 void test('changes the index when the day or the topic changes', () => {
   const options = { ...OPTIONS, index: '{topic}-{day}' };
   const name = (topic: string, timestamp: number) =>

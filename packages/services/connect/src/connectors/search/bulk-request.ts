@@ -114,11 +114,12 @@ export function toAction(record: DocumentRecord, options: BulkOptions): BulkActi
   const id = idSource === 'generated' ? undefined : idSource === 'key' ? keyId(record) : offsetId(record);
   const isPartial = record.unavailable !== undefined && record.unavailable.length > 0;
   let type: BulkAction['type'] = options.method === 'upsert' || isPartial ? 'update' : 'index';
+  const isUnverified = idSource === 'offset' && record.original?.isUnverified === true;
   if (record.value === null) type = 'delete';
-  else if (options.usesDataStreams) type = 'create';
+  else if (options.usesDataStreams || isUnverified) type = 'create';
   // The search engine increments the stored version on each update, so an upsert has no versions. A replica
   // completes its updates, and then replaces the document.
-  const versioned = id !== undefined && !options.usesDataStreams && options.method !== 'upsert';
+  const versioned = id !== undefined && type !== 'create' && options.method !== 'upsert';
   // With its own version, a redriven copy would conflict with a replay of its original.
   const original = idSource === 'offset' ? record.original : undefined;
   const versionSource = original ? { ...record, generation: 0, ...original } : record;

@@ -12,6 +12,7 @@
 import { MAX_TIMESTAMP_AHEAD_MS, type TimeRange } from '@moldau/archive-format/file-name';
 import type { ArchivedFile, ArchivedPartition } from '@moldau/archive-format/list-archive';
 import { hasUnreadOffsets, type LogPosition } from '@moldau/client/service';
+import { isReturn } from '@moldau/protocol/records/generations';
 import type { OffsetRange } from '../../source/topic-source.ts';
 
 export interface LocatedPartition extends Omit<ArchivedPartition, 'position'> {
@@ -59,7 +60,7 @@ export function planPartition(archive: LocatedPartition, log: LiveLog): Partitio
   groups.push({ generation: branches.length, start: position.offset, end: position.offset, files: [] });
   for (const [index, group] of groups.entries()) {
     const { generation, start, end, files } = group;
-    const commonEnd = Math.min(log.commonEnd, ...branches.slice(generation));
+    const commonEnd = Math.min(log.commonEnd, findCommonEnd(archive, generation));
     const isNeeded = (range: OffsetRange): boolean =>
       range.start < range.end && (log.canBeCompacted || range.start < log.start || range.end > commonEnd);
     const range = { partition, start, end };
@@ -100,6 +101,14 @@ export function withPendingLoss(
   if (leaderEpoch === undefined || commonEnd >= next) return archive;
   const loss = { generation: branches.length, storedEnd: next, leaderEpoch };
   return { ...archive, branches: [...branches, commonEnd], losses: [...losses, loss] };
+}
+
+/** Returns the offset before which a generation has the same history as the last one. */
+function findCommonEnd({ branches, moves = [] }: LocatedPartition, generation: number): number {
+  const returned = moves
+    .filter((move) => isReturn(move) && move.shift === 0 && generation <= move.to)
+    .map(({ from, to, end }) => Math.min(end, ...branches.slice(generation, to), ...branches.slice(from)));
+  return Math.max(Math.min(...branches.slice(generation)), ...returned);
 }
 
 /** Deleting the oldest files is the archive's retention, which also covers any omission before them. */
