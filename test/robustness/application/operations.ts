@@ -174,6 +174,7 @@ async function undelete(deployment: Deployment): Promise<void> {
   const firstNewId = ledger.nextId('events');
   await kafka.admin.topics.create({ topic: 'events', partitions: PARTITIONS });
   await awaitShopExit(deployment);
+  assert.match(deployment.process('shop').log, /STOPPED .*"moldau topics undelete events"/);
   await deployment.startShop('no-stream');
   deployment.mayShopStop = false;
   await deliverNewEvents(deployment);
@@ -210,7 +211,7 @@ async function recreateTopic(deployment: Deployment): Promise<void> {
     await deployment.startShop();
     await awaitShopExit(deployment);
   }
-  const remedy = deployment.findReports(/^shop: STOPPED DATA_LOST.*?"moldau (streams .+?)"/)[0]?.[1];
+  const remedy = deployment.findReports(/^shop: STOPPED DATA_LOST.*?"moldau (groups .+?)"/)[0]?.[1];
   assert(remedy !== undefined, `the shop names no remedy: ${deployment.process('shop').log}`);
   await deployment.moldau(`${remedy} --yes`);
   deployment.mayShopStop = false;

@@ -140,6 +140,7 @@ function toView(report: MigrateReport, { to }: MigrateCommandOptions): View {
       `${pluralize(report.groups, 'group')} with committed offsets. Verified ` +
         `${pluralize(report.partitions.length, 'partition')}: each has the same SHA-256 on both sides ` +
         `(shown by -o json). You can now start brokers on ${POSTGRES.test(to) ? 'the cluster' : to}. ` +
+        (POSTGRES.test(to) ? '' : 'To continue an earlier --backup, then run "moldau takeover". ') +
         'The source is unchanged. The configs in its config file and flags were not copied.',
     ],
   };

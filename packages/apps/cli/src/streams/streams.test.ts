@@ -62,16 +62,14 @@ async function setUp() {
       await app.close();
     },
     /** Runs the application until it fails, and then the first command that its error suggests. */
-    async followAdvice(problem: RegExp, flags = '') {
+    async followAdvice(problem: RegExp, flags = '', command = /"moldau (?!topics undelete)([^"]+)"/) {
       const { app } = createApp();
       const error = await app
         .start()
         .then(() => app.stopped)
         .catch((failure: unknown) => failure);
       assert.match(String(error), problem);
-      const { status, err } = await moldau(
-        /"moldau (?!topics undelete)([^"]+)"/.exec(String(error))![1] + flags,
-      );
+      const { status, err } = await moldau(command.exec(String(error))![1] + flags);
       assert.equal(status, EXIT.ok, err);
     },
     [Symbol.asyncDispose]: () => resources.disposeAsync(),
@@ -158,6 +156,12 @@ test('the commands that errors suggest make the application run again', async ()
   await topics.deleteRecords({ topic: 'clicks', partition: 0, before: 2 });
   await f.followAdvice(/deleted before they were processed/, ' --yes');
   await f.send(1, 'c');
+  await f.expectCounts({ a: 2, b: 1, c: 1 });
+
+  for (const topic of ['clicks', '_streams.stats.counts-changelog']) {
+    await topics.delete(topic);
+    await f.followAdvice(/by mistake/, '', /"moldau (topics undelete [^"]+)"/);
+  }
   await f.expectCounts({ a: 2, b: 1, c: 1 });
 
   await topics.delete('clicks');

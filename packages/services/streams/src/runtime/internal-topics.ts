@@ -121,8 +121,7 @@ export function requireTopics(existing: ReadonlyMap<string, TopicInfo>, names: r
     throw new StreamsError(
       'INVALID_TOPICS',
       `the application needs the topic ${missing.join(', ')}, which does not exist. Create an input topic ` +
-        `first, for example with "moldau topics create ${missing[0]}". If it was deleted by mistake, run ` +
-        `"moldau topics undelete ${missing[0]}" instead.`,
+        `first, for example with "moldau topics create ${missing[0]}". ${adviseUndelete(missing[0]!)}`,
     );
 }
 
@@ -133,7 +132,8 @@ export function requireInternalTopics(
   names: readonly string[] = topology.internalTopics,
 ): void {
   const lost = names.find((name) => !existing.has(name));
-  if (lost !== undefined) throw dataLost(topology.id, `the internal topic ${lost} was deleted.`);
+  if (lost !== undefined)
+    throw dataLost(topology.id, `the internal topic ${lost} was deleted. ${adviseUndelete(lost)}`);
 }
 
 export function toCounts(topics: ReadonlyMap<string, TopicInfo>): PartitionCounts {
@@ -145,6 +145,11 @@ export function listInternalTopics(id: string, { stores, repartitionTopics }: De
   const topics = [...stores.map(({ name }) => changelogTopic(id, name)), ...repartitionTopics];
   // The description is not trusted to name the topics of others.
   return topics.filter((topic) => isInternalTopic(id, topic));
+}
+
+/** The other remedies for a deleted topic give up its records. */
+export function adviseUndelete(topic: string): string {
+  return `If it was deleted by mistake on Moldau, run "moldau topics undelete ${topic}".`;
 }
 
 export function dataLost(id: string, problem: string): StreamsError {

@@ -31,7 +31,7 @@ import { isTransient, type Source } from '../topology/node.ts';
 import { hasState, returnToCommonCommit, type StoreState, toStoreStates } from './common-commit.ts';
 import { Coverage, reportGap } from './coverage.ts';
 import { type Environment, listEnds, retry } from './environment.ts';
-import { dataLost } from './internal-topics.ts';
+import { adviseUndelete, dataLost } from './internal-topics.ts';
 import {
   type CommittedInput,
   type MetadataTopic,
@@ -297,8 +297,8 @@ async function checkInput(
   if (outcome === 'replaced' && !isSameTopic)
     throw dataLost(
       id,
-      `the topic ${input.topic} was deleted and created again. If that was a mistake, run ` +
-        `"moldau topics undelete ${input.topic}". To keep the state, stop every instance ` +
+      `the topic ${input.topic} was deleted and created again. ${adviseUndelete(input.topic)} ` +
+        'To keep the state and read the new topic, stop every instance ' +
         `and run "moldau groups seek ${id} --topic ${input.topic} --to earliest".`,
     );
   if (outcome === 'replaced' && marks[0]!.offset > position.offset)
