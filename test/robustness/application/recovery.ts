@@ -132,10 +132,11 @@ export async function restore(
       `restore ${deployment.backup(endpoint)} --data ${primary.disk}/data --at ${atMs}`,
     );
     await deployment.startBroker(primary);
-    assert.match(await deployment.moldau('takeover', primary), /continues the backup/);
+    assert.match(await deployment.moldau('takeover', primary), /is now the owner/);
     return parseTime(output, /as of (\S+Z)/);
   });
   await createStandby(deployment);
+  await awaitBackup(deployment);
 }
 
 export async function restoreUnreliably(deployment: Deployment): Promise<void> {
