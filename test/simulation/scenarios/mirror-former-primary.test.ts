@@ -198,6 +198,17 @@ test('waits only once for an unreachable standby, which fences the node later', 
     await send(source, ['c']);
   }));
 
+test('starts the failback if a connection to the former primary takes seconds', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await target.follow(source, { standby: true });
+    await world.sleep(5 * SECOND);
+    await source.brokers.stop(0);
+    await target.failOver();
+    world.network.setLatency({ minMs: 400, maxMs: 400 });
+    await source.brokers.start(0);
+    await source.awaitFollowing();
+  }));
+
 test('does not fence a running primary in a drill, and not after the deletion of the mirror', () =>
   simulatePair({}, async ({ source, target, world }) => {
     await target.follow(source, { standby: true });

@@ -16,6 +16,8 @@ import { decryptSourceConfig, sealForPermit, toReverseSource } from '../site/sou
 /** Their sum must be less than the time for which a restarted primary waits for its standbys. */
 const ATTEMPT_MS = 2000;
 const PAUSE_MS = 1000;
+/** For a former primary that responds, but needs more than `ATTEMPT_MS` for a login. */
+const SLOW_ATTEMPT_MS = 30_000;
 /** One failed attempt must not let the connectors of a drill continue. */
 const STOPPED_AFTER_MS = 15_000;
 /** A dead connection must be noticed soon, but the comparison of large logs takes long. */
@@ -36,6 +38,8 @@ export class FailoverAnnouncer {
   #site: Site | undefined;
   /** The monotonic time at which the former primary last accepted writes, unless it is fenced. */
   #lastRunningMs: number | undefined;
+  #probing: Promise<void> | undefined;
+  #nextAttemptMs = ATTEMPT_MS;
   #hasWarned = false;
   #nextFailbackMs = 0;
   #failbackTimeoutMs = FAILBACK_TIMEOUT_MS.initial;
@@ -58,6 +62,7 @@ export class FailoverAnnouncer {
   async close(): Promise<void> {
     this.#closed.abort();
     await this.#running;
+    await this.#probing;
   }
 
   async #run(): Promise<void> {
@@ -65,15 +70,19 @@ export class FailoverAnnouncer {
     const { signal } = this.#closed;
     const { name } = this.#mirror;
     while (!signal.aborted) {
+      const startedMs = clock.monotonic();
+      const timeout = this.#nextAttemptMs;
+      this.#nextAttemptMs = ATTEMPT_MS;
       try {
-        const isDone = await this.#announce();
+        const isDone = await this.#announce(timeout);
         this.#lastRunningMs = isDone ? undefined : clock.monotonic();
         this.#firstAttempt.resolve();
         if (!isDone && this.#mirror.failbackBrokers === undefined) this.#reportRunning();
-        else if (target.image.mirrors.get(name)?.state === 'failed-over' && (await this.#failBack()))
+        else if (target.image.mirrors.get(name)?.state === 'failed-over' && (await this.#failBack(timeout)))
           await target.apply(name, { kind: 'forget-source' });
       } catch (error) {
         this.#report(`This node keeps trying to reach it. ${describeError(error)}`);
+        if (clock.monotonic() - startedMs >= ATTEMPT_MS) this.#startProbe();
         // A new client does not wait for the backoff or the pending connection of this one.
         await this.#disconnect();
       }
@@ -83,8 +92,25 @@ export class FailoverAnnouncer {
     await this.#disconnect();
   }
 
+  /**
+   * Gives the client of an expired attempt more time, to tell a slow former primary from a lost one. The
+   * short attempts continue meanwhile, because a restarted primary must be fenced at once.
+   */
+  #startProbe(): void {
+    const site = this.#site;
+    if (site === undefined || this.#probing !== undefined) return;
+    this.#site = undefined;
+    this.#probing = site.admin.cluster
+      .describe({ timeout: SLOW_ATTEMPT_MS, signal: this.#closed.signal })
+      .then(() => void (this.#nextAttemptMs = SLOW_ATTEMPT_MS))
+      // The attempts report the errors.
+      .catch(() => {})
+      .then(() => site.close())
+      .finally(() => (this.#probing = undefined));
+  }
+
   /** Resolves to false if the former primary has been running since before the failover. */
-  async #announce(): Promise<boolean> {
+  async #announce(timeout: number): Promise<boolean> {
     const { target, targetSite, clock, logger } = this.#environment;
     const { name, encryptedSource, definition } = this.#mirror;
     this.#site ??= connectSource(name, await decryptSourceConfig(target, name, encryptedSource), {
@@ -93,8 +119,8 @@ export class FailoverAnnouncer {
     });
     // `alterMirror` would wait longer for the response on a dead connection.
     const expired = new AbortController();
-    const timer = clock.setTimer(ATTEMPT_MS, () => expired.abort(new KafkaError('TIMED_OUT')));
-    const call = { timeout: ATTEMPT_MS, signal: AbortSignal.any([expired.signal, this.#closed.signal]) };
+    const timer = clock.setTimer(timeout, () => expired.abort(new KafkaError('TIMED_OUT')));
+    const call = { timeout, signal: AbortSignal.any([expired.signal, this.#closed.signal]) };
     try {
       const { isApplied } = await alterMirror(
         this.#site.cluster,
@@ -115,13 +141,13 @@ export class FailoverAnnouncer {
   }
 
   /** Resolves to true once the former primary needs no further request. */
-  async #failBack(): Promise<boolean> {
+  async #failBack(timeout: number): Promise<boolean> {
     const { target, clock, logger } = this.#environment;
     const { name, encryptedSource, definition, failbackBrokers } = this.#mirror;
     if (failbackBrokers === undefined) return true;
     if (clock.monotonic() < this.#nextFailbackMs) return false;
     const site = this.#site!;
-    const quick = { timeout: ATTEMPT_MS, signal: this.#closed.signal };
+    const quick = { timeout, signal: this.#closed.signal };
     const described = await site.describeMoldau({ includeUsers: false }, quick);
     const state = described?.mirrors.find((each) => each.name === name)?.state;
     // The response to an earlier request was lost.
