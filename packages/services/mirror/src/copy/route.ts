@@ -35,8 +35,8 @@ export function findRoute(origin: Origin, { clusterId, topics }: SiteMetadata): 
     return {
       state: 'recreated',
       reason:
-        'The source has recreated the topic. After a mistake on Moldau, run "moldau topics undelete" there. ' +
-        'To copy the new topic, run "moldau mirror delete-copy".',
+        'The source has recreated the topic. After a mistake on Moldau, run "moldau topics undelete" ' +
+        'there. To copy the new topic, run "moldau mirror delete-copy".',
     };
   const partition = topic.partitions[origin.partition];
   if (partition === undefined) return { state: 'deleted', reason: 'The source has no such partition.' };

@@ -121,8 +121,8 @@ class FollowPlan {
     if (mirrored.mirror !== this.#mirror.name) return `The topic belongs to the mirror ${mirrored.mirror}.`;
     return mirrored.sourceId === id
       ? undefined
-      : 'The source has recreated the topic. After a mistake on Moldau, run "moldau topics undelete" there. ' +
-          'To copy the new topic, run "moldau mirror delete-copy".';
+      : 'The source has recreated the topic. After a mistake on Moldau, run "moldau topics undelete" ' +
+          'there. To copy the new topic, run "moldau mirror delete-copy".';
   }
 
   #follow(source: SourceTopic): string | undefined {
