@@ -61,7 +61,7 @@ export function forgetReturns<History extends Lineage>(history: History): Histor
   if (losses.every(({ storedEnd }) => storedEnd === 0)) return history;
   return {
     ...history,
-    losses: losses.map(({ lastBatch: _, ...loss }) => loss),
+    losses: losses.map(({ generation, storedEnd, leaderEpoch }) => ({ generation, storedEnd, leaderEpoch })),
     moves: moves?.filter((move) => !isReturn(move)),
   };
 }
