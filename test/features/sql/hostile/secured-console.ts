@@ -93,7 +93,7 @@ export async function startSecuredConsole(directory: string, cleanup: AsyncDispo
       const pid = listConsoles().at(-1);
       return readProcessFile(`${pid}/task/${pid}/children`)
         .split(' ')
-        .filter((child) => readProcessFile(`${child}/cmdline`).includes('query-program'))
+        .filter((child) => readProcessFile(`${child}/cmdline`).endsWith('\0query\0'))
         .map((child) => readProcessFile(`${child}/${file}`));
     },
     /** Checks that the broker and the console respond, and that neither has ended since the last check. */

@@ -53,3 +53,6 @@ export function toErrorFields(error: unknown): ErrorFields {
       : new QueryError('ENGINE_FAILED', `The query failed: ${String(error)}`);
   return { code, message: message.slice(0, MAX_ERROR_LENGTH) };
 }
+
+/** The argument of the process that writes the compile cache. */
+export const FILL_CACHE = 'fill-cache';

@@ -12,6 +12,7 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
+import { getCompileCacheDir } from 'node:module';
 import { getPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -30,7 +31,7 @@ const LIMITS = { memoryBytes: 400 * 2 ** 20, timeoutMs: 600_000 };
 const run = (sql: string, clock: Clock) =>
   new QueryRunner({ clock, maxQueries: 1 }).run({ sql, limits: LIMITS }, { source: {} as TopicSource });
 const findChild = (parent = process.pid): number =>
-  Number(execFileSync('pgrep', ['-P', `${parent}`, '-f', 'query-program']));
+  Number(execFileSync('pgrep', ['-P', `${parent}`, '-f', 'query-program.* query$']));
 const readProc = (pid: number, file: string): string => readFileSync(`/proc/${pid}/${file}`, 'utf8');
 
 for (const [watcher, clock] of [
@@ -43,6 +44,14 @@ for (const [watcher, clock] of [
       message: /ran out of memory/,
     });
   });
+
+test("explains the crash of a query that exhausts DuckDB's stack", async () => {
+  const sql = "select json(repeat('[', 200000) || repeat(']', 200000))::variant is null";
+  await assert.rejects(Readable.from(run(sql, new SimulatedClock())).toArray(), {
+    code: 'ENGINE_FAILED',
+    message: /has crashed \(SIG.*Simplify the query/s,
+  });
+});
 
 test('receives concurrent fetches that exceed the capacity of a pipe, and frees them', async () => {
   const sent: Uint8Array[] = [];
@@ -99,6 +108,11 @@ describe('on Linux', { skip: process.platform !== 'linux' }, () => {
     ])
       assert(existsSync(path) && !existsSync(root + path), path);
     assert.throws(() => writeFileSync(root + import.meta.filename, '', { flag: 'a' }), { code: 'EROFS' });
+    const cache = getCompileCacheDir();
+    if (cache !== undefined) {
+      const planted = join(root, cache, 'sql/planted');
+      assert.throws(() => writeFileSync(planted, ''), { code: 'EROFS' });
+    }
     assert.notEqual(readlinkSync(`/proc/${pid}/ns/net`), readlinkSync('/proc/self/ns/net'));
     assert.match(readProc(pid, 'status'), /CapPrm:\s0+\n/);
   });

@@ -2,6 +2,7 @@
 //
 // Invariants:
 // - The process inherits neither the environment nor the Node.js options of its parent.
+// - In namespaces, no process that sees a user's query or records can write the compile cache.
 // - `onExit` is called exactly once, also if the process could not be started.
 
 import { fork } from 'node:child_process';
@@ -23,7 +24,7 @@ import type { FetchedBatches } from '../source/topic-source.ts';
 import { BATCH_PIPE_FD, writeBatches } from './batch-pipe.ts';
 import { checkDuckDbInstalled, listCodeDirectories } from './installation.ts';
 import { type MemoryUsage, readMemoryUsage } from './memory-usage.ts';
-import { OUT_OF_MEMORY, type ParentMessage } from './messages.ts';
+import { FILL_CACHE, OUT_OF_MEMORY, type ParentMessage } from './messages.ts';
 import { sandboxCommand, type SandboxPaths } from './sandbox.ts';
 
 export interface QueryProcess {
@@ -38,18 +39,48 @@ export interface ProcessEvents {
   onExit(exit: { readonly cause: string; readonly isOutOfMemory: boolean }): void;
 }
 
+type Role = 'query' | typeof FILL_CACHE;
+
 const MAX_STDERR_LENGTH = 4096;
+
+/** The memory limits whose compile cache has been filled. V8's cache depends on its flags. */
+const cachedLimits = new Set<number>();
 
 /** @throws QueryError ENGINE_NOT_INSTALLED */
 export function startQueryProcess(request: QueryRequest, events: ProcessEvents): QueryProcess {
   checkDuckDbInstalled();
+  return startProcess('query', request, {
+    ...events,
+    onExit(exit) {
+      // Earlier, the two processes would compete for memory.
+      if (request.hasFileAccess !== true) fillCompileCache(request.limits.memoryBytes);
+      events.onExit(exit);
+    },
+  });
+}
+
+function fillCompileCache(memoryBytes: number): void {
+  if (getCompileCacheDir() === undefined || cachedLimits.has(memoryBytes)) return;
+  cachedLimits.add(memoryBytes);
+  try {
+    const request = { sql: 'select 1', limits: { memoryBytes } };
+    const child = startProcess(FILL_CACHE, request, { onMessage: () => child.kill(), onExit() {} });
+  } catch {
+    // Queries then start more slowly.
+  }
+}
+
+function startProcess(role: Role, request: QueryRequest, events: ProcessEvents): QueryProcess {
   const { hasFileAccess = false } = request;
   // A confined process must not be able to change the code of any process that has more rights.
   const ownCache = getCompileCacheDir();
   const compileCache = ownCache && (hasFileAccess ? dirname(ownCache) : join(ownCache, 'sql'));
   const paths = hasFileAccess ? undefined : preparePaths(compileCache);
-  const [execPath, ...sandboxArgs] = paths === undefined ? [process.execPath] : sandboxCommand(paths);
-  const child = fork(siblingProgram(import.meta.url, 'query-program'), {
+  const [execPath, ...sandboxArgs] =
+    paths === undefined
+      ? [process.execPath]
+      : sandboxCommand(role === FILL_CACHE ? paths : toReadOnly(paths));
+  const child = fork(siblingProgram(import.meta.url, 'query-program'), [role], {
     execPath,
     execArgv: [
       ...sandboxArgs,
@@ -102,7 +133,7 @@ function preparePaths(compileCache: string | undefined): SandboxPaths {
   const withRealPaths = (paths: readonly string[]): string[] => [
     ...new Set(paths.flatMap((path) => (existsSync(path) ? [path, realpathSync(path)] : [path]))),
   ];
-  // Node.js does not use a compile cache that it cannot write.
+  // Node.js does not use a compile cache without the permission to write it. A read-only mount works.
   const writable = compileCache === undefined ? [] : [compileCache];
   try {
     for (const path of writable) mkdirSync(path, { recursive: true, mode: 0o700 });
@@ -110,6 +141,10 @@ function preparePaths(compileCache: string | undefined): SandboxPaths {
     // The query then starts more slowly.
   }
   return { readable: withRealPaths(listCodeDirectories()), writable: withRealPaths(writable) };
+}
+
+function toReadOnly({ readable, writable }: SandboxPaths): SandboxPaths {
+  return { readable: [...readable, ...writable], writable: [] };
 }
 
 /** Confines the JavaScript that decodes records, also where the sandbox has no namespaces. */

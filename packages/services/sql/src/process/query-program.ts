@@ -12,6 +12,7 @@ import type { TopicSource } from '../source/topic-source.ts';
 import { receiveBatches } from './batch-pipe.ts';
 import {
   type ChildMessage,
+  FILL_CACHE,
   MEMORY_CHECK_INTERVAL_MS,
   OUT_OF_MEMORY,
   type ParentMessage,
@@ -64,6 +65,7 @@ function onMessage(message: ParentMessage): void {
 async function run(request: QueryRequest): Promise<void> {
   ({ spillDirectory } = request);
   setInterval(() => checkMemory(request.limits.memoryBytes), MEMORY_CHECK_INTERVAL_MS);
+  if (process.argv.includes(FILL_CACHE)) await importLazyModules();
   for await (const event of executeQuery(request, source)) {
     // Node.js would write the cache only at a normal exit.
     if (event.type === 'columns') flushCompileCache();
@@ -72,6 +74,21 @@ async function run(request: QueryRequest): Promise<void> {
     send({ type: 'event', event });
     await next.promise;
   }
+}
+
+/** Other queries load these modules on demand, and cannot add them to the compile cache. */
+async function importLazyModules(): Promise<void> {
+  await Promise.allSettled([
+    import('../tables/state/latest-table.ts'),
+    import('../tables/state/cdc-table.ts'),
+    import('../tables/state/store-table.ts'),
+    import('../tables/archive/archive-table.ts'),
+    import('../tables/registry-schemas.ts'),
+    import('@moldau/schemas/json-schema/declared-schema'),
+    import('@moldau/schemas/avro/avro-codec'),
+    import('@moldau/schemas/protobuf/protobuf-codec'),
+    import('@moldau/schemas/json-schema/json-schema-codec'),
+  ]);
 }
 
 /** A query or a record can choose names that would fill the parent's heap. */

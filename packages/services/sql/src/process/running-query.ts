@@ -45,7 +45,7 @@ export class RunningQuery {
     this.#process = context.startProcess(request, {
       onMessage: (message) => this.#onMessage(message as ChildMessage | undefined),
       onExit: ({ cause, isOutOfMemory }) => {
-        this.stop(isOutOfMemory ? memoryLimitError(memoryBytes) : processError(`has ended with ${cause}`));
+        this.stop(isOutOfMemory ? memoryLimitError(memoryBytes) : crashError(cause));
         this.#exit.resolve();
       },
     });
@@ -173,6 +173,13 @@ function timeLimitError(timeoutMs: number): QueryError {
     'TIME_LIMIT',
     `The query has reached its time limit of ${timeoutMs / 1000} s. ` +
       'Read fewer records with a condition on _time, or raise the limit.',
+  );
+}
+
+function crashError(cause: string): QueryError {
+  return processError(
+    `has crashed (${cause}). No data and no other query is affected. ` +
+      'A deeply nested value or expression can cause this. Simplify the query.',
   );
 }
 
