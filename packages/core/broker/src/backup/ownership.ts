@@ -50,6 +50,10 @@ export class Ownership {
     return new Ownership(disk, directory, random, claims);
   }
 
+  get backupId(): string | undefined {
+    return this.#claims.at(-1)?.backupId;
+  }
+
   isOwn({ token }: Manifest): boolean {
     return this.#claims.some((claim) => token === claim.token || token === claim.previousToken);
   }
@@ -64,7 +68,7 @@ export class Ownership {
       if (head instanceof BackupError && head.code !== 'DAMAGED') throw head;
       if (head === undefined || head instanceof BackupError) continue;
       // A writer of the store can plant the manifest of another backup with the same key.
-      if (head.backupId !== (this.#claims.at(-1) ?? head).backupId) continue;
+      if (head.backupId !== (this.backupId ?? head.backupId)) continue;
       // A store that has lost its last manifests is behind, and must not make the owner a drill.
       const isBehind = this.#claims.some(
         (claim) => (claim.generation - generation || claim.sequence - head.sequence) > 0,

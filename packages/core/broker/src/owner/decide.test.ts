@@ -20,7 +20,7 @@ for (const [name, [change, expected]] of Object.entries(CHANGES))
   });
 
 test('another record of the same epoch replaces a node, unless it is a replay of an older one', () => {
-  const common = { epoch: 7, clusterIds: ['c'] };
+  const common = { epoch: 7, backupId: 'b', clusterIds: ['c'] };
   const node: NodeFacts = {
     ...common,
     drill: null,

@@ -40,6 +40,8 @@ export interface NodeFacts {
   readonly drill: DrillKind | null;
   /** The id of this cluster, and that of its former primary. */
   readonly clusterIds: readonly string[];
+  /** The backup that this directory has last written. */
+  readonly backupId: string | undefined;
   /** The token of this process. */
   readonly token: string;
   /** The tokens with which this directory has claimed the record. */
@@ -59,11 +61,16 @@ export interface StoreFacts {
   readonly aheadEpoch: number | undefined;
 }
 
-/** `foreign` means that the backup is that of an unrelated cluster, which says nothing about this one. */
-export type Decision = 'owner' | 'claim' | 'ask' | 'wait' | 'foreign' | 'copied' | 'replaced';
+/**
+ * `foreign` means that the backup is that of an unrelated cluster, which says nothing about this one.
+ * `forked` means a takeover in another backup of this cluster, whose record anyone can have copied here.
+ */
+export type Decision = 'owner' | 'claim' | 'ask' | 'wait' | 'foreign' | 'forked' | 'copied' | 'replaced';
 
 export function decide(node: NodeFacts, { record, aheadEpoch = -1 }: StoreFacts): Decision {
   if (record !== undefined && isForeign(record, node.clusterIds)) return 'foreign';
+  const isOtherBackup = node.backupId !== undefined && record?.backupId !== node.backupId;
+  if (isOtherBackup && (record?.epoch ?? 0) > node.epoch) return 'forked';
   // The points still show a takeover whose record has been deleted.
   if (Math.max(record?.epoch ?? 0, aheadEpoch) > node.epoch) return 'replaced';
   if (node.drill !== null) return 'wait';

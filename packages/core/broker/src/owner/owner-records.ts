@@ -21,6 +21,8 @@ export interface OwnerRecord {
   /** Equals `sequence` in a claim. A question, "is the owner running?", repeats an earlier claim. */
   readonly claimSequence: number;
   readonly epoch: number;
+  /** The id in the manifests. Unlike the location's name, it is the same for all nodes and after a move. */
+  readonly backupId: string;
   /** Identifies the owner's process. */
   readonly token: string;
   /** The token of the previous owner, if that has not responded to a question. */
@@ -33,6 +35,10 @@ export interface OwnerRecord {
 
 export interface RecordStore {
   readonly objects: ObjectStore;
+  /** The id that a new backup gets. */
+  readonly backupId: string;
+  readonly store: { findBackupId(): Promise<string | undefined> };
+  readonly ownership: { readonly backupId: string | undefined };
   readonly cipher: {
     seal(key: string, content: Uint8Array): readonly Uint8Array[];
     /** Throws if the object was not sealed under this name, with the backup's key. */
@@ -58,6 +64,17 @@ export class OwnerRecords {
   /** The backup's location, for messages. */
   get location(): string {
     return this.#store.objects.name;
+  }
+
+  /** The id of the backup that this data directory has last written. */
+  get writtenBackupId(): string | undefined {
+    return this.#store.ownership.backupId;
+  }
+
+  /** Returns the id for the next record. It can also throw a BackupError. */
+  async findBackupId(): Promise<string> {
+    const { store, backupId } = this.#store;
+    return (await store.findBackupId()) ?? this.#head?.record?.backupId ?? backupId;
   }
 
   async read(): Promise<Head> {
@@ -116,10 +133,10 @@ const toSequence = (object: StoredObject | undefined): number =>
   Number(object?.key.slice(PREFIX.length) ?? 0);
 const isRecordObject = ({ key }: StoredObject): boolean => KEY.test(key);
 
-function isValid({ claimSequence, epoch, token, address, clusterIds }: OwnerRecord): boolean {
+function isValid({ claimSequence, epoch, backupId, token, address, clusterIds }: OwnerRecord): boolean {
   return (
     [claimSequence, epoch].every((value) => Number.isInteger(value) && value >= 0 && value <= MAX_EPOCH) &&
     Array.isArray(clusterIds) &&
-    [token, address].concat(clusterIds).every((value) => typeof value === 'string')
+    [backupId, token, address].concat(clusterIds).every((value) => typeof value === 'string')
   );
 }

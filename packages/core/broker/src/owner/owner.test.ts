@@ -1,8 +1,9 @@
 // Tier: ci, because each test starts several simulated nodes.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { SimulatedObjectStore } from '@moldau/runtime/simulated';
 import {
-  type BackupFixture,
+  BackupFixture,
   HOUR_MS,
   POINT_MS,
   put,
@@ -252,12 +253,41 @@ describe('the owner', () => {
     simulate(async (fixture, primary) => {
       const key = 'owner/000000000002';
       const clusterIds = [contextOf(primary).metadata.image.clusterId];
-      const forged = { sequence: 2, claimSequence: 2, epoch: 9, token: '', address: '', clusterIds };
+      const { backupId } = fixture.manifests[0]!;
+      const forged = {
+        backupId,
+        sequence: 2,
+        claimSequence: 2,
+        epoch: 9,
+        token: '',
+        address: '',
+        clusterIds,
+      };
       const cipher = new BackupCipher(undefined, primary.random);
       await fixture.store.put(key, cipher.seal(key, Buffer.from(JSON.stringify(forged))));
       await primary.stop();
       await primary.start();
       assert.equal(stateOf(primary), 'confirmed');
+    }));
+
+  test('keeps serving if the record of a takeover in another location is planted', () =>
+    simulate(async (fixture, primary) => {
+      const other = new SimulatedObjectStore({ scheduler: fixture.scheduler, timeoutMs: 1000 });
+      const fork = fixture.createNode(true, other);
+      await fixture.restoreInto(fork);
+      await fork.start();
+      await takeOver(fork);
+      await fork.stop();
+      await fork.start();
+      const key = 'owner/000000000002';
+      await fixture.store.put(key, [other.objects.get(key)!]);
+      await primary.sleep(SETTLE_MS);
+      await put(primary, 't', 'b');
+      assert.equal(stateOf(primary), 'presumed');
+      assert.match(await problemsOf(primary), /from another backup of this cluster/);
+      await takeOver(primary);
+      await primary.sleep(SETTLE_MS);
+      assert.deepEqual(await backedUp(fixture), ['a', 'b']);
     }));
 
   test('ignores a planted manifest of another backup with the same key', () =>
@@ -317,6 +347,25 @@ describe('the owner', () => {
       assert(count > 0 && 24 * count <= 3000);
     }));
 });
+
+for (const seed of [1, 2, 3])
+  test(`only one of two new clusters that race for an empty location writes it (seed ${seed})`, async () => {
+    const fixture = new BackupFixture({ secret, seed });
+    const nodes = [fixture.primary, fixture.createNode(true)];
+    const race = async (): Promise<void> => {
+      await Promise.all(nodes.map((node) => node.start()));
+      for (const [index, node] of nodes.entries()) {
+        await createTopic(await node.connect(), 't');
+        await put(node, 't', `${index}`);
+      }
+      await fixture.primary.sleep(SETTLE_MS);
+      const states = nodes.map(stateOf);
+      assert.deepEqual(states.toSorted(), ['confirmed', 'presumed']);
+      assert.match(await problemsOf(nodes[states.indexOf('presumed')]!), /belongs to another cluster/);
+      assert.deepEqual(await backedUp(fixture), [`${states.indexOf('confirmed')}`]);
+    };
+    await fixture.scheduler.run(race(), { limitMs: HOUR_MS });
+  });
 
 for (const sharesBackup of [true, false])
   test(`the owner record ${sharesBackup ? 'rules out' : 'cannot show'} the takeover of a silent standby with ${sharesBackup ? 'the same' : 'another'} backup`, () =>

@@ -320,6 +320,7 @@ export class Owner {
       drill: this.#drillKind,
       clusterIds: listClusterIds(image),
       token: this.#token,
+      backupId: this.#records!.writtenBackupId,
       hasClaimed: this.#hasClaimed,
       predecessor: this.#predecessor,
       // The record is at least as new as the start of the check.
@@ -345,6 +346,11 @@ export class Owner {
         return await this.#startDrill(decision);
       case 'foreign':
         throw this.#foreignError();
+      case 'forked':
+        throw new OwnerError(
+          `The owner record in ${this.#records!.location} is from another backup of this cluster. If ` +
+            `${head.record!.address} has replaced this broker, stop this broker. Otherwise run "moldau takeover".`,
+        );
       case 'wait':
     }
   }
@@ -390,6 +396,7 @@ export class Owner {
       claimSequence: floor + 1,
       epoch: image.ownerEpoch,
       token: this.#token,
+      backupId: await this.#records!.findBackupId(),
       silentToken: this.#predecessor.state === 'asked' ? record?.token : undefined,
       address: formatAddress(image.brokers.values().next().value!),
       clusterIds: [...clusterIds].slice(0, KEPT_CLUSTER_IDS),

@@ -77,10 +77,10 @@ export class BackupFixture {
   }
 
   /** Returns a broker with an empty disk, which has not been started. */
-  createNode(hasBackup: boolean): SimulatedCluster {
+  createNode(hasBackup: boolean, store = this.store): SimulatedCluster {
     const { config = [], durability = 'fsync', ...options } = this.#options;
     const openStore = async () => {
-      const view = this.store.forProcess();
+      const view = store.forProcess();
       this.#views.set(node, view);
       return view;
     };
