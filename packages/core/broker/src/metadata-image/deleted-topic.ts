@@ -14,6 +14,8 @@ export interface DeletedTopicImage {
   readonly name: string;
   readonly id: string;
   readonly deletedAtMs: number;
+  /** The principal of the DeleteTopics request, if there was one. */
+  readonly deletedBy?: string | undefined;
   /** One for each partition. It is above the epoch of the last leader, which it fences. */
   readonly leaderEpochs: readonly number[];
   readonly replicationFactor: number;

@@ -291,7 +291,7 @@ export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>
     );
     const retainedFromMs = deletedTopicRetentionMs(broker) > 0 ? broker.clock.now() : undefined;
     const { result, failure } = await propose(broker, (image) =>
-      decideDeleteTopics(image, requested, { config, quota, retainedFromMs }),
+      decideDeleteTopics(image, requested, { config, quota, retainedFromMs, deletedBy: context.principal }),
     );
     if (quota !== undefined) context.throttle(quota.throttleMs);
     const results = result ?? requested.map((topic) => ({ ...topic, ...failure }));

@@ -34,7 +34,7 @@ interface Decision {
 
 type TopicKey = Pick<TopicImage, 'name' | 'id'>;
 
-/** Beyond these limits, the oldest deleted topics are purged early. */
+/** Beyond these limits, the oldest topics of the principal that has deleted the most are purged early. */
 const MAX_DELETED_PARTITIONS = 50_000;
 const MAX_DELETED_METADATA_BYTES = 4 << 20;
 const MAX_DELETED_PER_NAME = 100;
@@ -95,20 +95,31 @@ export function listPurgeable(image: MetadataImage): DeletedTopicImage[] {
 
 /** Lists the topics that were deleted up to `oldestMs`, or that exceed a limit. */
 export function listExpired(image: MetadataImage, oldestMs: number): DeletedTopicImage[] {
+  const expired: DeletedTopicImage[] = [];
+  const usageByPrincipal = new Map<string | undefined, number>();
+  const candidates = [];
+  for (const topic of listPurgeable(image).reverse()) {
+    const isRecent = image.deletedTopics.get(topic.name)!.includes(topic, -MAX_DELETED_PER_NAME);
+    if (!isRecent || topic.deletedAtMs <= oldestMs) {
+      expired.push(topic);
+      continue;
+    }
+    const size = JSON.stringify(topic).length;
+    // The part of the limits that this topic and the newer ones of its principal use.
+    const usage =
+      (usageByPrincipal.get(topic.deletedBy) ?? 0) +
+      Math.max(topic.leaderEpochs.length / MAX_DELETED_PARTITIONS, size / MAX_DELETED_METADATA_BYTES);
+    usageByPrincipal.set(topic.deletedBy, usage);
+    candidates.push({ topic, size, usage });
+  }
   let partitions = 0;
   let bytes = 0;
-  return listPurgeable(image)
-    .reverse()
-    .filter((topic) => {
-      if (!image.deletedTopics.get(topic.name)!.includes(topic, -MAX_DELETED_PER_NAME)) return true;
-      partitions += topic.leaderEpochs.length;
-      bytes += JSON.stringify(topic).length;
-      return (
-        topic.deletedAtMs <= oldestMs ||
-        partitions > MAX_DELETED_PARTITIONS ||
-        bytes > MAX_DELETED_METADATA_BYTES
-      );
-    });
+  for (const { topic, size } of candidates.sort((a, b) => a.usage - b.usage)) {
+    partitions += topic.leaderEpochs.length;
+    bytes += size;
+    if (partitions > MAX_DELETED_PARTITIONS || bytes > MAX_DELETED_METADATA_BYTES) expired.push(topic);
+  }
+  return expired;
 }
 
 /** Succeeds also if the topic is purged already. */

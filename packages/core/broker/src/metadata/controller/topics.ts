@@ -464,6 +464,7 @@ export interface TopicToDelete {
 interface DeleteTopicsContext extends Pick<CreateTopicsContext, 'config' | 'quota'> {
   /** The current time, if the topics can be undeleted. Otherwise they are purged. */
   readonly retainedFromMs?: number | undefined;
+  readonly deletedBy?: string;
 }
 
 export interface DeletedTopic extends Outcome {
@@ -481,14 +482,17 @@ export interface DeletedTopic extends Outcome {
 export function deleteTopics(
   image: MetadataImage,
   topics: readonly TopicToDelete[],
-  { config, quota, retainedFromMs }: DeleteTopicsContext,
+  { config, quota, retainedFromMs, deletedBy }: DeleteTopicsContext,
 ): { readonly changes: readonly MetadataChange[]; readonly response: readonly DeletedTopic[] } {
   quota?.begin();
   const changes: MetadataChange[] = [];
   const remove = (topic: TopicImage): void => {
     changes.push({ kind: 'topic-deleted', name: topic.name, id: topic.id });
     if (retainedFromMs !== undefined)
-      changes.push({ kind: 'deleted-topic-added', topic: toDeletedTopic(image, topic, retainedFromMs) });
+      changes.push({
+        kind: 'deleted-topic-added',
+        topic: { ...toDeletedTopic(image, topic, retainedFromMs), deletedBy },
+      });
   };
   const occurrences = new Map<string, number>();
   for (const topic of topics) {
