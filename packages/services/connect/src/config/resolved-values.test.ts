@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { inspect } from 'node:util';
 import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import { workerAccess } from '../plan/connector-access.ts';
 import { defineSink, RetriableError } from '../api/connector.ts';
 import { configRecord } from '../worker/config-store.ts';
-import { nonEmptyString, oneOf } from './config-def.ts';
+import { nonEmptyString, oneOf, secret } from './config-def.ts';
 import { createValueMask } from './resolved-values.ts';
 
 test('masks a value that a message quotes entirely, in parts or escaped', () => {
@@ -60,5 +61,32 @@ test('the traces and dead letters of a worker do not show the value of a placeho
     for (const text of texts) {
       assert.match(text, /\*{8} is wrong/);
       assert.doesNotMatch(text, /hunter2/);
+    }
+  }));
+
+test('the status topic and the log do not show a password that an error quotes', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const failures = ['open', 'write', 'retry'];
+    const sink = defineSink({
+      name: 'own',
+      doc: '',
+      configDef: { word: secret(nonEmptyString('')), url: nonEmptyString(''), fails: oneOf('', failures) },
+      open({ config: { word, url, fails }, logger }) {
+        const err = new (fails === 'retry' ? RetriableError : Error)(`${word} is wrong for ${url}`);
+        logger.warn({ event: 'own.failed', err }, 'login failed');
+        if (fails === 'open') throw err;
+        return { write: () => Promise.reject(err) };
+      },
+    });
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1);
+    const worker = await simulation.startWorker([sink]);
+    const config = { 'connector.class': 'own', topics: 'clicks', word: 'hunter2', url: 'db://a:hunter3@db7' };
+    for (const fails of failures) await worker.writeConfigs(configRecord(fails, { ...config, fails }));
+    await simulation.sleep(10 * SECOND);
+    for (const value of [simulation.logged, ...failures.map((name) => worker.states.task(name, 0))]) {
+      const text = inspect(value, { depth: null, maxArrayLength: null });
+      assert.match(text, /\*{8} is wrong for db:\/\/a:\*{8}@db7/);
+      assert.doesNotMatch(text, /hunter/);
     }
   }));

@@ -25,22 +25,13 @@ const COMMON_WORDS = new Set(
   database elasticsearch error event events file host http https index jdbc json kafka key log moldau name
   offset offsets opensearch password path port postgres postgresql primary publication record records registry
   replica replication request schema schemas search server service sink slot source ssl sslmode store subject
-  subjects table tables tls token topic topics url user value version webhook worker`.split(/\s+/),
+  secret subjects table tables tls token topic topics url user value version webhook worker`.split(/\s+/),
 );
 
 /** Returns a function that replaces the `values` in a text with a mask. */
 export function createValueMask(values: Iterable<string>): (text: string) => string {
-  const forms = [...values]
-    .flatMap((value) => [
-      value.trim(),
-      unescape(value),
-      encodeURIComponent(value.toWellFormed()),
-      JSON.stringify(value).slice(1, -1),
-    ])
-    .sort((a, b) => b.length - a.length);
-  const passwords = forms.flatMap((form) =>
-    Array.from(form.matchAll(URL_PASSWORD), ([, inUser, inQuery]) => inUser ?? inQuery!),
-  );
+  const forms = listForms(values);
+  const passwords = forms.flatMap(findUrlPasswords);
   const secretWords = new Set([
     ...forms.map((form) => form.toLowerCase()),
     ...passwords.flatMap((password) => password.toLowerCase().match(WORD) ?? []),
@@ -55,4 +46,31 @@ export function createValueMask(values: Iterable<string>): (text: string) => str
     substrings
       .reduce((masked, part) => masked.replaceAll(part, SECRET_MASK), text)
       .replaceAll(WORD, (word) => (words.has(word.toLowerCase()) ? SECRET_MASK : word));
+}
+
+/**
+ * Returns a function that masks whole secrets, and the last part of one such as `Bearer TOKEN` or
+ * `user:password`. It skips a short or common word, which the remaining sentence would reveal.
+ */
+export function createSecretMask(secrets: readonly string[]): (text: string) => string {
+  const forms = listForms(secrets.flatMap((secret) => [secret, secret.split(/[ :]/).at(-1)!])).filter(
+    (form) => form.length >= MIN_SUBSTRING_LENGTH && !COMMON_WORDS.has(form),
+  );
+  return (text) => forms.reduce((masked, form) => masked.replaceAll(form, SECRET_MASK), text);
+}
+
+export function findUrlPasswords(text: string): string[] {
+  return Array.from(text.matchAll(URL_PASSWORD), ([, inUser, inQuery]) => inUser ?? inQuery!);
+}
+
+/** Lists the ways in which a message can quote the values, longest first. */
+function listForms(values: Iterable<string>): string[] {
+  return [...values]
+    .flatMap((value) => [
+      value.trim(),
+      unescape(value),
+      encodeURIComponent(value.toWellFormed()),
+      JSON.stringify(value).slice(1, -1),
+    ])
+    .sort((a, b) => b.length - a.length);
 }

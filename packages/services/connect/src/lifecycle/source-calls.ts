@@ -58,12 +58,13 @@ export async function releaseSource(
 }
 
 async function callSource<T>(
-  { name, config, allowedPaths }: PlannedSource,
+  { name, config, allowedPaths, hideSecrets }: PlannedSource,
   { clock, random }: Runtime,
   logger: Logger,
   call: (context: ConnectorContext<ConfigDef>, scope: TaskScope) => Promise<T>,
 ): Promise<T> {
   const scope = new TaskScope(clock, withFields(logger, { connector: name }));
+  scope.hideSecrets = hideSecrets;
   const context = { name, config, clock: scope.clock, random, logger: scope.logger, allowedPaths };
   const { promise: timedOut, reject } = Promise.withResolvers<never>();
   const timer = clock.setTimer(TIMEOUT_MS, () =>

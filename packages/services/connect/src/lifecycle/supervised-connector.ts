@@ -59,6 +59,7 @@ export async function openSupervisedConnector(
     }
   };
 
+  scope.hideSecrets = planned.hideSecrets;
   logConfigWarnings(planned.warnings, scope.logger);
   await open().catch((error: unknown) => {
     scope.end();

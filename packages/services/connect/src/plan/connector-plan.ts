@@ -8,7 +8,13 @@
 // - For a fixed-behaviour config, an invalid value is an error, and a valid value other than the implemented
 //   one causes a warning. None of these configs can change which records are delivered, or their content.
 
-import { hasPlaceholder, MASKED_CONFIGS, maskedConfigNames, SECRET_MASK } from '@moldau/primitives/config';
+import {
+  hasPlaceholder,
+  MASKED_CONFIGS,
+  maskedConfigNames,
+  SECRET_MASK,
+  SECRET_NAME,
+} from '@moldau/primitives/config';
 import {
   boolean,
   type ConfigDef,
@@ -27,7 +33,7 @@ import {
   toConfigString,
   type ValidationOptions,
 } from '../config/parse-config.ts';
-import { createValueMask } from '../config/resolved-values.ts';
+import { createSecretMask, createValueMask, findUrlPasswords } from '../config/resolved-values.ts';
 import { type ConnectorAccess, validateCredentialsEndpoint, validatePaths } from './connector-access.ts';
 import { findConnector, hasAlias } from './connector-registry.ts';
 import type { ConnectorDefinition, SinkDefinition, SourceDefinition } from '../api/connector.ts';
@@ -70,7 +76,9 @@ interface PlannedConnector {
   /** The local paths that the connector is allowed to use. Undefined allows every path. */
   readonly allowedPaths: readonly string[] | undefined;
   readonly registry?: ConnectorAccess['registry'];
-  /** Hides the values of placeholders in an error message, if the author of the config must not see them. */
+  /** Hides passwords and keys, which a destination or a library can quote in an error. */
+  readonly hideSecrets: (message: string) => string;
+  /** Also hides the values of placeholders, if the author of the config must not see them. */
   readonly maskValues: (message: string) => string;
 }
 
@@ -231,7 +239,8 @@ function planConnector(
   errors.push(
     ...errors.splice(initialErrorCount).map((error) => prefix + maskListed(error.slice(prefix.length))),
   );
-  const maskValues = access.hidesResolvedValues
+  const hideSecrets = createSecretMask(listSecrets(configDef, { ...raw, ...parsed }));
+  const maskResolved = access.hidesResolvedValues
     ? createValueMask([...resolvedValues, ...listedValues])
     : maskListed;
   const { allowedPaths } = access;
@@ -243,11 +252,22 @@ function planConnector(
     hasDefaultTolerance,
     config: parsed,
     conversion,
-    warnings: warnings.map(maskValues),
+    warnings: warnings.map(maskResolved),
     allowedPaths,
-    maskValues,
+    hideSecrets,
+    maskValues: (message: string) => hideSecrets(maskResolved(message)),
     registry: access.registry,
   } as PlannedSink | PlannedSource;
+}
+
+function listSecrets(configDef: ConfigDef, config: RawConfig): string[] {
+  return Object.entries(config).flatMap(([name, value]) => {
+    const texts = [value]
+      .flat()
+      .flatMap((item) => (item instanceof URL ? item.href : (toConfigString(item) ?? [])));
+    const isSecret = configDef[name]?.secret ?? (name.includes('.converter.') && SECRET_NAME.test(name));
+    return isSecret ? texts : texts.flatMap(findUrlPasswords);
+  });
 }
 
 interface VendorConfigs {

@@ -128,10 +128,16 @@ export class ConnectorOffsets {
     const { name, config } = connector;
     const sinkDefinition = this.#sinkDefinition(connector);
     if (sinkDefinition?.resetOffsets === undefined) return;
-    const { config: parsedConfig, allowedPaths, maskValues } = await this.#worker.plan(name, config);
+    const {
+      config: parsedConfig,
+      allowedPaths,
+      maskValues,
+      hideSecrets,
+    } = await this.#worker.plan(name, config);
     const { kafka } = this.#worker.options;
     const { clock, random } = kafka.cluster;
     const scope = new TaskScope(clock, withFields(this.#worker.options.logger, { connector: name }));
+    scope.hideSecrets = hideSecrets;
     const context = {
       name,
       config: parsedConfig,

@@ -12,7 +12,9 @@
 // - The Kafka client, which all tasks share, never runs inside a scope.
 
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { inspect } from 'node:util';
 import { KafkaError, type Logger } from '@moldau/client';
+import { createLogger } from '@moldau/client/logger';
 import type { Clock, Timer } from '@moldau/runtime';
 import { ConnectorFailure } from '../api/connector.ts';
 import { asSentence, errorMessage, isTransient } from '../toolkit/retry.ts';
@@ -35,6 +37,8 @@ const currentScope = new AsyncLocalStorage<TaskScope | undefined>();
 
 export class TaskScope {
   readonly logger: Logger;
+  /** Applies to everything that `logger` writes. It is set once the connector's config is known. */
+  hideSecrets = (text: string): string => text;
   /** The clock for the connector. Its callbacks run in this scope. */
   readonly clock: Clock;
   readonly #clock: Clock;
@@ -53,7 +57,10 @@ export class TaskScope {
 
   constructor(clock: Clock, logger: Logger) {
     listenForUnhandledErrors();
-    this.logger = logger;
+    this.logger = createLogger((level, fields, message) => {
+      const entries = Object.entries(fields).map(([name, value]) => [name, this.#hideIn(value)] as const);
+      logger[level]({ ...Object.fromEntries(entries), event: fields.event }, this.#hideIn(message) as string);
+    });
     this.#clock = clock;
     this.clock = {
       now: () => clock.now(),
@@ -201,6 +208,13 @@ export class TaskScope {
   /** Logs an error of a connector that is stopping or has stopped. */
   logStopError(reason: string): void {
     this.logger.warn({ event: 'connector.stop_failed', reason }, 'connector did not stop cleanly');
+  }
+
+  /** A value with a secret, such as an error, becomes text. */
+  #hideIn(value: unknown): unknown {
+    const text = typeof value === 'string' ? value : inspect(value, { depth: 5 });
+    const hidden = this.hideSecrets(text);
+    return hidden === text ? value : hidden;
   }
 
   /** Stops waiting for the calls that are running. */
