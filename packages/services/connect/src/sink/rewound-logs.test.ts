@@ -229,7 +229,286 @@ for (const isRunning of [true, false])
       const destination = new Destination();
       const start = () => run(simulation, destination.sink, { 'auto.offset.reset': 'latest' });
       await simulation.createTopic('clicks');
-      // This copy has no committed offsets, which would make the sinks skip the returning records anyway.
+      let running = await start();
+      await simulation.sleep(20 * SECOND);
+      await simulation.produce('clicks', 1, 2);
+      await simulation.sleep(20 * SECOND);
+      if (!isRunning) await running.close();
+      await simulation.kafka.admin.topics.delete('clicks');
+      await simulation.createTopic('clicks');
+      await simulation.produce('clicks', 3, 4, 5);
+      if (!isRunning) running = await start();
+      await simulation.sleep(60 * SECOND);
+      assert.deepEqual(destination.records, ['1@0', '2@1', `3@${NEW}`, `4@${NEW + 1}`, `5@${NEW + 2}`]);
+      assert.match(running.status.connectors[0]!.warning!, /continued at 0\./);
+      await running.close();
+    }));
+
+void test('a destination that has only an offset continues there', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const destination = new Destination();
+    destination.stored = { next: 2 };
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1, 2, 3);
+    const running = await run(simulation, destination.sink);
+    await simulation.sleep(20 * SECOND);
+    assert.deepEqual([destination.records, running.status.connectors[0]!.warning], [['3@2'], undefined]);
+    await running.close();
+  }));
+
+for (const isRunning of [true, false])
+  void test(`a ${isRunning ? 'running' : 'stopped'} replica deletes lost rows, although no record follows`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const replica = new Replica();
+      const values = Array.from({ length: 4 }, (_, index) => index);
+      await simulation.createTopic('clicks');
+      await simulation.produce('clicks', ...values.slice(0, 2));
+      let running = await run(simulation, replica.sink);
+      await simulation.sleep(20 * SECOND);
+      const backup = await simulation.backUp();
+      await simulation.produce('clicks', ...values.slice(2));
+      await simulation.sleep(20 * SECOND);
+      if (!isRunning) await running.close();
+      await restore(simulation, backup);
+      if (!isRunning) running = await run(simulation, replica.sink);
+      await simulation.sleep(60 * SECOND);
+      assert.deepEqual([...replica.rows.keys()].map(Number), values.slice(0, 2));
+      assert.match(running.status.connectors[0]!.warning!, /has deleted 2 of the rows/);
+      await running.close();
+    }));
+
+void test('a replica that has deleted rows reads from the rewind, although its group is further', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const replica = new Replica();
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1);
+    const backup = await simulation.backUp();
+    await simulation.produce('clicks', 2);
+    const first = await run(simulation, replica.sink);
+    await simulation.sleep(20 * SECOND);
+    await first.close();
+    await restore(simulation, backup, 2, 3);
+    const offsets = [{ topic: 'clicks', partition: 0, offset: 3 }];
+    (await simulation.kafka.admin.groups.alterOffsets('connect-shop', offsets)).orThrow();
+    const second = await run(simulation, replica.sink);
+    await simulation.sleep(20 * SECOND);
+    assert.deepEqual([...replica.rows.keys()], ['1', '2', '3']);
+    await second.close();
+  }));
+
+void test('a replica deletes the rows of a transaction that a restore has aborted, after the takeover', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const replica = new Replica();
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1);
+    const running = await run(simulation, replica.sink);
+    const backup = await simulation.kafka.producer({ transactionalId: 'source' }).transaction(async (tx) => {
+      await tx.send('clicks', { value: '2' });
+      await tx.send('clicks', { value: '3' });
+      return await simulation.backUp();
+    });
+    await simulation.sleep(20 * SECOND);
+    assert.equal(replica.rows.size, 3);
+    await backup();
+    await simulation.sleep(150 * SECOND);
+    assert.equal(replica.rows.size, 3);
+    await simulation.takeOver();
+    await simulation.sleep(10 * SECOND);
+    assert.deepEqual([...replica.rows.keys()], ['1']);
+    await running.close();
+  }));
+
+void test('a replica deletes no row of another producer within an aborted transaction, and says so', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const replica = new Replica();
+    await simulation.createTopic('clicks');
+    const running = await run(simulation, replica.sink);
+    const backup = await simulation.kafka.producer({ transactionalId: 'source' }).transaction(async (tx) => {
+      await tx.send('clicks', { value: '1' });
+      await simulation.produce('clicks', 2);
+      await tx.send('clicks', { value: '3' });
+      return await simulation.backUp();
+    });
+    await simulation.sleep(20 * SECOND);
+    assert.equal(replica.rows.size, 3);
+    await restore(simulation, backup);
+    await simulation.sleep(90 * SECOND);
+    assert.deepEqual([...replica.rows.keys()], ['1', '2']);
+    assert.match(running.status.connectors[0]!.warning!, /may have kept others/);
+    await running.close();
+  }));
+
+void test('a running sink stops when its broker becomes a drill, and outlasts its retry limit', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const destination = new Destination();
+    await simulation.createTopic('clicks');
+    const running = await run(simulation, destination.sink, { 'errors.retry.timeout': 0 });
+    destination.isFlushing = false;
+    await simulation.produce('clicks', 1);
+    await simulation.sleep(10 * SECOND);
+    await simulation.startDrill();
+    await simulation.sleep(4 * SECOND);
+    destination.isFlushing = true;
+    await simulation.produce('clicks', 2);
+    await simulation.sleep(MINUTE);
+    assert.deepEqual(destination.records, []);
+    assert.match(running.status.connectors[0]!.reason!, /is a drill/);
+    await simulation.takeOver();
+    await simulation.sleep(5 * SECOND);
+    assert.deepEqual([destination.records, running.status.connectors[0]!.state], [['1@0', '2@1'], 'running']);
+    await running.close();
+  }));
+
+for (const [worker, copy] of [
+  ['running', 'drill'],
+  ['new', 'drill'],
+  ['running', 'snapshot'],
+  ['new', 'snapshot'],
+])
+  void test(`a ${worker} worker changes no replica on a ${copy}, until that takes over`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const replica = new Replica();
+      await simulation.createTopic('clicks');
+      await simulation.produce('clicks', 1);
+      if (copy === 'drill') await simulation.startDrill();
+      const backup = await simulation.backUp();
+      if (copy === 'drill') await simulation.takeOver();
+      await simulation.produce('clicks', 2);
+      let running = await run(simulation, replica.sink);
+      await simulation.sleep(20 * SECOND);
+      if (worker === 'new') await running.close();
+      await backup();
+      await simulation.produce('clicks', 3);
+      if (worker === 'new') running = await run(simulation, replica.sink);
+      await simulation.sleep(60 * SECOND);
+      assert.deepEqual([...replica.rows.keys()], ['1', '2']);
+      assert.match(running.status.connectors[0]!.reason!, new RegExp(`a ${copy}.*"moldau takeover"`));
+      await simulation.takeOver();
+      await simulation.sleep(10 * SECOND);
+      assert.deepEqual(
+        [[...replica.rows.keys()], running.status.connectors[0]!.state],
+        [['1', '3'], 'running'],
+      );
+      await running.close();
+    }));
+
+void test('a replica keeps its rows if the topic is recreated, and the broker restarts', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const replica = new Replica();
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1);
+    const first = await run(simulation, replica.sink);
+    await simulation.sleep(20 * SECOND);
+    await first.close();
+    await simulation.kafka.admin.topics.delete('clicks');
+    await simulation.createTopic('clicks');
+    await simulation.backUp();
+    await simulation.produce('clicks', 2);
+    const second = await run(simulation, replica.sink);
+    await simulation.sleep(60 * SECOND);
+    assert.deepEqual([...replica.rows.keys()], ['1', '2']);
+    assert.match(second.status.connectors[0]!.warning!, /the destination keeps those/);
+    await second.close();
+  }));
+
+for (const policy of ['delete', 'compact'])
+  void test(`a restart after an idle week changes no replica of a topic with the policy ${policy}`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const { kafka } = simulation;
+      const replica = new Replica();
+      const configs = { 'cleanup.policy': policy };
+      await kafka.admin.topics.create({ topic: 'clicks', partitions: 1, configs });
+      const producer = kafka.producer({ transactionalId: 'source' });
+      const send = (value: string) => producer.transaction((tx) => tx.send('clicks', { key: 'k', value }));
+      await send('1');
+      await send('2');
+      const first = await run(simulation, replica.sink);
+      await simulation.sleep(20 * SECOND);
+      await first.close();
+      for (const days of [8, 2]) {
+        await simulation.skip(days * DAY);
+        await simulation.sleep(6 * MINUTE);
+      }
+      await simulation.backUp();
+      const second = await run(simulation, replica.sink);
+      await simulation.sleep(60 * SECOND);
+      const { state, warning } = second.status.connectors[0]!;
+      assert.deepEqual([[...replica.rows.keys()], state, warning], [['1', '2'], 'running', undefined]);
+      await second.close();
+    }));
+
+void test('a replica reports that deleted rows can be missing until a record follows, also after a restart', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const replica = new Replica();
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1);
+    const backup = await simulation.backUp();
+    await simulation.produce('clicks', 2);
+    let running = await run(simulation, replica.sink);
+    const isWaiting = () => running.status.connectors[0]!.warning!.includes('No record has followed');
+    await simulation.sleep(20 * SECOND);
+    await restore(simulation, backup);
+    assert.equal(isWaiting(), true);
+    await running.close();
+    running = await run(simulation, replica.sink);
+    await simulation.sleep(20 * SECOND);
+    assert.equal(isWaiting(), true);
+    await simulation.produce('clicks', 2);
+    await simulation.sleep(20 * SECOND);
+    assert.equal(isWaiting(), false);
+    await running.close();
+  }));
+
+for (const deletions of [1, 2])
+  void test(`sinks have each record once after ${deletions} deletions of their topic are undone`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const { topics } = simulation.kafka.admin;
+      const { destination, documents, start } = createTableAndIndex(simulation);
+      const sent: number[] = [];
+      const send = async (): Promise<void> => {
+        sent.push(sent.length);
+        await simulation.produce('clicks', sent.at(-1)!);
+        await simulation.sleep(10 * SECOND);
+      };
+      await simulation.createTopic('clicks');
+      for (let count = 0; count < deletions; count++) {
+        const stopped = await start();
+        await send();
+        await stopped.close();
+        await send();
+        await topics.delete('clicks');
+        await simulation.createTopic('clicks');
+      }
+      const running = await start();
+      await send();
+      destination.isFlushing = false;
+      await send();
+      for (let count = 0; count < deletions; count++) await topics.undelete('clicks');
+      destination.isFlushing = true;
+      await send();
+
+      for (const values of [
+        destination.records.map((record) => Number.parseInt(record)),
+        [...documents.values()],
+      ])
+        assert.deepEqual(
+          values.sort((a, b) => a - b),
+          sent,
+        );
+      for (const { warning } of running.status.connectors) assert.equal(warning, undefined);
+      await running.close();
+    }));
+
+void test('sinks repeat no record if an abandoned history returns, and warn if only a part does', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { destination, documents, start } = createTableAndIndex(simulation);
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1);
+    const early = await simulation.backUp();
+    await simulation.produce('clicks', 2);
+    const partial = await simulation.backUp();
+    await simulation.produce('clicks', 3);
+    // This copy has no committed offsets, which would make the sinks skip the returning records anyway.
     const whole = await simulation.backUp();
     let running = await start();
     await simulation.sleep(20 * SECOND);
