@@ -177,7 +177,8 @@ function validateValue(option: Option, value: string): string | undefined {
   if (/^[A-Z…]+$/.test(value)) return undefined;
   if (option.argChoices !== undefined)
     return option.argChoices.includes(value.split('|')[0]!) ? undefined : `"${value}" is not a valid choice`;
-  if (option.parseArg === undefined) return undefined;
+  // The parser of a key file reads it, and only the reader's machine has that file.
+  if (option.parseArg === undefined || option.long === '--backup-key-file') return undefined;
   try {
     option.parseArg(value, undefined);
     return undefined;

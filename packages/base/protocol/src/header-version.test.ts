@@ -32,7 +32,22 @@ test('an unknown API key uses non-flexible headers', () => {
 test('lists the 95 APIs of Kafka and the extensions by key', () => {
   assert.deepEqual(
     [...APIS.keys()],
-    [...Array(95).keys(), 21_000, 21_001, 21_002, 21_003, 21_004, 21_005, 21_006, 21_007, 21_010],
+    [
+      ...Array(95).keys(),
+      21_000,
+      21_001,
+      21_002,
+      21_003,
+      21_004,
+      21_005,
+      21_006,
+      21_007,
+      21_010,
+      21_011,
+      21_015,
+      21_016,
+      21_017,
+    ],
   );
   for (const [key, api] of APIS.entries()) {
     assert.equal(api.key, key);
