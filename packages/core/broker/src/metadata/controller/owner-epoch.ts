@@ -7,11 +7,6 @@
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { DrillKind, MetadataImage } from '../../metadata-image/image.ts';
 
-/** @param knownEpoch the highest epoch that another node or the owner record is known to have */
-function nextOwnerEpoch({ ownerEpoch }: MetadataImage, nowMs: number, knownEpoch = 0): number {
-  return Math.max(ownerEpoch + 1, knownEpoch + 1, Math.floor(nowMs));
-}
-
 /** Returns the change that raises the owner epoch and ends a drill. */
 export function planTakeover(image: MetadataImage, nowMs: number, knownEpoch = 0): MetadataChange {
   return { kind: 'owner-changed', epoch: nextOwnerEpoch(image, nowMs, knownEpoch), drill: null };
@@ -20,4 +15,9 @@ export function planTakeover(image: MetadataImage, nowMs: number, knownEpoch = 0
 /** Returns the changes that start a drill, or that end it without a takeover. */
 export function planDrill(image: MetadataImage, drill: DrillKind | null): MetadataChange[] {
   return image.drill === drill ? [] : [{ kind: 'owner-changed', epoch: image.ownerEpoch, drill }];
+}
+
+/** @param knownEpoch the highest epoch that another node or the owner record is known to have */
+function nextOwnerEpoch({ ownerEpoch }: MetadataImage, nowMs: number, knownEpoch = 0): number {
+  return Math.max(ownerEpoch + 1, knownEpoch + 1, Math.floor(nowMs));
 }
