@@ -157,14 +157,15 @@ export async function captureChanges(f: Fixture, variant: Variant): Promise<Capt
   return { topic: `${f.name}.public.t`, config: f.config(config), converters };
 }
 
-/** Waits until a reader has the last twin, and compares each row with its twin and with the table. */
+/** Waits until a reader has every row, and compares each row with its twin and with the table. */
 export async function assertEqualsTable(f: Fixture, read: () => Promise<readonly Json[]>): Promise<void> {
   const expected = await f.sql('select id, title from t order by id');
   let rows: Json[] = [];
   await waitUntil(async () => {
     // A clone has no Buffers, which would differ from equal Uint8Arrays.
     rows = structuredClone(await read()).toSorted((a, b) => Number(a.id) - Number(b.id));
-    return Number(rows.at(-1)?.id) === expected.at(-1)!.id;
+    // A snapshot that was retried delivers its rows after later changes.
+    return expected.every(({ id }) => rows.some((row) => Number(row.id) === id));
   }, WAIT);
   assert.deepEqual(
     rows.map(({ id, title }) => ({ id: Number(id), title })),
