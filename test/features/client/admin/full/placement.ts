@@ -131,5 +131,10 @@ export function placementTests(suite: AdminSuite): void {
         assert.ok(!(await admin.topics.list()).some(({ name }) => topics.includes(name))),
       );
     });
+
+    suite.test('Apache Kafka keeps no deleted topics', async ({ admin }) => {
+      assert.deepEqual(await admin.topics.listDeleted(), []);
+      await assert.rejects(admin.topics.undelete('gone'), { code: 'UNSUPPORTED_BY_BROKER' });
+    });
   });
 }
