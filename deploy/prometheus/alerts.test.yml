@@ -692,11 +692,11 @@ tests:
             value: 1
       - { eval_time: 11m, expr: *firing, exp_samples: [] }
 
-  - name: a sink rejects one record before its first scrape, and one later
+  - name: a sink rejects one record before its first scrape, misses a scrape, and rejects another
     interval: 1m
     input_series:
       - series: 'kafka_connect_task_error_total_records_skipped{job="connect",instance="w",connector="c",task="0"}'
-        values: 1x9 2x9
+        values: 1x2 stale 1x5 2x9
       - { series: 'moldau_build_info{job="connect",instance="w"}', values: 1x19 }
       - { series: 'up{job="connect",instance="w"}', values: 1x19 }
     promql_expr_test:

@@ -465,11 +465,12 @@ groups:
 
       - alert: MoldauConnectorDeadLetters
         # A new task can skip records before its first scrape, which increase() does not count.
+        # A task whose scrapes have failed for a while is not new.
         expr: |
           sum by (namespace, job, connector) (
             increase(kafka_connect_task_error_total_records_skipped[5m]) > 0
             or kafka_connect_task_error_total_records_skipped > 0
-            unless kafka_connect_task_error_total_records_skipped offset 5m
+            unless last_over_time(kafka_connect_task_error_total_records_skipped[1h] offset 5m)
           )
           and on (namespace, job) moldau_build_info
         labels: { severity: warning }
