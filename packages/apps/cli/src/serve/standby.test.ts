@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 import { connect, type ConnectOptions } from '@moldau/client';
-import { describeMirrors } from '@moldau/mirror/admin';
+import { alterMirror, describeMirrors } from '@moldau/mirror/admin';
 import { createJoinToken, join as askToJoin, parseJoinToken } from '@moldau/mirror/join';
 import { ADMIN_CLIENT_ID } from '@moldau/protocol';
 import { freePorts, waitUntil } from '@moldau/runtime/test-support';
@@ -75,7 +75,7 @@ test('joins with a token, fails over, fails back, replays and switches, all with
       await ask({ sasl: { ...sasl, username: tokenId, password, delegationToken: true } });
     };
     const denied = { code: 'CLUSTER_AUTHORIZATION_FAILED' };
-    await assert.rejects(ask({}), denied);
+    await assert.rejects(alterMirror(kafka.cluster, { name: 'standby', operation: 'join' }, {}), denied);
     await kafka.admin.users.set({
       user: 'moldau-standby-eve',
       password: sasl.password,
