@@ -1,9 +1,10 @@
 // Identifies the records that a destination has received from a log that can be rewound. The destination
 // stores the log's history as text:
 //
-//     POSITION BRANCH ... left=PREDECESSOR ... moved=MOVE ... lost=LOSS ... twice=RANGE epochs=OWNER/WRITER
+//     POSITION BRANCH ... left=PREDECESSOR ... moved=MOVE ... lost=LOSS ... twice=RANGE
+//     reset=GENERATION has=DELIVERIES epochs=OWNER/WRITER
 //
-// These are the position after the last record, the `Lineage` and the `OwnerEpochs`.
+// These are the position after the last record, the `Lineage`, the `Deliveries` and the `OwnerEpochs`.
 //
 // Each rewind of the log starts a generation. With the branches 100 and 80, the offsets before 80 belong to
 // generation 0 and the others to generation 2.
@@ -24,6 +25,16 @@ export interface Lineage {
   readonly losses?: readonly Loss[] | undefined;
   /** The offsets whose records the destination can have in two generations. */
   readonly repeated?: { readonly start: number; readonly end: number } | undefined;
+  /** The generation of the last offset reset. The destination can lack the records of all earlier ones. */
+  readonly resetGeneration?: number | undefined;
+}
+
+/** The records of the current log that a destination has, either as originals or as redriven copies. */
+export interface Deliveries {
+  /** The start and the exclusive end of each range of offsets, ascending. The text has their differences. */
+  readonly bounds: readonly number[];
+  /** From this offset on, the destination lacks the records outside the ranges. */
+  readonly knownFrom: number;
 }
 
 /** How far the destination had come in an earlier topic of the same name, which can be undeleted. */
@@ -42,6 +53,7 @@ export type Move = Readonly<Record<'from' | 'to' | 'start' | 'end' | 'shift', nu
 export interface StoredHistory extends Lineage {
   /** The client's text of a log position. */
   readonly position: string;
+  readonly deliveries?: Deliveries | undefined;
   /** Undefined for Apache Kafka. */
   readonly epochs?: OwnerEpochs | undefined;
 }
@@ -104,7 +116,7 @@ export function findReplayedOriginal(
   lineage: Lineage,
   positions: readonly LostPosition[],
 ): { readonly original: GenerationOffset; readonly isStored: boolean } | undefined {
-  const { branches, moves, losses = [] } = lineage;
+  const { branches, moves, losses = [], resetGeneration = 0 } = lineage;
   const found = positions.flatMap(({ offset, leaderEpoch, branchOffset, lastLeaderEpoch }) =>
     losses.flatMap((loss) => {
       // A recreated topic can repeat the leader epochs. An earlier topic counts only if the failover lost it.
@@ -115,7 +127,8 @@ export function findReplayedOriginal(
       if (!isSameHistory || offset < (branches[loss.generation] ?? Infinity)) return [];
       const before = effectiveBranches({ branches: branches.slice(0, loss.generation), moves });
       const generation = before.findLastIndex((branch) => branch <= offset) + 1;
-      return { original: { offset, generation }, isStored: offset < loss.storedEnd };
+      const isStored = offset < loss.storedEnd && loss.generation >= resetGeneration;
+      return { original: { offset, generation }, isStored };
     }),
   );
   return found.find(({ isStored }) => isStored) ?? found[0];
@@ -128,6 +141,8 @@ export function formatHistory({
   moves = [],
   losses = [],
   repeated,
+  resetGeneration = 0,
+  deliveries,
   epochs,
 }: StoredHistory): string {
   const left = predecessors.map(
@@ -142,7 +157,9 @@ export function formatHistory({
     return `lost=${generation}/${storedEnd}/${leaderEpoch}${batch}`;
   });
   const twice = repeated === undefined ? [] : [`twice=${repeated.start}/${repeated.end}`];
-  return [position, ...branches, ...left, ...moved, ...lost, ...twice].join(' ') + suffix;
+  const reset = resetGeneration === 0 ? [] : [`reset=${resetGeneration}`];
+  const has = deliveries === undefined ? [] : [`has=${formatDeliveries(deliveries)}`];
+  return [position, ...branches, ...left, ...moved, ...lost, ...twice, ...reset, ...has].join(' ') + suffix;
 }
 
 /** Returns undefined if a word is invalid. Without a text, the history is that of an unread log. */
@@ -155,6 +172,8 @@ export function splitHistory(text = '0/'): StoredHistory | undefined {
   const moves: Move[] = [];
   const losses: Loss[] = [];
   let repeated: Lineage['repeated'];
+  let resetGeneration = 0;
+  let deliveries: Deliveries | undefined;
   for (const word of words) {
     const fields = word.split(/[=/]/).slice(1);
     if (/^\d{1,15}$/.test(word)) branches.push(Number(word));
@@ -173,6 +192,9 @@ export function splitHistory(text = '0/'): StoredHistory | undefined {
       });
     } else if (/^twice=\d{1,15}\/\d{1,15}$/.test(word))
       repeated = { start: Number(fields[0]), end: Number(fields[1]) };
+    else if (/^reset=\d{1,15}$/.test(word)) resetGeneration = Number(fields[0]);
+    else if (/^has=\d{1,15}(?:\/\d{1,15}\/\d{1,15}){0,10000}$/.test(word))
+      deliveries = parseDeliveries(fields);
     else return undefined;
   }
   return {
@@ -180,6 +202,18 @@ export function splitHistory(text = '0/'): StoredHistory | undefined {
     branches,
     ...(words.length > branches.length && { predecessors, moves, losses }),
     ...(repeated && { repeated }),
+    ...(resetGeneration > 0 && { resetGeneration }),
+    ...(deliveries && { deliveries }),
     ...epochs,
   };
+}
+
+function formatDeliveries({ knownFrom, bounds }: Deliveries): string {
+  return [knownFrom, ...bounds.map((bound, index) => bound - (bounds[index - 1] ?? 0))].join('/');
+}
+
+function parseDeliveries([knownFrom, ...differences]: readonly string[]): Deliveries {
+  const bounds: number[] = [];
+  for (const difference of differences) bounds.push((bounds.at(-1) ?? 0) + Number(difference));
+  return { knownFrom: Number(knownFrom), bounds };
 }

@@ -52,8 +52,7 @@ export class OffsetRow {
     );
     const { next, history } = rows[0]!;
     const claimed = ownership?.claim(history ?? undefined);
-    if (claimed !== undefined)
-      await query(`update ${table} set history = $4 ${WHERE_PARTITION}`, [...this.#id, claimed]);
+    if (claimed !== undefined) await this.replaceHistory(query, claimed);
     await query('commit');
     this.#stored = { next: Number(next), history: claimed ?? history ?? undefined };
   }
@@ -79,6 +78,11 @@ export class OffsetRow {
     const hasSameHistory = (rows[0]?.history ?? undefined) === to.history;
     if (Number(rows[0]?.next) === to.next && hasSameHistory) return false;
     throw new RewindError('Another worker has written records of this partition.');
+  }
+
+  /** Replaces the history that `advance` has written in the same transaction. */
+  async replaceHistory(query: Query, history: string | undefined): Promise<void> {
+    await query(`update ${this.#table} set history = $4 ${WHERE_PARTITION}`, [...this.#id, history ?? null]);
   }
 
   onCommitted(stored: StoredOffset): void {

@@ -211,7 +211,7 @@ class PostgresWriter implements PartitionWriter {
 
   async undoInserts(lost: LostRecords): Promise<UndoneInserts | undefined> {
     const { generation, history } = this.#start!;
-    const stored = { next: this.#position, history: history() };
+    const stored = { next: this.#position, history: history(this.#position) };
     const undo = async (query: Query): Promise<UndoneInserts | undefined> => {
       if (!(await this.#inserts.exists(query))) return undefined;
       await query('begin; set constraints all immediate');
@@ -278,11 +278,10 @@ class PostgresWriter implements PartitionWriter {
 
   async flush(_force: boolean, onProgress?: (written: number) => void): Promise<number> {
     if (this.#dirty) {
-      const stored = { next: this.#next, history: this.#start?.history() };
       await this.#options.database
-        .use(async (query) => this.#commit(query, await this.#prepare(query), stored, onProgress))
+        .use(async (query) => this.#commit(query, await this.#prepare(query), onProgress))
         .catch(rethrowAsConnectorFailure);
-      this.#offset.onCommitted(stored);
+      this.#offset.onCommitted(this.#nextOffset());
       this.#position = this.#next;
       await this.discard();
     }
@@ -437,18 +436,18 @@ class PostgresWriter implements PartitionWriter {
     return { plans, rows, rejected };
   }
 
-  async #commit(
-    query: Query,
-    batch: Batch,
-    stored: StoredOffset,
-    onProgress?: (written: number) => void,
-  ): Promise<void> {
+  /** The history changes with each rejection. */
+  #nextOffset(): StoredOffset {
+    return { next: this.#next, history: this.#start?.history(this.#next) };
+  }
+
+  async #commit(query: Query, batch: Batch, onProgress?: (written: number) => void): Promise<void> {
     const inserts = undoesInserts(this.#options) ? await findInserts(query, batch) : [];
     if (inserts.length > 0) await this.#inserts.create(query);
     const writes = await this.#describeWrites(batch);
     // A deferred constraint would fail at commit, where the record that violates it cannot be identified.
     await query('begin; set constraints all immediate');
-    if (!(await this.#offset.advance(query, stored))) return;
+    if (!(await this.#offset.advance(query, this.#nextOffset()))) return;
     await this.#followed.lock(query);
     await this.#followed.deleteStaleRows(
       query,
@@ -494,6 +493,7 @@ class PostgresWriter implements PartitionWriter {
       if (batch.rejected.has(pending)) this.#reject(pending.record, batch.rejected.get(pending));
     this.#pending = this.#pending.filter((pending) => !batch.rejected.has(pending));
     await this.#flushDeadLetters();
+    if (batch.rejected.size > 0) await this.#offset.replaceHistory(query, this.#nextOffset().history);
     const onCommitted = await this.#options.unsentColumns?.observe(
       query,
       this.#topic,

@@ -254,6 +254,25 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
     assert.match(history!, / 2 0 (?:\w+=\S+ )*epochs=/);
   });
 
+  void test('stores the history as of the rejections within its transaction', async (t) => {
+    await rows('create table positive (n int check (n > 0))');
+    const sinkWriter = await sink('positive');
+    t.after(() => sinkWriter.close?.());
+    const writer = await open(sinkWriter);
+    let rejections = 0;
+    writer.start!({ position: 0, generation: 0, history: (position) => `${position} ${rejections}` });
+    for (const next of [1, 2]) {
+      await writer.put(
+        [sinkRecord(next - 1, null, { n: 0 })],
+        next,
+        () => rejections++,
+        async () => {},
+      );
+      await writer.flush(true);
+      assert.deepEqual(await rows('select history from positive_offsets'), [[`${next} ${next}`]]);
+    }
+  });
+
   void test('rejects the open writer of a former owner after a claim without records', async () => {
     const sinkWriter = await sink('claimed');
     const former = await open(sinkWriter);

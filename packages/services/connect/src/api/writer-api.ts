@@ -133,8 +133,13 @@ export interface WriterStart {
   readonly readFrom?: number | undefined;
   /** The number of rewinds that the destination has seen. See `uniqueOffset`. */
   readonly generation: number;
-  /** Returns the text to store atomically with an offset. It covers all records passed to put() so far. */
-  readonly history: () => string;
+  /**
+   * Returns the text to store atomically with an offset. It covers all records passed to put() so far.
+   *
+   * @param position that offset. The text then also lists the accepted records, so that the runtime skips
+   *   their redriven copies after a restart. Get the text again if you reject another record before it.
+   */
+  readonly history: (position?: number) => string;
 }
 
 /** A sink that buffers records before they become durable, for example in a file. */

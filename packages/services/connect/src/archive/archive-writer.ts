@@ -372,7 +372,7 @@ export class ArchiveWriter implements PartitionWriter {
     }
     await this.#chain.add(
       id,
-      { next, generation: this.#start?.generation, history: this.#start?.history() },
+      { next, generation: this.#start?.generation, history: this.#start?.history(next) },
       drafts,
       files.reduce((sum, { bytes }) => sum + bytes, 0),
     );

@@ -49,6 +49,7 @@ export async function convertRecords(
 ): Promise<ConvertedBatch> {
   const converted: SinkRecord[] = [];
   const rejected: RejectedRecord[] = [];
+  const droppedCopies: number[] = [];
   // The records belong to one partition.
   const topicSchema = records[0] && (await topicSchemas?.get(records[0].topic));
   const declared = topicSchema?.type === 'JSON' ? topicSchema.dataSchema : undefined;
@@ -89,12 +90,13 @@ export async function convertRecords(
           : applyTransform(metadata, key, value, declared, transform);
       if (output && original) output = { ...output, original: { offset: original.offset } };
       if (output !== undefined) converted.push(deleteEvent ? { ...output, deleteEvent } : output);
+      else if (original) droppedCopies.push(record.offset);
     } catch (error) {
       if (error instanceof RetriableError || error instanceof ConnectorFailure) throw error;
       rejected.push({ record: toRawRecord(record), reason: error, stage });
     }
   }
-  return { records: converted, rejected };
+  return { records: converted, rejected, droppedCopies };
 }
 
 type Pair = readonly [name: string, value: Uint8Array | null];

@@ -1,29 +1,52 @@
-// Remembers which records one pipeline has delivered, so that it skips the redriven copy of an accepted one.
+// Tracks which records of a partition a destination has, so that a sink skips the redriven copy of such a
+// record. A destination that stores its offset also stores this state, as a part of its history.
+//
+//     offsets   ────────[ accepted ]─────[ accepted ]─────────[ accepted ...
+//               unknown              ^ knownFrom      missing ^ start
 //
 // Invariants:
-// - A record counts as accepted until it is rejected. A later rejection writes a new dead letter.
-// - Memory is bounded. A forgotten record is `unknown`, and never `accepted`.
+// - A delivered record counts as accepted until it is rejected. A later rejection writes a new dead letter.
+// - A snapshot includes the effect of a copy only if the copy is before the snapshot's offset.
+// - The number of ranges is bounded. A forgotten record is `unknown`, and never `accepted`.
 
-export type DeliveryState = 'accepted' | 'rejected' | 'unknown';
+import { binarySearch } from '@moldau/primitives';
+import type { Deliveries } from '@moldau/protocol/records/generations';
 
-const MAX_ENTRIES = 10_000;
+export type DeliveryState = 'accepted' | 'missing' | 'unknown';
+
+const MAX_RANGES = 10_000;
+/** The destination stores a snapshot with every commit. A range takes about seven bytes. */
+const MAX_STORED_RANGES = 1000;
 
 export class DeliveryLog {
-  /** The offset from which the pipeline delivers. */
-  readonly start: number;
+  /** The offset from which records are delivered. Undefined before `startAt`. */
+  start: number | undefined;
   #knownFrom: number;
-  readonly #rejected = new Set<number>();
-  /** The offset of the last delivered copy, by that of its original. */
+  readonly #bounds: number[];
+  /** The offset of the last copy, by that of its original, until the copy is durable. Oldest copy first. */
   readonly #copies = new Map<number, number>();
 
-  constructor(start: number) {
-    this.start = start;
-    this.#knownFrom = start;
+  /** @param position the destination has no record of this log from this offset on */
+  constructor(position: number, stored: Deliveries = { knownFrom: position, bounds: [] }) {
+    this.#knownFrom = Math.min(stored.knownFrom, position);
+    this.#bounds = [...stored.bounds];
+    this.#set(position, Infinity, false);
   }
 
-  addRejection(offset: number): void {
-    this.#rejected.add(offset);
-    this.#forgetIfFull();
+  startAt(offset: number): void {
+    this.start = offset;
+    this.#set(offset, Infinity, true);
+  }
+
+  /** Notes that a record was rejected or dropped. */
+  markMissing(offset: number): void {
+    this.#set(offset, offset + 1, false);
+  }
+
+  /** Notes that an earlier generation has received a record, and can have rejected it. */
+  markUnknown(offset: number): void {
+    this.markMissing(offset);
+    this.#knownFrom = Math.max(this.#knownFrom, offset + 1);
   }
 
   /** Returns the state of the original before this copy. Unless it is `accepted`, deliver the copy. */
@@ -31,20 +54,54 @@ export class DeliveryLog {
     const lastCopy = this.#copies.get(originalOffset) ?? offset;
     // A retry adds the same copy again.
     const state = this.#stateOf(lastCopy < offset ? lastCopy : originalOffset);
-    if (state !== 'accepted') this.#copies.set(originalOffset, offset);
-    this.#forgetIfFull();
+    if (state === 'accepted') return state;
+    this.#copies.delete(originalOffset);
+    this.#copies.set(originalOffset, offset);
     return state;
   }
 
-  #stateOf(offset: number): DeliveryState {
-    if (offset < this.#knownFrom) return 'unknown';
-    return this.#rejected.has(offset) ? 'rejected' : 'accepted';
+  /** Notes that no record before this offset can be rejected any more. */
+  onDurable(offset: number): void {
+    for (const [original, copy] of this.#copies) {
+      if (copy >= offset) break;
+      if (this.#stateOf(copy) === 'accepted') this.#set(original, original + 1, true);
+      this.#copies.delete(original);
+    }
   }
 
-  #forgetIfFull(): void {
-    if (this.#rejected.size + this.#copies.size <= MAX_ENTRIES) return;
-    for (const offset of this.#rejected) this.#knownFrom = Math.max(this.#knownFrom, offset + 1);
-    this.#rejected.clear();
-    this.#copies.clear();
+  /** Returns the state of a destination that has received the records before `position`. */
+  snapshot(position: number): Deliveries {
+    const log = new DeliveryLog(position, { knownFrom: this.#knownFrom, bounds: this.#bounds });
+    for (const [original, copy] of this.#copies) log.#copies.set(original, copy);
+    log.onDurable(position);
+    log.#keepNewest(MAX_STORED_RANGES);
+    return { knownFrom: log.#knownFrom, bounds: log.#bounds };
   }
+
+  #stateOf(offset: number): DeliveryState {
+    if (this.#countBoundsUpTo(offset) % 2 === 1) return 'accepted';
+    return offset < this.#knownFrom ? 'unknown' : 'missing';
+  }
+
+  #set(start: number, end: number, isAccepted: boolean): void {
+    const first = this.#countBoundsUpTo(start - 1);
+    const last = this.#countBoundsUpTo(end);
+    const differs = (count: number): boolean => (count % 2 === 1) !== isAccepted;
+    const added = [...(differs(first) ? [start] : []), ...(differs(last) ? [end] : [])];
+    this.#bounds.splice(first, last - first, ...added);
+    this.#keepNewest(MAX_RANGES);
+  }
+
+  #keepNewest(ranges: number): void {
+    const forgotten = this.#bounds.splice(0, this.#bounds.length - 2 * ranges);
+    this.#knownFrom = Math.max(this.#knownFrom, forgotten.at(-1) ?? 0);
+  }
+
+  #countBoundsUpTo(offset: number): number {
+    return binarySearch(0, this.#bounds.length, isAtOrBefore, this.#bounds, offset);
+  }
+}
+
+function isAtOrBefore(index: number, bounds: readonly number[], offset: number): boolean {
+  return bounds[index]! <= offset;
 }

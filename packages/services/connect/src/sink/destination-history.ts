@@ -17,6 +17,7 @@ import {
   parsePosition,
 } from '@moldau/client/service';
 import {
+  type Deliveries,
   effectiveBranches,
   findReplayedOriginal,
   firstGeneration,
@@ -33,7 +34,8 @@ import type { Ownership, PartitionWriter, SinkRecord } from '../api/writer-api.t
 import type { TaskScope } from '../runtime/task-scope.ts';
 import { NotOwnerError } from '../toolkit/not-owner-error.ts';
 import { findReplayed } from '../toolkit/replayed-record.ts';
-import { addReturns, forgetReturns, hasLeftTopic } from './returned-records.ts';
+import { DeliveryLog } from './delivery-log.ts';
+import { addReturns, hasLeftTopic } from './returned-records.ts';
 import { followMerge, type MergedHistory, type SinkLog } from './undeleted-logs.ts';
 
 /** The log no longer has the records that the sink has received from `offset` up to `previousOffset`. */
@@ -44,6 +46,14 @@ export interface LogRewind {
 
 interface ParsedHistory extends MergedHistory {
   readonly epochs: OwnerEpochs | undefined;
+  readonly deliveries?: Deliveries | undefined;
+}
+
+/** What a writer has stored. */
+interface WriterState extends ParsedHistory {
+  readonly writerPosition: number;
+  /** True if the writer has a history but no position, because it was reset or stores none. */
+  readonly isReset: boolean;
 }
 
 /** A new cluster has the owner epoch 0, so it claims nothing, but may continue after Apache Kafka. */
@@ -58,22 +68,28 @@ export class DestinationHistory {
   readonly rewind: LogRewind | undefined;
   /** True if neither a common batch nor the topic id shows that the log is the one that was read. */
   readonly canBeRecreated: boolean;
+  /** The offset at which the writer continues. */
+  readonly writerPosition: number;
+  readonly deliveries: DeliveryLog;
   readonly #checked: LogPosition;
   readonly #lineage: Lineage;
   #current: LogPosition;
   #epochs: OwnerEpochs | undefined;
 
   private constructor(
-    { position, epochs, ...lineage }: ParsedHistory,
+    { position, epochs, deliveries, writerPosition, isReset, ...lineage }: WriterState,
     rewind?: LogRewind,
     canBeRecreated = false,
   ) {
     this.#checked = position;
     this.#current = position;
-    this.#lineage = lineage;
+    this.#lineage = isReset ? { ...lineage, resetGeneration: lineage.branches.length } : lineage;
     this.#epochs = epochs;
     this.rewind = rewind;
     this.canBeRecreated = canBeRecreated;
+    this.writerPosition =
+      this.isUndeleted && !isReset ? position.offset : Math.min(writerPosition, position.offset);
+    this.deliveries = new DeliveryLog(this.writerPosition, canBeRecreated ? undefined : deliveries);
   }
 
   /**
@@ -88,7 +104,7 @@ export class DestinationHistory {
     ownerEpoch?: number,
   ): Promise<DestinationHistory> {
     const parsed = parseHistory(history, ownerEpoch);
-    const stored = offset === 0 && parsed.position.offset > 0 ? forgetReturns(parsed) : parsed;
+    const stored = { ...parsed, writerPosition: offset, isReset: offset === 0 && parsed.position.offset > 0 };
     const position = { ...stored.position, offset: Math.max(offset, stored.position.offset) };
     if (position.offset === 0)
       return new DestinationHistory(await followTakeover({ ...stored, position }, log));
@@ -129,7 +145,7 @@ export class DestinationHistory {
     );
   }
 
-  /** True if the check has found that the topic was undeleted. The writer continues at `checkedOffset`. */
+  /** True if the check has found that the topic was undeleted. */
   get isUndeleted(): boolean {
     return this.canBeRecreated && this.rewind === undefined;
   }
@@ -147,7 +163,7 @@ export class DestinationHistory {
 
   /** True if the destination has received the record before an undeletion, or in an abandoned history. */
   hasMoved(offset: number): boolean {
-    return this.#findMove(offset) !== undefined;
+    return this.#findMove(offset, this.#lineage.resetGeneration) !== undefined;
   }
 
   get ownerEpoch(): number | undefined {
@@ -174,10 +190,12 @@ export class DestinationHistory {
     return this.#lineage.branches.length;
   }
 
-  get text(): string {
+  /** Returns the text to store. See `WriterStart.history`. */
+  format(position?: number): string {
     return formatHistory({
       position: formatPosition(this.#current),
       ...this.#lineage,
+      deliveries: position === undefined ? undefined : this.deliveries.snapshot(position),
       epochs: this.#epochs,
     });
   }
@@ -213,14 +231,15 @@ export class DestinationHistory {
     return locate(effectiveBranches(before), offset - move.shift);
   }
 
-  #findMove(offset: number): Move | undefined {
+  #findMove(offset: number, minGeneration = 0): Move | undefined {
     return this.#lineage.moves?.find(
-      ({ from, start, end }) => start <= offset && offset < end && from >= firstGeneration(this.#lineage),
+      ({ from, to, start, end }) =>
+        start <= offset && offset < end && to >= minGeneration && from >= firstGeneration(this.#lineage),
     );
   }
 }
 
-async function followTakeover(history: ParsedHistory, log: SinkLog): Promise<ParsedHistory> {
+async function followTakeover(history: WriterState, log: SinkLog): Promise<WriterState> {
   const { epochs } = history;
   return epochs !== undefined && epochs.owner > epochs.writer ? await addReturns(history, log) : history;
 }
@@ -229,7 +248,7 @@ function locate(branches: readonly number[], offset: number): GenerationOffset {
   return { offset, generation: branches.findLastIndex((branch) => branch <= offset) + 1 };
 }
 
-function addPredecessor(history: ParsedHistory): ParsedHistory {
+function addPredecessor(history: WriterState): WriterState {
   const {
     position: { topicId, offset },
     branches,
@@ -241,7 +260,7 @@ function addPredecessor(history: ParsedHistory): ParsedHistory {
 }
 
 /** After a rewind, other records get the offsets of the moved ones. */
-function cutMoves(history: ParsedHistory, { offset }: LogRewind): ParsedHistory {
+function cutMoves(history: WriterState, { offset }: LogRewind): WriterState {
   const moves = history.moves?.map((move) => ({ ...move, end: Math.min(move.end, offset) }));
   return { ...history, moves: moves?.filter((move) => !isReturn(move) || move.start < move.end) };
 }

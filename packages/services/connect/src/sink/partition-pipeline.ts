@@ -19,7 +19,7 @@ import { Mutex } from '@moldau/primitives';
 import { RewindError, RetriableError } from '../api/connector.ts';
 import type { PartitionWriter, RejectRecord, SinkRecord } from '../api/writer-api.ts';
 import { type DeadLetters, describeRejection, type RejectedRecord } from './dead-letters.ts';
-import { DeliveryLog } from './delivery-log.ts';
+import type { DeliveryLog } from './delivery-log.ts';
 import type { DestinationHistory } from './destination-history.ts';
 import type { RejectionBreaker } from './rejection-breaker.ts';
 import { createRetryLoop, isTransient, type RetryOptions, retry } from '../toolkit/retry.ts';
@@ -46,6 +46,8 @@ export interface OpenedWriter {
 export interface ConvertedBatch {
   readonly records: readonly SinkRecord[];
   readonly rejected: readonly RejectedRecord[];
+  /** The offsets of the redriven copies that a transform has dropped. */
+  readonly droppedCopies?: readonly number[];
 }
 
 export type ConvertBatch = (
@@ -65,7 +67,6 @@ export class PartitionPipeline {
   readonly #abortController = new AbortController();
   readonly #signal: AbortSignal;
   #opened: OpenedWriter | undefined;
-  #deliveries: DeliveryLog | undefined;
   /** The history of the log when the last batch was read. */
   #read: LogHistory = { topicId: undefined, marks: [] };
   #readOffset: number;
@@ -152,8 +153,10 @@ export class PartitionPipeline {
       // The consumer validates only what it has read, and the destination can be ahead of that.
       if (validations !== this.#validations && this.#readOffset < history.checkedOffset)
         throw new RewindError('The log can have changed since the destination was checked.');
-      const deliveries = (this.#deliveries ??= new DeliveryLog(Math.max(this.#readOffset, writer.position)));
+      const { deliveries } = history;
+      if (deliveries.start === undefined) deliveries.startAt(Math.max(this.#readOffset, writer.position));
       const converted = await this.#retry(() => convert(writer.position, deliveries, this.#signal));
+      for (const offset of converted.droppedCopies ?? []) deliveries.markMissing(offset);
       const batch = this.#opened.skipsMoved === true ? withoutMoved(converted, history) : converted;
       const mustProbe =
         this.isProbing || this.#options.breaker?.mustProbe(this.partition, this.#readOffset) === true;
@@ -232,11 +235,15 @@ export class PartitionPipeline {
     const reasons = rejected.map(({ reason }) => reason);
     const reject: RejectRecord = (record, reason) => {
       this.#rejected.push({ record: raw(record), reason, stage: 'TASK_PUT' });
+      history.deliveries.markMissing(record.offset);
       reasons.push(reason);
     };
     const stored = breaker?.findReplay(this.partition, start)?.stored;
     const due = records.filter(({ offset }) => offset < end && stored?.has(offset) !== true);
-    for (const { record } of skipped) writer.onSkipped?.(record);
+    for (const { record } of skipped) {
+      history.deliveries.markMissing(record.offset);
+      writer.onSkipped?.(record);
+    }
     history.advance(end, read);
     try {
       await writer.put(this.#omitStored(history, due), end, reject, () => this.#flushDeadLetters());
@@ -295,6 +302,7 @@ export class PartitionPipeline {
     await this.#flushDeadLetters();
     // The destination can be ahead, but a commit needs the history of the log up to its offset.
     this.durable = Math.max(this.durable, Math.min(durable, this.#readOffset));
+    this.history?.deliveries.onDurable(this.durable);
   }
 
   /** Any producer can set the header of a replay, so an omission must leave a trace. */
@@ -313,7 +321,6 @@ export class PartitionPipeline {
 
   async #flushDeadLetters(): Promise<void> {
     if (this.#rejected.length === 0) return;
-    for (const { record } of this.#rejected) this.#deliveries!.addRejection(record.offset);
     await this.#options.deadLetters.handle(this.#rejected, this.#retryOptions, this.#signal);
     this.#rejected = [];
   }
@@ -354,6 +361,8 @@ export function whenAborted(signal: AbortSignal): Promise<void> {
 
 function withoutMoved(batch: ConvertedBatch, history: DestinationHistory): ConvertedBatch {
   if (history.generation === 0) return batch;
+  for (const { offset } of [...batch.records, ...batch.rejected.map(({ record }) => record)])
+    if (history.hasMoved(offset)) history.deliveries.markUnknown(offset);
   return {
     records: batch.records.filter(({ offset }) => !history.hasMoved(offset)),
     rejected: batch.rejected.filter(({ record }) => !history.hasMoved(record.offset)),

@@ -3,9 +3,12 @@
 //     copy for       original                              result
 //     another sink   equal                                 skipped
 //     another sink   different, or no longer in the log    skipped, with a warning
-//     this sink      accepted by this pipeline             skipped, as in a replay
-//     this sink      rejected by this pipeline             delivered
+//     this sink      in the destination                    skipped, as in a replay
+//     this sink      rejected, or never read               delivered
 //     this sink      any other                             delivered, with a warning
+//
+// A destination without a stored offset counts as empty after a restart. It gets a copy at least once, and
+// with the identity of the original.
 //
 // Invariant: any producer can set the headers, so a copy takes the identity of a record only if the log shows
 // that they have the same key and value.
@@ -67,7 +70,7 @@ export class Redrives {
     // A replica needs every copy, because compaction removes the original.
     const copies = isReplica
       ? []
-      : records.filter((record) => isCopy(record) && record.offset >= deliveries.start);
+      : records.filter((record) => isCopy(record) && record.offset >= deliveries.start!);
     if (copies.length === 0) return { records };
     const originals = await this.#findOriginals(copies[0]!, copies, signal).catch((cause: unknown) => {
       throw new RetriableError(errorMessage(cause), { cause });

@@ -70,6 +70,28 @@ void test('refills an archive with a redriven record once', async (t) => {
   assert.equal((await f.expect([0, 1, 2])).warning, undefined);
 });
 
+for (const isReplayed of [false, true])
+  void test(`stores a ${isReplayed ? 'replayed and ' : ''}redriven record once across restarts`, async (t) => {
+    const f = await setUp(t);
+    const rejectsKeys = { 'key.converter': 'json' };
+    const record = { key: '{', value: '{"n":2}' };
+    await f.kafka.producer().send('clicks', record);
+    await f.send(3);
+    await f.expect([0, 1, 3], rejectsKeys);
+    const stored = isReplayed ? [0, 1, 2, 3] : [0, 1, 3, 2];
+    if (isReplayed) {
+      f.remove();
+      await f.expect(stored);
+    }
+    const headers = { 'moldau.redrive.for': 'archive', 'moldau.redrive.offset': '2' };
+    for (const next of [4, 5]) {
+      await f.kafka.producer().send('clicks', { ...record, headers });
+      await f.send(next);
+      stored.push(next);
+      assert.doesNotMatch((await f.expect(stored)).warning ?? '', /twice/);
+    }
+  });
+
 void test('completes an older copy of the archive, such as that of another broker', async (t) => {
   const f = await setUp(t);
   cpSync(f.directory, `${f.directory}-copy`, { recursive: true });

@@ -137,13 +137,14 @@ void test('stores a record once after repeated redrives, and once in a replay', 
     assert.deepEqual(replay.destination.stored, [1, 2]);
   }));
 
-void test('stores a copy with a warning if an earlier task has read its original', () =>
+void test('stores a copy without a warning if an earlier task has rejected its original', () =>
   SimulatedConnect.run(async (simulation) => {
     const first = await start(simulation);
+    first.destination.isBroken = true;
     await first.send([1]);
     await first.running.close();
     const { destination, send } = await start(simulation);
-    assert.match((await send([1, 1], copyOf(0))).warning!, /twice.*: 1\. .*clicks-0 at offset 1/);
+    assert.doesNotMatch((await send([1, 1], copyOf(0))).warning!, /twice/);
     assert.deepEqual(destination.stored, [1]);
   }));
 

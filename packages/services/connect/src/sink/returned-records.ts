@@ -55,17 +55,6 @@ export async function addReturns<History extends Lineage & { readonly position: 
   };
 }
 
-/** For a writer without a position. If it has had one, it was reset, and its destination can be empty. */
-export function forgetReturns<History extends Lineage>(history: History): History {
-  const { losses = [], moves } = history;
-  if (losses.every(({ storedEnd }) => storedEnd === 0)) return history;
-  return {
-    ...history,
-    losses: losses.map(({ generation, storedEnd, leaderEpoch }) => ({ generation, storedEnd, leaderEpoch })),
-    moves: moves?.filter((move) => !isReturn(move)),
-  };
-}
-
 /** Returns whether the destination has moved on from this topic to a later one of the same name. */
 export function hasLeftTopic({ predecessors = [] }: Lineage, { topicId }: LogPosition): boolean {
   return predecessors.some((predecessor) => predecessor.topicId === topicId);

@@ -13,6 +13,8 @@ class Destination {
   readonly records: string[] = [];
   /** While this is false, records stay in the writer's buffer. */
   isFlushing = true;
+  /** With this many records, it stops flushing. */
+  capacity = Infinity;
   stored: { next: number; history?: string } = { next: 0 };
 
   get sink(): SinkDefinition {
@@ -36,7 +38,8 @@ class Destination {
         next = end;
       },
       flush: async () => {
-        if (!this.isFlushing || buffer.length === 0) return writer.position;
+        if (!this.isFlushing || buffer.length === 0 || this.records.length >= this.capacity)
+          return writer.position;
         this.records.push(...buffer);
         buffer = [];
         this.stored = { next, history: history() };
@@ -497,6 +500,36 @@ for (const deletions of [1, 2])
         );
       for (const { warning } of running.status.connectors) assert.equal(warning, undefined);
       await running.close();
+    }));
+
+for (const hasFollowed of [true, false])
+  void test(`a reset delivers all of an undeleted topic ${hasFollowed ? 'after' : 'before'} its next record`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const { topics, groups } = simulation.kafka.admin;
+      const destination = new Destination();
+      const deliver = async (...values: number[]): Promise<void> => {
+        await simulation.produce('clicks', ...values);
+        const running = await run(simulation, { ...destination.sink, batchSize: () => 1 });
+        await simulation.sleep(20 * SECOND);
+        await running.close();
+      };
+      await simulation.createTopic('clicks');
+      await deliver(1, 2);
+      await topics.delete('clicks');
+      await simulation.createTopic('clicks');
+      await deliver(3);
+      await topics.undelete('clicks');
+      await (hasFollowed ? deliver(4) : simulation.produce('clicks', 4));
+      await groups.delete('connect-shop');
+      destination.records.length = destination.stored.next = 0;
+      destination.capacity = 1;
+      await deliver(5);
+      destination.capacity = Infinity;
+      await deliver(6);
+      assert.deepEqual(
+        destination.records.map((record) => Number.parseInt(record)),
+        [1, 2, 3, 4, 5, 6],
+      );
     }));
 
 void test('sinks repeat no record if an abandoned history returns, and warn if only a part does', () =>

@@ -126,9 +126,8 @@ export class RewoundLogs {
           reported.delete(partitionKey(partition));
       if (this.#options.isReplica !== true) this.#repeated.set(partitionKey(partition), history.repeated);
       const storedPosition = writer.position;
-      const { checkedOffset, isUndeleted } = history;
-      const position = isUndeleted ? checkedOffset : Math.min(storedPosition, checkedOffset);
-      writer.start?.({ position, readFrom, generation, history: () => history.text });
+      const { checkedOffset, isUndeleted, writerPosition: position } = history;
+      writer.start?.({ position, readFrom, generation, history: (offset) => history.format(offset) });
       const undone = await this.#undoInserts(partition, { writer, history }, signal);
       const rereads = history.isAtRewind && (isUndeleted || undone?.hasEverDeleted === true);
       // A replica writes moved records again, because they must replace the older ones of the same keys.
