@@ -72,7 +72,7 @@ export interface DiskLock {
   release(): Promise<void>;
 }
 
-/** What tells a file from a copy of it. A snapshot of its volume has the same inode and birth time. */
+/** Distinguishes a file from its copies. A snapshot of its volume has the same inode and birth time. */
 export interface FileIdentity {
   /** The absolute path, without symbolic links. */
   readonly path: string;

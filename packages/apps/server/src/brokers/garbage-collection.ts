@@ -57,7 +57,8 @@ export function tuneGarbageCollection(engine: 'local' | 'cluster'): void {
 
 /** The flags that the returned function sets are suspended in each event loop turn that loads a module. */
 function createFlagSetter(): (flags: Flags) => void {
-  let [wanted, current] = [DEFAULT_FLAGS, DEFAULT_FLAGS];
+  let wanted = DEFAULT_FLAGS;
+  let current = DEFAULT_FLAGS;
   const apply = (flags: Flags): void => {
     for (const [name, value] of Object.entries(flags))
       if (current[name] !== value) setFlagsFromString(`--${name}=${value}`);

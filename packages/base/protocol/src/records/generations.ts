@@ -63,7 +63,7 @@ interface Loss {
   readonly generation: number;
   /** The destination has the lost records before this offset. It is 0 for a sink that stores no offsets. */
   readonly storedEnd: number;
-  /** The leader epoch of the last batch, which tells this history from others with the same offsets. */
+  /** The leader epoch of the last batch. It distinguishes histories that have the same offsets. */
   readonly leaderEpoch: number;
   /** Identifies that batch. Undefined until the sink has found the rewind. */
   readonly lastBatch?: { readonly nextOffset: number; readonly crc: number };

@@ -30,7 +30,7 @@ test('rejects a renamed, altered or truncated object with a valid checksum', () 
       assert.throws(() => cipher.open('name', withChecksum('name', forged)), BackupError);
 });
 
-test('tells a missing key, another key and a downgrade apart', () => {
+test('distinguishes a missing key, another key and a downgrade', () => {
   const plain = new BackupCipher(undefined, random);
   assert.throws(() => plain.open('name', seal()), /Pass its key/);
   assert.throws(() => new BackupCipher('other', random).open('name', seal()), /another key/);

@@ -4,7 +4,7 @@
 //   moldau-backup 3 plain\n    | content                                       | CRC-32 (4)
 //
 // Each object has its own AES key, which is derived from the salt, so the nonce can be constant. The CRC only
-// tells accidental damage from a wrong key.
+// distinguishes accidental damage from a wrong key.
 //
 // Invariants:
 // - An encrypted object opens only under the name for which it was sealed.

@@ -1,4 +1,4 @@
-// What each kind of drill tells the operator, and whether it serves applications. No drill runs connectors or
+// The explanation of each kind of drill, and whether it serves applications. No drill runs connectors or
 // writes the backup.
 import type { DrillFacts } from '../instrumentation/health/health-report.ts';
 import type { DrillKind } from '../metadata-image/image.ts';

@@ -6,7 +6,7 @@
 //   <data>/secrets.key  encrypts the secrets of mirrors and connectors (secrets-key.ts)
 //   <data>/*.point      the consistent point of a standby (point-files.ts)
 //   <data>/backup.json  proves that this directory wrote the backup (backup/ownership.ts)
-//   <data>/owner.json   tells this directory from a copy of it (owner/owner-file.ts)
+//   <data>/owner.json   distinguishes this directory from a copy of it (owner/owner-file.ts)
 //   <data>/divergent/   the records that failbacks have removed (divergent-files.ts)
 //   <data>/metadata/    the metadata log
 //   <data>/logs/        the partitions and the write-ahead log

@@ -1,6 +1,6 @@
 // Appends the batches of another log to a partition that no client can use.
 //
-// Invariant: the end of the target tells how far a copy has come, so any leader can continue it.
+// Invariant: the end of the target shows the progress of a copy, so any leader can continue it.
 import { ErrorCode } from '@moldau/protocol';
 import type { Junction } from '@moldau/protocol/messages/describe-deleted-topics';
 import {

@@ -246,9 +246,8 @@ function mismatchError(
   source: OffsetBounds,
   target: OffsetBounds,
 ): MigrateError {
-  const [sourceRange, targetRange] = [source, target].map(
-    ({ startOffset, endOffset }) => `${startOffset} to ${endOffset}`,
-  );
+  const sourceRange = `${source.startOffset} to ${source.endOffset}`;
+  const targetRange = `${target.startOffset} to ${target.endOffset}`;
   return new MigrateError(
     'VERIFICATION_FAILED',
     `${topic}-${partition} differs between the target (offsets ${targetRange}) and the source (${sourceRange}). ` +

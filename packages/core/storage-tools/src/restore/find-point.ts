@@ -81,12 +81,12 @@ export async function readGenerations(store: BackupStore): Promise<Generation[]>
   const [first, ...others] = generations.flatMap(({ head }) => head ?? []);
   const foreign = others.find(({ backupId }) => backupId !== first!.backupId);
   if (foreign === undefined) return generations;
-  const [one, other] = [first!, foreign].map(
-    ({ generation, location }) => `${generationPrefix(generation)} (written to ${JSON.stringify(location)})`,
-  );
+  const describe = ({ generation, location }: StoredManifest): string =>
+    `${generationPrefix(generation)} (written to ${JSON.stringify(location)})`;
   throw new BackupError(
     'DAMAGED',
-    `In ${store.objects.name}, ${one} and ${other} belong to different backups. Remove the wrong one.`,
+    `In ${store.objects.name}, ${describe(first!)} and ${describe(foreign)} belong to different backups. ` +
+      'Remove the wrong one.',
   );
 }
 

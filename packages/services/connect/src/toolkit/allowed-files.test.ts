@@ -124,7 +124,8 @@ test('the files sink writes to a directory that a link in another directory lead
 test('keystores, staged files and log directories are not read through a link that leads outside', async (t) => {
   const { allowed, outside } = setUp(t);
   fs.symlinkSync(`${outside}/app`, `${allowed}/link`);
-  const [path, disk] = [`${allowed}/link/data`, new ArchiveDisk(allowed, [allowed])];
+  const path = `${allowed}/link/data`;
+  const disk = new ArchiveDisk(allowed, [allowed]);
   await assert.rejects(readAllowedFile(path, [allowed]), OUTSIDE);
   await assert.rejects(disk.open(path, { mode: 'read' }), LINK);
   await assert.rejects(

@@ -117,7 +117,8 @@ export function flowEndpoints(worker: ConnectWorker | undefined): Endpoints {
       };
       const [starts, ends] = await Promise.all([listOffsets('earliest'), listOffsets('latest')]);
       const items = partitions.items.map(({ partition }, index) => {
-        const [startOffset, endOffset] = [starts[index]!, ends[index]!];
+        const startOffset = starts[index]!;
+        const endOffset = ends[index]!;
         const lagAt = (offset: number): number | null =>
           endOffset === null ? null : Math.max(0, endOffset - Math.max(offset, startOffset ?? 0));
         return {

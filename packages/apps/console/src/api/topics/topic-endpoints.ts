@@ -332,7 +332,8 @@ async function describePartitions(
     ({ partition }) => partition,
   );
   const described = partitions.map(({ partition, leader, replicas, isr }) => {
-    const [startOffset, endOffset] = [starts.get(partition) ?? null, ends.get(partition) ?? null];
+    const startOffset = starts.get(partition) ?? null;
+    const endOffset = ends.get(partition) ?? null;
     return {
       partition,
       leader: leader < 0 ? null : leader,

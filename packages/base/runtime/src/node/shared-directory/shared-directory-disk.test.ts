@@ -11,7 +11,8 @@ const DENIED = { name: 'DiskError', code: 'DENIED' };
 
 function setUp(t: TestContext) {
   const root = fs.realpathSync(fs.mkdtempSync(join(tmpdir(), 'moldau-shared-')));
-  const [shared, live] = [`${root}/shared`, `${root}/live`];
+  const shared = `${root}/shared`;
+  const live = `${root}/live`;
   for (const directory of [`${shared}/own`, live]) {
     fs.mkdirSync(directory, { recursive: true });
     fs.writeFileSync(`${directory}/file`, 'records');
