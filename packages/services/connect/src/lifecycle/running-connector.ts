@@ -17,6 +17,7 @@ import { rewindWarning } from '../sink/rewind-warning.ts';
 import { SinkTask } from '../sink/sink-task.ts';
 import type { SourceRecord } from '../api/source-api.ts';
 import type { CollectorListener } from '../source/collector-listener.ts';
+import { DeletedTopics } from '../source/deleted-topics.ts';
 import type { OffsetsTopic } from '../source/source-offsets.ts';
 import { SourceOwner } from '../source/source-owner.ts';
 import { SourceProducer, toTransactionalId } from '../source/source-producer.ts';
@@ -341,6 +342,7 @@ async function openSource(
     defaultTopic: common.topic,
     internalTopics,
     conversion: pipeline,
+    deletedTopics: definition.collectorPath === undefined ? undefined : new DeletedTopics(kafka.cluster),
     onStored: (topic) => count(topic, 1),
   };
   const produce = (batch: readonly SourceRecord[], reject?: RejectSourceRecord) =>

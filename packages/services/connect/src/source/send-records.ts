@@ -8,6 +8,7 @@ import { MoldauError } from '@moldau/primitives';
 import type { SourceRecord } from '../api/source-api.ts';
 import type { Conversion } from '../runtime/conversion.ts';
 import { rejectControlTopic } from './control-topics.ts';
+import type { DeletedTopics } from './deleted-topics.ts';
 import { classifyRecordError, type SerializedRecord, serializeRecord } from './source-record.ts';
 
 export interface SendOptions {
@@ -15,6 +16,8 @@ export interface SendOptions {
   readonly defaultTopic: string | undefined;
   readonly internalTopics: readonly string[];
   readonly conversion: Conversion;
+  /** Set if a client waits for each send. Other sources wait for a deleted topic, to avoid duplicates. */
+  readonly deletedTopics: DeletedTopics | undefined;
   readonly onStored: (topic: string) => void;
 }
 
@@ -49,7 +52,10 @@ export async function sendRecords(
       reject(record, error as Error);
     }
   }
-  return outputs.length === 0 ? undefined : await produce(options, outputs, reject);
+  if (outputs.length === 0) return undefined;
+  const topics = outputs.map(({ serialized }) => serialized.topic);
+  const send = () => produce(options, outputs, reject);
+  return await (options.deletedTopics?.watch(topics, send) ?? send());
 }
 
 /** Settles once every record has a result. It counts them, which is cheaper than Promise.allSettled(). */

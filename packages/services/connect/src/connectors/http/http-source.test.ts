@@ -146,6 +146,19 @@ test('checks redriven events again, and stores a fixed one once with its time an
   assert.deepEqual([status().records, status().deadLetters], [1, 2]);
 });
 
+test('refuses and counts events while their topic is deleted, and stores them after the undeletion', async (t) => {
+  const { kafka, post, read, rejections } = await setUp(t);
+  assert.equal(await post('{"n":1}'), '204');
+  await kafka.admin.topics.delete('clicks');
+  assert.equal(await post('{"n":2}'), '503 unavailable');
+  assert.equal(await post('[{"n":3},{"n":4}]'), '503 unavailable');
+  assert.deepEqual(rejections(), { unavailable: 3 });
+  await kafka.admin.topics.undelete('clicks');
+  assert.equal(await post('{"n":5}'), '204');
+  // The producer already had the event that revealed the deletion.
+  assert.deepEqual(values(await read('clicks', 3)), ['{"n":1}', '{"n":2}', '{"n":5}']);
+});
+
 test('refuses other origins, other methods and large requests, and counts their events', async (t) => {
   const { post, rejections, status } = await setUp(t, { 'cors.origins': 'https://shop.example' });
   const preflight = async (origin: string) =>

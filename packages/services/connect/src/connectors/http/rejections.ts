@@ -23,7 +23,10 @@ export const REASONS = {
   size: { status: 413, advice: 'Requests exceed "max.body.bytes", or have too many events.' },
   rate: { status: 429, advice: 'A client exceeds "max.rate".' },
   disk: { status: 503, advice: "A broker's disk is nearly full. Free some space, or lower a retention." },
-  unavailable: { status: 503, advice: 'The brokers or the schema registry are unavailable or too slow.' },
+  unavailable: {
+    status: 503,
+    advice: 'The topic does not exist, or the brokers or the schema registry are unavailable or too slow.',
+  },
 } as const;
 
 export type RejectionReason = keyof typeof REASONS;
