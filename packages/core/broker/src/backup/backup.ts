@@ -32,7 +32,7 @@ import type { MetadataImage } from '../metadata-image/image.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
 import type { RecordStore } from '../owner/owner-records.ts';
 import type { OwnedBackup, Owner } from '../owner/owner.ts';
-import { type ConsistentPoint, takeConsistentPoint } from '../partition/consistent-point.ts';
+import type { ConsistentPoint } from '../partition/consistent-point.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
 import type { PartitionLog } from '../storage/partition-log.ts';
 import { BackupAudit } from './backup-audit.ts';
@@ -57,6 +57,7 @@ import { Ownership } from './ownership.ts';
 import { Renewals } from './renewals.ts';
 import { readSecretFiles, type SecretFiles } from './stored-metadata.ts';
 import { TombstoneHolds } from './tombstone-holds.ts';
+import { waitForPoint } from './wait-for-point.ts';
 
 const MIB = 1024 * 1024;
 /** Leaves time to finish the check within an hour. */
@@ -346,7 +347,7 @@ export class Backup implements OwnedBackup {
     isLast: boolean,
   ): Promise<{ outcome: RoundOutcome; point: ConsistentPoint }> {
     const { clock, logger } = this.#sources;
-    const taken = await this.#takePoint();
+    const taken = await waitForPoint(this.#sources, this.#closed.signal);
     const takenMs = clock.monotonic();
     const point: BrokerState = { ...taken, secrets: await this.#readSecrets(taken.image, isLast) };
     const changes = takenMs < this.#pointDueMs ? writer.listChanges(point) : undefined;
@@ -400,19 +401,6 @@ export class Backup implements OwnedBackup {
     const files = last !== undefined && isDeepStrictEqual(last.files, read) ? last.files : read;
     this.#secrets = { files, imageVersion, readMs };
     return files;
-  }
-
-  async #takePoint(): Promise<ConsistentPoint> {
-    const { metadata, partitions, clock } = this.#sources;
-    const take = () => takeConsistentPoint(metadata.image, partitions, Math.floor(clock.now()));
-    let attempt = take();
-    if (attempt.state === 'unavailable') {
-      // Usually, a topic is being created.
-      await partitions.whenIdle();
-      attempt = take();
-    }
-    if (attempt.state === 'taken') return attempt.point;
-    throw new BackupError('NO_POINT', `The partition ${attempt.partition} is not open.`);
   }
 
   #findFirstNeededTombstone(log: PartitionLog): number {

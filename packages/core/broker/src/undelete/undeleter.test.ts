@@ -162,6 +162,26 @@ test('reads a purged topic and its groups from the backup, and backs it up again
     },
   ));
 
+for (const [delayMs, failures] of [
+  [2 * POINT_MS, 0],
+  [20 * POINT_MS, 1],
+] as const)
+  test(`the backup ${failures === 0 ? 'waits for' : 'reports'} a merge of ${delayMs} ms, and then continues`, () =>
+    simulateBackup({ config }, async (fixture, client) => {
+      const { primary } = fixture;
+      const topicId = await fill(primary, 'a');
+      await deleteTopic(client, TOPIC);
+      await fill(primary, 'b');
+      const { partitions } = primary.running.brokers[0]!.context;
+      const withDeleted = partitions.withDeleted.bind(partitions);
+      const delay = primary.sleep(delayMs);
+      partitions.withDeleted = (...args) => delay.then(() => withDeleted(...args));
+      await alterDeleted(client, 'undelete', TOPIC, topicId);
+      await primary.sleep(delayMs + 2 * POINT_MS);
+      assert.equal(primary.logged.filter((line) => line.includes('backup failed')).length, failures);
+      assert.deepEqual(await fixture.restoreValues(TOPIC), ['a', 'b']);
+    }));
+
 test('a restored broker has no deleted topics, because a point lacks their records', () =>
   simulateBackup({ config }, async (fixture, client) => {
     await fill(fixture.primary, 'a');
