@@ -1,6 +1,7 @@
 // `npm run suite -- hostile`: attacks a broker with expensive but well-formed requests while normal clients
 // use it. See README.md.
 import { resolve } from 'node:path';
+import { isExtensionApi } from '@moldau/protocol';
 import { freePorts } from '@moldau/runtime/test-support';
 import { allApiCodecs, type ApiCodecs, hashName } from '../fuzz/random-request.ts';
 import { probe } from '../fuzz/probe.ts';
@@ -86,7 +87,10 @@ async function runAll(attacks: readonly Attack[], harness: AttackHarness): Promi
 async function advertisedApis(port: number): Promise<readonly ApiCodecs[]> {
   const { apis } = await probe('127.0.0.1', port, DEFAULT_TIMEOUT_MS);
   const keys = new Set(apis.map(({ apiKey }) => apiKey));
-  return [...(await allApiCodecs()).values()].filter(({ request }) => keys.has(request.message.apiKey));
+  // The broker advertises its extensions only to Moldau's client, but any client can send them.
+  return [...(await allApiCodecs())]
+    .filter(([key]) => keys.has(key) || isExtensionApi(key))
+    .map(([, api]) => api);
 }
 
 /**

@@ -4,6 +4,7 @@ import type { Attack } from '../harness.ts';
 import { arrays } from './arrays.ts';
 import { batches } from './batches.ts';
 import { concurrentRequests } from './concurrent-requests.ts';
+import { manyTopics } from './many-topics.ts';
 import { abruptDisconnects } from './abrupt-disconnects.ts';
 import { slowloris } from './slowloris.ts';
 import { handshakes } from './handshakes.ts';
@@ -25,4 +26,5 @@ export const allAttacks: readonly Attack[] = [
   slowReaders,
   handshakes,
   unauthenticatedClients,
+  manyTopics,
 ];

@@ -3,7 +3,7 @@
 
 import { SCHEDULE_TOPIC_PREFIX } from '@moldau/protocol/records/schedule';
 
-const MAX_NAME_LENGTH = 249;
+export const MAX_NAME_LENGTH = 249;
 const LEGAL_NAME = /^[a-zA-Z0-9._-]+$/;
 
 /** Returns Kafka's error message if the name is invalid, otherwise undefined. */

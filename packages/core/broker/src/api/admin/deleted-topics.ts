@@ -26,7 +26,8 @@ import {
 } from '@moldau/protocol/messages/describe-deleted-topics';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 import { findDeletedTopic } from '../../metadata-image/deleted-topic.ts';
-import { hashReaders, purgeTopic, undeleteTopic } from '../../metadata/controller/deleted-topics.ts';
+import { purgeTopic, undeleteTopic } from '../../metadata/controller/deleted-topics.ts';
+import { hashReaders } from '../../security/acls/hash-readers.ts';
 import type { BackupLoad, BrokerContext } from '../context.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import { TOPIC_DENIAL } from '../guard.ts';

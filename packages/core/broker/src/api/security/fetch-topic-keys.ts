@@ -39,6 +39,7 @@ export const fetchTopicKeys = defineApi<FetchTopicKeysRequest, FetchTopicKeysRes
         await createIfRequested(broker, request.topic, request);
       const keys = [];
       for (const topic of request.topic === null ? broker.metadata.image.topicKeys.keys() : [request.topic]) {
+        await broker.scheduler.yieldIfNeeded(context.connection);
         const secret = isAllowed(AclOperation.READ, topic) ? await findTopicKey(broker, topic) : undefined;
         if (secret !== undefined) keys.push({ topic, secret });
       }

@@ -3,9 +3,7 @@
 // Invariants:
 // - The topics of a running undeletion are not purged.
 // - A topic and its schedule topic are undeleted and purged together, if they were deleted together.
-import { hash } from 'node:crypto';
 import { ErrorCode, MAX_INT32 } from '@moldau/protocol';
-import { aclKey, AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/protocol/acls';
 import type { Junction } from '@moldau/protocol/messages/describe-deleted-topics';
 import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
 import type { BrokerConfig } from '../../config/broker-config.ts';
@@ -23,7 +21,7 @@ import {
 import type { MetadataImage, PartitionImage, TopicImage } from '../../metadata-image/image.ts';
 import { findMirroredTopicError, isFrozen } from '../../metadata-image/mirrored-topic.ts';
 import { unifiedName } from '../../metadata-image/topic-name.ts';
-import { matchesFilter } from '../../security/acls/acl-filter.ts';
+import { hashReaders } from '../../security/acls/hash-readers.ts';
 import { PartitionLimits } from './partition-limits.ts';
 import { ReplicaPlacer } from './replica-placement.ts';
 
@@ -56,24 +54,6 @@ export function toDeletedTopic(image: MetadataImage, topic: TopicImage, nowMs: n
     outcomes: undeletion?.outcomes ?? {},
     merges: undeletion?.merges.filter(({ junctions }) => !junctions.includes(null)) ?? [],
   };
-}
-
-export function hashReaders({ acls }: MetadataImage, name: string): string {
-  const filter = {
-    resourceType: ResourceType.TOPIC,
-    resourceName: name,
-    patternType: PatternType.MATCH,
-    principal: null,
-    host: null,
-    operation: AclOperation.ANY,
-    permissionType: PermissionType.ANY,
-  };
-  const matching = [...acls.values()].filter((acl) => matchesFilter(filter, acl));
-  const readers = matching.filter(
-    ({ operation }) => operation === AclOperation.READ || operation === AclOperation.ALL,
-  );
-  // With `allow.everyone.if.no.acl.found`, removing the last ACL of any kind adds readers.
-  return matching.length === 0 ? '' : hash('sha256', JSON.stringify(readers.map(aclKey).sort()), 'base64url');
 }
 
 export function planPurge(topics: readonly TopicKey[]): MetadataChange[] {
