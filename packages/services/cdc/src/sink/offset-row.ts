@@ -19,6 +19,12 @@ interface OffsetReset {
   readonly getOwnership: (partition: TopicPartition) => Ownership;
 }
 
+interface Row {
+  readonly next: string;
+  readonly history: string | null;
+}
+
+const CHANGED_ROW = 'Another worker has written records of this partition.';
 export const WHERE_PARTITION = 'where connector = $1 and topic = $2 and "partition" = $3';
 
 export class OffsetRow {
@@ -46,7 +52,7 @@ export class OffsetRow {
     await checkHistoryColumn(query, table);
     // The row stays locked, because a busy former owner would win every race for a conditional update.
     await query('begin');
-    const { rows } = await query<{ next: string; history: string | null }>(
+    const { rows } = await query<Row>(
       `insert into ${table} as t (connector, topic, "partition", next) values ($1, $2, $3, 0) on conflict (connector, topic, "partition") do update set next = t.next returning t.*`,
       this.#id,
     );
@@ -70,14 +76,21 @@ export class OffsetRow {
       [...this.#id, to.next, from.next, to.history ?? null, from.history ?? null],
     );
     if (rowCount !== 0) return true;
-    const { rows } = await query<{ next: string; history: string | null }>(
-      `select * from ${this.#table} ${WHERE_PARTITION}`,
-      this.#id,
-    );
+    const { rows } = await query<Row>(`select * from ${this.#table} ${WHERE_PARTITION}`, this.#id);
     await query('rollback');
-    const hasSameHistory = (rows[0]?.history ?? undefined) === to.history;
-    if (Number(rows[0]?.next) === to.next && hasSameHistory) return false;
-    throw new RewindError('Another worker has written records of this partition.');
+    if (hasOffset(rows[0], to)) return false;
+    throw new RewindError(CHANGED_ROW);
+  }
+
+  /**
+   * Keeps other workers from changing or claiming the row until the transaction ends.
+   *
+   * @param to what the batch will store. An earlier attempt can have stored it already.
+   * @throws RewindError if another worker has changed the row
+   */
+  async lock(query: Query, to: StoredOffset): Promise<void> {
+    const { rows } = await query<Row>(`select * from ${this.#table} ${WHERE_PARTITION} for share`, this.#id);
+    if (!hasOffset(rows[0], this.#stored) && !hasOffset(rows[0], to)) throw new RewindError(CHANGED_ROW);
   }
 
   /** Replaces the history that `advance` has written in the same transaction. */
@@ -126,4 +139,8 @@ export async function resetStoredOffsets(
     for (const { history, ...partition } of rows) await getOwnership(partition).verify(history ?? undefined);
     await query('commit');
   });
+}
+
+function hasOffset(row: Row | undefined, { next, history }: StoredOffset): boolean {
+  return Number(row?.next) === next && (row?.history ?? undefined) === history;
 }

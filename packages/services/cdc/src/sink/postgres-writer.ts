@@ -8,7 +8,7 @@
 //
 // Invariants:
 // - Rows, their offset and its history become visible together. If two workers briefly own the same
-//   partition, only one of them can commit.
+//   partition, only one of them can commit. A transaction with DDL checks and locks the offset too.
 // - Rows are encoded for the table definition in the catalog. The transaction commits only if that definition
 //   is unchanged.
 // - Every attempt encodes the rows again from the pending records.
@@ -323,7 +323,7 @@ class PostgresWriter implements PartitionWriter {
   }
 
   /**
-   * Creates missing tables and columns outside of a transaction, and repeats until the catalog has all of
+   * Creates missing tables and columns in separate transactions, and repeats until the catalog has all of
    * them. Returns the encoded batch.
    */
   async #prepare(query: Query): Promise<Batch> {
@@ -331,6 +331,7 @@ class PostgresWriter implements PartitionWriter {
       await this.#followed.follow(
         query,
         this.#pending.map(({ change }) => change),
+        () => this.#offset.lock(query, this.#nextOffset()),
       );
     const ddlErrors = new Map<Pending, unknown>();
     for (let round = 0; ; round++) {
@@ -363,6 +364,7 @@ class PostgresWriter implements PartitionWriter {
 
   async #alter(query: Query, ddl: string): Promise<void> {
     await query('begin');
+    await this.#offset.lock(query, this.#nextOffset());
     await this.#followed.lock(query);
     try {
       await runDdl(query, ddl);
@@ -380,8 +382,10 @@ class PostgresWriter implements PartitionWriter {
       if (violated === undefined || !(mayAlter || violated.dependsOnOrder)) continue;
       const { name: constraint, removal } = violated;
       if (!mayAlter) throw waitForOtherRow(error, `set "schema.evolution" to full, or run: ${removal}`);
+      await query('rollback; begin');
+      await this.#offset.lock(query, this.#nextOffset());
       // Another writer can have removed it before this one has the lock.
-      await query(`rollback; begin; lock table ${quoteTable(change.table)}`);
+      await query(`lock table ${quoteTable(change.table)}`);
       await query(`${(await findViolatedConstraint(query, change.table, error))?.removal ?? ''} commit`);
       this.#logger.warn(
         { event: 'sink.constraint_dropped', table: change.table, constraint },

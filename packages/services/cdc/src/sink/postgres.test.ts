@@ -280,6 +280,8 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
     const ownership = { claim: () => '1/ epochs=1/0', verify: () => Promise.reject(new Error('outdated')) };
     await sinkWriter.openPartition(PARTITION, new AbortController().signal, ownership);
     await assert.rejects(writeAndFlush(former, [sinkRecord(1, null, { n: 2 })]), RewindError);
+    await assert.rejects(writeAndFlush(former, [sinkRecord(1, null, { n: 2, added: 1 })]), RewindError);
+    assert.deepEqual(await rows('table claimed'), [['1']]);
     await assert.rejects(sinkWriter.resetOffsets(undefined, ownership), /outdated/);
     await sinkWriter.close?.();
     assert.deepEqual(await rows('select n::int, next::int from claimed, claimed_offsets'), [[1, 1]]);

@@ -7,6 +7,7 @@ import { FORMER_KEY_HEADER, TYPES_HEADER } from '@moldau/change-events';
 import { openSink, sinkRecord, writeAndFlush } from '@moldau/connect/test-support';
 import type { RawConfig } from '@moldau/connect/toolkit';
 import { Client } from 'pg';
+import { DEFAULT_OFFSETS_TABLE } from './common-configs.ts';
 
 type Row = Readonly<Record<string, unknown>>;
 type Event = readonly [
@@ -42,6 +43,7 @@ async function apply(
   table: string,
   events: readonly Event[],
   config: RawConfig = {},
+  afterOpen?: () => Promise<unknown>,
 ): Promise<readonly string[]> {
   const sink = await openSink({
     'connector.class': 'debezium-postgres',
@@ -54,6 +56,7 @@ async function apply(
   });
   try {
     const writer = await sink.openPartition({ topic: table, partition: 0 }, new AbortController().signal);
+    await afterOpen?.();
     const records = events.map(([op, row, headers = {}, source = {}], index) => {
       const key = Object.fromEntries(Object.entries(row).slice(0, 1));
       const value = { op, source, ts_ms: 0, after: op === 'd' ? null : row };
@@ -102,6 +105,13 @@ describe('a replica', { skip: testDb.missing }, () => {
       const forged: Event = ['u', { name: 'shaped', content: '{}' }, {}, { table }];
       assert.match((await apply('forged', [forged], config)).join(), /the sink's own state/);
     }
+  });
+
+  void test('follows no migration of a former owner after a claim', async () => {
+    await follow('claimed', at(1, 'c', { id: 1, note: 'a' }));
+    const claim = () => sql(`update ${DEFAULT_OFFSETS_TABLE} set history = 'new' where topic = 'claimed'`);
+    await assert.rejects(apply('claimed', [at(2, 'r', { id: 2 })], EVOLVING, claim), { name: 'RewindError' });
+    assert.deepEqual(await follow('claimed'), [{ id: 1, note: 'a' }]);
   });
 
   void test('drops no column and no constraint with basic evolution', async () => {

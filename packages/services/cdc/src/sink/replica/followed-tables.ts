@@ -55,8 +55,12 @@ export class FollowedTables {
     this.#shapes = quoteTable(`${options.offsetsTable}_shapes`);
   }
 
-  /** Starts a batch, and applies the migrations that it reveals. Call it outside of a transaction. */
-  async follow(query: Query, changes: readonly Change[]): Promise<void> {
+  /**
+   * Starts a batch, and applies the migrations that it reveals. Call it outside of a transaction.
+   *
+   * @param fence runs first in each transaction, and throws if the writer has lost its partition
+   */
+  async follow(query: Query, changes: readonly Change[], fence: () => Promise<void>): Promise<void> {
     this.#tables.clear();
     if (!(this.#isKnownToExist ||= await tableExists(query, this.#shapes))) {
       if (changes.every(({ event }) => event === undefined)) return;
@@ -69,6 +73,7 @@ export class FollowedTables {
     for (const table of [...byTable.keys()].sort()) {
       // The commit of the rows makes this one durable too.
       await query('begin; set constraints all immediate; set local synchronous_commit = off');
+      await fence();
       const { rows } = await query<{ content: StoredTable }>(
         `insert into ${this.#shapes} as t values ($1, '{"state":"new"}') on conflict (name) do update set content = t.content returning content`,
         [table],
