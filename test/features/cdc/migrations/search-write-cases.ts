@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { openSink, sinkRecord, writeAndFlush } from '@moldau/connect/test-support';
-import { eventually } from '@moldau/runtime/test-support';
+import { eventually, TcpProxy } from '@moldau/runtime/test-support';
 import type { Json } from '../fixture.ts';
 
 export const searchWriteCases = (startSearch: () => Promise<string>) => ({
@@ -22,6 +22,32 @@ export const searchWriteCases = (startSearch: () => Promise<string>) => ({
     for (const task of [idle, zombie]) await assert.rejects(task.write(1, 'c', { id: 2 }), /Another task/);
     await owner.write(3, 'c', { id: 3 });
     assert.deepEqual(await findIds(`${url}/forgotten`), [1, 3]);
+  },
+
+  async 'a late request of a former owner replaces no document of the new owner'() {
+    const url = await startSearch();
+    const write = async (generation: number, through: string): Promise<void> => {
+      const config = { 'connection.url': through, index: 'taken', 'key.ignore': false };
+      const sink = await openSink({ 'connector.class': 'search', ...config });
+      const writer = await sink.openPartition(
+        { topic: 'clicks', partition: 0 },
+        new AbortController().signal,
+      );
+      writer.start!({ position: 0, generation, history: () => `owner ${generation}` });
+      await writeAndFlush(writer, [{ ...sinkRecord(0, 'key', { id: generation }), generation }]);
+    };
+    await using proxy = await TcpProxy.start({ host: '127.0.0.1', port: Number(new URL(url).port) });
+    let takeover: Promise<void> | undefined;
+    // The former owner reads the mapping after its check of the history, and before its bulk request.
+    proxy.disconnectAfter = (bytes) => {
+      if (takeover === undefined && bytes.includes('/taken/_mapping')) {
+        proxy.pauseResponses();
+        takeover = write(1, url).finally(() => proxy.resumeResponses());
+      }
+      return false;
+    };
+    await assert.rejects(write(0, `http://127.0.0.1:${proxy.port}`), /Another worker/);
+    assert.deepEqual(await findIds(`${url}/taken`), [1]);
   },
 
   async 'a task follows an alias to its new write index'() {

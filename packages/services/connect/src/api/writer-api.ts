@@ -47,6 +47,11 @@ export interface WriteContext {
   readonly reject: RejectRecord;
   /** Aborted when the partition is reassigned to another worker. The sink can then abandon the write. */
   readonly signal: AbortSignal;
+  /**
+   * Throws a RewindError if another worker or cluster has changed the partition's entry in `histories`. The
+   * runtime checks that before each batch. Call it again before overwriting data that can be newer.
+   */
+  readonly checkOwner: () => Promise<void>;
 }
 
 /** A sink whose records are durable in the destination as soon as `write` resolves. */

@@ -128,7 +128,11 @@ class DirectWriter implements PartitionWriter {
     const attempt = async (records: readonly SinkRecord[]): Promise<void> => {
       const attemptRejections = new Map<SinkRecord, unknown>();
       const reject: RejectRecord = (record, reason) => void attemptRejections.set(record, reason);
-      await this.#writer.write(records, { reject, signal: this.#signal });
+      await this.#writer.write(records, {
+        reject,
+        signal: this.#signal,
+        checkOwner: () => this.#storeHistory(),
+      });
       for (const [record, reason] of attemptRejections) rejected.set(record, reason);
     };
     await bisectBatch(part, attempt, (record, reason) => rejected.set(record, reason));

@@ -128,10 +128,8 @@ export class SearchWriter implements SinkWriter {
     await this.#writeDocuments(start === 0 ? records : records.slice(start), context);
   }
 
-  async #writeDocuments(
-    records: readonly SinkRecord[],
-    { reject: rejectRecord, signal }: WriteContext,
-  ): Promise<void> {
+  async #writeDocuments(records: readonly SinkRecord[], context: WriteContext): Promise<void> {
+    const { reject: rejectRecord, signal } = context;
     const { bulk, replica } = this.#options;
     const reject: RejectHandler = (kind, record, error) => {
       if (!(error instanceof RecordError || error instanceof DataError)) throw error;
@@ -159,7 +157,7 @@ export class SearchWriter implements SinkWriter {
         ))
           await bisectBatch(
             part,
-            (batch) => this.#store(batch, reject, signal),
+            (batch) => this.#store(batch, reject, context),
             ({ record }, error) => reject('malformed', record, error),
           );
         remaining = items.slice(count);
@@ -252,7 +250,11 @@ export class SearchWriter implements SinkWriter {
     });
   }
 
-  async #store(items: readonly BulkItem[], reject: RejectHandler, signal: AbortSignal): Promise<void> {
+  async #store(
+    items: readonly BulkItem[],
+    reject: RejectHandler,
+    { signal, checkOwner }: WriteContext,
+  ): Promise<void> {
     const results = await this.#send(items, signal);
     if (results.every(({ outcome }) => outcome === 'stored')) return;
     const failures: (readonly [RejectionReason, SinkRecord, Error])[] = [];
@@ -275,6 +277,7 @@ export class SearchWriter implements SinkWriter {
     if (overwrites.size > 0) {
       // A worker that has lost the partition must not replace what the new owner has written.
       signal.throwIfAborted();
+      await checkOwner();
       const retries = [...overwrites.values()];
       // A second conflict is ignored. It means that another partition has just written a newer version of the
       // document.
