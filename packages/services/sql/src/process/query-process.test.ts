@@ -45,12 +45,19 @@ for (const [watcher, clock] of [
     });
   });
 
-test("explains the crash of a query that exhausts DuckDB's stack", async () => {
+test("explains the crash of a query that exhausts DuckDB's stack, and continues another query", async (t) => {
+  const runner = new QueryRunner({ clock: new SimulatedClock(), maxQueries: 2 });
+  const start = (sql: string) => runner.run({ sql, limits: LIMITS }, { source: {} as TopicSource });
+  const other = start('from range(10000)');
+  t.after(() => other.return());
+  await other.next();
   const sql = "select json(repeat('[', 200000) || repeat(']', 200000))::variant is null";
-  await assert.rejects(Readable.from(run(sql, new SimulatedClock())).toArray(), {
+  await assert.rejects(Readable.from(start(sql)).toArray(), {
     code: 'ENGINE_FAILED',
     message: /has crashed \(SIG.*Simplify the query/s,
   });
+  const events = await Readable.from(other).toArray();
+  assert.equal(events.flatMap(({ rows = [] }) => rows).length, 10_000);
 });
 
 test('receives concurrent fetches that exceed the capacity of a pipe, and frees them', async () => {

@@ -2,7 +2,7 @@
 //
 // Invariants:
 // - The process inherits neither the environment nor the Node.js options of its parent.
-// - In namespaces, no process that sees a user's query or records can write the compile cache.
+// - With namespaces or Landlock, no process that sees a user's query or records can write the compile cache.
 // - `onExit` is called exactly once, also if the process could not be started.
 
 import { fork } from 'node:child_process';

@@ -6,7 +6,9 @@
 //         unshare --root    enters that root as an unmapped user, who loses all capabilities at the next exec
 //           node
 //
-// Docker's default profile and systemd's RestrictNamespaces forbid namespaces. Only the limits apply there.
+// Docker's default profile and systemd's RestrictNamespaces forbid namespaces. There, `setpriv` uses
+// Landlock to deny writing files, so that a query cannot leave code in a compile cache. That needs Linux 5.13
+// and util-linux 2.40. Without them, only the limits apply.
 //
 // Invariant: each program replaces the previous one, so the parent can measure and kill the query by its PID.
 
@@ -42,16 +44,38 @@ const PROBE = `for (const path of process.argv.slice(1)) {
   fs.readdirSync(path);
   fs.access(path, fs.constants.W_OK, (error) => error || process.exit(1));
 }`;
+/** Has only the rights of Landlock's first version, because a kernel rejects those that it does not know. */
+const DENY_WRITES: Command = [
+  'setpriv',
+  '--no-new-privs',
+  '--landlock-access',
+  'fs:write-file,remove-dir,remove-file,make-char,make-dir,make-reg,make-sock,make-fifo,make-block,make-sym',
+];
 
 let hasNamespaces: boolean | undefined;
+let hasLandlock: boolean | undefined;
 
 /** Returns the command that starts Node.js. The first call blocks for one start of Node.js. */
 export function sandboxCommand(paths: SandboxPaths): Command {
   if (!existsSync('/bin/sh')) return [process.execPath];
   const readable = paths.readable.filter(existsSync);
   const confined = inNamespaces({ readable, writable: paths.writable.filter(existsSync) });
-  hasNamespaces ??= process.platform === 'linux' && probe(confined, readable);
-  return ['/bin/sh', '-c', SET_LIMITS, 'sh', ...(hasNamespaces === false ? [process.execPath] : confined)];
+  hasNamespaces ??= process.platform === 'linux' && probe([...confined, '-e', PROBE, ...readable]);
+  return [
+    '/bin/sh',
+    '-c',
+    SET_LIMITS,
+    'sh',
+    ...(hasNamespaces === false ? withoutNamespaces(paths) : confined),
+  ];
+}
+
+function withoutNamespaces({ writable }: SandboxPaths): Command {
+  hasLandlock ??= process.platform === 'linux' && probe([...DENY_WRITES, 'true']);
+  // The only process that writes is the one that fills the compile cache, and it has no input from a user.
+  return hasLandlock === false || writable.length > 0
+    ? [process.execPath]
+    : [...DENY_WRITES, process.execPath];
 }
 
 function inNamespaces({ readable, writable }: SandboxPaths): Command {
@@ -88,11 +112,8 @@ function bind(path: string, options: string): string {
 }
 
 /** Returns undefined if the machine is short of resources, which must not turn the sandbox off for good. */
-function probe([program, ...args]: Command, readable: readonly string[]): boolean | undefined {
-  const { status, signal, error } = spawnSync(program, [...args, '-e', PROBE, ...readable], {
-    env: {},
-    stdio: 'ignore',
-  });
+function probe([program, ...args]: Command): boolean | undefined {
+  const { status, signal, error } = spawnSync(program, args, { env: {}, stdio: 'ignore' });
   const code = error !== undefined && 'code' in error ? String(error.code) : '';
   return signal === 'SIGKILL' || ['EAGAIN', 'ENOMEM', 'EMFILE'].includes(code) ? undefined : status === 0;
 }
