@@ -1,6 +1,7 @@
 // Snapshots beside concurrent writes. Each row has a version that every update increments, so the order of a
 // row's events can be checked.
 import assert from 'node:assert/strict';
+import { TcpProxy } from '@moldau/runtime/test-support';
 import { brief, type CaseTable, type Fixture, type RawRecord, toEvent } from './fixture.ts';
 
 const ROWS = 60_000;
@@ -29,6 +30,22 @@ export const CASES: CaseTable = {
     );
     const reads = await assertReplays(f, records);
     assert.ok(reads < ROWS * 1.05, `${reads} read events for ${ROWS} rows`);
+  },
+
+  async 'a snapshot that the registry has failed delivers every row after the stream has started'(f) {
+    await f.sql('create table t (id int primary key); insert into t values (1), (2)');
+    const { hostname: host, port, pathname } = new URL(f.broker.schemaRegistryUrl);
+    await using proxy = await TcpProxy.start({ host, port: Number(port) });
+    proxy.block();
+    await f.start({
+      'value.converter': 'avro',
+      'value.converter.schema.registry.url': `http://127.0.0.1:${proxy.port}${pathname}`,
+    });
+    await f.sql('insert into t values (3)');
+    proxy.open();
+    const records = f.follow(`${f.name}.public.t`);
+    await f.until(() => new Set(records.map(({ key }) => Buffer.from(key!).toString())).size === 3);
+    await f.stop();
   },
 
   async 'a table is copied again while its changes continue'(f) {
