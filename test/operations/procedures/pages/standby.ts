@@ -1,5 +1,6 @@
 // Tests of the standby in recovery.md, and of the runbook's entries for mirrors.
 import assert from 'node:assert/strict';
+import { NodeClock } from '@moldau/runtime/node';
 import { eventually } from '@moldau/runtime/test-support';
 import type { Block } from '../blocks.ts';
 import { type Host, POLLING } from '../fixture/host.ts';
@@ -61,11 +62,22 @@ async function createStandby(site: Site, blocks: Readonly<Record<keyof typeof SE
   standby.write('/etc/moldau/join.token', primary.read('/etc/moldau/join.token'));
   await standby.sh('cat >>/etc/moldau/moldau.env', { input: blocks.flags.text });
   await site.restartBroker(standby);
+  // The first round copies the offsets last, after the topics, users and ACLs.
+  await assertPrints(standby, 'moldau groups lag billing', /orders +0 +1 +3 /);
   return { primary, standby, application };
 }
 
 async function assertPrints(host: Host, script: string, expected: RegExp): Promise<void> {
   await eventually(async () => assert.match(await host.sh(script), expected), POLLING);
+}
+
+/** A failover returns to the standby's point, which can be older than the records that it already shows. */
+async function awaitPoint(standby: Host): Promise<void> {
+  const sinceMs = new NodeClock().now();
+  await eventually(async () => {
+    const status = await standby.sh('moldau mirror status standby');
+    assert(Date.parse(/\[consistent-point\].* (\S+Z)/.exec(status)?.[1] ?? '') >= sinceMs, status);
+  }, POLLING);
 }
 
 const plannedSwitch = defineProcedure({
@@ -81,7 +93,10 @@ const plannedSwitch = defineProcedure({
     const { primary, standby, application } = await createStandby(site, blocks);
     await primary.sh(`echo reminder | moldau produce orders --delay 1h --schedule-id cart-42
       echo '"string"' >order.avsc; moldau schemas register orders-value order.avsc`);
-    assert.match(await standby.run(blocks.status), /^orders +0 +running +3 +3 /m);
+    await eventually(
+      async () => assert.match(await standby.run(blocks.status), /^orders +0 +running +3 +3 /m),
+      POLLING,
+    );
 
     await application.produce('four');
     assert.doesNotMatch(await standby.run(blocks.switch), /Restart the/);
@@ -131,8 +146,7 @@ const failover = defineProcedure({
       host.sh(`echo '"${type}"' >type.avsc; moldau schemas register ${type}-value type.avsc`);
     await register(primary, 'int');
     await assertPrints(standby, 'moldau schemas list', /int-value/);
-    await assertPrints(standby, 'moldau groups lag billing', /orders +0 +1 +3 /);
-    await assertPrints(standby, 'moldau mirror status standby', /\[consistent-point\]/);
+    await awaitPoint(standby);
     await standby.sh('ip link set eth0 down');
     await application.produce('lost');
     await register(primary, 'long');
@@ -153,6 +167,7 @@ const failover = defineProcedure({
     assert.deepEqual(await application.resume(), ['lost']);
     assert.deepEqual((await primary.sh('moldau schemas list')).match(/\w+-value/g), [
       'int-value',
+      'long-value',
       'string-value',
     ]);
   },
