@@ -81,6 +81,7 @@ export async function planServer(options: ServerOptions, deps: PlanDeps): Promis
     ...location,
     standbyOf,
     securityDirectory: secureMode?.directory,
+    startupUsers: [...(secureMode?.users ?? []), ...(options.users ?? []).map(({ name }) => name)],
     brokers: options.brokers ?? 1,
     durability: options.durability ?? 'fsync',
     backup,

@@ -45,6 +45,8 @@ export interface BrokerSpec {
   readonly securityDirectory?: string | undefined;
   /** If set, strangers can reach the broker. A change that would give them rights later gets this message. */
   readonly exposureLockReason?: string | undefined;
+  /** The users that the server creates with `ensureUser` once the brokers run. */
+  readonly startupUsers?: readonly string[] | undefined;
 }
 
 export interface BackupSpec extends BackupLocation {

@@ -107,7 +107,7 @@ async function awaitAdmission(
         return await join({ brokers, ...security, logger: silent }, { timeout: ATTEMPT_MS, signal });
     } catch (cause) {
       if (!(cause instanceof KafkaError || cause instanceof MirrorError)) throw cause;
-      // Without a token, a primary that is starting may not have created its admin yet.
+      // Without a token, the operator can still correct the admin's password on the primary.
       if (secure === true && cause instanceof KafkaError && cause.code === 'SASL_AUTHENTICATION_FAILED')
         throw new Error(
           `the join token has expired, was revoked, or another standby has used it. ${NEW_TOKEN}`,

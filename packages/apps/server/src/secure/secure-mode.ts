@@ -29,6 +29,8 @@ export interface SecureMode {
   readonly directory: string;
   /** `key=value` defaults that the user's configs override. */
   readonly config: readonly string[];
+  /** The users that `onStarted` creates. */
+  readonly users: readonly string[];
   /**
    * Creates the admin user unless it exists or was removed, writes the client configs and schedules
    * certificate renewal. Call it once the brokers are running.
@@ -76,6 +78,7 @@ export function createSecureMode(options: {
       `super.users=User:${ADMIN}`,
       `delegation.token.secret.key=${directory.tokenKey}`,
     ],
+    users: hadPassword && directory.password === '' ? [] : [ADMIN],
     async onStarted(running, resetAdmin) {
       // If the call fails, it may still have stored the password.
       isInUse = true;

@@ -62,6 +62,8 @@ export interface StorageContext {
   readonly processSecret?: string | undefined;
   /** If set, strangers can reach the broker. A change that would give them rights later gets this message. */
   readonly exposureLockReason?: string | undefined;
+  /** See `StartOptions.startupUsers`. */
+  readonly startupUsers?: readonly string[] | undefined;
   /**
    * A lasting secret that all processes of a cluster share. Undefined if the broker is not in cluster mode.
    */

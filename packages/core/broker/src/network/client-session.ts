@@ -11,7 +11,7 @@ import type { InProcessConnections } from '../peers/peers.ts';
 import type { BufferPool, PooledBuffer } from '../storage/buffer-pool.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import { FencedError } from '../security/fence.ts';
-import { ANONYMOUS, SaslAuthenticator } from '../security/sasl/authenticator.ts';
+import { ANONYMOUS, RetryAuthenticationError, SaslAuthenticator } from '../security/sasl/authenticator.ts';
 import {
   checkUnauthenticatedRequest,
   createFrameLimits,
@@ -529,7 +529,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
         { event: 'connection.invalid_request', remote: this.remote, reason: error.message },
         'connection closed after an invalid request',
       );
-    else if (!(error instanceof FencedError))
+    else if (!(error instanceof FencedError || error instanceof RetryAuthenticationError))
       logger.error(
         { event: 'connection.internal_error', remote: this.remote, err: error },
         'connection closed after an internal error',

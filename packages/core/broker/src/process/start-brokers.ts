@@ -127,6 +127,8 @@ export interface StartOptions {
   readonly processSecret?: string | undefined;
   /** If set, strangers can reach the broker. A change that would give them rights later gets this message. */
   readonly exposureLockReason?: string | undefined;
+  /** The users that the caller will create with `ensureUser`. Until then, a failed login is retriable. */
+  readonly startupUsers?: readonly string[] | undefined;
   /**
    * Called for the first batch that needs schema validation. `stop` closes the validator. Without this
    * function, such batches are handled as if the schema registry were unavailable.
@@ -417,6 +419,7 @@ function createProcessContext(
     loadScheduler,
     processSecret,
     exposureLockReason,
+    startupUsers,
     dir,
     standbyOf,
     backupLocation,
@@ -450,6 +453,7 @@ function createProcessContext(
     random: runtime.random,
     processSecret,
     exposureLockReason,
+    startupUsers,
     logger,
     metrics,
     requestMetrics: new RequestMetrics(),

@@ -146,9 +146,27 @@ for (const [change, fields] of [
       await handshake(client, 'SCRAM-SHA-256');
       const challenge = Buffer.from((await authenticate(client, 'n,,n=bob,r=x')).authBytes).toString();
       await alterUsers(fields);
-      const { errorCode } = await authenticate(client, computeScramProof('n=bob,r=x', 'pw', challenge).proof);
-      assert.equal(errorCode, ErrorCode.SASL_AUTHENTICATION_FAILED);
+      const result = authenticate(client, computeScramProof('n=bob,r=x', 'pw', challenge).proof);
+      // The broker cannot tell a new password from a new salt, so the client must try again.
+      if (change === 'changed') await assert.rejects(result, DisconnectedError);
+      else assert.equal((await result).errorCode, ErrorCode.SASL_AUTHENTICATION_FAILED);
+      const retried = await authenticateWithScram(await cluster.connect(), 'bob', 'pw');
+      assert.equal(retried.errorCode, ErrorCode.SASL_AUTHENTICATION_FAILED);
+      assert.doesNotMatch(cluster.logged.join(), /internal error/);
     }));
+
+test('rejects no login that has begun before the startup users were created', () =>
+  simulate({ config, startupUsers: ['bob'] }, async (cluster) => {
+    const client = await cluster.connect();
+    await handshake(client, 'SCRAM-SHA-256');
+    const challenge = Buffer.from((await authenticate(client, 'n,,n=bob,r=x')).authBytes).toString();
+    await setUp(cluster);
+    await ensureUser(cluster.running.brokers[0]!, 'bob', 'pw');
+    const { proof } = computeScramProof('n=bob,r=x', 'pw', challenge);
+    await assert.rejects(authenticate(client, proof), DisconnectedError);
+    const wrong = await authenticateWithScram(await cluster.connect(), 'bob', 'wrong');
+    assert.equal(wrong.errorCode, ErrorCode.SASL_AUTHENTICATION_FAILED);
+  }));
 
 test('a token requested while its user is being deleted is never left behind', async () => {
   for (let seed = 1; seed <= 8; seed++)

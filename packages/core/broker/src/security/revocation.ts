@@ -41,6 +41,15 @@ export function canAuthenticate(image: MetadataImage, credential: StoredCredenti
   if (validUntilMs(image, credential) <= nowMs) return false;
   if (isToken(credential)) return true;
   if ('staticUser' in credential) return !image.staticOverrides.has(credential.staticUser);
+  return !isReplaced(image, credential);
+}
+
+/**
+ * Returns true if the user now has another SCRAM credential. It can be the same password with another salt,
+ * as when a new standby copies the admin of its primary.
+ */
+export function isReplaced(image: MetadataImage, credential: StoredCredential): boolean {
+  if (!('storedKey' in credential)) return false;
   const current = image.scramCredentials.get(scramKey(credential.user, credential.mechanism));
-  return current?.storedKey === credential.storedKey;
+  return current !== undefined && current.storedKey !== credential.storedKey;
 }

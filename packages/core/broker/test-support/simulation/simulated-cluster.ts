@@ -60,6 +60,7 @@ export interface ClusterOptions {
   readonly loadScheduler?: Parameters<typeof startBrokers>[0]['loadScheduler'];
   readonly loadMirrors?: Parameters<typeof startBrokers>[0]['loadMirrors'];
   readonly createBackup?: Parameters<typeof startBrokers>[0]['createBackup'];
+  readonly startupUsers?: readonly string[];
 }
 
 /** Keeps tests short: small internal topics and no initial rebalance delay. */
@@ -152,6 +153,7 @@ export class SimulatedCluster implements SimulatedBrokers {
         loadSchemaValidator: this.#options.loadSchemaValidator,
         loadScheduler: this.#options.loadScheduler,
         loadMirrors: this.#options.loadMirrors,
+        startupUsers: this.#options.startupUsers,
         createBackup: this.#options.createBackup,
         onFatal: (reason) => {
           if (this.#clock === clock) this.fatal ??= reason;

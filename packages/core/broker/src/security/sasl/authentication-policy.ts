@@ -43,6 +43,8 @@ export interface AuthenticationDeps extends TokenCredentialDeps {
   readonly membership: Membership | undefined;
   /** The secret from which a single node derives the credentials of its Connect worker. */
   readonly processSecret?: string | undefined;
+  /** See `StartOptions.startupUsers`. */
+  readonly startupUsers?: readonly string[] | undefined;
 }
 
 /** @param sasl the listener's SASL config, or undefined if the listener does not require SASL */
@@ -50,7 +52,7 @@ export function createAuthenticationPolicy(
   sasl: SaslConfig | undefined,
   deps: AuthenticationDeps,
 ): AuthenticationPolicy {
-  const { clock, failureDelayMs, image, processSecret, random } = deps;
+  const { clock, failureDelayMs, image, processSecret, random, startupUsers } = deps;
   const membership =
     deps.membership ?? (processSecret === undefined ? undefined : singleNodeMembership(processSecret));
   const mechanisms = new Map(
@@ -64,7 +66,7 @@ export function createAuthenticationPolicy(
       maxReauthMs: 0,
       createExchange: (client) => peerExchange(membership, random, client.binding),
     });
-  return { allowsAnonymous: sasl === undefined, mechanisms, clock, failureDelayMs, image };
+  return { allowsAnonymous: sasl === undefined, mechanisms, clock, failureDelayMs, image, startupUsers };
 }
 
 function createExchangeFactory(
@@ -82,7 +84,7 @@ function createExchangeFactory(
         if (checkStatic !== undefined && !isOverridden(plainUsers, image(), user))
           return checkStatic(user, password) && { staticUser: user };
         // Look the credential up before checking the password. If the credential changes during the check,
-        // SaslAuthenticator sees that the returned credential is outdated and rejects the client.
+        // SaslAuthenticator sees that the returned credential is outdated and does not admit the client.
         const credential = passwords.find(user);
         return (await passwords.check(user, password, address)) && (credential ?? false);
       });

@@ -1,13 +1,15 @@
 // Authenticates one connection by driving the state machine (sasl-state.ts) and the current SASL exchange.
 //
-// Invariants: the response to a failed attempt is delayed, which slows password guessing and masks timing
-// differences.
+// Invariants:
+// - The response to a failed attempt is delayed, which slows password guessing and masks timing differences.
+// - An attempt that overlaps the creation of a startup user, or the replacement of its credential, is not
+//   rejected, because clients treat a rejection as fatal. Its connection closes, and the client retries.
 import { sleep } from '@moldau/primitives';
 import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import { emptyImage } from '../../metadata-image/apply-change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
-import { canAuthenticate, validUntilMs, type StoredCredential } from '../revocation.ts';
+import { canAuthenticate, isReplaced, validUntilMs, type StoredCredential } from '../revocation.ts';
 import { rejected, type SaslExchange } from './exchange.ts';
 import {
   isApiAllowed,
@@ -46,6 +48,8 @@ export interface AuthenticationPolicy {
   readonly clock: Clock;
   /** The current metadata, which holds the credentials that can be revoked. */
   readonly image: () => MetadataImage;
+  /** See `StartOptions.startupUsers`. */
+  readonly startupUsers?: readonly string[] | undefined;
 }
 
 /** Kafka's user name for an unauthenticated client. */
@@ -61,6 +65,8 @@ export class SaslAuthenticator {
   /** The stored credential used in the last successful authentication, if any. */
   #credential: StoredCredential | undefined;
   #isUnverified = false;
+  /** True if the current exchange began before all startup users were created. */
+  #precedesUsers = false;
 
   constructor(policy: AuthenticationPolicy, client: SaslClient) {
     this.#policy = policy;
@@ -134,15 +140,19 @@ export class SaslAuthenticator {
 
   /** @param framed true if tokens will be wrapped in SaslAuthenticate requests */
   async handshake(mechanism: string, framed: boolean): Promise<SaslResponse> {
+    const { startupUsers = [], image } = this.#policy;
+    this.#precedesUsers = startupUsers.some((user) => !image().startupUsers.has(user));
     const response = await this.#advance({ kind: 'handshake', mechanism, framed });
     if (this.#state.phase === 'exchange')
       this.#exchange = this.#policy.mechanisms.get(mechanism)?.createExchange(this.#client);
     return response;
   }
 
+  /** @throws RetryAuthenticationError */
   async authenticate(message: Uint8Array): Promise<SaslResponse> {
     const step = (await this.#exchange?.next(message)) ?? rejected();
     if (step.kind === 'rejected' && step.isUnverified === true) this.#isUnverified = true;
+    if (step.kind === 'rejected' && this.#precedesUsers) return this.#requestRetry();
     if (step.kind === 'accepted') {
       const { image, clock } = this.#policy;
       const isPeer = this.#state.phase === 'exchange' && this.#state.mechanism === PEER_MECHANISM;
@@ -151,10 +161,17 @@ export class SaslAuthenticator {
       // Check the credential again. It was read at the start of the exchange, and might have been revoked or
       // changed since then.
       if (step.credential !== undefined && !canAuthenticate(image(), step.credential, clock.now()))
-        return this.#advance({ kind: 'step', step: rejected() });
+        return isReplaced(image(), step.credential)
+          ? this.#requestRetry()
+          : this.#advance({ kind: 'step', step: rejected() });
       this.#credential = step.credential;
     }
     return this.#advance({ kind: 'step', step });
+  }
+
+  async #requestRetry(): Promise<never> {
+    await this.#advance({ kind: 'step', step: rejected() });
+    throw new RetryAuthenticationError();
   }
 
   async #advance(event: SaslEvent): Promise<SaslResponse> {
@@ -167,6 +184,11 @@ export class SaslAuthenticator {
     if (state.phase === 'failed') await sleep(clock, failureDelayMs());
     return response;
   }
+}
+
+/** The client's password can be correct. The connection must be closed without a response. */
+export class RetryAuthenticationError extends Error {
+  override readonly name = 'RetryAuthenticationError';
 }
 
 /** Creates an authenticator for a listener that does not require SASL. */

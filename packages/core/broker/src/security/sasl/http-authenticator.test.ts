@@ -8,7 +8,7 @@ import { recordingLogger } from '../../../test-support/recording-logger.ts';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
 import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
 import { ScramMechanism } from '../../metadata-image/credentials.ts';
-import { toScramCredential } from '../scram-credentials.ts';
+import { saltedPassword, toScramCredential } from '../scram-credentials.ts';
 import { HttpAuthenticator } from './http-authenticator.ts';
 
 const salt = Buffer.from('salt');
@@ -54,6 +54,23 @@ test('rejects a user that is deleted while its password is being hashed', async 
   const attempt = basic('ada', 'pencil');
   state.image = emptyImage();
   assert.equal(await attempt, undefined);
+});
+
+test('checks the new credential if it is replaced while the password is being hashed', async () => {
+  for (const [password, expected] of [
+    ['pencil', 'ada'],
+    ['new', undefined],
+  ] as const) {
+    const { state, basic } = createFixture(['sasl.enabled.mechanisms=SCRAM-SHA-512']);
+    const salting = { mechanism: ScramMechanism.SCRAM_SHA_512, iterations: 4096, salt: Buffer.from('other') };
+    const salted = await saltedPassword(password, salting, false);
+    const credential = toScramCredential({ name: 'ada', ...salting, saltedPassword: salted });
+    const attempt = basic('ada', 'pencil');
+    state.image = applyChanges(state.image, [
+      { kind: 'scram-credentials-changed', added: [credential], removed: [] },
+    ]);
+    assert.equal(await attempt, expected);
+  }
 });
 
 test('ignores stored credentials if PLAIN has static users and SCRAM is disabled', async () => {

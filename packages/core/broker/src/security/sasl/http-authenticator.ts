@@ -11,7 +11,7 @@ import { ScramMechanism } from '../../metadata-image/credentials.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import type { AuditLog } from '../../instrumentation/audit-log.ts';
 import type { Logger } from '../../instrumentation/logger.ts';
-import { canAuthenticate } from '../revocation.ts';
+import { canAuthenticate, isReplaced } from '../revocation.ts';
 import { saltedPassword } from '../scram-credentials.ts';
 import { ANONYMOUS } from './authenticator.ts';
 import type { JwtValidator, ReadUrl } from './jwt-validator.ts';
@@ -78,9 +78,10 @@ export class HttpAuthenticator {
     const passwords = overridden ? this.#overridingPasswords : this.#storedPasswords;
     const credential = passwords?.find(user);
     const matches = await passwords?.check(user, password, address);
+    if (matches !== true || credential === undefined) return undefined;
     // The credential might have been changed or deleted while the password was being hashed.
-    const isCurrent = credential !== undefined && canAuthenticate(image(), credential, clock.now());
-    return matches === true && isCurrent ? user : undefined;
+    if (isReplaced(image(), credential)) return await this.#verifyPassword(user, password, address);
+    return canAuthenticate(image(), credential, clock.now()) ? user : undefined;
   }
 
   async #verifyToken(token: string): Promise<string | undefined> {
