@@ -10,7 +10,12 @@ const MEMORY_BYTES = 2 ** 28;
 
 function setUp({ hasConfigTopic = true, isCluster = false } = {}) {
   const clock = new SimulatedClock();
-  const state = { clusterId: 'c', hasConfigTopic, suspension: undefined as string | undefined };
+  const state = {
+    clusterId: 'c',
+    hasConfigTopic,
+    isStandby: false,
+    suspension: undefined as string | undefined,
+  };
   const worker = { connectors: 1, residentBytes: 0, isStarting: false, hangs: false, crashes: false };
   const events: string[] = [];
   const launch = ({ onReport, onResponse, onExit }: WorkerEvents) => {
@@ -113,12 +118,24 @@ test('kills a worker that uses too much memory or hangs', async () => {
   assert.match(await run(130), /stopped responding/);
 });
 
+test('a standby replaces its worker with one that waits for the takeover', async () => {
+  const { controller, state, run, request } = setUp();
+  await run(1);
+  Object.assign(state, { isStandby: true, suspension: 'A standby.' });
+  assert.equal(await run(70), 'stop,start');
+  await assert.rejects(request(), /A standby/);
+  assert.equal(controller.report, undefined);
+  Object.assign(state, { isStandby: false, suspension: undefined });
+  assert.equal(await run(1), 'join');
+});
+
 test('runs no worker while connectors are suspended, or after it has closed', async () => {
   const { controller, state, run, request } = setUp();
   await run(1);
-  state.suspension = 'A standby.';
-  await assert.rejects(request(), /A standby/);
+  state.suspension = 'A drill.';
   assert.equal(await run(5), 'stop');
+  await assert.rejects(request(), /A drill/);
+  assert.equal(await run(5), '');
   state.suspension = undefined;
   assert.equal(await run(2), 'start,join');
   await controller.close();

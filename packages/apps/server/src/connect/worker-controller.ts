@@ -5,7 +5,8 @@
 //                                                     └──crash──> backoff ──> running
 //
 // Invariants:
-// - No process starts while connectors are suspended.
+// - No process reads or runs connectors while they are suspended. A standby only starts one in advance,
+//   because clicks are refused from a takeover until the collectors run.
 // - During a backoff, a request starts a process that runs no task. A connector that causes the crashes can
 //   therefore be changed or deleted.
 // - Only the first start delays readiness. A connector fails on all brokers at once, and Kafka must stay up.
@@ -18,6 +19,7 @@ import { type Crash, Supervisor, type SupervisorPolicy } from '../supervisor/sup
 import type { WorkerEvents, WorkerProcess, WorkerReport } from './worker-process.ts';
 
 const CHECK_INTERVAL_MS = 1000;
+const TAKEOVER_CHECK_INTERVAL_MS = 100;
 /** A worker without connectors exits this long after its last request. */
 const IDLE_TIMEOUT_MS = 60_000;
 /** After a crash, even a request starts no process for this long. */
@@ -89,7 +91,7 @@ export class WorkerController<P extends Process> {
 
   /** The latest report of the running process. */
   get report(): WorkerReport | undefined {
-    return this.#progress?.report;
+    return this.#awaitsTakeover ? undefined : this.#progress?.report;
   }
 
   /** Why connectors that should run do not, or have just been interrupted. */
@@ -148,11 +150,16 @@ export class WorkerController<P extends Process> {
     return this.#state?.hasConfigTopic === true && !this.#isEmpty;
   }
 
+  get #awaitsTakeover(): boolean {
+    return this.#state?.isStandby === true && this.#state.hasConfigTopic;
+  }
+
   async #checkRegularly(): Promise<void> {
     // The state is unavailable only while no broker process runs, which the health report shows.
     await this.#reconcile().catch(() => {});
+    const intervalMs = this.#awaitsTakeover ? TAKEOVER_CHECK_INTERVAL_MS : CHECK_INTERVAL_MS;
     if (!this.#isClosed)
-      this.#timer = this.#options.clock.setTimer(CHECK_INTERVAL_MS, () => void this.#checkRegularly());
+      this.#timer = this.#options.clock.setTimer(intervalMs, () => void this.#checkRegularly());
   }
 
   async #reconcile(): Promise<void> {
@@ -166,7 +173,7 @@ export class WorkerController<P extends Process> {
     if (reason !== undefined) {
       // A mirror can add connectors.
       this.#isEmpty = false;
-      return this.#stop();
+      if (!this.#awaitsTakeover || this.#progress?.stage !== 'started') this.#stop();
     }
     if (this.#needsProcess) {
       const launch = await loadLauncher();
@@ -177,7 +184,8 @@ export class WorkerController<P extends Process> {
 
   get #needsProcess(): boolean {
     const { state, crash, isBackingOff } = this.#supervisor;
-    if (this.#isClosed || state !== 'down' || this.#state?.suspension !== undefined) return false;
+    if (this.#isClosed || state !== 'down') return false;
+    if (this.#state?.suspension !== undefined) return this.#awaitsTakeover && !isBackingOff;
     const sinceCrashMs = this.#options.clock.monotonic() - (crash?.atMs ?? -Infinity);
     if (this.#requests > 0 && sinceCrashMs >= MIN_RESTART_DELAY_MS) return true;
     return this.#mayHaveConnectors && !isBackingOff;
@@ -189,7 +197,8 @@ export class WorkerController<P extends Process> {
     const progress = this.#progress;
     if (process === undefined || progress === undefined || state === 'stopping') return;
     const { clock, isCluster } = this.#options;
-    const { hasConfigTopic } = this.#state!;
+    const { hasConfigTopic, suspension } = this.#state!;
+    if (suspension !== undefined) return;
     if (progress.stage === 'started' && hasConfigTopic) {
       progress.stage = 'loading';
       const onLoaded = (): void => {

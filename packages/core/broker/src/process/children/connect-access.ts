@@ -19,6 +19,7 @@ export interface ConnectState {
   readonly hasConfigTopic: boolean;
   /** Why this node must not run connectors, with the remedy. */
   readonly suspension: string | undefined;
+  readonly isStandby: boolean;
 }
 
 /** It is plain data, and contains secrets. */
@@ -39,6 +40,7 @@ export function describeConnectState(context: BrokerContext): ConnectState {
     clusterId,
     hasConfigTopic: topics.has(BUILT_IN_CONNECT.configTopic),
     suspension: (isCertain ? explainConfiguredDrill(context) : undefined) ?? explainCopy(context),
+    isStandby: context.owner.isStandby,
   };
 }
 
