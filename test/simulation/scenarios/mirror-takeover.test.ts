@@ -40,6 +40,13 @@ async function failOverAndBack({ source, target }: Pair): Promise<void> {
   await source.awaitFollowing();
 }
 
+async function restartEmpty({ source, target }: Pair): Promise<void> {
+  await source.brokers.stop(0);
+  await localCluster(source).disk.removeTree('/data');
+  await source.brokers.start(0);
+  target.setLink(source, 'heal');
+}
+
 test('switches or fails over with a higher owner epoch, and the former primary follows by itself', () =>
   simulatePair({}, async ({ source, target, world, expectSoon }) => {
     // The primary has taken over while its clock was ahead.
@@ -108,6 +115,50 @@ for (const isRunning of [true, false])
       assert.equal(await target.takeOver(), 'switch');
       assert.deepEqual(await readValues(target), ['common', 'new', 'lost']);
     }));
+
+for (const { id, config } of [
+  { id: 'a new', config: [] },
+  { id: 'the same', config: ['moldau.cluster.id=shop'] },
+])
+  test(`an emptied primary with ${id} cluster id refuses applications, and its standby can take over`, () =>
+    simulatePair({ source: { config } }, async (pair) => {
+      const { source, target, world } = pair;
+      await disconnect(pair);
+      await restartEmpty(pair);
+      await world.sleep(10 * SECOND);
+      assert.match(describeConnectState(contextOf(source)).suspension!, /empty disk/);
+      source.brokers.crash(0);
+      await source.brokers.start(0);
+      await assert.rejects(new Side(world, 'new', source.brokers).kafka.admin.topics.create('orders'));
+      assert.match(JSON.stringify((await target.status()).notices), /keeps its data.*moldau takeover/);
+      await source.brokers.stop(0);
+      assert.equal(await target.takeOver(), 'failover');
+      await send(target, ['new']);
+      assert.deepEqual(await readValues(target), ['common', 'new']);
+    }));
+
+test('a primary that returns empty after the failover is a drill until it takes over itself', () =>
+  simulatePair({}, async (pair) => {
+    const { source, target, world } = pair;
+    await disconnect(pair);
+    await target.failOver();
+    await restartEmpty(pair);
+    await world.sleep(5 * SECOND);
+    assert.match(contextOf(source).owner.suspension!, /empty disk/);
+    await contextOf(source).owner.takeOver(false);
+    await world.sleep(5 * SECOND);
+    assert.equal(contextOf(source).owner.suspension, undefined);
+    assert.deepEqual(await readValues(target), ['common']);
+  }));
+
+test('the data of a standby stops no node that is older, or that has started with topics', () =>
+  simulatePair({}, async ({ source, world }) => {
+    const dataAsOfMs = Math.ceil(world.clock.now());
+    assert.equal((await source.alter('announce-data', { dataAsOfMs })).isApplied, false);
+    await source.brokers.stop(0);
+    await source.brokers.start(0);
+    assert.equal((await source.alter('announce-data', { dataAsOfMs })).isApplied, false);
+  }));
 
 test('a standby refers an undeletion to the owner', () =>
   simulatePair({}, async ({ source, target }) => {

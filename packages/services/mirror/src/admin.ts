@@ -43,6 +43,7 @@ export type MirrorOperation =
   | 'promote'
   | 'failover'
   | 'announce-failover'
+  | 'announce-data'
   | 'delete'
   | 'delete-copy'
   | 'permit'

@@ -32,6 +32,8 @@ import { type SourceConfig, sourceOptions } from './site/source-options.ts';
 const FOLLOW_INTERVAL_MS = 5000;
 /** How often copied offsets are renewed, and the progress is stored. */
 const MAINTENANCE_INTERVAL_MS = 5 * 60_000;
+const LOST_PRIMARY_ADVICE =
+  'This standby keeps its data. If the primary has lost its disk, stop it, and run "moldau takeover" here.';
 
 /** What all mirrors of a process share. */
 export interface MirrorEnvironment {
@@ -252,7 +254,15 @@ export class RunningMirror {
       finding('source-error', describeError(error)),
     ]);
     invariant(!this.#isOperationRunning, 'a round of periodic work overlaps an operation');
-    if (!signal.aborted) this.findings = findings;
+    if (!signal.aborted) this.findings = findings.map((each) => this.#addAdvice(each));
+  }
+
+  /** A secured primary that has lost its disk shows only as a failed handshake or login. */
+  #addAdvice(found: Finding): Finding {
+    const mirror = this.#environment.target.image.mirrors.get(this.name);
+    const isStandby = mirror?.state === 'following' && mirror.definition.standby;
+    if (!isStandby || found.kind !== 'source-error') return found;
+    return { ...found, message: `${found.message} ${LOST_PRIMARY_ADVICE}` };
   }
 
   async #runRound(signal: AbortSignal): Promise<Finding[]> {

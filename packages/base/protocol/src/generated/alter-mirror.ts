@@ -26,6 +26,7 @@ export interface AlterMirrorRequest extends Flexible {
   permit: string;
   switchId: string;
   standbyId: string;
+  dataAsOfMs: number;
 }
 
 export interface MirrorDefinition extends Flexible {
@@ -76,6 +77,7 @@ export function newAlterMirrorRequest(init: Partial<AlterMirrorRequest> = {}): A
     permit: init.permit ?? '',
     switchId: init.switchId ?? '',
     standbyId: init.standbyId ?? '',
+    dataAsOfMs: init.dataAsOfMs ?? 0,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -162,6 +164,7 @@ function readAlterMirrorRequest(r: Reader, v: number): AlterMirrorRequest {
     permit: r.compactString('permit'),
     switchId: r.compactString('switchId'),
     standbyId: r.compactString('standbyId'),
+    dataAsOfMs: r.int64('dataAsOfMs'),
   };
   readUnknownTags(r, m);
   return m;
@@ -192,6 +195,7 @@ function writeAlterMirrorRequest(w: Writer, m: AlterMirrorRequest, v: number): v
   w.compactString(m.permit, 'permit');
   w.compactString(m.switchId, 'switchId');
   w.compactString(m.standbyId, 'standbyId');
+  w.int64(m.dataAsOfMs, 'dataAsOfMs');
   w.unknownTags(m.unknownTaggedFields);
 }
 

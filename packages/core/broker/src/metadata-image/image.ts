@@ -77,7 +77,7 @@ export interface StandbyImage {
 }
 
 /** Why a node is not the owner of its history. owner/drills.ts describes each kind. */
-export type DrillKind = 'restored' | 'copied' | 'replaced';
+export type DrillKind = 'restored' | 'copied' | 'replaced' | 'emptied';
 
 export interface MetadataImage extends MirrorImage, DeletionsImage {
   readonly version: number;

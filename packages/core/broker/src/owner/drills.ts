@@ -24,6 +24,13 @@ export const DRILLS: Readonly<Record<DrillKind, DrillFacts>> = {
       'To abandon the newer records of the owner instead, run "moldau takeover".',
     refusesClients: true,
   },
+  emptied: {
+    reason: 'The broker is a drill, because it has started with an empty disk, and its standby has the data.',
+    remedy:
+      'Stop this broker, and run "moldau takeover" on the standby. Then start this one with --standby-of and an ' +
+      'empty data directory. For a new cluster instead, run "moldau takeover" here.',
+    refusesClients: true,
+  },
 };
 
 /** The drill of a restarted primary whose standby can have taken over. It ends on contact. */

@@ -90,6 +90,8 @@ export class Owner {
   readonly #mutex = new Mutex();
   readonly #closed = new AbortController();
   readonly #unsubscribe: () => void;
+  /** When this process started, if it found no topics and no standbys. */
+  readonly #emptyAtMs: number | undefined;
   #backup: OwnedBackup | undefined;
   #records: OwnerRecords | undefined;
   #token = '';
@@ -110,6 +112,8 @@ export class Owner {
   constructor(sources: OwnerSources) {
     this.#sources = sources;
     this.#file = new OwnerFile(sources.disk, sources.dir);
+    const { topics, standbys } = sources.metadata.image;
+    this.#emptyAtMs = topics.size + standbys.size === 0 ? sources.clock.now() : undefined;
     this.#unsubscribe = sources.metadata.subscribe(() => this.#applyDrill());
     this.#applyDrill();
   }
@@ -242,6 +246,18 @@ export class Owner {
     return { ownerEpoch: metadata.image.ownerEpoch, drillReason, hasBackup, formerOwner, backupError };
   }
 
+  /**
+   * Handles a standby's report that it has data from this node's address, which this node lacks. Resolves to
+   * true if that starts a drill. An older cluster that the standby reaches by mistake keeps serving.
+   */
+  async onStandbyData(asOfMs: number): Promise<boolean> {
+    const { ownerEpoch, mirrors } = this.#sources.metadata.image;
+    const isNewer = this.#emptyAtMs !== undefined && this.#emptyAtMs > asOfMs;
+    if (!isNewer || ownerEpoch > 0 || mirrors.size > 0 || this.isPassive) return false;
+    await this.#startDrill('emptied');
+    return true;
+  }
+
   async close(): Promise<void> {
     this.#closed.abort();
     this.#unsubscribe();
@@ -294,7 +310,7 @@ export class Owner {
   /** False if no record could change what this node is. A test restore stays usable after any takeover. */
   get #needsRecord(): boolean {
     const kind = this.#drillKind;
-    return !this.#closed.signal.aborted && !this.isStandby && kind !== 'restored' && kind !== 'replaced';
+    return !this.#closed.signal.aborted && !this.isStandby && (kind === null || kind === 'copied');
   }
 
   async #check(): Promise<void> {

@@ -10,6 +10,7 @@ import { alterMirror } from '../admin.ts';
 import { describeError, finding, type Finding } from '../finding.ts';
 import { identifySource } from '../follow/follow-context.ts';
 import { connectSource, type MirrorEnvironment } from '../running-mirror.ts';
+import { announceData } from '../site/announce-data.ts';
 import type { Site } from '../site/site.ts';
 import { decryptSourceConfig, sealForPermit, toReverseSource } from '../site/source-options.ts';
 
@@ -133,7 +134,9 @@ export class FailoverAnnouncer {
       if (!(error instanceof KafkaError && error.code === 'RESOURCE_NOT_FOUND')) throw error;
       // This throws if the operator has pointed the source's name to this node, which gives the same error.
       await identifySource({ source: this.#site, targetSite, call });
-      // The node is already fenced, or has never been the primary of this one.
+      // The node is already fenced, has lost its disk, or has never been the primary of this one.
+      const { tookOverAtMs } = this.#mirror;
+      if (tookOverAtMs !== undefined) await announceData(this.#site, name, tookOverAtMs, call);
       return true;
     } finally {
       timer.cancel();

@@ -13,6 +13,7 @@ import { MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
 import { formatAddress, type Clock, type Random } from '@moldau/runtime';
 import type { Kept } from '../copy/partition-task.ts';
 import { describeError, finding, type Finding } from '../finding.ts';
+import { announceData } from '../site/announce-data.ts';
 import type { Site } from '../site/site.ts';
 import { formatPoint, type HeldPoint, identifyCopy, parsePoint } from './held-point.ts';
 import { type CopyView, PendingPoints, type ReachedPoint, type SourcePoint } from './pending-points.ts';
@@ -164,9 +165,19 @@ export class PointFollower {
     if (errorCode === ErrorCode.UNSUPPORTED_VERSION) return await this.#giveUp(message);
     if (errorCode !== ErrorCode.NONE) throw new MirrorError(errorCode, message);
     if (this.#holding.state === 'unsupported') this.#holding = { state: 'waiting' };
+    if (response.processId !== this.#newest?.processId) await this.#announceIfEmptied(response);
     const source = this.#accept(response);
     await this.#mutex.run(() => this.#advance());
     return response.state === null && this.#reached?.source === source ? 'idle' : 'busy';
+  }
+
+  /** The cluster id cannot show an empty disk, because it can be configured. */
+  async #announceIfEmptied({ state }: FetchPointResponse): Promise<void> {
+    if (this.#holding.state !== 'held' || state === null) return;
+    const { topics, timeMs } = this.#holding.point;
+    if (state.topics.some(({ name, id }) => topics.get(name)?.id === id)) return;
+    const { name, signal, openSource } = this.#context;
+    await announceData(await openSource(), name, timeMs, { signal });
   }
 
   #buildRequest() {

@@ -43,6 +43,7 @@ function* readAlterMirrorRequest(r: Reader, v: number): Generator<undefined, Alt
     permit: r.compactString('permit'),
     switchId: r.compactString('switchId'),
     standbyId: r.compactString('standbyId'),
+    dataAsOfMs: r.int64('dataAsOfMs'),
   };
   readUnknownTags(r, m);
   return m;

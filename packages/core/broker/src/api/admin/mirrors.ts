@@ -55,6 +55,7 @@ const UNKNOWN_STANDBY = {
 };
 
 const STANDBY_OPERATIONS: ReadonlySet<string> = new Set(['fence', 'announce-failover']);
+const ANNOUNCEMENTS: ReadonlySet<string> = new Set(['announce-failover', 'announce-data']);
 
 /** Names the mirror and the addresses of its source. The rest of a token URL can contain a secret. */
 function describeResource({ name, operation, source, selectedTopics }: AlterMirrorRequest): string {
@@ -81,7 +82,7 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
     if (errorCode === ErrorCode.CLUSTER_AUTHORIZATION_FAILED || errorCode === ErrorCode.NOT_CONTROLLER)
       return [];
     // A standby repeats its announcement every second.
-    if (operation === 'announce-failover' && !isApplied) return [];
+    if (ANNOUNCEMENTS.has(operation) && !isApplied) return [];
     const resource = describeResource(request);
     if (errorCode !== ErrorCode.NONE)
       return [{ action: 'mirror.error', resources: [`${operation} ${resource}`] }];
@@ -97,6 +98,12 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
         return newAlterMirrorResponse(UNKNOWN_STANDBY);
       if (mirrors.standbys.mayHaveFollowed(request.standbyId))
         return newAlterMirrorResponse({ isApplied: false });
+    }
+    if (request.operation === 'announce-data') {
+      const mayApply = !request.dryRun && broker.membership === undefined;
+      return newAlterMirrorResponse({
+        isApplied: mayApply && (await broker.owner.onStandbyData(request.dataAsOfMs)),
+      });
     }
     if (request.operation === 'permit')
       return newAlterMirrorResponse({
