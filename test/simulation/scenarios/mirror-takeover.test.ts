@@ -71,6 +71,15 @@ test('does not fail over if only the operator cannot reach the primary', () =>
     await assert.rejects(target.takeOver(), /standby reaches its primary/);
   }));
 
+test('switches if the operator reaches the primary only after five seconds', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await target.follow(source, { standby: true });
+    const link = ['target-operator-2', source.brokers.hosts[0]!] as const;
+    world.network.partition(...link);
+    world.clock.setTimer(5 * SECOND, () => world.network.heal(...link));
+    assert.equal(await target.takeOver(), 'switch');
+  }));
+
 for (const ending of ['contact', 'a takeover', 'its retirement'])
   test(`a primary that restarts without its standby is a drill until ${ending}`, () =>
     simulatePair({}, async (pair) => {

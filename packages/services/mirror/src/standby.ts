@@ -21,6 +21,8 @@ import { Site } from './site/site.ts';
 
 /** A primary that does not respond for this long counts as lost. */
 const PROBE_MS = 3000;
+/** For a primary that the standby reaches. A login to a busy one can take longer than PROBE_MS. */
+const SLOW_PROBE_MS = 15_000;
 const POLL_MS = 100;
 
 type Call = CallOptions & { readonly timeout: number };
@@ -51,26 +53,32 @@ export async function chooseTakeover(
   if (brokers.length === 0) return { name, method: 'failover' };
   const primary = openSite(sites, { ...connection, brokers });
   const own = await standby.describeMoldau({ includeUsers: false }, call);
+  const probe = async (timeout: number): Promise<TakeoverPlan | KafkaError> => {
+    try {
+      const { clusterId } = await primary.metadata([], { ...call, timeout });
+      const other = await primary.describeMoldau({ includeUsers: false }, { ...call, timeout });
+      // The primary can have returned with an empty disk, and its name can already lead to the standby.
+      const isPrimary = clusterId === mirror.sourceClusterId && other?.processId !== own?.processId;
+      return { name, method: isPrimary ? 'switch' : 'failover' };
+    } catch (error) {
+      if (!(error instanceof KafkaError) || call.signal?.aborted) throw error;
+      return error;
+    }
+  };
   const { clock } = standby.cluster;
   const startMs = clock.monotonic();
-  try {
-    const probe = { ...call, timeout: PROBE_MS };
-    const { clusterId } = await primary.metadata([], probe);
-    const other = await primary.describeMoldau({ includeUsers: false }, probe);
-    // The primary can have returned with an empty disk, and its name can already lead to the standby.
-    const isPrimary = clusterId === mirror.sourceClusterId && other?.processId !== own?.processId;
-    return { name, method: isPrimary ? 'switch' : 'failover' };
-  } catch (error) {
-    if (!(error instanceof KafkaError) || call.signal?.aborted) throw error;
-    await sleep(clock, Math.max(0, startMs + PROBE_MS - clock.monotonic()), call.signal);
-    const partitions = (await findMirror(standby, name, call))?.topics.flatMap((topic) => topic.partitions);
-    const isCopying = partitions?.some((each) => hasContact(each) && each.contactAgeMs < PROBE_MS / 2);
-    if (isCopying !== true) return { name, method: 'failover' };
-    throw invalidRequest(
-      `The standby reaches its primary ${brokers.join(',')}, but this command does not. Run it on the standby's ` +
-        `machine, as an administrator of both nodes. ${error.message}`,
-    );
-  }
+  const first = await probe(PROBE_MS);
+  if (!(first instanceof KafkaError)) return first;
+  await sleep(clock, Math.max(0, startMs + PROBE_MS - clock.monotonic()), call.signal);
+  const partitions = (await findMirror(standby, name, call))?.topics.flatMap((topic) => topic.partitions);
+  const isCopying = partitions?.some((each) => hasContact(each) && each.contactAgeMs < PROBE_MS / 2);
+  if (isCopying !== true) return { name, method: 'failover' };
+  const second = await probe(SLOW_PROBE_MS);
+  if (!(second instanceof KafkaError)) return second;
+  throw invalidRequest(
+    `The standby reaches its primary ${brokers.join(',')}, but this command does not. Run it on the standby's ` +
+      `machine, as an administrator of both nodes. ${second.message}`,
+  );
 }
 
 /**
