@@ -147,7 +147,7 @@ for (const [change, fields] of [
       const challenge = Buffer.from((await authenticate(client, 'n,,n=bob,r=x')).authBytes).toString();
       await alterUsers(fields);
       const result = authenticate(client, computeScramProof('n=bob,r=x', 'pw', challenge).proof);
-      // The broker cannot tell a new password from a new salt, so the client must try again.
+      // The broker cannot tell a new password from a new salt, so the client must retry.
       if (change === 'changed') await assert.rejects(result, DisconnectedError);
       else assert.equal((await result).errorCode, ErrorCode.SASL_AUTHENTICATION_FAILED);
       const retried = await authenticateWithScram(await cluster.connect(), 'bob', 'pw');
