@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { flag, parseFlags, UsageError } from './harness/flags.ts';
 import { print } from './harness/suite.ts';
 import { selectAffectedSteps, selectShard, selectSteps, type Step, TIERS } from './harness/tiers.ts';
+import { useReleaseInCi } from './harness/unpacked-release.ts';
 import { SUITES } from './suites.ts';
 
 const root = join(import.meta.dirname, '..');
@@ -109,11 +110,7 @@ if (name === undefined || (name.startsWith('--') && process.argv.includes('--hel
 } else if (Object.hasOwn(SUITES, name)) {
   const program = `${import.meta.dirname}/${SUITES[name]!.program}`;
   process.argv.splice(1, 2, program);
-  if (SUITES[name]!.usesRelease && process.env['CI'] === 'true') {
-    const { buildUnpackedRelease } = await import('./harness/unpacked-release.ts');
-    process.env['MOLDAU_TEST_CLI'] ??= join(await buildUnpackedRelease(), 'lib/dist/main.js');
-    print('With CI=true, this suite runs the release build of moldau.');
-  }
+  if (SUITES[name]!.usesRelease) await useReleaseInCi();
   await import(`./${SUITES[name]!.program}`);
   // Node.js 26 once spun forever in Environment::CleanupHandles after a suite had finished. process.exit()
   // skips that teardown. The listener is added once the event loop is empty, so it runs after all others.

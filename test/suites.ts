@@ -59,6 +59,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   client: {
     program: 'features/client/main.ts',
+    usesRelease: true,
     description: 'The client and the CLI, against Moldau and Apache Kafka, under faults and in long runs',
     needs: `${JAVA}, ${SERVICES}`,
     covers: [
@@ -84,6 +85,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   interop: {
     program: 'compatibility/interop/main.ts',
+    usesRelease: true,
     description: 'Third-party clients against Moldau',
     needs: `${JAVA}, Go, Python 3`,
     covers: [...packages('protocol', 'storage-tools'), ...brokerModules('api', 'network', 'security')],
@@ -97,6 +99,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   conformance: {
     program: 'compatibility/conformance/main.ts',
+    usesRelease: true,
     description: "Apache Kafka's own integration tests, unchanged",
     needs: JAVA,
     covers: [...brokerModules('api', 'coordinator', 'share', 'config', 'metadata/controller')],
@@ -118,6 +121,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   oracle: {
     program: 'compatibility/oracle/main.ts',
+    usesRelease: true,
     description: "Compares responses, Kafka's group tools and Java's API on Moldau and Apache Kafka",
     needs: JAVA,
     covers: [...brokerModules('api', 'coordinator', 'share', 'security', 'config', 'metadata/controller')],
@@ -237,6 +241,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   streams: {
     program: 'features/streams/main.ts',
+    usesRelease: true,
     description: '@moldau/streams matches Kafka Streams, and is exactly-once while it is killed',
     needs: JAVA,
     covers: [...packages('streams', 'store-format'), 'docs/guides/streams/'],
@@ -247,6 +252,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   sql: {
     program: 'features/sql/main.ts',
+    usesRelease: true,
     description: 'SQL over topics gives the same results as PostgreSQL, and its guides work',
     needs: `micromamba, Python 3, ${JAVA}`,
     covers: [...packages('sql', 'change-events', 'archive-format', 'store-format'), 'docs/guides/sql/'],
@@ -257,6 +263,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   connect: {
     program: 'features/connect/main.ts',
+    usesRelease: true,
     description: 'The worker matches Kafka Connect, and every sink stores each value exactly or rejects it',
     needs: `${JAVA}, Python 3, ${SERVICES}, OpenSearch, HDFS`,
     covers: [...packages('connect', 'schemas', 'archive-format'), 'packages/services/cdc/src/sink/'],
@@ -298,6 +305,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   console: {
     program: 'features/console/main.ts',
+    usesRelease: true,
     description: 'Walks every view and action of the web console in a browser',
     needs: `Chromium, ${SERVICES}; for --on kafka: ${JAVA}`,
     covers: [...packages('console')],

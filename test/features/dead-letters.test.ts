@@ -13,10 +13,10 @@ import { defineSink, RecordError, startConnectors } from '@moldau/connect';
 import { findOrigin, type RecordContent } from '@moldau/protocol/records/dead-letter';
 import { redriveDeadJobs } from '@moldau/scheduler/admin';
 import { streams } from '@moldau/streams';
+import { CLI } from '../harness/serve-command.ts';
 import { startTestConsole, type TestConsole } from '../../packages/apps/console/test-support/test-console.ts';
 import { runCommand } from '../harness/run-command.ts';
 
-const MOLDAU = join(import.meta.dirname, '../../packages/apps/cli/bin/moldau.mjs');
 const INPUT = 'orders';
 const GROUP = 'billing';
 const LETTERS = `dlq.${GROUP}`;
@@ -150,7 +150,7 @@ async function expectRedriven(
 
 async function redriveWithCli({ broker }: TestConsole): Promise<void> {
   const moldau = (args: readonly string[], input?: string) =>
-    runCommand(process.execPath, [MOLDAU, ...args, '-b', broker.brokers[0]!], { input });
+    runCommand(process.execPath, [CLI, ...args, '-b', broker.brokers[0]!], { input });
   const lines = await moldau(['consume', LETTERS, '--from', 'earliest', '--exit', '-o', 'json']);
   await moldau(['produce', INPUT, '--format', 'json', '--redrive', '--skip-bad-lines'], lines);
 }

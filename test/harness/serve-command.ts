@@ -1,7 +1,7 @@
 // Builds command lines for `moldau`.
 import { join } from 'node:path';
 
-/** Set by test/main.ts for a suite with `usesRelease`. */
+/** Set by `useReleaseInCi`. */
 const RELEASE_CLI = process.env['MOLDAU_TEST_CLI'];
 
 /** The file with which Node.js runs `moldau`. */

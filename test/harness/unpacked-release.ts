@@ -54,3 +54,10 @@ export async function buildUnpackedRelease(): Promise<string> {
   });
   return globSync(join(out, 'moldau-*'))[0]!;
 }
+
+/** With CI=true, makes the tests start `moldau` from the release build. Call it before importing them. */
+export async function useReleaseInCi(): Promise<void> {
+  if (process.env['CI'] !== 'true') return;
+  process.env['MOLDAU_TEST_CLI'] ??= join(await buildUnpackedRelease(), 'lib/dist/main.js');
+  process.stdout.write('With CI=true, these tests run the release build of moldau.\n');
+}

@@ -1,9 +1,8 @@
 // Starts a cluster with a console in front of it.
-import { join } from 'node:path';
 import { freePort, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { CLI } from '../../harness/serve-command.ts';
 import { startKafka } from '../client/clusters.ts';
 import { startCluster } from '../../harness/broker-under-test.ts';
-import { root } from '../../harness/install-cache.ts';
 import { configFlags } from '../../harness/serve-command.ts';
 import type { TargetName } from './walk.ts';
 
@@ -40,7 +39,7 @@ async function startKafkaTarget(): Promise<Target> {
   const flags = ['-b', kafka.bootstrap, '--http', `127.0.0.1:${await freePort()}`];
   const program = new ProgramProcess({
     name: 'moldau console',
-    command: [process.execPath, join(root, 'packages/apps/cli/src/main.ts'), 'console', ...flags],
+    command: [process.execPath, CLI, 'console', ...flags],
     readyPattern: READY_LINE,
     onOutput: (text, stream) => void (stream === 'stderr' && process.stderr.write(text)),
   });

@@ -8,12 +8,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { buildBatch } from '@moldau/protocol/records';
+import { CLI } from '../test-support/cli-file.ts';
 
-const MAIN = join(import.meta.dirname, 'main.ts');
 const SEGMENT = '00000000000000000000.log';
 
 function moldau(...args: string[]): { status: number | null; out: string; err: string } {
-  const { status, stdout, stderr } = spawnSync(process.execPath, [MAIN, ...args], { encoding: 'utf8' });
+  const { status, stdout, stderr } = spawnSync(process.execPath, [CLI, ...args], { encoding: 'utf8' });
   return { status, out: stdout, err: stderr };
 }
 

@@ -5,13 +5,12 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'node:test';
-
-const MAIN = join(import.meta.dirname, 'main.ts');
+import { CLI } from '../test-support/cli-file.ts';
 
 test('rejects a mistyped URL without creating a directory or printing the password', (t) => {
   const cwd = mkdtempSync(join(tmpdir(), 'moldau-migrate-'));
   t.after(() => rmSync(cwd, { recursive: true, force: true }));
-  const command = [MAIN, 'migrate', '--from', 'data', '--to', 'postgre://me:secret@db/data'];
+  const command = [CLI, 'migrate', '--from', 'data', '--to', 'postgre://me:secret@db/data'];
   const { status, stderr } = spawnSync(process.execPath, command, { cwd, encoding: 'utf8' });
   assert.match(stderr, /is a URL, but not a PostgreSQL URL/);
   assert.doesNotMatch(stderr, /secret/);

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { basename, dirname } from 'node:path';
 import type { TestContext } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { parseBrokerConfig } from '@moldau/broker/config';
 import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { CLI } from './cli-file.ts';
 import {
   type CommandLine,
   readEnvironmentConfig,
@@ -44,7 +44,7 @@ export function parse(...args: Parameters<typeof read>) {
 export function serveFromEnvironment(t: TestContext, environment: Strings): ProgramProcess {
   const broker = new ProgramProcess({
     name: 'moldau serve',
-    command: [process.execPath, fileURLToPath(new URL('../src/main.ts', import.meta.url)), 'serve'],
+    command: [process.execPath, CLI, 'serve'],
     env: { ...process.env, MOLDAU_CONFIG_FROM_ENV: 'true', MOLDAU_HTTP: 'off', ...environment },
     readyPattern: READY_LINE,
   });

@@ -3,10 +3,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { CLI } from './cli-file.ts';
 
-const MAIN = fileURLToPath(new URL('../src/main.ts', import.meta.url));
 /** The brokers that each test has started. */
 const started = new WeakMap<TestContext, readonly ServeProcess[]>();
 
@@ -15,7 +14,7 @@ export class ServeProcess extends ProgramProcess {
 
   constructor(t: TestContext, data: string, ...args: readonly string[]) {
     const output: string[] = [];
-    const command = [process.execPath, MAIN, 'serve', '--data', data, ...args];
+    const command = [process.execPath, CLI, 'serve', '--data', data, ...args];
     super({ name: 'moldau serve', command, readyPattern: READY_LINE, onOutput: (text) => output.push(text) });
     this.#output = output;
     started.set(t, [...(started.get(t) ?? []), this]);

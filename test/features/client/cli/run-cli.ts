@@ -4,9 +4,8 @@ import { spawn } from 'node:child_process';
 import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { CLI } from '../../../harness/serve-command.ts';
 
-const MAIN = fileURLToPath(new URL('../../../../packages/apps/cli/bin/moldau.mjs', import.meta.url));
 /** A command that runs longer than this is considered hung. */
 const TIMEOUT_MS = 300_000;
 
@@ -39,7 +38,7 @@ export function createCli(
   };
   return (args, options = {}) =>
     new Promise((resolve, reject) => {
-      const child = spawn(process.execPath, [MAIN, ...args], {
+      const child = spawn(process.execPath, [CLI, ...args], {
         env,
         stdio: ['pipe', 'pipe', 'pipe'],
         timeout: TIMEOUT_MS,

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { connect, type Kafka } from '@moldau/client';
 import { startTestRegistry } from '@moldau/connect/test-support';
 import { freePort, ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
+import { CLI } from '../../../harness/serve-command.ts';
 import { startBrokerUnderTest } from '../../../harness/broker-under-test.ts';
 import type { ServiceName } from '../../../harness/killable-service.ts';
 import { runCommand } from '../../../harness/run-command.ts';
@@ -11,7 +12,6 @@ import { print, type Suite } from '../../../harness/suite.ts';
 import { converterConfig, type Input, ORDINARY_KEY, RecordGenerator } from './records.ts';
 import { type OpenDestination, SINKS } from './sinks.ts';
 
-const CLI = join(import.meta.dirname, '../../../../packages/apps/cli/src/main.ts');
 const RECORDS_PER_ROUND = 100;
 /**
  * Every round has new schemas. With the default of 1,000, the converters' caches would grow during the whole

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { join } from 'node:path';
 import { cdcConnectors } from '@moldau/cdc';
 import type { Kafka } from '@moldau/client';
 import {
@@ -16,7 +15,7 @@ import {
   startConnectWorker,
 } from '@moldau/connect';
 import { eventually, freePort, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
-import { root } from '../../../harness/install-cache.ts';
+import { CLI } from '../../../harness/serve-command.ts';
 import type { ConsoleTab } from '../browser.ts';
 import type { Walk } from '../walk.ts';
 
@@ -251,7 +250,7 @@ export default {
     ];
     const program = new ProgramProcess({
       name: 'moldau console',
-      command: [process.execPath, join(root, 'packages/apps/cli/src/main.ts'), 'console', ...flags],
+      command: [process.execPath, CLI, 'console', ...flags],
       readyPattern: READY_LINE,
     });
     stack.defer(async () => void (await program.terminate()));

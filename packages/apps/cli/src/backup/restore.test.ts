@@ -6,15 +6,15 @@ import { join } from 'node:path';
 import { after, test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 import { freePort, testBucket } from '@moldau/runtime/test-support';
+import { CLI } from '../../test-support/cli-file.ts';
 import { createTempDirectory, ServeProcess } from '../../test-support/serve-process.ts';
 import { toView } from './restore.ts';
 
-const MAIN = join(import.meta.dirname, '../main.ts');
 const bucket = await testBucket('restore');
 after(() => bucket.drop());
 
 async function moldau(args: readonly string[], input = ''): Promise<string> {
-  const running = promisify(execFile)(process.execPath, [MAIN, ...args]);
+  const running = promisify(execFile)(process.execPath, [CLI, ...args]);
   running.child.stdin!.end(input);
   return (await running).stdout;
 }

@@ -3,14 +3,12 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import test from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { connect } from '@moldau/client';
 import { freePort } from '@moldau/runtime/test-support';
+import { CLI } from '../../test-support/cli-file.ts';
 import { serveFromEnvironment as serve } from '../../test-support/container-environment.ts';
 import { createTempDirectory } from '../../test-support/serve-process.ts';
 import { EXIT } from '../command/exit-code.ts';
-
-const MAIN = fileURLToPath(new URL('../main.ts', import.meta.url));
 
 test("applies the cluster id and Bitnami's users, and rejects another id after a restart", async (t) => {
   const port = await freePort();
@@ -59,7 +57,7 @@ test("a restart undoes neither a listed user's removal nor its password change",
   const address = await first.ready();
   const login = ['--sasl', 'PLAIN', '--sasl-user', 'alice', '--sasl-password-env', 'PASSWORD'];
   const users = (...args: string[]) =>
-    spawnSync(process.execPath, [MAIN, 'users', ...args, '-b', address, ...login], {
+    spawnSync(process.execPath, [CLI, 'users', ...args, '-b', address, ...login], {
       encoding: 'utf8',
       env: { ...process.env, PASSWORD: 'secret', NEW: 'new' },
     });

@@ -4,9 +4,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { CLI } from '../../test-support/cli-file.ts';
 import { type ProfileTls, writeProfiles } from './profile-store.ts';
-
-const MAIN = join(import.meta.dirname, '../main.ts');
 
 test('shows every TLS field of a profile, or "yes" if TLS has no fields', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'moldau-profile-'));
@@ -14,7 +13,7 @@ test('shows every TLS field of a profile, or "yes" if TLS has no fields', (t) =>
   const path = join(directory, 'profiles.json');
   const show = (tls: ProfileTls): string => {
     writeProfiles({ profiles: { prod: { brokers: ['a:9092'], tls } } }, path);
-    return execFileSync(process.execPath, [MAIN, 'profile', 'show', 'prod'], {
+    return execFileSync(process.execPath, [CLI, 'profile', 'show', 'prod'], {
       encoding: 'utf8',
       env: { ...process.env, MOLDAU_CONFIG: path },
     });

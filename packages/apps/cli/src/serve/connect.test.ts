@@ -19,9 +19,9 @@ import { startConnectWorker } from '@moldau/connect';
 import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import { NodeClock } from '@moldau/runtime/node';
 import { CLEAN_EXIT, freePort, freePorts, waitUntil } from '@moldau/runtime/test-support';
+import { CLI } from '../../test-support/cli-file.ts';
 import { createTempDirectory, ServeProcess } from '../../test-support/serve-process.ts';
 
-const MAIN = join(import.meta.dirname, '../main.ts');
 const LINES = { 'connector.class': 'lines', topics: 'clicks', file: 'clicks.txt' };
 const LINES_PATH = '/connect/connectors/copy/config';
 
@@ -106,7 +106,7 @@ test('runs connectors from the first one on, through a restart, a crash and a dr
   assert.match(await drill.call('/metrics'), /^moldau_health_problem\{check="drill"\} 1$/m);
   await drill.waitFor(() => drill.call('/api/v1/overview'), /is a drill/);
   assert.deepEqual(drill.pids(), []);
-  await promisify(execFile)(process.execPath, [MAIN, 'takeover', '-b', drill.brokers.join()]);
+  await promisify(execFile)(process.execPath, [CLI, 'takeover', '-b', drill.brokers.join()]);
   await drill.waitFor(() => drill.read('connect/clicks.txt'), /4/);
 });
 
@@ -119,7 +119,7 @@ test('apply and /health report a collector that cannot listen, and the probes do
     const collect = { 'connector.class': 'http', topic: 'clicks', path };
     writeFileSync(file, JSON.stringify({ topics: { clicks: {} }, connectors: { collect } }));
     const target = ['-b', brokers.join(), '--worker', `${url}/connect`, '--wait', '3m'];
-    return promisify(execFile)(process.execPath, [MAIN, 'apply', '-f', file, ...target]);
+    return promisify(execFile)(process.execPath, [CLI, 'apply', '-f', file, ...target]);
   };
   const failure = { code: 1, stderr: /collect has failed: Cannot listen.*--collector/s };
   await assert.rejects(apply('/old'), failure);
@@ -242,7 +242,7 @@ test('keeps its own connectors, and runs none that a stranger has sent, once it 
 test('an exposed, unsecured broker mirrors no connectors', async (t) => {
   const [source, exposed] = await Promise.all([serve(t), serve(t, ['--listen', '0.0.0.0:0'])]);
   const mirror = (...args: string[]) =>
-    promisify(execFile)(process.execPath, [MAIN, 'mirror', ...args, '-b', exposed.brokers[0]!]).then(
+    promisify(execFile)(process.execPath, [CLI, 'mirror', ...args, '-b', exposed.brokers[0]!]).then(
       ({ stdout }) => stdout,
       (error: { stdout: string }) => error.stdout,
     );
@@ -286,7 +286,7 @@ test('moves the connectors to a standby only when it takes over', async (t) => {
     );
   const clickBoth = async (): Promise<string> => `${await click(port)} ${await click(port + 1)}`;
   const onStandby = (...args: string[]) =>
-    promisify(execFile)(process.execPath, [MAIN, ...args, '-b', standby.brokers[0]!]);
+    promisify(execFile)(process.execPath, [CLI, ...args, '-b', standby.brokers[0]!]);
   await using kafka = primary.connectAdmin();
   await kafka.admin.topics.create('clicks');
   await kafka.producer().send('clicks', { value: '1' });

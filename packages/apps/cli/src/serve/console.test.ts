@@ -10,14 +10,13 @@ import { getPriority, networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { createCa, issueCertificate } from '@moldau/broker/certificates';
 import { connect } from '@moldau/client';
 import { ProgramProcess, READY_LINE, waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
+import { CLI } from '../../test-support/cli-file.ts';
 import { createTempDirectory, ServeProcess } from '../../test-support/serve-process.ts';
 
-const MAIN = fileURLToPath(new URL('../main.ts', import.meta.url));
 const WAIT = { timeoutMs: 90_000, intervalMs: 100 };
 const OWN_ADDRESS = Object.values(networkInterfaces())
   .flat()
@@ -216,7 +215,7 @@ test('moldau console and moldau registry serve do not lend their client certific
     const start = (...flags: string[]) => {
       const command = [
         process.execPath,
-        MAIN,
+        CLI,
         ...args,
         '0.0.0.0:0',
         ...connection,
@@ -241,7 +240,7 @@ test('moldau console detects that a cluster needs a login, and stays on loopback
   await using anonymous = await startBroker();
   const start = ({ connection }: typeof secured, ...flags: string[]) => {
     const options = ['-b', connection.brokers.join(), '--http', '0.0.0.0:0', ...flags];
-    const command = [process.execPath, MAIN, 'console', ...options];
+    const command = [process.execPath, CLI, 'console', ...options];
     const program = new ProgramProcess({ name: 'moldau console', command, readyPattern: READY_LINE });
     t.after(() => program.kill());
     return program.ready();
@@ -259,7 +258,7 @@ test('passes --connect-url to the console, and does not print its password', asy
   const invalid = new ServeProcess(t, createTempDirectory(t), '--connect-url', 'console:hunter2@worker');
   await assert.rejects(invalid.ready());
   assert.match(invalid.output, /--connect-url must be an HTTP or HTTPS URL/);
-  const args = [MAIN, 'console', '--schema-registry-url', 'console:hunter2@registry'];
+  const args = [CLI, 'console', '--schema-registry-url', 'console:hunter2@registry'];
   const { stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });
   assert.match(stderr, /--schema-registry-url must be/);
   assert.doesNotMatch(response + broker.output + invalid.output + stderr, /hunter2/);

@@ -8,9 +8,9 @@ import { test, type TestContext } from 'node:test';
 import { connect } from '@moldau/client';
 import { BUILT_IN_CONNECT, SERVICES_TOPIC } from '@moldau/protocol';
 import { waitUntil } from '@moldau/runtime/test-support';
+import { CLI } from '../../test-support/cli-file.ts';
 import { createTempDirectory, ServeProcess } from '../../test-support/serve-process.ts';
 
-const MAIN = join(import.meta.dirname, '../main.ts');
 const EXPOSED = ['--listen', '0.0.0.0:0'];
 const WAIT = { timeoutMs: 120_000, intervalMs: 200 };
 const mechanism = 'SCRAM-SHA-512';
@@ -37,7 +37,7 @@ async function serve(t: TestContext, flags: readonly string[], data = createTemp
     moldau: (...args: string[]) =>
       new Promise<string>((resolve) => {
         const env = { ...process.env, ...target };
-        execFile(process.execPath, [MAIN, ...args], { env }, (_, stdout, stderr) => resolve(stdout + stderr));
+        execFile(process.execPath, [CLI, ...args], { env }, (_, stdout, stderr) => resolve(stdout + stderr));
       }),
     async stop(): Promise<string> {
       await kafka.close();

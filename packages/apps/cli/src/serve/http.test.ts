@@ -11,13 +11,12 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
-import { fileURLToPath } from 'node:url';
 import { createCa, issueCertificate } from '@moldau/broker/certificates';
 import { connect } from '@moldau/client';
 import { waitUntil } from '@moldau/runtime/test-support';
+import { CLI } from '../../test-support/cli-file.ts';
 import { createTempDirectory, ServeProcess } from '../../test-support/serve-process.ts';
 
-const MAIN = fileURLToPath(new URL('../main.ts', import.meta.url));
 const FREE_PORTS = ['--listen', '127.0.0.1:0', '--http', '127.0.0.1:0'];
 
 async function findUrl(broker: ServeProcess): Promise<string> {
@@ -34,7 +33,7 @@ async function waitForOutput(broker: ServeProcess, pattern: RegExp): Promise<Reg
 /** Runs `moldau`. Resolves to its exit code and output. */
 function run(args: readonly string[], env: Record<string, string> = {}): Promise<string> {
   return new Promise((resolve) => {
-    execFile(process.execPath, [MAIN, ...args], { env, timeout: 60_000 }, (error, stdout, stderr) =>
+    execFile(process.execPath, [CLI, ...args], { env, timeout: 60_000 }, (error, stdout, stderr) =>
       resolve(`${error?.code ?? 0} ${stdout}${stderr}`.trim()),
     );
   });

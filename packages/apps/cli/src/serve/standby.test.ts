@@ -12,9 +12,9 @@ import { createJoinToken, join as askToJoin, parseJoinToken } from '@moldau/mirr
 import { ADMIN_CLIENT_ID } from '@moldau/protocol';
 import { freePorts, waitUntil } from '@moldau/runtime/test-support';
 import { SecurityDirectory } from '@moldau/server/security-directory';
+import { CLI } from '../../test-support/cli-file.ts';
 import { createTempDirectory, ServeProcess } from '../../test-support/serve-process.ts';
 
-const MAIN = join(import.meta.dirname, '../main.ts');
 const WAIT = { timeoutMs: 120_000 };
 const logger = { info() {}, warn() {}, error() {} };
 
@@ -29,7 +29,7 @@ function createNode(t: TestContext, port: number, ...flags: string[]) {
     start: (...more: string[]) =>
       new ServeProcess(t, data, '--listen', address, '--http', 'off', ...flags, ...more),
     moldau: async (...args: string[]) =>
-      (await promisify(execFile)(process.execPath, [MAIN, ...args], { env })).stdout,
+      (await promisify(execFile)(process.execPath, [CLI, ...args], { env })).stdout,
   };
 }
 

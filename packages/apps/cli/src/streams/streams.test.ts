@@ -7,14 +7,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { connect, string, topic } from '@moldau/client';
 import { eventually } from '@moldau/runtime/test-support';
 import { streams } from '@moldau/streams';
 import { startBroker } from '@moldau/testing';
+import { CLI } from '../../test-support/cli-file.ts';
 import { EXIT } from '../command/exit-code.ts';
 
-const MAIN = fileURLToPath(new URL('../main.ts', import.meta.url));
 const clicks = topic('clicks', { key: string(), value: string() });
 
 /** A broker, and an application that counts the values of `clicks`. */
@@ -26,7 +25,7 @@ async function setUp() {
   const producer = kafka.producer();
 
   async function moldau(line: string) {
-    const command = spawn(process.execPath, [MAIN, ...line.split(' '), '-b', broker.brokers.join()]);
+    const command = spawn(process.execPath, [CLI, ...line.split(' '), '-b', broker.brokers.join()]);
     const [[status], out, err] = await Promise.all([
       once(command, 'close'),
       text(command.stdout),

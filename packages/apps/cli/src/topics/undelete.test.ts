@@ -2,17 +2,15 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { test } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { startBroker } from '@moldau/testing';
+import { CLI } from '../../test-support/cli-file.ts';
 import { EXIT } from '../command/exit-code.ts';
-
-const MAIN = fileURLToPath(new URL('../main.ts', import.meta.url));
 
 test('undeletes a topic until it is purged', async () => {
   await using broker = await startBroker({ topics: { clicks: {}, orders: {} } });
   const topics = async (line: string): Promise<string> => {
-    const args = [MAIN, 'topics', ...line.split(' '), '-b', broker.brokers.join()];
+    const args = [CLI, 'topics', ...line.split(' '), '-b', broker.brokers.join()];
     return (await promisify(execFile)(process.execPath, args)).stdout;
   };
 

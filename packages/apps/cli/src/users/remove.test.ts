@@ -3,12 +3,10 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { connect } from '@moldau/client';
 import { startBroker } from '@moldau/testing';
+import { CLI } from '../../test-support/cli-file.ts';
 import { EXIT } from '../command/exit-code.ts';
-
-const MAIN = fileURLToPath(new URL('../main.ts', import.meta.url));
 
 test('deletes both mechanisms, and lists only the users that it removed', async () => {
   await using broker = await startBroker();
@@ -18,7 +16,7 @@ test('deletes both mechanisms, and lists only the users that it removed', async 
     (await users.set(['a', 'b'].map((user) => ({ user, password: 'secret', mechanism })))).orThrow();
   await users.delete({ user: 'b' });
   const args = ['users', 'remove', 'a', 'b', '--yes', '-o', 'json', '-b', broker.connection.brokers.join()];
-  const command = spawn(process.execPath, [MAIN, ...args]);
+  const command = spawn(process.execPath, [CLI, ...args]);
   const [[status], stdout, stderr] = await Promise.all([
     once(command, 'close'),
     text(command.stdout),
@@ -53,7 +51,7 @@ test('leaves the password in sasl.jaas.config valid with --keep-static-password'
   ];
   const login = ['--sasl', 'PLAIN', '--sasl-user', 'a'];
   const env = { ...process.env, MOLDAU_SASL_PASSWORD: 'static' };
-  assert.deepEqual(await once(spawn(process.execPath, [MAIN, ...args, ...login], { env }), 'close'), [
+  assert.deepEqual(await once(spawn(process.execPath, [CLI, ...args, ...login], { env }), 'close'), [
     0,
     null,
   ]);

@@ -4,11 +4,11 @@ import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { createCa, issueCertificate } from '@moldau/broker/certificates';
 import { connect } from '@moldau/client';
 import { createTestCa, freePort } from '@moldau/runtime/test-support';
+import { CLI } from '../../../test-support/cli-file.ts';
 import { serveFromEnvironment } from '../../../test-support/container-environment.ts';
 import { createTempDirectory } from '../../../test-support/serve-process.ts';
 import { KAFKA_TOOLS, translateKafkaTool } from './kafka-tool.ts';
@@ -102,7 +102,7 @@ ssl.keystore.password=store
   const anyHost = write('any-host.properties', `${properties}ssl.endpoint.identification.algorithm=\n`);
   const run = (line: string, file = anyHost) =>
     promisify(execFile)(process.execPath, [
-      fileURLToPath(new URL('../../main.ts', import.meta.url)),
+      CLI,
       ...`kafka-tool ${line} --bootstrap-server SASL_SSL://${address}`.split(' '),
       `--command-config=${file}`,
     ]);
