@@ -49,7 +49,13 @@ for (const engine of ['local', 'cluster'] as const) {
       await restart(world);
       await world.skip(23 * HOUR);
 
-      assert.deepEqual(await topics.undelete(TOPIC), { name: TOPIC, id, isFromBackup: false, appended: [] });
+      assert.deepEqual(await topics.undelete(TOPIC), {
+        name: TOPIC,
+        id,
+        isFromBackup: false,
+        appended: [],
+        repeatingGroups: [],
+      });
       assert.deepEqual(await read(world, 'billing'), ['b']);
       const described = await configs.describe({ type: 'topic', name: TOPIC });
       assert.equal(described.get('retention.ms')?.value, '-1');
@@ -75,7 +81,7 @@ for (const engine of ['local', 'cluster'] as const) {
         expected.push(String(index));
         await world.sleep(SECOND / 2);
       }
-      await undeleted;
+      assert.deepEqual((await undeleted).repeatingGroups, ['behind']);
 
       assert.deepEqual(await read(world, 'new'), expected);
       assert.deepEqual(await read(world, 'behind'), expected.slice(1));
@@ -84,6 +90,21 @@ for (const engine of ['local', 'cluster'] as const) {
         [expected, expected],
       );
       assert.deepEqual(await kafka.admin.topics.listDeleted(), []);
+    }));
+
+  test(`${engine}: names a running group that receives the newer records again`, () =>
+    simulate({ engine }, async (world) => {
+      const kafka = world.connect();
+      await create(kafka, 'a');
+      await read(world, 'behind');
+      await send(kafka, 'b');
+      await kafka.admin.topics.delete(TOPIC);
+      await create(kafka, 'c');
+      const { values } = consume(world, 'behind');
+      await world.sleep(10 * SECOND);
+      assert.deepEqual((await kafka.admin.topics.undelete(TOPIC)).repeatingGroups, ['behind']);
+      await world.sleep(10 * SECOND);
+      assert.deepEqual(values, ['c', 'b', 'c']);
     }));
 
   test(`${engine}: ends each open transaction as its producer has decided`, () =>

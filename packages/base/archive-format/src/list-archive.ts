@@ -5,12 +5,7 @@
 // - A file is listed once, even if the directory has copies of it.
 
 import { MoldauError } from '@moldau/primitives';
-import {
-  effectiveBranches,
-  splitHistory,
-  splitUniqueOffset,
-  type StoredHistory,
-} from '@moldau/protocol/records/generations';
+import { splitHistory, splitUniqueOffset, type StoredHistory } from '@moldau/protocol/records/generations';
 import type { ArchiveFiles } from './archive-directory.ts';
 import { parseFileName, type TimeRange } from './file-name.ts';
 import { type FilePaths, FileReader } from './file-reader.ts';
@@ -66,13 +61,12 @@ export async function listArchive(archive: ArchiveFiles, topic: string): Promise
     return {
       partition,
       ...history,
-      branches: effectiveBranches(history),
       next,
       skipped,
       lost,
       byteCount,
       hasAllFiles: files.length === fileCount,
-      files: followMoves(files, history),
+      files,
     };
   });
 }
@@ -121,18 +115,6 @@ function describeFile(
   const contents = links.get(partition)?.contents.findLast(([from]) => BigInt(from) <= first)?.[1];
   const hasRecordRows = times !== undefined && contents?.columns === undefined;
   return { path, draftPath, format, partition, generation, start, end, times, hasRecordRows, contents };
-}
-
-/** Gives the files of a successor the offsets that their records have in the undeleted topic. */
-function followMoves(files: ArchivedFile[], { moves = [] }: StoredHistory): ArchivedFile[] {
-  if (moves.length === 0) return files;
-  const moved = files.map((file) => {
-    const own = moves.filter(({ from, to }) => from <= file.generation && file.generation <= to);
-    if (own.length === 0) return file;
-    const { shift } = own[0]!;
-    return { ...file, generation: own.at(-1)!.to + 1, start: file.start + shift, end: file.end + shift };
-  });
-  return moved.sort((a, b) => a.generation - b.generation || a.start - b.start);
 }
 
 function selectCommitted(files: readonly ArchivedFile[], link: Link): ArchivedFile[] {

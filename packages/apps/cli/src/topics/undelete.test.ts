@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
+import { connect } from '@moldau/client';
 import { startBroker } from '@moldau/testing';
 import { CLI } from '../../test-support/cli-file.ts';
 import { EXIT } from '../command/exit-code.ts';
@@ -19,4 +20,12 @@ test('undeletes a topic until it is purged', async () => {
   assert.equal(await topics('list --deleted -q'), 'clicks\n');
   assert.equal(await topics('undelete clicks'), 'clicks undeleted\n');
   await assert.rejects(topics('undelete orders'), { code: EXIT.notFound });
+
+  await using kafka = connect({ brokers: broker.brokers });
+  await kafka.producer().send('clicks', { value: 'older', partition: 0 });
+  await kafka.admin.groups.alterOffsets('billing', [{ topic: 'clicks', partition: 0, offset: 0 }]);
+  await kafka.admin.topics.delete('clicks');
+  await kafka.admin.topics.create({ topic: 'clicks', partitions: 1 });
+  await kafka.producer().send('clicks', { value: 'newer' });
+  assert.match(await topics('undelete clicks'), /receive the newer ones again: billing\n/);
 });

@@ -1,5 +1,6 @@
 // `moldau topics undelete`.
 
+import { escapeControlChars } from '@moldau/primitives';
 import type { Command } from 'commander';
 import { addYesOption, clientCommand, commandAction } from '../command/client-command.ts';
 import { pluralize } from '../output/format.ts';
@@ -25,9 +26,12 @@ export function addTopicsUndelete(parent: Command): void {
         const lines = [`${name} undeleted${topic.isFromBackup ? ' from the backup' : ''}`];
         const appended = topic.appended.reduce((sum, { start, end }) => sum + end - start, 0);
         if (appended > 0)
+          lines.push(`The name was in use again. Appended: ${pluralize(appended, 'newer record')}.`);
+        const groups = topic.repeatingGroups ?? ['(the lookup has failed)'];
+        if (groups.length > 0)
           lines.push(
-            `The name was in use again. Appended: ${pluralize(appended, 'newer record')}.`,
-            'A consumer group that had not committed all older records receives the newer ones again.',
+            'Groups that had not committed all older records, and receive the newer ones again: ' +
+              escapeControlChars(groups.join(', ')),
           );
         if (deleted.length > 1)
           lines.push('An even earlier topic had this name. Run the command again to add its records.');

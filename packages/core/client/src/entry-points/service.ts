@@ -57,6 +57,7 @@ export {
   toCommitMetadata,
 } from '../consumer/position/log-position.ts';
 export { openLogReader } from '../consumer/position/log-reader.ts';
+export { followMerge, type MergedHistory } from '../consumer/position/merged-history.ts';
 
 // Group membership without a consumer, to divide work.
 export { createMembership, createOffsetStore } from '../consumer/group/group-membership.ts';

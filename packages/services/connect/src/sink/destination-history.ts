@@ -10,10 +10,12 @@
 
 import {
   checkPosition,
+  followMerge,
   formatPosition,
   joinMarks,
   type LogHistory,
   type LogPosition,
+  type MergedHistory,
   parsePosition,
 } from '@moldau/client/service';
 import {
@@ -36,7 +38,7 @@ import { NotOwnerError } from '../toolkit/not-owner-error.ts';
 import { findReplayed } from '../toolkit/replayed-record.ts';
 import { DeliveryLog } from './delivery-log.ts';
 import { addReturns, hasLeftTopic } from './returned-records.ts';
-import { followMerge, type MergedHistory, type SinkLog } from './undeleted-logs.ts';
+import type { SinkLog } from './undeleted-logs.ts';
 
 /** The log no longer has the records that the sink has received from `offset` up to `previousOffset`. */
 export interface LogRewind {

@@ -96,6 +96,14 @@ async function restore(simulation: SimulatedConnect, backup: () => Promise<void>
   await simulation.sleep(60 * SECOND);
 }
 
+/** Produces the values, and runs the sink for a while with batches of one record. */
+async function deliverSingly(simulation: SimulatedConnect, { sink }: Destination, ...values: number[]) {
+  await simulation.produce('clicks', ...values);
+  const running = await run(simulation, { ...sink, batchSize: () => 1 });
+  await simulation.sleep(20 * SECOND);
+  await running.close();
+}
+
 function createTableAndIndex(simulation: SimulatedConnect) {
   const destination = new Destination();
   const documents = new Map<bigint, number>();
@@ -502,17 +510,34 @@ for (const deletions of [1, 2])
       await running.close();
     }));
 
+void test('a sink that restarts within the records of an undeleted topic has each record once', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { topics } = simulation.kafka.admin;
+    const destination = new Destination();
+    const deliver = deliverSingly.bind(undefined, simulation, destination);
+    await simulation.createTopic('clicks');
+    await deliver(1);
+    await simulation.produce('clicks', 2, 3);
+    await topics.delete('clicks');
+    await simulation.createTopic('clicks');
+    await deliver(4);
+    assert.deepEqual((await topics.undelete('clicks')).repeatingGroups, []);
+    destination.capacity = 3;
+    await deliver(5);
+    destination.capacity = Infinity;
+    await deliver(6);
+    assert.deepEqual(
+      destination.records.map((record) => Number.parseInt(record)),
+      [1, 4, 2, 3, 5, 6],
+    );
+  }));
+
 for (const hasFollowed of [true, false])
   void test(`a reset delivers all of an undeleted topic ${hasFollowed ? 'after' : 'before'} its next record`, () =>
     SimulatedConnect.run(async (simulation) => {
       const { topics, groups } = simulation.kafka.admin;
       const destination = new Destination();
-      const deliver = async (...values: number[]): Promise<void> => {
-        await simulation.produce('clicks', ...values);
-        const running = await run(simulation, { ...destination.sink, batchSize: () => 1 });
-        await simulation.sleep(20 * SECOND);
-        await running.close();
-      };
+      const deliver = deliverSingly.bind(undefined, simulation, destination);
       await simulation.createTopic('clicks');
       await deliver(1, 2);
       await topics.delete('clicks');

@@ -34,6 +34,7 @@ const source: TopicSource = {
   findOffsets: (topic, timeMs) => call('findOffsets', topic, timeMs),
   fetch: (topic, ranges) => call('fetch', topic, ranges),
   retainsSince: (topic, timeMs) => call('retainsSince', topic, timeMs),
+  listMerges: (topic) => call('listMerges', topic),
   checkPositions: (topic, positions) => call('checkPositions', topic, positions),
   readRegistry: (path) => call('readRegistry', path),
   readArchive: (topic, request) => call('readArchive', topic, request),

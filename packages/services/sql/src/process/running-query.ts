@@ -141,6 +141,7 @@ function callSource(source: TopicSource, { method, args: [name, detail] }: Sourc
     if (name.length > MAX_ARGUMENT_LENGTH)
       throw new QueryError('INVALID_QUERY', `A name has more than ${MAX_ARGUMENT_LENGTH} characters.`);
     if (method === 'describeTopic') return source.describeTopic(name);
+    if (method === 'listMerges') return source.listMerges(name);
     if (method === 'readRegistry') return source.readRegistry(name);
     if ((method === 'findOffsets' || method === 'retainsSince') && typeof detail === 'number')
       return source[method](name, detail);

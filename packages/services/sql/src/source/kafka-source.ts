@@ -3,6 +3,7 @@
 // Invariant: a call rejects with a QueryError, or with the signal's reason once the signal is aborted.
 
 import { type Kafka, KafkaError } from '@moldau/client';
+import type { PartitionMerge } from '@moldau/client/admin';
 import { StaleStateError } from '@moldau/client/service';
 import { type RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
 import type { Notice } from '../query.ts';
@@ -72,6 +73,10 @@ export class KafkaSource implements TopicSource {
     const fetched = await this.#withSnapshot(topic, (snapshot) => snapshot.fetch(ranges));
     await this.#options.onBytes?.(fetched.reduce((sum, { batches }) => sum + batches.length, 0));
     return fetched;
+  }
+
+  listMerges(topic: string): Promise<readonly PartitionMerge[]> {
+    return this.#withSnapshot(topic, (snapshot) => snapshot.listMerges());
   }
 
   checkPositions(topic: string, positions: readonly string[]): Promise<CheckedPositions> {

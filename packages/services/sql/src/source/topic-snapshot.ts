@@ -9,6 +9,7 @@
 // Invariant: a fetch advances at least one range, or fails. Its size does not depend on the partition count.
 
 import { type Kafka, KafkaError } from '@moldau/client';
+import { AdminContext, listMerges, type PartitionMerge } from '@moldau/client/admin';
 import {
   checkPosition,
   describeCleanup,
@@ -140,6 +141,11 @@ export class TopicSnapshot {
       if (checked.outcome !== 'replaced') commonEnds[partition] = checked.position.offset;
     }
     return { commonEnds, canBeCompacted: (await this.#isCompacted()) ?? true };
+  }
+
+  listMerges(): Promise<PartitionMerge[]> {
+    const { kafka, signal } = this.#context;
+    return listMerges(new AdminContext(kafka.cluster), this.#offsets.topic.name, { signal });
   }
 
   /** Only a fetch needs READ, and opening the snapshot of an empty topic sends none. */

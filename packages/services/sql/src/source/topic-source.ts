@@ -5,6 +5,8 @@
 // - Arguments and results survive a structured clone. A failure is a QueryError.
 // - One source serves one query. The first description of a topic fixes its ends.
 
+import type { PartitionMerge } from '@moldau/client/admin';
+
 export interface TopicSource {
   /** Returns the names of the topics that the caller may describe. */
   listTopics(): Promise<readonly string[]>;
@@ -15,6 +17,8 @@ export interface TopicSource {
   retainsSince(topic: string, timeMs: number): Promise<boolean>;
   /** Returns the next committed batches of some of the ranges, up to a size. The caller may free them. */
   fetch(topic: string, ranges: readonly OffsetRange[]): Promise<readonly FetchedBatches[]>;
+  /** Lists the undeletions that have appended a successor to the topic, oldest first. */
+  listMerges(topic: string): Promise<readonly PartitionMerge[]>;
   /** Compares the log with a reader's stored position in each partition, from formatPosition(). */
   checkPositions(topic: string, positions: readonly string[]): Promise<CheckedPositions>;
   /** Returns the body of a GET request to the schema registry, or undefined if there is no such resource. */

@@ -492,3 +492,30 @@ void test('has a replayed record once, before and after the sink has read it', a
   await f.expire(3);
   await f.expect([0, 1, 2]);
 });
+
+for (const archived of [2, 4])
+  void test(`counts once after an undeletion, if the sink had ${archived} of 4 deleted records`, async (t) => {
+    const f = await setUp(t);
+    const { topics } = f.kafka.admin;
+    await f.send(0, archived);
+    await f.archive(archived);
+    await f.send(archived, 4);
+    await topics.delete('clicks');
+    await topics.create({ topic: 'clicks', partitions: 1, configs: { 'retention.ms': -1 } });
+    await f.kafka.producer().sendMany('clicks', range(4, 7).map(click));
+    await f.archive(3);
+    await topics.undelete('clicks');
+    await f.expect(range(0, 7));
+    await f.expire(2);
+    await f.expect(range(0, 7));
+    await f.kafka.producer().send('clicks', click(7));
+    await f.archive(archived === 4 ? 1 : 6, { 'flush.size': 2 });
+    await f.expect(range(0, 8));
+    // Without its newest link, the archive is that of a sink that has stopped before the last file.
+    const link = f.files('_moldau/clicks/0/*.json').at(-1)!;
+    renameSync(link, `${link}.hidden`);
+    await f.expect(range(0, 8));
+    renameSync(`${link}.hidden`, link);
+    await f.expire(8);
+    await f.expect(range(0, 8));
+  });

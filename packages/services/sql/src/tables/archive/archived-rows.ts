@@ -26,6 +26,7 @@ import { countOffsets, type TopicRecord } from '../read-records.ts';
 import type { ScanBounds, TableContext } from '../table.ts';
 import {
   ANY_TIME,
+  followUndeletions,
   withPendingLoss,
   type LocatedPartition,
   planPartition,
@@ -75,7 +76,17 @@ export class ArchivedRows {
       if (error instanceof QueryError && error.code === 'TABLE_NOT_FOUND') return undefined;
       throw error;
     });
-    const rows = new ArchivedRows(topic, archive, context, extent !== undefined);
+    const merges = Map.groupBy(
+      extent === undefined ? [] : await context.source.listMerges(topic),
+      ({ partition }) => partition,
+    );
+    const partitions = new Map(
+      Array.from(archive.partitions, ([partition, each]) => [
+        partition,
+        followUndeletions(each, merges.get(partition) ?? []),
+      ]),
+    );
+    const rows = new ArchivedRows(topic, { ...archive, partitions }, context, extent !== undefined);
     await rows.#plan(extent?.ranges ?? []);
     return rows;
   }
@@ -292,6 +303,7 @@ function withoutRecords(source: TopicSource): TopicSource {
     findOffsets: async () => [],
     retainsSince: async () => false,
     fetch: async () => [],
+    listMerges: async () => [],
     checkPositions: async () => ({ commonEnds: [], canBeCompacted: false }),
     readRegistry: (path) => source.readRegistry(path),
     readArchive: (topic, request) => source.readArchive(topic, request),

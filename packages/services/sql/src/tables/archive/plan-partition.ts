@@ -11,13 +11,16 @@
 
 import { MAX_TIMESTAMP_AHEAD_MS, type TimeRange } from '@moldau/archive-format/file-name';
 import type { ArchivedFile, ArchivedPartition } from '@moldau/archive-format/list-archive';
-import { hasUnreadOffsets, type LogPosition } from '@moldau/client/service';
-import { isReturn } from '@moldau/protocol/records/generations';
+import type { PartitionMerge } from '@moldau/client/admin';
+import { followMerge, hasUnreadOffsets, type LogPosition, type MergedHistory } from '@moldau/client/service';
+import { effectiveBranches, isReturn, type Lineage } from '@moldau/protocol/records/generations';
 import type { OffsetRange } from '../../source/topic-source.ts';
 
 export interface LocatedPartition extends Omit<ArchivedPartition, 'position'> {
   /** How far the sink has read the log. */
   readonly position: LogPosition;
+  /** The end of the archived records that an undeletion has moved. It can be after the position. */
+  readonly movedEnd?: number;
 }
 
 type Offsets = Pick<OffsetRange, 'start' | 'end'>;
@@ -52,7 +55,8 @@ interface PartitionPlan {
 export const ANY_TIME: TimeRange = { minMs: -Infinity, maxMs: Infinity };
 
 export function planPartition(archive: LocatedPartition, log: LiveLog): PartitionPlan {
-  const { partition, branches, position } = archive;
+  const { partition, branches, position, movedEnd = 0 } = archive;
+  const lastCommonEnd = log.commonEnd < position.offset ? log.commonEnd : Math.max(log.commonEnd, movedEnd);
   const spans: Span[] = [];
   const gaps: TimedRange[] = [];
   const groups = groupFiles(archive.files);
@@ -60,7 +64,7 @@ export function planPartition(archive: LocatedPartition, log: LiveLog): Partitio
   groups.push({ generation: branches.length, start: position.offset, end: position.offset, files: [] });
   for (const [index, group] of groups.entries()) {
     const { generation, start, end, files } = group;
-    const commonEnd = Math.min(log.commonEnd, findCommonEnd(archive, generation));
+    const commonEnd = Math.min(lastCommonEnd, findCommonEnd(archive, generation));
     const isNeeded = (range: OffsetRange): boolean =>
       range.start < range.end && (log.canBeCompacted || range.start < log.start || range.end > commonEnd);
     const range = { partition, start, end };
@@ -91,6 +95,32 @@ export function planPartition(archive: LocatedPartition, log: LiveLog): Partitio
   return { spans, gaps };
 }
 
+/** Gives an archive the offsets of its undeleted topic, even if the sink has published no file since. */
+export function followUndeletions(
+  archive: LocatedPartition,
+  merges: readonly PartitionMerge[],
+): LocatedPartition {
+  const history = merges.reduce<MergedHistory>(followMerge, archive);
+  // A restored log can be from before the undeletion.
+  const move = history.moves?.findLast(({ start, shift }) =>
+    merges.some((merge) => merge.start === start && merge.shift === shift),
+  );
+  const maxShift = Math.max(0, ...(history.moves ?? []).map(({ shift }) => shift));
+  // An omitted offset can be one of either topic.
+  const widen = <Range extends Offsets>(range: Range | undefined): Range | undefined =>
+    range && { ...range, end: range.end + maxShift };
+  return {
+    ...archive,
+    ...history,
+    branches: effectiveBranches(history),
+    next: history.position.offset,
+    files: followMoves(archive.files, history),
+    skipped: widen(archive.skipped),
+    lost: widen(archive.lost),
+    movedEnd: move?.end ?? 0,
+  };
+}
+
 /** Includes a rewind that the sink has not stored yet, because it has published no file since. */
 export function withPendingLoss(
   archive: LocatedPartition,
@@ -101,6 +131,18 @@ export function withPendingLoss(
   if (leaderEpoch === undefined || commonEnd >= next) return archive;
   const loss = { generation: branches.length, storedEnd: next, leaderEpoch };
   return { ...archive, branches: [...branches, commonEnd], losses: [...losses, loss] };
+}
+
+/** Gives the files of a successor the offsets that their records have in the undeleted topic. */
+function followMoves(files: readonly ArchivedFile[], { moves = [] }: Lineage): readonly ArchivedFile[] {
+  if (moves.length === 0) return files;
+  const moved = files.map((file) => {
+    const own = moves.filter(({ from, to }) => from <= file.generation && file.generation <= to);
+    if (own.length === 0) return file;
+    const { shift } = own[0]!;
+    return { ...file, generation: own.at(-1)!.to + 1, start: file.start + shift, end: file.end + shift };
+  });
+  return moved.sort((a, b) => a.generation - b.generation || a.start - b.start);
 }
 
 /** Returns the offset before which a generation has the same history as the last one. */
