@@ -12,10 +12,11 @@ import { root } from '../../test/harness/install-cache.ts';
 import { PostgresServer } from '../../test/harness/postgres-server.ts';
 import { cpuSeconds, memory, pin } from '../../test/harness/process-tree.ts';
 import { run, startChild } from '../child.ts';
+import { buildReleaseCli } from '../../test/harness/unpacked-release.ts';
 import { median, percentile } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
 import { log, number, page, table, today, writeReport } from '../report.ts';
-import { installedCommand, moldau } from '../systems/moldau.ts';
+import { moldau } from '../systems/moldau.ts';
 import { LOAD_CORE, onLoadCore, SERVER_CORE } from '../systems/system.ts';
 
 const FLAGS = {
@@ -60,7 +61,7 @@ export async function cdcBench(args: readonly string[], dataDir: string): Promis
   cleanup.defer(() => broker.stop());
   const port = await freePort();
   const serve = ['connect', 'serve', '--listen', `127.0.0.1:${port}`, '--brokers', broker.address];
-  const ours = startChild(onLoadCore(process.execPath, await installedCommand(), ...serve));
+  const ours = startChild(onLoadCore(process.execPath, await buildReleaseCli(), ...serve));
   cleanup.defer(() => ours.stop());
   const debezium = await startDebeziumWorker({
     bootstrap: broker.address,

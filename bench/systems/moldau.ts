@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { openPostgres } from '@moldau/broker/postgres';
 import { NodeClock } from '@moldau/runtime/node';
 import { poll } from '@moldau/runtime/test-support';
-import { buildPackages } from '../../tools/build-packages.ts';
 import { requestCost, storeCounts } from './latency-proxy.ts';
 import { type ClusterStorage, startServer, type StorageUsage, type System } from './system.ts';
 import { configFlags, serveCommand } from '../../test/harness/serve-command.ts';
@@ -59,14 +58,6 @@ export function moldauThroughNpm(root: string): System {
         timeoutMs: START_TIMEOUT_MS,
       }),
   };
-}
-
-/** Builds the published CLI package and returns the path of its entry point. */
-export async function installedCommand(): Promise<string> {
-  // The bundle finds its dependencies in the checkout's node_modules.
-  const packages = join(import.meta.dirname, '..', '..', '.cache', 'bench-installed');
-  await buildPackages(packages, ['cli']);
-  return join(packages, 'cli', 'dist', 'main.js');
 }
 
 export interface ClusterOptions {

@@ -55,9 +55,14 @@ export async function buildUnpackedRelease(): Promise<string> {
   return globSync(join(out, 'moldau-*'))[0]!;
 }
 
+/** Returns the file with which Node.js runs the release's `moldau`. */
+export async function buildReleaseCli(): Promise<string> {
+  return join(await buildUnpackedRelease(), 'lib/dist/main.js');
+}
+
 /** With CI=true, makes the tests start `moldau` from the release build. Call it before importing them. */
 export async function useReleaseInCi(): Promise<void> {
   if (process.env['CI'] !== 'true') return;
-  process.env['MOLDAU_TEST_CLI'] ??= join(await buildUnpackedRelease(), 'lib/dist/main.js');
+  process.env['MOLDAU_TEST_CLI'] ??= await buildReleaseCli();
   process.stdout.write('With CI=true, these tests run the release build of moldau.\n');
 }
