@@ -1,5 +1,6 @@
 // Sends very large requests on many connections concurrently. Whatever the broker retains for each (a fetch
 // session, a member, a response) adds up.
+import { isExtensionApi } from '@moldau/protocol';
 import { RawConnection } from '../../../harness/raw-connection.ts';
 import { shuffled } from '../../../harness/shuffle.ts';
 import { readResponse } from '../exchange.ts';
@@ -23,7 +24,11 @@ export const concurrentRequests: Attack = {
       const version = api.request.versions.at(-1) as number;
       return listArrays(api.request.message, version).map((array) => ({ api, version, array }));
     });
-    const shapes = interleaveByApi(shuffled(all, harness.random));
+    // The costs of the cases differ widely, so a new extension must not change the one case of `--short`.
+    const { kafka = [], extensions = [] } = Object.groupBy(all, ({ api }) =>
+      isExtensionApi(api.request.message.apiKey) ? 'extensions' : 'kafka',
+    );
+    const shapes = interleaveByApi([kafka, extensions].flatMap((part) => shuffled(part, harness.random)));
     const done: string[] = [];
     for (const maxElements of ELEMENTS) {
       let count = 0;
