@@ -1,5 +1,6 @@
 // `npm run suite -- fuzz`: the wire protocol fuzzer. See README.md.
 import { CLEAN_EXIT, freePort } from '@moldau/runtime/test-support';
+import { isExtensionApi } from '@moldau/protocol';
 import { randomBelow } from '@moldau/protocol/test-support';
 import { type MoldauProcess, startMoldau } from '../../harness/broker-under-test.ts';
 import { flag } from '../../harness/flags.ts';
@@ -86,7 +87,8 @@ async function attackBroker(
       findings,
       notes,
       requests: new RequestGenerator(
-        [...apis.values()].filter((api) => advertised.has(api.request.message.apiKey)),
+        // The broker advertises its extensions only to Moldau's client, but any client can send them.
+        [...apis].filter(([key]) => advertised.has(key) || isExtensionApi(key)).map(([, api]) => api),
         names,
         random,
       ),
