@@ -284,7 +284,6 @@ async function deleteOrders(deployment: Deployment, broker: BrokerProcess, url: 
   await using kafka = connect({ brokers: [broker.bootstrap] });
   await kafka.admin.topics.delete('orders', { purge: true });
   await until('the objects are marked', async () => {
-    await deployment.sql(`update objects set since = since - interval '1 hour' where state = 'used'`, url);
     const pending = `
       select exists (select from partitions where deleted) or exists (
         select from objects where state = 'used' and not exists (select from batches where object_id = id))`;

@@ -117,6 +117,39 @@ const RECORDS_SCHEMA = `
   );
 `;
 
+/** Lets the garbage collector find its work without a scan. See maintenance/garbage-tables.ts. */
+const GARBAGE_SCHEMA = `
+  create index objects_by_age on objects (state, since) where state <> 'used';
+  create index deleted_partitions on partitions (id) where deleted;
+
+  -- The objects that may have no reference. An object can occur many times, so that no insert waits.
+  create table object_checks (
+    id         bigint generated always as identity primary key,
+    object_id  uuid        not null,
+    since      timestamptz not null default now()
+  ) with (
+    autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 0,
+    vacuum_truncate = false
+  );
+
+  create function check_released() returns trigger language plpgsql as $$
+  begin
+    insert into object_checks (object_id) select distinct object_id from released where object_id is not null;
+    return null;
+  end $$;
+  create trigger check_released after delete on batches referencing old table as released
+    for each statement execute function check_released();
+
+  -- A committed object never gets a row in batches if its topics are deleted first.
+  create function check_committed() returns trigger language plpgsql as $$
+  begin
+    insert into object_checks (object_id) values (new.id);
+    return null;
+  end $$;
+  create trigger check_committed after update of state on objects for each row
+    when (old.state = 'intent' and new.state = 'used') execute function check_committed();
+`;
+
 const METADATA_SCHEMA = `
   -- One row with the current metadata version. Writers advance it with compare-and-set.
   create table metadata (
@@ -286,10 +319,10 @@ const OWNERSHIP_SCHEMA = `
 /** The first migration creates the whole schema. A database with a lower version than that is rejected. */
 export const MIGRATIONS: readonly Migration[] = [
   {
-    version: 15,
+    version: 16,
     name: 'initial schema',
-    needs: 15,
-    sql: RECORDS_SCHEMA + METADATA_SCHEMA + JOURNAL_SCHEMA + OWNERSHIP_SCHEMA,
+    needs: 16,
+    sql: RECORDS_SCHEMA + GARBAGE_SCHEMA + METADATA_SCHEMA + JOURNAL_SCHEMA + OWNERSHIP_SCHEMA,
   },
 ];
 

@@ -4,10 +4,9 @@
 // Every call is atomic and immediate. `FaultyConnection` adds delays, lost responses and late execution.
 import assert from 'node:assert/strict';
 import type { AbortedTransaction } from '../../../src/storage/aborted-transaction.ts';
+import { type GcLimits, MAX_OBJECTS } from '../../../src/storage/cluster/maintenance/garbage-tables.ts';
 import {
-  type GcLimits,
   type Maintenance,
-  MAX_OBJECTS,
   MAX_UNMERGED,
   MERGED_LOOKBACK,
   type Replacement,
@@ -483,15 +482,14 @@ export class SimulatedMaintenance implements Maintenance {
     return 'done';
   }
 
-  async markForDeletion({ intentMs, graceMs }: GcLimits): Promise<number> {
+  async markForDeletion({ intentMs }: GcLimits): Promise<number> {
     const { objects, partitions, entries, now } = this.#tables;
     const referenced = new Set<string | undefined>(entries.flatMap((entry) => entry.objects));
     for (const { object } of partitions.flatMap(({ rows }) => rows)) referenced.add(object);
     let count = 0;
     for (const [id, { state, sinceMs }] of objects) {
       const ageMs = now() - sinceMs;
-      const isExpired =
-        state === 'intent' ? ageMs > intentMs : state === 'used' && ageMs > graceMs && !referenced.has(id);
+      const isExpired = state === 'intent' ? ageMs > intentMs : state === 'used' && !referenced.has(id);
       if (!isExpired) continue;
       objects.set(id, { state: 'doomed', sinceMs: now() });
       count += 1;

@@ -8,7 +8,8 @@ import { NodeClock } from '@moldau/runtime/node';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { shortOrLong } from '@moldau/runtime/test-support';
 import { append, type PartitionRows, readChanges } from '../../../src/metadata/postgres/metadata-tables.ts';
-import { MAX_OBJECTS, PostgresMaintenance } from '../../../src/storage/cluster/maintenance/maintenance.ts';
+import { MAX_OBJECTS } from '../../../src/storage/cluster/maintenance/garbage-tables.ts';
+import { PostgresMaintenance } from '../../../src/storage/cluster/maintenance/maintenance.ts';
 import { PostgresOwnership } from '../../../src/storage/cluster/ownership/postgres-ownership.ts';
 import { PostgresSequencer } from '../../../src/storage/cluster/sequencer/postgres-sequencer.ts';
 import type { Database, SqlValue } from '../../../src/storage/postgres/database.ts';
@@ -45,7 +46,7 @@ describe('the simulated tables', { skip: real.missing }, () => {
 
   async function emptyPostgres(writers: readonly string[]): Promise<Tables> {
     await sql(`truncate partitions, writers, journal, batches, objects, snapshots, aborted_transactions,
-      acknowledged_ends, sessions, ownership`);
+      acknowledged_ends, object_checks, sessions, ownership`);
     await sql('insert into ownership default values');
     await sql('insert into writers (id, turn) select unnest($1::uuid[]), 0', writers);
     await sql(`insert into sessions values ($1, '', '', '', 0, '{}', '', now())`, SESSION);

@@ -2,7 +2,8 @@
 // The arguments come from the state of the simulated tables. Many are stale on purpose, as after a pause or a
 // leader change.
 import type { SeededRandom } from '@moldau/runtime/simulated';
-import type { GcLimits, Maintenance } from '../../../src/storage/cluster/maintenance/maintenance.ts';
+import type { GcLimits } from '../../../src/storage/cluster/maintenance/garbage-tables.ts';
+import type { Maintenance } from '../../../src/storage/cluster/maintenance/maintenance.ts';
 import { newObjectId } from '../../../src/storage/cluster/object-ids.ts';
 import type {
   OwnershipState,

@@ -14,7 +14,7 @@ import { expiryNow, type Clock, type ObjectStore, type Random, type Timer } from
 import type { StorageLogger } from '../../partition-log.ts';
 import type { StorageMetrics } from '../../storage-metrics.ts';
 import { objectKey } from '../object-ids.ts';
-import type { GcLimits, Maintenance } from './maintenance.ts';
+import type { GarbageTables, GcLimits } from './garbage-tables.ts';
 
 export interface DeletionPolicy {
   /**
@@ -41,7 +41,7 @@ export interface GarbageCollectorOptions {
    * leader.
    */
   readonly materializer: { materializeAbandoned(): Promise<void> };
-  readonly maintenance: Maintenance;
+  readonly maintenance: GarbageTables;
   readonly objects: ObjectStore;
   /** Controls when objects may be deleted. If it is undefined, objects are marked but never deleted. */
   readonly deletion: DeletionPolicy | undefined;

@@ -2,22 +2,13 @@
 // row of the `batches` table covers consecutive batches of one partition. Its bytes are either stored in the
 // row ("inline") or in an object in object storage.
 //
-// The `objects` table tracks the state of each object. An 'intent' is the reservation of an object ID before
-// its upload. 'doomed' means marked for deletion.
-//
-//   'intent' --never committed--> 'doomed' --deleted--> 'removed' --deleted again an hour later--> no row
-//   'used'   --unreferenced-----> 'doomed'
-//
 // Invariants:
 // - Rows are replaced atomically, and only by the partition's leader. A merged row never replaces a compacted
 //   row.
-// - An object is marked for deletion only when no commit can reference it. Either its intent has expired, or
-//   all rows that referenced it are deleted. References are created only by the commit that changes 'intent'
-//   to 'used'.
-// - A reader that found a row just before the row was deleted has a grace period to read the object.
 import { InternalLimit } from '@moldau/primitives';
 import { type Database, DatabaseError, type Statement } from '../../postgres/database.ts';
 import type { OwnedPartition, RowLevel, RowLocation, Span } from '../sequencer/sequencer.ts';
+import { type GarbageTables, PostgresGarbageTables } from './garbage-tables.ts';
 
 /** The number of already merged rows that `listUnmerged` includes before the first unmerged row. */
 export const MERGED_LOOKBACK = new InternalLimit('cluster.merged-lookback', 16);
@@ -31,7 +22,7 @@ export interface RowQuery {
 }
 
 /** The database operations for background maintenance. Every method can reject with a DatabaseError. */
-export interface Maintenance {
+export interface Maintenance extends GarbageTables {
   /**
    * Returns the unmerged rows of the partitions and a few preceding merged rows, sorted by log ID and offset.
    */
@@ -48,32 +39,6 @@ export interface Maintenance {
    * retry.
    */
   replace(replacement: Replacement): Promise<ReplaceOutcome>;
-  /** Marks expired intents and unreferenced objects for deletion. Returns the number of objects marked. */
-  markForDeletion(limits: GcLimits): Promise<number>;
-  /**
-   * Returns the IDs of objects that are due to be deleted from object storage.
-   *
-   * @param nowMs the caller's current time, in ms since the Unix epoch. An object's grace period must have
-   *   ended according to both this time and the database's clock.
-   */
-  listDeletable(limits: GcLimits, nowMs: number): Promise<readonly string[]>;
-  /**
-   * Records that the objects were deleted from object storage. Each object is deleted twice (see
-   * `GcLimits.redeleteMs`). After the second deletion, its entry in the `objects` table is dropped.
-   */
-  markRemoved(objects: readonly string[], limits: GcLimits): Promise<void>;
-  /** Deletes up to `maxRows` rows of deleted topics. Returns false if there were none. */
-  purge(maxRows: number): Promise<boolean>;
-  /**
-   * Returns the log IDs of deleted partitions that have no rows left. An in-flight merge can still add a row
-   * to such a partition.
-   */
-  listPurged(): Promise<readonly number[]>;
-  /**
-   * Drops deleted partitions from the `partitions` table, along with their snapshots and aborted
-   * transactions. Pass only partitions that have stayed empty since the previous garbage collection.
-   */
-  dropPartitions(partitions: readonly number[]): Promise<void>;
 }
 
 export interface UnmergedRow extends Span {
@@ -110,23 +75,6 @@ export interface ReplacingRow extends OwnedPartition, Span, RowLocation {
  * - `lost`: the object's reservation is no longer valid, or the rows have changed. Nothing was replaced.
  */
 export type ReplaceOutcome = 'done' | 'lost';
-
-export interface GcLimits {
-  /** An object that is still uncommitted this long after its reservation is marked for deletion. */
-  readonly intentMs: number;
-  /**
-   * The grace period, which applies twice. An unreferenced object is marked for deletion no sooner than this
-   * long after its commit. It is deleted no sooner than this long after it was marked.
-   */
-  readonly graceMs: number;
-  /**
-   * The delay after which a deleted object is deleted a second time, in case a late upload has recreated it.
-   */
-  readonly redeleteMs: number;
-}
-
-/** The maximum number of objects that `listDeletable` returns. */
-export const MAX_OBJECTS = new InternalLimit('cluster.deletable-objects', 1000);
 
 /** $1: log IDs. $2: each partition's `fromOffset`. $3: MERGED_LOOKBACK. $4: MAX_UNMERGED. */
 const UNMERGED: Statement = {
@@ -184,85 +132,6 @@ const COMPACT: Statement = {
   ),
 };
 
-/**
- * Marks objects for deletion. $1: the minimum age of intents, in ms. $2: the minimum age of used objects, in
- * ms. All references to an object are created by the commit that marks it as used, so no reference can appear
- * later.
- */
-const MARK_FOR_DELETION: Statement = {
-  name: 'log_doom',
-  text: `
-    with doomed as (
-      update objects set state = 'doomed', since = now()
-      where id in (
-        select id from objects
-        where state = 'intent' and since < now() - $1::float8 * interval '1 millisecond'
-          or state = 'used' and since < now() - $2::float8 * interval '1 millisecond'
-            and not exists (select from batches where object_id = objects.id)
-            and id not in (select unnest(journal.objects) from journal where journal.objects <> '{}')
-        order by id
-        for update skip locked
-      ) and state in ('intent', 'used')
-      returning 1
-    )
-    select count(*) as count from doomed`,
-};
-
-/** $1: `graceMs`. $2: `redeleteMs`. $3: the caller's time, in ms since the Unix epoch. $4: MAX_OBJECTS. */
-const LIST_DELETABLE: Statement = {
-  name: 'log_doomed',
-  text: `
-    select id from objects
-    where state = 'doomed'
-        and since < least(now(), to_timestamp($3::float8 / 1000)) - $1::float8 * interval '1 millisecond'
-      or state = 'removed' and since < now() - $2::float8 * interval '1 millisecond'
-    limit $4::int`,
-};
-
-/**
- * $1: object IDs. $2: the minimum time since the first deletion, in ms. The minimum prevents a late or
- * repeated statement from being counted as the second deletion.
- */
-const MARK_REMOVED: Statement = {
-  name: 'log_removed',
-  text: `
-    with twice as (
-      delete from objects where id = any ($1::uuid[]) and state = 'removed'
-        and since < now() - $2::float8 * interval '1 millisecond'
-    )
-    update objects set state = 'removed', since = now() where id = any ($1::uuid[]) and state = 'doomed'`,
-};
-
-/** $1: the maximum number of rows to delete. */
-const PURGE: Statement = {
-  name: 'log_purge',
-  text: `
-    with rows as (
-      delete from batches where (partition_id, base_offset) in (
-        select b.partition_id, b.base_offset from partitions p join batches b on b.partition_id = p.id where p.deleted limit $1::int
-      )
-      returning 1
-    )
-    select count(*) as count from rows`,
-};
-
-const LIST_PURGED: Statement = {
-  name: 'log_emptied',
-  text: `select id from partitions p where deleted and not exists (select from batches where partition_id = p.id)`,
-};
-
-/** $1: log IDs. */
-const DROP_PARTITIONS: Statement = {
-  name: 'log_forget',
-  text: `
-    with gone as (
-      delete from partitions where id = any ($1::int[]) and deleted returning id
-    ), snapshots_gone as (
-      delete from snapshots where partition_id in (select id from gone)
-    )
-    delete from aborted_transactions where partition_id in (select id from gone)`,
-};
-
 /** SQLSTATE for division by zero, which the replace statements raise if the rows have changed. */
 const ROWS_CHANGED = '22012';
 
@@ -281,10 +150,11 @@ interface UnmergedDatabaseRow {
  * The PostgreSQL implementation of storage maintenance. Each statement locks rows before it checks them, and
  * fails atomically if they differ from what the caller expects.
  */
-export class PostgresMaintenance implements Maintenance {
+export class PostgresMaintenance extends PostgresGarbageTables implements Maintenance {
   readonly #database: Database;
 
   constructor(database: Database) {
+    super(database);
     this.#database = database;
   }
 
@@ -347,38 +217,6 @@ export class PostgresMaintenance implements Maintenance {
       if (error instanceof DatabaseError && error.sqlState === ROWS_CHANGED) return 'lost';
       throw error;
     }
-  }
-
-  async markForDeletion({ intentMs, graceMs }: GcLimits): Promise<number> {
-    const [result] = await this.#database.query<{ count: number }>(MARK_FOR_DELETION, [intentMs, graceMs]);
-    return result?.count ?? 0;
-  }
-
-  async listDeletable({ graceMs, redeleteMs }: GcLimits, nowMs: number): Promise<readonly string[]> {
-    const rows = await this.#database.query<{ id: string }>(LIST_DELETABLE, [
-      graceMs,
-      redeleteMs,
-      nowMs,
-      MAX_OBJECTS.value,
-    ]);
-    return rows.map(({ id }) => id);
-  }
-
-  async markRemoved(objects: readonly string[], { redeleteMs }: GcLimits): Promise<void> {
-    await this.#database.query(MARK_REMOVED, [objects, redeleteMs]);
-  }
-
-  async purge(maxRows: number): Promise<boolean> {
-    const [result] = await this.#database.query<{ count: number }>(PURGE, [maxRows]);
-    return (result?.count ?? 0) > 0;
-  }
-
-  async listPurged(): Promise<readonly number[]> {
-    return (await this.#database.query<{ id: number }>(LIST_PURGED)).map(({ id }) => id);
-  }
-
-  async dropPartitions(partitions: readonly number[]): Promise<void> {
-    await this.#database.query(DROP_PARTITIONS, [partitions]);
   }
 }
 

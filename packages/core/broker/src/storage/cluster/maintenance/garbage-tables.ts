@@ -1,0 +1,227 @@
+// The database operations of garbage collection.
+//
+// The `objects` table tracks the state of each object. An 'intent' is the reservation of an object ID before
+// its upload. 'doomed' means marked for deletion.
+//
+//   'intent' --never committed--> 'doomed' --deleted--> 'removed' --deleted again an hour later--> no row
+//   'used'   --unreferenced-----> 'doomed'
+//
+// Triggers add an object to the queue `object_checks` when it is committed, and whenever it loses a row. A
+// statement cannot tell whether it drops the last reference, because it does not see concurrent deletions.
+//
+// Invariants:
+// - An object is marked for deletion only when no commit can reference it. Either its intent has expired, or
+//   all rows that referenced it are deleted. References are created only by the commit that changes 'intent'
+//   to 'used'.
+// - A queue entry becomes visible together with its deletion. The check that takes an object's last entry
+//   therefore sees all of the deletions.
+// - A reader that found a row just before the row was deleted has a grace period to read the object.
+// - Each statement handles a bounded number of rows, and finds them through an index.
+import { InternalLimit } from '@moldau/primitives';
+import type { Database, Statement } from '../../postgres/database.ts';
+
+/** Every method can reject with a DatabaseError. */
+export interface GarbageTables {
+  /** Marks expired intents and unreferenced objects for deletion. Returns the number of objects marked. */
+  markForDeletion(limits: GcLimits): Promise<number>;
+  /**
+   * Returns the IDs of objects that are due to be deleted from object storage.
+   *
+   * @param nowMs the caller's current time, in ms since the Unix epoch. An object's grace period must have
+   *   ended according to both this time and the database's clock.
+   */
+  listDeletable(limits: GcLimits, nowMs: number): Promise<readonly string[]>;
+  /**
+   * Records that the objects were deleted from object storage. Each object is deleted twice (see
+   * `GcLimits.redeleteMs`). After the second deletion, its entry in the `objects` table is dropped.
+   */
+  markRemoved(objects: readonly string[], limits: GcLimits): Promise<void>;
+  /** Deletes up to `maxRows` rows of deleted topics. Returns false if there were none. */
+  purge(maxRows: number): Promise<boolean>;
+  /**
+   * Returns the log IDs of deleted partitions that have no rows left. An in-flight merge can still add a row
+   * to such a partition.
+   */
+  listPurged(): Promise<readonly number[]>;
+  /**
+   * Drops deleted partitions from the `partitions` table, along with their snapshots and aborted
+   * transactions. Pass only partitions that have stayed empty since the previous garbage collection.
+   */
+  dropPartitions(partitions: readonly number[]): Promise<void>;
+}
+
+export interface GcLimits {
+  /** An object that is still uncommitted this long after its reservation is marked for deletion. */
+  readonly intentMs: number;
+  /** An object is deleted no sooner than this long after it was marked. */
+  readonly graceMs: number;
+  /**
+   * The delay after which a deleted object is deleted a second time, in case a late upload has recreated it.
+   */
+  readonly redeleteMs: number;
+}
+
+/** The maximum number of objects that `listDeletable` returns. */
+export const MAX_OBJECTS = new InternalLimit('cluster.deletable-objects', 1000);
+
+/** The maximum number of intents or queue entries that one statement handles. */
+const MARK_PAGE = new InternalLimit('cluster.marked-objects', 2000);
+
+/** The result of a statement that marks objects. `last` is the ID of the last queue entry that it took. */
+interface MarkedPage {
+  readonly taken: number;
+  readonly marked: number;
+  readonly last?: number;
+}
+
+/** $1: `intentMs`. $2: MARK_PAGE. */
+const EXPIRE_INTENTS: Statement = {
+  name: 'log_expire_intents',
+  text: `
+    with doomed as (
+      update objects set state = 'doomed', since = now()
+      where id = any (array(
+        select id from objects
+        where state = 'intent' and since < now() - $1::float8 * interval '1 millisecond'
+        order by since limit $2::int
+        for update skip locked))
+      returning 1
+    )
+    select count(*) as taken, count(*) as marked from doomed`,
+};
+
+/**
+ * Takes $2 queue entries after the ID $1, and marks their objects if they have no reference. An object stays
+ * in the queue while the journal references it.
+ */
+const CHECK_OBJECTS: Statement = {
+  name: 'log_check_objects',
+  text: `
+    with taken as (
+      delete from object_checks where id = any (array(
+        select id from object_checks
+        where id > $1::bigint and object_id not in (select unnest(objects) from journal where objects <> '{}')
+        order by id limit $2::int
+        for update skip locked))
+      returning id, object_id
+    ), checked as materialized (
+      select id, (select true from batches where object_id = queued.id limit 1) is not null as referenced
+      from (select distinct object_id as id from taken) queued
+    ), doomed as (
+      update objects set state = 'doomed', since = now()
+      where id = any (array(
+        select id from objects where id = any (array(select id from checked where not referenced)) and state = 'used'
+        order by id for update))
+      returning 1
+    )
+    select count(*) as taken, max(id) as last, (select count(*) from doomed) as marked from taken`,
+};
+
+/** $1: `graceMs`. $2: `redeleteMs`. $3: the caller's time, in ms since the Unix epoch. $4: MAX_OBJECTS. */
+const LIST_DELETABLE: Statement = {
+  name: 'log_doomed',
+  text: `
+    (select id from objects
+     where state = 'doomed'
+       and since < least(now(), to_timestamp($3::float8 / 1000)) - $1::float8 * interval '1 millisecond'
+     order by since limit $4::int)
+    union all
+    (select id from objects
+     where state = 'removed' and since < now() - $2::float8 * interval '1 millisecond'
+     order by since limit $4::int)
+    limit $4::int`,
+};
+
+/**
+ * $1: object IDs. $2: the minimum time since the first deletion, in ms. The minimum prevents a late or
+ * repeated statement from being counted as the second deletion.
+ */
+const MARK_REMOVED: Statement = {
+  name: 'log_removed',
+  text: `
+    with twice as (
+      delete from objects where id = any ($1::uuid[]) and state = 'removed'
+        and since < now() - $2::float8 * interval '1 millisecond'
+    )
+    update objects set state = 'removed', since = now() where id = any ($1::uuid[]) and state = 'doomed'`,
+};
+
+/** $1: the maximum number of rows to delete. */
+const PURGE: Statement = {
+  name: 'log_purge',
+  text: `
+    with rows as (
+      delete from batches where (partition_id, base_offset) in (
+        select b.partition_id, b.base_offset from partitions p join batches b on b.partition_id = p.id where p.deleted limit $1::int
+      )
+      returning 1
+    )
+    select count(*) as count from rows`,
+};
+
+const LIST_PURGED: Statement = {
+  name: 'log_emptied',
+  text: `select id from partitions p where deleted and not exists (select from batches where partition_id = p.id)`,
+};
+
+/** $1: log IDs. */
+const DROP_PARTITIONS: Statement = {
+  name: 'log_forget',
+  text: `
+    with gone as (
+      delete from partitions where id = any ($1::int[]) and deleted returning id
+    ), snapshots_gone as (
+      delete from snapshots where partition_id in (select id from gone)
+    )
+    delete from aborted_transactions where partition_id in (select id from gone)`,
+};
+
+export class PostgresGarbageTables implements GarbageTables {
+  readonly #database: Database;
+
+  constructor(database: Database) {
+    this.#database = database;
+  }
+
+  async markForDeletion({ intentMs }: GcLimits): Promise<number> {
+    const expired = await this.#markPages(EXPIRE_INTENTS, () => intentMs);
+    return expired + (await this.#markPages(CHECK_OBJECTS, (previous) => previous?.last ?? 0));
+  }
+
+  async #markPages(statement: Statement, parameter: (previous?: MarkedPage) => number): Promise<number> {
+    let marked = 0;
+    let page: MarkedPage | undefined;
+    do {
+      [page] = await this.#database.query<MarkedPage>(statement, [parameter(page), MARK_PAGE.value]);
+      marked += page!.marked;
+    } while (page!.taken === MARK_PAGE.value);
+    return marked;
+  }
+
+  async listDeletable({ graceMs, redeleteMs }: GcLimits, nowMs: number): Promise<readonly string[]> {
+    const rows = await this.#database.query<{ id: string }>(LIST_DELETABLE, [
+      graceMs,
+      redeleteMs,
+      nowMs,
+      MAX_OBJECTS.value,
+    ]);
+    return rows.map(({ id }) => id);
+  }
+
+  async markRemoved(objects: readonly string[], { redeleteMs }: GcLimits): Promise<void> {
+    await this.#database.query(MARK_REMOVED, [objects, redeleteMs]);
+  }
+
+  async purge(maxRows: number): Promise<boolean> {
+    const [result] = await this.#database.query<{ count: number }>(PURGE, [maxRows]);
+    return (result?.count ?? 0) > 0;
+  }
+
+  async listPurged(): Promise<readonly number[]> {
+    return (await this.#database.query<{ id: number }>(LIST_PURGED)).map(({ id }) => id);
+  }
+
+  async dropPartitions(partitions: readonly number[]): Promise<void> {
+    await this.#database.query(DROP_PARTITIONS, [partitions]);
+  }
+}
