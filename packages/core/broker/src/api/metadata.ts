@@ -22,6 +22,7 @@ import { listBrokerNodes, type MetadataImage, type TopicImage } from '../metadat
 import type { Primary } from '../security/fence.ts';
 import { autoCreateTopics } from './auto-create-topic.ts';
 import { defineApi } from './define-api.ts';
+import { advertisedReplicas } from './fetch/follower-fetch.ts';
 import {
   authorizedClusterOperations,
   authorizedTopicOperations,
@@ -241,8 +242,7 @@ function describeTopic(
         partitionIndex: index,
         leaderId: partition.leader,
         leaderEpoch: partition.leaderEpoch,
-        replicaNodes: [...partition.replicas],
-        isrNodes: [...partition.isr],
+        ...advertisedReplicas(broker, topic.name, partition),
         offlineReplicas: offlineReplicas(broker, topic, index),
       }),
     ),

@@ -4,7 +4,13 @@ import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import type { PartitionData } from '@moldau/protocol/messages/fetch';
 import { testBatch, recordsIn, concatRecords } from '../../../test-support/batches.ts';
-import { createTopic, fetch, findLeaderIndex, produce } from '../../../test-support/requests/topics.ts';
+import {
+  createTopic,
+  describeTopic,
+  fetch,
+  findLeaderIndex,
+  produce,
+} from '../../../test-support/requests/topics.ts';
 import type { SimulatedClient } from '../../../test-support/simulation/simulated-client.ts';
 import {
   type SimulatedMachines,
@@ -13,26 +19,33 @@ import {
 
 const TOPIC = 'clicks';
 
-test('a follower in the rack of the client serves both old and new records', () =>
-  simulateMachines({ seed: 1, machines: 3 }, async (machines) => {
-    const first = await machines.connect();
-    await createTopic(first, TOPIC, 1, {}, 3);
-    const leader = await findLeaderIndex(machines, first, TOPIC, 0);
-    const follower = (leader + 1) % 3;
-    const rackId = machines.getRack(follower);
-    const atLeader = await machines.connect(leader);
-    await produce(atLeader, TOPIC, testBatch(['before']));
+for (const replicas of [1, 3])
+  test(`the rack of the client serves old and new records with replication factor ${replicas}`, () =>
+    simulateMachines({ seed: 1, machines: 3 }, async (machines) => {
+      const first = await machines.connect();
+      await createTopic(first, TOPIC, 1, {}, replicas);
+      const leader = await findLeaderIndex(machines, first, TOPIC, 0);
+      const follower = (leader + 1) % 3;
+      const rackId = machines.getRack(follower);
+      const atLeader = await machines.connect(leader);
+      await produce(atLeader, TOPIC, testBatch(['before']));
 
-    const redirect = await fetch(atLeader, TOPIC, 0, { rackId, maxWaitMs: 5000 });
-    assert.equal(redirect.preferredReadReplica, follower);
-    assert.deepEqual(recordValues(redirect), []);
+      const redirect = await fetch(atLeader, TOPIC, 0, { rackId, maxWaitMs: 5000 });
+      assert.equal(redirect.preferredReadReplica, follower);
+      assert.deepEqual(recordValues(redirect), []);
+      const { replicaNodes, isrNodes } = (await describeTopic(first, TOPIC)).partitions[0]!;
+      assert.deepEqual(
+        replicaNodes.toSorted((a, b) => a - b),
+        [0, 1, 2],
+      );
+      assert.deepEqual([replicaNodes[0], isrNodes], [leader, replicaNodes]);
 
-    const atFollower = await machines.connect(follower);
-    assert.deepEqual(recordValues(await fetchWhenAvailable(machines, atFollower, 0, rackId)), ['before']);
-    const pending = fetch(atFollower, TOPIC, 1, { rackId, maxWaitMs: 5000 });
-    await produce(atLeader, TOPIC, testBatch(['after']));
-    assert.deepEqual(recordValues(await pending), ['after']);
-  }));
+      const atFollower = await machines.connect(follower);
+      assert.deepEqual(recordValues(await fetchWhenAvailable(machines, atFollower, 0, rackId)), ['before']);
+      const pending = fetch(atFollower, TOPIC, 1, { rackId, maxWaitMs: 5000 });
+      await produce(atLeader, TOPIC, testBatch(['after']));
+      assert.deepEqual(recordValues(await pending), ['after']);
+    }));
 
 test('a lagging follower returns OFFSET_NOT_AVAILABLE until it catches up', () =>
   simulateMachines({ seed: 1, machines: 2 }, async (machines) => {
@@ -87,7 +100,8 @@ test('a client without a matching follower rack reads only from the leader', () 
 test('a compacted topic is always read from the leader', () =>
   simulateMachines({ seed: 1, machines: 2 }, async (machines) => {
     const client = await machines.connect();
-    await createTopic(client, TOPIC, 1, { 'cleanup.policy': 'compact' }, 2);
+    await createTopic(client, TOPIC, 1, { 'cleanup.policy': 'compact' }, 1);
+    assert.equal((await describeTopic(client, TOPIC)).partitions[0]!.replicaNodes.length, 1);
     const leader = await findLeaderIndex(machines, client, TOPIC, 0);
     const rackId = machines.getRack(1 - leader);
     const atLeader = await fetch(await machines.connect(leader), TOPIC, 0, { rackId });

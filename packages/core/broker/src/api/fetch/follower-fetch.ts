@@ -1,5 +1,5 @@
-// Fetching from the closest replica (KIP-392). If the leader is not in the client's rack but an in-sync
-// replica is, the leader redirects the client to that replica.
+// Fetching from the closest replica (KIP-392). If the leader is not in the client's rack but another
+// broker is, the leader redirects the client to that rack, whatever the replication factor.
 //
 // Invariants: in cluster mode, compacted topics are read only from the leader, because followers are not
 // notified of compaction. A follower could otherwise report aborted transactions whose markers have been
@@ -10,19 +10,32 @@ import { getTopicConfig } from '../../config/topic-config.ts';
 import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
 import type { BrokerContext } from '../context.ts';
 import { undeletionStep } from '../../metadata-image/deleted-topic.ts';
+import { findReadReplica, unassignedReadReplicas } from '../../metadata-image/read-replicas.ts';
 
 /** Returns the broker that a client in `rack` should read from instead of this one, or -1. */
 export function findPreferredReadReplica(
   broker: BrokerContext,
   topic: string,
-  { leader, isr }: PartitionImage,
+  partition: PartitionImage,
   rack: string,
 ): number {
   const { brokerId, metadata } = broker;
-  if (rack === '' || leader !== brokerId || isLeaderOnly(broker, topic)) return -1;
-  const { brokers } = metadata.image;
-  if (brokers.get(leader)?.rack === rack) return -1;
-  return isr.find((id) => brokers.get(id)?.rack === rack) ?? -1;
+  if (rack === '' || partition.leader !== brokerId || isLeaderOnly(broker, topic)) return -1;
+  return findReadReplica(metadata.image.brokers, partition, rack) ?? -1;
+}
+
+/**
+ * Returns the replicas and the ISR for a Metadata response. They include every broker that the leader can
+ * redirect to. The Java consumer ignores a redirect to any other broker, and would never get a record.
+ */
+export function advertisedReplicas(
+  broker: BrokerContext,
+  topic: string,
+  partition: PartitionImage,
+): { readonly replicaNodes: number[]; readonly isrNodes: number[] } {
+  const unassigned = unassignedReadReplicas(broker.metadata.image.brokers, partition);
+  const added = unassigned.length > 0 && isLeaderOnly(broker, topic) ? [] : unassigned;
+  return { replicaNodes: [...partition.replicas, ...added], isrNodes: [...partition.isr, ...added] };
 }
 
 /**
@@ -43,7 +56,7 @@ export function findReadablePartition(
   if (resolved.error !== ErrorCode.NOT_LEADER_OR_FOLLOWER || !partitions.supportsFollowerFetch || !isSameRack)
     return resolved;
   const { image, topic: found } = resolved;
-  if (image === undefined || found === undefined || !image.replicas.includes(brokerId)) return resolved;
+  if (image === undefined || found === undefined) return resolved;
   // A new leader must not serve its lagging follower view, because clients trust a leader's end offset.
   if (image.leader === brokerId || isLeaderOnly(broker, topic)) return resolved;
   const partition = partitions.getFollower(found, index);
@@ -60,7 +73,7 @@ export function findReadablePartition(
 const compactedByImage = new WeakMap<MetadataImage, Map<string, boolean>>();
 
 function isLeaderOnly({ partitions, metadata: { image }, config }: BrokerContext, topic: string): boolean {
-  if (!partitions.supportsFollowerFetch) return false;
+  if (!partitions.supportsFollowerFetch) return true;
   const byTopic = compactedByImage.get(image) ?? new Map<string, boolean>();
   compactedByImage.set(image, byTopic);
   if (!byTopic.has(topic)) byTopic.set(topic, getTopicConfig(image, config, topic).log.compacts);
