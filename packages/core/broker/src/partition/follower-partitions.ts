@@ -2,7 +2,10 @@
 // broker (KIP-392). A partition is opened on the first fetch and then polled for new records. It is closed
 // when it has been idle for a while or can no longer catch up.
 //
-// Invariants: PostgreSQL is not polled while no follower partition is open.
+// Invariants:
+// - PostgreSQL is not polled while no follower partition is open.
+// - A partition is served only after it has caught up once. Until then, its high watermark can be seconds
+//   old, and a consumer would mistake it for the end of the partition.
 import type { Clock, Timer } from '@moldau/runtime';
 import type { TopicConfig } from '../config/topic-config.ts';
 import type { Logger } from '../instrumentation/logger.ts';
@@ -16,6 +19,8 @@ import { Partition } from './partition.ts';
  * the leader by about this long.
  */
 const CATCH_UP_INTERVAL_MS = 20;
+/** A poll reads one row for each partition, so the interval grows beyond 1,000 partitions. */
+const CATCH_UP_INTERVAL_MS_PER_PARTITION = 0.02;
 /**
  * A follower partition is closed after this long without a fetch or a session. Active consumers fetch at
  * least every `fetch.max.wait.ms`, which is 500 ms by default.
@@ -33,6 +38,7 @@ interface FollowerEntry {
   readonly partition: Partition;
   /** The partition's log, or undefined while it is being opened. */
   log: PartitionLog | undefined;
+  hasCaughtUp: boolean;
   lastUsedMs: number;
 }
 
@@ -56,13 +62,13 @@ export class FollowerPartitions {
     const existing = this.#followed.get(key);
     if (existing !== undefined) {
       existing.lastUsedMs = nowMs;
-      return existing.log === undefined ? undefined : existing.partition;
+      return existing.hasCaughtUp ? existing.partition : undefined;
     }
     if (this.#closed) return undefined;
     const id = { topic: name, topicId, partition: index };
     const config = this.#options.getConfig(name);
     const partition = new Partition(id, config, this.#options.clock, undefined, undefined, traffic);
-    const followed: FollowerEntry = { partition, log: undefined, lastUsedMs: nowMs };
+    const followed: FollowerEntry = { partition, log: undefined, hasCaughtUp: false, lastUsedMs: nowMs };
     this.#followed.set(key, followed);
     void this.#open(key, followed);
     return undefined;
@@ -98,7 +104,8 @@ export class FollowerPartitions {
   }
 
   #scheduleCatchUp(): Timer {
-    return this.#options.clock.setTimer(CATCH_UP_INTERVAL_MS, () => void this.#catchUp());
+    const delayMs = Math.max(CATCH_UP_INTERVAL_MS, this.#followed.size * CATCH_UP_INTERVAL_MS_PER_PARTITION);
+    return this.#options.clock.setTimer(delayMs, () => void this.#catchUp());
   }
 
   async #catchUp(): Promise<void> {
@@ -108,13 +115,21 @@ export class FollowerPartitions {
       if (followed.partition.hasWaiters) followed.lastUsedMs = nowMs;
       else if (followed.lastUsedMs < nowMs - IDLE_TIMEOUT_MS) this.#evict(key);
     }
-    const logs = [...this.#followed.values()].flatMap(({ log }) => (log === undefined ? [] : [log]));
-    if (logs.length > 0) {
-      // If the database is unavailable, keep serving the records that are already known.
-      const stale = new Set(await this.#options.logs.catchUp(logs).catch(() => []));
-      for (const [key, { log }] of this.#followed) if (log !== undefined && stale.has(log)) this.#evict(key);
+    const open = [...this.#followed].filter(([, { log }]) => log !== undefined);
+    // If the database is unavailable, keep serving the records that are already known.
+    const stale = await this.#options.logs.catchUp(open.map(([, { log }]) => log!)).then(
+      (logs) => new Set(logs),
+      () => undefined,
+    );
+    if (stale !== undefined) {
+      for (const [key, followed] of open) {
+        if (stale.has(followed.log!)) this.#evict(key);
+        else followed.hasCaughtUp = true;
+      }
     }
-    this.#timer = this.#closed || this.#followed.size === 0 ? undefined : this.#scheduleCatchUp();
+    // The last call of `catchUp` has no logs, so that it frees the state of the previous call.
+    const isIdle = open.length === 0 && this.#followed.size === 0;
+    this.#timer = this.#closed || isIdle ? undefined : this.#scheduleCatchUp();
   }
 
   #evict(key: string): void {

@@ -414,13 +414,14 @@ export interface StorageProblem {
  */
 export interface FollowedLogs<Log extends PartitionLog = PartitionLog> {
   /**
-   * Opens a read-only view of a log. Resolves to undefined if the partition does not exist.
+   * Opens a read-only view of a log, which can be read after its first `catchUp`. Concurrent calls are
+   * batched. Resolves to undefined if the partition does not exist.
    * @throws LogError `IO` or `CORRUPT`
    */
   open(id: PartitionId, observer: LogObserver): Promise<Log | undefined>;
   /**
    * Replays the newly committed batches of all given logs to their observers. Resolves to the logs that can
-   * no longer be updated. The caller must close those logs.
+   * no longer be updated. The caller must close those logs. A call without logs only frees memory.
    * @throws LogError `IO`
    */
   catchUp(logs: readonly Log[]): Promise<readonly Log[]>;

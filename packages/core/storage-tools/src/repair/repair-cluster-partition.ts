@@ -125,8 +125,8 @@ export async function repairClusterPartition(
   try {
     const topicId = metadata.image.topics.get(topic)?.id;
     const sequencer = new FencedSequencer(tables, newObjectId(random));
-    // describe() also moves the partition's recent commits from the `journal` table to `batches`. Afterwards,
-    // the rows in `batches` cover all offsets.
+    // The rows in `batches` must cover all offsets.
+    await sequencer.materializer.materializeAll();
     const [partitionState] = topicId === undefined ? [] : await sequencer.describe([{ topicId, partition }]);
     if (partitionState === undefined) return undefined;
     const lost = await repairRows(options, sequencer, partitionState);

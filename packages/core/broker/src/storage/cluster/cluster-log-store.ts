@@ -39,6 +39,7 @@ import { type DeletionPolicy, GarbageCollector } from './maintenance/garbage-col
 import { type Maintenance, PostgresMaintenance } from './maintenance/maintenance.ts';
 import { Merger } from './maintenance/merger.ts';
 import { newObjectId, ObjectIdAllocator, writeObject } from './object-ids.ts';
+import { OpenBatcher } from './open-batcher.ts';
 import { OutageTracker } from './outage-tracker.ts';
 import type { LogEnd } from './ownership/ownership-tables.ts';
 import { ReadScheduler } from './read/read-scheduler.ts';
@@ -46,13 +47,11 @@ import { ReadCache } from './read-cache.ts';
 import { FencedSequencer } from './sequencer/fenced-sequencer.ts';
 import { PostgresSequencer } from './sequencer/postgres-sequencer.ts';
 import type { SequencerTables } from './sequencer/sequencer-tables.ts';
-import type { OpenedPartition, PartitionToOpen, Sequencer } from './sequencer/sequencer.ts';
+import type { OpenedPartition, PartitionToOpen } from './sequencer/sequencer.ts';
 import { SnapshotManager } from './snapshots.ts';
 import { StorageHealth } from './storage-health.ts';
 import { replay } from './stored-batches.ts';
 import { UploadQueue } from './uploads.ts';
-
-const MAX_PARTITIONS_PER_STATEMENT = new InternalLimit('cluster.opened-partitions', 1000);
 
 const RETENTION_CONCURRENCY = new InternalLimit('cluster.retention-concurrency', 4, [1]);
 
@@ -95,7 +94,7 @@ export class ClusterLogStore implements SharedLogStore {
   readonly objects: HedgedObjectStore;
   readonly #commit: GroupCommit;
   readonly #snapshots: SnapshotManager;
-  readonly #openBatcher: OpenBatcher;
+  readonly #openBatcher: OpenBatcher<PartitionToOpen, OpenedPartition | undefined>;
   readonly #stored: ReadScheduler;
   readonly #context: ClusterLogContext;
   readonly #merger: Merger;
@@ -160,7 +159,7 @@ export class ClusterLogStore implements SharedLogStore {
       onFatal,
     });
     this.#snapshots = new SnapshotManager({ clock, sequencer, config });
-    this.#openBatcher = new OpenBatcher({ clock, sequencer, database });
+    this.#openBatcher = new OpenBatcher(clock, (requested) => this.#openPartitions(requested));
     this.#stored = new ReadScheduler({ clock, sequencer, objects, config, logger, outage: store });
     const cleaner = (): CleanerConfig => ({ ...DEFAULT_CLEANER_CONFIG, ...options.cleaner?.() });
     this.#context = {
@@ -263,11 +262,29 @@ export class ClusterLogStore implements SharedLogStore {
       );
     });
     this.#throwIfClosed();
-    if (replayed > 0) this.#snapshots.appended(log, replayed);
+    if (replayed.bytes > 0) this.#snapshots.appended(log, replayed.bytes);
     const key = partitionIdKey(id);
     this.#open.get(key)?.release();
     this.#open.set(key, log);
     return log;
+  }
+
+  /** Retries for as long as PostgreSQL is unavailable and the store is open. */
+  async #openPartitions(
+    requested: readonly PartitionToOpen[],
+  ): Promise<readonly (OpenedPartition | undefined)[]> {
+    const { sequencer, database } = this.#context;
+    for (let attempt = 1; ; attempt++) {
+      this.#throwIfClosed();
+      try {
+        const opened = await sequencer.open(requested);
+        database.recordSuccess();
+        return opened;
+      } catch (error) {
+        if (!(error instanceof DatabaseError)) throw error;
+        await database.backOff(attempt, error);
+      }
+    }
   }
 
   async release(id: PartitionId): Promise<void> {
@@ -321,7 +338,6 @@ export class ClusterLogStore implements SharedLogStore {
       await this.#commit.next();
     timeout.cancel();
     this.#retention?.cancel();
-    this.#openBatcher.stop();
     this.#uploads.stop();
     this.#commit.stop();
     this.#snapshots.stop();
@@ -384,79 +400,6 @@ export class ClusterLogStore implements SharedLogStore {
   #throwIfClosed(): void {
     if (this.#failure !== undefined) throw this.#failure;
     if (this.#closing !== undefined) throw new LogError('CLOSED', 'The log store is closed.');
-  }
-}
-
-interface OpenRequest {
-  readonly requested: PartitionToOpen;
-  readonly resolve: (opened: OpenedPartition | undefined) => void;
-  readonly reject: (reason: unknown) => void;
-}
-
-export interface OpenBatcherDeps {
-  readonly clock: Clock;
-  readonly sequencer: Sequencer;
-  readonly database: OutageTracker;
-}
-
-/**
- * Opens many partitions with one SQL statement, by combining concurrent requests. This matters after a broker
- * failure, when this process can become the leader of thousands of partitions.
- */
-export class OpenBatcher {
-  readonly #deps: OpenBatcherDeps;
-  #requests: OpenRequest[] = [];
-  #running = false;
-  #stopped = false;
-
-  constructor(deps: OpenBatcherDeps) {
-    this.#deps = deps;
-  }
-
-  /**
-   * Queues a partition to be opened by the next SQL statement. Retries for as long as PostgreSQL is
-   * unavailable. Resolves to undefined if this process is not the leader in the requested epoch.
-   * @throws LogError `CLOSED`
-   */
-  enqueue(requested: PartitionToOpen): Promise<OpenedPartition | undefined> {
-    return new Promise((resolve, reject) => {
-      this.#requests.push({ requested, resolve, reject });
-      if (this.#running) return;
-      this.#running = true;
-      this.#deps.clock.defer(() => void this.#run());
-    });
-  }
-
-  stop(): void {
-    this.#stopped = true;
-  }
-
-  async #run(): Promise<void> {
-    while (this.#requests.length > 0) {
-      const requests = this.#requests.splice(0, MAX_PARTITIONS_PER_STATEMENT.value);
-      try {
-        const opened = await this.#open(requests.map(({ requested }) => requested));
-        for (const [i, { resolve }] of requests.entries()) resolve(opened[i]);
-      } catch (error) {
-        for (const { reject } of requests) reject(error);
-      }
-    }
-    this.#running = false;
-  }
-
-  async #open(requested: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]> {
-    const { sequencer, database } = this.#deps;
-    for (let attempt = 1; !this.#stopped; attempt++) {
-      try {
-        const opened = await sequencer.open(requested);
-        database.recordSuccess();
-        return opened;
-      } catch (error) {
-        if (!(error instanceof DatabaseError)) throw error;
-        await database.backOff(attempt, error);
-      }
-    }
-    throw new LogError('CLOSED', 'The log store is closed.');
   }
 }
 

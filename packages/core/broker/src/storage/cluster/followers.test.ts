@@ -5,6 +5,7 @@ import { overrideLimits } from '@moldau/primitives';
 import {
   RecordingObserver,
   appendMany,
+  range,
   sliceBaseOffsets,
   TOPIC_ID,
 } from '../../../test-support/storage/log-fixture.ts';
@@ -15,6 +16,7 @@ test('replays each batch once if the leader appends while the follower is openin
   const leaderLog = await fixture.start().lead(0);
   appendMany(leaderLog, 1);
   await fixture.runFor();
+  await fixture.materializeJournal();
   const leaderAdvanced = Promise.withResolvers<void>();
   const rows = fixture.sequencer.rowsOfMany.bind(fixture.sequencer);
   t.mock.method(fixture.sequencer, 'rowsOfMany', (...args: Parameters<typeof rows>) =>
@@ -30,6 +32,57 @@ test('replays each batch once if the leader appends while the follower is openin
   leaderAdvanced.resolve();
   await fixture.run(followed.catchUp([(await fixture.run(opening))!]));
   assert.deepEqual(observer.drainEvents(), ['restore nothing at 0', 'replay 0', 'replay 1', 'durable 2']);
+});
+
+test('opens and follows many partitions with a few queries, and materializes nothing', async (t) => {
+  const fixture = new ClusterFixture({ inlineMaxBytes: 1 });
+  const leader = fixture.start();
+  const led = [];
+  for (const partition of range(0, 100)) led.push(await leader.lead(partition));
+  for (const log of led) appendMany(log, 1, { size: 10_000 });
+  await fixture.runFor(500);
+  const queries = (['describe', 'follow', 'materialize', 'readJournalBytes', 'rowsOfMany'] as const).map(
+    (name) => t.mock.method(fixture.sequencer, name).mock,
+  );
+  const { followed } = fixture.start().store;
+  const logs = await fixture.run(
+    Promise.all(led.map(async ({ id }) => (await followed.open(id, new RecordingObserver()))!)),
+  );
+  assert.deepEqual(await fixture.run(followed.catchUp(logs)), []);
+  assert.ok(logs.every(({ endOffset }) => endOffset === 1));
+  assert.deepEqual(
+    queries.map((query) => query.callCount()),
+    [1, 1, 0, 0, 0],
+  );
+  assert.equal(fixture.objects.requests.get, 1);
+});
+
+/** Opens a follower while offsets 0 to 2 are in the journal, and the snapshot is at offset 2. */
+async function openAfterSnapshot() {
+  const fixture = new ClusterFixture({ snapshotBytes: 1 });
+  const leaderLog = await fixture.start().lead(0);
+  appendMany(leaderLog, 2);
+  await fixture.runFor(1100);
+  appendMany(leaderLog, 1);
+  await fixture.runFor();
+  const { followed } = fixture.start().store;
+  const observer = new RecordingObserver();
+  const log = (await fixture.run(followed.open(partitionId(0), observer)))!;
+  return { fixture, log, observer, catchUp: () => fixture.run(followed.catchUp([log])) };
+}
+
+test('serves but does not replay the journal entries that the snapshot covers', async () => {
+  const { fixture, log, observer, catchUp } = await openAfterSnapshot();
+  assert.deepEqual(await catchUp(), []);
+  assert.deepEqual(observer.drainEvents().slice(1), ['replay 2', 'durable 3']);
+  const read = log.read(0, { maxBytes: 1000, atLeastOneBatch: true, upToOffset: 2 });
+  assert.deepEqual(sliceBaseOffsets(await fixture.run(Promise.resolve(read))), [0, 1]);
+});
+
+test('returns a new log if a failover hides the journal entries before its snapshot', async () => {
+  const { fixture, catchUp } = await openAfterSnapshot();
+  await fixture.sequencer.assign('next', [{ topicId: TOPIC_ID, partition: 0, leaderEpoch: 0 }]);
+  assert.equal((await catchUp()).length, 1);
 });
 
 /** Returns a follower of a leader that has written offsets 0 and 1 in epoch 0, and 2 and 3 in epoch 1. */

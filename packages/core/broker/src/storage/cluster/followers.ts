@@ -1,12 +1,13 @@
 // Read-only logs of partitions that another process leads, used for follower fetching (KIP-392). `Followers`
-// opens these logs without fencing the leader, and polls PostgreSQL for all of them with one query.
+// opens these logs in batches, and polls PostgreSQL for all of them with one query.
 //
 // Invariants:
-// - A followed log never writes.
+// - A followed log never writes. Opening it neither fences the leader nor materializes its journal.
 // - Its `endOffset` advances only past batches that have been replayed, so the last stable offset is correct
 //   for all offsets below `endOffset`.
 import { InternalLimit } from '@moldau/primitives';
 import { batchBaseOffset, batchLeaderEpoch } from '@moldau/protocol/records';
+import type { Clock } from '@moldau/runtime';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import { EMPTY_SLICE } from '../chunk.ts';
 import { LeaderEpochCache } from '../leader-epoch-cache.ts';
@@ -22,6 +23,7 @@ import {
 } from '../partition-log.ts';
 import { DatabaseError } from '../postgres/database.ts';
 import { AbortedTransactions } from './aborted-transactions.ts';
+import { OpenBatcher } from './open-batcher.ts';
 import type { ReadScheduler } from './read/read-scheduler.ts';
 import type { ReadCache, StoredLog } from './read-cache.ts';
 import type { FollowedPartition, OffsetRange, Sequencer } from './sequencer/sequencer.ts';
@@ -39,28 +41,36 @@ export interface FollowedLogDeps {
 }
 
 export interface FollowersDeps extends FollowedLogDeps {
+  readonly clock: Clock;
   readonly stored: ReadScheduler;
 }
 
 export class Followers implements FollowedLogs<FollowedPartitionLog> {
   readonly #deps: FollowersDeps;
+  readonly #openBatcher: OpenBatcher<PartitionId, FollowedPartition | undefined>;
 
   constructor(deps: FollowersDeps) {
     this.#deps = deps;
+    this.#openBatcher = new OpenBatcher(deps.clock, (ids) => deps.sequencer.describe(ids));
   }
 
   async open(id: PartitionId, observer: LogObserver): Promise<FollowedPartitionLog | undefined> {
-    const { sequencer, stored } = this.#deps;
-    const [found] = await wrapDatabaseErrors(() => sequencer.describe([id]));
+    const found = await wrapDatabaseErrors(() => this.#openBatcher.enqueue(id));
     if (found === undefined) return undefined;
     const log = new FollowedPartitionLog(this.#deps, id, found, observer);
-    await replay(stored, log, { ...found, claim: 0 }, observer);
+    const { endOffset } = await replay(this.#deps.stored, log, { ...found, claim: 0 }, observer);
+    log.endOffset = endOffset;
+    log.storedEnd = endOffset;
     return log;
   }
 
   async catchUp(logs: readonly FollowedPartitionLog[]): Promise<readonly FollowedPartitionLog[]> {
     const ends = await wrapDatabaseErrors(() => this.#deps.sequencer.follow(logs.map(({ logId }) => logId)));
-    const stale = logs.filter((log) => log.needsReopen || !ends.has(log.logId));
+    const stale = logs.filter(({ logId, needsReopen, snapshotOffset }) => {
+      const end = ends.get(logId);
+      // During a failover, a poll misses the previous leader's journal, which the snapshot can already cover.
+      return needsReopen || end === undefined || end.nextOffset < snapshotOffset;
+    });
     const changed = logs.filter(({ logId, startOffset, endOffset }) => {
       const end = ends.get(logId);
       return end !== undefined && (end.nextOffset > endOffset || end.startOffset > startOffset);
@@ -86,6 +96,8 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
   readonly epochs: LeaderEpochCache;
   readonly aborted: AbortedTransactions;
   readonly sizeInBytes: number;
+  /** The offset of the producer snapshot at the time the log was opened. */
+  readonly snapshotOffset: number;
   startOffset: number;
   endOffset: number;
   /** The confirmed end offset of the leader. It exceeds `endOffset` while the log replays new batches. */
@@ -106,6 +118,7 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
     this.endOffset = found.nextOffset;
     this.storedEnd = found.nextOffset;
     this.sizeInBytes = found.sizeInBytes;
+    this.snapshotOffset = found.snapshot?.offset ?? 0;
     this.epochs = new LeaderEpochCache(found.snapshot?.epochs);
     this.aborted = new AbortedTransactions(deps.sequencer, found);
   }

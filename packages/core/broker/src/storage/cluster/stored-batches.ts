@@ -42,7 +42,8 @@ export async function* readChunks(
 
 /**
  * Rebuilds a partition's state when the partition is opened. Restores the latest producer snapshot, and
- * replays the batches after that snapshot. Returns the number of bytes read.
+ * replays the batches after that snapshot. Returns the number of bytes read, and the offset that the state
+ * has reached. For a follower, the snapshot can be after `nextOffset`, which excludes the journal.
  *
  * @throws LogError `CORRUPT` or `IO`
  */
@@ -51,7 +52,7 @@ export async function replay(
   log: { readonly epochs: LeaderEpochCache },
   opened: OpenedPartition,
   observer: LogObserver,
-): Promise<number> {
+): Promise<{ readonly bytes: number; readonly endOffset: number }> {
   const { logId, startOffset, nextOffset, snapshot } = opened;
   let offset = startOffset;
   if (snapshot !== undefined && observer.restore(snapshot.content, snapshot.offset)) {
@@ -60,6 +61,7 @@ export async function replay(
     observer.restore(undefined, startOffset);
     log.epochs.truncateFromEnd(startOffset);
   }
+  const endOffset = Math.max(offset, nextOffset);
   let bytes = 0;
   for await (const chunk of readChunks(stored, logId, offset, nextOffset)) {
     for (const at of chunk.starts) {
@@ -76,5 +78,5 @@ export async function replay(
       'CORRUPT',
       `Log ${logId} has no data from offset ${offset} on, but its end offset is ${nextOffset}.`,
     );
-  return bytes;
+  return { bytes, endOffset };
 }

@@ -189,8 +189,9 @@ export class FencedSequencer implements Sequencer {
 
   async rowsOfMany(requests: readonly RowRequest[]): Promise<readonly (readonly StoredRow[])[]> {
     const journalRows = await Promise.all(
-      requests.map(async ({ logId, offset, maxRows, maxInlineBytes, isReadAhead }) => {
-        const rows = await this.#followed.rows(logId, offset, { maxRows, maxBytes: maxInlineBytes });
+      requests.map(async (request) => {
+        const { logId, offset, isReadAhead } = request;
+        const rows = await this.#followed.rows(request);
         if (rows === undefined && !isReadAhead) await this.materializer.materializeOwnAt(logId, offset);
         return rows;
       }),
@@ -223,7 +224,6 @@ export class FencedSequencer implements Sequencer {
   async describe(
     requested: readonly PartitionToFollow[],
   ): Promise<readonly (FollowedPartition | undefined)[]> {
-    await this.materializer.materializeAll();
     const found = await this.#tables.describe(requested);
     await this.#tables.awaitReplication();
     return found;

@@ -6,7 +6,7 @@
 //                                          journal rows, which FollowedJournal tracks
 //
 // FollowedJournal keeps the location of each journal row. It also keeps a row's prefetched bytes until the
-// row is first read.
+// row is first read. That read needs no query, so the number of queries does not grow with the partitions.
 //
 // Invariants:
 // - Each poll reads the materialized rows and the journal from the same database snapshot, so there is no gap
@@ -15,7 +15,7 @@
 import { InternalLimit } from '@moldau/primitives';
 import { type JournalPosition, type JournalRange, toStoredRow } from './journal.ts';
 import type { SequencerTables } from './sequencer-tables.ts';
-import type { CommitRow, OffsetRange, RowLimits, StoredRow } from './sequencer.ts';
+import type { CommitRow, OffsetRange, RowRequest, StoredRow } from './sequencer.ts';
 
 /**
  * The maximum number of bytes to prefetch per poll, across all partitions. Rows beyond this limit are fetched
@@ -23,7 +23,10 @@ import type { CommitRow, OffsetRange, RowLimits, StoredRow } from './sequencer.t
  */
 const PREFETCH_BYTES = new InternalLimit('cluster.prefetch-bytes', 4 * 1024 * 1024, [0, 500]);
 
+const NO_BYTES = new Uint8Array(0);
+
 interface PendingRow extends CommitRow, JournalPosition {
+  /** The inline bytes, which are empty for a row in an object. Undefined if a read must query the journal. */
   bytes: Uint8Array | undefined;
 }
 
@@ -49,6 +52,11 @@ export class FollowedJournal {
    * @throws DatabaseError
    */
   async poll(logIds: readonly number[]): Promise<ReadonlyMap<number, OffsetRange>> {
+    if (logIds.length === 0) {
+      this.#rows = new Map();
+      this.#ends = new Map();
+      return this.#ends;
+    }
     // If `logIds` includes a partition that the last poll did not cover, read the journal from the start
     // again. Commits that earlier polls have already seen may contain rows of that partition.
     const hasNewPartition = logIds.some((logId) => !this.#rows.has(logId));
@@ -57,13 +65,20 @@ export class FollowedJournal {
     const newRows: PendingRow[] = [];
     for (const { writer, fencingToken, rows } of commits) {
       fencingTokens.set(writer, fencingToken);
-      for (const row of rows) newRows.push({ ...row, writer, fencingToken, bytes: undefined });
+      for (const row of rows)
+        newRows.push({
+          ...row,
+          writer,
+          fencingToken,
+          bytes: row.object === undefined ? undefined : NO_BYTES,
+        });
     }
+    const newRowsByLog = Map.groupBy(newRows, ({ logId }) => logId);
     const rows = new Map<number, readonly PendingRow[]>();
     const ends = new Map<number, OffsetRange>();
     for (const [logId, { startOffset, nextOffset }] of materialized) {
       const known = hasNewPartition ? [] : this.#rows.get(logId)!;
-      const candidates = [...known, ...newRows.filter((row) => row.logId === logId)];
+      const candidates = [...known, ...(newRowsByLog.get(logId) ?? [])];
       const remaining = candidates.filter(({ baseOffset }) => baseOffset >= nextOffset);
       rows.set(logId, remaining);
       ends.set(logId, { startOffset, nextOffset: remaining.at(-1)?.nextOffset ?? nextOffset });
@@ -93,13 +108,15 @@ export class FollowedJournal {
    * Returns the journal rows of a partition, starting with the row that contains `offset`. Returns undefined
    * if that row has been materialized or is unknown.
    */
-  async rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[] | undefined> {
+  async rows({ logId, offset, ...limits }: RowRequest): Promise<readonly StoredRow[] | undefined> {
     const pending = this.#rows.get(logId) ?? [];
     const first = pending.findIndex(({ nextOffset }) => nextOffset > offset);
     if (first === -1 || pending[first]!.baseOffset > offset) return undefined;
     let length = 0;
+    let inlineLength = 0;
     const selected = pending.slice(first, first + limits.maxRows).filter((row) => {
-      const isWanted = length < limits.maxBytes;
+      const isWanted = length < limits.maxBytes && inlineLength < limits.maxInlineBytes;
+      if (row.object === undefined) inlineLength += row.length;
       length += row.length;
       return isWanted;
     });
@@ -112,7 +129,8 @@ export class FollowedJournal {
     });
     const unread = selected.filter((_, i) => known[i] === undefined);
     // For rows whose bytes are in object storage, only check that the journal entry still exists. If the
-    // entry is gone, a merge might have replaced the object.
+    // entry is gone, a merge might have replaced the object. A first read skips this check, because a stream
+    // looks up its rows again if an object is missing.
     const ranges = await this.#readJournalBytes(
       unread.map((row) => (row.object === undefined ? row : { ...row, length: 0 })),
     );

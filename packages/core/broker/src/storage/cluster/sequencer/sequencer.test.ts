@@ -103,6 +103,7 @@ await describeOnBothBackends('sequencer', (setUp) => {
   it('reports offsets to a follower without fencing the leader', async () => {
     const one = await openPartition(fixture, 1, 0);
     await sequencer.commit(commitGroup({ to: one, from: 0, texts: ['abc'] }));
+    await sequencer.materializer.materializeOwn();
     const [seen, none] = await sequencer.describe([
       { topicId: TOPIC_ID, partition: 1 },
       { topicId: TOPIC_ID, partition: 9 },
@@ -169,9 +170,10 @@ await describeOnBothBackends('sequencer', (setUp) => {
 
     const journal = new FollowedJournal(fixture.tables);
     await journal.poll([read.logId]);
-    assert.equal((await journal.rows(read.logId, 3, LIMITS))?.[0]?.object, object);
+    const request = { logId: read.logId, offset: 3, ...LIMITS, maxInlineBytes: 1000, isReadAhead: false };
+    assert.equal((await journal.rows(request))?.[0]?.object, object);
     await new FencedSequencer(fixture.tables, newObjectId(random)).materializer.materializeAll();
-    assert.equal(await journal.rows(read.logId, 3, LIMITS), undefined, 'the object reference is dropped too');
+    assert.equal(await journal.rows(request), undefined, 'the object reference is dropped too');
     assert.deepEqual(await texts(second, 0), ['yz!'], 'materialized by another process');
     assert.deepEqual(await ends(read, second), [5, 3]);
     assert.deepEqual(await texts(read, 0), ['abc', object]);

@@ -34,8 +34,8 @@ export interface Sequencer {
    */
   open(requested: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]>;
   /**
-   * Returns the state of the partitions without changing their claims. An element is undefined if the
-   * partition does not exist.
+   * Returns the materialized state of the partitions without changing their claims. `follow` adds the commits
+   * that are still in the journal. An element is undefined if the partition does not exist.
    */
   describe(requested: readonly PartitionToFollow[]): Promise<readonly (FollowedPartition | undefined)[]>;
   /**
