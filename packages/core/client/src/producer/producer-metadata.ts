@@ -27,13 +27,15 @@ export interface TopicEvents {
 export class ProducerMetadata {
   readonly #cluster: Cluster;
   readonly #events: TopicEvents;
+  readonly #rack: string | undefined;
   readonly #topics = new Map<string, ProducerTopic>();
   readonly #unsubscribe: () => void;
   #idleTimer: Timer | undefined;
   #retryTimer: Timer | undefined;
   #closed = false;
 
-  constructor(cluster: Cluster, events: TopicEvents) {
+  constructor(cluster: Cluster, rack: string | undefined, events: TopicEvents) {
+    this.#rack = rack;
     this.#cluster = cluster;
     this.#events = events;
     this.#unsubscribe = cluster.onImage(
@@ -162,6 +164,8 @@ export class ProducerMetadata {
 
   #apply(topic: ProducerTopic, info: TopicInfo): void {
     topic.update(info, (queue, leader, epoch) => this.#events.leaderChanged(queue, leader, epoch));
+    if (this.#rack !== undefined)
+      topic.preferLeaders((id) => this.#cluster.image.brokers.get(id)?.rack === this.#rack);
   }
 
   #checkIdle(): void {

@@ -76,6 +76,12 @@ export interface ProducerOptions {
    * for records without a key.
    */
   readonly partitioner?: Partitioner;
+  /**
+   * The producer's rack. Records that are not partitioned by key go to the partitions whose leaders are in
+   * this rack, if there are any (KIP-1123). Java needs `client.rack` and `partitioner.rack.aware` for this.
+   * It cannot be combined with a custom partitioner. Default: none.
+   */
+  readonly rack?: string;
   /** Lets the broker create missing topics if its `auto.create.topics.enable` is true. Default: true. */
   readonly autoCreateTopics?: boolean;
   /**
@@ -102,6 +108,7 @@ export interface ProducerConfig {
   readonly requestTimeout: number;
   readonly retryBackoff: { readonly initial: number; readonly max: number };
   readonly partitioner: Partitioner;
+  readonly rack: string | undefined;
   readonly autoCreateTopics: boolean;
   /** The timeout of `close()` in ms, or undefined to use the client's `closeTimeout`. */
   readonly closeTimeout: number | undefined;
@@ -128,6 +135,7 @@ export const PRODUCER_RULES: OptionRules<ProducerOptions> = {
   requestTimeout: 'duration',
   retryBackoff: BACKOFF_RULES,
   partitioner: true,
+  rack: true,
   autoCreateTopics: 'boolean',
   closeTimeout: 'duration',
 };
@@ -186,6 +194,7 @@ export function resolveProducerConfig(
       max: numberOption('retryBackoff.max', options.retryBackoff?.max, client.retryBackoff.max, 0),
     },
     partitioner: resolvePartitioner(options.partitioner),
+    rack: resolveRack(options),
     autoCreateTopics: options.autoCreateTopics ?? true,
     closeTimeout:
       options.closeTimeout === undefined
@@ -220,6 +229,15 @@ function resolvePartitioner(partitioner: Partitioner = 'default'): Partitioner {
     `unknown partitioner '${partitioner}'`,
     "Use 'default', 'sticky', 'round-robin' or a function.",
   );
+}
+
+function resolveRack({ rack, partitioner }: ProducerOptions): string | undefined {
+  if (rack === undefined || rack === '') return undefined;
+  if (typeof rack !== 'string')
+    throw invalid(`rack is ${String(rack)}`, "Use a string that matches a broker's rack.");
+  if (typeof partitioner === 'function')
+    throw invalid('rack has no effect with a custom partitioner', 'Remove rack or partitioner.');
+  return rack;
 }
 
 function resolveLevel(codec: string, level: number | undefined): number | undefined {

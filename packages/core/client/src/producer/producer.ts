@@ -133,7 +133,7 @@ export class BatchingProducer implements Producer, RecordSink {
     });
     transport.onResponse = (broker, outgoing, outcomes) =>
       this.#sender.handleResponse(broker, outgoing, outcomes);
-    this.#metadata = new ProducerMetadata(cluster, {
+    this.#metadata = new ProducerMetadata(cluster, config.rack, {
       leaderChanged: (queue, leader, epoch) => this.#sender.leaderChanged(queue, leader, epoch),
       leaderless: () => this.#sender.leaderless,
     });

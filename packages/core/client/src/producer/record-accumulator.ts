@@ -333,6 +333,8 @@ export class ProducerTopic {
   idle = false;
   #id: Uint8Array | undefined;
   #allPartitions: readonly number[] = [];
+  /** The partitions whose leaders are in the producer's rack (KIP-1123), in ascending order. */
+  #preferred: readonly number[] = [];
   #roundRobinCounter = 0;
 
   constructor(name: string, random: Random) {
@@ -370,6 +372,17 @@ export class ProducerTopic {
     }
   }
 
+  /** Limits the choices that ignore the key to these leaders, if they lead any partition. Follows `update`. */
+  preferLeaders(isPreferred: (leader: number) => boolean): void {
+    this.#preferred = this.available.filter((partition) => isPreferred(this.queues[partition]!.leader));
+    if (!this.#candidates.includes(this.sticky.partition)) this.sticky.reset();
+  }
+
+  get #candidates(): readonly number[] {
+    if (this.#preferred.length > 0) return this.#preferred;
+    return this.available.length > 0 ? this.available : this.#allPartitions;
+  }
+
   /**
    * Chooses the partition of a record that does not specify one.
    *
@@ -388,7 +401,7 @@ export class ProducerTopic {
     if (partitioner === 'sticky') return this.#stickyPartition();
     const { available } = this;
     if (partitioner === 'round-robin') {
-      const candidates = available.length > 0 ? available : this.#allPartitions;
+      const candidates = this.#candidates;
       this.#roundRobinCounter = (this.#roundRobinCounter + 1) % 2 ** 30;
       return candidates[this.#roundRobinCounter % candidates.length]!;
     }
@@ -404,8 +417,7 @@ export class ProducerTopic {
   #stickyPartition(): number {
     const { sticky } = this;
     if (sticky.partition >= 0) return sticky.partition;
-    const candidates = this.available.length > 0 ? this.available : this.#allPartitions;
-    return sticky.choose(candidates, (partition) => this.queues[partition]!.waiting.length);
+    return sticky.choose(this.#candidates, (partition) => this.queues[partition]!.waiting.length);
   }
 
   /**
@@ -414,9 +426,12 @@ export class ProducerTopic {
    * batching, and a slow producer would send hours of records to one partition and thus one consumer.
    */
   rotateSticky(): void {
-    const { sticky, partitions, queues } = this;
-    for (let step = 1; step < partitions; step++) {
-      const queue = queues[(sticky.partition + step) % partitions]!;
+    const { sticky, queues } = this;
+    const candidates = this.#candidates;
+    const next = candidates.indexOf(sticky.partition) + 1;
+    for (let step = 0; step < candidates.length; step++) {
+      const queue = queues[candidates[(next + step) % candidates.length]!]!;
+      if (queue.partition === sticky.partition) return;
       if (queue.idle && queue.leader >= 0) return sticky.moveTo(queue.partition);
     }
   }
