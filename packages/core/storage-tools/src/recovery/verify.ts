@@ -113,7 +113,7 @@ const JOURNAL: Statement = {
   limitMs: SCAN_TIMEOUT_MS,
   text: `
     select array_to_string(objects, ' ') as objects, entries, case when $1::boolean then bytes end as bytes
-    from journal`,
+    from live_journal`,
 };
 
 /**
@@ -142,7 +142,7 @@ const IS_REFERENCED: Statement = {
   text: `
     select from partitions p where id = $1 and not deleted and (
       exists (select from batches where partition_id = p.id and object_id = $2::uuid)
-      or exists (select from journal where $2::uuid = any (objects)))`,
+      or exists (select from live_journal where $2::uuid = any (objects)))`,
 };
 
 /**

@@ -131,7 +131,7 @@ const STORAGE: Statement = {
     from (
       select count(*) as rows, coalesce(sum(length) filter (where object_id is null), 0)::bigint as "inlineBytes" from batches
     ) b, (
-      select count(*) as rows, coalesce(sum(octet_length(bytes)), 0)::bigint as bytes from journal
+      select count(*) as rows, coalesce(sum(octet_length(bytes)), 0)::bigint as bytes from live_journal
     ) j, (
       select count(*) filter (where state = 'used') as objects, count(*) filter (where state in ('doomed', 'removed')) as "endedObjects",
         count(*) filter (where state = 'intent') as intents

@@ -34,7 +34,7 @@ const UNLISTED: Statement = {
     select id from (
       select b.object_id as id from batches b join partitions p on p.id = b.partition_id
       where b.object_id > $1::uuid and b.object_id <= $2::uuid and not p.deleted
-      union select unnest(objects) from journal
+      union select unnest(objects) from live_journal
     ) as referenced
     where id > $1::uuid and id <= $2::uuid and id not in (select unnest($3::uuid[]))
     order by id limit 100`,

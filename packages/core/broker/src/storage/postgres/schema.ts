@@ -4,7 +4,7 @@
 //   sessions, broker_ids     broker processes, their leases and their IDs
 //   partitions               each partition's leader epoch (set by the metadata) and offsets (set by the log)
 //   batches, objects ...     the records
-//   writers, journal         fencing tokens, and recent commits that are not yet in `batches`
+//   writers, journal ...     fencing tokens, and recent commits (journal-schema.ts)
 //
 // During a rolling upgrade, old and new versions share the schema. The first upgraded process applies the
 // missing migrations while older processes are still running. Each migration therefore declares `needs`, the
@@ -22,11 +22,7 @@
 // - Statements list their columns, because a newer version may have added some.
 // - Rows are locked in this order: `writers`, `journal`, `partitions`. Within a table, they are locked in ID
 //   order.
-// - `writers` rows are never deleted, and tokens only increase. Otherwise a paused process could recreate its
-//   row with a token below one that readers of its journal have already seen.
-// - Fencing advances a token by a random amount. If PostgreSQL fails over to a standby that lacks some
-//   commits, fencing therefore does not reissue the tokens of those commits. The writer's next commit then
-//   has a token that does not match, which reveals the loss.
+import { JOURNAL_SCHEMA } from './journal-schema.ts';
 
 export interface Migration {
   /** The schema version after this migration. Versions are contiguous. */
@@ -37,9 +33,6 @@ export interface Migration {
   /** One or more statements, run in one transaction. */
   readonly sql: string;
 }
-
-/** The SQL expression for a writer's token after it is fenced. */
-export const FENCED_TOKEN = 'turn + 1 + floor(random() * 1e9)::bigint';
 
 const RECORDS_SCHEMA = `
   create table partitions (
@@ -232,49 +225,6 @@ const METADATA_SCHEMA = `
     at      timestamptz not null default now(),
     primary key (host, path)
   );
-`;
-
-/**
- * The journal tables. A writer is a broker process that leads partitions. A commit of many partitions writes
- * one `journal` row and advances `writers.turn`, the writer's fencing token. A later step, called
- * materialization, moves many commits into `batches` and updates `partitions`.
- * The token also advances when the writer loses a partition or a partition's leader epoch changes. A writer
- * that commits with the current token has therefore seen every change to its partitions. See
- * `FencedSequencer`.
- */
-const JOURNAL_SCHEMA = `
-  -- One row per broker process incarnation. The column turn is its fencing token.
-  create table writers (
-    id    uuid primary key,
-    turn  bigint not null default floor(random() * 1e15)
-  ) with (fillfactor = 50);
-
-  create table journal (
-    writer   uuid   not null,
-    turn     bigint not null,
-    -- The objects that the entries reference.
-    objects  uuid[] not null,
-    -- One entry per partition of the commit, and the inline batches. See sequencer/journal.ts.
-    entries  bytea  not null,
-    bytes    bytea  not null,
-    primary key (writer, turn)
-  ) with (
-    autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 500, autovacuum_vacuum_cost_delay = 0,
-    toast.autovacuum_vacuum_scale_factor = 0, toast.autovacuum_vacuum_threshold = 5000, toast.autovacuum_vacuum_cost_delay = 0,
-    -- Truncation would block all commits, and the space is reused immediately.
-    vacuum_truncate = false, toast.vacuum_truncate = false
-  );
-  alter table journal alter column entries set storage external, alter column bytes set storage external;
-
-  -- A leader change or the deletion of a partition fences its writer.
-  create function end_turn() returns trigger language plpgsql as $$
-  begin
-    -- Once in a transaction is enough.
-    update writers set turn = ${FENCED_TOKEN} where id = new.writer and xmin::text::bigint <> txid_current() % 4294967296;
-    return null;
-  end $$;
-  create trigger end_turn after update of leader_epoch, deleted on partitions for each row
-    when (old.leader_epoch <> new.leader_epoch or old.deleted <> new.deleted) execute function end_turn();
 `;
 
 /**

@@ -13,6 +13,7 @@ import { PostgresMaintenance } from '../../../src/storage/cluster/maintenance/ma
 import { PostgresOwnership } from '../../../src/storage/cluster/ownership/postgres-ownership.ts';
 import { PostgresSequencer } from '../../../src/storage/cluster/sequencer/postgres-sequencer.ts';
 import type { Database, SqlValue } from '../../../src/storage/postgres/database.ts';
+import { TOKEN_RANGE } from '../../../src/storage/postgres/journal-schema.ts';
 import { migrate } from '../../../src/storage/postgres/migrate.ts';
 import { openPostgres } from '../../../src/storage/postgres/postgres-database.ts';
 import { FIRST_SWARM_SEED, Swarm } from '../../simulation/swarm.ts';
@@ -46,9 +47,10 @@ describe('the simulated tables', { skip: real.missing }, () => {
 
   async function emptyPostgres(writers: readonly string[]): Promise<Tables> {
     await sql(`truncate partitions, writers, journal, batches, objects, snapshots, aborted_transactions,
-      acknowledged_ends, object_checks, sessions, ownership`);
+      acknowledged_ends, object_checks, sessions, ownership cascade`);
     await sql('insert into ownership default values');
-    await sql('insert into writers (id, turn) select unnest($1::uuid[]), 0', writers);
+    await sql('insert into writers (id) select unnest($1::uuid[])', writers);
+    await sql('update fencing_tokens set turn = 0, turn_range = 0');
     await sql(`insert into sessions values ($1, '', '', '', 0, '{}', '', now())`, SESSION);
     await sql('alter table partitions alter column id set minvalue 0 restart with 0');
     const change = async (kind: keyof PartitionRows, partition: number, epoch: number): Promise<void> => {
@@ -101,8 +103,9 @@ describe('the simulated tables', { skip: real.missing }, () => {
 /** $1 writers, $2 their tokens. Returns the writers whose tokens were different. */
 const ALIGN_TOKENS = {
   name: 'align_tokens',
-  text: `update writers w set turn = model.turn from unnest($1::uuid[], $2::bigint[]) as model (id, turn)
-    where w.id = model.id and w.turn <> model.turn returning w.id`,
+  text: `update fencing_tokens w set turn = model.turn, turn_range = model.turn / ${TOKEN_RANGE}
+    from unnest($1::uuid[], $2::bigint[]) as model (id, turn)
+    where w.writer = model.id and w.turn <> model.turn returning model.id`,
 };
 
 function emptyModel(): [SimulatedDatabase, Tables] {

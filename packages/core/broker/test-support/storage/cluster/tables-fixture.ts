@@ -149,7 +149,7 @@ export async function describeOnBothBackends(
 async function postgresFixture(database: Database, tables: SequencerTables): Promise<TablesFixture> {
   await database.query({
     name: '',
-    text: 'truncate partitions, writers, journal, batches, objects, object_checks, snapshots, aborted_transactions',
+    text: 'truncate partitions, writers, journal, batches, objects, object_checks, snapshots, aborted_transactions cascade',
   });
   const lead = {
     name: 'lead',

@@ -100,7 +100,7 @@ const CHECK_OBJECTS: Statement = {
     with taken as (
       delete from object_checks where id = any (array(
         select id from object_checks
-        where id > $1::bigint and object_id not in (select unnest(objects) from journal where objects <> '{}')
+        where id > $1::bigint and object_id not in (select unnest(objects) from live_journal where objects <> '{}')
         order by id limit $2::int
         for update skip locked))
       returning id, object_id

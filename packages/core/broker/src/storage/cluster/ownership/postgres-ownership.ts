@@ -108,7 +108,7 @@ const LOG_ENDS: Statement = {
       null as entries
     from partitions where not deleted
     union all
-    select null, null, null, null, null, encode(entries, 'base64') from journal where $1::boolean`,
+    select null, null, null, null, null, encode(entries, 'base64') from live_journal where $1::boolean`,
 };
 
 const VOUCH: Statement = { name: '', text: 'update sessions set vouched_instance = $2 where id = $1' };

@@ -9,7 +9,6 @@
 // choose a quadratic nested loop. The statements use `(x in (select ...)) is true` instead, which always uses
 // a hash table.
 import type { Statement } from '../../postgres/database.ts';
-import { FENCED_TOKEN } from '../../postgres/schema.ts';
 
 /**
  * The timeout of a commit. It is needed because a connection can fail without being closed. After the
@@ -37,18 +36,19 @@ export const ASSIGN: Statement = {
       select p.id, p.writer, p.opened_by ${REQUESTED_PARTITIONS}
     ), owners as materialized (
       select id from writers where id in (select writer from found) order by id for no key update
-    ), ended as (
-      update writers set turn = ${FENCED_TOKEN} where id in (select id from owners)
+    ), fenced as materialized (
+      select fence_writer(id) from owners
     ), held as materialized (
       select p.id from found join partitions p using (id)
-      where p.writer is not distinct from found.writer and (select count(*) from owners) >= 0
+      where p.writer is not distinct from found.writer and (select count(*) from fenced) >= 0
       order by p.id
       for no key update of p
     ), taken as (
       update partitions p set writer = $1::uuid, opened_by = null from held where p.id = held.id
     )
     select array(select distinct writer::text from found where writer is not null) as writers,
-      exists (select from found where writer is distinct from opened_by) as unopened`,
+      exists (select from found where writer is distinct from opened_by) as unopened
+    from (select count(*) from fenced) as all_fenced`,
 };
 
 /**
@@ -67,7 +67,7 @@ export const OPEN: Statement = {
       from held where p.id = held.id
       returning p.id, p.topic_id, p.partition, p.claim, p.start_offset, p.next_offset, p.bytes
     )
-    select (select turn from writers where id = $1::uuid) as turn, claimed.*, s.next_offset as snapshot_offset, s.epochs, s.content,
+    select (select fencing_token($1::uuid)) as turn, claimed.*, s.next_offset as snapshot_offset, s.epochs, s.content,
            (select max(last_offset) from aborted_transactions where partition_id = claimed.id) as last_aborted
     from claimed left join snapshots s on s.partition_id = claimed.id`,
 };
@@ -99,7 +99,7 @@ export const FOLLOW: Statement = {
     union all
     select null, null, null, j.writer::text, j.turn, array_to_string(j.objects, ' '), encode(j.entries, 'base64')
     from (select distinct writer from followed) as f left join unnest($2::uuid[], $3::bigint[]) as seen (writer, turn) using (writer)
-    cross join lateral (select * from journal where writer = f.writer and turn > coalesce(seen.turn, -1) order by turn) as j`,
+    cross join lateral (select * from journal where writer = f.writer and turn >= (select greatest(seen.turn + 1, journal_start(f.writer))) order by turn) as j`,
 };
 
 /** Arrays with one element per requested byte range: $1 writer, $2 fencing token, $3 position, $4 length. */
@@ -125,7 +125,7 @@ export const IS_LEADER: Statement = {
 };
 
 /**
- * $1 writer. An in-flight commit locks the writer's row, so this statement waits for that commit to finish.
+ * $1 writer. An in-flight commit locks the token's row, so this statement waits for that commit to finish.
  */
 export const ADVANCE_FENCING_TOKEN: Statement = {
   name: 'log_end_turn',
@@ -134,7 +134,7 @@ export const ADVANCE_FENCING_TOKEN: Statement = {
     with made as (
       insert into writers (id) values ($1::uuid) on conflict do nothing
     )
-    update writers set turn = ${FENCED_TOKEN} where id = $1::uuid`,
+    select fence_writer($1::uuid)`,
 };
 
 /** $1 writer, $2 log IDs, $3 leader epochs. */
@@ -153,7 +153,7 @@ export const CLAIM: Statement = {
       from held where p.id = held.id
       returning p.id, p.claim
     )
-    select w.turn, p.id, p.leader_epoch, coalesce(claimed.claim, p.claim) as claim, p.next_offset
+    select (select fencing_token($1::uuid)) as turn, p.id, p.leader_epoch, coalesce(claimed.claim, p.claim) as claim, p.next_offset
     from writers w left join partitions p on p.writer = w.id and not p.deleted left join claimed on claimed.id = p.id
     where w.id = $1::uuid`,
 };
@@ -173,15 +173,15 @@ export const COMMIT: Statement = {
   text: `
     with intents as materialized (
       select id from objects where id = any ($3::uuid[]) and state = 'intent' order by id for update
-    ), moved as (
-      update writers set turn = turn + 1
-      where id = $1::uuid and turn = $2::bigint and (select count(*) from intents) = cardinality($3::uuid[])
-      returning id
+    ), moved as materialized (
+      select $1::uuid as id
+      where case when (select count(*) from intents) = cardinality($3::uuid[]) then use_token($1::uuid, $2::bigint) end
     ), used as (
       update objects set state = 'used', since = now()
       where id in (select id from intents) and exists (select from moved)
     ), noted as (
-      insert into journal (writer, turn, objects, entries, bytes) select id, $2::bigint, $3::uuid[], $4::bytea, $5::bytea from moved
+      insert into journal (writer, turn, objects, entries, bytes, part)
+      select id, $2::bigint, $3::uuid[], $4::bytea, $5::bytea, (select part from journal_target) from moved
     )
     select exists (select from moved) as done,
            (select string_agg(wanted.id::text, ' ') from unnest($3::uuid[]) as wanted (id) where wanted.id not in (select id from intents)) as lost`,
@@ -189,7 +189,7 @@ export const COMMIT: Statement = {
 
 export const JOURNAL_ENDS: Statement = {
   name: 'log_journal_ends',
-  text: `select writer, max(turn) as turn from journal group by writer`,
+  text: `select writer, max(turn) as turn from live_journal group by writer`,
 };
 
 /**
@@ -201,7 +201,7 @@ export const JOURNAL: Statement = {
   text: `
     with near as (
       select writer, turn, objects, entries, bytes, sum(octet_length(bytes) + 28 * octet_length(entries)) over earlier as before
-      from journal where writer = $1::uuid and turn <= $2::bigint
+      from journal where writer = $1::uuid and turn between (select journal_start($1::uuid)) and $2::bigint
       window earlier as (order by writer, turn rows between unbounded preceding and 1 preceding)
     )
     select writer, turn, array_to_string(objects, ' ') as objects, entries, encode(bytes, 'base64') as bytes
@@ -246,6 +246,11 @@ export const MATERIALIZE: Statement = {
                   when exists (select from held where not follows) then 'broken' else 'done' end as outcome
     ), gone as (
       delete from journal where ${JOURNAL_RANGE} and (select outcome from outcome) = 'done'
+    ), started as (
+      -- A writer's commits are serialized, so this snapshot has all entries before the materialized ones.
+      update journal_starts s set turn = greatest(s.turn, ($2::bigint[])[cardinality($2::bigint[])] + 1)
+      where s.writer = $1::uuid and s.turn >= (select journal_start($1::uuid)) and (select outcome from outcome) = 'done'
+        and (select count(*) from journal where writer = $1::uuid and turn >= (select journal_start($1::uuid)) and turn < ($2::bigint[])[1]) = 0
     ), moved as (
       update partitions p set next_offset = held.next_offset, bytes = p.bytes + held.length
       from held
