@@ -92,6 +92,7 @@ export class SimulatedClusterStorage {
       {
         sequencer: database.wrap(this.#sequencer),
         maintenance: database.wrap(new SimulatedMaintenance(this.#sequencer)),
+        erasure: database.wrap(this.#sequencer.erasure),
       },
     );
     const close = async (): Promise<void> => {

@@ -10,7 +10,7 @@ export class StorageMetrics {
   readonly #commitSeconds = new Histogram();
   readonly #commitBytes = new Histogram(COMMIT_BYTES_BUCKETS);
   commitFailures = 0;
-  readonly maintenanceFailures = { retention: 0, compaction: 0, merge: 0, gc: 0 };
+  readonly maintenanceFailures = { retention: 0, compaction: 0, merge: 0, gc: 0, erasure: 0 };
 
   recordCommit(bytes: number, durationMs: number): void {
     this.#commitBytes.observe(bytes);

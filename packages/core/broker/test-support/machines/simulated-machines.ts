@@ -188,11 +188,12 @@ export class SimulatedMachines implements SimulatedBrokers {
     return async ({ random, onFatal }) => {
       const sequencer = database.wrap(this.sequencer);
       const maintenance = database.wrap(new SimulatedMaintenance(this.sequencer));
+      const erasure = database.wrap(this.sequencer.erasure);
       const config =
         this.#options.defaults === true ? {} : { ...ENGINE_CONFIG, ...this.#options.engineConfig };
       const logs = new ClusterLogStore(
         { objects, clock, random, onFatal, config, deletion: UNGUARDED_DELETION },
-        { sequencer, maintenance },
+        { sequencer, maintenance, erasure },
       );
       return {
         clock,

@@ -35,6 +35,8 @@ import { type ClusterLogConfig, DEFAULT_CLUSTER_LOG_CONFIG } from './config.ts';
 import { Followers } from './followers.ts';
 import { GroupCommit } from './group-commit.ts';
 import { HedgedObjectStore } from './hedged-object-store.ts';
+import { Eraser } from './maintenance/eraser.ts';
+import { type ErasureTables, PostgresErasureTables } from './maintenance/erasure-tables.ts';
 import { type DeletionPolicy, GarbageCollector } from './maintenance/garbage-collector.ts';
 import { type Maintenance, PostgresMaintenance } from './maintenance/maintenance.ts';
 import { Merger } from './maintenance/merger.ts';
@@ -78,6 +80,7 @@ export interface ClusterLogStoreOptions {
 export interface ClusterLogTables {
   readonly sequencer: SequencerTables;
   readonly maintenance: Maintenance;
+  readonly erasure: ErasureTables;
   /** The database connection for health checks. Undefined in simulations. */
   readonly database?: Database;
   close?(): void;
@@ -103,6 +106,7 @@ export class ClusterLogStore implements SharedLogStore {
   readonly #health: StorageHealth | undefined;
   readonly #open = new Map<string, ClusterPartitionLog>();
   readonly followed: Followers;
+  readonly eraser: Eraser;
   readonly objectStoreOutage: Pick<OutageTracker, 'hasFailed'>;
   readonly readOnly: boolean;
   #retention: Timer | undefined;
@@ -201,6 +205,16 @@ export class ClusterLogStore implements SharedLogStore {
       materializer,
       maintenance,
       objects,
+      deletion,
+      logger,
+      config,
+    });
+    this.eraser = new Eraser({
+      metrics,
+      clock,
+      tables: tables.erasure,
+      objects,
+      ids,
       deletion,
       logger,
       config,
@@ -351,7 +365,12 @@ export class ClusterLogStore implements SharedLogStore {
   }
 
   async #stopMaintenance(): Promise<void> {
-    await Promise.all([this.#merger.stop(), this.#compactor.stop(), this.#garbageCollector.stop()]);
+    await Promise.all([
+      this.#merger.stop(),
+      this.#compactor.stop(),
+      this.#garbageCollector.stop(),
+      this.eraser.stop(),
+    ]);
   }
 
   #scheduleRetention(): void {
@@ -415,6 +434,7 @@ export async function openClusterLogStore(
   return new ClusterLogStore(options, {
     sequencer,
     maintenance: new PostgresMaintenance(database),
+    erasure: new PostgresErasureTables(database),
     database,
     close: () => sequencer.close(),
   });

@@ -39,6 +39,7 @@ import {
   compactRows,
   findCleanableRows,
 } from './maintenance/compact-rows.ts';
+import { ExpiredBatches } from './maintenance/expired-batches.ts';
 import type { MergeMember } from './maintenance/merger.ts';
 import type { ReadScheduler } from './read/read-scheduler.ts';
 import type { ReadCache, StoredLog } from './read-cache.ts';
@@ -102,6 +103,7 @@ export class ClusterPartitionLog
   #snapshotOffset: number;
   /** Serializes compactions. */
   readonly #compactionMutex = new Mutex();
+  readonly #expiredBatches = new ExpiredBatches();
   /**
    * The log start offset, including an advance that is not yet committed to PostgreSQL. Reads below this
    * offset return nothing.
@@ -304,10 +306,12 @@ export class ClusterPartitionLog
 
   /**
    * Deletes rows below the start offset. Such a row can exist if a background merge of small rows ran while
-   * the start offset was advancing.
+   * the start offset was advancing. Also subtracts the erased bytes from a size that exceeds `retention.bytes`.
    */
   async #deleteRowsBeforeStart(): Promise<void> {
-    if (!this.#startMoved) return;
+    const { deletes, retentionBytes } = this.config;
+    const isTooLarge = deletes && retentionBytes >= 0 && this.sizeInBytes > retentionBytes;
+    if (!this.#startMoved && !isTooLarge) return;
     this.#startMoved = false;
     const start = await this.#moveStart(this.startOffset);
     this.sizeInBytes -= start?.freedBytes ?? 0;
@@ -344,6 +348,8 @@ export class ClusterPartitionLog
     if (!this.config.deletes) return 0;
     const found = await findRetentionStart(this.#context.sequencer, this, this.config, nowMs);
     await this.deleteBefore(found.startOffset);
+    if (found.rows < MAX_RETENTION_ROWS.value)
+      await this.deleteBefore(await this.#expiredBatches.findEnd(this.#context.stored, this, nowMs));
     return found.rows;
   }
 

@@ -375,7 +375,8 @@ function buildCommitGroup(sections: ReadonlySet<Section>, uploads: readonly Uplo
     });
   }
   const objects = needed.map(({ id }) => id!.id);
-  return { heads: [...heads.values()].sort((a, b) => a.logId - b.logId), rows, inline, objects };
+  const objectSizes = needed.map(({ length }) => length);
+  return { heads: [...heads.values()].sort((a, b) => a.logId - b.logId), rows, inline, objects, objectSizes };
 }
 
 function locateSections(uploads: readonly Upload[]): Map<Section, { object: string; position: number }> {

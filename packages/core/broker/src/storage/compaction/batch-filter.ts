@@ -19,6 +19,7 @@ import {
   type CodecName,
   compress,
   compressAsync,
+  CompressionError,
   decompressAsync,
   decompressChunksSync,
 } from '@moldau/protocol/compression';
@@ -44,6 +45,7 @@ import {
   NO_TIMESTAMP,
   RECORD_BATCH_OVERHEAD,
   RecordCursor,
+  RecordError,
   varintSize,
   varlongSize,
   writeBatchHeader,
@@ -171,6 +173,31 @@ export async function filterBatch(
   if (kept === count && !getsHorizon) return 'keep';
   const newHorizon = getsHorizon ? rules.nowMs + rules.deleteRetentionMs : undefined;
   return rewriteBatch(bytes, at, openCursor(bytes, at, records), keepFlags, newHorizon, rules.scratch);
+}
+
+/** Returns the batch without its records before `offset`, or `batch` if it has none or is unreadable. */
+export async function dropRecordsBefore(
+  batch: Uint8Array,
+  offset: number,
+  throttler: Throttler,
+): Promise<Uint8Array> {
+  if (batchBaseOffset(batch, 0) >= offset) return batch;
+  try {
+    const records = await loadRecords(batch, 0, throttler);
+    const keepFlags = new Uint8Array(Math.min(batchRecordCount(batch, 0), records.end - records.at));
+    let index = 0;
+    for (const cursor = openCursor(batch, 0, records); cursor.next(); index++) {
+      if (throttler.countRecord()) await throttler.yieldIfNeeded();
+      keepFlags[index] = Number(cursor.offset >= offset);
+    }
+    if (!keepFlags.includes(0)) return batch;
+    if (!keepFlags.includes(1)) return toEmptyBatch(batch, 0);
+    const cursor = openCursor(batch, 0, records);
+    return await rewriteBatch(batch, 0, cursor, keepFlags, undefined, new ScratchBuffer());
+  } catch (error) {
+    if (error instanceof RecordError || error instanceof CompressionError) return batch;
+    throw error;
+  }
 }
 
 function expiresMarker(

@@ -49,6 +49,8 @@ const RECORDS_SCHEMA = `
     claim         integer not null default 0,
     -- Total stored size of the batches.
     bytes         bigint  not null default 0,
+    -- The part of bytes that erasure has freed. The leader subtracts it when it moves the start offset.
+    erased_bytes  bigint  not null default 0,
     -- The process that may write to the partition and may have journal entries for it.
     writer        uuid,
     -- Equal to writer once the journal has no entries of earlier writers for the partition.
@@ -61,7 +63,9 @@ const RECORDS_SCHEMA = `
     -- 'intent': may be committed once. 'used': is or was referenced. 'doomed': marked for deletion.
     -- 'removed': deleted, and will be deleted again in case an upload was still in flight.
     state  text        not null default 'intent' check (state in ('intent', 'used', 'doomed', 'removed')),
-    since  timestamptz not null default now()
+    since  timestamptz not null default now(),
+    -- In bytes. Set by the commit.
+    size   integer     not null default 0
   ) with (fillfactor = 70);
 
   create table batches (
@@ -141,6 +145,37 @@ const GARBAGE_SCHEMA = `
   end $$;
   create trigger check_committed after update of state on objects for each row
     when (old.state = 'intent' and new.state = 'used') execute function check_committed();
+`;
+
+/** The objects and partitions that still store removed records. See maintenance/erasure-tables.ts. */
+const ERASURE_SCHEMA = `
+  create table erasures (
+    id            bigint generated always as identity primary key,
+    object_id     uuid unique,
+    partition_id  integer unique,
+    start_offset  bigint,
+    since         timestamptz not null default now(),
+    claimed       timestamptz,
+    check ((object_id is null) <> (partition_id is null))
+  );
+  create index erasures_by_age on erasures (since);
+
+  -- An entry keeps its age for as long as the start offset stays in the same row.
+  create function queue_first_row() returns trigger language plpgsql as $$
+  declare
+    first_offset bigint := (select min(base_offset) from batches where partition_id = new.id);
+  begin
+    if first_offset < new.start_offset then
+      insert into erasures as e (partition_id, start_offset) values (new.id, new.start_offset)
+      on conflict (partition_id) do update
+        set start_offset = new.start_offset, since = case when first_offset < old.start_offset then e.since else now() end;
+    else
+      delete from erasures where partition_id = new.id;
+    end if;
+    return null;
+  end $$;
+  create trigger queue_first_row after update of start_offset on partitions for each row
+    when (old.start_offset <> new.start_offset) execute function queue_first_row();
 `;
 
 const METADATA_SCHEMA = `
@@ -272,7 +307,8 @@ export const MIGRATIONS: readonly Migration[] = [
     version: 16,
     name: 'initial schema',
     needs: 16,
-    sql: RECORDS_SCHEMA + GARBAGE_SCHEMA + METADATA_SCHEMA + JOURNAL_SCHEMA + OWNERSHIP_SCHEMA,
+    sql:
+      RECORDS_SCHEMA + GARBAGE_SCHEMA + ERASURE_SCHEMA + METADATA_SCHEMA + JOURNAL_SCHEMA + OWNERSHIP_SCHEMA,
   },
 ];
 

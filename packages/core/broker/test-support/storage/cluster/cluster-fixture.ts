@@ -21,6 +21,7 @@ export class ClusterFixture {
   readonly maintenance: SimulatedMaintenance;
   readonly faults = databaseFaults();
   cleaner: Partial<CleanerConfig> = {};
+  deletionGraceMs = 0;
   readonly objects: SimulatedObjectStore;
   readonly config: Partial<ClusterLogConfig>;
 
@@ -74,7 +75,7 @@ export class ClusterProcess {
         clock,
         random: scheduler.random.fork(),
         config,
-        deletion: UNGUARDED_DELETION,
+        deletion: { ...UNGUARDED_DELETION, graceMs: () => fixture.deletionGraceMs },
         cleaner: () => fixture.cleaner,
         logger: { info: (_details, message) => this.infos.push(message), warn: record, error: record },
         onFatal: (reason) => this.fatal.push(reason),
@@ -82,6 +83,7 @@ export class ClusterProcess {
       {
         sequencer: this.database.wrap(fixture.sequencer),
         maintenance: this.database.wrap(fixture.maintenance),
+        erasure: this.database.wrap(fixture.sequencer.erasure),
       },
     );
   }

@@ -14,9 +14,14 @@ import { type SeededRandom, SimulatedFaults, type SimulatedScheduler } from '@mo
 import { DatabaseError } from '../../../src/storage/postgres/database.ts';
 import type { OwnershipTables } from '../../../src/storage/cluster/ownership/ownership-tables.ts';
 import type { SequencerTables } from '../../../src/storage/cluster/sequencer/sequencer-tables.ts';
+import type { ErasureTables } from '../../../src/storage/cluster/maintenance/erasure-tables.ts';
 import type { Maintenance } from '../../../src/storage/cluster/maintenance/maintenance.ts';
 
-export type DatabaseOperation = keyof SequencerTables | keyof Maintenance | keyof OwnershipTables;
+export type DatabaseOperation =
+  | keyof SequencerTables
+  | keyof Maintenance
+  | keyof ErasureTables
+  | keyof OwnershipTables;
 type DatabaseFault = 'FAILED' | 'CONFLICT' | 'LOST' | 'DROPPED' | 'LATE';
 export type DatabaseFaults = SimulatedFaults<DatabaseOperation, DatabaseFault>;
 
@@ -42,7 +47,9 @@ export class FaultyConnection {
   }
 
   /** Wraps `tables` so that every call goes through the faulty network. */
-  wrap<Tables extends SequencerTables | Maintenance | OwnershipTables>(tables: Tables): Tables {
+  wrap<Tables extends SequencerTables | Maintenance | ErasureTables | OwnershipTables>(
+    tables: Tables,
+  ): Tables {
     return new Proxy(tables, {
       get: (target, operation) => {
         const method = Reflect.get(target, operation) as (...args: unknown[]) => Promise<unknown>;
@@ -142,6 +149,11 @@ export function databaseFaults(): DatabaseFaults {
       purge: COMMIT,
       listPurged: QUERY,
       dropPartitions: COMMIT,
+      oldestErasureMs: QUERY,
+      claimErasure: COMMIT,
+      prepareErasure: COMMIT,
+      moveRows: COMMIT,
+      finishErasure: COMMIT,
       read: QUERY,
       prepare: COMMIT,
       confirmGeneration: COMMIT,

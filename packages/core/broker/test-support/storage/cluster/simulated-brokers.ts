@@ -149,6 +149,7 @@ export class SimulatedBrokers {
       {
         sequencer: network.wrap(this.#connection(({ sequencer }) => sequencer)),
         maintenance: network.wrap(this.#connection(({ maintenance }) => maintenance)),
+        erasure: network.wrap(this.#connection(({ sequencer }) => sequencer.erasure)),
       },
     );
     const broker = {

@@ -46,6 +46,7 @@ import type {
   StoredRow,
 } from '../../../src/storage/cluster/sequencer/sequencer.ts';
 import { partitionIdKey } from '../../../src/storage/partition-log.ts';
+import { SimulatedErasure } from './simulated-erasure.ts';
 
 export interface SimulatedPartition {
   readonly logId: number;
@@ -56,6 +57,7 @@ export interface SimulatedPartition {
   startOffset: number;
   nextOffset: number;
   bytes: number;
+  erasedBytes: number;
   deleted: boolean;
   /** Log IDs are array indexes, so a dropped partition stays in the array. */
   dropped: boolean;
@@ -66,9 +68,13 @@ export interface SimulatedPartition {
 
 const abortedEnd = ({ aborted }: SimulatedPartition): number => (aborted.at(-1)?.lastOffset ?? -1) + 1;
 
+const totalLength = (rows: readonly { readonly length: number }[]): number =>
+  rows.reduce((sum, { length }) => sum + length, 0);
+
 export interface SimulatedObject {
   state: 'intent' | 'used' | 'doomed' | 'removed';
   sinceMs: number;
+  size?: number;
 }
 
 /** Checks that a test disables, to prove that the checker detects the resulting anomalies. */
@@ -89,6 +95,7 @@ export class SimulatedSequencer implements SequencerTables {
   readonly partitions: SimulatedPartition[] = [];
   readonly #byKey = new Map<string, SimulatedPartition>();
   readonly objects = new Map<string, SimulatedObject>();
+  readonly erasure: SimulatedErasure = new SimulatedErasure(this);
   readonly #fencingTokens = new Map<string, number>();
   entries: (JournalEntry & { readonly objects: readonly string[] })[] = [];
   readonly #disabledChecks: DisabledChecks;
@@ -111,12 +118,13 @@ export class SimulatedSequencer implements SequencerTables {
     for (const [id, object] of this.objects) copy.objects.set(id, { ...object });
     for (const [writer, fencingToken] of this.#fencingTokens) copy.#fencingTokens.set(writer, fencingToken);
     copy.entries = [...this.entries];
+    copy.erasure.queue = new Map(this.erasure.queue);
     return copy;
   }
 
   /** Marks an object as used. */
-  use(object: string): void {
-    this.objects.set(object, { state: 'used', sinceMs: this.now() });
+  use(object: string, size: number): void {
+    this.objects.set(object, { state: 'used', sinceMs: this.now(), size });
   }
 
   /** Simulates a leader change in the metadata: creates the partition or raises its epoch. */
@@ -138,6 +146,7 @@ export class SimulatedSequencer implements SequencerTables {
       startOffset: 0,
       nextOffset: 0,
       bytes: 0,
+      erasedBytes: 0,
       deleted: false,
       dropped: false,
       rows: [],
@@ -260,7 +269,11 @@ export class SimulatedSequencer implements SequencerTables {
     }
   }
 
-  async commit(writer: string, fencingToken: number, write: JournalWrite): Promise<JournalWriteResult> {
+  async commit(
+    writer: string,
+    fencingToken: number,
+    { objectSizes, ...write }: JournalWrite,
+  ): Promise<JournalWriteResult> {
     const { objects } = write;
     const lostObjects = this.#disabledChecks.intent
       ? []
@@ -270,7 +283,7 @@ export class SimulatedSequencer implements SequencerTables {
       return { done: false, lostObjects };
     this.#fencingTokens.set(writer, currentToken + 1);
     this.entries.push({ writer, fencingToken: currentToken, ...write });
-    for (const object of objects) this.use(object);
+    for (const [i, object] of objects.entries()) this.use(object, objectSizes[i]!);
     return { done: true, lostObjects };
   }
 
@@ -312,7 +325,7 @@ export class SimulatedSequencer implements SequencerTables {
       if (!partition.deleted && !follows && !this.#disabledChecks.offset) return 'broken';
     }
     this.entries = remaining;
-    if (written !== undefined) this.use(written);
+    if (written !== undefined) this.use(written, totalLength(rows.filter((row) => row.object === written)));
     const bytes = Buffer.concat(inline);
     for (const row of rows) {
       const partition = this.partitions[row.logId]!;
@@ -394,8 +407,11 @@ export class SimulatedSequencer implements SequencerTables {
     const deleted = partition.rows.filter(({ nextOffset }) => nextOffset <= offset);
     partition.rows = partition.rows.filter(({ nextOffset }) => nextOffset > offset);
     partition.aborted = partition.aborted.filter(({ lastOffset }) => lastOffset >= partition.startOffset);
+    const oldStartOffset = partition.startOffset;
     partition.startOffset = Math.max(partition.startOffset, offset);
-    const freedBytes = deleted.reduce((sum, { length }) => sum + length, 0);
+    this.erasure.startMoved(partition, oldStartOffset);
+    const freedBytes = totalLength(deleted) + partition.erasedBytes;
+    partition.erasedBytes = 0;
     partition.bytes -= freedBytes;
     return { startOffset: partition.startOffset, freedBytes };
   }
@@ -456,12 +472,13 @@ export class SimulatedMaintenance implements Maintenance {
       by: Replacement['rows'][number],
     ): boolean => baseOffset >= by.baseOffset && nextOffset <= by.nextOffset && level <= by.level;
     for (const row of held) {
-      if (partitions[row.logId]!.rows.filter((old) => covered(old, row)).length !== row.replaces)
+      const found = partitions[row.logId]!.rows.filter((old) => covered(old, row));
+      if (found.length !== row.replaces || totalLength(found) !== (row.replacesBytes ?? row.length))
         return 'lost';
     }
     const bytes = Buffer.concat(inline);
     for (const replacing of held) {
-      const { logId, leaderEpoch: _, replaces, position, ...row } = replacing;
+      const { logId, leaderEpoch: _, replaces, replacesBytes: _bytes, position, ...row } = replacing;
       const partition = partitions[logId]!;
       const first = partition.rows.findIndex((old) => covered(old, replacing));
       const isInline = row.object === undefined;
@@ -476,14 +493,16 @@ export class SimulatedMaintenance implements Maintenance {
             lastOffset < row.baseOffset || lastOffset >= row.nextOffset || abortMarkers.includes(lastOffset),
         );
       }
-      partition.bytes += row.length - replaced.reduce((sum, { length }) => sum + length, 0);
+      partition.bytes += row.length - totalLength(replaced);
     }
-    if (object !== undefined && held.length > 0) this.#tables.use(object);
+    if (object !== undefined && held.length > 0)
+      this.#tables.use(object, totalLength(rows.filter((row) => row.object === object)));
     return 'done';
   }
 
   async markForDeletion({ intentMs }: GcLimits): Promise<number> {
     const { objects, partitions, entries, now } = this.#tables;
+    this.#tables.erasure.checkObjects();
     const referenced = new Set<string | undefined>(entries.flatMap((entry) => entry.objects));
     for (const { object } of partitions.flatMap(({ rows }) => rows)) referenced.add(object);
     let count = 0;

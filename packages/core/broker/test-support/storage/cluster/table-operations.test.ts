@@ -8,6 +8,7 @@ import { NodeClock } from '@moldau/runtime/node';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { shortOrLong } from '@moldau/runtime/test-support';
 import { append, type PartitionRows, readChanges } from '../../../src/metadata/postgres/metadata-tables.ts';
+import { PostgresErasureTables } from '../../../src/storage/cluster/maintenance/erasure-tables.ts';
 import { MAX_OBJECTS } from '../../../src/storage/cluster/maintenance/garbage-tables.ts';
 import { PostgresMaintenance } from '../../../src/storage/cluster/maintenance/maintenance.ts';
 import { PostgresOwnership } from '../../../src/storage/cluster/ownership/postgres-ownership.ts';
@@ -47,7 +48,7 @@ describe('the simulated tables', { skip: real.missing }, () => {
 
   async function emptyPostgres(writers: readonly string[]): Promise<Tables> {
     await sql(`truncate partitions, writers, journal, batches, objects, snapshots, aborted_transactions,
-      acknowledged_ends, object_checks, sessions, ownership cascade`);
+      acknowledged_ends, object_checks, erasures, sessions, ownership cascade`);
     await sql('insert into ownership default values');
     await sql('insert into writers (id) select unnest($1::uuid[])', writers);
     await sql('update fencing_tokens set turn = 0, turn_range = 0');
@@ -61,11 +62,14 @@ describe('the simulated tables', { skip: real.missing }, () => {
     return {
       sequencer,
       maintenance: new PostgresMaintenance(database),
+      erasure: new PostgresErasureTables(database),
       ownership: new PostgresOwnership(database),
       lead: (partition, epoch) => change(epoch === 0 ? 'added' : 'raised', partition, epoch),
       remove: (partition, epoch) => change('deleted', partition, epoch),
       now: () => Date.now(),
-      passDay: () => sql(`update objects set since = since - interval '24 hours'`),
+      passDay: () =>
+        sql(`with aged as (update erasures set since = since - interval '24 hours', claimed = claimed - interval '24 hours')
+          update objects set since = since - interval '24 hours'`),
     };
   }
 
@@ -116,6 +120,7 @@ function emptyModel(): [SimulatedDatabase, Tables] {
   const tables: Tables = {
     sequencer,
     maintenance,
+    erasure: sequencer.erasure,
     ownership: model,
     lead: async (partition, leaderEpoch) => sequencer.lead(TOPIC_ID, partition, leaderEpoch),
     remove: async (partition) => sequencer.remove(TOPIC_ID, partition),

@@ -2,6 +2,7 @@
 // The arguments come from the state of the simulated tables. Many are stale on purpose, as after a pause or a
 // leader change.
 import type { SeededRandom } from '@moldau/runtime/simulated';
+import type { Erasure, ErasureTables } from '../../../src/storage/cluster/maintenance/erasure-tables.ts';
 import type { GcLimits } from '../../../src/storage/cluster/maintenance/garbage-tables.ts';
 import type { Maintenance } from '../../../src/storage/cluster/maintenance/maintenance.ts';
 import { newObjectId } from '../../../src/storage/cluster/object-ids.ts';
@@ -24,6 +25,7 @@ const PARTITIONS = 3;
 export interface Tables {
   readonly sequencer: SequencerTables;
   readonly maintenance: Maintenance;
+  readonly erasure: ErasureTables;
   readonly ownership: OwnershipTables;
   /** Creates the partition or raises its epoch, as the metadata store does. */
   lead(partition: number, leaderEpoch: number): Promise<void>;
@@ -52,7 +54,13 @@ export class TableOperations {
   async next(): Promise<[string, Operation | undefined]> {
     const { length } = this.#model.sequencer.partitions;
     if (length < PARTITIONS) return ['create', (tables) => tables.lead(length, 0)];
-    const groups = [this.#leadership(), this.#reads(), this.#maintenance(), this.#ownership()];
+    const groups = [
+      this.#leadership(),
+      this.#reads(),
+      this.#maintenance(),
+      this.#erasure(),
+      this.#ownership(),
+    ];
     const writes = this.#writes();
     const [name, generate] = this.#pick(Object.entries(this.#pick([...groups, writes, writes])));
     return [name, await generate()];
@@ -104,6 +112,7 @@ export class TableOperations {
       const write = {
         rows,
         objects: object === undefined ? [] : [object],
+        objectSizes: object === undefined ? [] : [position],
         bytes: this.#random.bytes(position),
       };
       const token = this.#stale(fencingToken);
@@ -252,6 +261,46 @@ export class TableOperations {
     };
   }
 
+  #erasure(): Generators {
+    const model = this.#model.sequencer.erasure;
+    const erasure = this.#pick<{ erasure: Erasure } | undefined>([...model.queue.values()])?.erasure;
+    return {
+      oldestErasureMs: () => async (tables) =>
+        Math.round(((await tables.erasure.oldestErasureMs()) ?? -DAY_MS) / DAY_MS),
+      // Entries of the same day have no defined order.
+      claimErasure: () => async (tables) => {
+        const claimed: string[] = [];
+        for (let next; (next = await tables.erasure.claimErasure(DAY_MS / 2, DAY_MS / 2));)
+          claimed.push(JSON.stringify(next));
+        return claimed.sort();
+      },
+      prepareErasure: () =>
+        erasure && (async (tables) => sortBy(await tables.erasure.prepareErasure(erasure), 'logId')),
+      moveRows: async () => {
+        const rows = erasure === undefined ? [] : await model.prepareErasure(erasure);
+        const object = this.#object();
+        const moves = rows.slice(0, object === undefined ? 1 : undefined).map((from, position) => {
+          const trimmed = erasure?.kind === 'partition' && {
+            baseOffset: erasure.startOffset,
+            length: from.length >> 1,
+          };
+          const to = { ...from, ...trimmed, position, parts: this.#optionalBytes() };
+          return {
+            from,
+            to: { ...to, bytes: object === undefined ? this.#random.bytes(to.length) : undefined },
+          };
+        });
+        return moves.length === 0
+          ? undefined
+          : this.#remember((tables) => tables.erasure.moveRows(moves, object));
+      },
+      finishErasure: () =>
+        erasure?.kind === 'partition'
+          ? this.#remember((tables) => tables.erasure.finishErasure(erasure))
+          : undefined,
+    };
+  }
+
   #replace(level: RowLevel): Operation | undefined {
     const random = this.#random;
     const object = this.#object();
@@ -270,6 +319,7 @@ export class TableOperations {
         maxTimestamp: this.#timestamp(),
         level,
         replaces: old.length + Number(random.chance(0.1)),
+        replacesBytes: this.#stale(length + removedBytes),
         object: random.chance(0.7) ? object : undefined,
         position: (end += length) - length,
         length,

@@ -4,6 +4,10 @@ import { after, describe } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import {
+  type ErasureTables,
+  PostgresErasureTables,
+} from '../../../src/storage/cluster/maintenance/erasure-tables.ts';
+import {
   type Maintenance,
   PostgresMaintenance,
 } from '../../../src/storage/cluster/maintenance/maintenance.ts';
@@ -29,6 +33,7 @@ export interface TablesFixture {
   /** The underlying tables. Create another sequencer on them to simulate a second process. */
   readonly tables: SequencerTables;
   readonly maintenance: Maintenance;
+  readonly erasure: ErasureTables;
   lead(partition: number, leaderEpoch: number): Promise<void>;
   deleteTopic(): Promise<void>;
 }
@@ -95,7 +100,11 @@ export function commitGroup(...specs: readonly CommitSpec[]): CommitGroup {
     const { logId, claim } = to;
     return { logId, claim, leaderEpoch: epoch, baseOffset: from, nextOffset: next, length: next - from };
   });
-  return { heads, rows, inline, objects: [...new Set(rows.flatMap(({ object }) => object ?? []))] };
+  const objects = [...new Set(rows.flatMap(({ object }) => object ?? []))];
+  const objectSizes = objects.map((id) =>
+    rows.reduce((sum, { object, length }) => sum + (object === id ? length : 0), 0),
+  );
+  return { heads, rows, inline, objects, objectSizes };
 }
 
 /**
@@ -114,6 +123,7 @@ export async function describeOnBothBackends(
         sequencer: new FencedSequencer(tables, newObjectId(random)),
         tables,
         maintenance: new SimulatedMaintenance(tables),
+        erasure: tables.erasure,
         lead: async (partition, leaderEpoch) => {
           partitions.add(partition);
           tables.lead(TOPIC_ID, partition, leaderEpoch);
@@ -149,7 +159,7 @@ export async function describeOnBothBackends(
 async function postgresFixture(database: Database, tables: SequencerTables): Promise<TablesFixture> {
   await database.query({
     name: '',
-    text: 'truncate partitions, writers, journal, batches, objects, object_checks, snapshots, aborted_transactions cascade',
+    text: 'truncate partitions, writers, journal, batches, objects, object_checks, erasures, snapshots, aborted_transactions cascade',
   });
   const lead = {
     name: 'lead',
@@ -160,6 +170,7 @@ async function postgresFixture(database: Database, tables: SequencerTables): Pro
     sequencer: new FencedSequencer(tables, newObjectId(random)),
     tables,
     maintenance: new PostgresMaintenance(database),
+    erasure: new PostgresErasureTables(database),
     lead: async (partition, leaderEpoch) => {
       await database.query(lead, [TOPIC_ID, partition, leaderEpoch]);
     },

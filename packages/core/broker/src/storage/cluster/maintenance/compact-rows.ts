@@ -173,6 +173,7 @@ class CompactedRow {
       maxTimestamp: this.#parts.maxTimestamp,
       length,
       replaces,
+      replacesBytes: this.lengthBefore,
       level: 2,
       object,
       position: 0,
@@ -230,6 +231,7 @@ class RowCompaction {
   readonly #deps: CompactionDeps;
   readonly #log: CompactableRows;
   readonly #nowMs: number;
+  readonly #startOffset: number;
   readonly #cleaner: BatchCleaner;
   readonly #scratch = new ScratchBuffer();
   #bytesBefore = 0;
@@ -241,6 +243,7 @@ class RowCompaction {
     this.#deps = deps;
     this.#log = log;
     this.#nowMs = nowMs;
+    this.#startOffset = log.startOffset;
     this.#cleaner = new BatchCleaner({
       throttler: new Throttler(deps.clock, () => deps.cleaner().ioBytesPerSecond),
       throwIfAborted: () => this.#throwIfAborted(),
@@ -345,7 +348,9 @@ class RowCompaction {
         if (!(await this.#replace(row))) return false;
         row = new CompactedRow(span.baseOffset);
       }
-      await this.#read(span.baseOffset, span.nextOffset, async (bytes, at, size) => {
+      // Erasure can drop the batches before the start offset at any time.
+      const from = Math.max(span.baseOffset, this.#startOffset);
+      await this.#read(from, span.nextOffset, async (bytes, at, size) => {
         const { filtered, aborted } = await this.#cleaner.filter(bytes, at, size, rules, outcomes);
         if (aborted !== undefined) row.abortMarkers.push(aborted.lastOffset);
         if (filtered === 'keep') row.add(bytes.subarray(at, at + size));

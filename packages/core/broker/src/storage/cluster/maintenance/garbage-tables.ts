@@ -92,7 +92,7 @@ const EXPIRE_INTENTS: Statement = {
 
 /**
  * Takes $2 queue entries after the ID $1, and marks their objects if they have no reference. An object stays
- * in the queue while the journal references it.
+ * in the queue while the journal references it. If its rows cover only a part of it, it needs an erasure.
  */
 const CHECK_OBJECTS: Statement = {
   name: 'log_check_objects',
@@ -105,12 +105,18 @@ const CHECK_OBJECTS: Statement = {
         for update skip locked))
       returning id, object_id
     ), checked as materialized (
-      select id, (select true from batches where object_id = queued.id limit 1) is not null as referenced
+      select id, (select sum(length) from batches where object_id = queued.id) as covered
       from (select distinct object_id as id from taken) queued
+    ), partly_covered as (
+      insert into erasures (object_id)
+      select id from checked where covered < (select size from objects where id = checked.id) order by id
+      on conflict do nothing
+    ), erased as (
+      delete from erasures where object_id = any (array(select id from checked where covered is null))
     ), doomed as (
       update objects set state = 'doomed', since = now()
       where id = any (array(
-        select id from objects where id = any (array(select id from checked where not referenced)) and state = 'used'
+        select id from objects where id = any (array(select id from checked where covered is null)) and state = 'used'
         order by id for update))
       returning 1
     )

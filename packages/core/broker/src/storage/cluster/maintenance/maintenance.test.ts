@@ -104,7 +104,7 @@ await describeOnBothBackends('maintenance', (setUp) => {
       lastStableOffset: lastOffset + 1,
     }));
     await fixture.sequencer.saveSnapshots([{ logId, offset: 6, content: undefined, epochs: [], aborted }]);
-    const row = replacing(logId, { level: 2, length: 1 });
+    const row = replacing(logId, { level: 2, length: 1, replacesBytes: 4 });
     const inline = [Buffer.from('B')];
     assert.equal(
       await maintenance.replace({ rows: [row], inline, object: undefined, abortMarkers: [3] }),

@@ -66,6 +66,8 @@ export interface Replacement {
 export interface ReplacingRow extends OwnedPartition, Span, RowLocation {
   /** The expected number of existing rows in this row's offset range. */
   readonly replaces: number;
+  /** Their expected total size, which differs if erasure has trimmed the first one. Default: `length`. */
+  readonly replacesBytes?: number;
   readonly parts: Uint8Array | undefined;
 }
 
@@ -113,7 +115,7 @@ const MERGE: Statement = { name: 'log_merge', text: buildReplaceSql('key share',
 
 /**
  * Compaction changes the batches, and the aborted transactions that consumers need. The statement therefore
- * takes a stronger lock than MERGE does, which blocks leader changes. $16: the offsets of the surviving abort
+ * takes a stronger lock than MERGE does, which blocks leader changes. $17: the offsets of the surviving abort
  * markers.
  */
 const COMPACT: Statement = {
@@ -127,7 +129,7 @@ const COMPACT: Statement = {
     ), told as (
       delete from aborted_transactions a using held join wanted using (id)
       where a.partition_id = held.id and a.last_offset >= wanted.base_offset and a.last_offset < wanted.next_offset
-        and a.last_offset <> all ($16::bigint[])
+        and a.last_offset <> all ($17::bigint[])
     )`,
   ),
 };
@@ -209,6 +211,7 @@ export class PostgresMaintenance extends PostgresGarbageTables implements Mainte
           Buffer.concat(inline),
           Buffer.concat(rows.flatMap(({ parts }) => parts ?? [])),
           rows.map(({ level }) => level),
+          rows.map(({ replacesBytes, length }) => replacesBytes ?? length),
           ...(abortMarkers === undefined ? [] : [abortMarkers]),
         ],
       );
@@ -221,12 +224,12 @@ export class PostgresMaintenance extends PostgresGarbageTables implements Mainte
 }
 
 /**
- * Builds a statement that replaces rows. If the number of old rows is not as expected, the statement
+ * Builds a statement that replaces rows. If the old rows differ in number or size, the statement
  * deliberately divides by zero, which rolls it back.
  *
  * Arrays with one element per new row: $1 log ID, $2 leader epoch, $3 base offset, $4 next offset, $5 number
  * of rows replaced, $6 max timestamp, $7 object, $8 position, $9 length, $10 and $11 position and length of
- * the row's sparse index in $14 (null length if it has none), $15 level.
+ * the row's sparse index in $14 (null length if it has none), $15 level, $16 size of the rows replaced.
  *
  * Shared by all rows: $12 all objects, $13 the inline bytes, $14 the concatenated sparse indexes
  * (row-parts.ts).
@@ -235,8 +238,9 @@ function buildReplaceSql(lock: string, extraClauses: string): string {
   return `
     with wanted as materialized (
       select * from unnest($1::int[], $2::int[], $3::bigint[], $4::bigint[], $5::int[], $6::bigint[], $7::uuid[], $8::int[], $9::int[],
-          $10::int[], $11::int[], $15::int[])
-        as w (id, leader_epoch, base_offset, next_offset, replaces, max_timestamp, object_id, position, length, parts_at, parts_length, level)
+          $10::int[], $11::int[], $15::int[], $16::int[])
+        as w (id, leader_epoch, base_offset, next_offset, replaces, max_timestamp, object_id, position, length, parts_at, parts_length, level,
+          replaces_bytes)
     ), intents as materialized (
       select id from objects where id = any ($12::uuid[]) and state = 'intent' for update
     ), held as materialized (
@@ -254,12 +258,12 @@ function buildReplaceSql(lock: string, extraClauses: string): string {
     ), counted as materialized (
       select partition_id as id, count(*) as found, sum(length) as bytes from gone group by partition_id
     ), used as (
-      update objects set state = 'used', since = now()
+      update objects set state = 'used', since = now(), size = (select coalesce(sum(length), 0) from wanted where object_id = objects.id)
       where id in (select id from intents) and exists (select from held)
     )${extraClauses}, stored as (
       insert into batches (partition_id, base_offset, next_offset, max_timestamp, object_id, position, length, bytes, level, parts)
       select id, base_offset, next_offset, max_timestamp, object_id, case when object_id is null then 0 else position end,
-             length / (coalesce(found, 0) = replaces)::int,
+             length / (coalesce(found, 0) = replaces and coalesce(counted.bytes, 0) = replaces_bytes)::int,
              case when object_id is null then substring($13::bytea from position + 1 for length) end,
              level,
              case when parts_length is not null then substring($14::bytea from parts_at + 1 for parts_length) end

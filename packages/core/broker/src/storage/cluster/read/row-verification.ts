@@ -8,7 +8,7 @@ import {
   BatchVerifier,
   RECORD_BATCH_OVERHEAD,
 } from '@moldau/protocol/records';
-import type { ObjectStore } from '@moldau/runtime';
+import { type ObjectStore, ObjectStoreError } from '@moldau/runtime';
 import { plausibleBatchSize } from '../../batches.ts';
 import { LogError, type StorageLogger } from '../../partition-log.ts';
 import { maskSeed, toggleMask } from '../bound-checksum.ts';
@@ -122,6 +122,10 @@ function checkHeader(
 
 /** A read failed verification. Either the stored data is corrupt, or it was corrupted in transit. */
 export class CorruptRowError extends LogError {}
+
+export const isCorruptOrMissing = (error: unknown): boolean =>
+  (error instanceof ObjectStoreError && error.code === 'NOT_FOUND') ||
+  (error instanceof LogError && error.code === 'CORRUPT');
 
 export function logBadRead(
   logger: StorageLogger | undefined,

@@ -130,13 +130,13 @@ export class FencedSequencer implements Sequencer {
       fencingToken === undefined ? group.heads.map(({ logId }) => logId) : this.#findRejected(group.heads);
     if (fencingToken === undefined || rejected.length === group.heads.length)
       return { lostObjects: [], rejected };
-    const { objects } = group;
+    const { objects, objectSizes } = group;
     const isRejected = ({ logId }: { readonly logId: number }): boolean => rejected.includes(logId);
     const [heads, rows] =
       rejected.length === 0
         ? [group.heads, group.rows]
         : [group.heads.filter((head) => !isRejected(head)), group.rows.filter((row) => !isRejected(row))];
-    const write = { rows, objects, bytes: Buffer.concat(group.inline) };
+    const write = { rows, objects, objectSizes, bytes: Buffer.concat(group.inline) };
     // The writer's fencing token is unknown until the response arrives, because PostgreSQL increments the
     // token only if the commit succeeds.
     this.#fencingToken = undefined;

@@ -304,7 +304,7 @@ export class PostgresSequencer implements SequencerTables {
   async commit(
     writer: string,
     fencingToken: number,
-    { rows, objects, bytes }: JournalWrite,
+    { rows, objects, objectSizes, bytes }: JournalWrite,
   ): Promise<JournalWriteResult> {
     const [result] = await this.#commits.query<{ done: boolean; lost: string | null }>(COMMIT, [
       writer,
@@ -312,6 +312,7 @@ export class PostgresSequencer implements SequencerTables {
       objects,
       encodeEntries(rows, objects),
       bytes,
+      objectSizes,
     ]);
     return { done: result!.done, lostObjects: result!.lost?.split(' ') ?? [] };
   }

@@ -109,6 +109,7 @@ export interface HeldPartition extends OwnedPartition {
 export interface JournalWrite {
   readonly rows: readonly CommitRow[];
   readonly objects: readonly string[];
+  readonly objectSizes: readonly number[];
   /** The concatenated bytes of the rows that are stored in PostgreSQL instead of in an object. */
   readonly bytes: Uint8Array;
 }

@@ -178,6 +178,8 @@ export interface CommitGroup {
   readonly inline: readonly Uint8Array[];
   /** The objects that the rows reference. */
   readonly objects: readonly string[];
+  /** The size of each object in bytes, including any batches that get no row. */
+  readonly objectSizes: readonly number[];
 }
 
 export interface CommitHead extends OwnedPartition {

@@ -165,7 +165,8 @@ export const RESERVE: Statement = {
 };
 
 /**
- * $1 writer, $2 fencing token, $3 object IDs, $4 the commit's rows (see `encodeEntries`), $5 inline bytes.
+ * $1 writer, $2 fencing token, $3 object IDs, $4 the commit's rows (see `encodeEntries`), $5 inline bytes,
+ * $6 object sizes.
  */
 export const COMMIT: Statement = {
   name: 'log_commit',
@@ -177,7 +178,7 @@ export const COMMIT: Statement = {
       select $1::uuid as id
       where case when (select count(*) from intents) = cardinality($3::uuid[]) then use_token($1::uuid, $2::bigint) end
     ), used as (
-      update objects set state = 'used', since = now()
+      update objects set state = 'used', since = now(), size = ($6::int[])[array_position($3::uuid[], id)]
       where id in (select id from intents) and exists (select from moved)
     ), noted as (
       insert into journal (writer, turn, objects, entries, bytes, part)
@@ -256,7 +257,9 @@ export const MATERIALIZE: Statement = {
       from held
       where p.id = held.id and (select outcome from outcome) = 'done'
     ), used as (
-      update objects set state = 'used', since = now() where id in (select id from intents) and (select outcome from outcome) = 'done'
+      update objects set state = 'used', since = now(),
+        size = (select coalesce(sum(length), 0) from unnest($12::uuid[], $14::int[]) as r (object_id, length) where object_id = objects.id)
+      where id in (select id from intents) and (select outcome from outcome) = 'done'
     ), stored as (
       insert into batches (partition_id, base_offset, next_offset, max_timestamp, object_id, position, length, bytes, parts)
       select id, base_offset, next_offset, max_timestamp, object_id, case when object_id is null then 0 else position end, length,
@@ -385,7 +388,7 @@ export const MOVE_START: Statement = {
   name: 'log_move_start',
   text: `
     with held as materialized (
-      select id, start_offset as begun from partitions
+      select id, start_offset as begun, erased_bytes from partitions
       where id = $1::int and leader_epoch = $2::int and next_offset >= $3::bigint and not deleted
       for no key update
     ), gone as (
@@ -394,9 +397,9 @@ export const MOVE_START: Statement = {
     ), ended as (
       delete from aborted_transactions a using held where a.partition_id = held.id and a.last_offset < held.begun
     ), freed as materialized (
-      select coalesce(sum(length), 0) as bytes from gone
+      select coalesce(sum(length), 0) + (select erased_bytes from held) as bytes from gone
     )
-    update partitions p set start_offset = greatest(p.start_offset, $3::bigint), bytes = p.bytes - freed.bytes
+    update partitions p set start_offset = greatest(p.start_offset, $3::bigint), bytes = p.bytes - freed.bytes, erased_bytes = 0
     from held, freed
     where p.id = held.id
     returning p.start_offset, freed.bytes as freed_bytes`,
