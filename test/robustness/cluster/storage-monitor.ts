@@ -23,7 +23,8 @@ const TABLES = `
 
 const OBJECTS = `select id, exists (select from batches where object_id = id) from objects`;
 /** Longer than the default deletion grace period. */
-const EXPIRE_GRACE_PERIOD = `update objects set since = since - interval '25 hours'`;
+const EXPIRE_GRACE_PERIOD = `
+  with restarts as (delete from grace_restarts) update objects set since = since - interval '25 hours'`;
 /** Deletion takes two garbage collection passes, and each process runs a pass at least every 90 s. */
 const GC_TIMEOUT_MS = 240_000;
 const GC_POLL_MS = 2_000;

@@ -21,6 +21,7 @@ export { compilePrincipalMapping } from '../src/security/tls/principal-mapping.t
 export { bindToObject } from '../src/storage/cluster/bound-checksum.ts';
 export { ClusterLogStore } from '../src/storage/cluster/cluster-log-store.ts';
 export { DEFAULT_CLUSTER_LOG_CONFIG, READ_LIMITS } from '../src/storage/cluster/config.ts';
+export { PostgresGarbageTables } from '../src/storage/cluster/maintenance/garbage-tables.ts';
 export { OutageTracker } from '../src/storage/cluster/outage-tracker.ts';
 export { StorageHealth } from '../src/storage/cluster/storage-health.ts';
 export { readOnlyStore } from '../src/storage/cluster/store-identity.ts';

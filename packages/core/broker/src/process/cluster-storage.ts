@@ -5,6 +5,7 @@
 import { openBucket } from '@moldau/runtime/node/s3';
 import { admitToBucket, isDataLoss } from './bucket-admission.ts';
 import { openDataDirectory } from './data-directory.ts';
+import { getControllerId } from '../api/metadata.ts';
 import { checkPostgresConnections, openPostgres } from '../storage/postgres/postgres-database.ts';
 import { PostgresMetrics } from '../storage/postgres/postgres-metrics.ts';
 import { checkSchema, migrate } from '../storage/postgres/migrate.ts';
@@ -140,6 +141,8 @@ async function openClusterStorage(
         graceMs: () => effectiveConfig.current.clusterDeletionGraceMs,
         authorize: (candidates) => ownership.authorizeDeletion(candidates),
       },
+      // A process that alone cannot use object storage removes its brokers, so another one takes over.
+      isCollector: () => cluster.brokerIds.includes(getControllerId(cluster.metadata.image)),
       readOnly,
       logger,
       onFatal,
@@ -150,6 +153,7 @@ async function openClusterStorage(
       logs.objects.collect(out);
       postgresMetrics.collect(out);
       measuredStore.collect(out);
+      out.set('moldau_storage_gc_backlog_seconds', logs.gcBacklogMs / 1000);
       out.set('moldau_cluster_lease_held', Number(cluster.holdsLease));
       for (const [reason, count] of Object.entries(cluster.failovers))
         out.set('moldau_cluster_failovers_total', count, reason);

@@ -20,6 +20,7 @@ import {
   CONFIG_KEY_OBJECT,
   DEFAULT_CLUSTER_LOG_CONFIG,
   OutageTracker,
+  PostgresGarbageTables,
   readOnlyStore,
   StorageHealth,
 } from '@moldau/broker/test-support/internals';
@@ -86,6 +87,13 @@ describe('recovery commands', { skip: server.missing }, () => {
         `${range.topic}-${range.partition} ${range.firstOffset}..${range.lastOffset} ${range.problem}`,
     );
   }
+
+  /** Returns the objects whose grace period of an hour has ended. */
+  const deletable = (): Promise<readonly string[]> =>
+    new PostgresGarbageTables(context.database).listDeletable(
+      { ...DEFAULT_CLUSTER_LOG_CONFIG, graceMs: HOUR_MS },
+      Date.now(),
+    );
 
   async function replaceObject(row: number, change: (bytes: Buffer) => Buffer): Promise<void> {
     const key = objectKey(objectIdForRow(row));
@@ -212,10 +220,9 @@ describe('recovery commands', { skip: server.missing }, () => {
     assert((await tables.logEnds(true))[0]!.leaderEpoch > 5000);
     assert(context.metadata.image.nextProducerId > 9 * 2 ** 20);
     assert(context.metadata.image.ownerEpoch > 0);
-    const marked = await sql<{ id: string }>(
-      `select id from objects where state = 'doomed' and since > now() - interval '1 hour'`,
-    );
+    const marked = await sql<{ id: string }>(`select id from objects where state = 'doomed'`);
     assert.deepEqual(marked.map(({ id }) => id).toSorted(), [objectIdForRow(5), orphan].toSorted());
+    assert.deepEqual(await deletable(), [], 'the grace period has restarted');
   });
 
   it('confirm restarts the grace period only of objects marked since the given time', async () => {
@@ -226,11 +233,9 @@ describe('recovery commands', { skip: server.missing }, () => {
       const seen = await tables.read();
       const { token, preparedAtMs } = (await tables.prepare(seen, `token-${seen.generation}`, []))!;
       await tables.confirmGeneration(seen.generation + 1, token, ageMs && preparedAtMs - ageMs);
-      const rows = await sql<{ id: string }>(
-        `select id from objects where since > now() - interval '1 hour'`,
-      );
-      return rows.map(({ id }) => id).filter((id) => id === objectIdForRow(5));
+      return (await deletable()).includes(objectIdForRow(5)) ? [] : [objectIdForRow(5)];
     };
+    await sql('delete from grace_restarts');
     await markedAgo(objectIdForRow(5), '2 hours');
     assert.deepEqual(await advance(), []);
     assert.deepEqual(await advance(HOUR_MS), []);

@@ -13,7 +13,7 @@
 // - Nothing changes unless the takeover is lossless or the caller accepts the loss.
 // - The database stays blocked until the last step. After an interruption, the takeover must be run again
 //   before brokers can start.
-import { sleep } from '@moldau/primitives';
+import { forEachConcurrent, sleep } from '@moldau/primitives';
 import type { ObjectStore } from '@moldau/runtime';
 import {
   assessTakeover,
@@ -47,6 +47,9 @@ const PRODUCER_IDS_PER_GENERATION = 2 ** 20;
  * between two generations. Those brokers check the bucket once per interval.
  */
 const FENCING_INTERVALS = 2;
+
+/** The first characters of object IDs. A large bucket is listed faster in concurrent parts. */
+const ID_PREFIXES = '0123456789abcdef'.split('');
 
 const MARK_ORPHANS: Statement = {
   name: '',
@@ -177,9 +180,11 @@ function epochAndProducerIdChanges(
  */
 async function markOrphansForDeletion(database: Database, objects: ObjectStore): Promise<number> {
   let count = 0;
-  for await (const page of listLogObjects(objects)) {
-    const [marked] = await database.query<{ count: number }>(MARK_ORPHANS, [page.map(({ id }) => id)]);
-    count += marked?.count ?? 0;
-  }
+  await forEachConcurrent(ID_PREFIXES, ID_PREFIXES.length, async (prefix) => {
+    for await (const page of listLogObjects(objects, prefix)) {
+      const [marked] = await database.query<{ count: number }>(MARK_ORPHANS, [page.map(({ id }) => id)]);
+      count += marked?.count ?? 0;
+    }
+  });
   return count;
 }

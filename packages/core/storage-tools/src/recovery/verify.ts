@@ -9,6 +9,7 @@
 //   brokers are not allowed to start, and with read-only credentials.
 // - An unreadable range is reported only if the database still references it after the check failed. This is
 //   needed because a live cluster merges and deletes rows while they are being checked.
+// - Neither the memory nor the work of one statement grows with the number of objects.
 import { forEachConcurrent } from '@moldau/primitives';
 import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 import {
@@ -36,6 +37,9 @@ const CONCURRENT_READS = 4;
  * not prove that the object is damaged.
  */
 const READ_ATTEMPTS = 3;
+/** The check stops after this many unreadable rows. */
+const MAX_FINDINGS = 100_000;
+const FIRST_ID = '00000000-0000-0000-0000-000000000000';
 const SCAN_TIMEOUT_MS = 600_000;
 const LOG_OBJECT = /^log\/([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})$/;
 
@@ -72,7 +76,7 @@ export interface VerifyReport {
   readonly unreadable: readonly UnreadableRange[];
   /**
    * Problems with the two objects that hold no records: the marker that identifies the cluster, and the key
-   * that encrypts configs.
+   * that encrypts configs. Also says if `unreadable` is incomplete.
    */
   readonly problems: readonly string[];
 }
@@ -91,6 +95,8 @@ interface Reference extends Span, RowLocation {
   readonly logId: number;
   /** The batches themselves. Set only for a journal entry whose bytes are stored inline. */
   readonly bytes?: Uint8Array | undefined;
+  /** Where the next row starts, or else where the partition's rows end. Not set for a journal entry. */
+  readonly followedAt?: number | null;
 }
 
 interface Finding {
@@ -105,7 +111,9 @@ const PARTITIONS: Statement = {
   name: '',
   limitMs: SCAN_TIMEOUT_MS,
   text: `
-    select id, topic_id as "topicId", partition, start_offset as "startOffset" from partitions where not deleted`,
+    select id, topic_id as "topicId", partition, start_offset as "startOffset",
+      coalesce((select min(base_offset) from batches where partition_id = p.id), next_offset) as "firstRowOffset"
+    from partitions p where not deleted`,
 };
 
 const JOURNAL: Statement = {
@@ -124,8 +132,10 @@ const ROWS: Statement = {
   name: 'verify_rows',
   text: `
     select partition_id as number, base_offset as "baseOffset", next_offset as "nextOffset",
-      max_timestamp as "maxTimestamp", length, level, object_id as object, position
-    from batches where (partition_id, base_offset) > ($1::int, $2::bigint)
+      max_timestamp as "maxTimestamp", length, level, object_id as object, position,
+      coalesce((select min(base_offset) from batches where partition_id = b.partition_id and base_offset > b.base_offset),
+        (select next_offset from partitions where id = b.partition_id)) as "followedAt"
+    from batches b where (partition_id, base_offset) > ($1::int, $2::bigint)
     order by partition_id, base_offset limit ${PAGE_ROWS}`,
 };
 
@@ -145,34 +155,34 @@ const IS_REFERENCED: Statement = {
       or exists (select from live_journal where $2::uuid = any (objects)))`,
 };
 
-/**
- * Finds the offsets between a partition's start and end that no row covers. It is a single statement, so that
- * it sees a consistent snapshot.
- */
-const GAPS: Statement = {
-  name: '',
-  limitMs: SCAN_TIMEOUT_MS,
+/** Reads the next page of referenced objects after the ID $1, with the size that each must have. */
+const REFERENCED_OBJECTS: Statement = {
+  name: 'verify_objects',
   text: `
-    select number, "baseOffset", "nextOffset" from (
-      select p.id as number, r.base_offset as "nextOffset", greatest(p.start_offset,
-        lag(r.next_offset) over (partition by p.id order by r.base_offset)) as "baseOffset"
-      from partitions p cross join lateral (
-        select base_offset, next_offset from batches where partition_id = p.id
-        union all select p.next_offset, p.next_offset
-      ) r
-      where not p.deleted
-    ) neighbors where "baseOffset" < "nextOffset"`,
+    select id, (select max(position + length) from batches where object_id = page.id) as bytes
+    from (
+      select distinct object_id as id
+      from (select object_id from batches where object_id > $1::uuid order by object_id limit ${PAGE_ROWS}) as rows
+    ) page
+    order by id`,
 };
 
+interface SizedObject {
+  readonly id: string;
+  readonly bytes: number;
+}
+
 /**
- * Lists the objects that hold records, one page at a time.
+ * Lists the objects that hold records in the order of their IDs, one page at a time.
  * @throws ObjectStoreError
  */
 export async function* listLogObjects(
   objects: ObjectStore,
-): AsyncGenerator<readonly { readonly id: string; readonly bytes: number }[]> {
-  let page = await objects.list('log/');
-  for (; page.length > 0; page = await objects.list('log/', page.at(-1)!.key)) {
+  idPrefix = '',
+): AsyncGenerator<readonly SizedObject[]> {
+  const prefix = objectKey(idPrefix);
+  let page = await objects.list(prefix);
+  for (; page.length > 0; page = await objects.list(prefix, page.at(-1)!.key)) {
     yield page.flatMap(({ key, bytes }) => {
       const id = LOG_OBJECT.exec(key)?.[1];
       return id === undefined ? [] : [{ id, bytes }];
@@ -187,39 +197,80 @@ export async function* listLogObjects(
  */
 export async function verifyCluster(context: RecoveryContext, options: VerifyOptions): Promise<VerifyReport> {
   const { database, objects, metadata } = context;
-  const sizes = new Map<string, number>();
-  for await (const page of listLogObjects(objects)) for (const { id, bytes } of page) sizes.set(id, bytes);
-  const checker = new ReferenceChecker(database, objects, sizes, options);
-  const referenced = new Set<string>();
+  // Entries only move from `journal` to `batches`, so reading the journal first cannot miss one.
+  const journal = await readJournal(database, options);
+  const { totals, isSuspect } = await compareListing(context, journal);
+  const checker = new ReferenceChecker(database, objects, isSuspect, options);
+  const problems = await checkMarkerAndKey(context);
   const findings: Finding[] = [];
-  for await (const page of listReferences(database, options)) {
-    await forEachConcurrent(page, CONCURRENT_READS, async (reference) => {
-      if (reference.object !== undefined) referenced.add(reference.object);
-      const problem = await checker.check(reference);
-      if (problem !== undefined) findings.push({ ...reference, problem });
-    });
-  }
-  const gaps = await database.transaction(async (queries) => {
-    await queries.query({ name: '', text: `set local statement_timeout = ${SCAN_TIMEOUT_MS}` });
-    return queries.query<{ number: number; baseOffset: number; nextOffset: number }>(GAPS);
-  });
-  for (const { number: id, ...gap } of gaps) findings.push({ ...gap, logId: id, problem: 'no-row' });
-  const partitions = await database.query<PartitionRow>(PARTITIONS);
-  const totals = { referencedBytes: 0, unreferencedObjects: 0, unreferencedBytes: 0 };
-  for (const [id, bytes] of sizes) {
-    if (referenced.has(id)) totals.referencedBytes += bytes;
-    else {
-      totals.unreferencedObjects += 1;
-      totals.unreferencedBytes += bytes;
+  const checkGap = (logId: number, baseOffset: number, nextOffset: number): void => {
+    if (baseOffset < nextOffset) findings.push({ logId, baseOffset, nextOffset, problem: 'no-row' });
+  };
+  const check = async (reference: Reference): Promise<void> => {
+    checkGap(reference.logId, reference.nextOffset, reference.followedAt ?? 0);
+    const problem = await checker.check(reference);
+    if (problem !== undefined) findings.push({ ...reference, problem });
+  };
+  await forEachConcurrent(journal, CONCURRENT_READS, check);
+  for await (const page of listRows(database)) {
+    if (findings.length >= MAX_FINDINGS) {
+      problems.push(`The check stopped after ${findings.length} unreadable rows. There may be more.`);
+      break;
     }
+    await forEachConcurrent(page, CONCURRENT_READS, check);
   }
+  const partitions = await database.query<PartitionRow>(PARTITIONS);
+  for (const { id, startOffset, firstRowOffset } of partitions) checkGap(id, startOffset, firstRowOffset);
   return {
     partitions: partitions.length,
-    referencedObjects: referenced.size,
     ...totals,
     unreadable: toRanges(findings, partitions, metadata.image.topicNamesById),
-    problems: await checkMarkerAndKey(context),
+    problems,
   };
+}
+
+/**
+ * Merges the bucket listing with the referenced objects, which are both sorted by ID. An object is suspect
+ * if the listing lacks it, or shows too few bytes.
+ */
+async function compareListing({ database, objects }: RecoveryContext, journal: readonly Reference[]) {
+  const totals = { referencedObjects: 0, referencedBytes: 0, unreferencedObjects: 0, unreferencedBytes: 0 };
+  const suspects = new Set<string>();
+  const inJournal = new Map<string, number>();
+  for (const { object, position, length } of journal)
+    if (object !== undefined) inJournal.set(object, Math.max(position + length, inJournal.get(object) ?? 0));
+  const addReferenced = ({ id, bytes }: SizedObject, listedBytes = 0): void => {
+    totals.referencedObjects += 1;
+    totals.referencedBytes += listedBytes;
+    if (listedBytes < bytes && suspects.size < MAX_FINDINGS) suspects.add(id);
+    inJournal.delete(id);
+  };
+  const referenced = listReferencedObjects(database);
+  let next = await referenced.next();
+  for await (const page of listLogObjects(objects)) {
+    for (const { id, bytes } of page) {
+      for (; !next.done && next.value.id < id; next = await referenced.next()) addReferenced(next.value);
+      if (!next.done && next.value.id === id) {
+        addReferenced(next.value, bytes);
+        next = await referenced.next();
+      } else if (inJournal.has(id)) addReferenced({ id, bytes: inJournal.get(id)! }, bytes);
+      else {
+        totals.unreferencedObjects += 1;
+        totals.unreferencedBytes += bytes;
+      }
+    }
+  }
+  for (; !next.done; next = await referenced.next()) addReferenced(next.value);
+  for (const [id, bytes] of inJournal) addReferenced({ id, bytes });
+  return { totals, isSuspect: (id: string) => suspects.size === MAX_FINDINGS || suspects.has(id) };
+}
+
+async function* listReferencedObjects(database: Queries): AsyncGenerator<SizedObject, void> {
+  for (let after: string | undefined = FIRST_ID; after !== undefined;) {
+    const page: readonly SizedObject[] = await database.query<SizedObject>(REFERENCED_OBJECTS, [after]);
+    yield* page;
+    after = page.at(-1)?.id;
+  }
 }
 
 async function checkMarkerAndKey(context: RecoveryContext): Promise<string[]> {
@@ -240,19 +291,19 @@ async function checkMarkerAndKey(context: RecoveryContext): Promise<string[]> {
   return problems;
 }
 
-/**
- * Yields all references, one page at a time. The journal is read first. Entries only move from `journal` to
- * `batches`, so this order cannot miss one.
- */
-async function* listReferences(database: Queries, { checksums }: VerifyOptions): AsyncGenerator<Reference[]> {
+async function readJournal(database: Queries, { checksums }: VerifyOptions): Promise<Reference[]> {
   type JournalRow = { objects: string; entries: Uint8Array; bytes: Uint8Array | null };
-  for (const { objects, entries, bytes } of await database.query<JournalRow>(JOURNAL, [checksums])) {
-    yield decodeEntries(entries, objects.split(' ')).map((entry) => {
+  const commits = await database.query<JournalRow>(JOURNAL, [checksums]);
+  return commits.flatMap(({ objects, entries, bytes }) =>
+    decodeEntries(entries, objects.split(' ')).map((entry): Reference => {
       const { object, position, length } = entry;
       const inline = object === undefined ? bytes?.subarray(position, position + length) : undefined;
       return { ...entry, level: 0, bytes: inline };
-    });
-  }
+    }),
+  );
+}
+
+async function* listRows(database: Queries): AsyncGenerator<Reference[]> {
   for (let after = [-1, -1]; ;) {
     const page = await database.query<Span & RowLocation & { readonly number: number }>(ROWS, after);
     const rows = page.map(({ number: id, ...row }): Reference => ({ ...row, logId: id }));
@@ -266,22 +317,19 @@ async function* listReferences(database: Queries, { checksums }: VerifyOptions):
 class ReferenceChecker {
   readonly #database: Queries;
   readonly #objects: ObjectStore;
-  readonly #sizes: ReadonlyMap<string, number>;
+  readonly #isSuspect: (object: string) => boolean;
   readonly #checksums: boolean;
 
-  /**
-   * @param sizes the size of each object by id, from a bucket listing. An object that is missing from the
-   *   listing is checked with its own request.
-   */
+  /** @param isSuspect whether the bucket listing fails to confirm an object, which then needs a request */
   constructor(
     database: Queries,
     objects: ObjectStore,
-    sizes: ReadonlyMap<string, number>,
+    isSuspect: (object: string) => boolean,
     { checksums }: VerifyOptions,
   ) {
     this.#database = database;
     this.#objects = objects;
-    this.#sizes = sizes;
+    this.#isSuspect = isSuspect;
     this.#checksums = checksums;
   }
 
@@ -310,7 +358,7 @@ class ReferenceChecker {
   async #checkObject(reference: Reference, object: string): Promise<RangeProblem | undefined> {
     const { position, length } = reference;
     if (length === 0) return undefined;
-    if (!this.#checksums && (this.#sizes.get(object) ?? 0) >= position + length) return undefined;
+    if (!this.#checksums && !this.#isSuspect(object)) return undefined;
     const range = this.#checksums ? { start: position, length } : { start: position + length - 1, length: 1 };
     try {
       const bytes = await this.#objects.get(objectKey(object), range);
@@ -338,6 +386,7 @@ interface PartitionRow {
   readonly topicId: string;
   readonly partition: number;
   readonly startOffset: number;
+  readonly firstRowOffset: number;
 }
 
 /**
@@ -350,7 +399,7 @@ function toRanges(
   topicNames: ReadonlyMap<string, string>,
 ): UnreadableRange[] {
   const byId = new Map(partitions.map((row) => [row.id, row]));
-  const ranges: { -readonly [Key in keyof UnreadableRange]: UnreadableRange[Key] }[] = [];
+  const ranges: (UnreadableRange & { lastOffset: number; objects: string[] })[] = [];
   const sorted = findings.toSorted((a, b) => a.logId - b.logId || a.baseOffset - b.baseOffset);
   for (const { logId, baseOffset, nextOffset, object, problem } of sorted) {
     const row = byId.get(logId);
@@ -363,11 +412,12 @@ function toRanges(
       last?.topic === topic && last.partition === partition && last.problem === problem;
     if (isSamePartitionAndProblem && baseOffset <= last.lastOffset + 1) {
       last.lastOffset = Math.max(last.lastOffset, nextOffset - 1);
-      last.objects = [...new Set([...last.objects, ...objects])];
+      last.objects.push(...objects);
     } else {
       const firstOffset = Math.max(baseOffset, row.startOffset);
       ranges.push({ topic, partition, firstOffset, lastOffset: nextOffset - 1, problem, objects });
     }
   }
+  for (const range of ranges) range.objects = [...new Set(range.objects)];
   return ranges.sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition);
 }

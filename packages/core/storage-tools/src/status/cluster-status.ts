@@ -75,6 +75,7 @@ export interface ClusterStatus {
   readonly rejected: readonly string[];
 }
 
+/** Once a table exceeds 16 MB, its counts and `inlineBytes` are estimated from a sample. */
 interface StorageStatus {
   /** Total size of all record batches. */
   readonly bytes: number;
@@ -120,6 +121,16 @@ const PROCESSES: Statement = {
     from sessions order by broker_ids`,
 };
 
+/** A table with more pages than this is sampled. */
+const SAMPLE_PAGES = 2000;
+
+/** The SQL expression for the fraction of a table that is read. */
+const sampled = (table: string): string =>
+  `(select ${SAMPLE_PAGES}::float8 / greatest(${SAMPLE_PAGES}, pg_relation_size('${table}') / 8192))`;
+/** The SQL expression for an aggregate of a sample, scaled to the whole table. */
+const scaled = (table: string, aggregate: string): string =>
+  `(coalesce(${aggregate}, 0) / ${sampled(table)})::bigint`;
+
 const STORAGE: Statement = {
   name: '',
   text: `
@@ -129,13 +140,16 @@ const STORAGE: Statement = {
       greatest(0, coalesce((select n_tup_ins from pg_stat_user_tables where relid = 'objects'::regclass), 0) - o.intents) as "objectsWritten",
       (select (extract(epoch from stats_reset) * 1000)::bigint from pg_stat_database where datname = current_database()) as "countedSinceMs"
     from (
-      select count(*) as rows, coalesce(sum(length) filter (where object_id is null), 0)::bigint as "inlineBytes" from batches
+      select ${scaled('batches', 'count(*)')} as rows,
+        ${scaled('batches', 'sum(length) filter (where object_id is null)')} as "inlineBytes"
+      from batches tablesample system (100 * ${sampled('batches')})
     ) b, (
       select count(*) as rows, coalesce(sum(octet_length(bytes)), 0)::bigint as bytes from live_journal
     ) j, (
-      select count(*) filter (where state = 'used') as objects, count(*) filter (where state in ('doomed', 'removed')) as "endedObjects",
-        count(*) filter (where state = 'intent') as intents
-      from objects
+      select ${scaled('objects', "count(*) filter (where state = 'used')")} as objects,
+        ${scaled('objects', "count(*) filter (where state in ('doomed', 'removed'))")} as "endedObjects",
+        ${scaled('objects', "count(*) filter (where state = 'intent')")} as intents
+      from objects tablesample system (100 * ${sampled('objects')})
     ) o`,
   limitMs: 60_000,
 };

@@ -138,11 +138,11 @@ export const GENERAL_CONFIGS = {
     doc:
       'Cluster mode: how long an unreferenced object stays in the bucket before it is deleted, in ' +
       'ms. A PostgreSQL backup that is younger than this can be restored, because all of its objects ' +
-      'still exist. If brokers have different values, the lowest applies.',
+      'still exist. If brokers have different values, that of the lowest live broker ID applies.',
   }),
   clusterGcIntervalMs: int('moldau.cluster.gc.interval.ms', 60_000, {
     valid: '[100,...,86400000]',
-    doc: 'Cluster mode: the average time between two runs of storage garbage collection on one broker, in ms.',
+    doc: 'Cluster mode: the average time between two runs of storage garbage collection, in ms.',
   }),
   clusterInlineMaxBytes: int('moldau.cluster.inline.max.bytes', 1_310_720, {
     valid: '[65536,...,2097152]',

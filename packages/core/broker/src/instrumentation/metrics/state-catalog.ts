@@ -115,6 +115,10 @@ const STORAGE_METRICS = defineMetrics('Storage', {
     ['task'],
     'Failed runs of retention and compaction, and in cluster mode of merge and gc.',
   ),
+  moldau_storage_gc_backlog_seconds: gauge(
+    [],
+    'How long garbage collection has had unfinished work. Cluster mode only. The process of the lowest broker ID collects.',
+  ),
   moldau_storage_fsync_duration_seconds: histogram(
     [],
     'Time to write and sync one frame of the write-ahead log. Local engine only.',

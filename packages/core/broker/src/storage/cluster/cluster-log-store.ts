@@ -67,6 +67,8 @@ export interface ClusterLogStoreOptions {
   readonly logger?: StorageLogger;
   /** Controls when unreferenced objects may be deleted. If it is undefined, no object is ever deleted. */
   readonly deletion?: DeletionPolicy | undefined;
+  /** Returns true if this process is the one that collects garbage for the cluster. Default: always. */
+  readonly isCollector?: () => boolean;
   /**
    * Turns off all background maintenance: merging of small rows, compaction, retention and garbage
    * collection. Default: false.
@@ -206,6 +208,7 @@ export class ClusterLogStore implements SharedLogStore {
       maintenance,
       objects,
       deletion,
+      isCollector: options.isCollector,
       logger,
       config,
     });
@@ -244,6 +247,11 @@ export class ClusterLogStore implements SharedLogStore {
 
   onPressure(listener: (pressure: boolean) => void): () => void {
     return this.#memory.onPressure(listener);
+  }
+
+  /** See `GarbageCollector.backlogMs`. */
+  get gcBacklogMs(): number {
+    return this.#garbageCollector.backlogMs;
   }
 
   /** The number of group commits since startup. */
@@ -333,7 +341,7 @@ export class ClusterLogStore implements SharedLogStore {
   }
 
   async checkHealth(): Promise<readonly StorageProblem[]> {
-    return this.#health?.check() ?? [];
+    return [...((await this.#health?.check()) ?? []), ...this.#garbageCollector.problems()];
   }
 
   async probeService(service: StorageService): Promise<string | undefined> {

@@ -111,6 +111,8 @@ export class ClusterPartitionLog
   #pendingStartOffset: number;
   /** True if the start offset has advanced since the last `#deleteRowsBeforeStart`. */
   #startMoved = false;
+  /** The part of `MoveStartResult.freedBytes` that has been subtracted from `sizeInBytes`. */
+  #freedBytes = 0;
   /** Why the log was fenced or closed. Undefined while the log is active. */
   #terminationError: LogError | undefined;
   readonly #observer: LogObserver;
@@ -296,7 +298,6 @@ export class ClusterPartitionLog
     const start = await this.#moveStart(offset);
     if (start === undefined) this.fenced();
     if (this.#terminationError !== undefined) throw this.#terminationError;
-    this.sizeInBytes -= start!.freedBytes;
     if (start!.startOffset <= this.startOffset) return;
     this.#startMoved = true;
     this.startOffset = start!.startOffset;
@@ -313,8 +314,7 @@ export class ClusterPartitionLog
     const isTooLarge = deletes && retentionBytes >= 0 && this.sizeInBytes > retentionBytes;
     if (!this.#startMoved && !isTooLarge) return;
     this.#startMoved = false;
-    const start = await this.#moveStart(this.startOffset);
-    this.sizeInBytes -= start?.freedBytes ?? 0;
+    await this.#moveStart(this.startOffset);
   }
 
   /**
@@ -333,6 +333,9 @@ export class ClusterPartitionLog
         if (this.inactive) continue;
         const moved = await sequencer.moveStart(this, offset);
         database.recordSuccess();
+        const freedBytes = Math.max(this.#freedBytes, moved?.freedBytes ?? 0);
+        this.sizeInBytes -= freedBytes - this.#freedBytes;
+        this.#freedBytes = freedBytes;
         return moved;
       } catch (error) {
         if (!(error instanceof DatabaseError)) throw error;

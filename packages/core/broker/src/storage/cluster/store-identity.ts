@@ -21,9 +21,9 @@ const REGISTER: Statement = {
   name: '',
   text: 'insert into store (id) values ($1) on conflict (only_row) do nothing',
 };
-const RECENT_OBJECTS: Statement = {
+const SAMPLE_OBJECTS: Statement = {
   name: '',
-  text: `select id from objects where state = 'used' order by since desc limit 3`,
+  text: `select id from objects where state = 'used' order by id limit 3`,
 };
 
 /**
@@ -55,8 +55,8 @@ export async function checkStoreIdentity(database: Queries, objects: ObjectStore
   const id = (await readStoreId(database)) ?? (await register(database, objects));
   const marker = MARKER_PREFIX + id;
   if (await objectExists(objects, marker)) return id;
-  const recent = await database.query<{ id: string }>(RECENT_OBJECTS, []);
-  const found = await Promise.all(recent.map((object) => objectExists(objects, objectKey(object.id))));
+  const sample = await database.query<{ id: string }>(SAMPLE_OBJECTS, []);
+  const found = await Promise.all(sample.map((object) => objectExists(objects, objectKey(object.id))));
   throw new ObjectStoreError(
     'NON_RETRIABLE',
     found.includes(true)

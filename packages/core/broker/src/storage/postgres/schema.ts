@@ -51,6 +51,11 @@ const RECORDS_SCHEMA = `
     bytes         bigint  not null default 0,
     -- The part of bytes that erasure has freed. The leader subtracts it when it moves the start offset.
     erased_bytes  bigint  not null default 0,
+    -- What advances of start_offset have subtracted from bytes since the partition was opened.
+    freed_bytes   bigint  not null default 0,
+    -- The size and the largest timestamp of all batches so far, including deleted ones.
+    total_bytes   bigint  not null default 0,
+    max_timestamp bigint  not null default -1,
     -- The process that may write to the partition and may have journal entries for it.
     writer        uuid,
     -- Equal to writer once the journal has no entries of earlier writers for the partition.
@@ -93,6 +98,15 @@ const RECORDS_SCHEMA = `
   -- Batches are either compressed already or not worth compressing.
   alter table batches alter column bytes set storage external;
   create index batches_by_object on batches (object_id) where object_id is not null;
+
+  -- A sparse index: no record before next_offset has a timestamp above max_timestamp.
+  create table time_index (
+    partition_id   integer not null,
+    next_offset    bigint  not null,
+    max_timestamp  bigint  not null,
+    primary key (partition_id, next_offset)
+  );
+  create index time_index_by_time on time_index (partition_id, max_timestamp, next_offset);
 
   create table snapshots (
     partition_id  integer primary key,
@@ -289,6 +303,12 @@ const OWNERSHIP_SCHEMA = `
     blocked     text
   ) with (fillfactor = 50);
   insert into ownership default values;
+
+  -- Each row restarts, at the time "at", the grace period of the objects that were marked since marked_since.
+  create table grace_restarts (
+    marked_since  timestamptz not null,
+    at            timestamptz not null default now()
+  );
 
   -- What brokers had acknowledged when they found the database blocked. A takeover reports the difference.
   create table acknowledged_ends (

@@ -58,6 +58,7 @@ export interface SimulatedPartition {
   nextOffset: number;
   bytes: number;
   erasedBytes: number;
+  freedBytes: number;
   deleted: boolean;
   /** Log IDs are array indexes, so a dropped partition stays in the array. */
   dropped: boolean;
@@ -147,6 +148,7 @@ export class SimulatedSequencer implements SequencerTables {
       nextOffset: 0,
       bytes: 0,
       erasedBytes: 0,
+      freedBytes: 0,
       deleted: false,
       dropped: false,
       rows: [],
@@ -191,6 +193,7 @@ export class SimulatedSequencer implements SequencerTables {
       const partition = this.#find(item);
       if (partition?.writer !== writer) return undefined;
       partition.claim += 1;
+      if (partition.openedBy === undefined) partition.freedBytes = 0;
       partition.openedBy = writer;
       const { logId, claim, startOffset, nextOffset, bytes, snapshot } = partition;
       return {
@@ -413,7 +416,8 @@ export class SimulatedSequencer implements SequencerTables {
     const freedBytes = totalLength(deleted) + partition.erasedBytes;
     partition.erasedBytes = 0;
     partition.bytes -= freedBytes;
-    return { startOffset: partition.startOffset, freedBytes };
+    partition.freedBytes += freedBytes;
+    return { startOffset: partition.startOffset, freedBytes: partition.freedBytes };
   }
 
   #rowsFrom(logId: number, offset: number): StoredRow[] {

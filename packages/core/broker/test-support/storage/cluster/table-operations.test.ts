@@ -48,7 +48,7 @@ describe('the simulated tables', { skip: real.missing }, () => {
 
   async function emptyPostgres(writers: readonly string[]): Promise<Tables> {
     await sql(`truncate partitions, writers, journal, batches, objects, snapshots, aborted_transactions,
-      acknowledged_ends, object_checks, erasures, sessions, ownership cascade`);
+      acknowledged_ends, object_checks, time_index, grace_restarts, erasures, sessions, ownership cascade`);
     await sql('insert into ownership default values');
     await sql('insert into writers (id) select unnest($1::uuid[])', writers);
     await sql('update fencing_tokens set turn = 0, turn_range = 0');
@@ -69,7 +69,8 @@ describe('the simulated tables', { skip: real.missing }, () => {
       now: () => Date.now(),
       passDay: () =>
         sql(`with aged as (update erasures set since = since - interval '24 hours', claimed = claimed - interval '24 hours')
-          update objects set since = since - interval '24 hours'`),
+          update objects set since = since - interval '24 hours';
+          update grace_restarts set marked_since = marked_since - interval '24 hours', at = at - interval '24 hours'`),
     };
   }
 

@@ -316,7 +316,7 @@ export class TableOperations {
         ...partition,
         baseOffset: old[0]!.baseOffset,
         nextOffset: old.at(-1)!.nextOffset,
-        maxTimestamp: this.#timestamp(),
+        maxTimestamp: Math.min(this.#timestamp(), Math.max(...old.map((row) => row.maxTimestamp))),
         level,
         replaces: old.length + Number(random.chance(0.1)),
         replacesBytes: this.#stale(length + removedBytes),

@@ -159,7 +159,7 @@ export async function describeOnBothBackends(
 async function postgresFixture(database: Database, tables: SequencerTables): Promise<TablesFixture> {
   await database.query({
     name: '',
-    text: 'truncate partitions, writers, journal, batches, objects, object_checks, erasures, snapshots, aborted_transactions cascade',
+    text: 'truncate partitions, writers, journal, batches, objects, object_checks, time_index, grace_restarts, erasures, snapshots, aborted_transactions cascade',
   });
   const lead = {
     name: 'lead',

@@ -1,6 +1,6 @@
 // The garbage collector of the cluster engine. It removes the PostgreSQL rows of deleted topics. It also
-// deletes objects from the bucket that were never committed, or that no row references any more. Every broker
-// process runs it periodically. Concurrent runs are harmless.
+// deletes objects from the bucket that were never committed, or that no row references any more. One process
+// runs it periodically. Concurrent runs are harmless, so the choice of that process needs no fencing.
 //
 // Invariants:
 // - This is the only code that deletes objects that hold records.
@@ -8,13 +8,13 @@
 //   PostgreSQL's clock. Every database backup that is younger than the grace period therefore references only
 //   objects that exist.
 // - Each batch of deletions is authorized by `DeletionPolicy.authorize` after the objects have been selected.
-import { InternalLimit } from '@moldau/primitives';
+import { forEachConcurrent, InternalLimit } from '@moldau/primitives';
 import { expiryNow, type Clock, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 
-import type { StorageLogger } from '../../partition-log.ts';
+import type { StorageLogger, StorageProblem } from '../../partition-log.ts';
 import type { StorageMetrics } from '../../storage-metrics.ts';
 import { objectKey } from '../object-ids.ts';
-import type { GarbageTables, GcLimits } from './garbage-tables.ts';
+import { type GarbageTables, type GcLimits, MAX_OBJECTS } from './garbage-tables.ts';
 
 export interface DeletionPolicy {
   /**
@@ -45,12 +45,23 @@ export interface GarbageCollectorOptions {
   readonly objects: ObjectStore;
   /** Controls when objects may be deleted. If it is undefined, objects are marked but never deleted. */
   readonly deletion: DeletionPolicy | undefined;
+  /** Returns true if this process is the one that collects. Default: always. */
+  readonly isCollector?: (() => boolean) | undefined;
   readonly metrics: StorageMetrics;
   readonly logger: StorageLogger | undefined;
   readonly config: GcLimits & { readonly gcIntervalMs: number };
 }
 
 const PURGE_BATCH_ROWS = new InternalLimit('cluster.purge-batch-rows', 5000);
+/** The pages that one round purges. A large topic must not delay the deletion of other objects. */
+const PURGE_PAGES = new InternalLimit('cluster.purge-pages', 10);
+/** S3's limit for one DeleteObjects request. */
+const KEYS_PER_REQUEST = 1000;
+/** A backlog of this age is a health problem. MoldauGarbageBacklog has the same threshold. */
+const MAX_BACKLOG_MS = 3_600_000;
+
+/** Whether a step has left work: none, work that can start at once, or deletions that are not authorized. */
+type Progress = 'finished' | 'unfinished' | 'blocked';
 
 export class GarbageCollector {
   readonly #options: GarbageCollectorOptions;
@@ -59,6 +70,8 @@ export class GarbageCollector {
   #stopped = false;
   /** The log IDs of the deleted partitions that had no rows left in the previous run. */
   #purged = new Set<number>();
+  /** The monotonic start time of the first run since the last finished one. */
+  #behindSinceMs: number | undefined;
 
   constructor(options: GarbageCollectorOptions) {
     this.#options = options;
@@ -71,58 +84,109 @@ export class GarbageCollector {
     await this.#running;
   }
 
+  /** How long the collector has been working or failing without finishing all that is due. */
+  get backlogMs(): number {
+    return this.#behindSinceMs === undefined ? 0 : this.#options.clock.monotonic() - this.#behindSinceMs;
+  }
+
+  problems(): StorageProblem[] {
+    if (this.backlogMs <= MAX_BACKLOG_MS) return [];
+    const message =
+      `garbage collection has been behind for ${Math.floor(this.backlogMs / 60_000)} minutes, so deleted ` +
+      'records stay in the bucket. Search the log for storage.gc_failed, and check that the brokers may ' +
+      'delete objects';
+    return [{ location: `log/ in ${this.#options.objects.name}`, message }];
+  }
+
   /**
-   * Runs one garbage collection. After a failure, the next run continues the work.
+   * Collects until nothing is due, or for one interval. After a failure, the next run continues the work.
    * @throws DatabaseError, ObjectStoreError, OwnershipError
    */
-  async run(): Promise<void> {
-    const { materializer, maintenance, deletion, config } = this.#options;
+  async run(): Promise<Progress> {
+    const { clock, materializer, maintenance, config } = this.#options;
+    const startMs = clock.monotonic();
+    this.#behindSinceMs ??= startMs;
     await materializer.materializeAbandoned();
-    while (!this.#stopped && (await maintenance.purge(PURGE_BATCH_ROWS.value)));
+    let progress: Progress;
+    let isFirstRound = true;
+    do {
+      const hasMoreRows = await this.#purge();
+      if (isFirstRound) await this.#dropPartitions();
+      isFirstRound = false;
+      await maintenance.markForDeletion(config);
+      const deleted = await this.#deleteObjects();
+      progress = hasMoreRows ? 'unfinished' : deleted;
+    } while (
+      progress === 'unfinished' &&
+      !this.#stopped &&
+      clock.monotonic() - startMs < config.gcIntervalMs
+    );
+    if (progress === 'finished') this.#behindSinceMs = undefined;
+    return progress;
+  }
+
+  /** Returns true if rows of deleted topics may be left. */
+  async #purge(): Promise<boolean> {
+    for (let page = 0; page < PURGE_PAGES.value && !this.#stopped; page++)
+      if (!(await this.#options.maintenance.purge(PURGE_BATCH_ROWS.value))) return false;
+    return true;
+  }
+
+  async #dropPartitions(): Promise<void> {
+    const { maintenance } = this.#options;
     const purged = await maintenance.listPurged();
     const stillEmpty = purged.filter((partition) => this.#purged.has(partition));
     if (stillEmpty.length > 0) await maintenance.dropPartitions(stillEmpty);
     this.#purged = new Set(purged);
-    await maintenance.markForDeletion(config);
-    if (deletion !== undefined) await this.#deleteObjects(deletion);
   }
 
-  async #deleteObjects(deletion: DeletionPolicy): Promise<void> {
-    const { clock, maintenance, objects, config } = this.#options;
+  /** Deletes one page of objects. */
+  async #deleteObjects(): Promise<Progress> {
+    const { clock, maintenance, objects, deletion, config } = this.#options;
+    if (deletion === undefined || this.#stopped) return 'finished';
     // In-flight reads need a short grace period, even if the grace period for backups is zero.
     const limits = { ...config, graceMs: Math.max(config.graceMs, deletion.graceMs()) };
-    while (!this.#stopped) {
-      // A forward jump of PostgreSQL's clock must not shorten the grace period. We therefore also pass this
-      // process's own time (`expiryNow`), which ignores such jumps. Adding the size of a detected jump to the
-      // grace period would not be enough, because the query can run before this process has detected the
-      // jump.
-      const candidates = await maintenance.listDeletable(limits, expiryNow(clock));
-      const authorized = candidates.length === 0 ? [] : await deletion.authorize(candidates);
-      if (authorized.length === 0) return;
-      // Check the candidates again. If this database became the owner of the bucket during authorization, the
-      // candidates' grace period might have restarted.
-      const stillDue = new Set(await maintenance.listDeletable(limits, expiryNow(clock)));
-      const deletable = authorized.filter((id) => stillDue.has(id));
-      if (deletable.length === 0) return;
-      await objects.remove(deletable.map(objectKey));
-      await maintenance.markRemoved(deletable, limits);
-    }
+    // A forward jump of PostgreSQL's clock must not shorten the grace period. We therefore also pass this
+    // process's own time (`expiryNow`), which ignores such jumps. Adding the size of a detected jump to the
+    // grace period would not be enough, because the query can run before this process has detected the jump.
+    const candidates = await maintenance.listDeletable(limits, expiryNow(clock));
+    if (candidates.length === 0) return 'finished';
+    const authorized = await deletion.authorize(candidates);
+    if (authorized.length === 0) return 'blocked';
+    // Check the candidates again. If this database became the owner of the bucket during authorization, the
+    // candidates' grace period might have restarted.
+    const stillDue = new Set(await maintenance.listDeletable(limits, expiryNow(clock)));
+    const deletable = authorized.filter((id) => stillDue.has(id));
+    if (deletable.length === 0) return 'blocked';
+    const requests: string[][] = [];
+    while (deletable.length > 0) requests.push(deletable.splice(0, KEYS_PER_REQUEST));
+    await forEachConcurrent(requests, requests.length, async (ids) => {
+      await objects.remove(ids.map(objectKey));
+      await maintenance.markRemoved(ids, limits);
+    });
+    return candidates.length < MAX_OBJECTS.value ? 'finished' : 'unfinished';
   }
 
-  #schedule(): void {
-    const { clock, random, logger, config } = this.#options;
-    // Add jitter, so that brokers that started together do not all collect garbage at the same time.
+  #schedule(previous?: Progress): void {
+    const { clock, random, config } = this.#options;
     const delayMs = config.gcIntervalMs / 2 + random.integer(config.gcIntervalMs);
-    this.#timer = clock.setTimer(delayMs, () => {
-      this.#running = this.run()
-        .catch((err: unknown) => {
-          this.#options.metrics.maintenanceFailures.gc += 1;
-          logger?.warn({ event: 'storage.gc_failed', err }, 'storage garbage collection failed, will retry');
-        })
-        .finally(() => {
-          this.#running = undefined;
-          if (!this.#stopped) this.#schedule();
-        });
+    this.#timer = clock.setTimer(previous === 'unfinished' ? 0 : delayMs, () => {
+      this.#running = this.#runIfCollector().then((progress) => {
+        this.#running = undefined;
+        if (!this.#stopped) this.#schedule(progress);
+      });
     });
+  }
+
+  async #runIfCollector(): Promise<Progress | undefined> {
+    const { isCollector, metrics, logger } = this.#options;
+    try {
+      if (isCollector?.() ?? true) return await this.run();
+      this.#behindSinceMs = undefined;
+    } catch (err) {
+      metrics.maintenanceFailures.gc += 1;
+      logger?.warn({ event: 'storage.gc_failed', err }, 'storage garbage collection failed, will retry');
+    }
+    return undefined;
   }
 }

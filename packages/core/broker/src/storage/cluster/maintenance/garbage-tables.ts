@@ -62,10 +62,10 @@ export interface GcLimits {
 }
 
 /** The maximum number of objects that `listDeletable` returns. */
-export const MAX_OBJECTS = new InternalLimit('cluster.deletable-objects', 1000);
+export const MAX_OBJECTS = new InternalLimit('cluster.deletable-objects', 4000);
 
-/** The maximum number of intents or queue entries that one statement handles. */
-const MARK_PAGE = new InternalLimit('cluster.marked-objects', 2000);
+/** The intents or queue entries that one statement handles. An object can have thousands of rows. */
+const MARK_PAGE = new InternalLimit('cluster.marked-objects', 200);
 
 /** The result of a statement that marks objects. `last` is the ID of the last queue entry that it took. */
 interface MarkedPage {
@@ -127,9 +127,12 @@ const CHECK_OBJECTS: Statement = {
 const LIST_DELETABLE: Statement = {
   name: 'log_doomed',
   text: `
+    with grace as (
+      select least(now(), to_timestamp($3::float8 / 1000)) - $1::float8 * interval '1 millisecond' as start
+    )
     (select id from objects
      where state = 'doomed'
-       and since < least(now(), to_timestamp($3::float8 / 1000)) - $1::float8 * interval '1 millisecond'
+       and since < (select least(start, (select min(marked_since) from grace_restarts where at >= start)) from grace)
      order by since limit $4::int)
     union all
     (select id from objects
@@ -157,9 +160,11 @@ const PURGE: Statement = {
   name: 'log_purge',
   text: `
     with rows as (
-      delete from batches where (partition_id, base_offset) in (
-        select b.partition_id, b.base_offset from partitions p join batches b on b.partition_id = p.id where p.deleted limit $1::int
-      )
+      delete from batches where ctid = any (array(
+        select b.ctid from partitions p cross join lateral (
+          select ctid from batches where partition_id = p.id order by base_offset limit $1::int
+        ) b
+        where p.deleted limit $1::int))
       returning 1
     )
     select count(*) as count from rows`,
@@ -167,19 +172,37 @@ const PURGE: Statement = {
 
 const LIST_PURGED: Statement = {
   name: 'log_emptied',
-  text: `select id from partitions p where deleted and not exists (select from batches where partition_id = p.id)`,
+  text: `
+    select id from partitions p
+    where deleted and (select min(base_offset) from batches where partition_id = p.id) is null`,
 };
 
-/** $1: log IDs. */
+/** The maximum number of rows that one statement of `dropPartitions` deletes from a table. */
+const DROP_PAGE = new InternalLimit('cluster.dropped-rows', 5000);
+
+const dropPage = (table: string, key: string): string => `
+      delete from ${table} where ctid = any (array(
+        select t.ctid from dropped cross join lateral (
+          select ctid from ${table} where partition_id = dropped.id order by ${key} limit $2::int
+        ) t limit $2::int))
+      returning 1`;
+
+/** $1: log IDs. $2: DROP_PAGE. The partitions are dropped together with the last page of their indexes. */
 const DROP_PARTITIONS: Statement = {
   name: 'log_forget',
   text: `
-    with gone as (
-      delete from partitions where id = any ($1::int[]) and deleted returning id
+    with dropped as (
+      select id from partitions where id = any ($1::int[]) and deleted
+    ), aborted as (${dropPage('aborted_transactions', 'last_offset')}
+    ), times as (${dropPage('time_index', 'next_offset')}
+    ), page as (
+      select greatest((select count(*) from aborted), (select count(*) from times)) < $2::int as last
+    ), gone as (
+      delete from partitions where id = any ($1::int[]) and deleted and (select last from page) returning id
     ), snapshots_gone as (
       delete from snapshots where partition_id in (select id from gone)
     )
-    delete from aborted_transactions where partition_id in (select id from gone)`,
+    select last from page`,
 };
 
 export class PostgresGarbageTables implements GarbageTables {
@@ -228,6 +251,11 @@ export class PostgresGarbageTables implements GarbageTables {
   }
 
   async dropPartitions(partitions: readonly number[]): Promise<void> {
-    await this.#database.query(DROP_PARTITIONS, [partitions]);
+    const limit = DROP_PAGE.value;
+    for (let from = 0; from < partitions.length;) {
+      const logIds = partitions.slice(from, from + limit);
+      const [page] = await this.#database.query<{ last: boolean }>(DROP_PARTITIONS, [logIds, limit]);
+      if (page!.last) from += limit;
+    }
   }
 }

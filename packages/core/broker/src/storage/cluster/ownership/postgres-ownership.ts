@@ -57,7 +57,7 @@ const PREPARE: Statement = {
         as deletable`,
 };
 
-/** $1 generation, $2 token, $3 `unownedSinceMs` or null. */
+/** $1 generation, $2 token, $3 `unownedSinceMs` or null. An earlier restart counts as a marking. */
 const CONFIRM: Statement = {
   name: 'ownership_confirm',
   text: `
@@ -66,9 +66,10 @@ const CONFIRM: Statement = {
       where generation = $1::bigint - 1 and next_token = $2
       returning 1
     )
-    update objects set since = now()
-    where $3::float8 is not null and exists (select from confirmed)
-      and state = 'doomed' and since >= to_timestamp($3::float8 / 1000)`,
+    insert into grace_restarts (marked_since)
+    select least(unowned, (select min(marked_since) from grace_restarts where at >= unowned))
+    from confirmed, to_timestamp($3::float8 / 1000) as unowned
+    where unowned is not null`,
 };
 
 /**
@@ -129,7 +130,7 @@ const FINISH_TAKEOVER: Statement = {
     with cleared as (
       delete from acknowledged_ends
     ), restarted as (
-      update objects set since = now() where state = 'doomed'
+      insert into grace_restarts (marked_since) values ('-infinity')
     )
     update ownership set generation = $1, token = $2, next_token = null, takeover = $1, blocked = null`,
 };

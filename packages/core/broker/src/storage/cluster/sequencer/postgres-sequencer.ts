@@ -1,5 +1,5 @@
 // The PostgreSQL implementation of SequencerTables. See sequencer-tables.ts for the terms (writer, journal,
-// claim), and statements.ts for the SQL. Each operation is a single statement in its own transaction. The
+// claim), and statements.ts for the SQL. Each statement runs in its own transaction. The
 // `turn` column holds a writer's fencing token.
 //
 // Invariants:
@@ -57,14 +57,16 @@ import {
   COMMIT,
   DESCRIBE,
   FIND_BY_TIMESTAMP,
-  FIND_MAX_TIMESTAMP,
   FOLLOW,
   IS_LEADER,
   JOURNAL,
   JOURNAL_ENDS,
   MATERIALIZE,
+  MAX_TIMESTAMP,
   MOVE_START,
   OPEN,
+  PAGE_END,
+  PRUNE_INDEXES,
   READ_JOURNAL_BYTES,
   RESERVE,
   ROWS,
@@ -157,6 +159,11 @@ export const JOURNAL_BYTES = new InternalLimit(
   8 * 1024 * 1024,
   [1, 5000, 30_000],
 );
+
+/** The bytes of a partition between two entries of its time index. */
+export const TIME_INDEX_BYTES = new InternalLimit('cluster.time-index-bytes', 128 * 1024 * 1024, [1, 20]);
+/** The maximum number of rows that one statement searches or deletes. */
+const PAGE_ROWS = new InternalLimit('cluster.page-rows', 5000);
 
 export class PostgresSequencer implements SequencerTables {
   readonly #database: Database;
@@ -275,6 +282,9 @@ export class PostgresSequencer implements SequencerTables {
     inline,
     object: newObject,
   }: Materialization): Promise<MaterializeOutcome> {
+    const maxTimestamps = new Map<number, number>();
+    for (const { logId, maxTimestamp } of rows)
+      maxTimestamps.set(logId, Math.max(maxTimestamp, maxTimestamps.get(logId) ?? -1));
     const [result] = await this.#database.query<{ outcome: MaterializeOutcome }>(MATERIALIZE, [
       positions[0]!.writer,
       positions.map(({ fencingToken }) => fencingToken),
@@ -293,6 +303,8 @@ export class PostgresSequencer implements SequencerTables {
       Buffer.concat(inline),
       rows.map(({ parts }) => (parts === undefined ? null : Buffer.from(parts).toString('hex'))),
       newObject === undefined ? [] : [newObject],
+      heads.map(({ logId }) => maxTimestamps.get(logId) ?? -1),
+      TIME_INDEX_BYTES.value,
     ]);
     return result!.outcome;
   }
@@ -373,25 +385,51 @@ export class PostgresSequencer implements SequencerTables {
   }
 
   async findByTimestamp(logId: number, offset: number, timestamp: number): Promise<Span | undefined> {
-    const [row] = await this.#database.query<SpanRow>(FIND_BY_TIMESTAMP, [logId, offset, timestamp]);
-    return row && toSpan(row);
+    for (let from = offset; ;) {
+      const values = [logId, from, timestamp, PAGE_ROWS.value];
+      const [row] = await this.#database.query<SpanRow>(FIND_BY_TIMESTAMP, values);
+      if (row === undefined || row.max_timestamp >= timestamp) return row && toSpan(row);
+      from = row.next_offset;
+    }
   }
 
   async findMaxTimestamp(logId: number, offset: number): Promise<Span | undefined> {
-    const [row] = await this.#database.query<SpanRow>(FIND_MAX_TIMESTAMP, [logId, offset]);
-    return row && toSpan(row);
+    const [partition] = await this.#database.query<{ max_timestamp: number }>(MAX_TIMESTAMP, [logId]);
+    let largest = partition && (await this.findByTimestamp(logId, offset, partition.max_timestamp));
+    if (largest !== undefined) return largest;
+    // The record with the largest timestamp so far is deleted, or before `offset`.
+    for (let from = offset; ;) {
+      const page = await this.spans(logId, from, PAGE_ROWS.value);
+      for (const span of page) if (span.maxTimestamp > (largest?.maxTimestamp ?? -Infinity)) largest = span;
+      if (page.length < PAGE_ROWS.value) return largest;
+      from = page.at(-1)!.nextOffset;
+    }
   }
 
+  /** Moves in steps, each of which leaves a valid log. A failure can therefore leave a partial advance. */
   async moveStart(
     { logId, leaderEpoch }: OwnedPartition,
     offset: number,
   ): Promise<MoveStartResult | undefined> {
-    const [row] = await this.#database.query<{ start_offset: number; freed_bytes: number }>(MOVE_START, [
-      logId,
-      leaderEpoch,
-      offset,
-    ]);
-    return row && { startOffset: row.start_offset, freedBytes: row.freed_bytes };
+    const database = this.#database;
+    const limit = PAGE_ROWS.value;
+    for (;;) {
+      const [pruned] = await database.query<{ count: number }>(PRUNE_INDEXES, [
+        logId,
+        leaderEpoch,
+        offset,
+        limit,
+      ]);
+      if (pruned === undefined) return undefined;
+      if (pruned.count < limit) break;
+    }
+    for (;;) {
+      const [end] = await database.query<{ base_offset: number }>(PAGE_END, [logId, offset, limit]);
+      const values = [logId, leaderEpoch, end?.base_offset ?? offset];
+      const [row] = await database.query<{ start_offset: number; freed_bytes: number }>(MOVE_START, values);
+      if (row === undefined) return undefined;
+      if (end === undefined) return { startOffset: row.start_offset, freedBytes: row.freed_bytes };
+    }
   }
 }
 

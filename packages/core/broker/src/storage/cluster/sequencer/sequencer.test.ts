@@ -383,7 +383,7 @@ await describeOnBothBackends('sequencer', (setUp) => {
     });
     assert.deepEqual(await sequencer.moveStart({ logId, leaderEpoch: 0 }, 4), {
       startOffset: 5,
-      freedBytes: 0,
+      freedBytes: 5,
     });
     assert.deepEqual(await sequencer.aborted(logId, 0, 100, 100), []);
     const again = await openPartition(fixture, 1, 1);

@@ -114,7 +114,7 @@ export type RowLevel = 0 | 1 | 2;
 
 export interface MoveStartResult {
   readonly startOffset: number;
-  /** Total size of the deleted rows. */
+  /** Total size of the rows deleted since the partition was opened, so that it includes lost responses. */
   readonly freedBytes: number;
 }
 

@@ -63,7 +63,8 @@ export const OPEN: Statement = {
       order by p.id
       for no key update of p
     ), claimed as (
-      update partitions p set claim = p.claim + 1, opened_by = p.writer
+      update partitions p set claim = p.claim + 1, opened_by = p.writer,
+        freed_bytes = case when p.opened_by is null then 0 else p.freed_bytes end
       from held where p.id = held.id
       returning p.id, p.topic_id, p.partition, p.claim, p.start_offset, p.next_offset, p.bytes
     )
@@ -217,10 +218,10 @@ const JOURNAL_RANGE =
 /**
  * Moves journal entries into `batches`.
  * - $1 writer, $2 the fencing tokens of the entries to materialize, in order.
- * - Per partition: $3 log ID, $4 base offset, $5 next offset, $6 offset count, $7 size.
+ * - Per partition: $3 log ID, $4 base offset, $5 next offset, $6 offset count, $7 size, $18 max timestamp.
  * - Per row: $8 log ID, $9 base offset, $10 next offset, $11 max timestamp, $12 object, $13 position, $14
  *   length, $16 sparse index in hex (row-parts.ts).
- * - $15 inline bytes, $17 the new object, if any.
+ * - $15 inline bytes, $17 the new object, if any, $19 the bytes between two entries of the time index.
  */
 export const MATERIALIZE: Statement = {
   name: 'log_settle',
@@ -235,9 +236,11 @@ export const MATERIALIZE: Statement = {
     ), found as materialized (
       select array(select turn from places order by turn) = $2::bigint[] as whole
     ), heads as materialized (
-      select * from unnest($3::int[], $4::bigint[], $5::bigint[], $6::bigint[], $7::int[]) as h (id, base_offset, next_offset, offsets, length)
+      select * from unnest($3::int[], $4::bigint[], $5::bigint[], $6::bigint[], $7::int[], $18::bigint[])
+        as h (id, base_offset, next_offset, offsets, length, max_timestamp)
     ), held as materialized (
-      select p.id, heads.next_offset, heads.length, p.next_offset = heads.base_offset and heads.next_offset - heads.base_offset = heads.offsets as follows
+      select p.id, heads.next_offset, heads.length, heads.max_timestamp,
+        p.next_offset = heads.base_offset and heads.next_offset - heads.base_offset = heads.offsets as follows
       from heads join partitions p using (id)
       where not p.deleted and (select whole from found)
       order by p.id
@@ -253,9 +256,14 @@ export const MATERIALIZE: Statement = {
       where s.writer = $1::uuid and s.turn >= (select journal_start($1::uuid)) and (select outcome from outcome) = 'done'
         and (select count(*) from journal where writer = $1::uuid and turn >= (select journal_start($1::uuid)) and turn < ($2::bigint[])[1]) = 0
     ), moved as (
-      update partitions p set next_offset = held.next_offset, bytes = p.bytes + held.length
+      update partitions p set next_offset = held.next_offset, bytes = p.bytes + held.length,
+        total_bytes = p.total_bytes + held.length, max_timestamp = greatest(p.max_timestamp, held.max_timestamp)
       from held
       where p.id = held.id and (select outcome from outcome) = 'done'
+      returning p.id, p.next_offset, p.max_timestamp, p.total_bytes % $19::bigint < held.length as is_indexed
+    ), indexed as (
+      insert into time_index (partition_id, next_offset, max_timestamp)
+      select id, next_offset, max_timestamp from moved where is_indexed
     ), used as (
       update objects set state = 'used', since = now(),
         size = (select coalesce(sum(length), 0) from unnest($12::uuid[], $14::int[]) as r (object_id, length) where object_id = objects.id)
@@ -359,48 +367,87 @@ export const SPANS: Statement = {
     limit $3::int`,
 };
 
-/** $1 log ID, $2 offset, $3 timestamp. */
+/**
+ * $1 log ID, $2 offset, $3 timestamp, $4 row limit. Returns the first row that reaches the timestamp, or else
+ * the row at the limit. The search starts at the last entry of the time index below the timestamp.
+ */
 export const FIND_BY_TIMESTAMP: Statement = {
   name: 'log_find_time',
   text: `
-    select ${SPAN} from batches
-    where ${FROM_OFFSET} and max_timestamp >= $3::bigint
+    with start as materialized (
+      select greatest($2::bigint, (
+        select next_offset from time_index where partition_id = $1::int and max_timestamp < $3::bigint
+        order by max_timestamp desc, next_offset desc limit 1)) as at
+    )
+    select ${SPAN} from (
+      select ${SPAN}, row_number() over (order by base_offset rows unbounded preceding) as number from batches
+      where ${fromOffset('$1::int', '(select at from start)')}
+      order by base_offset
+      limit $4::int
+    ) page
+    where max_timestamp >= $3::bigint or number = $4::int
     order by base_offset
     limit 1`,
 };
 
-/** $1 log ID, $2 offset. */
-export const FIND_MAX_TIMESTAMP: Statement = {
-  name: 'log_find_largest_time',
+/** $1 log ID. The record with this timestamp may have been deleted. */
+export const MAX_TIMESTAMP: Statement = {
+  name: 'log_max_time',
+  text: `select max_timestamp from partitions where id = $1::int`,
+};
+
+const prunePage = (table: string, offset: string): string => `
+      delete from ${table} where ctid = any (array(
+        select ctid from ${table} where partition_id = $1::int and ${offset} < (select start_offset from held)
+        order by ${offset} limit $4::int))
+      returning 1`;
+
+/**
+ * Deletes aborted transactions and time index entries before the current start offset. $1 to $3 as in
+ * MOVE_START, $4 row limit. Returns no row if MOVE_START would return none. It runs before MOVE_START and
+ * not after it, because a fetch that has just read the deleted rows still needs their transactions.
+ */
+export const PRUNE_INDEXES: Statement = {
+  name: 'log_prune_indexes',
   text: `
-    select ${SPAN} from batches
-    where ${FROM_OFFSET}
-    order by max_timestamp desc, base_offset
-    limit 1`,
+    with held as materialized (
+      select start_offset from partitions
+      where id = $1::int and leader_epoch = $2::int and next_offset >= $3::bigint and not deleted
+      for no key update
+    ), aborted as (${prunePage('aborted_transactions', 'last_offset')}
+    ), times as (${prunePage('time_index', 'next_offset')}
+    )
+    select greatest((select count(*) from aborted), (select count(*) from times)) as count from held`,
+};
+
+/** $1 log ID, $2 offset, $3 row count. Returns where the first $3 rows end, if that is before $2. */
+export const PAGE_END: Statement = {
+  name: 'log_page_end',
+  text: `
+    select base_offset from batches where partition_id = $1::int and base_offset < $2::bigint
+    order by base_offset offset $3::int limit 1`,
 };
 
 /**
  * $1 log ID, $2 leader epoch, $3 new start offset. Deletes any rows below $3, even if the start offset is
- * unchanged. The aborted transactions of the deleted rows are kept until this statement runs again, because a
- * fetch that has just read those rows still needs the transactions.
+ * unchanged.
  */
 export const MOVE_START: Statement = {
   name: 'log_move_start',
   text: `
     with held as materialized (
-      select id, start_offset as begun, erased_bytes from partitions
+      select id, erased_bytes from partitions
       where id = $1::int and leader_epoch = $2::int and next_offset >= $3::bigint and not deleted
       for no key update
     ), gone as (
       delete from batches b using held where b.partition_id = held.id and b.base_offset < $3::bigint and b.next_offset <= $3::bigint
       returning b.length
-    ), ended as (
-      delete from aborted_transactions a using held where a.partition_id = held.id and a.last_offset < held.begun
     ), freed as materialized (
       select coalesce(sum(length), 0) + (select erased_bytes from held) as bytes from gone
     )
-    update partitions p set start_offset = greatest(p.start_offset, $3::bigint), bytes = p.bytes - freed.bytes, erased_bytes = 0
+    update partitions p set start_offset = greatest(p.start_offset, $3::bigint), bytes = p.bytes - freed.bytes, erased_bytes = 0,
+      freed_bytes = p.freed_bytes + freed.bytes
     from held, freed
     where p.id = held.id
-    returning p.start_offset, freed.bytes as freed_bytes`,
+    returning p.start_offset, p.freed_bytes`,
 };
