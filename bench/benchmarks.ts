@@ -27,6 +27,11 @@ export const BENCHMARKS = {
     smoke: '--records 10000',
     run: async (...args) => (await import('./profile.ts')).profile(...args),
   },
+  history: {
+    description: "the cluster engine's statements with a short and a long history",
+    smoke: '--short 400 --long 800 --partitions 4 --rounds 1',
+    run: async (...args) => (await import('./history-bench.ts')).historyBench(...args),
+  },
   client: {
     description: 'the client, beside KafkaJS and @platformatic/kafka',
     smoke:

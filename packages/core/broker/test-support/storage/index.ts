@@ -5,6 +5,7 @@ export { aimFaults } from '../simulation/aimed-faults.ts';
 export { withoutSync } from '../simulation/without-sync.ts';
 export { simulateCopies } from './cluster/copy-simulation.ts';
 export { databaseFaults, FaultyConnection } from './cluster/faulty-connection.ts';
+export { LongHistory } from './cluster/long-history.ts';
 export { simulateReads } from './cluster/read-simulation.ts';
 export { SimulatedMaintenance, SimulatedSequencer } from './cluster/simulated-sequencer.ts';
 export { batchWithId, simulate as simulateLeaderChanges } from './cluster/simulation.ts';

@@ -178,6 +178,10 @@ describe('recovery commands', { skip: server.missing }, () => {
     ];
     assert.deepEqual(await unreadable(false), [missing, truncated, ...noRow]);
     assert.deepEqual(await unreadable(true), [missing, truncated, corrupt, ...noRow]);
+    const { referencedObjects, unreferencedObjects } = await verifyReadOnly();
+    assert.deepEqual([referencedObjects, unreferencedObjects], [6, 2]);
+    await sql('delete from batches where base_offset = 0');
+    assert.equal((await unreadable(false))[0], 'orders-0 5..9 no-row');
   });
 
   it('takeover changes nothing until the loss is accepted, and then moves past the old cluster', async () => {

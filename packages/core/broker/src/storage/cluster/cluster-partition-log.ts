@@ -8,7 +8,7 @@
 // Invariants:
 // - Only the `committed()` method advances `durableEndOffset`.
 // - Once fenced, the log rejects appends and discards all uncommitted batches.
-import { InternalLimit, Mutex } from '@moldau/primitives';
+import { Mutex } from '@moldau/primitives';
 import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records';
 import { ObjectStoreError } from '@moldau/runtime';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
@@ -37,19 +37,19 @@ import {
   type CompactableRows,
   type CompactionDeps,
   compactRows,
+  type DirtinessCheck,
   findCleanableRows,
+  mayBeDue,
 } from './maintenance/compact-rows.ts';
 import { ExpiredBatches } from './maintenance/expired-batches.ts';
+import { ExpiredRows } from './maintenance/expired-rows.ts';
 import type { MergeMember } from './maintenance/merger.ts';
 import type { ReadScheduler } from './read/read-scheduler.ts';
 import type { ReadCache, StoredLog } from './read-cache.ts';
-import type { MoveStartResult, OpenedPartition, Sequencer, Span } from './sequencer/sequencer.ts';
+import type { MoveStartResult, OpenedPartition, Sequencer } from './sequencer/sequencer.ts';
 import type { SnapshotManager, SnapshotMember } from './snapshots.ts';
 import { readChunks } from './stored-batches.ts';
 import type { CommitMember } from './uploads.ts';
-
-/** A retention check stops querying for more rows once it has found this many to delete. */
-const MAX_RETENTION_ROWS = new InternalLimit('cluster.retention-rows', 10_000);
 
 /** The components shared by all logs of a store. */
 export interface ClusterLogContext extends CompactionDeps {
@@ -104,6 +104,8 @@ export class ClusterPartitionLog
   /** Serializes compactions. */
   readonly #compactionMutex = new Mutex();
   readonly #expiredBatches = new ExpiredBatches();
+  #expiredRows = new ExpiredRows();
+  #lastDirtinessCheck: DirtinessCheck | undefined;
   /**
    * The log start offset, including an advance that is not yet committed to PostgreSQL. Reads below this
    * offset return nothing.
@@ -349,11 +351,15 @@ export class ClusterPartitionLog
     if (this.#terminationError !== undefined) return 0;
     await this.#deleteRowsBeforeStart();
     if (!this.config.deletes) return 0;
-    const found = await findRetentionStart(this.#context.sequencer, this, this.config, nowMs);
-    await this.deleteBefore(found.startOffset);
-    if (found.rows < MAX_RETENTION_ROWS.value)
-      await this.deleteBefore(await this.#expiredBatches.findEnd(this.#context.stored, this, nowMs));
-    return found.rows;
+    let rows = 0;
+    for (let hasMore = true; hasMore;) {
+      const found = await this.#expiredRows.find(this.#context.sequencer, this, nowMs);
+      await this.deleteBefore(found.startOffset);
+      rows += found.rows;
+      hasMore = found.hasMore;
+    }
+    await this.deleteBefore(await this.#expiredBatches.findEnd(this.#context.stored, this, nowMs));
+    return rows;
   }
 
   get name(): string {
@@ -372,8 +378,12 @@ export class ClusterPartitionLog
     return this.#observer.lastRecordForProducer(producerId);
   }
 
-  dirtiness(nowMs: number): Promise<Dirtiness> {
-    return this.#wrapReadErrors(() => findCleanableRows(this.#context, this, nowMs));
+  async dirtiness(nowMs: number): Promise<Dirtiness> {
+    const last = this.#lastDirtinessCheck;
+    if (last !== undefined && !mayBeDue(this.#context, this, last, nowMs)) return { isDue: false, ratio: 0 };
+    const found = await this.#wrapReadErrors(() => findCleanableRows(this.#context, this, nowMs));
+    this.#lastDirtinessCheck = found.isDue ? undefined : found.check;
+    return found;
   }
 
   compact(nowMs: number): Promise<CompactionResult> {
@@ -386,6 +396,9 @@ export class ClusterPartitionLog
     const { cache, memory } = this.#context;
     this.aborted.onCompacted(from, to, markers);
     this.sizeInBytes += bytes;
+    this.#lastDirtinessCheck = undefined;
+    // The first row may have lost its newest record.
+    this.#expiredRows = new ExpiredRows();
     // Drop cached batches. They might still contain aborted records, and the aborted-transaction entries that
     // hide those records were just removed.
     cache.invalidate(this);
@@ -404,51 +417,6 @@ export class ClusterPartitionLog
   #fencedError(): LogError {
     return new LogError('FENCED', `This broker is no longer the leader of ${this.name} in this epoch.`);
   }
-}
-
-interface RetainedLog {
-  readonly logId: number;
-  readonly startOffset: number;
-  readonly durableEndOffset: number;
-  readonly sizeInBytes: number;
-  /** When the log was opened. Retention uses this time for rows that have no timestamp. */
-  readonly openedMs: number;
-}
-
-/**
- * Returns the log start offset that retention requires, and the number of rows that lie before that offset.
- *
- * Retention treats the rows of the `batches` table the way Kafka treats segments. The oldest row is deleted
- * if the log still has at least `retention.bytes` without it, or if all of the row's records are older than
- * `retention.ms`.
- *
- * @throws DatabaseError
- */
-async function findRetentionStart(
-  sequencer: Pick<Sequencer, 'spans'>,
-  log: RetainedLog,
-  { retentionBytes, retentionMs }: Pick<LogConfig, 'retentionBytes' | 'retentionMs'>,
-  nowMs: number,
-): Promise<{ readonly startOffset: number; readonly rows: number }> {
-  let excessBytes = retentionBytes < 0 ? -1 : log.sizeInBytes - retentionBytes;
-  const isExpired = ({ maxTimestamp }: Span): boolean =>
-    retentionMs >= 0 && nowMs - (maxTimestamp >= 0 ? maxTimestamp : log.openedMs) > retentionMs;
-  let startOffset = log.startOffset;
-  let rows = 0;
-  if (excessBytes < 0 && retentionMs < 0) return { startOffset, rows };
-  for (let limit = 1; rows < MAX_RETENTION_ROWS.value; limit = MAX_RETENTION_ROWS.value) {
-    // Query a single row first, because most logs have nothing to delete.
-    const spans = await sequencer.spans(log.logId, startOffset, limit);
-    for (const span of spans) {
-      excessBytes -= span.length;
-      if ((excessBytes < 0 && !isExpired(span)) || span.nextOffset > log.durableEndOffset)
-        return { startOffset, rows };
-      startOffset = span.nextOffset;
-      rows += 1;
-    }
-    if (spans.length < limit) break;
-  }
-  return { startOffset, rows };
 }
 
 interface TimeSearchDeps {

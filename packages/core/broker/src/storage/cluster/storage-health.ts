@@ -32,8 +32,10 @@ const UNLISTED: Statement = {
   name: 'log_unlisted',
   text: `
     select id from (
-      select b.object_id as id from batches b join partitions p on p.id = b.partition_id
-      where b.object_id > $1::uuid and b.object_id <= $2::uuid and not p.deleted
+      (select object_id as id from batches b
+       where object_id > $1::uuid and object_id <= $2::uuid and object_id not in (select unnest($3::uuid[]))
+         and not (select deleted from partitions where id = b.partition_id)
+       order by object_id limit 10000)
       union select unnest(objects) from live_journal
     ) as referenced
     where id > $1::uuid and id <= $2::uuid and id not in (select unnest($3::uuid[]))

@@ -183,7 +183,49 @@ class CompactedRow {
   }
 }
 
+/** What `findCleanableRows` has seen. */
+export interface DirtinessCheck {
+  readonly config: LogConfig;
+  readonly startOffset: number;
+  /** The log's `compactableEnd`, or the end of its rows if that is lower. */
+  readonly checkedEnd: number;
+  readonly cleanBytes: number;
+  /** The timestamp of the first cleanable row, or Infinity. */
+  readonly oldestTimestamp: number;
+  /** When `min.compaction.lag.ms` stops protecting the next row, or Infinity. */
+  readonly lagEndsMs: number;
+}
+
+/** Returns false if a log that was not due at its last check cannot be due now. Sends no query. */
+export function mayBeDue(
+  deps: Pick<CompactionDeps, 'config'>,
+  log: CompactableRows & { readonly sizeInBytes: number },
+  last: DirtinessCheck,
+  nowMs: number,
+): boolean {
+  const { config } = log;
+  const tooOldBefore = nowMs - Math.max(0, config.maxCompactionLagMs);
+  if (config !== last.config || log.startOffset !== last.startOffset || last.oldestTimestamp < tooOldBefore)
+    return true;
+  if (log.compactableEnd <= last.checkedEnd && nowMs < last.lagEndsMs) return false;
+  if (last.oldestTimestamp === Infinity && tooOldBefore > 0) return true;
+  return isDirtyEnough(deps.config, config, log.sizeInBytes - last.cleanBytes, last.cleanBytes);
+}
+
+function isDirtyEnough(
+  { compactMinBytes }: CompactionDeps['config'],
+  config: LogConfig,
+  dirtyBytes: number,
+  cleanBytes: number,
+): boolean {
+  return (
+    dirtyBytes >= Math.min(compactMinBytes, config.segmentBytes) &&
+    dirtyBytes / (dirtyBytes + cleanBytes) > config.minCleanableDirtyRatio
+  );
+}
+
 interface CleanableRows extends Dirtiness {
+  readonly check: DirtinessCheck;
   readonly spans: readonly Span[];
   readonly firstDirty: number;
   readonly endOffset: number;
@@ -199,24 +241,34 @@ export async function findCleanableRows(
   nowMs: number,
 ): Promise<CleanableRows> {
   const { config, startOffset, compactableEnd } = log;
-  const spans = await sequencer.spans(log.logId, startOffset, MAX_SPANS.value);
+  const spans: Span[] = [];
+  // Continue for as long as a full page has a compacted row, or a long log would never be due.
+  for (let hasMore = true; hasMore;) {
+    const page = await sequencer.spans(log.logId, spans.at(-1)?.nextOffset ?? startOffset, MAX_SPANS.value);
+    for (const span of page) spans.push(span);
+    hasMore = page.length === MAX_SPANS.value && page.some(({ level }) => level === 2);
+  }
   const cleanCount = spans.findLastIndex(({ level }) => level === 2) + 1;
-  const isTooRecent = ({ maxTimestamp }: Span): boolean =>
-    config.minCompactionLagMs > 0 &&
-    (maxTimestamp >= 0 ? maxTimestamp : log.openedMs) > nowMs - config.minCompactionLagMs;
+  const lagEnd = ({ maxTimestamp }: Span): number =>
+    (maxTimestamp >= 0 ? maxTimestamp : log.openedMs) + config.minCompactionLagMs;
+  const isTooRecent = (span: Span): boolean => config.minCompactionLagMs > 0 && lagEnd(span) > nowMs;
   let end = cleanCount;
   while (end < spans.length && spans[end]!.nextOffset <= compactableEnd && !isTooRecent(spans[end]!))
     end += 1;
   const totalBytes = (list: readonly Span[]): number => list.reduce((sum, { length }) => sum + length, 0);
   const dirtyBytes = totalBytes(spans.slice(cleanCount, end));
+  const cleanBytes = totalBytes(spans.slice(0, cleanCount));
   const firstDirty = spans[cleanCount - 1]?.nextOffset ?? startOffset;
-  const ratio = dirtyBytes === 0 ? 0 : dirtyBytes / (dirtyBytes + totalBytes(spans.slice(0, cleanCount)));
+  const ratio = dirtyBytes === 0 ? 0 : dirtyBytes / (dirtyBytes + cleanBytes);
   const oldestTimestamp =
     spans.slice(cleanCount, end).find(({ maxTimestamp }) => maxTimestamp >= 0)?.maxTimestamp ?? Infinity;
   const isTooOld = oldestTimestamp < nowMs - Math.max(0, config.maxCompactionLagMs);
-  const isLargeEnough = dirtyBytes >= Math.min(clusterConfig.compactMinBytes, config.segmentBytes);
+  const checkedEnd = Math.min(compactableEnd, spans.at(-1)?.nextOffset ?? startOffset);
+  const next = spans[end];
+  const lagEndsMs = next !== undefined && isTooRecent(next) ? lagEnd(next) : Infinity;
   return {
-    isDue: dirtyBytes > 0 && (isTooOld || (isLargeEnough && ratio > config.minCleanableDirtyRatio)),
+    isDue: dirtyBytes > 0 && (isTooOld || isDirtyEnough(clusterConfig, config, dirtyBytes, cleanBytes)),
+    check: { config, startOffset, checkedEnd, cleanBytes, oldestTimestamp, lagEndsMs },
     ratio,
     spans: spans.slice(0, end),
     firstDirty,

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
-import { SeededRandom, SimulatedObjectStore } from '@moldau/runtime/simulated';
+import { SeededRandom, SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
 import {
   SimulatedMaintenance,
   SimulatedSequencer,
@@ -62,3 +63,52 @@ it('keeps objects for the grace period when the database clock jumps, and delete
     OTHER_KEYS,
   );
 });
+
+/** Starts a collector with due objects. An authorization takes 0.5 s, and a request to delete takes 2 s. */
+function startCollector(count: number) {
+  const scheduler = SimulatedScheduler.fromSeed(1);
+  const { clock, random } = scheduler;
+  const database = new SimulatedSequencer({}, () => clock.now());
+  for (let id = 0; id < count; id++) database.objects.set(`${id}`, { state: 'doomed', sinceMs: -Infinity });
+  const state = { isCollector: true, isAuthorized: true, isStoreUp: true, removed: 0 };
+  const remove = async (keys: readonly string[]): Promise<void> => {
+    await sleep(clock, 2000 * Math.ceil(keys.length / 1000));
+    if (!state.isStoreUp) throw new Error('access denied');
+    state.removed += keys.length;
+  };
+  const collector = new GarbageCollector({
+    clock,
+    random,
+    materializer: { materializeAbandoned: async () => {} },
+    maintenance: new SimulatedMaintenance(database),
+    objects: Object.assign(new SimulatedObjectStore(), { remove }),
+    deletion: {
+      graceMs: () => 0,
+      authorize: (ids) => sleep(clock, 500).then(() => (state.isAuthorized ? ids : [])),
+    },
+    isCollector: () => state.isCollector,
+    logger: undefined,
+    metrics: new StorageMetrics(),
+    config: { ...DEFAULT_CLUSTER_LOG_CONFIG, gcIntervalMs: 4000 },
+  });
+  return { scheduler, collector, state };
+}
+
+it('deletes 1,500 objects per second, without a pause between unfinished runs', async () => {
+  const { scheduler, collector, state } = startCollector(24_000);
+  while (collector.backlogMs === 0) await scheduler.runFor(100);
+  await scheduler.runFor(16_000);
+  assert.deepEqual([state.removed, collector.backlogMs], [24_000, 0]);
+});
+
+for (const cause of ['isAuthorized', 'isStoreUp', 'isCollector'] as const) {
+  it(`deletes nothing while ${cause} is false, and only the collector reports the backlog`, async () => {
+    const { scheduler, collector, state } = startCollector(1);
+    state[cause] = false;
+    await scheduler.runFor(70_000);
+    assert.deepEqual([state.removed, collector.backlogMs > 60_000], [0, cause !== 'isCollector']);
+    state[cause] = true;
+    await scheduler.runFor(20_000);
+    assert.deepEqual([state.removed, collector.backlogMs], [1, 0]);
+  });
+}
