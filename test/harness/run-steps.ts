@@ -132,8 +132,8 @@ function formatResult({ failure, ms, cpuMs, replay }: StepResult): string {
 }
 
 /**
- * Returns about `maxLines` lines of a log at most: those that mention a failure, the list of failed tests
- * from node:test, and the last lines, where a suite reports why it stopped.
+ * Returns about `maxLines` lines of a log at most: those that mention a failure, an assertion's values, the
+ * list of failed tests from node:test, and the last lines, where a suite reports why it stopped.
  */
 function summarizeFailure(log: string, maxLines: number): string[] {
   const lines = log.split('\n').filter((line) => !/^\s*$|^\s+at .*[:(]/.test(line));
@@ -142,7 +142,7 @@ function summarizeFailure(log: string, maxLines: number): string[] {
   const mentions = lines.filter((line) => {
     // The client suite prints one status line per file, followed by the file's output if it failed.
     if (/^(?:ok|skip|FAILED|===) /.test(line)) isInList = false;
-    isInList ||= line.includes('✖ failing tests:');
+    isInList ||= line.includes('✖ failing tests:') || /^FAILED .*Error.*:$/.test(line);
     return isInList || /^(?:FAIL|fail|DIFFERENT|NO LONGER DIFFERENT) |FAILED|[a-z]Error[: ]/.test(line);
   });
   const omitted = mentions.splice(Math.max(0, maxLines - last.length)).length;
