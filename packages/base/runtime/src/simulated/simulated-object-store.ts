@@ -78,6 +78,8 @@ export class SimulatedObjectStore implements ObjectStore {
   tamper: ((key: string, bytes: Uint8Array, start: number) => Uint8Array) | undefined;
   /** Delays a fraction of all requests by another `ms`, as the slowest requests to a real store are. */
   tail: { readonly probability: number; readonly ms: number } | undefined;
+  /** The transfer rate of one request, which adds to its latency. The default is typical of S3. */
+  bytesPerSecond = 80e6;
   readonly #objects = new Map<string, Uint8Array>();
   /** The digest of the content of every key that was ever written. */
   readonly #digestsByKey = new Map<string, string>();
@@ -115,7 +117,7 @@ export class SimulatedObjectStore implements ObjectStore {
     // buffer.
     const sent = Buffer.concat(body);
     let callerIsWaiting = true;
-    const request = this.#request('put', key, () => {
+    const request = this.#request('put', key, sent.length, () => {
       assert(
         !callerIsWaiting || sent.equals(Buffer.concat(body)),
         `the bytes of ${key} changed while it was written`,
@@ -148,7 +150,8 @@ export class SimulatedObjectStore implements ObjectStore {
       'a range must have a non-negative start and a positive length',
     );
     let callerIsWaiting = true;
-    const request = this.#request('get', key, () => {
+    const storedBytes = Math.max(0, (this.#objects.get(key)?.length ?? 0) - (range?.start ?? 0));
+    const request = this.#request('get', key, Math.min(storedBytes, range?.length ?? Infinity), () => {
       const bytes = this.#objects.get(key);
       if (bytes === undefined) {
         throw new ObjectStoreError('NOT_FOUND', `Object ${key} does not exist (simulated)`);
@@ -167,7 +170,7 @@ export class SimulatedObjectStore implements ObjectStore {
 
   remove(keys: readonly string[]): Promise<void> {
     keys.forEach(assertObjectKey);
-    return this.#request('remove', keys.join(' '), (complete) => {
+    return this.#request('remove', keys.join(' '), 0, (complete) => {
       for (const key of keys) {
         if (complete || this.#random.chance(0.5)) {
           this.#objects.delete(key);
@@ -177,7 +180,7 @@ export class SimulatedObjectStore implements ObjectStore {
   }
 
   list(prefix: string, after = ''): Promise<readonly StoredObject[]> {
-    return this.#request('list', prefix, () =>
+    return this.#request('list', prefix, 0, () =>
       [...this.#objects]
         .filter(([key]) => key.startsWith(prefix) && key > after)
         .map(([key, bytes]) => ({ key, bytes: bytes.length }))
@@ -196,14 +199,20 @@ export class SimulatedObjectStore implements ObjectStore {
    * @param effect applies the request to the store. Its `complete` argument is false for a LOST or LATE
    *   request, in which case `effect` may apply only part of the request.
    */
-  #request<T>(operation: ObjectOperation, key: string, effect: (complete: boolean) => T): Promise<T> {
+  #request<T>(
+    operation: ObjectOperation,
+    key: string,
+    bytes: number,
+    effect: (complete: boolean) => T,
+  ): Promise<T> {
     this.requests[operation] += 1;
     const fault = this.#available
       ? this.faults.next(operation, key, this.#random)
       : (['FAILED', 'LOST', 'LATE'] as const)[this.#random.integer(3)];
     const { minMs, maxMs } = this.faults.latency(operation);
     const tailMs = this.tail !== undefined && this.#random.chance(this.tail.probability) ? this.tail.ms : 0;
-    const oneWay = { minMs: (minMs + tailMs) / 2, maxMs: (maxMs + tailMs) / 2 };
+    const extraMs = tailMs + (1000 * bytes) / this.bytesPerSecond;
+    const oneWay = { minMs: (minMs + extraMs) / 2, maxMs: (maxMs + extraMs) / 2 };
     return new Promise((resolve, reject) => {
       const fail = (code: 'UNAVAILABLE' | 'NON_RETRIABLE'): void => {
         reject(

@@ -19,7 +19,7 @@ export { releaseBrokerId, sessionsWithIds } from '../metadata/postgres/sessions.
 export { admitToBucket } from '../process/bucket-admission.ts';
 export { maskSeed, toggleMask } from '../storage/cluster/bound-checksum.ts';
 export { openClusterLogStore } from '../storage/cluster/cluster-log-store.ts';
-export { packBySize } from '../storage/cluster/maintenance/merger.ts';
+export { packBySize } from '../storage/cluster/maintenance/merge-plan.ts';
 export { newObjectId, objectKey } from '../storage/cluster/object-ids.ts';
 export { assessTakeover, claimBucket, type LostRange } from '../storage/cluster/ownership/claim-bucket.ts';
 export { Generations } from '../storage/cluster/ownership/generations.ts';

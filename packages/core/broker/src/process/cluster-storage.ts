@@ -10,6 +10,7 @@ import { checkPostgresConnections, openPostgres } from '../storage/postgres/post
 import { PostgresMetrics } from '../storage/postgres/postgres-metrics.ts';
 import { checkSchema, migrate } from '../storage/postgres/migrate.ts';
 import { DynamicBrokerConfig } from '../config/dynamic-broker-config.ts';
+import { memoryMaxBytes } from '../resources/memory-budget.ts';
 import { openClusterLogStore } from '../storage/cluster/cluster-log-store.ts';
 import { MeasuredObjectStore } from '../storage/cluster/measured-object-store.ts';
 import { hasStore, readOnlyStore } from '../storage/cluster/store-identity.ts';
@@ -135,6 +136,7 @@ async function openClusterStorage(
         gcIntervalMs: config.clusterGcIntervalMs,
         inlineMaxBytes: config.clusterInlineMaxBytes,
         inlineBytesPerSecond: config.clusterInlineBytesPerSecond,
+        mergeMemoryBytes: memoryMaxBytes(config),
       },
       cleaner: () => effectiveConfig.current.cleaner,
       deletion: {
@@ -151,6 +153,7 @@ async function openClusterStorage(
     options.metrics?.register((out) => {
       logs.metrics.collect(out);
       logs.objects.collect(out);
+      logs.mergeBacklog.collect(out);
       postgresMetrics.collect(out);
       measuredStore.collect(out);
       out.set('moldau_storage_gc_backlog_seconds', logs.gcBacklogMs / 1000);
@@ -184,6 +187,7 @@ async function openClusterStorage(
           storeWorks: storageProblems.every(({ service }) => service !== 'object_store'),
           problems: [
             ...storageProblems.map(({ message }) => message),
+            ...logs.mergeBacklog.problems(),
             ...problems.flat(),
             ...decryptionProblems(cluster.metadata.image),
           ],

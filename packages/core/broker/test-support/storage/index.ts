@@ -6,6 +6,7 @@ export { withoutSync } from '../simulation/without-sync.ts';
 export { simulateCopies } from './cluster/copy-simulation.ts';
 export { databaseFaults, FaultyConnection } from './cluster/faulty-connection.ts';
 export { LongHistory } from './cluster/long-history.ts';
+export { MergeLoad } from './cluster/merge-load.ts';
 export { simulateReads } from './cluster/read-simulation.ts';
 export { SimulatedMaintenance, SimulatedSequencer } from './cluster/simulated-sequencer.ts';
 export { batchWithId, simulate as simulateLeaderChanges } from './cluster/simulation.ts';

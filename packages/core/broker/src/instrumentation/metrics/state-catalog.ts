@@ -134,6 +134,12 @@ const STORAGE_METRICS = defineMetrics('Storage', {
 
 const CLUSTER_METRICS = defineMetrics('Cluster mode', {
   moldau_cluster_lease_held: gauge([], "1 while the process's membership lease is valid, else 0."),
+  moldau_storage_merge_backlog_rows: gauge([], 'Rows in PostgreSQL that wait for their first merge.'),
+  moldau_storage_merge_backlog_bytes: gauge([], 'Bytes of the batches that wait for their first merge.'),
+  moldau_storage_merge_backlog_ratio: gauge(
+    [],
+    'The merge backlog divided by its limit. Above 1, the process slows its producers down.',
+  ),
   moldau_cluster_failovers_total: counter(
     ['reason'],
     'Other processes that this process has evicted. The reason is `disconnected` (the process died or lost its PostgreSQL connection) or `lease_expired`.',

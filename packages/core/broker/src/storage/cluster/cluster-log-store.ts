@@ -39,6 +39,7 @@ import { Eraser } from './maintenance/eraser.ts';
 import { type ErasureTables, PostgresErasureTables } from './maintenance/erasure-tables.ts';
 import { type DeletionPolicy, GarbageCollector } from './maintenance/garbage-collector.ts';
 import { type Maintenance, PostgresMaintenance } from './maintenance/maintenance.ts';
+import { MergeBacklog } from './maintenance/merge-backlog.ts';
 import { Merger } from './maintenance/merger.ts';
 import { newObjectId, ObjectIdAllocator, writeObject } from './object-ids.ts';
 import { OpenBatcher } from './open-batcher.ts';
@@ -103,6 +104,7 @@ export class ClusterLogStore implements SharedLogStore {
   readonly #stored: ReadScheduler;
   readonly #context: ClusterLogContext;
   readonly #merger: Merger;
+  readonly mergeBacklog: MergeBacklog;
   readonly #compactor: Compactor;
   readonly #garbageCollector: GarbageCollector;
   readonly #health: StorageHealth | undefined;
@@ -184,11 +186,14 @@ export class ClusterLogStore implements SharedLogStore {
       snapshots: this.#snapshots,
       cache: new ReadCache(this.#stored, config),
       appendError: () => this.#appendError(),
+      onAppended: (bytes) => this.#merger.appended(bytes),
     };
     this.followed = new Followers(this.#context);
     this.#logger = logger;
     const openLogs = (): Iterable<ClusterPartitionLog> => this.#open.values();
+    this.mergeBacklog = new MergeBacklog(clock, config);
     this.#merger = new Merger({
+      backlog: this.mergeBacklog,
       metrics,
       clock,
       materializer,
@@ -242,11 +247,13 @@ export class ClusterLogStore implements SharedLogStore {
   }
 
   get pressure(): boolean {
-    return this.#memory.pressure;
+    return this.#memory.pressure || this.mergeBacklog.pressure;
   }
 
   onPressure(listener: (pressure: boolean) => void): () => void {
-    return this.#memory.onPressure(listener);
+    const notify = (): void => listener(this.pressure);
+    const subscriptions = [this.#memory.onPressure(notify), this.mergeBacklog.onPressure(notify)];
+    return () => subscriptions.forEach((unsubscribe) => unsubscribe());
   }
 
   /** See `GarbageCollector.backlogMs`. */

@@ -43,7 +43,7 @@ import {
 } from './maintenance/compact-rows.ts';
 import { ExpiredBatches } from './maintenance/expired-batches.ts';
 import { ExpiredRows } from './maintenance/expired-rows.ts';
-import type { MergeMember } from './maintenance/merger.ts';
+import type { MergeMember } from './maintenance/merge-plan.ts';
 import type { ReadScheduler } from './read/read-scheduler.ts';
 import type { ReadCache, StoredLog } from './read-cache.ts';
 import type { MoveStartResult, OpenedPartition, Sequencer } from './sequencer/sequencer.ts';
@@ -59,6 +59,7 @@ export interface ClusterLogContext extends CompactionDeps {
   readonly cache: ReadCache;
   /** Returns an error if appends must be rejected now, for example because too much data is pending. */
   appendError(): LogError | undefined;
+  onAppended(bytes: number): void;
 }
 
 export class ClusterPartitionLog
@@ -89,12 +90,6 @@ export class ClusterPartitionLog
   /** Bytes that have been appended but not yet picked up by a commit or an upload. */
   untakenBytes = 0;
   uploads = 0;
-  /**
-   * The number of rows written since small rows were last merged into larger ones. Starts at Infinity, so
-   * that the background merge checks the previous leader's rows once.
-   */
-  unmergedRows = Infinity;
-  bytesSinceIdleMerge = 0;
   startOffset: number;
   endOffset: number;
   durableEndOffset: number;
@@ -178,6 +173,7 @@ export class ClusterPartitionLog
     this.untakenBytes += bytes;
     this.sizeInBytes += bytes;
     this.#context.memory.appended(bytes);
+    this.#context.onAppended(bytes);
     this.#context.commit.add(this);
     this.#context.snapshots.appended(this, bytes);
   }
@@ -196,8 +192,6 @@ export class ClusterPartitionLog
     this.durableEndOffset = tail.at(upTo - 1).lastOffset + 1;
     tail.durable = upTo;
     tail.written = upTo;
-    this.unmergedRows += 1;
-    this.bytesSinceIdleMerge += bytes;
     this.#context.memory.committed(this, from, upTo);
     this.#context.memory.written(bytes);
     this.#observer.durable(this.durableEndOffset);

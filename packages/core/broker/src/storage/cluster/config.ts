@@ -71,9 +71,15 @@ export interface ClusterLogConfig extends TailLimits {
   readonly readAttempts: number;
   /** The interval between merge runs. */
   readonly mergeIntervalMs: number;
-  /** The number of unmerged rows that triggers a merge. */
+  /** The number of rows of a partition that each of the two merge passes aims to combine. */
   readonly mergeMinRows: number;
-  /** The maximum size of a merged row. A merge holds the entire row in memory. */
+  /** The size of the buffer for merges. The rate that merging sustains is proportional to it. */
+  readonly mergeMemoryBytes: number;
+  /** Producers are slowed down above this many unmerged rows, not counting `mergeMinRows` per partition. */
+  readonly backlogMaxRows: number;
+  /** Producers are also slowed down if the unmerged rows have more inline bytes than this. */
+  readonly backlogMaxInlineBytes: number;
+  /** The maximum size of a merged row, and the average size of an object with such rows. */
   readonly mergedMaxBytes: number;
   /** Materialized and merged rows up to this size stay inline, because an object would cost more. */
   readonly mergedInlineMaxBytes: number;
@@ -130,6 +136,9 @@ export const DEFAULT_CLUSTER_LOG_CONFIG: ClusterLogConfig = {
   readAttempts: 5,
   mergeIntervalMs: 5_000,
   mergeMinRows: 32,
+  mergeMemoryBytes: 256 * MB,
+  backlogMaxRows: 250_000,
+  backlogMaxInlineBytes: 2048 * MB,
   mergedMaxBytes: 32 * MB,
   mergedInlineMaxBytes: 16 * KB,
   compactMinBytes: 1 * MB,

@@ -11,6 +11,7 @@ async function warmStore() {
   const scheduler = SimulatedScheduler.fromSeed(1);
   const simulated = new SimulatedObjectStore({ scheduler });
   simulated.faults.setLatencies({ put: { minMs: 50, maxMs: 50 }, get: { minMs: 50, maxMs: 50 } });
+  simulated.bytesPerSecond = Infinity;
   const store = new HedgedObjectStore(simulated, scheduler.clock);
   for (let i = 0; i < 10; i++) await scheduler.run(store.put('a', BODY).then(() => store.get('a', RANGE)));
   /** Starts an operation whose first request takes 500 ms. */

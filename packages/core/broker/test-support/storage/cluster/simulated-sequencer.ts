@@ -7,12 +7,14 @@ import type { AbortedTransaction } from '../../../src/storage/aborted-transactio
 import { type GcLimits, MAX_OBJECTS } from '../../../src/storage/cluster/maintenance/garbage-tables.ts';
 import {
   type Maintenance,
-  MAX_UNMERGED,
-  MERGED_LOOKBACK,
+  type FirstRowsQuery,
+  type LastRowsQuery,
+  MAX_LAST_ROWS,
   type Replacement,
   type ReplaceOutcome,
   type RowQuery,
   type UnmergedRow,
+  type UnmergedTotals,
 } from '../../../src/storage/cluster/maintenance/maintenance.ts';
 import {
   type JournalEntry,
@@ -444,15 +446,36 @@ export class SimulatedMaintenance implements Maintenance {
     this.#tables = tables;
   }
 
-  async listUnmerged(partitions: readonly RowQuery[]): Promise<readonly UnmergedRow[]> {
-    return partitions.flatMap(({ logId, fromOffset }) => {
-      const rows = this.#tables.partitions[logId]!.rows.filter(({ baseOffset }) => baseOffset >= fromOffset);
-      const oldest = rows.filter(({ level }) => level > 0).at(-MERGED_LOOKBACK.value);
-      const first = oldest === undefined ? 0 : rows.indexOf(oldest);
-      return rows
-        .slice(first, first + MAX_UNMERGED.value)
-        .map(({ bytes: _bytes, parts: _parts, ...row }) => ({ logId, ...row }));
+  async measureUnmerged(partitions: readonly RowQuery[]): Promise<readonly UnmergedTotals[]> {
+    return partitions.map(({ logId, fromOffset }) => {
+      const { rows: all, nextOffset, dropped } = this.#tables.partitions[logId]!;
+      const rows = all.slice(all.findLastIndex((row) => row.level > 0 || row.baseOffset < fromOffset) + 1);
+      const endOffset = dropped ? 0 : nextOffset;
+      return {
+        firstOffset: rows[0]?.baseOffset ?? endOffset,
+        endOffset,
+        rows: rows.length,
+        bytes: rows.reduce((sum, { length }) => sum + length, 0),
+        inlineBytes: rows.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0),
+      };
     });
+  }
+
+  async listRows(partitions: readonly FirstRowsQuery[]): Promise<readonly UnmergedRow[]> {
+    return partitions.flatMap((query) => this.#list(query, Infinity).slice(0, query.maxRows));
+  }
+
+  async listLastRows(partitions: readonly LastRowsQuery[]): Promise<readonly UnmergedRow[]> {
+    return partitions.flatMap((query) => this.#list(query, query.beforeOffset).slice(-MAX_LAST_ROWS.value));
+  }
+
+  #list({ logId, fromOffset }: RowQuery, beforeOffset: number): UnmergedRow[] {
+    const { rows } = this.#tables.partitions[logId]!;
+    return rows
+      .filter(({ baseOffset }) => baseOffset >= fromOffset && baseOffset < beforeOffset)
+      .map(({ baseOffset, nextOffset, maxTimestamp, length, level, object, position }) => {
+        return { logId, baseOffset, nextOffset, maxTimestamp, length, level, object, position };
+      });
   }
 
   async inlineBytes(

@@ -217,14 +217,19 @@ export class TableOperations {
     const owned = this.#owned();
     const age = (): number => (random.integer(3) - 0.5) * DAY_MS;
     const limits: GcLimits = { intentMs: age(), graceMs: age(), redeleteMs: age() };
+    const rowQuery = (method: 'measureUnmerged' | 'listRows' | 'listLastRows'): Operation => {
+      const queries = this.#some(owned).map(({ logId }) => ({
+        logId,
+        fromOffset: this.#offset(logId) >> 1,
+        beforeOffset: this.#offset(logId),
+        maxRows: 1 + random.integer(4),
+      }));
+      return (tables) => tables.maintenance[method](queries);
+    };
     return {
-      listUnmerged: () => {
-        const queries = this.#some(owned).map(({ logId }) => ({
-          logId,
-          fromOffset: this.#offset(logId) >> 1,
-        }));
-        return (tables) => tables.maintenance.listUnmerged(queries);
-      },
+      measureUnmerged: () => rowQuery('measureUnmerged'),
+      listRows: () => rowQuery('listRows'),
+      listLastRows: () => rowQuery('listLastRows'),
       inlineBytes: () => {
         const rows = owned.map(({ logId }) => ({ logId, baseOffset: this.#offset(logId) })).reverse();
         return (tables) => tables.maintenance.inlineBytes(rows);

@@ -60,6 +60,7 @@ export async function runWriteLoad(load: WriteLoad): Promise<WriteLoadResult> {
   const { storeMs = 50 } = load;
   const latency = { minMs: storeMs - 2, maxMs: storeMs + 4 };
   objects.faults.setLatencies({ put: latency, get: latency });
+  objects.bytesPerSecond = Infinity;
   objects.tail = { probability: 0.01, ms: 450 };
   faults.setLatencies({ commit: { minMs: COMMIT_MS, maxMs: COMMIT_MS } });
   let inlineBytes = 0;

@@ -54,12 +54,12 @@ await describeOnBothBackends('maintenance', (setUp) => {
       await createPartition(2, ['dd', 'ee', 'ff']),
     ];
     assert.deepEqual(
-      (await maintenance.listUnmerged([one, two].map((logId) => ({ logId, fromOffset: 0 })))).map(
+      (await maintenance.listRows([one, two].map((logId) => ({ logId, fromOffset: 0, maxRows: 9 })))).map(
         ({ logId, baseOffset, level }) => [logId, baseOffset, level],
       ),
       [one, two].flatMap((logId) => [0, 2, 4].map((base) => [logId, base, 0])),
     );
-    assert.equal((await maintenance.listUnmerged([{ logId: one, fromOffset: 2 }])).length, 2);
+    assert.equal((await maintenance.listRows([{ logId: one, fromOffset: 2, maxRows: 9 }])).length, 2);
     const sources = [
       { logId: two, baseOffset: 2 },
       { logId: one, baseOffset: 0 },
@@ -87,7 +87,7 @@ await describeOnBothBackends('maintenance', (setUp) => {
     const [, moved] = await fixture.sequencer.rows(two, 0, LIMITS);
     assert.deepEqual([moved!.object, moved!.position, moved!.length, moved!.parts], [object, 7, 4, parts]);
     assert.deepEqual(
-      (await maintenance.listUnmerged([{ logId: one, fromOffset: 0 }])).map(({ level }) => level),
+      (await maintenance.listRows([{ logId: one, fromOffset: 0, maxRows: 9 }])).map(({ level }) => level),
       [1, 0],
     );
     const again = await openPartition(fixture, 1, 1);

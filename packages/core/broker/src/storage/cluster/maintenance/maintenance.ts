@@ -10,10 +10,8 @@ import { type Database, DatabaseError, type Statement } from '../../postgres/dat
 import type { OwnedPartition, RowLevel, RowLocation, Span } from '../sequencer/sequencer.ts';
 import { type GarbageTables, PostgresGarbageTables } from './garbage-tables.ts';
 
-/** The number of already merged rows that `listUnmerged` includes before the first unmerged row. */
-export const MERGED_LOOKBACK = new InternalLimit('cluster.merged-lookback', 16);
-/** The maximum number of rows per partition that `listUnmerged` returns. */
-export const MAX_UNMERGED = new InternalLimit('cluster.unmerged-rows', 1000, [3, 20]);
+/** The maximum number of rows per partition that `listLastRows` returns. */
+export const MAX_LAST_ROWS = new InternalLimit('cluster.merged-lookback', 256);
 
 /** Selects the rows of a partition that start at or after `fromOffset`. */
 export interface RowQuery {
@@ -21,12 +19,34 @@ export interface RowQuery {
   readonly fromOffset: number;
 }
 
+export interface FirstRowsQuery extends RowQuery {
+  readonly maxRows: number;
+}
+
+export interface LastRowsQuery extends RowQuery {
+  readonly beforeOffset: number;
+}
+
+/** Describes the rows of a partition that follow its last merged or compacted row. */
+export interface UnmergedTotals {
+  /** The offset at which the rows start. Equal to `endOffset` if there are none. */
+  readonly firstOffset: number;
+  /** The materialized end offset of the partition. */
+  readonly endOffset: number;
+  readonly rows: number;
+  readonly bytes: number;
+  /** The part of `bytes` that is stored in PostgreSQL. */
+  readonly inlineBytes: number;
+}
+
 /** The database operations for background maintenance. Every method can reject with a DatabaseError. */
 export interface Maintenance extends GarbageTables {
-  /**
-   * Returns the unmerged rows of the partitions and a few preceding merged rows, sorted by log ID and offset.
-   */
-  listUnmerged(partitions: readonly RowQuery[]): Promise<readonly UnmergedRow[]>;
+  /** Returns one element per query, in request order. */
+  measureUnmerged(partitions: readonly RowQuery[]): Promise<readonly UnmergedTotals[]>;
+  /** Returns the first rows that each query selects, sorted by log ID and offset. */
+  listRows(partitions: readonly FirstRowsQuery[]): Promise<readonly UnmergedRow[]>;
+  /** Returns the last MAX_LAST_ROWS rows that each query selects, sorted by log ID and offset. */
+  listLastRows(partitions: readonly LastRowsQuery[]): Promise<readonly UnmergedRow[]>;
   /**
    * Returns the bytes of the requested inline rows, in request order. Rows that no longer exist or are no
    * longer inline are omitted.
@@ -78,19 +98,44 @@ export interface ReplacingRow extends OwnedPartition, Span, RowLocation {
  */
 export type ReplaceOutcome = 'done' | 'lost';
 
-/** $1: log IDs. $2: each partition's `fromOffset`. $3: MERGED_LOOKBACK. $4: MAX_UNMERGED. */
-const UNMERGED: Statement = {
+/** $1: log IDs. $2: each partition's `fromOffset`. */
+const MEASURE_UNMERGED: Statement = {
   name: 'log_unmerged',
   text: `
-    select b.partition_id, b.base_offset, b.next_offset, b.max_timestamp, b.length, b.object_id, b.position, b.level
-    from unnest($1::int[], $2::bigint[]) as asked (id, from_offset), lateral (
-      select partition_id, base_offset, next_offset, max_timestamp, length, object_id, position, level
+    select coalesce(b.first_offset, p.next_offset, 0) as "firstOffset", coalesce(p.next_offset, 0) as "endOffset",
+           b.rows, coalesce(b.bytes, 0) as bytes, coalesce(b.inline_bytes, 0) as "inlineBytes"
+    from unnest($1::int[], $2::bigint[]) with ordinality as asked (id, from_offset)
+    left join partitions p using (id), lateral (
+      select min(base_offset) as first_offset, count(*) as rows, sum(length) as bytes,
+             sum(length) filter (where object_id is null) as inline_bytes
       from batches
       where partition_id = asked.id and base_offset >= coalesce((
-        select base_offset from batches where partition_id = asked.id and base_offset >= asked.from_offset and level > 0
-        order by base_offset desc offset $3::int - 1 limit 1), asked.from_offset)
-      order by base_offset
-      limit $4::int
+        select next_offset from batches where partition_id = asked.id and base_offset >= asked.from_offset and level > 0
+        order by base_offset desc limit 1), asked.from_offset)
+    ) b
+    order by asked.ordinality`,
+};
+
+/** $1: log IDs. $2: each partition's `fromOffset`. $3: each partition's `maxRows`. */
+const LIST_ROWS: Statement = {
+  name: 'log_first_rows',
+  text: `
+    select b.* from unnest($1::int[], $2::bigint[], $3::int[]) as asked (id, from_offset, max_rows), lateral (
+      select partition_id, base_offset, next_offset, max_timestamp, length, object_id, position, level
+      from batches where partition_id = asked.id and base_offset >= asked.from_offset
+      order by base_offset limit asked.max_rows
+    ) b
+    order by b.partition_id, b.base_offset`,
+};
+
+/** $1: log IDs. $2: each partition's `fromOffset`. $3: each partition's `beforeOffset`. $4: MAX_LAST_ROWS. */
+const LIST_LAST_ROWS: Statement = {
+  name: 'log_last_rows',
+  text: `
+    select b.* from unnest($1::int[], $2::bigint[], $3::bigint[]) as asked (id, from_offset, before_offset), lateral (
+      select partition_id, base_offset, next_offset, max_timestamp, length, object_id, position, level
+      from batches where partition_id = asked.id and base_offset >= asked.from_offset and base_offset < asked.before_offset
+      order by base_offset desc limit $4::int
     ) b
     order by b.partition_id, b.base_offset`,
 };
@@ -160,12 +205,31 @@ export class PostgresMaintenance extends PostgresGarbageTables implements Mainte
     this.#database = database;
   }
 
-  async listUnmerged(partitions: readonly RowQuery[]): Promise<readonly UnmergedRow[]> {
-    const rows = await this.#database.query<UnmergedDatabaseRow>(UNMERGED, [
+  measureUnmerged(partitions: readonly RowQuery[]): Promise<readonly UnmergedTotals[]> {
+    return this.#database.query<UnmergedTotals>(MEASURE_UNMERGED, [
       partitions.map(({ logId }) => logId),
       partitions.map(({ fromOffset }) => fromOffset),
-      MERGED_LOOKBACK.value,
-      MAX_UNMERGED.value,
+    ]);
+  }
+
+  listRows(partitions: readonly FirstRowsQuery[]): Promise<readonly UnmergedRow[]> {
+    return this.#list(LIST_ROWS, partitions, [partitions.map(({ maxRows }) => maxRows)]);
+  }
+
+  listLastRows(partitions: readonly LastRowsQuery[]): Promise<readonly UnmergedRow[]> {
+    const beforeOffsets = partitions.map(({ beforeOffset }) => beforeOffset);
+    return this.#list(LIST_LAST_ROWS, partitions, [beforeOffsets, MAX_LAST_ROWS.value]);
+  }
+
+  async #list(
+    statement: Statement,
+    partitions: readonly RowQuery[],
+    limits: readonly (number | number[])[],
+  ): Promise<readonly UnmergedRow[]> {
+    const rows = await this.#database.query<UnmergedDatabaseRow>(statement, [
+      partitions.map(({ logId }) => logId),
+      partitions.map(({ fromOffset }) => fromOffset),
+      ...limits,
     ]);
     return rows.map((row) => ({
       logId: row.partition_id,

@@ -9,44 +9,7 @@ import {
   range,
   readAll,
 } from '../../../../test-support/storage/log-fixture.ts';
-import { rowsToMerge } from './merger.ts';
 import { ClusterFixture } from '../../../../test-support/storage/cluster/cluster-fixture.ts';
-import { MAX_UNMERGED, type UnmergedRow } from './maintenance.ts';
-
-function rows(merged: readonly number[], unmerged: readonly number[]): UnmergedRow[] {
-  let next = 0;
-  return [...merged, ...unmerged].map((length, i) => ({
-    logId: 1,
-    baseOffset: next++,
-    nextOffset: next,
-    maxTimestamp: 0,
-    length,
-    object: undefined,
-    position: 0,
-    level: i < merged.length ? 1 : 0,
-  }));
-}
-
-describe('rowsToMerge', () => {
-  const merged = (old: readonly number[], fresh: readonly number[]): number[] | undefined =>
-    rowsToMerge(rows(old, fresh), { mergeMinRows: 3, mergedMaxBytes: 100, mergedInlineMaxBytes: 100 })?.map(
-      ({ length }) => length,
-    );
-
-  it('selects all unmerged rows, plus preceding merged rows that are no larger', () => {
-    assert.equal(merged([50], [1, 1]), undefined);
-    assert.deepEqual(merged([50], [1, 1, 1]), [1, 1, 1]);
-    assert.deepEqual(merged([50, 9, 3], [1, 1, 1]), [3, 1, 1, 1]);
-    assert.deepEqual(merged([50, 6, 3], [1, 1, 1]), [6, 3, 1, 1, 1]);
-    assert.deepEqual(merged([90, 12], [4, 4, 4]), [12, 4, 4, 4]);
-  });
-
-  it('selects the oldest rows that fit, and leaves short runs of large rows alone', () => {
-    assert.deepEqual(merged([], [40, 40, 10, 10, 30, 5]), [40, 40, 10, 10]);
-    assert.deepEqual(merged([], [60, 60, 60, 60]), undefined);
-    assert.deepEqual(merged([], [90, 60, 1, 1, 1]), [60, 1, 1, 1]);
-  });
-});
 
 describe('merging', () => {
   it('keeps the row count low and preserves every batch', async () => {
@@ -111,7 +74,6 @@ describe('merging', () => {
 
   it('starts reading a large row near the requested offset', async () => {
     const fixture = new ClusterFixture({
-      mergeMinRows: 4,
       mergeIntervalMs: 500,
       firstReadBytes: 64 * KB,
       materializedObjectMinBytes: Infinity,
@@ -174,16 +136,16 @@ describe('moving inline bytes out of PostgreSQL', () => {
     assert.deepEqual(await readAll(fixture, await fixture.start().lead(0, 1)), range(0, 12));
   });
 
-  it('moves inline rows that follow more large rows than one query returns', async () => {
+  it('moves inline rows that follow many large rows', async () => {
     const fixture = new ClusterFixture({
       mergedMaxBytes: 8 * KB,
       inlineMaxBytes: 500,
       mergedInlineMaxBytes: 0,
     });
     const log = await fixture.start().lead(0);
-    for (const commit of range(0, MAX_UNMERGED.value + 200)) {
-      appendMany(log, 1, { size: commit <= MAX_UNMERGED.value ? 4 * KB : 100 });
-      await fixture.runFor(commit <= MAX_UNMERGED.value ? 200 : 5000);
+    for (const commit of range(0, 1200)) {
+      appendMany(log, 1, { size: commit <= 1000 ? 4 * KB : 100 });
+      await fixture.runFor(commit <= 1000 ? 200 : 5000);
     }
     assert(inlineBytes(fixture) <= 64 * 100, `${inlineBytes(fixture)} bytes`);
   });

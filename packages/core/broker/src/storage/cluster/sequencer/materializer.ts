@@ -11,7 +11,7 @@
 // - No reader waits for an upload. A reader that needs the rows materializes them inline, and the garbage
 //   collector removes the unused object.
 // - Entries are dropped from memory only after they have left the journal.
-import { Mutex } from '@moldau/primitives';
+import { InternalLimit, Mutex } from '@moldau/primitives';
 import { ObjectStoreError } from '@moldau/runtime';
 import { LogError } from '../../partition-log.ts';
 import type { PartitionBatches } from '../bound-checksum.ts';
@@ -30,8 +30,8 @@ import type { JournalWriters, SequencerTables } from './sequencer-tables.ts';
  * Each row counts this many bytes towards `materializeBytes`, in addition to its inline bytes. A row whose
  * bytes are in object storage has a higher overhead, because it cannot be combined with other rows.
  */
-const INLINE_ROW_OVERHEAD = 100;
-const OBJECT_ROW_OVERHEAD = 1000;
+const INLINE_ROW_OVERHEAD = new InternalLimit('cluster.inline-overhead-bytes', 100);
+const OBJECT_ROW_OVERHEAD = new InternalLimit('cluster.object-overhead-bytes', 1000);
 /**
  * Commits wait once the unmaterialized entries reach this multiple of `materializeBytes`. The margin lets
  * commits continue while a materialization is running.
@@ -235,7 +235,7 @@ export class JournalMaterializer {
     this.#bytes += entry.bytes.length;
     for (const { logId, baseOffset, object } of entry.rows) {
       if (!this.#firstOffsets.has(logId)) this.#firstOffsets.set(logId, baseOffset);
-      this.#bytes += object === undefined ? INLINE_ROW_OVERHEAD : OBJECT_ROW_OVERHEAD;
+      this.#bytes += object === undefined ? INLINE_ROW_OVERHEAD.value : OBJECT_ROW_OVERHEAD.value;
     }
   }
 
