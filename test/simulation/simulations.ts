@@ -218,7 +218,16 @@ export const SIMULATIONS = {
     weight: 1,
     seeds: [2],
     run: async (swarm) => {
-      await (await import('./mirror/switch-simulation.ts')).runSwitchSimulation(swarm);
+      await (await import('./mirror/switch-simulation.ts')).runSwitchSimulation(swarm, 'local');
+      return [];
+    },
+  },
+  move: {
+    description: 'A single node that moves to a cluster and back under faults, while an application runs',
+    weight: 1,
+    seeds: [2],
+    run: async (swarm) => {
+      await (await import('./mirror/switch-simulation.ts')).runSwitchSimulation(swarm, 'cluster');
       return [];
     },
   },

@@ -212,11 +212,11 @@ export class Deployment implements AsyncDisposable {
     return `${location} --backup-key-file backup.key`;
   }
 
-  /** @param clusterFlags replace the flags of a single node */
+  /** @param clusterFlags replace the backup of a single node */
   startBroker({ name, address, port, disk, standbyOf }: Host, clusterFlags?: string): Promise<void> {
     const standby = standbyOf === undefined ? '' : ` --standby-of ${standbyOf} --join-token-file join.token`;
-    const flags = clusterFlags ?? `--backup ${this.backup()}${standby}`;
-    const line = `serve --secure --listen ${address} --http ${LOOPBACK}:${port + 1} --data ${disk}/data ${flags}`;
+    const flags = clusterFlags ?? `--backup ${this.backup()}`;
+    const line = `serve --secure --listen ${address} --http ${LOOPBACK}:${port + 1} --data ${disk}/data ${flags}${standby}`;
     const connectors = ['--connect-dir', 'archive', '--collector', `${LOOPBACK}:${port + 2}`];
     return this.#spawn(name, [CLI, ...line.split(' '), ...connectors]);
   }

@@ -1,8 +1,6 @@
 // The table of operations, and the generator of sequences. An operation does what the guide or the error
 // message advises, and nothing else. It begins under load.
 import assert from 'node:assert/strict';
-import { cpSync } from 'node:fs';
-import { join } from 'node:path';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import { CLEAN_EXIT } from '@moldau/runtime/test-support';
 import type { ServiceName } from '../../harness/killable-service.ts';
@@ -13,6 +11,7 @@ import { KINDS } from './ledger.ts';
 import { PARTITIONS } from './project-file.ts';
 import {
   awaitStandby,
+  createStandby,
   deliverNewEvents,
   failBack,
   failOver,
@@ -37,9 +36,6 @@ interface Operation {
 
 /** A day more than the default retention of records, offsets and transactional ids. */
 export const IDLE_MS = 8 * 86_400_000;
-
-/** The files of `--secure` that an operator copies to the new disk in a migration. */
-const SHARED_SECRETS = ['ca.pem', 'ca.key', 'token.key', 'admin.password'];
 
 const hasStandby = (earlier: readonly string[]): boolean =>
   earlier.findLast((name) => /failover|failback|restore/.test(name)) !== 'failover';
@@ -71,7 +67,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   },
   copy: { weight: 4, run: startCopy },
   undelete: { weight: 4, run: undelete },
-  migrate: { weight: 2, run: migrate, service: 's3' },
+  migrate: { weight: 2, run: migrate, service: 's3', canFollow: hasStandby },
   'alter-table': { weight: 4, run: alterTable },
   'recreate-topic': { weight: 2, run: recreateTopic },
   deploy: { weight: 4, run: deploy, canFollow: (earlier) => !earlier.includes('deploy') },
@@ -118,33 +114,27 @@ async function killServices({ options: { postgres, services } }: Deployment): Pr
 
 /** Moves to a cluster and back, while the clients run. See docs/operations/cluster.md. */
 async function migrate(deployment: Deployment): Promise<void> {
-  const { primary, options } = deployment;
-  const database = `${options.name}_${primary.disk.replace('-', '_')}`;
+  const { options } = deployment;
+  await removeStandby(deployment);
+  const database = `${options.name}_${deployment.standby.disk.replace('-', '_')}`;
   await options.postgres.sql(`create database ${database}`);
   const cluster = `${options.postgres.url(database)} --bucket s3://test/${database} --s3-endpoint ${serviceUrl(options, 's3')}`;
-  const security = (): string => join(options.directory, primary.disk, 'data/security');
-  const original = security();
-  const copySecrets = (): void => {
-    for (const file of SHARED_SECRETS) cpSync(join(original, file), join(security(), file));
-  };
-
-  assert.equal(await deployment.process(primary.name).terminate(), CLEAN_EXIT);
-  await deployment.moldau(`migrate --from ${primary.disk}/data --to ${cluster}`);
-  primary.disk = deployment.newDisk();
-  copySecrets();
-  await deployment.startBroker(primary, `--cluster ${cluster}`);
-  await deployment.runLoad();
+  await createStandby(deployment, `--cluster ${cluster}`);
+  await switchHosts(deployment);
   await deployment.stopLoad();
   await checkDestinations(deployment);
   await deployment.runLoad();
 
-  assert.equal(await deployment.process(primary.name).terminate(), CLEAN_EXIT);
-  primary.disk = deployment.newDisk();
-  await deployment.moldau(`migrate --from ${cluster} --to ${primary.disk}/data`);
-  copySecrets();
-  await deployment.startBroker(primary);
-  // The backup still belongs to the first directory.
-  await deployment.moldau('takeover', primary);
+  await switchHosts(deployment);
+  await removeStandby(deployment);
+  await createStandby(deployment);
+}
+
+/** The primary retires it when the next standby has the same address. */
+async function removeStandby(deployment: Deployment): Promise<void> {
+  const { standby } = deployment;
+  assert.equal(await deployment.process(standby.name).terminate(), CLEAN_EXIT);
+  standby.disk = deployment.newDisk();
 }
 
 /** Changes the orders in ways that stream no rows. The worker is killed after one of the migrations. */

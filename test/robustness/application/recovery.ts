@@ -25,12 +25,12 @@ interface SavedRecord {
 /** The database acknowledges the payments, so a report of the broker does not cover them. */
 const PRODUCED_KINDS = KINDS.filter((kind) => kind !== 'payments');
 
-export async function createStandby(deployment: Deployment): Promise<void> {
+export async function createStandby(deployment: Deployment, clusterFlags?: string): Promise<void> {
   const { primary, standby, options } = deployment;
   const token = await deployment.moldau('standby token', primary);
   writeFileSync(join(options.directory, 'join.token'), token, { mode: 0o600 });
   standby.standbyOf = primary.address;
-  await deployment.startBroker(standby);
+  await deployment.startBroker(standby, clusterFlags);
 }
 
 /** Waits until a running standby reports that it has everything up to now. */

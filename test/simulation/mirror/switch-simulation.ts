@@ -6,12 +6,14 @@
 // - The application sees no error in a switch, and each of its committed records is stored once.
 // - After a failback, each acknowledged record is either on the primary or in the saved file.
 import assert from 'node:assert/strict';
+import { SimulatedCluster } from '@moldau/broker/test-support';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { KafkaError } from '@moldau/client';
 import { MirrorError } from '@moldau/protocol/mirror';
 import { loadAdminModules } from '../admin-modules.ts';
 import { formatError, type Journal, runWithJournal } from '../applications/journal.ts';
 import { pick } from '../applications/plan.ts';
+import type { Engine } from '../brokers.ts';
 import { MINUTE, SECOND, type World } from '../world.ts';
 import { checkPrefix, findLag, toText } from './logs.ts';
 import { listBlocking, localCluster, readSaved } from './pair.ts';
@@ -22,8 +24,8 @@ const MAX_ATTEMPTS = 10;
 const TOPICS = ['orders', 'payments', 'reminders'];
 const ABORT = new Error('the application aborts');
 
-/** Runs one seed, and throws the first violated guarantee. */
-export async function runSwitchSimulation(swarm: Swarm): Promise<void> {
+/** Runs one seed, and throws the first violated guarantee. `engine` is that of the first standby. */
+export async function runSwitchSimulation(swarm: Swarm, engine: Engine): Promise<void> {
   await loadAdminModules();
   // Each switch creates the internal topics again, which dominates the time of a seed.
   const partitions = swarm.limit('internal-partitions', 2, 3, 3, 3, 50);
@@ -34,7 +36,8 @@ export async function runSwitchSimulation(swarm: Swarm): Promise<void> {
   ];
   const options = { seed: swarm.seed, config, brokers: swarm.limit('a-brokers', 1, 1, 2) };
   await runWithJournal(swarm, options, async (world, journal) => {
-    const second = await world.addCluster('b', { config, brokers: swarm.limit('b-brokers', 1, 1, 2) });
+    const brokers = engine === 'cluster' ? 1 : swarm.limit('b-brokers', 1, 1, 2);
+    const second = await world.addCluster('b', { config, engine, brokers });
     await new SwitchSystem(
       world,
       swarm,
@@ -81,6 +84,8 @@ class SwitchSystem {
     await stop();
     await this.#check();
     if (!this.#swarm.enables('failback', 0.7)) return;
+    // A cluster cannot fail back.
+    if (!isLocal(this.#primary)) await this.#switch();
     await this.#failOverAndBack();
     await this.#check();
     await this.#switch();
@@ -217,7 +222,7 @@ class SwitchSystem {
       return sides[0].setLink(sides[1], 'heal');
     }
     for (const side of victims) {
-      if (fault === 'kill') localCluster(side).processCrash();
+      if (fault === 'kill' && isLocal(side)) localCluster(side).processCrash();
       else await side.brokers[fault === 'stop' ? 'stop' : 'crash'](0);
     }
     for (const side of victims) {
@@ -248,5 +253,7 @@ class SwitchSystem {
   }
 }
 
+const isLocal = (side: Side): boolean => side.brokers.cluster instanceof SimulatedCluster;
+
 const isWritable = (side: Side): boolean =>
-  localCluster(side).alive && [undefined, 'promoted', 'failed-over'].includes(side.mirrorState);
+  side.brokers.cluster.alive && [undefined, 'promoted', 'failed-over'].includes(side.mirrorState);

@@ -239,9 +239,10 @@ test('does not let a standby fence a running primary after it has used many othe
     assert.equal(source.mirrorState, undefined);
   }));
 
-test('promises no fence if the standby uses the cluster engine', () =>
-  simulatePair({ target: { engine: 'cluster' } }, async ({ source, target }) => {
+test('promises no fence if the primary uses the cluster engine', () =>
+  simulatePair({ source: { engine: 'cluster' } }, async ({ source, target, world }) => {
     await target.follow(source, { standby: true });
+    await world.sleep(SECOND);
     const { findings } = await target.alter('failover');
     assert.match(findings.find(({ kind }) => kind === 'not-fenced')!.message, /cannot fence/);
   }));

@@ -23,10 +23,11 @@ export function addTakeover(parent: Command): void {
     .option('--accept-data-loss', 'with --cluster: continue although acknowledged records are or may be lost')
     .action(
       commandAction<DatabaseTakeoverOptions & { readonly keepNewer?: boolean }>(async (context, options) => {
-        if (options.cluster !== undefined && options.keepNewer)
-          throw usageFailure('--keep-newer applies only to a standby.');
-        if (options.cluster !== undefined) return await takeOverDatabase(context, options);
-        if ((options.bucket ?? options.s3Endpoint ?? options.acceptDataLoss) !== undefined)
+        const isCluster = options.cluster !== undefined;
+        if (isCluster && options.keepNewer)
+          throw usageFailure('--keep-newer applies only to a standby that is a single node.');
+        if (isCluster && (await takeOverDatabase(context, options))) return undefined;
+        if (!isCluster && (options.bucket ?? options.s3Endpoint ?? options.acceptDataLoss) !== undefined)
           throw usageFailure('--bucket, --s3-endpoint and --accept-data-loss require --cluster.');
         const { brokers } = context.connection;
         // A profile can list the former owner too, and the request would go to either.
@@ -36,9 +37,13 @@ export function addTakeover(parent: Command): void {
             'Pass that of the new owner with -b, or use its own profile.',
           );
         const { takeOverStandby } = await import('./mirror/takeover.ts');
-        return (
-          (await takeOverStandby(context, options)) ?? (await takeOverNode(context, options.dryRun === true))
-        );
+        const exitCode = await takeOverStandby(context, options);
+        if (exitCode === undefined && isCluster)
+          throw usageFailure(
+            `The cluster is a standby, but ${brokers[0]} is not.`,
+            "Pass the address of the cluster's broker with -b.",
+          );
+        return exitCode ?? (await takeOverNode(context, options.dryRun === true));
       }),
     );
 }

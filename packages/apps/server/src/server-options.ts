@@ -81,8 +81,8 @@ export interface ServerOptions {
   readonly backupKey?: string | undefined;
 
   /**
-   * Makes a new node the standby of this primary. The startup waits for the primary. A data directory that
-   * has joined keeps its role, also after a takeover.
+   * Makes a new node or cluster the standby of this primary. The startup waits for the primary. A data
+   * directory that has joined keeps its role, also after a takeover.
    */
   readonly standbyOf?: Address | undefined;
   /** With `secure`, the path of the output of "moldau standby token". Only a new standby reads it. */
@@ -293,8 +293,6 @@ function findConflict(options: ServerOptions): string | undefined {
   if (options.joinTokenFile !== undefined && (options.standbyOf === undefined || options.secure !== true))
     return '--join-token-file requires --standby-of and --secure';
   if (cluster !== undefined) {
-    if (options.standbyOf !== undefined)
-      return '--standby-of is for a single node, and cannot be used with --cluster';
     if (backup !== undefined)
       return '--backup is for a single node. To back up a cluster, back up its PostgreSQL database';
     return bucket === undefined ? '--cluster requires --bucket, for example --bucket s3://name' : undefined;

@@ -293,6 +293,8 @@ export interface MirrorTarget {
   readonly ca: string | undefined;
   /** The advertised addresses of the coordinator. */
   readonly endpoints: readonly ListenerEndpoint[];
+  /** @throws MirrorError if the cluster has another process, which prevents a switch */
+  requireSingleProcess(): void;
   readCoordinators(): CoordinatorReader;
   /** @throws MirrorError */
   apply(mirror: string, command: MirrorCommand): Promise<readonly TopicNotice[]>;

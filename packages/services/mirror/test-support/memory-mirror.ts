@@ -55,6 +55,7 @@ export class MemoryMirror {
     schemasTopic: '_schemas',
     ca: undefined,
     endpoints: [],
+    requireSingleProcess: () => {},
     readCoordinators: () => {
       throw new Error('only the simulation runs a switch');
     },

@@ -14,10 +14,11 @@ export interface DatabaseTakeoverOptions extends BucketOptions {
   readonly acceptDataLoss?: boolean;
 }
 
+/** Resolves to false, without a change, if the cluster is a standby. */
 export async function takeOverDatabase(
   { output }: CommandContext,
   options: DatabaseTakeoverOptions,
-): Promise<void> {
+): Promise<boolean> {
   const { takeOver } = await import('@moldau/storage-tools/recovery');
   const acceptDataLoss = options.acceptDataLoss === true;
   const [report, notice] = await withClusterAndBucket(
@@ -28,6 +29,7 @@ export async function takeOverDatabase(
         describeMissingSecrets(await readIdentity(context.database)),
       ] as const,
   );
+  if (report.outcome === 'standby') return false;
   await output.show(withNotice(toView(report), notice));
   if (report.outcome === 'in-use')
     throw new CommandFailure(
@@ -40,6 +42,7 @@ export async function takeOverDatabase(
       'Acknowledged records are or may be lost. Nothing was changed.',
       'Use the up-to-date database if it still exists. Otherwise add --accept-data-loss.',
     );
+  return true;
 }
 
 function toView(report: TakeoverReport): View {

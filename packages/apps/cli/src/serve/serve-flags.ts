@@ -186,7 +186,7 @@ function addStandbyOptions(command: Command): void {
     .addOption(
       new Option(
         '--standby-of <host[:port]>',
-        'single node: if the data directory is new, wait for this primary and become its standby',
+        'if the data directory is new, wait for this primary and become its standby',
       )
         .env('MOLDAU_STANDBY_OF')
         .argParser((text) => tryParseAddress(`${text}:9092`) ?? parseAddress(text)),

@@ -49,6 +49,10 @@ export async function joinPrimary(
   const brokers = [formatAddress(options.standbyOf!)];
   if (!existsSync(path)) {
     if (existsSync(`${data}/metadata`) || existsSync(`${data}/${RESTORE_DIRECTORY}`)) return 'stored';
+    if ((options.processes ?? 1) !== 1)
+      throw new Error(
+        'a cluster has one process until it has taken over. Add --processes after "moldau takeover".',
+      );
     await checkDataFormat(new NodeDisk(), data);
     const { clusterId, secrets } = await awaitAdmission(options, config, deps);
     if ((config.clusterId ?? clusterId) !== clusterId)
@@ -97,6 +101,8 @@ async function awaitAdmission(
   const { secure, signal } = options;
   const brokers = [formatAddress(options.standbyOf!)];
   const silent = { info() {}, warn() {}, error() {} };
+  const advice =
+    options.cluster === undefined ? '' : ' Only the first process of a cluster needs --standby-of.';
   let nextLogMs = 0;
   for (;;) {
     signal?.throwIfAborted();
@@ -110,7 +116,7 @@ async function awaitAdmission(
       // Without a token, the operator can still correct the admin's password on the primary.
       if (secure === true && cause instanceof KafkaError && cause.code === 'SASL_AUTHENTICATION_FAILED')
         throw new Error(
-          `the join token has expired, was revoked, or another standby has used it. ${NEW_TOKEN}`,
+          `the join token has expired, was revoked, or another standby has used it. ${NEW_TOKEN}${advice}`,
           { cause },
         );
       reason = cause.message;
@@ -118,7 +124,7 @@ async function awaitAdmission(
     if (clock.monotonic() >= nextLogMs) {
       nextLogMs = clock.monotonic() + LOG_INTERVAL_MS;
       logger.warn(
-        { event: 'standby.waiting', primary: brokers[0], reason },
+        { event: 'standby.waiting', primary: brokers[0], reason: reason + advice },
         'cannot join the primary, will retry',
       );
     }

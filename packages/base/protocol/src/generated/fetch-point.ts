@@ -18,6 +18,7 @@ export interface FetchPointRequest extends Flexible {
   knownVersion: string;
   heldProcessId: string;
   heldMonotonicMs: number;
+  onlyRegisters: boolean;
 }
 
 /** Omitted fields get their schema defaults. */
@@ -29,6 +30,7 @@ export function newFetchPointRequest(init: Partial<FetchPointRequest> = {}): Fet
     knownVersion: init.knownVersion ?? '',
     heldProcessId: init.heldProcessId ?? '',
     heldMonotonicMs: init.heldMonotonicMs ?? 0,
+    onlyRegisters: init.onlyRegisters ?? false,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -52,6 +54,7 @@ function readFetchPointRequest(r: Reader, _v: number): FetchPointRequest {
     knownVersion: r.compactString('knownVersion'),
     heldProcessId: r.compactString('heldProcessId'),
     heldMonotonicMs: r.int64('heldMonotonicMs'),
+    onlyRegisters: r.bool('onlyRegisters'),
   };
   readUnknownTags(r, m);
   return m;
@@ -64,6 +67,7 @@ function writeFetchPointRequest(w: Writer, m: FetchPointRequest, _v: number): vo
   w.compactString(m.knownVersion, 'knownVersion');
   w.compactString(m.heldProcessId, 'heldProcessId');
   w.int64(m.heldMonotonicMs, 'heldMonotonicMs');
+  w.bool(m.onlyRegisters, 'onlyRegisters');
   w.unknownTags(m.unknownTaggedFields);
 }
 

@@ -102,7 +102,8 @@ export class SimulatedMachines implements SimulatedBrokers {
       this.scheduler,
       this.sequencer,
       options.defaults === true ? DEFAULT_LEASE_MS : LEASE_MS,
-      options.shared && newUuid(this.random),
+      options.shared &&
+        (parseBrokerConfig('', options.config ?? []).config.clusterId ?? newUuid(this.random)),
     );
     this.#processes = Array.from({ length: options.machines });
     const expire = (): void => {

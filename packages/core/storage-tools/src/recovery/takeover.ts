@@ -31,7 +31,7 @@ import {
   PostgresOwnership,
   type Statement,
 } from '@moldau/broker/cluster-storage';
-import { type MetadataChange, type MetadataImage, planTakeover } from '@moldau/broker/metadata';
+import { isStandby, type MetadataChange, type MetadataImage, planTakeover } from '@moldau/broker/metadata';
 import type { RecoveryContext } from './open-recovery.ts';
 import { listLogObjects } from './verify.ts';
 
@@ -65,12 +65,13 @@ export interface TakeoverReport {
    * The result of the takeover:
    * - `done`: the database now owns the bucket.
    * - `already-owner`: the database already owned the bucket. Only the owner epoch was raised.
+   * - `standby`: the cluster is a standby, which takes over through its broker. Nothing was changed.
    * - `dry-run`: nothing was changed.
    * - `needs-acceptance`: the takeover would or might lose records, and the caller did not accept data loss.
    *   Nothing was changed.
    * - `in-use`: brokers are running on this database. Nothing was changed.
    */
-  readonly outcome: 'done' | 'dry-run' | 'already-owner' | 'needs-acceptance' | 'in-use';
+  readonly outcome: 'done' | 'dry-run' | 'already-owner' | 'standby' | 'needs-acceptance' | 'in-use';
   readonly databaseGeneration: number;
   readonly bucketGeneration: number;
   /**
@@ -123,6 +124,7 @@ export async function takeOver(
     runningHosts: [...new Set(live.map(({ host }) => host))],
     orphanedObjects: 0,
   };
+  if (isOwner && isStandby(metadata.image)) return { ...report, outcome: 'standby' };
   if (isOwner) {
     // Sinks follow a log that a repair has shortened only at a higher epoch.
     if (!dryRun)

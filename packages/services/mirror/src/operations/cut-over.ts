@@ -45,7 +45,7 @@ export async function closeTopics(
 /** Returns undefined unless a failover is to make the former primary the standby of this node. */
 export function findFailbackBrokers({ request, context }: CutOver): string[] | undefined {
   const { target, mirror, points } = context();
-  const canFailBack = mirror.definition.standby && target.canTruncate && !points.isUnsupported;
+  const canFailBack = mirror.definition.standby && !points.isUnsupported;
   return canFailBack && request.source !== null ? requireOwnAddresses(target, request) : undefined;
 }
 
@@ -84,13 +84,4 @@ export function listClientNotes(
         'id of one in the source. Restart it before it writes to these topics.',
     );
   return notes.map((message) => finding('note', message));
-}
-
-/** @throws MirrorError for the cluster engine, which can neither fence all its processes nor truncate */
-export function requireSingleNode({ canTruncate }: MirrorTarget): void {
-  if (canTruncate) return;
-  throw invalidRequest(
-    'A switch and a failback need single nodes. For a cluster, use "moldau mirror promote", and "moldau ' +
-      'mirror create" for the reverse direction.',
-  );
 }

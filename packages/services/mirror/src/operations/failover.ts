@@ -36,10 +36,7 @@ export async function failover(cutOver: CutOver): Promise<CutOverResult> {
   const before = all.filter(({ name }) => isSelected(name));
   const close = async (guarantee: Guarantee): Promise<Finding[]> => {
     const findings = [
-      ...listSourceNotes(
-        before,
-        mirror.definition.standby && context.target.canTruncate ? 'takeover' : 'mirror promote',
-      ),
+      ...listSourceNotes(before, mirror.definition.standby ? 'takeover' : 'mirror promote'),
       // The response omits the last findings if there are too many.
       ...listFenceNotes(cutOver),
       ...(guarantee.state === 'point'
@@ -154,19 +151,18 @@ const listSkippedTopics = ({ running: { findings }, isSelected }: CutOver): Find
 
 function listFenceNotes(cutOver: CutOver): Finding[] {
   const { request, context } = cutOver;
-  const { mirror, target, points } = context();
+  const { mirror, points } = context();
   if (!mirror.definition.standby || request.selectedTopics !== null) return [];
   const failback =
     'The former primary becomes the standby when this node reaches it. If it is lost, run "moldau standby ' +
     'remove" on this node.';
   if (findFailbackBrokers(cutOver) !== undefined) return [finding('not-fenced', failback)];
-  const message =
-    target.canTruncate && !points.isUnsupported
-      ? 'This node fences the former primary at its next restart, or on contact if it has already ' +
-        'restarted. The former primary then refuses all applications. After a drill, or if the former ' +
-        `primary is lost, run "moldau mirror delete ${mirror.name}" on this node.`
-      : 'The standby cannot fence the former primary, because it has no consistent points. Keep clients ' +
-        'away from the former primary.';
+  const message = !points.isUnsupported
+    ? 'This node fences the former primary at its next restart, or on contact if it has already ' +
+      'restarted. The former primary then refuses all applications. After a drill, or if the former ' +
+      `primary is lost, run "moldau mirror delete ${mirror.name}" on this node.`
+    : 'The standby cannot fence the former primary, because it has no consistent points. Keep clients ' +
+      'away from the former primary.';
   return [finding('not-fenced', message)];
 }
 

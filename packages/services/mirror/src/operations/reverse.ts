@@ -31,7 +31,7 @@ import {
 import { Selection } from '../follow/selection.ts';
 import type { MirrorEnvironment, RunningMirror } from '../running-mirror.ts';
 import type { SiteMetadata } from '../site/site.ts';
-import { type CutOverResult, requireSingleNode } from './cut-over.ts';
+import type { CutOverResult } from './cut-over.ts';
 import { compareClusters, type Comparison, requireDefinition, withNewSource } from './define-mirror.ts';
 import { toDivergentTails } from '../divergent/divergence.ts';
 
@@ -50,7 +50,7 @@ export async function fence(
 ): Promise<CutOverResult> {
   const { target } = environment;
   const { name, switchId, dryRun } = request;
-  requireSingleNode(target);
+  target.requireSingleProcess();
   requireCopyableTopics(target);
   await withNewSource(environment, request, undefined, signal, async (context) => {
     const standby = await describeSource(context);
@@ -86,7 +86,8 @@ export async function beginFailback(
 ): Promise<CutOverResult> {
   const { target } = environment;
   const { name, dryRun } = request;
-  requireSingleNode(target);
+  if (!target.canTruncate)
+    throw invalidRequest('A cluster cannot fail back. Use "moldau mirror create" for the reverse direction.');
   requireCopyableTopics(target);
   return await withNewSource(environment, request, undefined, signal, async (connected) => {
     const { endpoints: primary, mirrors } = await describeSource(connected);
@@ -200,7 +201,8 @@ async function reverse(running: RunningMirror, context: FollowContext): Promise<
   const { target, targetSite, mirror, call } = context;
   invariant(mirror.state === 'reversing', 'logs are truncated before their records are safe');
   let comparison = await compareWithPrimary(context);
-  for (let round = 0; round < MAX_TRUNCATION_ROUNDS; round++) {
+  // The cluster engine replaces a topic that has a divergent tail.
+  for (let round = 0; target.canTruncate && round < MAX_TRUNCATION_ROUNDS; round++) {
     const { relatedTopics } = comparison;
     // An unrelated topic of the same name is replaced instead, so that it gets the primary's id.
     const tails = comparison.tails.filter(({ topic }) => relatedTopics.has(topic));

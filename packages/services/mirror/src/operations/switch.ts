@@ -24,13 +24,7 @@ import { copyEntries } from '../follow/entries.ts';
 import { type FollowContext, listMirroredTopics } from '../follow/follow-context.ts';
 import { readBatches, type SiteMetadata, type TopicMetadata } from '../site/site.ts';
 import { decryptSourceConfig, sealForPermit, toReverseSource } from '../site/source-options.ts';
-import {
-  type CutOver,
-  type CutOverResult,
-  listClientNotes,
-  requireOwnAddresses,
-  requireSingleNode,
-} from './cut-over.ts';
+import { type CutOver, type CutOverResult, listClientNotes, requireOwnAddresses } from './cut-over.ts';
 import { awaitCopy, readEnds } from './promote.ts';
 
 /** The switch is abandoned if the primary has been fenced for this long. */
@@ -41,12 +35,15 @@ const MAX_ROUNDS = 3;
 /** The time that is kept to report what has not been copied. */
 const REPORT_MS = 2000;
 const CONCURRENT_READS = 8;
+const AFTER_MOVE =
+  'You can now add processes to the cluster. The former primary is its standby, and sends clients here. ' +
+  'Once they use the address of the cluster, stop that node, and run "moldau standby remove" here.';
 
 export async function switchRoles(cutOver: CutOver): Promise<CutOverResult> {
   const { running, request } = cutOver;
   const context: FollowContext = { ...cutOver.context(), source: await running.openSource() };
   const { target, mirror, clock } = context;
-  requireSingleNode(target);
+  target.requireSingleProcess();
   if (!mirror.definition.standby)
     throw invalidRequest(`The mirror ${mirror.name} is not a standby. Use "moldau mirror promote".`);
   const deadlineMs = clock.monotonic() + request.timeoutMs - REPORT_MS;
@@ -84,7 +81,7 @@ export async function switchRoles(cutOver: CutOver): Promise<CutOverResult> {
         }),
       );
       await target.apply(mirror.name, { kind: 'complete-switch' });
-      return result;
+      return target.canTruncate ? result : { ...result, findings: [...last, finding('note', AFTER_MOVE)] };
     });
   } catch (cause) {
     if (!expired.signal.aborted || cause instanceof MirrorError) throw cause;

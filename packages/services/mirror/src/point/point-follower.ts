@@ -70,7 +70,7 @@ export class PointFollower {
     });
   }
 
-  /** True if this mirror or its source is known to have no points. The source then knows no standby. */
+  /** True if the source does not register this mirror as its standby. */
   get isUnsupported(): boolean {
     return this.#holding.state === 'unsupported';
   }
@@ -85,7 +85,10 @@ export class PointFollower {
   /** Runs until the signal is aborted. Never rejects. */
   async run(): Promise<void> {
     const { name, target, clock, signal } = this.#context;
-    if (!target.canTruncate) return;
+    if (!target.canTruncate)
+      return await this.#loop.repeat(async () => {
+        await sleep(clock, INTERVAL_MS[await this.#register()], signal);
+      });
     await this.#loop.repeat(async () => {
       this.#copied = new AbortController();
       const pause = await this.#poll();
@@ -169,6 +172,19 @@ export class PointFollower {
     const source = this.#accept(response);
     await this.#mutex.run(() => this.#advance());
     return response.state === null && this.#reached?.source === source ? 'idle' : 'busy';
+  }
+
+  /** A cluster holds no points. Its primary must still know it, to wait for it after a restart. */
+  async #register(): Promise<keyof typeof INTERVAL_MS> {
+    const { name, target, signal, openSource } = this.#context;
+    const mirror = target.image.mirrors.get(name);
+    if (mirror?.definition.standby !== true) return 'inactive';
+    if (mirror.state !== 'following' || !target.isCoordinator) return 'idle';
+    const request = { ...this.#buildRequest(), onlyRegisters: true };
+    const response = await (await openSource()).fetchPoint(request, { signal });
+    if (response !== undefined && response.errorCode !== ErrorCode.UNSUPPORTED_VERSION) return 'idle';
+    this.#holding = { state: 'unsupported', reason: 'The source has no consistent points.' };
+    return 'inactive';
   }
 
   /** The cluster id cannot show an empty disk, because it can be configured. */

@@ -22,7 +22,7 @@ import {
 } from '@moldau/protocol/messages/fetch-point';
 import { INTERNAL_TOPICS } from '../../config/internal-topics.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
-import { registerStandby, retireStandbys } from '../../metadata/controller/standbys.ts';
+import { registerStandby, removeJoinToken, retireStandbys } from '../../metadata/controller/standbys.ts';
 import { MetadataError } from '../../metadata/metadata-store.ts';
 import { takePartitionPoint } from '../../partition/consistent-point.ts';
 import type { Partition } from '../../partition/partition.ts';
@@ -45,8 +45,10 @@ export const fetchPoint = defineApi<FetchPointRequest, FetchPointResponse>({
     const { access, audit, clock, logs, metadata, mirrors } = broker;
     const { host } = mirrors;
     const errorMessage = findUnsupportedReason(broker);
-    if (errorMessage !== undefined)
+    if (errorMessage !== undefined) {
+      await endJoin(broker, context.principal);
       return newFetchPointResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION, errorMessage });
+    }
     if (host === undefined) return newFetchPointResponse(NOT_READY);
     const isOwnPoint =
       request.heldProcessId === host.processId &&
@@ -54,7 +56,11 @@ export const fetchPoint = defineApi<FetchPointRequest, FetchPointResponse>({
       request.heldMonotonicMs <= clock.monotonic();
     if (!mirrors.standbys.has(request.standbyId))
       audit.recordRateLimited(context, 'standby.register', [request.standbyId]);
-    mirrors.standbys.record(request.standbyId, isOwnPoint ? request.heldMonotonicMs : undefined);
+    mirrors.standbys.record(
+      request.standbyId,
+      isOwnPoint ? request.heldMonotonicMs : undefined,
+      !request.onlyRegisters,
+    );
     await storeStandby(broker, request, context.principal);
     const response = newFetchPointResponse({
       processId: host.processId,
@@ -62,7 +68,7 @@ export const fetchPoint = defineApi<FetchPointRequest, FetchPointResponse>({
       timeMs: Math.floor(clock.now()),
       stateVersion: `${host.processId} ${metadata.image.version} ${logs.commits}`,
     });
-    if (response.stateVersion === request.knownVersion) return response;
+    if (request.onlyRegisters || response.stateVersion === request.knownVersion) return response;
     const state = readState(broker, host);
     if (state === undefined || !(await awaitCoordinatorLogs(broker))) return newFetchPointResponse(NOT_READY);
     const isVisible = (type: number, name: string): boolean =>
@@ -94,6 +100,17 @@ async function storeStandby(
     standbys.retire(await metadata.propose(plan));
   } catch (error) {
     // A full disk must not stop the points. The next request retries.
+    if (!(error instanceof MetadataError)) throw error;
+  }
+}
+
+/** A cluster stores no standby, but its join token must also admit only one. */
+async function endJoin({ metadata }: BrokerContext, principal: string): Promise<void> {
+  if (removeJoinToken(metadata.image, principal).length === 0) return;
+  try {
+    await metadata.propose((image) => ({ changes: removeJoinToken(image, principal), response: undefined }));
+  } catch (error) {
+    // The next request retries.
     if (!(error instanceof MetadataError)) throw error;
   }
 }

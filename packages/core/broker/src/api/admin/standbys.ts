@@ -9,10 +9,16 @@ const MAX_SILENCE_MS = 24 * 60 * 60 * 1000;
 /** A running standby asks for a point at least every three seconds. */
 const CONNECTED_MS = 5000;
 
+interface Contact {
+  readonly contactMs: number;
+  readonly heldMs: number | undefined;
+  readonly holdsPoints: boolean;
+}
+
 export class Standbys {
   readonly #clock: Pick<Clock, 'monotonic'>;
   /** In the order of the last contact. The times are monotonic. */
-  readonly #byId = new Map<string, { readonly contactMs: number; readonly heldMs: number | undefined }>();
+  readonly #byId = new Map<string, Contact>();
   #hasForgotten = false;
 
   constructor(clock: Pick<Clock, 'monotonic'>) {
@@ -40,10 +46,11 @@ export class Standbys {
   /**
    * @param id stays the same when the standby restarts
    * @param heldMs when its newest durable point was taken, or undefined if this process did not take it
+   * @param holdsPoints false for a cluster, for which a source would keep its input forever
    */
-  record(id: string, heldMs: number | undefined): void {
+  record(id: string, heldMs: number | undefined, holdsPoints = true): void {
     this.#byId.delete(id);
-    this.#byId.set(id, { contactMs: this.#clock.monotonic(), heldMs });
+    this.#byId.set(id, { contactMs: this.#clock.monotonic(), heldMs, holdsPoints });
     if (this.#byId.size <= MAX_STANDBYS) return;
     this.#byId.delete(this.#byId.keys().next().value!);
     this.#hasForgotten = true;
@@ -53,7 +60,7 @@ export class Standbys {
   listAges(): (number | undefined)[] {
     const nowMs = this.#clock.monotonic();
     return [...this.#byId.values()]
-      .filter(({ contactMs }) => nowMs - contactMs < MAX_SILENCE_MS)
+      .filter(({ contactMs, holdsPoints }) => holdsPoints && nowMs - contactMs < MAX_SILENCE_MS)
       .map(({ heldMs }) => (heldMs === undefined ? undefined : nowMs - heldMs));
   }
 }

@@ -73,12 +73,15 @@ export function registerStandby(
     return [];
   const changes: MetadataChange[] = [
     { kind: 'mirrors-changed', standbys: [[id, { principal, address, sharesBackup, isAwaited: true }]] },
-    ...(isStandbyUser(principal) ? removeTokensOfUsers(image, new Set([principal])) : []),
+    ...removeJoinToken(image, principal),
   ];
   if (known !== undefined || image.standbys.size < MAX_STANDBYS) return changes;
   const silent = image.standbys.entries().find(([, { isAwaited }]) => !isAwaited)?.[0];
   return silent === undefined ? [] : [{ kind: 'mirrors-changed', standbys: [[silent, null]] }, ...changes];
 }
+
+export const removeJoinToken = (image: MetadataImage, principal: string): readonly MetadataChange[] =>
+  isStandbyUser(principal) ? removeTokensOfUsers(image, new Set([principal])) : [];
 
 /** The node no longer waits for its standbys. One that still follows it registers again. */
 export const forgetStandbys = ({ standbys }: MetadataImage): MetadataChange[] =>

@@ -7,9 +7,15 @@
 // - A coordinator loads the same state from the copied records as from the source's log.
 // - The copy has only records that a coordinator can load. Any other input causes a MirrorError.
 // - The internal topics are replaced only while the node is frozen, so that step can be repeated.
+// - A process ends the freeze only with the internal topics that it has written itself.
 import assert from 'node:assert';
 import { ErrorCode, uuidFromString } from '@moldau/protocol';
-import { type CoordinatorReader, type CoordinatorTopic, MirrorError } from '@moldau/protocol/mirror';
+import {
+  type CoordinatorReader,
+  type CoordinatorTopic,
+  type Mirror,
+  MirrorError,
+} from '@moldau/protocol/mirror';
 import { buildBatch, setBatchBaseOffset, setBatchLeaderEpoch } from '@moldau/protocol/records';
 import { internalTopicSpec } from '../../api/auto-create-topic.ts';
 import type { ProcessContext } from '../../api/context.ts';
@@ -227,24 +233,30 @@ function createIdReplacer({ mirroredTopics, topics }: MetadataImage): (bytes: Ui
 }
 
 /**
- * Returns the changes that replace the internal topics with empty ones.
+ * Returns the changes that replace the internal topics with empty ones, which `brokerIds` lead.
  * @throws MirrorError if a limit of this node prevents that
  */
 export function planInternalTopics(
   image: MetadataImage,
   topics: readonly CoordinatorTopic[],
   { staticConfig: config, random }: ProcessContext,
+  brokerIds: readonly number[],
 ): MetadataChange[] {
+  const brokers = new Map(image.brokers.entries().filter(([id]) => brokerIds.includes(id)));
   const deletions = [...INTERNAL_TOPICS].flatMap((name): MetadataChange[] => {
     const id = image.topics.get(name)?.id;
     return id === undefined ? [] : [{ kind: 'topic-deleted', name, id }];
   });
   const requests = topics.map(({ name, leaderEpochs }) => ({
-    ...internalTopicSpec(name, config, image.brokers.size),
+    ...internalTopicSpec(name, config, brokers.size),
     numPartitions: leaderEpochs.length,
   }));
   const options = { config, random, validateOnly: false };
-  const { changes, response } = createTopics(applyChanges(image, deletions), requests, options);
+  const { changes, response } = createTopics(
+    { ...applyChanges(image, deletions), brokers },
+    requests,
+    options,
+  );
   const failed = response.find(({ errorCode }) => errorCode !== ErrorCode.NONE);
   if (failed !== undefined)
     throw new MirrorError(
@@ -265,24 +277,36 @@ export function planInternalTopics(
 }
 
 /**
- * Replaces the internal topics, and resolves when their records are durable.
+ * Replaces the internal topics, and resolves when their records are durable. The result throws unless an
+ * image still has these topics. In a cluster, the next mirror coordinator can have replaced them again.
  * @throws MirrorError, MetadataError or LogError
  */
 export async function restoreCoordinators(
   context: ProcessContext,
-  topics: readonly CoordinatorTopic[],
-): Promise<void> {
+  { name: mirror, state, switchId, coordinators: topics }: Mirror,
+  brokerIds: readonly number[],
+): Promise<(image: MetadataImage) => void> {
   const { metadata, partitions, clock } = context;
-  await metadata.propose((image) => {
+  const superseded = (): MirrorError =>
+    new MirrorError(ErrorCode.NOT_CONTROLLER, 'Another process of the cluster continues the switch.');
+  if (topics === undefined) throw superseded();
+  const created = await metadata.propose((image) => {
+    const current = image.mirrors.get(mirror);
+    if (current?.state !== state || current.switchId !== switchId) throw superseded();
     assert(isFrozen(image), 'the internal topics are replaced while their coordinators run');
-    return { changes: planInternalTopics(image, topics, context), response: undefined };
+    const changes = planInternalTopics(image, topics, context, brokerIds);
+    return { changes, response: changes.filter((change) => change.kind === 'topic-created') };
   });
   await partitions.whenIdle();
+  const requireCreated = (image: MetadataImage): void => {
+    if (created.some(({ name, id }) => image.topics.get(name)?.id !== id)) throw superseded();
+  };
+  requireCreated(metadata.image);
   const timestamp = Math.floor(clock.now());
   const write = async (name: string, index: number, records: CoordinatorTopic['records']): Promise<void> => {
     const topic = metadata.image.topics.get(name)!;
-    const { leaderEpoch } = topic.partitions[index]!;
-    const partition = partitions.get(topic.id, index);
+    const { leader, leaderEpoch } = topic.partitions[index]!;
+    const partition = brokerIds.includes(leader) ? partitions.get(topic.id, index) : undefined;
     for (const [offset, record] of records.entries()) {
       const { producer } = record;
       const bytes = buildBatch({
@@ -306,4 +330,5 @@ export async function restoreCoordinators(
       ),
     ),
   );
+  return requireCreated;
 }

@@ -12,7 +12,7 @@ import {
   type MirrorTarget,
   type TopicNotice,
 } from '@moldau/protocol/mirror';
-import { type Disk, DiskError } from '@moldau/runtime';
+import { type Disk, DiskError, formatAddress } from '@moldau/runtime';
 import type { ProcessContext } from '../../api/context.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import { listCoordinatorEndpoints } from '../../metadata-image/mirrored-topic.ts';
@@ -90,33 +90,62 @@ export class BrokerMirrorTarget implements MirrorTarget {
     return listCoordinatorEndpoints(this.image, this.#options.context.staticConfig.listeners);
   }
 
+  /**
+   * Another process learns of a fence or a switch only later. Until then, it would acknowledge writes on the
+   * former primary, or reject them on the new one. A process that joins afterwards starts frozen.
+   */
+  requireSingleProcess({ brokers } = this.image): void {
+    const others = [...brokers.values()].filter(({ id }) => !this.brokerIds.includes(id));
+    if (others.length === 0) return;
+    throw new MirrorError(
+      ErrorCode.INVALID_REQUEST,
+      `A cluster must have one process during a switch. Stop the brokers at ${others.map(formatAddress).join(', ')}, ` +
+        'and run the command again.',
+    );
+  }
+
   readCoordinators(): CoordinatorReader {
     return new CoordinatorCopy(() => this.image);
   }
 
   async apply(mirror: string, command: MirrorCommand): Promise<readonly TopicNotice[]> {
     const { context } = this.#options;
+    const requireSingleProcess = (image: MetadataImage): void => this.requireSingleProcess(image);
     if (command.kind === 'fence') {
       const hasAcquiredRecords = () => Promise.resolve(context.activity.source!.hasAcquiredRecords());
-      return await context.fence.drain(hasAcquiredRecords, () => this.#propose(mirror, command));
+      return await context.fence.drain(hasAcquiredRecords, () =>
+        this.#propose(mirror, command, requireSingleProcess),
+      );
     }
-    // A limit must reject the switch before it is decided.
-    if (command.kind === 'decide-switch') planInternalTopics(this.image, command.coordinators, context);
+    if (command.kind === 'decide-switch') {
+      // A limit must reject the switch before it is decided.
+      planInternalTopics(this.image, command.coordinators, context, this.brokerIds);
+      return await this.#propose(mirror, command, requireSingleProcess);
+    }
     if (command.kind === 'keep-progress') {
+      this.requireSingleProcess();
       const coordinators = await readGroupProgress(context, this.image.mirrors.get(mirror)?.coordinators);
       return await this.#propose(mirror, { ...command, coordinators });
     }
-    if (command.kind === 'complete-switch' || command.kind === 'complete-reversal')
-      await restoreCoordinators(context, this.image.mirrors.get(mirror)!.coordinators!);
+    if (command.kind === 'complete-switch' || command.kind === 'complete-reversal') {
+      const check = await restoreCoordinators(context, this.image.mirrors.get(mirror)!, this.brokerIds);
+      return await this.#propose(mirror, command, check);
+    }
     return await this.#propose(mirror, command);
   }
 
-  async #propose(mirror: string, command: ControllerCommand): Promise<readonly TopicNotice[]> {
+  /** @param check throws if the command must not be applied to the image */
+  async #propose(
+    mirror: string,
+    command: ControllerCommand,
+    check?: (image: MetadataImage) => void,
+  ): Promise<readonly TopicNotice[]> {
     const { metadata, partitions, staticConfig: config, random, clock } = this.#options.context;
     try {
-      const notices = await metadata.propose((image) =>
-        applyMirrorCommand(image, mirror, command, { config, random, nowMs: Math.floor(clock.now()) }),
-      );
+      const notices = await metadata.propose((image) => {
+        check?.(image);
+        return applyMirrorCommand(image, mirror, command, { config, random, nowMs: Math.floor(clock.now()) });
+      });
       // The mirror reads the end offsets of new partitions next, and opening thousands takes seconds.
       if (command.kind === 'follow' || command.kind === 'delete-copies') await partitions.whenIdle();
       return notices;

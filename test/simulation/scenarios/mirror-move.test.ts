@@ -1,0 +1,96 @@
+// Tier: ci, because each test starts a simulated node and a cluster.
+// Tests the cases of a move to a cluster that the `move` simulation does not generate.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SimulatedMachines } from '@moldau/broker/test-support';
+import {
+  localCluster,
+  ORDERS,
+  type Pair,
+  readSaved,
+  readValues,
+  send,
+  simulatePair,
+} from '../mirror/pair.ts';
+import { MINUTE, SECOND } from '../world.ts';
+
+const config = ['moldau.cluster.id=c3dpdGNoLXNpbXVsYXRpbw', 'offsets.topic.num.partitions=4'];
+const GROUPS = ['a', 'b', 'c', 'd'];
+
+/** The cluster is a standby, and its second process is stopped. */
+function simulateMove(body: (pair: Pair) => Promise<void>): Promise<void> {
+  return simulatePair({ source: { config }, target: { config, engine: 'cluster' } }, async (pair) => {
+    const { source, target, world } = pair;
+    await target.brokers.stop(1);
+    await send(source, ['a', 'b']);
+    for (const group of GROUPS)
+      await source.kafka.admin.groups.alterOffsets(group, [{ ...ORDERS, offset: 1 }]);
+    await target.follow(source, { standby: true });
+    await world.sleep(2 * SECOND);
+    await body(pair);
+  });
+}
+
+async function assertMoved({ source, target }: Pair): Promise<void> {
+  await source.awaitFollowing();
+  await send(target, ['c']);
+  assert.deepEqual(await readValues(target), ['a', 'b', 'c']);
+  assert.deepEqual(await target.readOffsets(), new Map(GROUPS.map((group) => [`${group} orders-0`, 1])));
+}
+
+test('rejects a switch in either direction while the cluster has two processes', () =>
+  simulateMove(async (pair) => {
+    const { source, target } = pair;
+    await target.brokers.start(1);
+    await assert.rejects(target.switch(), /one process.*machine-1:9092/);
+    await target.brokers.stop(1);
+    await target.switch();
+    await target.brokers.start(1);
+    await assert.rejects(source.switch(), /one process.*machine-1:9092/);
+    await assertMoved(pair);
+  }));
+
+test('abandons the switch if a process joins before the decision', () =>
+  simulateMove(async ({ source, target, world }) => {
+    const rejected = assert.rejects(target.switch(), /one process/);
+    while (source.mirrorState !== 'fenced') await world.sleep(1);
+    await target.brokers.start(1);
+    await rejected;
+    await world.connect().producer().send('orders', { value: 'c' });
+    assert.deepEqual([source.mirrorState, target.mirrorState], [undefined, 'following']);
+  }));
+
+for (const fault of ['crash', 'disconnectFromDatabase'] as const)
+  test(`completes a decided switch in another process after ${fault}()`, () =>
+    simulateMove(async (pair) => {
+      const { target, world } = pair;
+      const { cluster } = target.brokers;
+      assert(cluster instanceof SimulatedMachines);
+      const switching = target.switch().catch(() => {});
+      while (target.mirrorState !== 'switching') await world.sleep(1);
+      cluster[fault](0);
+      await cluster.start(1);
+      await world.until(MINUTE, () => target.mirrorState === 'promoted');
+      assert.equal(target.mirrorState, 'promoted');
+      if (fault === 'crash') await cluster.start(0);
+      else cluster.reconnect(0);
+      await switching;
+      await assertMoved(pair);
+    }));
+
+test('keeps a primary that was lost during the move from serving when it returns', () =>
+  simulateMove(async ({ source, target, world }) => {
+    const { standbys } = localCluster(source).running.brokers[0]!.context.mirrors;
+    assert.deepEqual(standbys.listAges(), [], 'a source would keep its input for the cluster');
+    target.setLink(source, 'partition');
+    await send(source, ['lost']);
+    source.brokers.crash(0);
+    assert.equal(await target.takeOver(), 'failover');
+    target.setLink(source, 'heal');
+    await source.brokers.start(0);
+    assert.equal(source.mirrorState, 'fenced');
+    await world.connect().producer().send('orders', { value: 'c' });
+    await source.awaitFollowing();
+    assert.deepEqual([await readValues(target), await readSaved(source)], [['a', 'b', 'c'], ['lost']]);
+  }));
