@@ -51,6 +51,12 @@ test('rejects a switch in either direction while the cluster has two processes',
     await assertMoved(pair);
   }));
 
+test('names the dynamic broker configs that the cluster lacks', () =>
+  simulateMove(async ({ source, target }) => {
+    await source.kafka.admin.configs.alter({ type: 'broker', name: '', set: { 'log.retention.ms': '-1' } });
+    assert.match(JSON.stringify((await target.switch()).findings), /here too: log.retention.ms\./);
+  }));
+
 test('abandons the switch if a process joins before the decision', () =>
   simulateMove(async ({ source, target, world }) => {
     const rejected = assert.rejects(target.switch(), /one process/);

@@ -12,6 +12,7 @@ import type {
 import type {
   DescribedMirror,
   ExportedCredential,
+  ExportedToken,
   ListenerEndpoint,
   OverriddenUser,
 } from './generated/describe-mirrors.ts';
@@ -149,7 +150,7 @@ export interface MirrorImage {
   readonly mirrors: ReadonlyMap<string, Mirror>;
   /** The read-only topics, by name. */
   readonly mirroredTopics: ReadonlyMap<string, MirroredTopic>;
-  /** Maps the key of each copied ACL, user, quota and group config to the name of its mirror. */
+  /** Maps the key of each copied ACL, user, token, quota and group config to the name of its mirror. */
   readonly mirroredEntries: ReadonlyMap<string, string>;
 }
 
@@ -231,6 +232,11 @@ export type MirrorCommand =
       readonly kind: 'set-users';
       readonly added: readonly ExportedCredential[];
       readonly removed: readonly ExportedCredential[];
+    }
+  | {
+      readonly kind: 'set-tokens';
+      readonly added: readonly ExportedToken[];
+      readonly removed: readonly string[];
     }
   /** Disables the passwords in `sasl.jaas.config` of users that the source has changed or removed. */
   | { readonly kind: 'override-passwords'; readonly users: readonly OverriddenUser[] }

@@ -94,6 +94,7 @@ export interface DescribeMirrorsResponse extends Flexible {
   mirrors: DescribedMirror[];
   users: ExportedCredential[];
   overriddenUsers: OverriddenUser[];
+  tokens: ExportedToken[];
   recoveryPoints: DescribedRecoveryPoint[];
   lastFailoverMs: number;
   drillReason: string | null;
@@ -178,6 +179,16 @@ export interface OverriddenUser extends Flexible {
   isRemoved: boolean;
 }
 
+export interface ExportedToken extends Flexible {
+  id: string;
+  owner: string;
+  requester: string;
+  renewers: string[];
+  issuedMs: number;
+  expiresMs: number;
+  maxMs: number;
+}
+
 export interface DescribedRecoveryPoint extends Flexible {
   isBackup: boolean;
   ageMs: number;
@@ -198,6 +209,7 @@ export function newDescribeMirrorsResponse(
     mirrors: init.mirrors ?? [],
     users: init.users ?? [],
     overriddenUsers: init.overriddenUsers ?? [],
+    tokens: init.tokens ?? [],
     recoveryPoints: init.recoveryPoints ?? [],
     lastFailoverMs: init.lastFailoverMs ?? 0,
     drillReason: init.drillReason ?? null,
@@ -331,6 +343,21 @@ export function newOverriddenUser(init: Partial<OverriddenUser> = {}): Overridde
 }
 
 /** Omitted fields get their schema defaults. */
+export function newExportedToken(init: Partial<ExportedToken> = {}): ExportedToken {
+  const m: ExportedToken = {
+    id: init.id ?? '',
+    owner: init.owner ?? '',
+    requester: init.requester ?? '',
+    renewers: init.renewers ?? [],
+    issuedMs: init.issuedMs ?? 0,
+    expiresMs: init.expiresMs ?? 0,
+    maxMs: init.maxMs ?? 0,
+  };
+  if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
+  return m;
+}
+
+/** Omitted fields get their schema defaults. */
 export function newDescribedRecoveryPoint(
   init: Partial<DescribedRecoveryPoint> = {},
 ): DescribedRecoveryPoint {
@@ -370,6 +397,7 @@ function readDescribeMirrorsResponse(r: Reader, v: number): DescribeMirrorsRespo
       r.compactArrayLength('overriddenUsers', 3),
       'overriddenUsers',
     ),
+    tokens: readArray(r, v, readExportedToken, r.compactArrayLength('tokens', 29), 'tokens'),
     recoveryPoints: readArray(
       r,
       v,
@@ -433,6 +461,8 @@ function writeDescribeMirrorsResponse(w: Writer, m: DescribeMirrorsResponse, v: 
   writeArray(w, v, writeExportedCredential, m.users, 'users');
   w.compactArrayLength(m.overriddenUsers, 'overriddenUsers');
   writeArray(w, v, writeOverriddenUser, m.overriddenUsers, 'overriddenUsers');
+  w.compactArrayLength(m.tokens, 'tokens');
+  writeArray(w, v, writeExportedToken, m.tokens, 'tokens');
   w.compactArrayLength(m.recoveryPoints, 'recoveryPoints');
   writeArray(w, v, writeDescribedRecoveryPoint, m.recoveryPoints, 'recoveryPoints');
   const unknown = m.unknownTaggedFields;
@@ -706,6 +736,32 @@ function readOverriddenUser(r: Reader, _v: number): OverriddenUser {
 function writeOverriddenUser(w: Writer, m: OverriddenUser, _v: number): void {
   w.compactString(m.user, 'user');
   w.bool(m.isRemoved, 'isRemoved');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function readExportedToken(r: Reader, _v: number): ExportedToken {
+  const m: ExportedToken = {
+    id: r.compactString('id'),
+    owner: r.compactString('owner'),
+    requester: r.compactString('requester'),
+    renewers: r.stringArray(r.compactArrayLength('renewers', 1), 'renewers', true),
+    issuedMs: r.int64('issuedMs'),
+    expiresMs: r.int64('expiresMs'),
+    maxMs: r.int64('maxMs'),
+  };
+  readUnknownTags(r, m);
+  return m;
+}
+
+function writeExportedToken(w: Writer, m: ExportedToken, _v: number): void {
+  w.compactString(m.id, 'id');
+  w.compactString(m.owner, 'owner');
+  w.compactString(m.requester, 'requester');
+  w.compactArrayLength(m.renewers, 'renewers');
+  w.stringArray(m.renewers, 'renewers', true);
+  w.int64(m.issuedMs, 'issuedMs');
+  w.int64(m.expiresMs, 'expiresMs');
+  w.int64(m.maxMs, 'maxMs');
   w.unknownTags(m.unknownTaggedFields);
 }
 

@@ -1,5 +1,5 @@
-// Copies the entries of the source that belong to no topic: ACLs, SCRAM users, client quotas and group
-// configs. All kinds follow one rule, which uses the claims in `MirrorImage.mirroredEntries`.
+// Copies the entries of the source that belong to no topic: ACLs, users, delegation tokens, client quotas
+// and group configs. All kinds follow one rule, which uses the claims in `MirrorImage.mirroredEntries`.
 //
 // If the target has an ACL that the source lacks, either the source has revoked it, or an administrator has
 // added it to the target. Only the first may be removed. A claim records that an entry came from the mirror.
@@ -19,6 +19,7 @@ import { ErrorCode, errorName } from '@moldau/protocol';
 import type {
   DescribeMirrorsResponse,
   ExportedCredential,
+  ExportedToken,
   OverriddenUser,
 } from '@moldau/protocol/messages/describe-mirrors';
 import { type Mirror, MirrorError } from '@moldau/protocol/mirror';
@@ -148,6 +149,18 @@ const USERS: EntryKind<User> = {
   },
 };
 
+/** The secret of a token follows from its id and the token key, which a standby shares with its primary. */
+const TOKENS: EntryKind<ExportedToken> = {
+  name: 'token',
+  key: ({ id }) => id,
+  read: async (site, call) => ({ entries: (await exportUsers(site, call)).tokens }),
+  async write({ target, mirror }, changes) {
+    const removed = listRemoved(changes).map(({ id }) => id);
+    await target.apply(mirror.name, { kind: 'set-tokens', added: listAdded(changes), removed });
+    return [];
+  },
+};
+
 const QUOTAS: EntryKind<Quota> = {
   name: 'quota',
   key: ({ entity }) => JSON.stringify(entity),
@@ -249,7 +262,7 @@ export async function findDivergentEntries(
 export const toUserClaim = (name: string): string => `${USERS.name} ${name}`;
 
 function listKinds({ definition }: Mirror): readonly EntryKind<unknown>[] {
-  if (definition.standby) return [ACLS, USERS, QUOTAS, GROUP_CONFIGS];
+  if (definition.standby) return [ACLS, USERS, TOKENS, QUOTAS, GROUP_CONFIGS];
   return definition.acls ? [ACLS_WITHOUT_FENCE] : [];
 }
 

@@ -189,7 +189,7 @@ async function listLeftBehind(
   if (unmirrored.length > 0)
     notes.push(`These topics of the source are not mirrored: ${listSome(unmirrored)}.`);
   if (!standby) notes.push(`${acls ? 'Users' : 'ACLs, users'}, quotas and group configs are not copied.`);
-  notes.push('Broker configs, delegation tokens and transactional ids are not copied.');
+  notes.push(`Broker configs${standby ? '' : ', delegation tokens'} and transactional ids are not copied.`);
   const groups = await source.admin.groups.list(call).catch((error: unknown) => {
     notes.push(`The source's groups cannot be listed: ${describeError(error)}`);
     return undefined;

@@ -19,10 +19,10 @@ import { type CoordinatorReader, type CoordinatorTopic, MirrorError } from '@mol
 import { batchNextOffset } from '@moldau/protocol/records';
 import { alterMirror } from '../admin.ts';
 import { describeSaved } from '../divergent/save-records.ts';
-import { describeError, finding, type Finding, invalidRequest, isBlocked } from '../finding.ts';
+import { describeError, finding, type Finding, invalidRequest, isBlocked, listSome } from '../finding.ts';
 import { copyEntries } from '../follow/entries.ts';
 import { type FollowContext, listMirroredTopics } from '../follow/follow-context.ts';
-import { readBatches, type SiteMetadata, type TopicMetadata } from '../site/site.ts';
+import { readBatches, type Site, type SiteMetadata, type TopicMetadata } from '../site/site.ts';
 import { decryptSourceConfig, sealForPermit, toReverseSource } from '../site/source-options.ts';
 import { type CutOver, type CutOverResult, listClientNotes, requireOwnAddresses } from './cut-over.ts';
 import { awaitCopy, readEnds } from './promote.ts';
@@ -56,6 +56,7 @@ export async function switchRoles(cutOver: CutOver): Promise<CutOverResult> {
   }
   const topics = listMirroredTopics(context);
   if (isBlocked(findings)) return { isApplied: false, topics, findings };
+  const configs = await findMissingConfigs(context);
 
   const expired = new AbortController();
   const timer = clock.setTimer(MAX_FENCED_MS, () => expired.abort());
@@ -64,9 +65,9 @@ export async function switchRoles(cutOver: CutOver): Promise<CutOverResult> {
   try {
     return await running.announceSwitch(async (switchId) => {
       await fencePrimary(cutOver, fenced, switchId);
-      if (request.dryRun) return { isApplied: false, topics, findings };
+      if (request.dryRun) return { isApplied: false, topics, findings: [...findings, ...configs] };
       const last = await catchUp(cutOver, fenced, logs, fencedDeadlineMs);
-      last.push(...(await findHiddenTopics(fenced)));
+      last.push(...(await findHiddenTopics(fenced)), ...configs);
       const starts = await readStarts(fenced);
       const result = { isApplied: !isBlocked(last), topics: listMirroredTopics(context), findings: last };
       if (!result.isApplied) return result;
@@ -149,6 +150,17 @@ async function findUnmirrored(context: FollowContext, source: SiteMetadata): Pro
       );
   const target = await context.targetSite.metadata('all', context.call);
   return [...report(source, 'primary', 'Mirror or delete it.'), ...report(target, 'standby', standbyAdvice)];
+}
+
+/** Broker configs are not copied, because they can name files and secrets of their machine. */
+async function findMissingConfigs({ source, targetSite, call }: FollowContext): Promise<Finding[]> {
+  const read = ({ admin }: Site) => admin.configs.describe({ type: 'broker', name: '' }, call);
+  const [wanted, own] = await Promise.all([read(source), read(targetSite)]);
+  const names = [...wanted.values()].flatMap(({ name, value }) =>
+    own.get(name)?.value === value ? [] : name,
+  );
+  const message = `Set these dynamic broker configs of the primary here too: ${listSome(names)}.`;
+  return names.length === 0 ? [] : [finding('not-carried-over', message)];
 }
 
 /** Metadata omits the topics that the mirror's user may not describe, also the internal ones. */

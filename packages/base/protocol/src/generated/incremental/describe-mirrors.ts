@@ -10,6 +10,7 @@ import {
   type DescribedPartition,
   type DescribedTopic,
   type DescribedMirror,
+  type ExportedToken,
   writeListenerEndpoint,
   writeDescribedNotice,
   writeDescribedTransaction,
@@ -47,6 +48,8 @@ function* writeDescribeMirrorsResponse(
   yield* writeArray(w, v, writeExportedCredential, m.users, 'users');
   w.compactArrayLength(m.overriddenUsers, 'overriddenUsers');
   yield* writeArray(w, v, writeOverriddenUser, m.overriddenUsers, 'overriddenUsers');
+  w.compactArrayLength(m.tokens, 'tokens');
+  yield* writeArray(w, v, writeExportedToken, m.tokens, 'tokens');
   w.compactArrayLength(m.recoveryPoints, 'recoveryPoints');
   yield* writeArray(w, v, writeDescribedRecoveryPoint, m.recoveryPoints, 'recoveryPoints');
   const unknown = m.unknownTaggedFields;
@@ -163,5 +166,17 @@ function* writeDescribedMirror(w: Writer, m: DescribedMirror, v: number): Genera
   yield* writeArray(w, v, writeDescribedNotice, m.notices, 'notices');
   w.compactArrayLength(m.topics, 'topics');
   yield* writeArray(w, v, writeDescribedTopic, m.topics, 'topics');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function* writeExportedToken(w: Writer, m: ExportedToken, _v: number): Generator<undefined, void> {
+  w.compactString(m.id, 'id');
+  w.compactString(m.owner, 'owner');
+  w.compactString(m.requester, 'requester');
+  w.compactArrayLength(m.renewers, 'renewers');
+  yield* writeElements(m.renewers, (chunk) => w.stringArray(chunk, 'renewers', true));
+  w.int64(m.issuedMs, 'issuedMs');
+  w.int64(m.expiresMs, 'expiresMs');
+  w.int64(m.maxMs, 'maxMs');
   w.unknownTags(m.unknownTaggedFields);
 }

@@ -33,6 +33,7 @@ import {
 import { enumName } from '../../instrumentation/audit-log.ts';
 import { listCoordinatorEndpoints } from '../../metadata-image/mirrored-topic.ts';
 import { planDrill } from '../../metadata/controller/owner-epoch.ts';
+import { isStandbyUser } from '../../metadata/controller/standbys.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import type { Fence } from '../../security/fence.ts';
 import type { BrokerContext, ProcessContext } from '../context.ts';
@@ -175,7 +176,12 @@ export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrors
         user,
         isRemoved: override === 'removed',
       }));
-      const exported = { ...response, users, overriddenUsers };
+      const isTrusted = context.principal === BROKER_PRINCIPAL || access.enabled;
+      // A join token is valid only on the node that has issued it.
+      const tokens = [...metadata.image.delegationTokens.values()]
+        .filter(({ owner }) => isTrusted && !isStandbyUser(owner))
+        .map((token) => ({ ...token, renewers: [...token.renewers] }));
+      const exported = { ...response, users, overriddenUsers, tokens };
       if (context.principal === BROKER_PRINCIPAL || users.length === 0) return exported;
       if (!access.enabled) {
         const errorMessage = 'A cluster exports its users only if it enforces ACLs. Start it with --secure.';

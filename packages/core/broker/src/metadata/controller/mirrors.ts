@@ -19,6 +19,7 @@ import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import { freezesNode } from '../../metadata-image/mirrored-topic.ts';
 import { importCredentials, importOverrides } from '../../security/scram-credentials.ts';
+import { importTokens } from '../../security/tokens/delegation-tokens.ts';
 import { EPOCH_MARGIN, followTopics, type MirrorContext, raiseEpochs } from './mirrored-topics.ts';
 import { NewHistory } from './new-history.ts';
 import { planDrill, planTakeover } from './owner-epoch.ts';
@@ -133,12 +134,10 @@ function planChanges(
       return [{ kind: 'mirrors-changed', entries: [...added, ...removed] }];
     }
     case 'set-users':
+    case 'set-tokens':
     case 'override-passwords': {
       requireFollowing(image, name);
-      const result =
-        command.kind === 'set-users'
-          ? importCredentials(image, command.added, command.removed)
-          : importOverrides(image, command.users);
+      const result = planImport(image, command);
       if (typeof result === 'string') throw new MirrorError(ErrorCode.UNACCEPTABLE_CREDENTIAL, result);
       return result;
     }
@@ -154,6 +153,15 @@ function planChanges(
     default:
       return assert.fail(`unknown command ${String(command satisfies never)}`);
   }
+}
+
+function planImport(
+  image: MetadataImage,
+  command: Command<'set-users' | 'set-tokens' | 'override-passwords'>,
+): MetadataChange[] | string {
+  if (command.kind === 'set-users') return importCredentials(image, command.added, command.removed);
+  if (command.kind === 'set-tokens') return importTokens(image, command.added, command.removed);
+  return importOverrides(image, command.users);
 }
 
 function requireMirror(image: MetadataImage, name: string): Mirror {

@@ -70,6 +70,20 @@ export function createToken(
   return { changes: [{ kind: 'delegation-tokens-changed', added: [token], removed }], response: token };
 }
 
+/** Copies the tokens of a primary. Returns an error message if they exceed the capacity. */
+export function importTokens(
+  { delegationTokens }: MetadataImage,
+  added: readonly DelegationToken[],
+  removed: readonly string[],
+): MetadataChange[] | string {
+  const after = new Map([...delegationTokens, ...added.map((token) => [token.id, token] as const)]);
+  for (const id of removed) after.delete(id);
+  // A mirror adds the new tokens before it removes the old ones.
+  const maxSlots = 2 * MAX_SLOTS;
+  if (countSlots([...after.values()]) > maxSlots) return `The tokens would take more than ${maxSlots} slots.`;
+  return [{ kind: 'delegation-tokens-changed', added, removed }];
+}
+
 function isWithinLimits(request: TokenRequest, valid: readonly DelegationToken[]): boolean {
   if (request.renewers.length > MAX_RENEWERS || namesLength(request) > MAX_NAMES_LENGTH) return false;
   const total = countSlots([request, ...valid]);
