@@ -521,10 +521,6 @@ export const COMMANDS: CommandTable = {
     summary: 'copy the topics of a stopped Kafka node into a data directory',
     add: async (parent) => (await import('./adopt.ts')).addAdopt(parent),
   },
-  migrate: {
-    summary: 'copy all data from a data directory to a cluster, or the reverse',
-    add: async (parent) => (await import('./migrate.ts')).addMigrate(parent),
-  },
   backup: {
     summary: 'inspect the continuous backup of a single node',
     commands: {

@@ -19,7 +19,6 @@ export { defaultMemoryLimit, maxResidentBytes } from '../src/resources/memory-bu
 export { readSubject } from '../src/security/tls/distinguished-name.ts';
 export { compilePrincipalMapping } from '../src/security/tls/principal-mapping.ts';
 export { bindToObject } from '../src/storage/cluster/bound-checksum.ts';
-export { ClusterLogStore } from '../src/storage/cluster/cluster-log-store.ts';
 export { DEFAULT_CLUSTER_LOG_CONFIG, READ_LIMITS } from '../src/storage/cluster/config.ts';
 export { PostgresGarbageTables } from '../src/storage/cluster/maintenance/garbage-tables.ts';
 export { OutageTracker } from '../src/storage/cluster/outage-tracker.ts';

@@ -46,9 +46,12 @@ class Machine {
     return this;
   }
 
-  async start(url = this.#deployment.url): Promise<BrokerProcess> {
+  async start(url = this.#deployment.url, flags: readonly string[] = []): Promise<BrokerProcess> {
     this.#http = `127.0.0.1:${await freePort()}`;
-    return await this.#deployment.startBroker(this.#name, { url, flags: [...SECURE, '--http', this.#http] });
+    return await this.#deployment.startBroker(this.#name, {
+      url,
+      flags: [...SECURE, ...flags, '--http', this.#http],
+    });
   }
 
   failedStart(url = this.#deployment.url): Promise<string> {
@@ -63,6 +66,37 @@ class Machine {
       password: this.read('admin.password'),
     } as const;
     return { brokers: [bootstrap], tls: { ca: this.read('ca.pem') }, sasl };
+  }
+
+  /** Runs a command as the administrator of this machine's broker. */
+  run({ bootstrap }: BrokerProcess, ...args: string[]): Promise<string> {
+    const login = [
+      '--sasl',
+      'SCRAM-SHA-512',
+      '--sasl-user',
+      'admin',
+      '--sasl-password-file',
+      this.file('admin.password'),
+    ];
+    return succeeds(
+      this.#deployment.cli(
+        ...args,
+        '-b',
+        bootstrap,
+        '--tls-ca',
+        this.file('ca.pem'),
+        ...login,
+        '--timeout',
+        '2m',
+      ),
+    );
+  }
+
+  /** Returns the flags of a new standby of this machine's broker. */
+  async invite(broker: BrokerProcess): Promise<string[]> {
+    const file = `${this.data}.token`;
+    writeFileSync(file, await this.run(broker, 'standby', 'token'), { mode: 0o600 });
+    return ['--standby-of', broker.bootstrap, '--join-token-file', file];
   }
 
   rotate(step: string) {
@@ -207,20 +241,18 @@ async function secureRestore(deployment: Deployment): Promise<void> {
     await using kafka = connect(source.admin(local));
     await kafka.admin.topics.create({ topic: 'orders', partitions: 2 });
   }
-  await local.stop();
   const asksForFiles = /Important: brokers need --secure, and the files ca\.pem, ca\.key, token\.key/;
-  const bucket = deployment.clusterFlags().slice(2);
-  const migrate = (from: string, to: string) =>
-    succeeds(deployment.cli('migrate', '--from', from, '--to', to, ...bucket));
   const checkClients = async (broker: BrokerProcess): Promise<void> => {
     await writeToAllBrokers({ ...source.admin(broker), sasl });
     await broker.stop();
   };
 
-  assert.match(await migrate(source.data, deployment.url), asksForFiles);
   const a = new Machine(deployment, 'a');
-  assert.match(await a.failedStart(), /is not from the cluster's CA.*Copy ca\.pem/);
-  await checkClients(await a.copyFrom(source).start());
+  const first = await a.start(deployment.url, await source.invite(local));
+  // The machine of a cluster often has these flags in its environment.
+  assert.match(await a.run(first, 'takeover', ...deployment.clusterFlags()), /Switched without loss/);
+  await local.stop();
+  await checkClients(first);
 
   const url = await restore(deployment, await dump(deployment), 'restored');
   const cluster = (...args: string[]) => deployment.cli('cluster', ...args, ...deployment.clusterFlags(url));
@@ -232,15 +264,18 @@ async function secureRestore(deployment: Deployment): Promise<void> {
   writeFileSync(b.copyFrom(a).file('admin.password'), 'wrong\n');
   assert.match((await cluster('verify', '--data', b.data)).stdout, /does not have the password/);
   await succeeds(cluster('verify', '--data', b.copyFrom(a).data));
-  await checkClients(await b.start(url));
+  const restored = await b.start(url);
+  await writeToAllBrokers({ ...source.admin(restored), sasl });
 
   const target = new Machine(deployment, 'target');
-  assert.match(await migrate(url, target.data), asksForFiles);
-  const again = new BrokerProcess(target.data, 0, ['--secure']);
-  await assert.rejects(again.start(), /does not have both a CA/);
-  target.copyFrom(b);
+  const again = new BrokerProcess(target.data, 0, ['--secure', ...(await b.invite(restored))]);
   await again.start();
-  await checkClients(again);
+  assert.match(await target.run(again, 'takeover'), /Switched without loss/);
+  await writeToAllBrokers({ ...source.admin(again), sasl });
+  assert.match(await b.run(restored, 'takeover'), /Switched without loss/);
+  assert.doesNotMatch(await b.run(restored, 'tokens', 'list'), /moldau-standby/);
+  await again.stop();
+  await checkClients(restored);
 
   // Without any copy of the CA, the operator accepts a new one.
   for (const name of ['ca.pem', 'ca.key', 'broker.pem']) rmSync(b.file(name));

@@ -1,8 +1,7 @@
-// Brokers that are replaced or removed, and migration between the engines.
+// Brokers that are replaced or removed.
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { connect } from '@moldau/client';
-import { BrokerProcess } from '../../../harness/broker-process.ts';
+import type { BrokerProcess } from '../../../harness/broker-process.ts';
 import { numberedValues, until, type Deployment, type OperationsCase } from './deployment.ts';
 
 interface PartitionState {
@@ -72,33 +71,6 @@ export const REPLICA_CASES: readonly OperationsCase[] = [
         await deployment.sql(`select string_agg(id::text, ',' order by id) from broker_ids`),
         '0,3',
       );
-    },
-  },
-  {
-    name: 'migrate-replication-factor',
-    async run(deployment) {
-      const [source, back] = [join(deployment.directory, 'source'), join(deployment.directory, 'back')];
-      const migrate = async (from: string, to: string): Promise<void> => {
-        const bucket = ['--bucket', deployment.bucket, '--s3-endpoint', deployment.endpoint];
-        const { status, stderr } = await deployment.cli('migrate', '--from', from, '--to', to, ...bucket);
-        assert.equal(status, 0, stderr);
-      };
-      const withLocal = async (data: string, work: (broker: BrokerProcess) => Promise<void>) => {
-        const broker = new BrokerProcess(data, 0, ['--brokers', '3']);
-        await broker.start();
-        try {
-          await work(broker);
-        } finally {
-          await broker.stop();
-        }
-      };
-      await withLocal(source, createReplicated);
-      await migrate(source, deployment.url);
-      const brokers = await startThree(deployment);
-      await untilReplicas(brokers[0]!, '0,1,2/0,1,2');
-      for (const broker of brokers) await broker.stop();
-      await migrate(deployment.url, back);
-      await withLocal(back, (broker) => untilReplicas(broker, '0,1,2/0,1,2'));
     },
   },
 ];

@@ -1,9 +1,8 @@
 // `moldau cluster identity`: shows the CA and the keys that every broker of a cluster must have, or resets
-// them. This module also reports which secrets a restore or a migration needs.
+// them. This module also reports which secrets a restore needs.
 //
 // Invariant: no output contains a key.
 import { X509Certificate } from 'node:crypto';
-import { mkdirSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import { getCommonName } from '@moldau/broker/certificates';
 import type { ClusterIdentity, Database, IdentityTables } from '@moldau/broker/cluster-storage';
@@ -163,36 +162,6 @@ export async function checkSecurityDirectory(
 async function identifyDirectory(directory: SecurityDirectory): Promise<ClusterIdentity> {
   return {
     ca: directory.ca.certificate,
-    nextCa: directory.nextCa?.toString(),
-    previousCa: directory.previousCa?.toString(),
     tokenKey: (await loadStorage()).fingerprintKey(directory.tokenKey),
   };
-}
-
-type Location = { readonly url: string } | { readonly data: string };
-
-/**
- * Makes the destination of a migration require the source's CA, so that no broker creates another one there.
- * Returns what the operator still has to copy.
- */
-export async function copyIdentity(from: Location, to: Location): Promise<string | undefined> {
-  const identity = await readSourceIdentity(from);
-  const { ca, nextCa, previousCa, tokenKey } = identity;
-  if ('url' in to)
-    await withIdentityTables(to.url, (tables) =>
-      tables.update((stored) => ({ ...stored, ca, nextCa, previousCa, tokenKey })),
-    );
-  const target = 'data' in to ? new SecurityDirectory(to.data) : undefined;
-  if (ca !== undefined && target?.hasCa === false) {
-    // A broker with --secure does not start until the key of this certificate is there too.
-    mkdirSync(target.path, { recursive: true, mode: 0o700 });
-    target.write('ca.pem', ca);
-  }
-  return describeMissingSecrets(identity);
-}
-
-async function readSourceIdentity(from: Location): Promise<ClusterIdentity> {
-  if ('url' in from) return await withClusterDatabase(from.url, ({ database }) => readIdentity(database));
-  const directory = new SecurityDirectory(from.data);
-  return directory.hasCa ? await identifyDirectory(directory) : {};
 }

@@ -177,10 +177,6 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'moldau trace --listen localhost:9999 --brokers localhost:9092',
     'moldau trace --listen localhost:9999 --api produce --api fetch --errors',
   ],
-  migrate: [
-    'moldau migrate --from ./data --to postgres://moldau@db.example/moldau --bucket s3://records',
-    'moldau migrate --from postgres://moldau@db.example/moldau --bucket s3://records --to ./data',
-  ],
   'backup list': ['moldau backup list s3://backups/shop --backup-key-file backup.key'],
   'backup verify': ['moldau backup verify /mnt/backups/shop'],
   restore: [

@@ -116,7 +116,7 @@ const isAdminPassword = async (running: BrokerHost, password: string): Promise<b
 
 const missingAdminPasswordMessage = ({ path }: SecurityDirectory): string =>
   `the user "${ADMIN}" already exists, but its password is not in ${path}. ` +
-  `After a restore or a migration, or in a cluster, copy ${SHARED_FILES} there from your backup or from another broker. ` +
+  `After a restore, or in a cluster, copy ${SHARED_FILES} there from your backup or from another broker. ` +
   `Otherwise, write the password to ${path}/admin.password. Then restart the broker.`;
 
 /**

@@ -14,9 +14,7 @@ export {
   openPostgresMetadataStore,
   type PostgresMetadataStore,
 } from '../metadata/postgres/postgres-metadata-store.ts';
-export { checkServer } from '../metadata/postgres/server-monitor.ts';
 export { releaseBrokerId, sessionsWithIds } from '../metadata/postgres/sessions.ts';
-export { admitToBucket } from '../process/bucket-admission.ts';
 export { maskSeed, toggleMask } from '../storage/cluster/bound-checksum.ts';
 export { openClusterLogStore } from '../storage/cluster/cluster-log-store.ts';
 export { packBySize } from '../storage/cluster/maintenance/merge-plan.ts';
@@ -39,7 +37,6 @@ export type {
 export {
   checkStoreIdentity,
   hasMarker,
-  hasStore,
   otherClusters,
   readStoreId,
 } from '../storage/cluster/store-identity.ts';

@@ -8,5 +8,3 @@ export { localStorageEngine } from '../process/local-storage.ts';
 export type { Storage } from '../process/storage.ts';
 export { finishSwaps } from '../storage/local/compaction/swap-record.ts';
 export { recoverIntoSegments } from '../storage/local/recovery.ts';
-export { planSecretsCopy } from '../metadata/stored-secrets.ts';
-export { SecretsKey } from '../security/secrets-key.ts';

@@ -10,7 +10,7 @@ export { applyChanges, emptyImage } from '../metadata-image/apply-change.ts';
 export type { ConfigResource, MetadataChange } from '../metadata-image/change.ts';
 export { quotaEntityKey } from '../metadata-image/client-quota-entity.ts';
 export { type ScramCredential, scramKey } from '../metadata-image/credentials.ts';
-export type { ConfigOverrides, MetadataImage, PartitionImage, TopicImage } from '../metadata-image/image.ts';
+export type { MetadataImage } from '../metadata-image/image.ts';
 export { findCollidingTopic } from '../metadata-image/topic-name.ts';
 export { MetadataError, type MetadataStore } from '../metadata/metadata-store.ts';
 export { createAcls } from '../security/acls/alter-acls.ts';

@@ -34,8 +34,7 @@ type ClusterCreated = Extract<MetadataChange, { kind: 'cluster-created' }>;
 /**
  * Returns the change that creates the cluster, or an empty array if the cluster already exists.
  * @param configuredId the value of `moldau.cluster.id`
- * @throws MetadataError `MIGRATION_INCOMPLETE` if there are topics but no cluster id, which means that a
- *   migration is incomplete, or `CLUSTER_ID_MISMATCH` if the cluster exists and its id is not `configuredId`
+ * @throws MetadataError `CLUSTER_ID_MISMATCH` if the cluster exists and its id is not `configuredId`
  */
 export function planClusterCreation(
   image: MetadataImage,
@@ -50,11 +49,5 @@ export function planClusterCreation(
         'Check that this is the right data. If it is, set the stored id or remove the config.',
     );
   }
-  if (image.topics.size === 0)
-    return [{ kind: 'cluster-created', clusterId: configuredId ?? newClusterId(random) }];
-  throw new MetadataError(
-    'MIGRATION_INCOMPLETE',
-    'A migration into this cluster is incomplete, so some records are missing. Run the same ' +
-      '"moldau migrate" command again to resume it.',
-  );
+  return [{ kind: 'cluster-created', clusterId: configuredId ?? newClusterId(random) }];
 }

@@ -40,17 +40,10 @@ export interface MetadataStore {
  * - `FULL`: the size limit is reached. Removals are still possible.
  * - `UNAVAILABLE`: the change was not confirmed as stored. It may be retried.
  * - `CORRUPT`: the stored metadata is unreadable. The message gives the location, and nothing was changed.
- * - `MIGRATION_INCOMPLETE`: a migration is incomplete and must finish before a broker can start.
  * - `CLUSTER_ID_MISMATCH`: the stored cluster id is not the configured one.
  * - `CLOSED`: the metadata store is closed.
  */
-export type MetadataErrorCode =
-  | 'FULL'
-  | 'UNAVAILABLE'
-  | 'CORRUPT'
-  | 'MIGRATION_INCOMPLETE'
-  | 'CLUSTER_ID_MISMATCH'
-  | 'CLOSED';
+export type MetadataErrorCode = 'FULL' | 'UNAVAILABLE' | 'CORRUPT' | 'CLUSTER_ID_MISMATCH' | 'CLOSED';
 
 export class MetadataError extends Error {
   override readonly name = 'MetadataError';

@@ -4,7 +4,6 @@
 // that a mirror can copy the records unchanged to a cluster with another secrets key.
 //
 // Invariant: of several brokers that set a topic's key at the same time, all return the same key.
-import type { MetadataChange } from '../metadata-image/change.ts';
 import type { SecretsKey } from '../security/secrets-key.ts';
 import type { MetadataStore } from './metadata-store.ts';
 
@@ -53,29 +52,6 @@ export async function storeTopicKey(
     const keys = [...removed, [topic, encrypted] as const];
     return { changes: [{ kind: 'topic-keys-changed', keys }], response: undefined };
   });
-}
-
-/**
- * Returns the changes that copy the mirrors and the topic keys to a cluster with another secrets key. A value
- * that the source cannot decrypt stays as it is.
- *
- * @throws DiskError
- */
-export async function planSecretsCopy(source: SecretStorage, target: SecretsKey): Promise<MetadataChange[]> {
-  const convert = async (name: string, encrypted: string): Promise<string> => {
-    const text = await source.secretsKey.decrypt(name, encrypted);
-    if (text === undefined) return encrypted;
-    return (await target.encrypt(name, text)) + (encrypted.endsWith(UNTRUSTED_MARK) ? UNTRUSTED_MARK : '');
-  };
-  const { mirrors, topicKeys } = source.metadata.image;
-  const changes: MetadataChange[] = [];
-  for (const [name, mirror] of mirrors) {
-    const encryptedSource = await convert(name, mirror.encryptedSource);
-    changes.push({ kind: 'mirrors-changed', mirrors: [[name, { ...mirror, encryptedSource }]] });
-  }
-  for (const [topic, key] of topicKeys)
-    changes.push({ kind: 'topic-keys-changed', keys: [[topic, await convert(toValueName(topic), key)]] });
-  return changes;
 }
 
 const toValueName = (topic: string): string => `key of ${topic}`;

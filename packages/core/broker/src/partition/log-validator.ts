@@ -16,7 +16,7 @@
 //
 //   appendFromCoordinator, appendMarker   the broker's own state: groups, transactions, job ids and markers.
 //                                         A rule must not block a commit.
-//   appendCopy, importBatch               mirrors, restores, migrations and `moldau adopt`. They copy records
+//   appendCopy, importBatch               mirrors, restores and `moldau adopt`. They copy records
 //                                         that a topic has already accepted, and must keep every offset.
 //
 // Schema validation needs the registry, so it wraps these rules (schema-validation.ts) at the same entrances.

@@ -57,7 +57,7 @@ test('rejects a Kafka log directory without changing it', async () => {
 test('rejects a directory that belongs to the other storage engine', async () => {
   for (const [markerPath, isCluster, message] of [
     ['metadata/cluster.json', false, /--cluster and --bucket/],
-    ['logs/checkpoint', true, /moldau migrate --from \/data/],
+    ['logs/checkpoint', true, /--standby-of/],
   ] as const) {
     const disk = new SimulatedDisk();
     await (await openDataDirectory(disk, '/data', !isCluster)).release();

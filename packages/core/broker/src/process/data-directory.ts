@@ -173,9 +173,8 @@ async function checkEngine(disk: Disk, directory: string, isCluster: boolean): P
     'ENGINE_MISMATCH',
     isCluster
       ? `the data directory ${directory} contains topics of a standalone broker, which would not be ` +
-          'served in cluster mode. Nothing was changed. Choose another directory with --data, or copy ' +
-          `the topics into a new cluster with "moldau migrate --from ${shellQuote(directory)} --to <postgres://...> ` +
-          '--bucket <s3://...>".'
+          'served in cluster mode. Nothing was changed. Choose another directory with --data. To move ' +
+          'the topics, start that broker again, and pass its address to this one with --standby-of.'
       : `the data directory ${directory} belongs to a cluster member, but no cluster was specified. ` +
           'Nothing was changed. Start with --cluster and --bucket (or MOLDAU_CLUSTER and MOLDAU_BUCKET), ' +
           'or use another directory.',

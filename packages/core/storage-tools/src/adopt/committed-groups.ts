@@ -1,4 +1,4 @@
-// Counts the groups with committed offsets in `__consumer_offsets`, for the summary of `adopt` and `migrate`.
+// Counts the groups with committed offsets in `__consumer_offsets`, for the summary of `adopt`.
 import type { Disk } from '@moldau/runtime';
 import { DecodeError, Reader } from '@moldau/protocol';
 import { CompressionError } from '@moldau/protocol/compression';

@@ -5,7 +5,7 @@
 // would, and deletes the transactional ids, which makes every producer initialize again.
 //
 // Invariants:
-// - Gaps are filled with empty batches, as in a migration.
+// - Gaps are filled with empty batches, as in a mirror.
 // - A transaction is committed only if the point has the coordinator's decision to commit it.
 // - Every step can be repeated on the logs that an interrupted restore has left.
 // - Nothing is appended to a mirrored topic, whose offsets are those of its source.

@@ -148,7 +148,8 @@ test("follows each mechanism of a user, and the revocations of the source's stat
     { kind: 'override-passwords', users: missing },
   ]);
   source.describe = () => ({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED });
-  assert.deepEqual(await copy(), ['entry-failed']);
+  // Neither users nor tokens are exported.
+  assert.deepEqual(await copy(), ['entry-failed', 'entry-failed']);
 });
 
 test('an entry of the target is divergent unless it is equal, claimed or a startup user', async () => {
