@@ -128,12 +128,14 @@ groups:
           runbook_url: docs/operations/runbook.md#moldaudiskspacelow
 
       - alert: MoldauMaintenanceFailing
-        expr: increase(moldau_storage_maintenance_failures_total[10m]) > 0
+        expr: |
+          increase(moldau_storage_maintenance_failures_total[10m]) > 0
+          or label_replace(moldau_storage_gc_backlog_seconds > 3600, "task", "gc", "", "")
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: A background storage task keeps failing.
-          description: The {{ $labels.task }} task of {{ $labels.instance }} keeps failing.
+          summary: A background storage task keeps failing or is behind.
+          description: The {{ $labels.task }} task of {{ $labels.instance }} keeps failing or is behind.
           runbook_url: docs/operations/runbook.md#moldaumaintenancefailing
 
   - name: moldau-requests

@@ -129,6 +129,7 @@ export class ProcessHealth {
       nowMs: clock.now(),
       postgresError,
       objectStorageError,
+      gcBacklogMs: this.#sources.logs.gcBacklogMs,
       lease: this.#isRemoved() ? 'removed' : lease,
       // A broker that crashes is unreachable until it is evicted, and it may have restarted since.
       unreachableBrokers: peers?.brokers === metadata.image.brokers ? peers.unreachable : [],

@@ -363,6 +363,8 @@ export interface LogStore {
    * local engine does not implement this method.
    */
   checkHealth?(): Promise<readonly StorageProblem[]>;
+  /** How long this process's garbage collection has had unfinished work. Cluster engine only. */
+  readonly gcBacklogMs?: number;
   /**
    * Tests one remote service, without examining stored data. Resolves to the reason if it fails, and never
    * rejects. The local engine does not implement this method.

@@ -10,6 +10,7 @@ export const HEALTH_CHECKS = [
   'object_storage',
   'lease',
   'peers',
+  'gc_backlog',
   'disk_space',
   'offline_partitions',
   'identity',
@@ -37,6 +38,7 @@ const MAX_BACKUP_AGE_MS = 60_000;
 const MAX_NAMED_PARTITIONS = 5;
 const MAX_NAMED_BROKERS = 3;
 const MAX_NAMED_CONNECTORS = 20;
+const MAX_GC_BACKLOG_MS = 3_600_000;
 
 export interface CertificateExpiry {
   readonly listener: string;
@@ -98,6 +100,8 @@ export interface HealthFacts extends Pick<
   readonly postgresError: string | undefined;
   /** Why the last probe of object storage failed. Undefined if it succeeded, and for the local engine. */
   readonly objectStorageError: string | undefined;
+  /** See `LogStore.gcBacklogMs`. */
+  readonly gcBacklogMs?: number | undefined;
   /** `removed` means that another broker has confirmed that this process is no longer in the cluster. */
   readonly lease: 'held' | 'expired' | 'removed';
   /** Empty or absent for the local engine. */
@@ -143,6 +147,7 @@ export function assessHealth(facts: HealthFacts): HealthReport {
     checkObjectStorage(facts),
     checkLease(facts),
     checkPeers(facts),
+    checkGcBacklog(facts),
     checkDisk(facts),
     checkPartitions(facts),
     ...facts.certificates.map((certificate) => checkCertificate(certificate, facts.nowMs)),
@@ -189,6 +194,20 @@ function checkObjectStorage({ objectStorageError }: HealthFacts): HealthProblem 
     message: `Cannot use object storage: ${objectStorageError}`,
     action:
       "Check the object store, the network path and the broker's credentials. The broker retries by itself.",
+  };
+}
+
+function checkGcBacklog({ gcBacklogMs = 0 }: HealthFacts): HealthProblem | undefined {
+  if (gcBacklogMs <= MAX_GC_BACKLOG_MS) return undefined;
+  return {
+    id: 'gc_backlog',
+    severity: 'warning',
+    message:
+      `Garbage collection has been behind for ${Math.floor(gcBacklogMs / 60_000)} minutes, so deleted ` +
+      'records stay in the bucket.',
+    action:
+      'Search the log for storage.gc_failed, and check that the brokers may delete objects. After a very ' +
+      'large deletion, wait.',
   };
 }
 

@@ -256,7 +256,6 @@ export class ClusterLogStore implements SharedLogStore {
     return () => subscriptions.forEach((unsubscribe) => unsubscribe());
   }
 
-  /** See `GarbageCollector.backlogMs`. */
   get gcBacklogMs(): number {
     return this.#garbageCollector.backlogMs;
   }
@@ -348,7 +347,7 @@ export class ClusterLogStore implements SharedLogStore {
   }
 
   async checkHealth(): Promise<readonly StorageProblem[]> {
-    return [...((await this.#health?.check()) ?? []), ...this.#garbageCollector.problems()];
+    return this.#health?.check() ?? [];
   }
 
   async probeService(service: StorageService): Promise<string | undefined> {

@@ -74,6 +74,8 @@ const BEGIN_SESSION = {
   text: `select set_config('search_path', $1, false), set_config('statement_timeout', $2, false),
     set_config('idle_in_transaction_session_timeout', $3, false),
     set_config('default_transaction_isolation', 'read committed', false),
+    -- A plan's estimated cost grows with the tables, until each execution would be compiled.
+    set_config('jit', 'off', false),
     set_config('bytea_output', 'hex', false), ${SET_SYNCHRONOUS_COMMIT}, pg_is_in_recovery() as standby`,
 };
 const COMMIT = { name: '', text: 'commit' };

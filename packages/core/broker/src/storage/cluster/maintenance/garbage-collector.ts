@@ -11,7 +11,7 @@
 import { forEachConcurrent, InternalLimit } from '@moldau/primitives';
 import { expiryNow, type Clock, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 
-import type { StorageLogger, StorageProblem } from '../../partition-log.ts';
+import type { StorageLogger } from '../../partition-log.ts';
 import type { StorageMetrics } from '../../storage-metrics.ts';
 import { objectKey } from '../object-ids.ts';
 import { type GarbageTables, type GcLimits, MAX_OBJECTS } from './garbage-tables.ts';
@@ -57,8 +57,6 @@ const PURGE_BATCH_ROWS = new InternalLimit('cluster.purge-batch-rows', 5000);
 const PURGE_PAGES = new InternalLimit('cluster.purge-pages', 10);
 /** S3's limit for one DeleteObjects request. */
 const KEYS_PER_REQUEST = 1000;
-/** A backlog of this age is a health problem. MoldauGarbageBacklog has the same threshold. */
-const MAX_BACKLOG_MS = 3_600_000;
 
 /** Whether a step has left work: none, work that can start at once, or deletions that are not authorized. */
 type Progress = 'finished' | 'unfinished' | 'blocked';
@@ -87,15 +85,6 @@ export class GarbageCollector {
   /** How long the collector has been working or failing without finishing all that is due. */
   get backlogMs(): number {
     return this.#behindSinceMs === undefined ? 0 : this.#options.clock.monotonic() - this.#behindSinceMs;
-  }
-
-  problems(): StorageProblem[] {
-    if (this.backlogMs <= MAX_BACKLOG_MS) return [];
-    const message =
-      `garbage collection has been behind for ${Math.floor(this.backlogMs / 60_000)} minutes, so deleted ` +
-      'records stay in the bucket. Search the log for storage.gc_failed, and check that the brokers may ' +
-      'delete objects';
-    return [{ location: `log/ in ${this.#options.objects.name}`, message }];
   }
 
   /**
