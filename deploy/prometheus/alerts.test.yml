@@ -154,6 +154,20 @@ tests:
             value: 1
       - { eval_time: 11m, expr: *firing, exp_samples: [] }
 
+  - name: an old snapshot raises one alert for all processes
+    interval: 1m
+    input_series:
+      - { series: 'moldau_health_problem{job="m",instance="a",check="postgres_snapshot"}', values: 0 1x9 0x5 }
+      - { series: 'moldau_health_problem{job="m",instance="b",check="postgres_snapshot"}', values: 0 1x9 0x5 }
+    promql_expr_test:
+      - { eval_time: 2m, expr: *firing, exp_samples: [] }
+      - eval_time: 10m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauPostgresSnapshotOld",severity="warning",job="m"}'
+            value: 1
+      - { eval_time: 11m, expr: *firing, exp_samples: [] }
+
   - name: one process cannot reach object storage
     interval: 1m
     input_series:

@@ -90,6 +90,15 @@ groups:
           description: '{{ $value }} processes of job {{ $labels.job }} cannot acknowledge writes.'
           runbook_url: docs/operations/runbook.md#moldaupostgresunavailable
 
+      - alert: MoldauPostgresSnapshotOld
+        expr: count by (namespace, job) (moldau_health_problem{check="postgres_snapshot"} == 1)
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: An old snapshot prevents PostgreSQL from vacuuming.
+          description: The database of job {{ $labels.job }} grows with every commit.
+          runbook_url: docs/operations/runbook.md#moldaupostgressnapshotold
+
       - alert: MoldauObjectStorageUnavailable
         expr: count by (namespace, job) (moldau_health_problem{check="object_storage"} == 1)
         for: 2m

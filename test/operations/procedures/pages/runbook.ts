@@ -75,6 +75,7 @@ const outages = defineProcedure({
   fullFormOnly: true,
   blocks: {
     postgres: 'runbook.md#moldaupostgresunavailable',
+    snapshot: 'runbook.md#moldaupostgressnapshotold',
     lease: 'runbook.md#moldauleaselost',
     store: 'runbook.md#moldauobjectstorageunavailable',
     produceErrors: 'runbook.md#moldauproduceerrors',
@@ -92,6 +93,7 @@ const outages = defineProcedure({
     await assertShows(site, blocks.lease.commands[0]!, /"id": ?"lease"/);
     await service('postgres.sh start');
     await assertShows(site, blocks.lease.commands[0]!, /"status": ?"ok"/);
+    await assertShows(site, blocks.snapshot.commands[0]!, /"status": ?"ok"/);
     await assertShows(site, blocks.lease.commands[1]!, /host-1:9092/);
     await site.produce('orders', ['two']);
 

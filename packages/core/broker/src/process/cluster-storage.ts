@@ -8,6 +8,8 @@ import { openDataDirectory } from './data-directory.ts';
 import { getControllerId } from '../api/metadata.ts';
 import { checkPostgresConnections, openPostgres } from '../storage/postgres/postgres-database.ts';
 import { PostgresMetrics } from '../storage/postgres/postgres-metrics.ts';
+import { VacuumMonitor } from '../storage/postgres/vacuum-monitor.ts';
+import { checkOldestSnapshot } from '../instrumentation/health/health-report.ts';
 import { checkSchema, migrate } from '../storage/postgres/migrate.ts';
 import { DynamicBrokerConfig } from '../config/dynamic-broker-config.ts';
 import { memoryMaxBytes } from '../resources/memory-budget.ts';
@@ -150,11 +152,14 @@ async function openClusterStorage(
       onFatal,
     });
     cleanup.push(() => logs.close());
+    const vacuum = new VacuumMonitor({ database, clock, logger });
+    cleanup.push(async () => vacuum.close());
     options.metrics?.register((out) => {
       logs.metrics.collect(out);
       logs.objects.collect(out);
       logs.mergeBacklog.collect(out);
       postgresMetrics.collect(out);
+      vacuum.collect(out);
       measuredStore.collect(out);
       out.set('moldau_storage_gc_backlog_seconds', logs.gcBacklogMs / 1000);
       out.set('moldau_cluster_lease_held', Number(cluster.holdsLease));
@@ -183,12 +188,14 @@ async function openClusterStorage(
           ),
           probePeers(),
         ]);
+        const snapshot = checkOldestSnapshot(vacuum.oldest);
         return {
           storeWorks: storageProblems.every(({ service }) => service !== 'object_store'),
           problems: [
             ...storageProblems.map(({ message }) => message),
             ...logs.mergeBacklog.problems(),
             ...problems.flat(),
+            ...(snapshot === undefined ? [] : [`${snapshot.message} ${snapshot.action}`]),
             ...decryptionProblems(cluster.metadata.image),
           ],
         };
@@ -224,6 +231,7 @@ async function openClusterStorage(
       },
       onClusterUnreachable: (callback) => cluster.onClusterUnreachable(callback),
       holdsLease: () => cluster.holdsLease,
+      oldestSnapshot: () => vacuum.oldest,
       confirmation: cluster.confirmation,
       reportUnopened: (partitions) => cluster.reportUnopened(partitions),
       reportUnreachable: (probe) => void (probePeers = probe),

@@ -14,6 +14,7 @@ import {
   type HealthFacts,
   type HealthReport,
   type IdentityProblem,
+  type OldestSnapshot,
   type ServiceFacts,
   type UnreachableBroker,
 } from '../instrumentation/health/health-report.ts';
@@ -36,6 +37,7 @@ interface HealthSources extends Pick<
 > {
   /** Resolves to the brokers that this process cannot reach. Never rejects. */
   readonly probePeers: () => Promise<readonly UnreachableBroker[]>;
+  readonly oldestSnapshot?: (() => OldestSnapshot | undefined) | undefined;
 }
 
 interface PeerProbeResult {
@@ -128,6 +130,7 @@ export class ProcessHealth {
     return assessHealth({
       nowMs: clock.now(),
       postgresError,
+      oldestSnapshot: this.#sources.oldestSnapshot?.(),
       objectStorageError,
       gcBacklogMs: this.#sources.logs.gcBacklogMs,
       lease: this.#isRemoved() ? 'removed' : lease,

@@ -300,7 +300,10 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     storage.onClusterUnreachable((unreachable) => stepDown.setUnreachable(unreachable));
     const probePeers = () => brokers[0]!.findUnreachableBrokers();
     storage.reportUnreachable?.(async () => (await probePeers()).map(describeUnreachable));
-    const health = new ProcessHealth({ ...shared, probePeers }, () => stepDown.isSuspended);
+    const health = new ProcessHealth(
+      { ...shared, probePeers, oldestSnapshot: storage.oldestSnapshot },
+      () => stepDown.isSuspended,
+    );
     if (identity !== undefined) health.watchIdentity(() => identity.problems);
     tls?.certificates.forEach((loaded, name) => health.watchCertificate(name, () => loaded.validUntilMs));
     metrics.register((out) => health.collect(out));

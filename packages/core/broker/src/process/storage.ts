@@ -7,7 +7,7 @@ import type { SharedLogStore } from '../storage/partition-log.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import type { Logger } from '../instrumentation/logger.ts';
 import type { BrokerMetrics } from '../instrumentation/metrics/catalog.ts';
-import type { IdentityProblem } from '../instrumentation/health/health-report.ts';
+import type { IdentityProblem, OldestSnapshot } from '../instrumentation/health/health-report.ts';
 import type { Certificates } from '../security/tls/certificate-store.ts';
 
 /** The CA and the keys of a process. */
@@ -33,6 +33,8 @@ export interface IdentityCheck {
 export interface Storage extends StorageContext {
   /** The same object as `logs`, typed with its cluster-only operations. Undefined for the local engine. */
   readonly shared: SharedLogStore | undefined;
+  /** Absent for the local engine. */
+  readonly oldestSnapshot?: () => OldestSnapshot | undefined;
   /** The IDs of this process's brokers. */
   readonly brokerIds: readonly number[];
   /**

@@ -37,6 +37,7 @@ const t = defineMessages({
     onBrokers: (ids: string) => `broker ${ids}`,
     problems: {
       postgres: 'PostgreSQL is unavailable',
+      postgres_snapshot: 'An old snapshot makes PostgreSQL grow',
       object_storage: 'Object storage is unavailable',
       lease: 'A lease has expired',
       peers: 'Brokers cannot reach each other',
@@ -87,6 +88,7 @@ const t = defineMessages({
     onBrokers: (ids) => `브로커 ${ids}`,
     problems: {
       postgres: 'PostgreSQL을 사용할 수 없습니다',
+      postgres_snapshot: '오래된 스냅샷 때문에 PostgreSQL이 커지고 있습니다',
       object_storage: '오브젝트 스토리지를 사용할 수 없습니다',
       lease: '리스가 만료되었습니다',
       peers: '브로커끼리 연결할 수 없습니다',

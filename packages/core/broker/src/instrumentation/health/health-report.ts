@@ -7,6 +7,7 @@
 
 export const HEALTH_CHECKS = [
   'postgres',
+  'postgres_snapshot',
   'object_storage',
   'lease',
   'peers',
@@ -35,6 +36,10 @@ const LOW_FREE_FRACTION = 0.1;
 const LOW_FREE_BYTES = 10_240 * MIB;
 const CERTIFICATE_WARNING_MS = 14 * DAY_MS;
 const MAX_BACKUP_AGE_MS = 60_000;
+/** Longer than an ordinary pg_dump. */
+const MAX_SNAPSHOT_AGE_MS = 7_200_000;
+/** A younger snapshot is a problem too if the journal grows quickly. */
+const LARGE_JOURNAL = { ageMs: 300_000, bytes: 10_240 * MIB };
 const MAX_NAMED_PARTITIONS = 5;
 const MAX_NAMED_BROKERS = 3;
 const MAX_NAMED_CONNECTORS = 20;
@@ -91,6 +96,16 @@ export interface BackupFacts {
   readonly fullCopyError?: string | undefined;
 }
 
+/** What has prevented PostgreSQL from vacuuming for the longest time. */
+export interface OldestSnapshot {
+  readonly kind: 'session' | 'prepared_transaction' | 'slot' | 'standby';
+  /** The name of the prepared transaction or the slot, or else the backend's process ID. */
+  readonly name: string;
+  readonly ageMs: number;
+  /** The size of the journal on disk, including dead rows. */
+  readonly journalBytes: number;
+}
+
 export interface HealthFacts extends Pick<
   ServiceFacts,
   'registryError' | 'connectError' | 'failedConnectors'
@@ -98,6 +113,8 @@ export interface HealthFacts extends Pick<
   readonly nowMs: number;
   /** Why the last probe of PostgreSQL failed. Undefined if it succeeded, and for the local engine. */
   readonly postgresError: string | undefined;
+  /** Undefined for the local engine. */
+  readonly oldestSnapshot?: OldestSnapshot | undefined;
   /** Why the last probe of object storage failed. Undefined if it succeeded, and for the local engine. */
   readonly objectStorageError: string | undefined;
   /** See `LogStore.gcBacklogMs`. */
@@ -144,6 +161,7 @@ export interface HealthReport {
 export function assessHealth(facts: HealthFacts): HealthReport {
   const problems = [
     checkPostgres(facts),
+    checkOldestSnapshot(facts.oldestSnapshot),
     checkObjectStorage(facts),
     checkLease(facts),
     checkPeers(facts),
@@ -183,6 +201,39 @@ function checkPostgres({ postgresError }: HealthFacts): HealthProblem | undefine
     action:
       'Check PostgreSQL, its synchronous standby and the network path. The broker reconnects by itself, ' +
       'so do not restart it.',
+  };
+}
+
+export function checkOldestSnapshot(snapshot: OldestSnapshot | undefined): HealthProblem | undefined {
+  if (snapshot === undefined) return undefined;
+  const { kind, name, ageMs, journalBytes } = snapshot;
+  if (ageMs < (journalBytes < LARGE_JOURNAL.bytes ? MAX_SNAPSHOT_AGE_MS : LARGE_JOURNAL.ageMs))
+    return undefined;
+  const { holder, action } = {
+    session: {
+      holder: `The session with pid ${name}`,
+      action: `Let it finish if PostgreSQL has enough disk space, or run "select pg_terminate_backend(${name})".`,
+    },
+    prepared_transaction: {
+      holder: `The prepared transaction ${name}`,
+      action: 'Have its owner end it with COMMIT PREPARED or ROLLBACK PREPARED.',
+    },
+    slot: {
+      holder: `The replication slot ${name}`,
+      action: "End the long query on the slot's standby. If the standby is gone for good, drop the slot.",
+    },
+    standby: {
+      holder: `The standby with pid ${name} in pg_stat_replication`,
+      action: 'End the long query on that standby, or turn its hot_standby_feedback off.',
+    },
+  }[kind];
+  return {
+    id: 'postgres_snapshot',
+    severity: 'warning',
+    message:
+      `${holder} has prevented PostgreSQL from vacuuming for at least ${Math.floor(ageMs / 60_000)} minutes. ` +
+      `The journal has grown to ${toMib(journalBytes)} MiB.`,
+    action,
   };
 }
 

@@ -154,6 +154,11 @@ const CLUSTER_METRICS = defineMetrics('Cluster mode', {
   ),
   moldau_postgres_pool_connections: gauge(['state'], 'Pooled connections that are busy or idle.'),
   moldau_postgres_pool_max_connections: gauge([], 'Size of the connection pool.'),
+  moldau_postgres_oldest_snapshot_age_seconds: gauge(
+    [],
+    'How long a transaction, slot or standby has prevented vacuuming. At most the uptime of the process.',
+  ),
+  moldau_postgres_journal_bytes: gauge([], 'Size of the journal on disk, including dead rows.'),
   moldau_postgres_pool_waiting: gauge([], 'Statements that are waiting for a pooled connection.'),
   moldau_objectstore_requests_total: counter(
     ['operation'],

@@ -105,7 +105,7 @@ const RENEW: Statement = {
       where id = $1 returning renewals
     )
     select version, change_id as id, (select renewals from renewed) as renewals,
-      exists (select from sessions where lease_end < clock_timestamp() and id <> $1) as "othersOver"
+      exists (select from newest_sessions() where lease_end < clock_timestamp() and id <> $1) as "othersOver"
     from metadata`,
 };
 /**
@@ -118,7 +118,7 @@ const PROBE: Statement = {
     select count(*) as "sessionCount", coalesce(bool_or(lock_key = ${LOCK_KEY}) filter (where id = $1), false) as "holdsLock",
       coalesce(json_agg(json_build_object('id', id, 'host', host, 'brokerIds', broker_ids, 'renewals', renewals, 'reconnectMs', reconnect_ms))
         filter (where id <> $1 and pg_try_advisory_xact_lock_shared(lock_key)), '[]') as disconnected
-    from sessions`,
+    from newest_sessions()`,
 };
 const SECRET: Statement = { name: 'session_secret', text: 'select secret from sessions where id = $1' };
 const EXPIRED: Statement = {

@@ -28,8 +28,9 @@
  */
 export const TOKEN_RANGE = 64;
 
-/** These tables have few live rows, so the planner would otherwise cache a plan that scans the dead ones. */
-const USE_INDEX = 'set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off';
+/** Options for a function. For a table with few live rows, the planner would otherwise scan the dead ones. */
+export const USE_INDEX =
+  'set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off set jit = off';
 
 /** Truncation by autovacuum would block all commits. See journal-space.ts. */
 const journalPartition = (part: number): string => `
@@ -76,7 +77,9 @@ export const JOURNAL_SCHEMA = `
   -- One row with the part of the journal that commits write to.
   create table journal_target (
     only_row  boolean primary key default true check (only_row),
-    part      smallint not null default 0
+    part      smallint not null default 0,
+    -- A long snapshot has made that part grow.
+    bloated   boolean  not null default false
   );
   insert into journal_target default values;
 

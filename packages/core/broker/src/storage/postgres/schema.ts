@@ -22,7 +22,7 @@
 // - Statements list their columns, because a newer version may have added some.
 // - Rows are locked in this order: `writers`, `journal`, `partitions`. Within a table, they are locked in ID
 //   order.
-import { JOURNAL_SCHEMA } from './journal-schema.ts';
+import { JOURNAL_SCHEMA, USE_INDEX } from './journal-schema.ts';
 
 export interface Migration {
   /** The schema version after this migration. Versions are contiguous. */
@@ -36,7 +36,8 @@ export interface Migration {
 
 const RECORDS_SCHEMA = `
   create table partitions (
-    id            integer generated always as identity primary key,
+    -- See newest_partitions for the option.
+    id            integer generated always as identity primary key with (deduplicate_items = off),
     topic_id      text    not null,
     partition     integer not null,
     -- Updated in the same transaction as the leader in the metadata.
@@ -61,7 +62,10 @@ const RECORDS_SCHEMA = `
     -- Equal to writer once the journal has no entries of earlier writers for the partition.
     opened_by     uuid,
     unique (topic_id, partition)
-  ) with (fillfactor = 50);
+  ) with (
+    -- During a long snapshot, an update reads each page that has versions of its row.
+    fillfactor = 20
+  );
 
   create table objects (
     id     uuid primary key,
@@ -223,7 +227,7 @@ const METADATA_SCHEMA = `
 
   -- The cluster's processes. Each renews its lease. Any process may evict one whose lease has expired.
   create table sessions (
-    id              text        primary key,
+    id              text        primary key with (deduplicate_items = off),
     -- The ID of the data directory. The host is informational.
     directory       text        not null,
     host            text        not null,
@@ -321,6 +325,30 @@ const OWNERSHIP_SCHEMA = `
   );
 `;
 
+/**
+ * Functions that read frequently updated rows without visiting their dead versions. While a snapshot prevents
+ * vacuuming, new versions go to the end of the table. An index orders equal keys by their position in the
+ * table, unless it deduplicates them. A backward scan therefore meets the newest version first. Only the cost
+ * depends on this order, not the result.
+ */
+const NEWEST_VERSIONS = `
+  -- With "=" instead of "between", the planner would ignore the order.
+  create function newest_partitions(integer[]) returns setof partitions language plpgsql stable rows 10 ${USE_INDEX} as $$
+  begin
+    return query select p.* from unnest($1) as asked (id),
+      lateral (select * from partitions where id between asked.id and asked.id order by id desc limit 1) p;
+  end $$;
+
+  create function newest_sessions() returns setof sessions language plpgsql stable rows 10 ${USE_INDEX} as $$
+  begin
+    return query with recursive visited as (
+      (select * from sessions order by id desc limit 1)
+      union all
+      select s.* from visited, lateral (select * from sessions where id < visited.id order by id desc limit 1) s
+    ) select * from visited;
+  end $$;
+`;
+
 /** The first migration creates the whole schema. A database with a lower version than that is rejected. */
 export const MIGRATIONS: readonly Migration[] = [
   {
@@ -328,7 +356,13 @@ export const MIGRATIONS: readonly Migration[] = [
     name: 'initial schema',
     needs: 16,
     sql:
-      RECORDS_SCHEMA + GARBAGE_SCHEMA + ERASURE_SCHEMA + METADATA_SCHEMA + JOURNAL_SCHEMA + OWNERSHIP_SCHEMA,
+      RECORDS_SCHEMA +
+      GARBAGE_SCHEMA +
+      ERASURE_SCHEMA +
+      METADATA_SCHEMA +
+      JOURNAL_SCHEMA +
+      OWNERSHIP_SCHEMA +
+      NEWEST_VERSIONS,
   },
 ];
 

@@ -61,7 +61,7 @@ export class TestConnection {
 
   /** Commits an entry without rows, by default with the current token. Returns false if it is rejected. */
   async commit(writer: string, token?: number, bytes = new Uint8Array(100)): Promise<boolean> {
-    const write = { rows: [], objects: [], bytes };
+    const write = { rows: [], objects: [], objectSizes: [], bytes };
     return (await this.tables.commit(writer, token ?? (await this.token(writer)), write)).done;
   }
 

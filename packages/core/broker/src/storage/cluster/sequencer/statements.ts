@@ -94,7 +94,7 @@ export const FOLLOW: Statement = {
   name: 'log_follow',
   text: `
     with followed as materialized (
-      select id, start_offset, next_offset, writer from partitions where id = any ($1::int[]) and not deleted
+      select id, start_offset, next_offset, writer from newest_partitions($1::int[]) where not deleted
     )
     select id, start_offset, next_offset, null as writer, null as turn, null as objects, null as entries from followed
     union all
@@ -122,7 +122,7 @@ export const AWAIT_REPLICATION: Statement = {
 /** $1 log ID, $2 leader epoch. */
 export const IS_LEADER: Statement = {
   name: 'log_is_led',
-  text: `select exists (select from partitions where id = $1::int and leader_epoch = $2::int and not deleted) as led`,
+  text: `select exists (select from newest_partitions(array[$1::int]) where leader_epoch = $2::int and not deleted) as led`,
 };
 
 /**
