@@ -17,9 +17,9 @@ export interface ClusterLogConfig extends TailLimits {
   /** The sustained rate limit for inline bytes (`moldau.cluster.inline.max.bytes.per.second`). */
   readonly inlineBytesPerSecond: number;
   /**
-   * A partition's write is small if its pending batches are at most this large on average. Examples are
-   * offset commits, markers and the batches of a producer that sends records as they occur. A producer with
-   * a backlog fills its batches, which hold 16 KB by default.
+   * The rate of a topic's batches up to this size is measured apart from that of its larger batches. A
+   * producer that sends records as they occur then counts as small beside one with a backlog, which fills
+   * its batches to 16 KB by default. See write-rates.ts.
    */
   readonly smallBatchBytes: number;
   /**

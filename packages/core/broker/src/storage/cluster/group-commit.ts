@@ -37,6 +37,7 @@ import type { OutageTracker } from './outage-tracker.ts';
 import type { CommitGroup, CommitRow, Sequencer } from './sequencer/sequencer.ts';
 import { type CommitMember, type Section, takeSection, type Upload, type UploadQueue } from './uploads.ts';
 import { type Backlog, type JournalState, WritePolicy } from './write-policy.ts';
+import { WriteRates } from './write-rates.ts';
 
 export interface GroupCommitDeps {
   readonly clock: Clock;
@@ -52,6 +53,7 @@ export interface GroupCommitDeps {
 
 export class GroupCommit {
   readonly #deps: GroupCommitDeps;
+  readonly #rates: WriteRates;
   readonly #policy: WritePolicy;
   /** The partitions with pending batches, in the order of their turns. */
   readonly #pending = new Set<CommitMember>();
@@ -65,7 +67,8 @@ export class GroupCommit {
 
   constructor(deps: GroupCommitDeps) {
     this.#deps = deps;
-    this.#policy = new WritePolicy(deps.clock, deps.config, deps.journal);
+    this.#rates = new WriteRates(deps.clock, deps.config);
+    this.#policy = new WritePolicy(deps.clock, deps.config, deps.journal, this.#rates);
   }
 
   /** True if every appended batch has been committed or discarded. */
@@ -107,12 +110,13 @@ export class GroupCommit {
     const { config, uploads } = this.#deps;
     const policy = this.#policy;
     for (const member of this.#pending) if (member.inactive) this.#pending.delete(member);
-    const { small, large } = splitSmall(this.#pending, config.smallBatchBytes, policy.smallInlineBytes);
+    this.#rates.update();
+    const { small, large } = this.#splitSmall();
     const decision = policy.decide(measureBacklog(large, config.inlineMaxBytes));
     this.#scheduleRecheck(typeof decision === 'number' ? decision : Infinity);
     if (decision === 'upload' && uploads.count < config.maxUploads) {
       const sections = takeSections(large, config.objectMaxBytes);
-      policy.onUploadStarted(totalLength(sections), sections.length);
+      policy.onUploadStarted(totalLength(sections));
       uploads.begin(sections);
       this.#endTurns(sections);
       this.schedule();
@@ -130,9 +134,39 @@ export class GroupCommit {
     else this.#wake();
   }
 
+  /** Separates the small writes that fit in the reserve, slowest flow first, from the other partitions. */
+  #splitSmall(): { readonly small: readonly CommitMember[]; readonly large: readonly CommitMember[] } {
+    const flowOf = ({ id, untakenBytes, tail }: CommitMember) =>
+      this.#rates.flowOf(id.topicId, untakenBytes, tail.end - tail.taken);
+    const maxBytes = this.#policy.smallInlineBytes;
+    // A bulk producer that waits for the journal has a low rate too, and must not fill the rest of it.
+    const allowsLargeBatches = !this.#deps.journal.isBehind;
+    const small: CommitMember[] = [];
+    const large: CommitMember[] = [];
+    let bytes = 0;
+    for (const member of this.#pending) {
+      const flow = flowOf(member);
+      const isSmall =
+        flow.isSmall && (flow.hasSmallBatches || allowsLargeBatches) && member.untakenBytes <= maxBytes;
+      (isSmall ? small : large).push(member);
+      if (isSmall) bytes += member.untakenBytes;
+    }
+    if (bytes > maxBytes)
+      small.sort(
+        (a, b) => flowOf(a).bytesPerSecond - flowOf(b).bytesPerSecond || a.untakenBytes - b.untakenBytes,
+      );
+    while (bytes > maxBytes && small.length > 0) {
+      const member = small.pop()!;
+      bytes -= member.untakenBytes;
+      large.push(member);
+    }
+    return { small, large };
+  }
+
   /** Moves the partitions of the sections to the end of the queue, or removes them if nothing is pending. */
   #endTurns(sections: readonly Section[]): void {
-    for (const { member } of sections) {
+    for (const { member, length, buffers } of sections) {
+      this.#rates.record(member.id.topicId, length, buffers.length);
       this.#pending.delete(member);
       if (member.untakenBytes > 0) this.#pending.add(member);
     }
@@ -262,34 +296,10 @@ export class GroupCommit {
   }
 }
 
-/** Separates up to `maxBytes` of small writes, smallest first, from the other partitions. */
-function splitSmall(
-  members: Iterable<CommitMember>,
-  smallBatchBytes: number,
-  maxBytes: number,
-): { readonly small: readonly CommitMember[]; readonly large: readonly CommitMember[] } {
-  const small: CommitMember[] = [];
-  const large: CommitMember[] = [];
-  let bytes = 0;
-  for (const member of members) {
-    const { untakenBytes, tail } = member;
-    const isSmall = untakenBytes <= (tail.end - tail.taken) * smallBatchBytes;
-    (isSmall ? small : large).push(member);
-    if (isSmall) bytes += untakenBytes;
-  }
-  if (bytes > maxBytes) small.sort((a, b) => a.untakenBytes - b.untakenBytes);
-  while (bytes > maxBytes && small.length > 0) {
-    const member = small.pop()!;
-    bytes -= member.untakenBytes;
-    large.push(member);
-  }
-  return { small, large };
-}
-
 const nextBatchBytes = ({ tail }: CommitMember): number => tail.at(tail.taken).bytes.length;
 
 function measureBacklog(members: readonly CommitMember[], inlineMaxBytes: number): Backlog {
-  const backlog = { bytes: 0, partitions: members.length, readyBytes: 0, hasOversizedBatch: false };
+  const backlog = { bytes: 0, readyBytes: 0, hasOversizedBatch: false };
   for (const member of members) {
     backlog.bytes += member.untakenBytes;
     if (nextBatchBytes(member) > inlineMaxBytes) backlog.hasOversizedBatch = true;

@@ -11,12 +11,14 @@
 //   until the upload is done.
 import type { ObjectStore } from '@moldau/runtime';
 import type { PooledBuffer } from '../buffer-pool.ts';
+import type { PartitionId } from '../partition-log.ts';
 import type { Tail } from '../tail.ts';
 import { type ObjectId, type ObjectIdAllocator, writeObject } from './object-ids.ts';
 import type { OutageTracker } from './outage-tracker.ts';
 
 /** The view of a partition that the group commit needs. */
 export interface CommitMember {
+  readonly id: PartitionId;
   readonly logId: number;
   readonly leaderEpoch: number;
   /** The fencing token that PostgreSQL checks in every commit for this partition. */

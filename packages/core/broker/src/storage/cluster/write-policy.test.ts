@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { type ProducerModel, runWriteLoad } from '../../../test-support/storage/cluster/write-load.ts';
-import { KB, range } from '../../../test-support/storage/log-fixture.ts';
+import { KB, OTHER_TOPIC_ID, range } from '../../../test-support/storage/log-fixture.ts';
 import { DEFAULT_CLUSTER_LOG_CONFIG } from './config.ts';
 import { WritePolicy } from './write-policy.ts';
 
@@ -25,6 +25,20 @@ const java = (partitions: number): ProducerModel => ({
 /** 1,000 records of 1 KB per second, with `linger.ms=5`. */
 const PACED: ProducerModel = { partitions: [1], batchBytes: 5 * KB, maxInFlight: Infinity, intervalMs: 5 };
 
+/** Sends at a fixed rate, whatever the latency. */
+const steadyLoad = (mbPerSecond: number, batchBytes = 64 * KB): ProducerModel => ({
+  partitions: range(0, 32),
+  batchBytes,
+  batchesPerRequest: (128 * KB) / batchBytes,
+  maxInFlight: Infinity,
+  intervalMs: 125 / mbPerSecond,
+});
+/** Sends 20 records of 20 KB per second to its own topic. */
+const SERVICE: ProducerModel = { ...PACED, topicId: OTHER_TOPIC_ID, batchBytes: 20 * KB, intervalMs: 50 };
+/** Starts bulk mode. */
+const BURST: ProducerModel = { ...librdkafka(8), requests: 8 };
+const STEADY_RUN = { warmUpMs: 3000, ms: 2000, storeMbPerSecond: 80 };
+
 function limitMbPerSecond({ partitions, batchBytes, maxInFlight }: ProducerModel, commitMs: number): number {
   return (partitions.length * batchBytes * maxInFlight) / MB / (commitMs / 1000);
 }
@@ -38,6 +52,41 @@ function assertAtMost(actual: number, expected: number): void {
 }
 
 describe('WritePolicy', () => {
+  for (const [mbPerSecond, p50Ms] of [
+    [15, 6],
+    [18, 15],
+    [20, 50],
+    [28, 90],
+    [50, 130],
+  ] as const)
+    it(`has a median of at most ${p50Ms} ms at ${mbPerSecond} MB/s after a burst, and keeps a small producer fast`, async () => {
+      const result = await runWriteLoad({
+        ...STEADY_RUN,
+        producers: [steadyLoad(mbPerSecond), SERVICE, BURST],
+      });
+      assertAtMost(result.producers[0]!.p50Ms, p50Ms);
+      assertAtMost(result.producers[1]!.p99Ms, 25);
+    });
+
+  it('uploads objects of at least 5 MB at 100 MB/s', async () => {
+    const config = { mergeIntervalMs: 60_000 };
+    const result = await runWriteLoad({
+      ...STEADY_RUN,
+      warmUpMs: 1000,
+      producers: [steadyLoad(100)],
+      config,
+    });
+    assertAtMost(result.putsPerSecond, 20);
+    assertAtMost(result.producers[0]!.p50Ms, 170);
+  });
+
+  it('keeps a bulk load of small batches out of PostgreSQL', async () => {
+    const producers = [{ ...steadyLoad(50, 8 * KB), partitions: range(0, 1000) }, SERVICE];
+    const result = await runWriteLoad({ ...STEADY_RUN, warmUpMs: 2000, ms: 500, producers });
+    assertAtMost(result.inlineMbPerSecond, 1);
+    assertAtMost(result.producers[1]!.p50Ms, 6);
+  });
+
   it('gives a producer with 1 MB in flight more throughput than uploads alone, within the cost limit', async () => {
     const result = await runWriteLoad({ producers: [librdkafka(1)], ms: 6000 });
     assertAtLeast(result.mbPerSecond, 1.25 * limitMbPerSecond(librdkafka(1), UPLOAD_COMMIT_MS));
@@ -99,17 +148,21 @@ describe('WritePolicy', () => {
       [60_000, 200, 6000],
     ] as const) {
       const clock = new SimulatedClock();
-      const policy = new WritePolicy(clock, DEFAULT_CLUSTER_LOG_CONFIG, { isBehind: false });
-      const decide = (bytes: number) =>
-        policy.decide({ bytes, readyBytes: bytes, partitions: 1, hasOversizedBatch: false });
+      const policy = new WritePolicy(
+        clock,
+        DEFAULT_CLUSTER_LOG_CONFIG,
+        { isBehind: false },
+        { bytesPerSecond: 100 * MB },
+      );
+      const decide = (bytes: number) => policy.decide({ bytes, readyBytes: bytes, hasOversizedBatch: false });
       assert.equal(decide(16 * MB), 'upload');
-      policy.onUploadStarted(16 * MB, 1);
+      policy.onUploadStarted(16 * MB);
       clock.advance(uploadMs);
       policy.onUploadsFinished(1);
       assert.equal(decide(100 * KB), lingerMs);
       clock.advance(lingerMs);
       assert.equal(decide(100 * KB), 'inline');
-      policy.onUploadStarted(16 * MB, 1);
+      policy.onUploadStarted(16 * MB);
       assert.equal(policy.stalledInMs, stalledInMs);
     }
   });

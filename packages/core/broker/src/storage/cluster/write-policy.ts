@@ -3,24 +3,26 @@
 // path therefore has a budget:
 //
 // - The inline budget is a token bucket of `inlineBytesPerSecond`. A part is reserved for small writes.
-// - The upload budget allows one object per `objectBytes` written, or somewhat more if the object has many
-//   partitions. That number of bytes is the object's price. Large objects and inline writes earn credit,
-//   which pays for smaller objects.
+// - The upload budget allows about one object per `objectBytes` written, which is the object's price. Large
+//   objects and inline writes earn credit, which pays for smaller objects.
 //
-//   inline mode -- a full object is pending --> bulk mode -- no more batches arrive --> inline mode
+//   inline mode -- a full object is pending --> bulk mode -- a pause, or a moderate rate --> inline mode
 //
 // In inline mode, batches are committed inline as soon as the budget allows. A large write that would have to
 // wait for the budget is uploaded instead, if the credit pays for it. Nothing lingers in this mode, because a
-// producer at its in-flight limit sends nothing until it gets a response.
+// producer at its in-flight limit sends nothing until it gets a response. Past the inline limit, only the
+// excess is uploaded, so latency rises gradually with the rate.
 //
 // In bulk mode, the producers have shown that they can fill an object. Only small writes are committed
-// inline. The other batches linger until the upload budget allows a PUT.
+// inline. The other batches linger until the upload budget allows a PUT. At high rates, objects get
+// larger instead of more frequent, which saves requests and rows.
 //
 // Invariants:
 // - The sustained inline rate never exceeds `inlineBytesPerSecond`.
 // - The upload budget is exceeded only for batches that cannot be committed inline within `uploadWaitMs`.
 import type { Clock } from '@moldau/runtime';
 import type { ClusterLogConfig } from './config.ts';
+import { RATE_AVERAGE_MS, type WriteRates } from './write-rates.ts';
 
 /** The capacity of the inline budget, in seconds of the configured rate. */
 const BURST_SECONDS = 0.5;
@@ -28,12 +30,18 @@ const BURST_SECONDS = 0.5;
 const SMALL_RESERVE = 0.2;
 /** The credit does not pay for an object that is smaller than this fraction of its price. */
 const MIN_UPLOAD = 0.2;
-/**
- * A merge reads an object back with one GET per partition, or per group of adjacent partitions. Each of these
- * GETs adds this fraction of a PUT to the object's cost.
- */
+/** A merge reads an object back with one GET, which adds this fraction of a PUT to the object's cost. */
 const MERGE_READ_COST = 0.08;
-const MAX_MERGE_READS = 8;
+/** The credit pays for at most this many objects. */
+const MAX_CREDIT_OBJECTS = 1.5;
+/** From this multiple of the inline limit, inline commits would load PostgreSQL and save little time. */
+const BULK_RATE_FACTOR = 2.25;
+/** Lingering does not collect this many objects at a moderate rate, so such a backlog is a burst. */
+const BURST_OBJECTS = 1.25;
+/** A steady bulk load starts one upload per interval, until its objects have half of `objectMaxBytes`. */
+const UPLOAD_INTERVAL_MS = 60;
+/** After this long without a new batch, the producers are probably at their in-flight limits. */
+const PAUSE_MS = 8;
 /** A producer sends its requests in a burst. An upload in bulk mode waits this long for the rest of it. */
 const BURST_LINGER_MS = 4;
 const JOURNAL_RECHECK_MS = 10;
@@ -59,7 +67,6 @@ type WritePolicyConfig = Pick<
 /** The pending batches, except for the small writes that the reserve covers. */
 export interface Backlog {
   readonly bytes: number;
-  readonly partitions: number;
   /** The part of `bytes` that can be committed inline, because no upload of its partitions precedes it. */
   readonly readyBytes: number;
   /** True if the next batch of a partition is larger than `inlineMaxBytes`. */
@@ -79,12 +86,16 @@ export class WritePolicy {
   readonly #clock: Clock;
   readonly #config: WritePolicyConfig;
   readonly #journal: JournalState;
+  readonly #rates: Pick<WriteRates, 'bytesPerSecond'>;
+  /** The number of bytes that pay for one object. */
+  readonly #price: number;
   /** The inline budget in bytes. It is negative while the reserve is in use. */
   #tokens: number;
   #lastRefillMs: number;
-  /** The upload credit in bytes, from 0 to the price of one object. */
+  /** The upload credit in bytes. */
   #credit = 0;
   #isBulk = false;
+  #lastBurstMs = -Infinity;
   /** The start times of the uploads in flight, oldest first. */
   readonly #uploadStarts: number[] = [];
   /** The time from the start of the last finished upload until its commit. */
@@ -99,7 +110,14 @@ export class WritePolicy {
   #affordableSinceMs: number | undefined;
   #journalBehindSinceMs: number | undefined;
 
-  constructor(clock: Clock, config: WritePolicyConfig, journal: JournalState) {
+  constructor(
+    clock: Clock,
+    config: WritePolicyConfig,
+    journal: JournalState,
+    rates: Pick<WriteRates, 'bytesPerSecond'>,
+  ) {
+    this.#rates = rates;
+    this.#price = config.objectBytes * (1 + MERGE_READ_COST);
     this.#journal = journal;
     this.#clock = clock;
     this.#config = config;
@@ -125,8 +143,7 @@ export class WritePolicy {
     return Math.max(0, this.#lastProgressMs + timeoutMs - this.#clock.monotonic());
   }
 
-  decide({ bytes, partitions, readyBytes, hasOversizedBatch }: Backlog): WriteDecision {
-    const price = this.#price(partitions);
+  decide({ bytes, readyBytes, hasOversizedBatch }: Backlog): WriteDecision {
     const now = this.#clock.monotonic();
     if (bytes > this.#backlogBytes) this.#lastGrowthMs = now;
     this.#backlogBytes = bytes;
@@ -134,22 +151,23 @@ export class WritePolicy {
     this.#journalBehindSinceMs = this.#journal.isBehind ? (this.#journalBehindSinceMs ?? now) : undefined;
     if (bytes === 0) return Infinity;
     if (this.stalledInMs === 0 && readyBytes > 0) return this.#inlineWaitMs(readyBytes) || 'inline';
-    if (bytes >= price) this.#isBulk = true;
+    if (bytes >= this.#price || (this.#isRateHigh && this.#uploadStarts.length > 1)) this.#isBulk = true;
+    if (bytes >= BURST_OBJECTS * this.#price) this.#lastBurstMs = now;
     if (hasOversizedBatch) return 'upload';
     if (this.#isBulk) {
-      const decision = this.#decideInBulkMode(bytes, price, now);
+      const decision = this.#decideInBulkMode(bytes, now);
       if (decision !== undefined) return decision;
       this.#isBulk = false;
     }
     if (readyBytes === 0) return Infinity;
     // Wait for the upload of the journal, unless it takes so long that object storage is probably down.
     if (now < (this.#journalBehindSinceMs ?? -Infinity) + this.#config.uploadStalledMs)
-      return this.#canAfford(readyBytes, price) ? 'upload' : JOURNAL_RECHECK_MS;
+      return this.#canAfford(readyBytes) ? 'upload' : JOURNAL_RECHECK_MS;
     const waitMs = this.#inlineWaitMs(readyBytes);
     if (waitMs === 0) return 'inline';
     this.#throttledSinceMs ??= now;
     const isOverdue = now + waitMs > this.#throttledSinceMs + this.#config.uploadWaitMs;
-    return isOverdue || this.#canAfford(readyBytes, price) ? 'upload' : waitMs;
+    return isOverdue || this.#canAfford(readyBytes) ? 'upload' : waitMs;
   }
 
   /** Records an inline commit of small writes, or of batches that are stuck in an upload. */
@@ -166,11 +184,11 @@ export class WritePolicy {
     this.#resetBacklog();
   }
 
-  onUploadStarted(bytes: number, partitions: number): void {
+  onUploadStarted(bytes: number): void {
     const now = this.#clock.monotonic();
     if (this.#uploadStarts.length === 0) this.#lastProgressMs = now;
     this.#uploadStarts.push(now);
-    this.#addCredit(bytes - this.#price(partitions));
+    this.#addCredit(bytes - this.#price);
     this.#resetBacklog();
   }
 
@@ -181,13 +199,19 @@ export class WritePolicy {
     this.#lastUploadMs = this.#lastProgressMs - this.#uploadStarts.splice(0, count).at(-1)!;
   }
 
-  /** Returns undefined if the backlog is not going to fill an object, which ends bulk mode. */
-  #decideInBulkMode(bytes: number, price: number, now: number): WriteDecision | undefined {
+  /** Returns undefined to end bulk mode. */
+  #decideInBulkMode(bytes: number, now: number): WriteDecision | undefined {
     const { objectMaxBytes, uploadIdleMs, uploadWaitMs } = this.#config;
     const isRecent = this.#uploadStarts.length > 0 || now < this.#lastProgressMs + uploadWaitMs;
-    if (bytes >= price || (isRecent && this.#canAfford(bytes, price))) {
+    // A steady load never pauses. Without this exit, one burst would keep it in bulk mode forever.
+    // A burst can also be the start of a high rate, which the average does not show yet.
+    const hasBursts = now < this.#lastBurstMs + RATE_AVERAGE_MS;
+    if (!this.#isRateHigh && !hasBursts && bytes < this.#price) return undefined;
+    if (bytes >= this.#price || (isRecent && this.#canAfford(bytes))) {
       this.#affordableSinceMs ??= now;
-      const lingerMs = this.#affordableSinceMs + BURST_LINGER_MS - now;
+      const intervalEndMs = (this.#uploadStarts.at(-1) ?? -Infinity) + UPLOAD_INTERVAL_MS;
+      const dueMs = bytes < objectMaxBytes / 2 ? Math.min(intervalEndMs, this.#lastGrowthMs + PAUSE_MS) : now;
+      const lingerMs = Math.max(dueMs, this.#affordableSinceMs + BURST_LINGER_MS) - now;
       return lingerMs > 0 && bytes < objectMaxBytes ? lingerMs : 'upload';
     }
     // The responses for an upload trigger the next produce requests, so wait for the upload and for those.
@@ -199,17 +223,16 @@ export class WritePolicy {
     return lingerMs > 0 ? lingerMs : undefined;
   }
 
-  /** Returns the number of bytes that pay for an object with batches of this many partitions. */
-  #price(partitions: number): number {
-    return this.#config.objectBytes * (1 + MERGE_READ_COST * Math.min(partitions, MAX_MERGE_READS));
+  get #isRateHigh(): boolean {
+    return this.#rates.bytesPerSecond >= BULK_RATE_FACTOR * this.#config.inlineBytesPerSecond;
   }
 
-  #canAfford(bytes: number, price: number): boolean {
-    return bytes >= MIN_UPLOAD * price && bytes + this.#credit >= price;
+  #canAfford(bytes: number): boolean {
+    return bytes >= MIN_UPLOAD * this.#price && bytes + this.#credit >= this.#price;
   }
 
   #addCredit(bytes: number): void {
-    this.#credit = Math.min(Math.max(this.#credit + bytes, 0), this.#price(Infinity));
+    this.#credit = Math.min(Math.max(this.#credit + bytes, 0), MAX_CREDIT_OBJECTS * this.#price);
   }
 
   #resetBacklog(): void {

@@ -5,7 +5,7 @@
 // inputs and results are in real sizes.
 import { type ClusterLogConfig, DEFAULT_CLUSTER_LOG_CONFIG } from '../../../src/storage/cluster/config.ts';
 import type { PartitionLog } from '../../../src/storage/partition-log.ts';
-import { batchAt, range } from '../log-fixture.ts';
+import { batchAt, RecordingObserver, TEST_CONFIG, TOPIC_ID } from '../log-fixture.ts';
 import { ClusterFixture } from './cluster-fixture.ts';
 
 const SCALE = 32;
@@ -21,13 +21,17 @@ const DOLLARS_PER_GET = 4e-7;
 const SETTLE_MS = 20_000;
 
 export interface ProducerModel {
-  /** Each request has one batch for each of these partitions. */
+  readonly topicId?: string;
   readonly partitions: readonly number[];
+  /** The partitions take turns. By default, each request has one batch for each of them. */
+  readonly batchesPerRequest?: number;
   readonly batchBytes: number;
   /** The maximum number of requests in flight. */
   readonly maxInFlight: number;
   /** The time between two requests. By default, the producer sends whenever `maxInFlight` allows. */
   readonly intervalMs?: number;
+  /** The producer stops after this many requests. */
+  readonly requests?: number;
 }
 
 export interface WriteLoad {
@@ -35,15 +39,24 @@ export interface WriteLoad {
   readonly ms: number;
   /** The typical latency of object storage. Default: 50. */
   readonly storeMs?: number;
+  /** The transfer rate of one request. By default, the size of an object does not affect the latency. */
+  readonly storeMbPerSecond?: number;
+  /** The load runs for this long before the measured `ms`. Only the cost includes it. Default: 0. */
+  readonly warmUpMs?: number;
   readonly config?: Partial<ClusterLogConfig>;
 }
 
 export interface WriteLoadResult {
   /** One element per producer. */
-  readonly producers: readonly { readonly mbPerSecond: number; readonly p99Ms: number }[];
+  readonly producers: readonly {
+    readonly mbPerSecond: number;
+    readonly p50Ms: number;
+    readonly p99Ms: number;
+  }[];
   readonly mbPerSecond: number;
   /** The rate at which commits stored bytes in PostgreSQL. */
   readonly inlineMbPerSecond: number;
+  readonly putsPerSecond: number;
   /** The bytes that materialization wrote to PostgreSQL a second time. */
   readonly rewrittenBytes: number;
   /** The price of all object storage requests, including those of hedges, materialization and merging. */
@@ -63,6 +76,7 @@ export async function runWriteLoad(load: WriteLoad): Promise<WriteLoadResult> {
   objects.bytesPerSecond = Infinity;
   objects.tail = { probability: 0.01, ms: 450 };
   faults.setLatencies({ commit: { minMs: COMMIT_MS, maxMs: COMMIT_MS } });
+  objects.bytesPerSecond = ((load.storeMbPerSecond ?? Infinity) * 1e6) / SCALE;
   let inlineBytes = 0;
   const commit = sequencer.commit.bind(sequencer);
   sequencer.commit = async (writer, fencingToken, write) => {
@@ -78,33 +92,61 @@ export async function runWriteLoad(load: WriteLoad): Promise<WriteLoadResult> {
     return materialize(materialization);
   };
   const broker = fixture.start();
-  const logs: PartitionLog[] = [];
-  for (const partition of range(0, Math.max(...load.producers.flatMap(({ partitions }) => partitions)) + 1))
-    logs.push(await broker.lead(partition));
-  const producers = load.producers.map((model) => new Producer(fixture, model, logs));
+  const logs = new Map<string, PartitionLog>();
+  const producers: Producer[] = [];
   const poll = (): void => producers.forEach((producer) => producer.poll());
-  for (const observer of broker.observers) observer.durable = poll;
+  const observer = Object.assign(new RecordingObserver(), { durable: poll });
+  for (const model of load.producers) {
+    const { topicId = TOPIC_ID } = model;
+    const ownLogs: PartitionLog[] = [];
+    for (const partition of model.partitions) {
+      const key = `${topicId}-${partition}`;
+      if (!logs.has(key)) {
+        sequencer.lead(topicId, partition, 0);
+        const id = { topic: topicId, topicId, partition };
+        logs.set(key, await fixture.run(broker.store.open(id, TEST_CONFIG, observer, 0)));
+      }
+      ownLogs.push(logs.get(key)!);
+    }
+    producers.push(new Producer(fixture, model, ownLogs));
+  }
   poll();
+  await fixture.runFor(load.warmUpMs ?? 0);
+  for (const { latencies } of producers) latencies.length = 0;
+  inlineBytes = 0;
+  const warmUpPuts = objects.requests.put;
   await fixture.runFor(load.ms);
   for (const producer of producers) producer.isStopped = true;
   const mbPerSecond = (bytes: number): number => bytes / MB / (load.ms / 1000);
   const inlineMbPerSecond = mbPerSecond(inlineBytes);
+  const putsPerSecond = (objects.requests.put - warmUpPuts) / (load.ms / 1000);
   await fixture.runFor(SETTLE_MS);
   const results = producers.map(({ latencies, requestBytes }) => ({
     mbPerSecond: mbPerSecond(latencies.length * requestBytes),
-    p99Ms: latencies.toSorted((a, b) => a - b)[Math.floor(0.99 * latencies.length)]!,
+    p50Ms: quantile(latencies, 0.5),
+    p99Ms: quantile(latencies, 0.99),
   }));
-  const terabytes = (logs.reduce((sum, log) => sum + log.sizeInBytes, 0) * SCALE) / 1e12;
+  const terabytes = (logs.values().reduce((sum, log) => sum + log.sizeInBytes, 0) * SCALE) / 1e12;
   return {
     producers: results,
     mbPerSecond: results.reduce((sum, result) => sum + result.mbPerSecond, 0),
     inlineMbPerSecond,
+    putsPerSecond,
     rewrittenBytes,
     dollarsPerTb:
       (objects.requests.put * DOLLARS_PER_PUT + objects.requests.get * DOLLARS_PER_GET) / terabytes,
   };
 }
 
+const quantile = (values: readonly number[], fraction: number): number =>
+  values.toSorted((a, b) => a - b)[Math.floor(fraction * values.length)]!;
+
+interface Request {
+  readonly sentMs: number;
+  readonly ends: readonly { readonly log: PartitionLog; readonly offset: number }[];
+}
+
+/** As on a Kafka connection, a request completes with its last batch, and after all earlier requests. */
 class Producer {
   readonly latencies: number[] = [];
   readonly requestBytes: number;
@@ -112,28 +154,35 @@ class Producer {
   readonly #fixture: ClusterFixture;
   readonly #model: ProducerModel;
   readonly #logs: readonly PartitionLog[];
-  readonly #inFlight: { readonly sentMs: number; readonly endOffsets: readonly number[] }[] = [];
+  readonly #inFlight: Request[] = [];
+  #sentBatches = 0;
+  #sentRequests = 0;
   #isSending = false;
 
   constructor(fixture: ClusterFixture, model: ProducerModel, logs: readonly PartitionLog[]) {
     this.#fixture = fixture;
     this.#model = model;
-    this.#logs = model.partitions.map((partition) => logs[partition]!);
-    this.requestBytes = model.batchBytes * model.partitions.length;
+    this.#logs = logs;
+    this.requestBytes = model.batchBytes * (model.batchesPerRequest ?? logs.length);
   }
 
   /** Completes the committed requests, and sends the next one if the in-flight limit allows it. */
   poll(): void {
     const { clock } = this.#fixture.scheduler;
-    const { batchBytes, maxInFlight, intervalMs } = this.#model;
+    const { batchBytes, maxInFlight, intervalMs, requests } = this.#model;
     if (this.isStopped) return;
-    while (this.#inFlight[0]?.endOffsets.every((end, i) => this.#logs[i]!.durableEndOffset >= end) === true)
+    while (this.#inFlight[0]?.ends.every(({ log, offset }) => log.durableEndOffset >= offset) === true)
       this.latencies.push(clock.monotonic() - this.#inFlight.shift()!.sentMs);
-    if (this.#isSending || this.#inFlight.length === maxInFlight) return;
+    if (this.#isSending || this.#inFlight.length === maxInFlight || this.#sentRequests === requests) return;
+    this.#sentRequests += 1;
     this.#isSending = true;
     clock.setTimer(intervalMs ?? SEND_MS + (SEND_MS_PER_MB * this.requestBytes) / MB, () => {
-      for (const log of this.#logs) log.append([batchAt(log.endOffset, { size: batchBytes / SCALE })]);
-      this.#inFlight.push({ sentMs: clock.monotonic(), endOffsets: this.#logs.map((log) => log.endOffset) });
+      const ends = Array.from({ length: this.requestBytes / batchBytes }, () => {
+        const log = this.#logs[this.#sentBatches++ % this.#logs.length]!;
+        log.append([batchAt(log.endOffset, { size: batchBytes / SCALE })]);
+        return { log, offset: log.endOffset };
+      });
+      this.#inFlight.push({ sentMs: clock.monotonic(), ends });
       this.#isSending = false;
       this.poll();
     });
