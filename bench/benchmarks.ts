@@ -17,6 +17,11 @@ export const BENCHMARKS = {
     smoke: '--systems moldau,kafka --rows awaiting-1,java,durable,replay --rounds 1 --scale 0.02',
     run: async (...args) => (await import('./targets/targets-bench.ts')).targetsBench(...args),
   },
+  sustained: {
+    description: 'a cluster broker under a steady load, with its merge backlog and costs',
+    smoke: '--rate 5 --partitions 16 --seconds 1',
+    run: async (...args) => (await import('./sustained/sustained-bench.ts')).sustainedBench(...args),
+  },
   paired: {
     description: 'the broker, beside another checkout',
     smoke: '--before . --rounds 1 --pairs 1 --scale 0.01',

@@ -8,7 +8,7 @@
 // ones, and prints that line again. storage.json in the data directory has the addresses of the services.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { freePorts, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { flag } from '../test/harness/flags.ts';
 import { serveCommand } from '../test/harness/serve-command.ts';
 import { BUCKET, Services } from '../test/harness/services.ts';
@@ -66,6 +66,7 @@ async function startProxies(): Promise<ClusterStorage> {
   const postgresMs = unlessLoopback(values['postgres-ms']);
   const { primaryPort, storePort, credentials } = services;
   const postgresPort = postgresMs === 0 ? primaryPort : (await delayRoundTrips(primaryPort, postgresMs)).port;
+  const firstHttpPort = await freePorts(addresses.length);
   return {
     postgres: `postgres://postgres@127.0.0.1:${postgresPort}/postgres`,
     endpoint: `http://127.0.0.1:${store.port}`,
@@ -73,6 +74,7 @@ async function startProxies(): Promise<ClusterStorage> {
       postgres: `postgres://postgres@127.0.0.1:${primaryPort}/postgres`,
       endpoint: `http://127.0.0.1:${storePort}`,
     },
+    httpPorts: addresses.map((_, index) => firstHttpPort + index),
     bucket: `s3://${BUCKET}`,
     region: credentials['AWS_REGION'],
     credentials: {
@@ -91,6 +93,7 @@ async function startBrokers(): Promise<void> {
       ['--bucket', storage.bucket],
       ['--s3-endpoint', storage.endpoint!],
       ['--listen', address],
+      ['--http', `127.0.0.1:${storage.httpPorts[index]}`],
       ['--data', join(dir, `broker-${index}`)],
       ['--set', `default.replication.factor=${Math.min(addresses.length, MAX_REPLICATION_FACTOR)}`],
     ];

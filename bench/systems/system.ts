@@ -29,6 +29,8 @@ const HOST = '127.0.0.1';
 export interface ClusterStorage extends Omit<BucketOptions, 'clock' | 'random'> {
   /** The URL that the brokers use. Like `endpoint`, it may lead through a proxy. */
   readonly postgres: string;
+  /** The ports of the brokers' metrics. */
+  readonly httpPorts: readonly number[];
   /** Addresses that bypass the proxies. */
   readonly direct: { readonly postgres: string; readonly endpoint: string };
 }

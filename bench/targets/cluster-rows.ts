@@ -3,6 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '@moldau/client';
 import type { Pace } from '../load/librdkafka.ts';
 import { median, type Values } from '../measurement.ts';
+import { backlogGrowth, type BacklogSample, isBacklogSteady } from '../merge-backlog.ts';
 import { findListenerPid } from '../../test/harness/process-tree.ts';
 import { type StoreCounts, storeCounts } from '../systems/latency-proxy.ts';
 import { type ClusterStorage, isLoopback } from '../systems/system.ts';
@@ -31,6 +32,10 @@ const HOT_RECORDS = 20_000;
 const HOT_READS = 5;
 /** A partition is merged after 5 to 10 s without writes. */
 const MERGE_DELAY_MS = 10_000;
+/** Enough that the start of a producer is a small part of its run. */
+const STEADY_RUN_RECORDS = 100_000;
+const MIN_STEADY_SECONDS = 30;
+const MAX_STEADY_SECONDS = 480;
 const MERGE_POLL_MS = 1_000;
 const MAX_MERGE_POLLS = 20;
 /**
@@ -82,6 +87,38 @@ async function withCost(session: Session, load: () => Promise<number>): Promise<
 }
 
 /**
+ * Repeats a load without pauses until the merge backlog is steady. The rounds cannot show that, because
+ * merging catches up between them.
+ * @param load writes `records` records
+ * @returns the number of records written
+ */
+async function untilBacklogIsSteady(
+  session: Session,
+  records: number,
+  load: () => Promise<Values>,
+): Promise<number> {
+  if ((await session.mergeBacklog()) === undefined) return 0;
+  const { scale } = session.setup;
+  const startMs = performance.now();
+  const hasRunFor = (seconds: number): boolean => performance.now() - startMs > 1000 * seconds * scale;
+  const samples: BacklogSample[] = [];
+  const rates: number[] = [];
+  while (!hasRunFor(isBacklogSteady(samples) ? MIN_STEADY_SECONDS : MAX_STEADY_SECONDS)) {
+    const { recordsPerSecond } = await load();
+    if (recordsPerSecond !== undefined) rates.push(recordsPerSecond);
+    const writtenBytes = (samples.length + 1) * records * RECORD_BYTES;
+    samples.push({ writtenBytes, backlogBytes: (await session.mergeBacklog())! });
+  }
+  const growth = backlogGrowth(samples);
+  if (growth !== undefined) session.record({ backlogGrowth: 100 * growth });
+  if (rates.length > 0)
+    session.record({ steadyRecordsPerSecond: median(rates.slice(Math.floor(rates.length / 2))) });
+  if (scale >= 1 && !isBacklogSteady(samples))
+    throw new Error(`the merge backlog was not steady after ${MAX_STEADY_SECONDS * scale} s`);
+  return samples.length * records;
+}
+
+/**
  * Measures a producer at full speed. Its cost covers all rounds and the merges that follow them. The cost on
  * loopback is not worth that wait.
  */
@@ -90,9 +127,14 @@ async function measureWrites(
   firstRecords: number,
   load: (records: number) => Promise<Values>,
 ): Promise<void> {
-  if (isLoopback(session.system.name)) return void (await session.atFullSpeed(firstRecords, load));
+  const write = async (): Promise<number> => {
+    const total = await session.atFullSpeed(firstRecords, load);
+    const records = session.scaled(STEADY_RUN_RECORDS);
+    return total + (await untilBacklogIsSteady(session, records, () => load(records)));
+  };
+  if (isLoopback(session.system.name)) return void (await write());
   await withCost(session, async () => {
-    const records = await session.atFullSpeed(firstRecords, load);
+    const records = await write();
     await finishWrites(session);
     return records;
   });
@@ -127,7 +169,8 @@ const latency: Row = {
     await withCost(session, async () => {
       let runs = 0;
       await session.whenWarm(() => tailLatency(session).finally(() => runs++));
-      return runs * perSecond * (warmupSeconds + seconds);
+      const records = perSecond * (warmupSeconds + seconds);
+      return runs * records + (await untilBacklogIsSteady(session, records, () => tailLatency(session)));
     });
     await limit(session, (storage) => pacedInserts(storage, PACED_INSERT_SECONDS), 1);
   },

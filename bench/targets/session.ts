@@ -21,6 +21,7 @@ import {
   pinThreads,
   startThreadMeter,
 } from '../../test/harness/process-tree.ts';
+import { mergeBacklog } from '../merge-backlog.ts';
 import { warmPages } from '../page-warming.ts';
 import { log, number } from '../report.ts';
 import { isCluster, isKafka, LOAD_CORE, SERVER_CORE, type Server, type System } from '../systems/system.ts';
@@ -136,7 +137,22 @@ export class Session {
     }
   }
 
-  async eachRound(measure: () => Promise<Values>, rounds = this.setup.rounds): Promise<void> {
+  /** Returns the bytes that wait for a merge, or undefined if the system reports none. */
+  async mergeBacklog(): Promise<number | undefined> {
+    const { storage } = this.server;
+    return storage === undefined ? undefined : await mergeBacklog(storage.httpPorts);
+  }
+
+  /** Records the values of each round, and a cluster's merge backlog at its end. */
+  eachRound(measure: () => Promise<Values>, rounds?: number): Promise<void> {
+    return this.#runRounds(async () => {
+      const values = await measure();
+      const backlogBytes = await this.mergeBacklog();
+      return backlogBytes === undefined ? values : { ...values, backlogMegabytes: backlogBytes / 1e6 };
+    }, rounds);
+  }
+
+  async #runRounds(measure: () => Promise<Values>, rounds = this.setup.rounds): Promise<void> {
     try {
       for (this.round = 1; this.round <= rounds; this.round++) {
         this.#endTurn();
@@ -154,7 +170,7 @@ export class Session {
    * @param rounds one is enough if no target depends on the limit
    */
   async limit(probe: () => Promise<Values>, rounds?: number): Promise<void> {
-    if (this.hasTargets) await this.eachRound(probe, rounds);
+    if (this.hasTargets) await this.#runRounds(probe, rounds);
   }
 
   /** Writes all dirty pages to the device, and waits briefly for both cores to become idle. */

@@ -5,7 +5,7 @@
 //   kill primary, promote standby         at most once per instance: the old primary must not restart
 import { execFile, execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { chmod, mkdir, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
+import { chmod, mkdir, mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -26,6 +26,11 @@ const KEYS = { S3_ACCESS_KEY: 'access', S3_SECRET_KEY: 'secretsecret' } as const
 export const UPLOAD_LARGE_BATCHES = ['--set', 'moldau.cluster.inline.max.bytes=131072'];
 /** Differs from the bucket that the script creates, so that the first broker has to create it. */
 export const BUCKET = 'moldau';
+const PID_FILES = {
+  primary: 'postgres/primary/postmaster.pid',
+  standby: 'postgres/replica/postmaster.pid',
+  store: 's3/pid',
+} as const;
 const DATABASE = 'postgres';
 const SCHEMA = 'moldau';
 /** PostgreSQL retains 16 WAL files for standbys and recycles the rest. */
@@ -86,10 +91,9 @@ export class Services {
     };
   }
 
-  /** Returns the PID of the primary's postmaster or of the S3 store. */
-  readPid(service: 'primary' | 'store'): number {
-    const file = service === 'store' ? 's3/pid' : 'postgres/primary/postmaster.pid';
-    return Number.parseInt(readFileSync(join(this.#directory, file), 'utf8'), 10);
+  /** Returns the PID of a postmaster or of the S3 store. */
+  readPid(service: 'primary' | 'standby' | 'store'): number {
+    return Number.parseInt(readFileSync(join(this.#directory, PID_FILES[service]), 'utf8'), 10);
   }
 
   /** Runs a command of `postgres.sh`. After `promote`, queries go to the promoted standby. */
@@ -112,6 +116,12 @@ export class Services {
     process.kill(this.readPid('store'), 'SIGHUP');
   }
 
+  /** Frees the disk space of deleted objects, which the S3 store otherwise does only every 15 minutes. */
+  async vacuumStore(): Promise<void> {
+    const response = await fetch(`http://127.0.0.1:${this.storePort + 1}/vol/vacuum?garbageThreshold=0.9`);
+    await response.arrayBuffer();
+  }
+
   startStore(): Promise<void> {
     return this.#runScript('s3', 'start');
   }
@@ -131,8 +141,7 @@ export class Services {
 
   /** Returns the PIDs of the standby's postmaster and its children. */
   async #standbyProcesses(): Promise<number[]> {
-    const file = await readFile(join(this.#directory, 'postgres', 'replica', 'postmaster.pid'), 'utf8');
-    const first = Number(file.split('\n')[0]);
+    const first = this.readPid('standby');
     const { stdout } = await run('ps', ['-o', 'pid=', '--ppid', String(first)]);
     return [
       first,

@@ -1,0 +1,185 @@
+// `npm run bench -- sustained`: holds a fixed write rate on one cluster broker, beside a small producer, and
+// samples the merge backlog and the cost of each component. No process is pinned to a core.
+//
+// Ten minutes at 50 MB/s write over 60 GB to the store. A short retention and grace period bound the disk
+// space, so the run also includes retention and garbage collection.
+import assert from 'node:assert';
+import { statfsSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { openPostgres } from '@moldau/broker/postgres';
+import { NodeClock } from '@moldau/runtime/node';
+import { freePorts } from '@moldau/runtime/test-support';
+import { BrokerProcess } from '../../test/harness/broker-process.ts';
+import { flag, type FlagValues } from '../../test/harness/flags.ts';
+import { cpuSeconds, memory, processTree, reapedSeconds } from '../../test/harness/process-tree.ts';
+import { checkErrors, createTopics } from '../../test/harness/requests.ts';
+import { configFlags } from '../../test/harness/serve-command.ts';
+import { BUCKET, Services } from '../../test/harness/services.ts';
+import { WireClient } from '../../test/harness/wire-client.ts';
+import { machine } from '../machine.ts';
+import { mergeBacklog } from '../merge-backlog.ts';
+import { OUT_FLAG, readOptions } from '../options.ts';
+import { log, today, writeReport } from '../report.ts';
+import { delayRequests, delayRoundTrips, storeCounts } from '../systems/latency-proxy.ts';
+import { PacedProducer } from './paced-producer.ts';
+import {
+  type DatabaseTotals,
+  describeInterval,
+  isSustained,
+  sustainedReport,
+  type Totals,
+} from './sustained-report.ts';
+
+const FLAGS = {
+  rate: flag.number('the write rate, in MB/s', 50),
+  partitions: flag.integer('the number of partitions', 200),
+  seconds: flag.integer('the duration of the load', 600),
+  retention: flag.integer('the retention time, in seconds; it must be well above the age of the backlog', 90),
+  'disk-gb': flag.integer('the run ends early if it uses more disk space', 30),
+  out: OUT_FLAG,
+};
+const STORE_LATENCY = { delayMs: 50, slowOneIn: 100, slowMs: 500, seed: 1 };
+const POSTGRES_LATENCY_MS = 2;
+const CONFIGS = [
+  'log.retention.check.interval.ms=5000',
+  'moldau.cluster.gc.interval.ms=5000',
+  'moldau.cluster.deletion.grace.ms=5000',
+];
+/** Each batch is as full as with the Java producer's default `batch.size`. */
+const BULK_LOAD = { topic: 'bulk', recordsPerBatch: 15, batchesPerRequest: 16 };
+const BULK_MB_PER_CONNECTION = 1.5;
+const SMALL_LOAD = {
+  topic: 'small',
+  partitions: 1,
+  bytesPerSecond: 22_000,
+  recordsPerBatch: 1,
+  batchesPerRequest: 1,
+  connections: 1,
+};
+const SAMPLE_MS = 1000;
+const SAMPLES_PER_LOG_LINE = 10;
+const VACUUM_INTERVAL_MS = 2000;
+/** A shorter run is a smoke test. It skips the warm-up of PostgreSQL, and cannot miss the rate. */
+const MIN_SECONDS = 20;
+const DATABASE_TOTALS = {
+  name: 'totals',
+  text: `select (pg_current_wal_lsn() - '0/0')::bigint as "walBytes",
+    pg_snapshot_xmax(pg_current_snapshot())::text::bigint as transactions,
+    pg_stat_get_live_tuples('moldau.batches'::regclass) as rows,
+    pg_stat_get_tuples_inserted('moldau.batches'::regclass) as "insertedRows"`,
+};
+
+/** Returns the path of the report. */
+export async function sustainedBench(args: readonly string[], dataDir: string): Promise<string> {
+  const options = readOptions('npm run bench -- sustained [FLAG...]', FLAGS, args);
+  const isSmokeTest = options.seconds < MIN_SECONDS;
+  await using services = await Services.start();
+  if (!isSmokeTest) await services.warmUpPostgres();
+  await using cluster = await startBroker(services, dataDir);
+  const samples = await runLoad(cluster, options);
+  const result = { ...options, machine: machine(dataDir), samples };
+  if (!isSmokeTest && !isSustained(result)) {
+    log(`The broker did not sustain the load. The end of its log:\n${cluster.broker.log}`);
+    process.exitCode = 1;
+  }
+  return writeReport(options.out, `${today()}-sustained`, { md: sustainedReport(result), json: samples });
+}
+
+type Cluster = Awaited<ReturnType<typeof startBroker>>;
+
+async function startBroker(services: Services, dataDir: string) {
+  const store = await delayRequests(services.storePort, STORE_LATENCY);
+  const postgres = await delayRoundTrips(services.primaryPort, POSTGRES_LATENCY_MS);
+  const urlOf = (port: number): string => `postgres://postgres@127.0.0.1:${port}/postgres`;
+  const endpoint = `http://127.0.0.1:${store.port}`;
+  const httpPort = await freePorts(1);
+  const flags = [
+    ['--cluster', urlOf(postgres.port)],
+    ['--bucket', `s3://${BUCKET}`],
+    ['--s3-endpoint', endpoint],
+    ['--http', `127.0.0.1:${httpPort}`],
+    configFlags(CONFIGS),
+  ];
+  const broker = new BrokerProcess(join(dataDir, 'broker'), 0, flags.flat(), {
+    env: services.credentials,
+    logFile: join(dataDir, 'broker.log'),
+  });
+  await broker.start();
+  const database = await openPostgres({ url: urlOf(services.primaryPort), clock: new NodeClock() });
+  return {
+    services,
+    broker,
+    database,
+    endpoint,
+    httpPort,
+    async [Symbol.asyncDispose]() {
+      await Promise.all([broker.kill(), database.close(), store.stop(), postgres.stop()]);
+    },
+  };
+}
+
+async function runLoad(cluster: Cluster, options: FlagValues<typeof FLAGS>): Promise<Totals[]> {
+  const { rate, partitions, seconds, retention } = options;
+  const { port } = cluster.broker;
+  using admin = await WireClient.open(port);
+  const configs = { 'retention.ms': String(1000 * retention) };
+  checkErrors('CreateTopics', await createTopics(admin, [BULK_LOAD.topic], partitions, configs));
+  checkErrors('CreateTopics', await createTopics(admin, [SMALL_LOAD.topic], 1, configs));
+  const connections = Math.ceil(rate / BULK_MB_PER_CONNECTION);
+  const bulk = new PacedProducer({ ...BULK_LOAD, partitions, connections, bytesPerSecond: rate * 1e6 });
+  const small = new PacedProducer(SMALL_LOAD);
+  const first = await readTotals(cluster, bulk, small);
+  const samples = [first];
+  const done = new AbortController();
+  const sample = async (): Promise<void> => {
+    while (!done.signal.aborted) {
+      await delay(SAMPLE_MS);
+      const last = await readTotals(cluster, bulk, small);
+      samples.push(last);
+      if (samples.length % SAMPLES_PER_LOG_LINE === 1)
+        log(describeInterval(samples.slice(-SAMPLES_PER_LOG_LINE - 1), first).join('\t'));
+      if (last.seconds - first.seconds >= seconds) return;
+      if (last.diskBytes - first.diskBytes > options['disk-gb'] * 1e9) return log('--disk-gb is exceeded.');
+    }
+  };
+  const vacuum = async (): Promise<void> => {
+    while (!done.signal.aborted)
+      await Promise.all([cluster.services.vacuumStore(), delay(VACUUM_INTERVAL_MS)]);
+  };
+  const tasks = [bulk.run(port, done.signal), small.run(port, done.signal), sample(), vacuum()];
+  await Promise.all(tasks.map((task) => task.finally(() => done.abort())));
+  return samples;
+}
+
+async function readTotals(cluster: Cluster, bulk: PacedProducer, small: PacedProducer): Promise<Totals> {
+  const { services, broker } = cluster;
+  const [backlogBytes, requests, [database]] = await Promise.all([
+    mergeBacklog([cluster.httpPort]),
+    storeCounts(cluster.endpoint),
+    cluster.database.query<DatabaseTotals>(DATABASE_TOTALS),
+  ]);
+  assert(backlogBytes !== undefined, 'the broker reports no merge backlog');
+  const { blocks, bfree, bsize } = statfsSync(tmpdir());
+  const postgresSeconds = (pid: number): number => cpuSeconds(processTree(pid)) + reapedSeconds([pid]);
+  return {
+    ...database!,
+    seconds: performance.now() / 1000,
+    writtenBytes: bulk.acknowledgedBytes,
+    backlogBytes,
+    requests,
+    bulkLatencies: bulk.latencies.splice(0),
+    smallLatencies: small.latencies.splice(0),
+    residentBytes: memory([broker.pid]).resident,
+    diskBytes: (blocks - bfree) * bsize,
+    cpuSeconds: {
+      broker: cpuSeconds([broker.pid]),
+      PostgreSQL: postgresSeconds(services.readPid('primary')),
+      standby: postgresSeconds(services.readPid('standby')),
+      store: cpuSeconds([services.readPid('store')]),
+      proxies: cpuSeconds(processTree(process.pid, (name) => name.startsWith('latency-proxy'))),
+      load: cpuSeconds([process.pid]),
+    },
+  };
+}
