@@ -68,15 +68,9 @@ describe('WritePolicy', () => {
       assertAtMost(result.producers[1]!.p99Ms, 25);
     });
 
-  it('uploads objects of at least 5 MB at 100 MB/s', async () => {
-    const config = { mergeIntervalMs: 60_000 };
-    const result = await runWriteLoad({
-      ...STEADY_RUN,
-      warmUpMs: 1000,
-      producers: [steadyLoad(100)],
-      config,
-    });
-    assertAtMost(result.putsPerSecond, 20);
+  it('uploads larger objects at 100 MB/s, which lowers the cost', async () => {
+    const result = await runWriteLoad({ ...STEADY_RUN, producers: [steadyLoad(100, 128 * KB)] });
+    assertAtMost(result.dollarsPerTb, 1.3);
     assertAtMost(result.producers[0]!.p50Ms, 170);
   });
 

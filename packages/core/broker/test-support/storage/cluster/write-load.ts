@@ -3,6 +3,7 @@
 // An object storage request takes 50 ms, and one in a hundred takes 500 ms. A commit takes 3 ms plus 8 ms per
 // MB stored inline. To keep the tests fast, the broker handles sizes that are `SCALE` times smaller. All
 // inputs and results are in real sizes.
+import { overrideLimits } from '@moldau/primitives';
 import { type ClusterLogConfig, DEFAULT_CLUSTER_LOG_CONFIG } from '../../../src/storage/cluster/config.ts';
 import type { PartitionLog } from '../../../src/storage/partition-log.ts';
 import { batchAt, RecordingObserver, TEST_CONFIG, TOPIC_ID } from '../log-fixture.ts';
@@ -56,7 +57,6 @@ export interface WriteLoadResult {
   readonly mbPerSecond: number;
   /** The rate at which commits stored bytes in PostgreSQL. */
   readonly inlineMbPerSecond: number;
-  readonly putsPerSecond: number;
   /** The bytes that materialization wrote to PostgreSQL a second time. */
   readonly rewrittenBytes: number;
   /** The price of all object storage requests, including those of hedges, materialization and merging. */
@@ -64,6 +64,9 @@ export interface WriteLoadResult {
 }
 
 export async function runWriteLoad(load: WriteLoad): Promise<WriteLoadResult> {
+  using _limits = overrideLimits(({ name, usual }) =>
+    /^cluster\..*-bytes$/.test(name) ? usual / SCALE : usual,
+  );
   const config = Object.entries({ ...DEFAULT_CLUSTER_LOG_CONFIG, ...load.config }).map(([name, value]) => [
     name,
     name.includes('Bytes') ? value / SCALE : value,
@@ -73,7 +76,6 @@ export async function runWriteLoad(load: WriteLoad): Promise<WriteLoadResult> {
   const { storeMs = 50 } = load;
   const latency = { minMs: storeMs - 2, maxMs: storeMs + 4 };
   objects.faults.setLatencies({ put: latency, get: latency });
-  objects.bytesPerSecond = Infinity;
   objects.tail = { probability: 0.01, ms: 450 };
   faults.setLatencies({ commit: { minMs: COMMIT_MS, maxMs: COMMIT_MS } });
   objects.bytesPerSecond = ((load.storeMbPerSecond ?? Infinity) * 1e6) / SCALE;
@@ -114,12 +116,10 @@ export async function runWriteLoad(load: WriteLoad): Promise<WriteLoadResult> {
   await fixture.runFor(load.warmUpMs ?? 0);
   for (const { latencies } of producers) latencies.length = 0;
   inlineBytes = 0;
-  const warmUpPuts = objects.requests.put;
   await fixture.runFor(load.ms);
   for (const producer of producers) producer.isStopped = true;
   const mbPerSecond = (bytes: number): number => bytes / MB / (load.ms / 1000);
   const inlineMbPerSecond = mbPerSecond(inlineBytes);
-  const putsPerSecond = (objects.requests.put - warmUpPuts) / (load.ms / 1000);
   await fixture.runFor(SETTLE_MS);
   const results = producers.map(({ latencies, requestBytes }) => ({
     mbPerSecond: mbPerSecond(latencies.length * requestBytes),
@@ -131,7 +131,6 @@ export async function runWriteLoad(load: WriteLoad): Promise<WriteLoadResult> {
     producers: results,
     mbPerSecond: results.reduce((sum, result) => sum + result.mbPerSecond, 0),
     inlineMbPerSecond,
-    putsPerSecond,
     rewrittenBytes,
     dollarsPerTb:
       (objects.requests.put * DOLLARS_PER_PUT + objects.requests.get * DOLLARS_PER_GET) / terabytes,
