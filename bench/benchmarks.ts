@@ -37,6 +37,11 @@ export const BENCHMARKS = {
     smoke: '--short 400 --long 800 --partitions 4 --rounds 1',
     run: async (...args) => (await import('./history-bench.ts')).historyBench(...args),
   },
+  merge: {
+    description: "the cluster engine's merging under a steady load, in simulation",
+    smoke: '--rate 1 --partitions 4 --seconds 30',
+    run: async (args) => (await import('./merge-bench.ts')).mergeBench(args),
+  },
   client: {
     description: 'the client, beside KafkaJS and @platformatic/kafka',
     smoke:
