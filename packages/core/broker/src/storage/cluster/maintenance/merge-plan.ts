@@ -70,6 +70,9 @@ export function isPassDue(
   const bytes = sumOf(backlog, 'bytes');
   const isIdle = bytes >= IDLE_MIN_BYTES.value && recentBytes < IDLE_FRACTION * bytes;
   if (isIdle && sumOf(backlog, 'inlineBytes') >= IDLE_MIN_BYTES.value) return true;
+  // Waiting for more than one window costs more reads, and is pointless if the second pass fills its rows.
+  const fillsRows = isFull({ length: (bytes / backlog.length) * limits.mergeMinRows }, limits);
+  if (fillsRows && bytes >= limits.mergeMemoryBytes / 2) return true;
   const minRows = Math.min(limits.mergeMinRows, isIdle ? IDLE_MIN_ROWS : Infinity);
   return sumOf(backlog, 'rows') >= minRows * backlog.length || countPasses(backlog, limits) >= 1;
 }

@@ -356,7 +356,7 @@ export class Merger {
       await this.#rewriter.rewrite(window.value, pass);
       bytes += sumOf(window.value, 'length');
       // Materialization and backpressure must not wait for the end of a long pass.
-      if (clock.monotonic() - this.#intervalStartMs >= config.mergeIntervalMs) await this.#startInterval();
+      if (this.#isIntervalFull || clock.monotonic() - this.#intervalStartMs >= config.mergeIntervalMs) await this.#startInterval();
     }
     return 'paused';
   }
