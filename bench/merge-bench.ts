@@ -19,7 +19,11 @@ const HEADER = ['Phase', 'Seconds', 'MB/s', 'Peak unmerged rows', 'Peak inline M
 
 /** Runs the benchmark and returns the path of its report. */
 export async function mergeBench(args: readonly string[]): Promise<string> {
-  const { rate, partitions, batch, skew, memory, seconds, out } = readOptions('npm run bench -- merge [FLAG...]', FLAGS, args);
+  const { rate, partitions, batch, skew, memory, seconds, out } = readOptions(
+    'npm run bench -- merge [FLAG...]',
+    FLAGS,
+    args,
+  );
   const config = { mergeMemoryBytes: memory * 2 ** 20 };
   using load = new MergeLoad({ mbPerSecond: rate, partitions, batchBytes: batch * 1024, skew, config });
   const rows: Cells[] = [];
@@ -51,5 +55,5 @@ export async function mergeBench(args: readonly string[]): Promise<string> {
     table(HEADER, rows),
     `The steady load left ${number(rowsPerTb, 0)} rows per TB, and rewrote no byte more than ${maxRewrites} times.`,
   );
-  return writeReport(out, `${today()}-merge-${partitions}`, { md });
+  return writeReport(out, `${today()}-merge`, { md });
 }

@@ -296,9 +296,14 @@ export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
           'the broker materializes them; at three times the limit, new commits wait until it has finished',
         ],
         [
-          'size of an object of new records; of a merged object',
+          'size of an object of new records; of a merged object, on average',
           `${formatMegabytes(config.objectMaxBytes)}; ${formatMegabytes(config.mergedMaxBytes)}`,
           'a new object is started',
+        ],
+        [
+          `unmerged rows beyond ${config.mergeMinRows} per partition; their bytes in PostgreSQL`,
+          `${config.backlogMaxRows.toLocaleString('en')}; ${formatMegabytes(config.backlogMaxInlineBytes)}`,
+          'the process slows its producers down to the rate of merging',
         ],
         [
           'hedged requests to object storage',

@@ -223,6 +223,19 @@ tests:
             value: 1
       - { eval_time: 11m, expr: *firing, exp_samples: [] }
 
+  - name: merging stays behind without failing
+    interval: 1m
+    input_series:
+      - { series: 'moldau_storage_merge_backlog_ratio{job="m",instance="a"}', values: 0.5+0.05x20 0x5 }
+    promql_expr_test:
+      - { eval_time: 15m, expr: *firing, exp_samples: [] }
+      - eval_time: 16m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauMaintenanceFailing",severity="warning",job="m",instance="a",task="merge"}'
+            value: 1
+      - { eval_time: 22m, expr: *firing, exp_samples: [] }
+
   - name: garbage collection stays behind without failing
     interval: 1m
     input_series:

@@ -42,6 +42,14 @@ export const STORAGE_ROWS: readonly Row[] = [
         unit: 'ops',
         queries: { '{{task}}': rate('moldau_storage_maintenance_failures_total', 'task') },
       },
+      {
+        title: 'Merge backlog',
+        description: 'Above 100%, a process slows its producers down. Cluster mode only.',
+        unit: 'percentunit',
+        queries: {
+          '{{instance}} {{process}}': sum('moldau_storage_merge_backlog_ratio', 'instance, process'),
+        },
+      },
     ],
   },
   {

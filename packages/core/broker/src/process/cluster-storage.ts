@@ -9,7 +9,7 @@ import { getControllerId } from '../api/metadata.ts';
 import { checkPostgresConnections, openPostgres } from '../storage/postgres/postgres-database.ts';
 import { PostgresMetrics } from '../storage/postgres/postgres-metrics.ts';
 import { VacuumMonitor } from '../storage/postgres/vacuum-monitor.ts';
-import { checkOldestSnapshot } from '../instrumentation/health/health-report.ts';
+import { checkMergeBacklog, checkOldestSnapshot } from '../instrumentation/health/health-report.ts';
 import { checkSchema, migrate } from '../storage/postgres/migrate.ts';
 import { DynamicBrokerConfig } from '../config/dynamic-broker-config.ts';
 import { memoryMaxBytes } from '../resources/memory-budget.ts';
@@ -188,14 +188,13 @@ async function openClusterStorage(
           ),
           probePeers(),
         ]);
-        const snapshot = checkOldestSnapshot(vacuum.oldest);
+        const warnings = [checkOldestSnapshot(vacuum.oldest), checkMergeBacklog(logs.mergeBacklogRatio)];
         return {
           storeWorks: storageProblems.every(({ service }) => service !== 'object_store'),
           problems: [
             ...storageProblems.map(({ message }) => message),
-            ...logs.mergeBacklog.problems(),
             ...problems.flat(),
-            ...(snapshot === undefined ? [] : [`${snapshot.message} ${snapshot.action}`]),
+            ...warnings.flatMap((found) => (found === undefined ? [] : `${found.message} ${found.action}`)),
             ...decryptionProblems(cluster.metadata.image),
           ],
         };

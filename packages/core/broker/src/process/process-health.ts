@@ -133,6 +133,7 @@ export class ProcessHealth {
       oldestSnapshot: this.#sources.oldestSnapshot?.(),
       objectStorageError,
       gcBacklogMs: this.#sources.logs.gcBacklogMs,
+      mergeBacklogRatio: this.#sources.logs.mergeBacklogRatio,
       lease: this.#isRemoved() ? 'removed' : lease,
       // A broker that crashes is unreachable until it is evicted, and it may have restarted since.
       unreachableBrokers: peers?.brokers === metadata.image.brokers ? peers.unreachable : [],

@@ -365,6 +365,8 @@ export interface LogStore {
   checkHealth?(): Promise<readonly StorageProblem[]>;
   /** How long this process's garbage collection has had unfinished work. Cluster engine only. */
   readonly gcBacklogMs?: number;
+  /** The merge backlog divided by the limit above which producers are slowed down. Cluster engine only. */
+  readonly mergeBacklogRatio?: number;
   /**
    * Tests one remote service, without examining stored data. Resolves to the reason if it fails, and never
    * rejects. The local engine does not implement this method.

@@ -12,6 +12,7 @@ export const HEALTH_CHECKS = [
   'lease',
   'peers',
   'gc_backlog',
+  'merge_backlog',
   'disk_space',
   'offline_partitions',
   'identity',
@@ -44,6 +45,8 @@ const MAX_NAMED_PARTITIONS = 5;
 const MAX_NAMED_BROKERS = 3;
 const MAX_NAMED_CONNECTORS = 20;
 const MAX_GC_BACKLOG_MS = 3_600_000;
+/** Below 1, so that the warning comes before producers are slowed down. */
+const MAX_MERGE_BACKLOG_RATIO = 0.5;
 
 export interface CertificateExpiry {
   readonly listener: string;
@@ -119,6 +122,8 @@ export interface HealthFacts extends Pick<
   readonly objectStorageError: string | undefined;
   /** See `LogStore.gcBacklogMs`. */
   readonly gcBacklogMs?: number | undefined;
+  /** See `LogStore.mergeBacklogRatio`. */
+  readonly mergeBacklogRatio?: number | undefined;
   /** `removed` means that another broker has confirmed that this process is no longer in the cluster. */
   readonly lease: 'held' | 'expired' | 'removed';
   /** Empty or absent for the local engine. */
@@ -166,6 +171,7 @@ export function assessHealth(facts: HealthFacts): HealthReport {
     checkLease(facts),
     checkPeers(facts),
     checkGcBacklog(facts),
+    checkMergeBacklog(facts.mergeBacklogRatio),
     checkDisk(facts),
     checkPartitions(facts),
     ...facts.certificates.map((certificate) => checkCertificate(certificate, facts.nowMs)),
@@ -259,6 +265,17 @@ function checkGcBacklog({ gcBacklogMs = 0 }: HealthFacts): HealthProblem | undef
     action:
       'Search the log for storage.gc_failed, and check that the brokers may delete objects. After a very ' +
       'large deletion, wait.',
+  };
+}
+
+export function checkMergeBacklog(ratio = 0): HealthProblem | undefined {
+  if (ratio <= MAX_MERGE_BACKLOG_RATIO) return undefined;
+  return {
+    id: 'merge_backlog',
+    severity: 'warning',
+    message: `The merge backlog is at ${Math.round(100 * ratio)}% of the limit above which producers are slowed down.`,
+    action:
+      'Search the log for storage.merge_failed. If merges succeed, add brokers or give them more memory.',
   };
 }
 

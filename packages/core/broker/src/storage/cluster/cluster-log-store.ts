@@ -246,6 +246,10 @@ export class ClusterLogStore implements SharedLogStore {
     return { ...this.#memory.usage(), read };
   }
 
+  get mergeBacklogRatio(): number {
+    return this.mergeBacklog.ratio;
+  }
+
   get pressure(): boolean {
     return this.#memory.pressure || this.mergeBacklog.pressure;
   }

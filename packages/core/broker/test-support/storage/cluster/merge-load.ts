@@ -42,6 +42,8 @@ export class MergeLoad implements Disposable {
   broker!: ClusterProcess;
   /** The largest number of merges that any byte has been through. */
   maxRewrites = 0;
+  /** The size of the largest buffer that a GET has read into. */
+  peakBufferBytes = 0;
   readonly #options: MergeLoadOptions;
   readonly #scale: number;
   readonly #limits = overrideLimits(({ name, usual }) =>
@@ -75,9 +77,10 @@ export class MergeLoad implements Disposable {
     this.#limits[Symbol.dispose]();
   }
 
-  /** Starts a process that takes over all partitions. */
+  /** Starts a process that takes over all partitions, after stopping the previous one. */
   async startBroker(): Promise<void> {
     this.#logs = [];
+    if (this.#epoch >= 0) await this.fixture.run(this.broker.store.close());
     this.#epoch += 1;
     this.broker = this.fixture.start();
     const logs: PartitionLog[] = [];
@@ -137,7 +140,13 @@ export class MergeLoad implements Disposable {
   }
 
   #observeMerges(): void {
-    const { maintenance, scheduler } = this.fixture;
+    const { maintenance, objects, scheduler } = this.fixture;
+    const get = objects.get.bind(objects);
+    objects.get = (key, wanted, options) => {
+      const bufferBytes = (wanted?.into?.buffer.byteLength ?? 0) * this.#scale;
+      this.peakBufferBytes = Math.max(this.peakBufferBytes, bufferBytes);
+      return get(key, wanted, options);
+    };
     const listRows = maintenance.listRows.bind(maintenance);
     maintenance.listRows = async (queries) => {
       await sleep(scheduler.clock, MS_PER_ROW * sumOf(queries, 'maxRows'));

@@ -105,7 +105,7 @@ const MEASURE_UNMERGED: Statement = {
     select coalesce(b.first_offset, p.next_offset, 0) as "firstOffset", coalesce(p.next_offset, 0) as "endOffset",
            b.rows, coalesce(b.bytes, 0) as bytes, coalesce(b.inline_bytes, 0) as "inlineBytes"
     from unnest($1::int[], $2::bigint[]) with ordinality as asked (id, from_offset)
-    left join partitions p using (id), lateral (
+    left join newest_partitions($1::int[]) p using (id), lateral (
       select min(base_offset) as first_offset, count(*) as rows, sum(length) as bytes,
              sum(length) filter (where object_id is null) as inline_bytes
       from batches

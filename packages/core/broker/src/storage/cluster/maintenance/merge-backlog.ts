@@ -18,8 +18,6 @@ const MAX_HALVINGS = 12;
 const BURST_MS = 50;
 /** The broker's own appends ignore backpressure. This limit keeps them from pausing producers forever. */
 const MAX_PAUSE_MS = 20_000;
-/** Health checks report a backlog from this ratio on, which is before producers notice it. */
-const UNHEALTHY_RATIO = 0.5;
 
 type BacklogConfig = Pick<
   ClusterLogConfig,
@@ -30,7 +28,7 @@ export class MergeBacklog {
   readonly #clock: Clock;
   readonly #config: BacklogConfig;
   readonly #listeners = new Set<() => void>();
-  #totals = { rows: 0, bytes: 0, inlineBytes: 0 };
+  #totals = { rows: 0, bytes: 0 };
   #ratio = 0;
   /** The monotonic time at which the permitted rate covers all appends so far. */
   #coveredAtMs = 0;
@@ -43,6 +41,10 @@ export class MergeBacklog {
 
   get bytes(): number {
     return this.#totals.bytes;
+  }
+
+  get ratio(): number {
+    return this.#ratio;
   }
 
   /** True while producers must pause. */
@@ -58,7 +60,7 @@ export class MergeBacklog {
   update(partitions: readonly UnmergedTotals[]): void {
     const { mergeMinRows, backlogMaxRows, backlogMaxInlineBytes } = this.#config;
     const inlineBytes = sumOf(partitions, 'inlineBytes');
-    this.#totals = { rows: sumOf(partitions, 'rows'), bytes: sumOf(partitions, 'bytes'), inlineBytes };
+    this.#totals = { rows: sumOf(partitions, 'rows'), bytes: sumOf(partitions, 'bytes') };
     const excessRows = partitions.reduce((sum, { rows }) => sum + Math.max(0, rows - mergeMinRows), 0);
     this.#ratio = Math.max(excessRows / backlogMaxRows, inlineBytes / backlogMaxInlineBytes);
     if (this.#ratio <= 1) this.#resume();
@@ -74,17 +76,6 @@ export class MergeBacklog {
     if (aheadMs < BURST_MS || this.pressure) return;
     this.#pause = this.#clock.setTimer(aheadMs, () => this.#resume());
     for (const listener of this.#listeners) listener();
-  }
-
-  /** Returns the messages for the health report. */
-  problems(): string[] {
-    if (this.#ratio < UNHEALTHY_RATIO) return [];
-    const { rows, inlineBytes } = this.#totals;
-    return [
-      `merging is behind: ${rows} rows with ${inlineBytes} inline bytes wait in PostgreSQL, which is ` +
-        `${Math.round(100 * this.#ratio)} % of the backlog at which producers are slowed down. ` +
-        'Check object storage, or add brokers',
-    ];
   }
 
   collect(out: BrokerCollection): void {

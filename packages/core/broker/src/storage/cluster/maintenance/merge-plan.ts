@@ -13,7 +13,7 @@ import { EXPIRY_PERIOD_MS, retentionClass } from './retention-class.ts';
 
 export type MergeLimits = Pick<
   ClusterLogConfig,
-  'mergeMinRows' | 'mergeMemoryBytes' | 'mergedMaxBytes' | 'mergedInlineMaxBytes'
+  'mergeMinRows' | 'mergeMemoryBytes' | 'mergedMaxBytes' | 'mergedInlineMaxBytes' | 'backlogMaxInlineBytes'
 >;
 
 /** The log of one partition, as the merger sees it. */
@@ -40,6 +40,8 @@ const MAX_PERIODS = 1000;
 /** A first pass starts at the latest with this many rows, or this multiple of `mergeMemoryBytes`. */
 const PASS_ROWS = new InternalLimit('cluster.merge-pass-rows', 100_000, [5, 50]);
 const PASS_MEMORIES = 3;
+/** It also starts with this fraction of `backlogMaxInlineBytes`. */
+const PASS_INLINE_FRACTION = 1 / 8;
 /** The load has paused if the bytes of the last interval are less than this fraction of the backlog. */
 const IDLE_FRACTION = 0.01;
 /** A pause starts a pass only above these limits, so that light traffic is not merged after each write. */
@@ -69,7 +71,8 @@ export function isPassDue(
 ): boolean {
   const bytes = sumOf(backlog, 'bytes');
   const isIdle = bytes >= IDLE_MIN_BYTES.value && recentBytes < IDLE_FRACTION * bytes;
-  if (isIdle && sumOf(backlog, 'inlineBytes') >= IDLE_MIN_BYTES.value) return true;
+  const minInlineBytes = isIdle ? IDLE_MIN_BYTES.value : PASS_INLINE_FRACTION * limits.backlogMaxInlineBytes;
+  if (sumOf(backlog, 'inlineBytes') >= minInlineBytes) return true;
   // Waiting for more than one window costs more reads, and is pointless if the second pass fills its rows.
   const fillsRows = isFull({ length: (bytes / backlog.length) * limits.mergeMinRows }, limits);
   if (fillsRows && bytes >= limits.mergeMemoryBytes / 2) return true;

@@ -40,6 +40,24 @@ describe('merging', () => {
     }
   });
 
+  it('leaves few rows and objects after hours of light traffic and a failover', async () => {
+    const fixture = new ClusterFixture();
+    for (const epoch of [0, 1]) {
+      const process = fixture.start();
+      const [busy, slow] = [await process.lead(0, epoch), await process.lead(1, epoch)];
+      for (let minute = 0; minute < 185; minute++) {
+        appendMany(busy, 1, { size: 10 * KB, epoch });
+        appendMany(slow, 1, { size: 100, epoch });
+        await fixture.runFor(60_000);
+      }
+      await fixture.run(process.store.close());
+    }
+    const [busyRows, slowRows] = fixture.sequencer.partitions.map(({ rows }) => rows.length);
+    assert(busyRows! < 10 && slowRows! < 40, `${busyRows} and ${slowRows} rows`);
+    assert(fixture.objects.objects.size < 10, `${fixture.objects.objects.size} objects`);
+    assert.deepEqual(await readAll(fixture, await fixture.start().lead(0, 2)), range(0, 370));
+  });
+
   it('keeps a record for at most retention.ms plus segment.ms', async () => {
     const fixture = new ClusterFixture({
       mergeMinRows: 4,

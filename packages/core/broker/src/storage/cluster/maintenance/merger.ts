@@ -12,8 +12,8 @@
 //   object b  [p1]    [p3] | [p4][p5]    -->    [p1 p1 p1][p2 p2][p3 p3 p3]    [p4 p4][p5 p5 p5]
 //   object c  [p1][p2][p3] |     [p5]
 //
-// The first pass merges new rows, once the partitions have `mergeMinRows` of them on average. The second pass
-// merges the results of `mergeMinRows` first passes.
+// The first pass merges new rows, about `mergeMinRows` per partition (`isPassDue`). The second pass merges
+// the results of `mergeMinRows` first passes.
 //
 // Invariants:
 // - A partition's unmerged rows follow its merged rows, except for unreadable ones. A new leader therefore
@@ -94,7 +94,7 @@ export class Merger {
   #recentBytes = 0;
   /** The partitions that the next first pass includes, sorted by log ID. */
   #waiting: readonly PartitionState[] = [];
-  /** When the last complete first pass started, or when no partition was waiting. */
+  /** When the last successful first pass started, or when no partition was waiting. */
   #caughtUpMs: number;
   #lastSecondPassMs: number;
   #firstPassesSince = 0;
@@ -356,7 +356,8 @@ export class Merger {
       await this.#rewriter.rewrite(window.value, pass);
       bytes += sumOf(window.value, 'length');
       // Materialization and backpressure must not wait for the end of a long pass.
-      if (this.#isIntervalFull || clock.monotonic() - this.#intervalStartMs >= config.mergeIntervalMs) await this.#startInterval();
+      if (this.#isIntervalFull || clock.monotonic() - this.#intervalStartMs >= config.mergeIntervalMs)
+        await this.#startInterval();
     }
     return 'paused';
   }
