@@ -41,6 +41,7 @@ import type { LogStore } from '../storage/partition-log.ts';
 import type { Standbys } from './admin/standbys.ts';
 import type { DelayedFetches } from './fetch/delayed-fetches.ts';
 import type { FetchSessionCache } from './fetch/fetch-session.ts';
+import type { ReadRedirects } from './fetch/read-redirects.ts';
 import type { Outcome } from '../config/outcome.ts';
 
 /** The part of the process's state that the storage engine provides. */
@@ -166,6 +167,7 @@ export interface BrokerContext extends ProcessContext {
   readonly peers: Peers;
   readonly fetchSessions: FetchSessionCache;
   readonly delayedFetches: DelayedFetches;
+  readonly readRedirects: ReadRedirects;
   /** ACL checks. */
   readonly access: AccessControl;
   readonly audit: AuditLog;

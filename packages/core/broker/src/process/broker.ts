@@ -6,6 +6,7 @@ import { allApis } from '../api/all-apis.ts';
 import { DELAYED_FETCH_PARTITION_BYTES, DelayedFetches } from '../api/fetch/delayed-fetches.ts';
 import { FetchSessionCache } from '../api/fetch/fetch-session.ts';
 import { TARGET_BYTES } from '../api/fetch/fetch-targets.ts';
+import { ReadRedirects } from '../api/fetch/read-redirects.ts';
 import { ShareRetention } from '../api/share/share-retention.ts';
 import type {
   AnyApi,
@@ -139,6 +140,7 @@ export class Broker {
         maxFetches: config.maxWaitingFetches,
         maxPartitions: memoryBudget.fetches / 2 / DELAYED_FETCH_PARTITION_BYTES,
       }),
+      readRedirects: new ReadRedirects(metadata, clock),
       quotas: new ClientQuotas(
         () => metadata.image,
         { count: config.quotaWindowNum, sizeMs: config.quotaWindowSizeSeconds * 1000 },
@@ -229,8 +231,9 @@ export class Broker {
    */
   async close(): Promise<void> {
     await this.#server.stopListening();
-    const { delayedFetches, groups, transactions, shares } = this.context;
+    const { delayedFetches, readRedirects, groups, transactions, shares } = this.context;
     delayedFetches.close();
+    readRedirects.close();
     groups.close();
     transactions.close();
     this.#shareRetention.close();

@@ -47,6 +47,26 @@ for (const replicas of [1, 3])
       assert.deepEqual(recordValues(await pending), ['after']);
     }));
 
+test('the leader epoch rises when a broker leaves, but only if a consumer was redirected to it', () =>
+  simulateMachines({ seed: 1, machines: 3 }, async (machines) => {
+    const client = await machines.connect();
+    await createTopic(client, TOPIC, 1, {}, 1);
+    const leader = await findLeaderIndex(machines, client, TOPIC, 0);
+    const atLeader = await machines.connect(leader);
+    const [follower, other] = [(leader + 1) % 3, (leader + 2) % 3];
+    const rackId = machines.getRack(follower);
+    await produce(atLeader, TOPIC, testBatch(['0']));
+    await fetch(atLeader, TOPIC, 0, { rackId });
+    const epochs = [];
+    for (const machine of [other, follower]) {
+      await machines.stop(machine);
+      await machines.sleep(5000);
+      epochs.push((await describeTopic(atLeader, TOPIC)).partitions[0]!.leaderEpoch);
+    }
+    assert.deepEqual(epochs, [0, 1]);
+    assert.deepEqual(recordValues(await fetch(atLeader, TOPIC, 0, { rackId })), ['0']);
+  }));
+
 test('a lagging follower returns OFFSET_NOT_AVAILABLE until it catches up', () =>
   simulateMachines({ seed: 1, machines: 2 }, async (machines) => {
     const client = await machines.connect();

@@ -287,7 +287,9 @@ export function checkTarget(broker: BrokerContext, target: FetchTarget, limits: 
     const error = isBeyondEnd ? beyondEndError(broker, image.leader) : ErrorCode.OFFSET_OUT_OF_RANGE;
     return { partition: undefined, read: failedRead(target, resolved, error) };
   }
-  return read.preferredReadReplica < 0 ? { partition, read } : { partition: undefined, read };
+  if (read.preferredReadReplica < 0) return { partition, read };
+  broker.readRedirects.record(partition.id, image.leaderEpoch, read.preferredReadReplica);
+  return { partition: undefined, read };
 }
 
 /**
