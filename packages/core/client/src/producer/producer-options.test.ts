@@ -30,6 +30,8 @@ test('rejects invalid options and names them', () => {
     [{ bufferMemory: Number.NaN }, /bufferMemory is NaN/],
     [{ compression: 'brotli' as never }, /brotli/],
     [{ partitioner: 'random' as never }, /random/],
+    [{ rack: 1 as never }, /rack is 1/],
+    [{ rack: 'a', partitioner: () => 0 }, /rack has no effect/],
     [{ batchSize: 1_000_000 / 3 }, /batchSize is 333333.33/],
     [{ maxInFlight: 2.5 }, /maxInFlight is 2.5/],
     [{ compression: { codec: 'gzip', level: 10 } }, /compression.level is 10/],

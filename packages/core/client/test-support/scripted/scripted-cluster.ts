@@ -86,6 +86,8 @@ export const FIND_COORDINATOR = { request: findCoordinatorRequest, response: fin
 export interface ScriptedClusterOptions {
   /** Number of brokers. Default: 1. */
   readonly brokers?: number;
+  /** The rack of each broker. Default: none. */
+  readonly racks?: readonly string[];
   /** Limits the API versions. Default: all that the codecs support. */
   readonly release?: Release;
   readonly features?: Readonly<Record<string, number>>;
@@ -160,7 +162,12 @@ export class ScriptedCluster {
   metadata(names: readonly string[] | undefined): ReturnType<typeof newMetadataResponse> {
     return newMetadataResponse({
       brokers: this.brokers.map(({ address: { host, port } }, index) =>
-        newMetadataResponseBroker({ nodeId: index + 1, host, port }),
+        newMetadataResponseBroker({
+          nodeId: index + 1,
+          host,
+          port,
+          rack: this.#options.racks?.[index] ?? null,
+        }),
       ),
       clusterId: 'scripted',
       controllerId: 1,
