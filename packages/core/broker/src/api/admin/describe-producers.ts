@@ -21,6 +21,7 @@ import { AclOperation } from '@moldau/protocol/acls';
 import { PeerError } from '../../peers/peers.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import { defineApi } from '../define-api.ts';
+import { advertisedReplicas } from '../fetch/follower-fetch.ts';
 import type { BrokerContext } from '../context.ts';
 import { splitByAccess, TOPIC_DENIAL } from '../guard.ts';
 
@@ -69,15 +70,18 @@ export const describeProducers = defineApi<DescribeProducersRequest, DescribePro
  * queries the partition's leader and overwrites the entry with the leader's response.
  */
 async function completeFromLeaders(
-  { brokerId, metadata, peers }: BrokerContext,
+  broker: BrokerContext,
   name: string,
   partitions: readonly PartitionResponse[],
 ): Promise<void> {
+  const { brokerId, metadata, peers } = broker;
   const images = metadata.image.topics.get(name)?.partitions;
   const byLeader = Map.groupBy(partitions, ({ partitionIndex, errorCode }) => {
     const image = images?.[partitionIndex];
     const isFollower =
-      errorCode === ErrorCode.NOT_LEADER_OR_FOLLOWER && image?.replicas.includes(brokerId) === true;
+      errorCode === ErrorCode.NOT_LEADER_OR_FOLLOWER &&
+      image !== undefined &&
+      advertisedReplicas(broker, name, image).replicaNodes.includes(brokerId);
     return isFollower ? image.leader : NO_LEADER;
   });
   const forwards = [...byLeader].map(async ([leader, forwardedPartitions]) => {
