@@ -19,8 +19,8 @@ import { Partition } from './partition.ts';
  * the leader by about this long.
  */
 const CATCH_UP_INTERVAL_MS = 20;
-/** A poll reads one row for each partition, so the interval grows beyond 1,000 partitions. */
-const CATCH_UP_INTERVAL_MS_PER_PARTITION = 0.02;
+/** A poll costs PostgreSQL up to 15 µs per partition, so the interval grows beyond 200 partitions. */
+const CATCH_UP_INTERVAL_MS_PER_PARTITION = 0.1;
 /**
  * A follower partition is closed after this long without a fetch or a session. Active consumers fetch at
  * least every `fetch.max.wait.ms`, which is 500 ms by default.

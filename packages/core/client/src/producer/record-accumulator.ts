@@ -372,7 +372,7 @@ export class ProducerTopic {
     }
   }
 
-  /** Limits the choices that ignore the key to these leaders, if they lead any partition. Follows `update`. */
+  /** Limits the choices that ignore the key to these leaders, if there are any. Call it after `update`. */
   preferLeaders(isPreferred: (leader: number) => boolean): void {
     this.#preferred = this.available.filter((partition) => isPreferred(this.queues[partition]!.leader));
     if (!this.#candidates.includes(this.sticky.partition)) this.sticky.reset();

@@ -103,7 +103,7 @@ await describeOnBothBackends('sequencer', (setUp) => {
   it('reports offsets to a follower without fencing the leader', async () => {
     const one = await openPartition(fixture, 1, 0);
     await sequencer.commit(commitGroup({ to: one, from: 0, texts: ['abc'] }));
-    await sequencer.materializer.materializeOwn();
+    await new FencedSequencer(fixture.tables, newObjectId(random)).materializer.materializeAll();
     const [seen, none] = await sequencer.describe([
       { topicId: TOPIC_ID, partition: 1 },
       { topicId: TOPIC_ID, partition: 9 },
