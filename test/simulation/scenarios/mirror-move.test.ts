@@ -85,6 +85,25 @@ for (const fault of ['crash', 'disconnectFromDatabase'] as const)
       await assertMoved(pair);
     }));
 
+test('writes the internal topics again if another process removes them just before the completion', (t) =>
+  simulateMove(async (pair) => {
+    const { target } = pair;
+    const { cluster } = target.brokers;
+    assert(cluster instanceof SimulatedMachines);
+    const { metadata } = cluster.process(0)!;
+    const propose = metadata.propose.bind(metadata);
+    const name = '__consumer_offsets';
+    let proposals = 0;
+    t.mock.method(metadata, 'propose', (...args: Parameters<typeof propose>) => {
+      if (target.mirrorState === 'switching' && ++proposals === 2)
+        cluster.metadata.change([{ kind: 'topic-deleted', name, id: metadata.image.topics.get(name)!.id }]);
+      return propose(...args);
+    });
+    await target.switch().catch(() => {});
+    await assertMoved(pair);
+    assert.equal(proposals, 4);
+  }));
+
 test('keeps a primary that was lost during the move from serving when it returns', () =>
   simulateMove(async ({ source, target, world }) => {
     const { standbys } = localCluster(source).running.brokers[0]!.context.mirrors;
