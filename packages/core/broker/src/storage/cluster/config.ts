@@ -85,7 +85,7 @@ export interface ClusterLogConfig extends TailLimits {
   readonly mergedInlineMaxBytes: number;
   /** Background compaction skips logs that have fewer uncompacted bytes than this. */
   readonly compactMinBytes: number;
-  /** The average interval between garbage collection runs in each process. */
+  /** The average interval between garbage collection runs. */
   readonly gcIntervalMs: number;
   /**
    * If no commit references an object within this time after its ID was reserved, the object is marked for

@@ -113,14 +113,14 @@ const CHECK_OBJECTS: Statement = {
       on conflict do nothing
     ), erased as (
       delete from erasures where object_id = any (array(select id from checked where covered is null))
-    ), doomed as (
+    ), marked as (
       update objects set state = 'doomed', since = now()
       where id = any (array(
         select id from objects where id = any (array(select id from checked where covered is null)) and state = 'used'
         order by id for update))
       returning 1
     )
-    select count(*) as taken, max(id) as last, (select count(*) from doomed) as marked from taken`,
+    select count(*) as taken, max(id) as last, (select count(*) from marked) as marked from taken`,
 };
 
 /** $1: `graceMs`. $2: `redeleteMs`. $3: the caller's time, in ms since the Unix epoch. $4: MAX_OBJECTS. */
