@@ -241,7 +241,13 @@ export class ClusterPartitionLog
     const bounded = { ...limits, upToOffset };
     const index = this.tail.find(offset);
     if (index !== undefined) return readTail(this.tail, index, bounded);
-    return this.#context.cache.read(this, offset, bounded);
+    const slice = this.#context.cache.read(this, offset, bounded);
+    if (!(slice instanceof Promise)) return slice;
+    return slice.catch(async (error: unknown) => {
+      // A former leader finds a gap where its successor has deleted records.
+      if (error instanceof LogError && error.code === 'CORRUPT') await this.confirmLeadership();
+      throw error;
+    });
   }
 
   prefetch(offset: number, reader: object): boolean {

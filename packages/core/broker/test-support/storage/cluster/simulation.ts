@@ -4,7 +4,8 @@
 // Each append has a unique ID and is attempted once. The checker verifies that:
 // - an acknowledged append is in the log exactly once, at the acknowledged offset;
 // - a rejected append is in the log at most once;
-// - all reads of an offset return the same batch.
+// - all reads of an offset return the same batch;
+// - in the end, the bucket has no batch that was deleted or never committed.
 //
 // Invariants:
 // - All random choices derive from the seed.
@@ -64,10 +65,13 @@ interface RemovedClockAndReadGuards {
 }
 
 /** A seed can make some of these calls slow, so that other events happen while they are in flight. */
-const SLOW_CALLS = ['open', 'claim', 'commit', 'reserve', 'materialize', 'replace'] as const;
+const SLOW_CALLS = ['open', 'claim', 'commit', 'reserve', 'materialize', 'replace', 'moveRows'] as const;
 
 const PROCESSES = 3;
 const PARTITIONS = 3;
+/** The partition whose oldest records are deleted, and the one that is purged in the end. */
+const TRIMMED = 2;
+const PURGED = 0;
 const KB = 1024;
 const CONFIG = { ...TEST_CONFIG, retentionMs: RETENTION_MS };
 
@@ -317,6 +321,8 @@ class Simulation {
   readonly #seen = new Map<string, number>();
   readonly #problems: string[] = [];
   #changes = 0;
+  /** The highest start offset that was requested for TRIMMED. */
+  #deletedBefore = 0;
   #finished = false;
 
   constructor({ swarm, ms = 60_000, disabledChecks }: SimulationOptions) {
@@ -389,6 +395,10 @@ class Simulation {
       markForDeletion: 0.1,
       listDeletable: 0.05,
       markRemoved: 0.1,
+      moveStart: 0.1,
+      claimErasure: 0.05,
+      moveRows: 0.2,
+      finishErasure: 0.2,
     });
     const slowCalls = SLOW_CALLS.filter((call) => this.#swarm.limit(`slow-${call}`, false, false, true));
     faults.setLatencies(Object.fromEntries(slowCalls.map((call) => [call, { minMs: 1, maxMs: 3000 }])));
@@ -400,6 +410,7 @@ class Simulation {
     this.#changeLeaders();
     this.#pauseSometimes();
     this.#readSometimes();
+    this.#deleteSometimes();
     for (const { store } of this.#processes) this.#follow(store.followed);
     await scheduler.runFor(this.#ms);
     this.#finished = true;
@@ -410,7 +421,10 @@ class Simulation {
     // Let delayed operations complete.
     await scheduler.runFor(120_000);
     for (let partition = 0; partition < PARTITIONS; partition++) await this.#check(partition);
+    this.#fixture.sequencer.remove(TOPIC_ID, PURGED);
+    await scheduler.runFor(30_000);
     this.#checkObjects();
+    this.#checkErasure();
     const hedgesWon = (operation: 'put' | 'get'): number =>
       this.#processes.reduce((sum, { store }) => sum + store.objects.hedges[operation].won, 0);
     return {
@@ -486,6 +500,21 @@ class Simulation {
     });
   }
 
+  /** Deletes at most a quarter of the records, so that the checker can still verify the rest. */
+  #deleteSometimes(): void {
+    this.#repeat(3000, () => {
+      const log = this.#leaderships[this.#random.integer(PROCESSES)]![TRIMMED]?.log;
+      if (log === undefined) return;
+      const offset = log.durableEndOffset >> 2;
+      this.#deletedBefore = Math.max(this.#deletedBefore, offset);
+      log.deleteBefore(offset).catch(this.#recordUnexpectedError);
+    });
+  }
+
+  #isDeleted(partition: number, offset: number): boolean {
+    return partition === TRIMMED && offset < this.#deletedBefore;
+  }
+
   #readSometimes(): void {
     this.#repeat(400, () => {
       const leadership =
@@ -533,6 +562,7 @@ class Simulation {
     for (let offset = from; offset < to;) {
       const limits = { maxBytes: 8 * KB, atLeastOneBatch: true, upToOffset: to };
       const { buffers } = await log.read(offset, limits);
+      if (buffers.length === 0 && this.#isDeleted(partition, offset)) return;
       if (buffers.length === 0)
         throw new LogError(
           'CORRUPT',
@@ -565,7 +595,7 @@ class Simulation {
     const { store } = this.#fixture.start();
     try {
       const log = await this.#fixture.run(store.open(partitionId(partition), TEST_CONFIG, leadership, epoch));
-      if (log.startOffset > 0)
+      if (log.startOffset > 0 && !this.#isDeleted(partition, log.startOffset - 1))
         this.#problems.push(`retention deleted ${log.startOffset} fresh records of ${partition}`);
       await this.#fixture.run(this.#read(partition, log, log.startOffset, log.durableEndOffset));
     } catch (error) {
@@ -576,10 +606,10 @@ class Simulation {
       const [of, offset] = key.split('@');
       if (Number(of) === partition) offsetsById.set(id, [...(offsetsById.get(id) ?? []), Number(offset)]);
     }
-    for (const { id, partition: of, baseOffset, acknowledged } of this.#appends) {
+    for (const { id, partition: of, baseOffset, lastOffset, acknowledged } of this.#appends) {
       if (of !== partition) continue;
       const found = offsetsById.get(id) ?? [];
-      if (acknowledged && !found.includes(baseOffset))
+      if (acknowledged && !found.includes(baseOffset) && !this.#isDeleted(partition, lastOffset))
         this.#problems.push(`${id} was acknowledged at ${partition}@${baseOffset} and is lost`);
       if (found.length > 1) this.#problems.push(`${id} is at ${found.join(' and ')} of ${partition}`);
     }
@@ -591,6 +621,20 @@ class Simulation {
     for (const key of objects.objects.keys())
       if (!sequencer.objects.has(key.slice('log/'.length)))
         this.#problems.push(`${key} is not tracked in the database`);
+  }
+
+  /** Searches the raw bytes of the bucket for batches that are in no log. */
+  #checkErasure(): void {
+    const { sequencer, objects } = this.#fixture;
+    for (const [key, bytes] of objects.objects) {
+      for (const at of batchPositions(bytes)) {
+        const id = new DataView(bytes.buffer, bytes.byteOffset + at).getUint32(ID_AT);
+        const { partition, baseOffset, lastOffset } = this.#appends[id - 1]!;
+        const { deleted, startOffset } = sequencer.partitions[partition]!;
+        if (deleted || lastOffset < startOffset || this.#seen.get(`${partition}@${baseOffset}`) !== id)
+          this.#problems.push(`${id} of ${partition}@${baseOffset} was not erased from ${key}`);
+      }
+    }
   }
 
   #later(maxMs: number, work: () => void): void {

@@ -128,6 +128,45 @@ await describeOnBothBackends('maintenance', (setUp) => {
     );
   });
 
+  it('moves the rest of a partly deleted object, and then marks the object for deletion', async () => {
+    const { sequencer, erasure } = fixture;
+    const [one, two] = [await openPartition(fixture, 1, 0), await openPartition(fixture, 2, 0)];
+    const [object, copy] = [newObjectId(random), newObjectId(random)];
+    const limits = { intentMs: 1e9, graceMs: -1, redeleteMs: 1e9 };
+    await sequencer.reserve([object, copy]);
+    await sequencer.commit(commitGroup(...[one, two].map((to) => ({ to, from: 0, texts: ['aa'], object }))));
+    await sequencer.materializer.materializeOwn();
+    await maintenance.markForDeletion(limits);
+    assert.equal(await erasure.oldestErasureMs(), undefined);
+    await sequencer.moveStart({ logId: one.logId, leaderEpoch: 0 }, 2);
+    await maintenance.markForDeletion(limits);
+    const claimed = await erasure.claimErasure(-1, 1e9);
+    assert.deepEqual([claimed, await erasure.claimErasure(-1, 1e9)], [{ kind: 'object', object }, undefined]);
+    const moves = (await erasure.prepareErasure(claimed!)).map((from) => ({
+      from,
+      to: { ...from, position: 0 },
+    }));
+    assert(!(await erasure.moveRows(moves, newObjectId(random))), 'the new object has no intent');
+    assert(await erasure.moveRows(moves, copy));
+    await maintenance.markForDeletion(limits);
+    assert.deepEqual(await maintenance.listDeletable(limits, 1e13), [object]);
+    assert.equal(await erasure.oldestErasureMs(), undefined);
+  });
+
+  it('rejects a merge that read a row before erasure trimmed it', async () => {
+    const { sequencer, erasure } = fixture;
+    const logId = await createPartition(1, ['aa', 'bb']);
+    await sequencer.moveStart({ logId, leaderEpoch: 0 }, 1);
+    const [from] = await erasure.prepareErasure((await erasure.claimErasure(-1, 0))!);
+    const moves = [{ from: from!, to: { ...from!, baseOffset: 1, length: 1, bytes: Buffer.from('a') } }];
+    assert(await erasure.moveRows(moves, undefined));
+    assert(!(await erasure.moveRows(moves, undefined)), 'a repeated move has no effect');
+    const merge = { rows: [replacing(logId, {})], inline: [Buffer.from('aabb')], object: undefined };
+    assert.equal(await maintenance.replace(merge), 'lost');
+    assert.deepEqual(await bases(logId), [1, 2]);
+    assert.equal((await sequencer.moveStart({ logId, leaderEpoch: 0 }, 1))?.freedBytes, 1);
+  });
+
   it('replaces nothing if the leader or the rows have changed', async () => {
     const [one, two] = [
       await createPartition(1, ['aa', 'bb', 'cc']),

@@ -1,0 +1,219 @@
+// Searches the raw bytes of the bucket for removed records after the deadline in backup-and-restore.md.
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { CodecName } from '@moldau/protocol/compression';
+import { batchPositions, buildBatch, readRecords } from '@moldau/protocol/records';
+import { ClusterFixture, partitionId } from '../../../../test-support/storage/cluster/cluster-fixture.ts';
+import { range, TEST_CONFIG, TOPIC_ID } from '../../../../test-support/storage/log-fixture.ts';
+import type { LogConfig, PartitionLog } from '../../partition-log.ts';
+
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
+const DAY_MS = 24 * HOUR_MS;
+const DEADLINE_MS = 50 * HOUR_MS;
+
+/** A cluster with the default grace period that uploads every batch. Long intervals make the days cheap. */
+class Cluster extends ClusterFixture {
+  override deletionGraceMs = DAY_MS;
+  override cleaner = { backoffMs: HOUR_MS };
+  process = this.start();
+  #epoch = 0;
+
+  constructor(mergeIntervalMs = 10 * MINUTE_MS) {
+    super({ inlineMaxBytes: 1, mergedInlineMaxBytes: 0, gcIntervalMs: 10 * MINUTE_MS, mergeIntervalMs });
+  }
+
+  lead(partition: number, config: Partial<LogConfig> = {}): Promise<PartitionLog> {
+    return this.process.lead(partition, this.#epoch++, { ...TEST_CONFIG, ...config });
+  }
+
+  /** Replaces the process with one that leads nothing. */
+  crash(): void {
+    this.process.database.kill();
+    this.process = this.start();
+  }
+
+  /** Appends one batch. A record's key is the first letter of its value. */
+  append(log: PartitionLog, values: string[], { codec = 'none', ageMs = 0 }: AppendOptions = {}): void {
+    const timestamp = Math.floor(this.scheduler.clock.now()) - ageMs;
+    const records = values.map((text) => ({
+      timestamp,
+      key: Buffer.from(text[0]!),
+      value: Buffer.from(text),
+    }));
+    const { leaderEpoch } = this.sequencer.partitions[log.id.partition]!;
+    const baseOffset = log.endOffset;
+    const bytes = buildBatch({ baseOffset, leaderEpoch, codec, records });
+    const lastOffset = baseOffset + values.length - 1;
+    log.append([{ bytes, baseOffset, lastOffset, leaderEpoch, maxTimestamp: timestamp }]);
+  }
+
+  /** Returns true if one object contains all of the texts. */
+  stores(...texts: string[]): boolean {
+    return this.objects.objects
+      .values()
+      .some((bytes) => texts.every((text) => Buffer.from(bytes).includes(text)));
+  }
+
+  /** Returns all records that a new leader serves, as `offset value`. */
+  async read(partition: number): Promise<string[]> {
+    const log = await this.lead(partition);
+    const limits = { maxBytes: 1e6, atLeastOneBatch: true, upToOffset: Infinity };
+    const { buffers } = await this.run(Promise.resolve(log.read(log.startOffset, limits)));
+    return buffers
+      .flatMap((bytes) => [...batchPositions(bytes)].flatMap((at) => [...readRecords(bytes, at)]))
+      .map(({ offset, value }) => `${offset} ${String(Buffer.from(value!))}`);
+  }
+
+  /** Writes a secret to partition 0 and another record to partition 1, in one object. */
+  async writeNeighbors(config: Partial<LogConfig> = {}): Promise<PartitionLog> {
+    const [log, neighbor] = [await this.lead(0, config), await this.lead(1)];
+    this.append(log, ['secret']);
+    this.append(neighbor, ['neighbor']);
+    await this.runFor(MINUTE_MS);
+    assert(this.stores('secret', 'neighbor'));
+    return log;
+  }
+
+  async assertErased(withinMs = DEADLINE_MS): Promise<void> {
+    assert(this.stores('secret'));
+    await this.runFor(withinMs);
+    assert(!this.stores('secret'), 'the bucket still has the secret');
+    assert.deepEqual([this.process.warnings, this.sequencer.erasure.queue.size], [[], 0]);
+  }
+}
+
+interface AppendOptions {
+  readonly codec?: CodecName;
+  readonly ageMs?: number;
+}
+
+describe('Eraser', () => {
+  for (const place of ['rows', 'journal']) {
+    it(`erases a topic that is purged from the ${place}, through crashes and without a leader`, async () => {
+      const cluster = new Cluster();
+      await cluster.writeNeighbors();
+      if (place === 'rows') await cluster.materializeJournal();
+      cluster.sequencer.remove(TOPIC_ID, 0);
+      for (const _ of range(0, 6)) {
+        cluster.crash();
+        await cluster.runFor(4 * HOUR_MS);
+      }
+      await cluster.assertErased(DEADLINE_MS - DAY_MS);
+      assert.deepEqual(await cluster.read(1), ['0 neighbor']);
+    });
+  }
+
+  it('erases an uploaded batch whose leader was fenced before the commit', async () => {
+    const cluster = new Cluster();
+    const [log, neighbor] = [await cluster.lead(0), await cluster.lead(1)];
+    cluster.append(log, ['secret']);
+    cluster.sequencer.lead(TOPIC_ID, 0, 99);
+    cluster.append(neighbor, ['neighbor']);
+    await cluster.runFor(MINUTE_MS);
+    assert(cluster.stores('secret', 'neighbor'));
+    cluster.crash();
+    await cluster.assertErased();
+    assert.deepEqual(await cluster.read(1), ['0 neighbor']);
+  });
+
+  it('erases a compacted value', async () => {
+    const cluster = new Cluster();
+    const log = await cluster.writeNeighbors({ compacts: true, deletes: false, maxCompactionLagMs: HOUR_MS });
+    await cluster.process.store.retain(partitionId(1));
+    cluster.append(log, ['successor']);
+    await cluster.assertErased();
+    assert.deepEqual([await cluster.read(0), await cluster.read(1)], [['1 successor'], ['0 neighbor']]);
+  });
+
+  for (const codec of ['none', 'zstd'] as const) {
+    it(`erases the records before a start offset within a batch, with compression ${codec}`, async () => {
+      const cluster = new Cluster();
+      const [log, neighbor] = [await cluster.lead(0), await cluster.lead(1)];
+      cluster.append(log, ['secret']);
+      cluster.append(log, ['secret', 'kept'], { codec });
+      cluster.append(log, ['last']);
+      cluster.append(neighbor, ['neighbor']);
+      await cluster.runFor(MINUTE_MS);
+      await cluster.run(log.deleteBefore(2));
+      cluster.crash();
+      await cluster.assertErased();
+      assert.deepEqual(
+        [await cluster.read(0), await cluster.read(1)],
+        [['2 kept', '3 last'], ['0 neighbor']],
+      );
+    });
+  }
+
+  it('keeps the deadline while the start offset keeps advancing within one row', async () => {
+    const cluster = new Cluster();
+    const log = await cluster.lead(0);
+    cluster.append(log, ['secret', ...range(0, 60).map(String)]);
+    await cluster.runFor(MINUTE_MS);
+    for (const hour of range(1, 51)) {
+      await cluster.run(log.deleteBefore(hour));
+      await cluster.runFor(HOUR_MS);
+    }
+    assert(!cluster.stores('secret'));
+  });
+
+  it('erases an expired batch whose row expires much later', async () => {
+    const cluster = new Cluster();
+    const log = await cluster.lead(0, { retentionMs: 7 * DAY_MS });
+    cluster.append(log, ['secret'], { ageMs: 7 * DAY_MS });
+    cluster.append(log, ['kept'], { ageMs: 4 * DAY_MS });
+    await cluster.runFor(MINUTE_MS);
+    await cluster.assertErased(6 * HOUR_MS + DEADLINE_MS);
+    assert.deepEqual(await cluster.read(0), ['1 kept']);
+  });
+
+  it('does not count erased bytes towards retention.bytes', async () => {
+    const cluster = new Cluster();
+    const log = await cluster.lead(0);
+    cluster.append(log, ['secret'.repeat(1000), 'kept']);
+    await cluster.runFor(MINUTE_MS);
+    await cluster.run(log.deleteBefore(1));
+    await cluster.runFor(10 * HOUR_MS);
+    log.configure({ ...TEST_CONFIG, retentionBytes: 1000 });
+    await cluster.runFor(HOUR_MS);
+    assert.deepEqual(await cluster.read(0), ['1 kept']);
+  });
+
+  it('rewrites nothing while topics with different retention times expire steadily', async () => {
+    const cluster = new Cluster(MINUTE_MS);
+    const logs: PartitionLog[] = [];
+    for (const retentionMs of [HOUR_MS, 12 * HOUR_MS, 15 * HOUR_MS, -1])
+      logs.push(await cluster.lead(logs.length, { retentionMs }));
+    for (const step of range(0, 150)) {
+      for (const log of logs) cluster.append(log, [`<${step} of ${log.id.partition}>`]);
+      await cluster.runFor(20 * MINUTE_MS);
+    }
+    assert.deepEqual(
+      range(0, 4).map((partition) => cluster.stores(`<0 of ${partition}>`)),
+      [false, false, false, true],
+    );
+    assert.equal(cluster.process.store.eraser.rewrittenBytes, 0);
+  });
+
+  it('reports an erasure that a corrupt neighbor blocks, and continues with the others', async () => {
+    const cluster = new Cluster();
+    await cluster.writeNeighbors();
+    const [stored] = cluster.objects.objects.values();
+    stored![stored!.length - 2]! ^= 1;
+    const other = await cluster.lead(2);
+    cluster.append(other, ['other', 'kept']);
+    await cluster.runFor(MINUTE_MS);
+    cluster.sequencer.remove(TOPIC_ID, 0);
+    await cluster.runFor(HOUR_MS);
+    await cluster.run(other.deleteBefore(1));
+    cluster.crash();
+    const { eraser } = cluster.process.store;
+    await cluster.runFor(11 * HOUR_MS);
+    assert.deepEqual([eraser.overdueMs, cluster.sequencer.erasure.queue.size], [0, 1]);
+    await cluster.runFor(HOUR_MS);
+    assert(eraser.overdueMs > 0);
+    stored![stored!.length - 2]! ^= 1;
+    await cluster.runFor(HOUR_MS);
+    assert.equal(eraser.overdueMs, 0);
+  });
+});
