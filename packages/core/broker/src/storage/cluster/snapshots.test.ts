@@ -80,6 +80,15 @@ describe('a producer snapshot', () => {
     assert.deepEqual(await savedWithin(0), ['0@4']);
   });
 
+  it('is taken after the compaction lag, even if the log has grown by only a tombstone', async () => {
+    const { savedWithin, createLog } = createManager();
+    const log = createLog(0, 500, { compacts: true, maxCompactionLagMs: 20_000 });
+    log.append(100);
+    await savedWithin(2000);
+    log.append(1);
+    assert.deepEqual([await savedWithin(19_000), await savedWithin(3000)], [[], ['0@2']]);
+  });
+
   it('waits for its commits and for PostgreSQL, and is dropped if its log is fenced', async () => {
     const { database, savedWithin, createLog } = createManager();
     const [log, fenced] = [createLog(0), createLog(1)];

@@ -5,7 +5,8 @@
 //
 // Invariants:
 // - A snapshot is saved only after all batches below its offset are committed.
-// - A periodic snapshot is taken only once the log has grown by at least the size of the previous snapshot.
+// - A periodic snapshot is taken only once the log has grown by at least the size of the previous snapshot,
+//   unless `max.compaction.lag.ms` requires it.
 import { InternalLimit } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 
@@ -123,9 +124,11 @@ export class SnapshotManager {
       // `max.compaction.lag.ms`.
       const lagMs = log.config.compacts ? log.config.maxCompactionLagMs : Infinity;
       const isDue =
-        bytes >= config.snapshotBytes || now - sinceMs >= Math.min(config.snapshotIntervalMs, lagMs);
+        bytes >= (this.#sizes.get(log) ?? 0)
+          ? bytes >= config.snapshotBytes || now - sinceMs >= Math.min(config.snapshotIntervalMs, lagMs)
+          : now - sinceMs >= Math.max(config.snapshotIntervalMs, lagMs);
       if (log.inactive) this.#changed.delete(log);
-      else if (isDue && bytes >= (this.#sizes.get(log) ?? 0)) this.#takePendingSnapshot(log);
+      else if (isDue) this.#takePendingSnapshot(log);
     }
     try {
       while (await this.#save());
