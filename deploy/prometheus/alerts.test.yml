@@ -236,6 +236,19 @@ tests:
             value: 1
       - { eval_time: 22m, expr: *firing, exp_samples: [] }
 
+  - name: an erasure is overdue
+    interval: 1m
+    input_series:
+      - { series: 'moldau_storage_erasure_overdue_seconds{job="m",instance="a"}', values: 0+60x20 0x5 }
+    promql_expr_test:
+      - { eval_time: 15m, expr: *firing, exp_samples: [] }
+      - eval_time: 16m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauMaintenanceFailing",severity="warning",job="m",instance="a",task="erasure"}'
+            value: 1
+      - { eval_time: 22m, expr: *firing, exp_samples: [] }
+
   - name: garbage collection stays behind without failing
     interval: 1m
     input_series:

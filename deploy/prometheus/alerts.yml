@@ -141,6 +141,7 @@ groups:
           increase(moldau_storage_maintenance_failures_total[10m]) > 0
           or label_replace(moldau_storage_gc_backlog_seconds > 3600, "task", "gc", "", "")
           or label_replace(moldau_storage_merge_backlog_ratio > 0.5, "task", "merge", "", "")
+          or label_replace(moldau_storage_erasure_overdue_seconds > 0, "task", "erasure", "", "")
         for: 15m
         labels: { severity: warning }
         annotations:

@@ -162,6 +162,8 @@ async function openClusterStorage(
       vacuum.collect(out);
       measuredStore.collect(out);
       out.set('moldau_storage_gc_backlog_seconds', logs.gcBacklogMs / 1000);
+      out.set('moldau_storage_erasure_overdue_seconds', logs.erasureOverdueMs / 1000);
+      out.set('moldau_storage_erasure_rewritten_bytes_total', logs.eraser.rewrittenBytes);
       out.set('moldau_cluster_lease_held', Number(cluster.holdsLease));
       for (const [reason, count] of Object.entries(cluster.failovers))
         out.set('moldau_cluster_failovers_total', count, reason);

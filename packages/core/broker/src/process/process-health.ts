@@ -134,6 +134,7 @@ export class ProcessHealth {
       objectStorageError,
       gcBacklogMs: this.#sources.logs.gcBacklogMs,
       mergeBacklogRatio: this.#sources.logs.mergeBacklogRatio,
+      erasureOverdueMs: this.#sources.logs.erasureOverdueMs,
       lease: this.#isRemoved() ? 'removed' : lease,
       // A broker that crashes is unreachable until it is evicted, and it may have restarted since.
       unreachableBrokers: peers?.brokers === metadata.image.brokers ? peers.unreachable : [],

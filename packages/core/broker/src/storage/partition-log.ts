@@ -367,6 +367,8 @@ export interface LogStore {
   readonly gcBacklogMs?: number;
   /** The merge backlog divided by the limit above which producers are slowed down. Cluster engine only. */
   readonly mergeBacklogRatio?: number;
+  /** How long the oldest erasure of deleted records is overdue, or 0. Cluster engine only. */
+  readonly erasureOverdueMs?: number;
   /**
    * Tests one remote service, without examining stored data. Resolves to the reason if it fails, and never
    * rejects. The local engine does not implement this method.

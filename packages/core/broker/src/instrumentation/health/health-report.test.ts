@@ -23,6 +23,7 @@ const CASES: readonly [string, Partial<HealthFacts>, string][] = [
   ['a removed process', { lease: 'removed' }, 'lease critical'],
   ['an hour of uncollected garbage', { gcBacklogMs: 3_600_001 }, 'gc_backlog warning'],
   ['a merge backlog near its limit', { mergeBacklogRatio: 0.6 }, 'merge_backlog warning'],
+  ['an overdue erasure', { erasureOverdueMs: 1 }, 'erasure warning'],
   ['a disk with 9% free', { disk: { free: 9 * GIB, total: 100 * GIB } }, 'disk_space warning'],
   ['a large disk with 2% free', { disk: { free: 20 * GIB, total: 1000 * GIB } }, ''],
   ['a disk with 1 MiB free', { disk: { free: 2 ** 20, total: GIB } }, 'disk_space critical'],

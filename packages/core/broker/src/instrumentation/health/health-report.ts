@@ -13,6 +13,7 @@ export const HEALTH_CHECKS = [
   'peers',
   'gc_backlog',
   'merge_backlog',
+  'erasure',
   'disk_space',
   'offline_partitions',
   'identity',
@@ -124,6 +125,8 @@ export interface HealthFacts extends Pick<
   readonly gcBacklogMs?: number | undefined;
   /** See `LogStore.mergeBacklogRatio`. */
   readonly mergeBacklogRatio?: number | undefined;
+  /** See `LogStore.erasureOverdueMs`. */
+  readonly erasureOverdueMs?: number | undefined;
   /** `removed` means that another broker has confirmed that this process is no longer in the cluster. */
   readonly lease: 'held' | 'expired' | 'removed';
   /** Empty or absent for the local engine. */
@@ -172,6 +175,7 @@ export function assessHealth(facts: HealthFacts): HealthReport {
     checkPeers(facts),
     checkGcBacklog(facts),
     checkMergeBacklog(facts.mergeBacklogRatio),
+    checkErasure(facts),
     checkDisk(facts),
     checkPartitions(facts),
     ...facts.certificates.map((certificate) => checkCertificate(certificate, facts.nowMs)),
@@ -276,6 +280,18 @@ export function checkMergeBacklog(ratio = 0): HealthProblem | undefined {
     message: `The merge backlog is at ${Math.round(100 * ratio)}% of the limit above which producers are slowed down.`,
     action:
       'Search the log for storage.merge_failed. If merges succeed, add brokers or give them more memory.',
+  };
+}
+
+function checkErasure({ erasureOverdueMs = 0 }: HealthFacts): HealthProblem | undefined {
+  if (erasureOverdueMs === 0) return undefined;
+  return {
+    id: 'erasure',
+    severity: 'warning',
+    message: `The erasure of deleted records from the bucket is ${Math.ceil(erasureOverdueMs / 60_000)} minutes overdue.`,
+    action:
+      'Search the log of each broker for storage.erasure_failed. If there is no failure, add brokers, because ' +
+      'each process rewrites one object at a time.',
   };
 }
 

@@ -113,7 +113,15 @@ const STORAGE_METRICS = defineMetrics('Storage', {
   moldau_storage_group_commit_failures_total: counter([], 'Failed attempts at a group commit.'),
   moldau_storage_maintenance_failures_total: counter(
     ['task'],
-    'Failed runs of retention and compaction, and in cluster mode of merge and gc.',
+    'Failed runs of retention and compaction, and in cluster mode of merge, gc and erasure.',
+  ),
+  moldau_storage_erasure_overdue_seconds: gauge(
+    [],
+    'How long the oldest erasure of deleted records is overdue, or 0. Cluster mode only.',
+  ),
+  moldau_storage_erasure_rewritten_bytes_total: counter(
+    [],
+    'Bytes that were copied to erase deleted records in the same object. Cluster mode only.',
   ),
   moldau_storage_gc_backlog_seconds: gauge(
     [],

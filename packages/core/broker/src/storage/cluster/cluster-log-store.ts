@@ -260,6 +260,10 @@ export class ClusterLogStore implements SharedLogStore {
     return () => subscriptions.forEach((unsubscribe) => unsubscribe());
   }
 
+  get erasureOverdueMs(): number {
+    return this.eraser.overdueMs;
+  }
+
   get gcBacklogMs(): number {
     return this.#garbageCollector.backlogMs;
   }

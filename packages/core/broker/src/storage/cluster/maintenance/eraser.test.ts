@@ -1,3 +1,5 @@
+// Tier: ci, because it simulates several weeks.
+//
 // Searches the raw bytes of the bucket for removed records after the deadline in backup-and-restore.md.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -124,6 +126,17 @@ describe('Eraser', () => {
     cluster.append(log, ['successor']);
     await cluster.assertErased();
     assert.deepEqual([await cluster.read(0), await cluster.read(1)], [['1 successor'], ['0 neighbor']]);
+  });
+
+  it('compacts within the maximum lag although merges keep adding newer records', async () => {
+    const cluster = new Cluster(MINUTE_MS);
+    const log = await cluster.lead(0, { compacts: true, deletes: false, maxCompactionLagMs: 13 * HOUR_MS });
+    cluster.append(log, ['secret']);
+    for (const _ of range(0, 20)) {
+      cluster.append(log, ['successor']);
+      await cluster.runFor(HOUR_MS);
+    }
+    assert(!(await cluster.read(0)).includes('0 secret'));
   });
 
   for (const codec of ['none', 'zstd'] as const) {

@@ -3,6 +3,7 @@
 //
 // Invariant: a row that spans less than EXPIRY_PERIOD_MS is never split, so steady expiry causes no rewrite.
 import { batchLastOffset, batchMaxTimestamp } from '@moldau/protocol/records';
+import { LogError } from '../../partition-log.ts';
 import type { ReadScheduler } from '../read/read-scheduler.ts';
 import { readChunks } from '../stored-batches.ts';
 import { EXPIRY_PERIOD_MS } from './retention-class.ts';
@@ -10,6 +11,8 @@ import { EXPIRY_PERIOD_MS } from './retention-class.ts';
 interface ExpiringLog {
   readonly logId: number;
   readonly startOffset: number;
+  /** The log start offset, including an advance that is still in progress. */
+  readonly firstOffset: number;
   readonly durableEndOffset: number;
   readonly config: { readonly retentionMs: number };
 }
@@ -24,6 +27,15 @@ export class ExpiredBatches {
    * @throws LogError `CORRUPT` or `IO`
    */
   async findEnd(stored: ReadScheduler, log: ExpiringLog, nowMs: number): Promise<number> {
+    const { startOffset } = log;
+    return this.#scan(stored, log, nowMs).catch((error: unknown) => {
+      // A DeleteRecords request has removed the row during the read.
+      if (error instanceof LogError && log.firstOffset > startOffset) return startOffset;
+      throw error;
+    });
+  }
+
+  async #scan(stored: ReadScheduler, log: ExpiringLog, nowMs: number): Promise<number> {
     const { logId, startOffset, durableEndOffset, config } = log;
     const expiredBefore = nowMs - config.retentionMs;
     const overdueBefore = expiredBefore - EXPIRY_PERIOD_MS;

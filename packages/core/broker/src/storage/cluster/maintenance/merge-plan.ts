@@ -165,13 +165,16 @@ function splitEvenly(rows: Rows, { mergedMaxBytes }: MergeLimits): Rows[] {
 /**
  * Returns a function that maps a timestamp to its period. Rows of different periods are not merged, because a
  * row expires only with its newest record. A period lasts `segment.ms`, but at most `retention.ms` and
- * EXPIRY_PERIOD_MS.
+ * EXPIRY_PERIOD_MS. `max.compaction.lag.ms` also counts from a row's newest record, so it needs periods too.
  */
 export function mergePeriods(
-  { deletes, retentionMs, segmentMs }: Pick<LogConfig, 'deletes' | 'retentionMs' | 'segmentMs'>,
+  { deletes, retentionMs, segmentMs, compacts, maxCompactionLagMs }: LogConfig,
   nowMs: number,
 ): PeriodOf {
-  if (!deletes || retentionMs < 0) return () => 0;
+  if (!deletes || retentionMs < 0) {
+    if (!compacts || maxCompactionLagMs > nowMs) return () => 0;
+    return (timestamp) => Math.floor(Math.min(timestamp, nowMs) / EXPIRY_PERIOD_MS);
+  }
   const wantedMs = Math.max(Math.min(segmentMs, retentionMs), retentionMs / MAX_PERIODS, 1);
   const periodMs = Math.min(wantedMs, EXPIRY_PERIOD_MS);
   const clamp = (timestamp: number): number => Math.min(Math.max(timestamp, nowMs - retentionMs), nowMs);
