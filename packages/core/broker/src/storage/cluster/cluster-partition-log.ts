@@ -309,7 +309,7 @@ export class ClusterPartitionLog
 
   /**
    * Deletes rows below the start offset. Such a row can exist if a background merge of small rows ran while
-   * the start offset was advancing. Also subtracts the erased bytes from a size that exceeds `retention.bytes`.
+   * the start offset was advancing. Also subtracts the erased bytes, so that `retention.bytes` is exact.
    */
   async #deleteRowsBeforeStart(): Promise<void> {
     const { deletes, retentionBytes } = this.config;

@@ -3,7 +3,7 @@
 //
 //   start offset moves into a row --delay--> row is trimmed --+
 //                                                             v
-//   row is deleted, merged or compacted, or never created --delay--> other rows move --grace period--> deleted
+//   row is deleted, replaced or never created ----------------+--delay--> rest moves --grace period--> gone
 //
 // Each delay is a third of the grace period. In that time, most objects lose all of their rows and need no
 // rewrite (retention-class.ts). Every process works on the same queue, whichever partitions it leads.
