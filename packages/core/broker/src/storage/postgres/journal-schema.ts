@@ -47,7 +47,7 @@ export const JOURNAL_SCHEMA = `
     writer      uuid    not null references writers,
     turn        bigint  not null,
     turn_range  bigint  not null,
-    -- Set by each commit, and cleared some time after the writer has lost its partitions.
+    -- Set by each commit, and cleared some time after the writer's last entry is materialized.
     active      boolean not null default false,
     primary key (writer, turn_range)
   ) with (fillfactor = 50, vacuum_truncate = false);

@@ -31,14 +31,16 @@ const SWITCH: Statement = {
   text: 'update journal_target set part = $1, bloated = false where bloated and part <> $1',
 };
 
-/** A commit after this statement's snapshot changes the token, so its writer stays active. */
+/**
+ * Lets `live_journal` skip the writers without entries, such as all past processes. A commit after this
+ * statement's snapshot changes the token, so its writer stays active.
+ */
 const DEACTIVATE_WRITERS: Statement = {
   name: 'journal_deactivate_writers',
   text: `
     with ended as materialized (
       select w.id, fencing_token(w.id) as turn from active_writers() as w (id)
-      where not exists (select from partitions where writer = w.id and not deleted)
-        and w.id not in (select writer from live_journal)
+      where w.id not in (select writer from live_journal)
     ), held as materialized (
       select t.writer, t.turn_range from ended join fencing_tokens t
         on t.writer = ended.id and t.turn_range = ended.turn / ${TOKEN_RANGE} and t.turn = ended.turn

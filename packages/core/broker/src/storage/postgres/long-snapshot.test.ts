@@ -150,14 +150,13 @@ describe('a long snapshot', { skip: real.missing }, () => {
     assert.equal(await broker.sql('select count(*) from live_journal'), 1);
   });
 
-  it('is followed by the deactivation of only the writers without partitions and entries', async (t) => {
+  it('is followed by the deactivation of only the writers without entries', async (t) => {
     const broker = fixture.connect(t);
     const writer = await broker.addWriter();
     const staysActive = async (): Promise<boolean> => {
       await reclaimJournalSpace(fixture.database);
       return fixture.connect(t).sql('select $1::uuid in (select active_writers())', writer);
     };
-    await broker.sql('update partitions set writer = null where writer = $1', writer);
     await broker.commit(writer);
     assert(await staysActive(), 'with an entry');
     await broker.materialize();
