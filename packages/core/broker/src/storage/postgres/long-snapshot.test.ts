@@ -9,6 +9,7 @@ import { PostgresFixture, TestConnection } from '../../../test-support/storage/c
 import { range } from '../../../test-support/storage/log-fixture.ts';
 import { testDatabase } from '../../../test-support/test-database.ts';
 import { openSessionConnection } from '../../metadata/postgres/sessions.ts';
+import type { SqlValue, Statement } from './database.ts';
 import { markJournalBloated, reclaimJournalSpace } from './journal-space.ts';
 
 const COMMITS = shortOrLong(20_000, 720_000);
@@ -17,10 +18,8 @@ const RENEWALS = shortOrLong(500, 3600);
 const PARTITIONS = shortOrLong(20, 200);
 const SNAPSHOT = 'begin isolation level repeatable read; select count(*) from journal';
 
-interface Explained {
-  readonly Plan: { readonly 'Shared Hit Blocks': number; readonly 'Shared Read Blocks': number };
-  readonly 'Execution Time': number;
-}
+/** The top node of EXPLAIN would omit the data-modifying CTEs. */
+const BUFFERS = `select sum(pg_stat_get_xact_blocks_fetched(oid)) from pg_class where relnamespace = 'moldau'::regnamespace`;
 
 /** Updates each row by its position, which takes linear time. */
 const addVersions = (table: string, column: string, count: number): string => `
@@ -52,18 +51,15 @@ describe('a long snapshot', { skip: real.missing }, () => {
     await broker.sql(`
       insert into partitions (topic_id, partition, leader_epoch, writer) select '', i, 0, '${writer}' from generate_series(2, ${PARTITIONS}) as i;
       insert into sessions select i, '', repeat('h', 200), '', 0, '{}', '', 'infinity' from generate_series(1, 12) as i`);
-    let cost = { buffers: 0, ms: 0 };
+    let cost = 0;
     const measured = new TestConnection({
-      async query({ text }, values) {
+      async query<Row extends object>(statement: Statement, values?: readonly SqlValue[]) {
         await broker.sql('begin');
-        const [plan] = await broker.sql<[Explained]>(
-          `explain (analyze, buffers, timing off, format json) ${text}`,
-          ...(values ?? []),
-        );
-        await broker.sql('rollback');
-        cost.buffers += plan.Plan['Shared Hit Blocks'] + plan.Plan['Shared Read Blocks'];
-        cost.ms += plan['Execution Time'];
-        return broker.database.query({ name: '', text }, values);
+        cost -= await broker.sql(BUFFERS);
+        const rows = await broker.database.query<Row>(statement, values);
+        cost += await broker.sql(BUFFERS);
+        await broker.sql('commit');
+        return rows;
       },
     });
     const session = openSessionConnection(measured.database, new SeededRandom(1));
@@ -95,11 +91,11 @@ describe('a long snapshot', { skip: real.missing }, () => {
       renew: () => session.renew('1', { leaseMs: 1, reconnectMs: 1 }, { seen: 0, unopened: [] }, 0),
       probe: async () => assert.equal((await session.probe('1', 0)).sessionCount, 12),
     };
-    const measure = async (): Promise<Map<string, typeof cost>> => {
-      const costs = new Map<string, typeof cost>();
-      // The first rounds fill the caches of the catalog.
-      for (const [name, operation] of range(0, 3).flatMap(() => Object.entries(operations))) {
-        cost = { buffers: 0, ms: 0 };
+    const measure = async (): Promise<Map<string, number>> => {
+      const costs = new Map<string, number>();
+      // PostgreSQL can switch to a generic plan after five executions.
+      for (const [name, operation] of range(0, 7).flatMap(() => Object.entries(operations))) {
+        cost = 0;
         await operation();
         costs.set(name, cost);
       }
@@ -112,15 +108,15 @@ describe('a long snapshot', { skip: real.missing }, () => {
     await broker.sql(addVersions('sessions', 'renewals', RENEWALS));
     await broker.sql('analyze partitions, sessions, fencing_tokens, journal_starts, journal_0');
     const after = await measure();
-    for (const [name, now] of after) t.diagnostic(`${name}: ${JSON.stringify([before.get(name), now])}`);
+    for (const [name, now] of after) t.diagnostic(`${name}: ${before.get(name)} buffers, then ${now}`);
     // An update still visits the versions of the rows that it changes.
     const allowances: Record<string, number> = {
       materialize: 2 * PARTITIONS * MATERIALIZATIONS,
       renew: RENEWALS,
     };
-    for (const [name, { buffers }] of after) {
+    for (const [name, buffers] of after) {
       // The indexes have more levels now.
-      const limit = 2.5 * before.get(name)!.buffers + 10 + (allowances[name] ?? 0);
+      const limit = 2.5 * before.get(name)! + 10 + (allowances[name] ?? 0);
       assert(buffers <= limit, `${name} uses ${buffers} buffers`);
     }
   });
