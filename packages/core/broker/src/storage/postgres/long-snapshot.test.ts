@@ -16,7 +16,6 @@ const COMMITS = shortOrLong(20_000, 720_000);
 const MATERIALIZATIONS = shortOrLong(200, 720);
 const RENEWALS = shortOrLong(500, 3600);
 const PARTITIONS = shortOrLong(20, 200);
-const SNAPSHOT = 'begin isolation level repeatable read; select count(*) from journal';
 
 /** The top node of EXPLAIN would omit the data-modifying CTEs. */
 const BUFFERS = `select sum(pg_stat_get_xact_blocks_fetched(oid)) from pg_class where relnamespace = 'moldau'::regnamespace`;
@@ -102,12 +101,14 @@ describe('a long snapshot', { skip: real.missing }, () => {
       return costs;
     };
     const before = await measure();
-    await dump.sql(SNAPSHOT);
+    await dump.sql('begin isolation level repeatable read');
+    const token = await dump.token(writer);
     await broker.sql(addCommits(writer));
     await broker.sql(addVersions('partitions', 'bytes', MATERIALIZATIONS));
     await broker.sql(addVersions('sessions', 'renewals', RENEWALS));
     await broker.sql('analyze partitions, sessions, fencing_tokens, journal_starts, journal_0');
     const after = await measure();
+    assert.equal(await dump.sql('select max(turn) from fencing_tokens'), token, 'the snapshot is still held');
     for (const [name, now] of after) t.diagnostic(`${name}: ${before.get(name)} buffers, then ${now}`);
     // An update still visits the versions of the rows that it changes.
     const allowances: Record<string, number> = {

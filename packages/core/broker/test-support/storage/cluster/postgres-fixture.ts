@@ -24,7 +24,9 @@ export class PostgresFixture {
   /** Opens a connection that is closed after the test. */
   connect(t: TestContext): TestConnection {
     const queries = this.database.ordered();
-    t.after(() => queries.close());
+    // A broker's connection would end an open transaction after a few seconds.
+    const ready = queries.query({ name: '', text: 'set idle_in_transaction_session_timeout = 0' });
+    t.after(() => ready.finally(() => queries.close()));
     return new TestConnection(queries);
   }
 }
