@@ -289,8 +289,10 @@ export class ClusterLogStore implements SharedLogStore {
         `This broker is no longer the leader of ${id.topic}-${partition} in epoch ${leaderEpoch}.`,
       );
     const log = new ClusterPartitionLog(this.#context, id, leaderEpoch, opened, config, observer);
-    const replayed = await replay(this.#stored, log, opened, observer).catch((cause: unknown) => {
+    const replayed = await replay(this.#stored, log, opened, observer).catch(async (cause: unknown) => {
       if (!(cause instanceof LogError)) throw cause;
+      // A newer leader may have deleted the records.
+      if (cause.code === 'CORRUPT') await log.confirmLeadership();
       throw new LogError(
         cause.code,
         `Cannot become leader of ${id.topic}-${partition} (log ${opened.logId} in PostgreSQL). ${cause.message}`,

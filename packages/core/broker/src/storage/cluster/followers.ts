@@ -58,7 +58,9 @@ export class Followers implements FollowedLogs<FollowedPartitionLog> {
     const found = await wrapDatabaseErrors(() => this.#openBatcher.enqueue(id));
     if (found === undefined) return undefined;
     const log = new FollowedPartitionLog(this.#deps, id, found, observer);
-    const { endOffset } = await replay(this.#deps.stored, log, { ...found, claim: 0 }, observer);
+    const { endOffset } = await replay(this.#deps.stored, log, { ...found, claim: 0 }, observer).catch(
+      (error: unknown) => log.rethrowReadError(error, found.startOffset),
+    );
     log.endOffset = endOffset;
     log.storedEnd = endOffset;
     return log;
@@ -171,7 +173,21 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice> {
     const upToOffset = Math.min(limits.upToOffset, this.endOffset);
     if (offset >= upToOffset || offset < this.startOffset) return EMPTY_SLICE;
-    return this.#deps.cache.read(this, offset, { ...limits, upToOffset });
+    const slice = this.#deps.cache.read(this, offset, { ...limits, upToOffset });
+    return slice instanceof Promise
+      ? slice.catch((error: unknown) => this.rethrowReadError(error, offset))
+      : slice;
+  }
+
+  /** Throws a retriable error instead of `CORRUPT` if the leader has deleted `offset` since the last poll. */
+  async rethrowReadError(error: unknown, offset: number): Promise<never> {
+    if (!(error instanceof LogError) || error.code !== 'CORRUPT') throw error;
+    const [current] = await wrapDatabaseErrors(() => this.#deps.sequencer.describe([this.id]));
+    if (current !== undefined && current.startOffset <= offset) throw error;
+    throw new LogError(
+      'IO',
+      `Offset ${offset} of ${this.id.topic}-${this.id.partition} was deleted during the read.`,
+    );
   }
 
   prefetch(offset: number, reader: object): boolean {

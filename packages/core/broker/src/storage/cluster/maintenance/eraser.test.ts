@@ -6,13 +6,19 @@ import { describe, it } from 'node:test';
 import type { CodecName } from '@moldau/protocol/compression';
 import { batchPositions, buildBatch, readRecords } from '@moldau/protocol/records';
 import { ClusterFixture, partitionId } from '../../../../test-support/storage/cluster/cluster-fixture.ts';
-import { range, TEST_CONFIG, TOPIC_ID } from '../../../../test-support/storage/log-fixture.ts';
+import {
+  range,
+  RecordingObserver,
+  TEST_CONFIG,
+  TOPIC_ID,
+} from '../../../../test-support/storage/log-fixture.ts';
 import type { LogConfig, PartitionLog } from '../../partition-log.ts';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 const DEADLINE_MS = 50 * HOUR_MS;
+const READ_LIMITS = { maxBytes: 1e6, atLeastOneBatch: true, upToOffset: Infinity };
 
 /** A cluster with the default grace period that uploads every batch. Long intervals make the days cheap. */
 class Cluster extends ClusterFixture {
@@ -60,8 +66,7 @@ class Cluster extends ClusterFixture {
   /** Returns all records that a new leader serves, as `offset value`. */
   async read(partition: number): Promise<string[]> {
     const log = await this.lead(partition);
-    const limits = { maxBytes: 1e6, atLeastOneBatch: true, upToOffset: Infinity };
-    const { buffers } = await this.run(Promise.resolve(log.read(log.startOffset, limits)));
+    const { buffers } = await this.run(Promise.resolve(log.read(log.startOffset, READ_LIMITS)));
     return buffers
       .flatMap((bytes) => [...batchPositions(bytes)].flatMap((at) => [...readRecords(bytes, at)]))
       .map(({ offset, value }) => `${offset} ${String(Buffer.from(value!))}`);
@@ -178,6 +183,22 @@ describe('Eraser', () => {
     await cluster.runFor(MINUTE_MS);
     await cluster.assertErased(6 * HOUR_MS + DEADLINE_MS);
     assert.deepEqual(await cluster.read(0), ['1 kept']);
+  });
+
+  it('does not make a former leader or a follower report corruption', async () => {
+    const cluster = new Cluster();
+    const first = await cluster.lead(0);
+    for (const value of ['secret', 'kept']) cluster.append(first, [value]);
+    await cluster.runFor(MINUTE_MS);
+    const former = await cluster.lead(0);
+    const follower = await cluster.run(
+      cluster.start().store.followed.open(partitionId(0), new RecordingObserver()),
+    );
+    cluster.process = cluster.start();
+    await cluster.run((await cluster.lead(0)).deleteBefore(1));
+    await cluster.runFor(9 * HOUR_MS);
+    await assert.rejects(cluster.run(Promise.resolve(former.read(0, READ_LIMITS))), { code: 'FENCED' });
+    await assert.rejects(cluster.run(Promise.resolve(follower!.read(0, READ_LIMITS))), { code: 'IO' });
   });
 
   it('does not count erased bytes towards retention.bytes', async () => {
