@@ -97,7 +97,7 @@ export class MergeLoad implements Disposable {
     let peakUnmergedRows = 0;
     let peakInlineMb = 0;
     for (let second = 0; second < seconds; second += 5) {
-      await this.fixture.runFor(5000);
+      await this.fixture.runFor(1000 * Math.min(5, seconds - second));
       const unmerged = sequencer.partitions.flatMap(({ rows }) => rows.filter(({ level }) => level === 0));
       const inline = unmerged.filter(({ object }) => object === undefined);
       peakUnmergedRows = Math.max(peakUnmergedRows, unmerged.length);
