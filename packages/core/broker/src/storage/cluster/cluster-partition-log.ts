@@ -78,6 +78,7 @@ export class ClusterPartitionLog
   readonly epochs: LeaderEpochCache;
   readonly aborted: AbortedTransactions;
   compactionPasses = 0;
+  compactingEnd = 0;
   readonly tail = new Tail();
   readonly openedMs: number;
   readonly offlineError = undefined;

@@ -13,6 +13,8 @@
 // - Only offsets below a saved producer snapshot are compacted, so a new leader never has to replay them.
 // - Memory use is the key map plus one new row (`mergedMaxBytes`). A failed replacement leaves the log
 //   unchanged.
+// - A compaction of any duration makes progress. The merger's second pass skips its rows, and the unmerged
+//   rows, which a first pass can change, are replaced separately.
 // - Consumers never receive aborted records without the matching aborted-transaction entry. Cached copies of
 //   replaced rows are therefore dropped.
 import assert from 'node:assert';
@@ -72,6 +74,8 @@ export interface CompactableRows extends OwnedPartition {
   readonly aborted: AbortedTransactions;
   /** See `PartitionLog.compactionPasses`. */
   compactionPasses: number;
+  /** See `MergeMember.compactingEnd`. */
+  compactingEnd: number;
   lastOfProducer(producerId: number): ProducerLastRecord | undefined;
   /**
    * Called after the rows in [from, to) were replaced. `markers` lists the offsets of the surviving abort
@@ -107,6 +111,7 @@ export async function compactRows(
   const cleanable = await findCleanableRows(deps, log, nowMs);
   const compaction = new RowCompaction(deps, log, nowMs);
   let rowsUnchanged = true;
+  log.compactingEnd = cleanable.endOffset;
   try {
     rowsUnchanged = await compaction.run(cleanable);
   } catch (error) {
@@ -114,9 +119,13 @@ export async function compactRows(
     // next run reports it.
     const startAdvanced = error instanceof LogError && log.firstOffset > startOffset;
     if (!(error instanceof CompactionAbortedError) && !log.closed && !startAdvanced) throw error;
+  } finally {
+    log.compactingEnd = 0;
   }
-  if (!rowsUnchanged && attempts > 1) return compactRows(deps, log, nowMs, attempts - 1);
-  return compaction.result(cleanable.firstDirty);
+  const result = compaction.result(cleanable.firstDirty);
+  return rowsUnchanged || result.compacted || attempts === 1
+    ? result
+    : compactRows(deps, log, nowMs, attempts - 1);
 }
 
 /** Builds the compacted row that replaces one or more rows. */
@@ -394,10 +403,13 @@ class RowCompaction {
     this.#log.compactionPasses += 1;
     const outcomes = new TransactionOutcomes(await this.#log.aborted.find(first.baseOffset, upTo));
     let row = new CompactedRow(first.baseOffset);
+    const mergedEnd = spans.findLast(({ level }) => level === 1)?.nextOffset;
     for (const span of spans) {
       if (span.baseOffset >= upTo) break;
-      if (row.replaces > 0 && row.length + span.length > mergedMaxBytes) {
+      const isFirstUnmerged = span.level === 0 && span.baseOffset === mergedEnd;
+      if (isFirstUnmerged || (row.replaces > 0 && row.length + span.length > mergedMaxBytes)) {
         if (!(await this.#replace(row))) return false;
+        if (isFirstUnmerged) this.#cleanedTo = mergedEnd;
         row = new CompactedRow(span.baseOffset);
       }
       // Erasure can drop the batches before the start offset at any time.

@@ -49,6 +49,7 @@ test('an object has one retention class, and the runs of a partition stay in ord
     leaderEpoch: 0,
     name: '',
     durableEndOffset: 0,
+    compactingEnd: 0,
     inactive: false,
     config: { ...TEST_CONFIG, retentionMs },
   });

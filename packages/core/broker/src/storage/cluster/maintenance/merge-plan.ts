@@ -22,6 +22,8 @@ export interface MergeMember {
   readonly leaderEpoch: number;
   readonly name: string;
   readonly durableEndOffset: number;
+  /** The end of the rows that a running compaction rewrites, or 0. */
+  readonly compactingEnd: number;
   readonly inactive: boolean;
   readonly config: LogConfig;
 }

@@ -316,7 +316,9 @@ export class Merger {
       );
       yield page.flatMap(({ state, query }) => {
         const periodOf = mergePeriods(state.member.config, clock.now());
-        const runs = secondPassRuns(found.get(query.logId) ?? [], state.freshOffset, config, periodOf);
+        const { compactingEnd } = state.member;
+        const rows = (found.get(query.logId) ?? []).filter(({ baseOffset }) => baseOffset >= compactingEnd);
+        const runs = secondPassRuns(rows, state.freshOffset, config, periodOf);
         if (runs.length === 0) state.freshOffset = query.beforeOffset;
         return toRuns(state.member, runs);
       });

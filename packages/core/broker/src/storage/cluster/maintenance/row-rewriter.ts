@@ -7,6 +7,7 @@
 //   single run does.
 // - Every batch is verified before its source row is deleted.
 // - The runs of a partition are replaced in order, and none after one that failed.
+// - A partition whose rows have changed does not keep the other partitions from being merged.
 // - No request uses the buffer after `rewrite` has settled.
 import { CooperativeScheduler, forEachConcurrent, InternalLimit } from '@moldau/primitives';
 import { batchSizeInBytes } from '@moldau/protocol/records';
@@ -36,6 +37,12 @@ const WRITE_CONCURRENCY = new InternalLimit('cluster.merge-writes', 12, [1]);
 const INLINE_BYTES_PER_QUERY = new InternalLimit('cluster.merge-inline-bytes', 512 * 1024, [1, 500]);
 /** Verifying checksums is CPU-heavy, so it yields to produce and fetch requests after this time. */
 const SLICE_MS = 1;
+/** An object is unreadable once it has failed in this many windows in which other objects could be read. */
+const MAX_READ_FAILURES = 10;
+/** The failure counts are reset above this number of objects. */
+const MAX_FAILING_OBJECTS = 1000;
+/** `Maintenance.replace` skips a row with this epoch, but counts its bytes, so that they are erased later. */
+const NO_LEADER_EPOCH = -1;
 
 export interface RowRewriterDeps {
   readonly clock: Clock;
@@ -51,7 +58,7 @@ export interface RewriteProgress {
   /** The partitions with a run that was not replaced. Their later runs are left out. */
   readonly failed: Set<MergeMember>;
   onReplaced(run: MergeRun): void;
-  /** Called for a run with a row that is corrupt, or whose object is missing. */
+  /** Called for a run with a row that is corrupt, or whose object is missing or keeps failing. */
   onUnreadable(run: MergeRun, row: UnmergedRow, error: Error): Promise<void>;
 }
 
@@ -70,6 +77,8 @@ export class RowRewriter {
   readonly #scheduler: CooperativeScheduler;
   /** Reused, because V8 would let several large buffers accumulate before it frees them. */
   #buffer: Uint8Array = new Uint8Array(0);
+  /** By object ID. */
+  readonly #readFailures = new Map<string, number>();
 
   constructor(deps: RowRewriterDeps) {
     this.#deps = deps;
@@ -119,7 +128,8 @@ export class RowRewriter {
   }
 
   async #read(inline: readonly UnmergedRow[], requests: readonly RangeRequest[]): Promise<Sources> {
-    const { maintenance, objects } = this.#deps;
+    const { objects } = this.#deps;
+    const failing = new Set<string>();
     const sources: Sources = { verified: new Map(), unreadable: new Map() };
     let end = 0;
     const allocate = (length: number): Uint8Array => this.#buffer.subarray(end, (end += length));
@@ -134,20 +144,42 @@ export class RowRewriter {
             sources,
           );
       } catch (error) {
-        if (!isCorruptOrMissing(error)) throw error;
+        const keepsFailing =
+          error instanceof ObjectStoreError && (this.#readFailures.get(object) ?? 0) >= MAX_READ_FAILURES;
+        if (!keepsFailing && !isCorruptOrMissing(error)) {
+          failing.add(object);
+          throw error;
+        }
         for (const row of ranges) sources.unreadable.set(row, error);
       }
+    }).finally(() => {
+      // During an outage, no object can be read.
+      if (sources.verified.size > 0) this.#countReadFailures(failing);
     });
     for (const group of packBySize(inline, INLINE_BYTES_PER_QUERY.value)) {
-      const found = await maintenance.inlineBytes(group);
-      if (group.some(({ length }, i) => found[i]?.length !== length)) continue;
-      for (const [i, row] of group.entries()) {
+      for (const [row, found] of await this.#readInline(group)) {
         const bytes = allocate(row.length);
-        bytes.set(found[i]!);
+        bytes.set(found);
         await this.#verify(row, bytes, sources);
       }
     }
     return sources;
+  }
+
+  #countReadFailures(objects: ReadonlySet<string>): void {
+    const failures = this.#readFailures;
+    if (failures.size > MAX_FAILING_OBJECTS) failures.clear();
+    for (const object of objects) failures.set(object, (failures.get(object) ?? 0) + 1);
+  }
+
+  /** Returns the rows with their bytes. Rows of a partition that has changed can be missing. */
+  async #readInline(rows: readonly UnmergedRow[]): Promise<[UnmergedRow, Uint8Array][]> {
+    const found = await this.#deps.maintenance.inlineBytes(rows);
+    if (rows.every(({ length }, i) => found[i]?.length === length))
+      return rows.map((row, i) => [row, found[i]!]);
+    if (rows[0]!.logId === rows.at(-1)!.logId) return [];
+    const half = rows.length >> 1;
+    return [...(await this.#readInline(rows.slice(0, half))), ...(await this.#readInline(rows.slice(half)))];
   }
 
   async #verify(row: UnmergedRow, bytes: Uint8Array, sources: Sources): Promise<void> {
@@ -165,8 +197,7 @@ export class RowRewriter {
     sources: Sources['verified'],
     progress: RewriteProgress,
   ): Promise<void> {
-    const { maintenance, config } = this.#deps;
-    const groups = groupOutputs(runs, config);
+    const groups = groupOutputs(runs, this.#deps.config);
     const uploaded = new Map<readonly MergeRun[], Replacement>();
     // The uploads that have succeeded are used even if another one fails.
     const [uploads] = await Promise.allSettled([
@@ -176,16 +207,32 @@ export class RowRewriter {
     ]);
     for (const group of groups) {
       const replacement = uploaded.get(group);
-      const isReplaced =
-        replacement !== undefined &&
-        group.every(({ member }) => !progress.failed.has(member)) &&
-        (await maintenance.replace(replacement)) === 'done';
+      const wanted = group.filter(({ member }) => !progress.failed.has(member));
+      const replaced = new Set(replacement === undefined ? [] : await this.#replace(wanted, replacement));
       for (const run of group) {
-        if (isReplaced) progress.onReplaced(run);
+        if (replaced.has(run)) progress.onReplaced(run);
         else progress.failed.add(run.member);
       }
     }
     if (uploads.status === 'rejected') throw uploads.reason;
+  }
+
+  /** Applies the replacement to those of the runs that are unchanged, and returns them. */
+  async #replace(runs: readonly MergeRun[], replacement: Replacement): Promise<readonly MergeRun[]> {
+    if (runs.length === 0) return runs;
+    const { maintenance } = this.#deps;
+    const logIds = new Set(runs.map(({ member }) => member.logId));
+    const rows = replacement.rows.map((row) =>
+      logIds.has(row.logId) ? row : { ...row, leaderEpoch: NO_LEADER_EPOCH },
+    );
+    if ((await maintenance.replace({ ...replacement, rows })) === 'done') return runs;
+    // Retention, compaction and erasure work from the start of a log, so they change a run's first row.
+    const found = await maintenance.listRows(
+      runs.map((run) => ({ logId: run.member.logId, fromOffset: run.rows[0]!.baseOffset, maxRows: 1 })),
+    );
+    const current = new Set(found.map(rowKey));
+    const unchanged = runs.filter((run) => current.has(rowKey(run.rows[0]!)));
+    return unchanged.length < runs.length ? this.#replace(unchanged, replacement) : [];
   }
 
   /** Uploads the runs as one object, unless they stay inline. Masks the checksums in `sources` in place. */
@@ -229,6 +276,9 @@ export class RowRewriter {
     return { rows: replacing, inline: [], object };
   }
 }
+
+const rowKey = ({ logId, baseOffset, length, level }: UnmergedRow): string =>
+  `${logId} ${baseOffset} ${length} ${level}`;
 
 /** Returns the requests that read those rows that are in objects. Neighboring rows use one request. */
 function planRequests(rows: readonly UnmergedRow[]): RangeRequest[] {
