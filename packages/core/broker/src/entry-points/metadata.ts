@@ -7,7 +7,7 @@ export { createTopics } from '../metadata/controller/topics.ts';
 export { newClusterId, newTopicId } from '../metadata/ids.ts';
 export { type AclBinding, aclKey } from '@moldau/protocol/acls';
 export { applyChanges, emptyImage } from '../metadata-image/apply-change.ts';
-export type { ConfigResource, MetadataChange } from '../metadata-image/change.ts';
+export type { MetadataChange } from '../metadata-image/change.ts';
 export { quotaEntityKey } from '../metadata-image/client-quota-entity.ts';
 export { type ScramCredential, scramKey } from '../metadata-image/credentials.ts';
 export type { MetadataImage } from '../metadata-image/image.ts';

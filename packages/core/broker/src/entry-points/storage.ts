@@ -9,13 +9,7 @@ export {
 export { decodeProducerSnapshot } from '../partition/producer-snapshot.ts';
 export type { AbortedTransaction } from '../storage/aborted-transaction.ts';
 export { describeBatchFailure, findNextValidBatch, scanBatches } from '../storage/batch-scan.ts';
-export {
-  emptyBatches,
-  isEmptyBatch,
-  plausibleBatchSize,
-  readMarker,
-  recordsMaxTimestamp,
-} from '../storage/batches.ts';
+export { emptyBatches, plausibleBatchSize, readMarker, recordsMaxTimestamp } from '../storage/batches.ts';
 export { type EpochEntry, LeaderEpochCache } from '../storage/leader-epoch-cache.ts';
 export {
   type PartitionCheckpoint,

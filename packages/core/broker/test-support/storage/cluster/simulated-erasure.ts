@@ -6,7 +6,23 @@ import type {
   PartitionRow,
   RowMove,
 } from '../../../src/storage/cluster/maintenance/erasure-tables.ts';
-import type { SimulatedPartition, SimulatedSequencer } from './simulated-sequencer.ts';
+import type { StoredRow } from '../../../src/storage/cluster/sequencer/sequencer.ts';
+
+interface Partition {
+  readonly logId: number;
+  readonly startOffset: number;
+  readonly rows: StoredRow[];
+  erasedBytes: number;
+}
+
+/** What an erasure needs from `SimulatedSequencer`. */
+interface Tables {
+  readonly partitions: readonly Partition[];
+  readonly objects: ReadonlyMap<string, { readonly state: string; readonly size?: number }>;
+  readonly entries: readonly { readonly objects: readonly string[] }[];
+  readonly now: () => number;
+  use(object: string, size: number): void;
+}
 
 interface Entry {
   readonly erasure: Erasure;
@@ -19,14 +35,14 @@ const COMPARED_FIELDS = ['baseOffset', 'nextOffset', 'length', 'level', 'object'
 export class SimulatedErasure implements ErasureTables {
   /** By object ID or log ID. */
   queue = new Map<string | number, Entry>();
-  readonly #tables: SimulatedSequencer;
+  readonly #tables: Tables;
 
-  constructor(tables: SimulatedSequencer) {
+  constructor(tables: Tables) {
     this.#tables = tables;
   }
 
   /** Does what the trigger `queue_first_row` does. */
-  startMoved({ logId, startOffset, rows: [first] }: SimulatedPartition, oldStartOffset: number): void {
+  startMoved({ logId, startOffset, rows: [first] }: Partition, oldStartOffset: number): void {
     if (startOffset === oldStartOffset) return;
     if (first === undefined || first.baseOffset >= startOffset) return void this.queue.delete(logId);
     const old = this.queue.get(logId);

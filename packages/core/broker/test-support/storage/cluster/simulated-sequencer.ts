@@ -50,7 +50,7 @@ import type {
 import { partitionIdKey } from '../../../src/storage/partition-log.ts';
 import { SimulatedErasure } from './simulated-erasure.ts';
 
-export interface SimulatedPartition {
+interface SimulatedPartition {
   readonly logId: number;
   writer: string | undefined;
   openedBy: string | undefined;

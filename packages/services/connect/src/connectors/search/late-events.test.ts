@@ -33,7 +33,11 @@ function createCluster(partitions = 2) {
       lateEvents,
       bulk: { nulls: 'ignore', idSource: () => 'key' },
     } as never);
-    const context = { reject: () => assert.fail(), signal: new AbortController().signal };
+    const context = {
+      reject: () => assert.fail(),
+      signal: new AbortController().signal,
+      checkOwner: async () => {},
+    };
     return {
       write: (...records: (typeof FORMER)[]) => writer.write(records, context),
       findWarning: () => toBufferingWriter(writer).findWarning?.() ?? '',
