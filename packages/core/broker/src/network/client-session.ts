@@ -449,11 +449,15 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   }
 
   #failAuthentication(): void {
-    if (this.connection.authenticator.isUnverified) return this.stop();
+    this.#recordFailedAuthentication();
+    this.stop();
+  }
+
+  #recordFailedAuthentication(): void {
+    if (this.connection.authenticator.isUnverified) return;
     this.#context.broker.requestMetrics.listener(this.connection.listener).authenticationFailures += 1;
     const anonymous = { principal: ANONYMOUS, clientHost: this.clientHost };
     this.#context.broker.audit.authenticationFailed(anonymous, `listener ${this.connection.listener}`);
-    this.stop();
   }
 
   /** Pauses or resumes reading according to the current limits. */
@@ -523,6 +527,8 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
 
   #fail(error: Error): void {
     const { logger } = this.#context.broker;
+    // The client has learned that the password did not work, so the attempt can be a guess.
+    if (error instanceof RetryAuthenticationError) this.#recordFailedAuthentication();
     if (this.#closed) return;
     if (error instanceof InvalidRequestError)
       logger.warn(

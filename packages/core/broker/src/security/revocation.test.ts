@@ -164,6 +164,8 @@ test('rejects no login that has begun before the startup users were created', ()
     await ensureUser(cluster.running.brokers[0]!, 'bob', 'pw');
     const { proof } = computeScramProof('n=bob,r=x', 'pw', challenge);
     await assert.rejects(authenticate(client, proof), DisconnectedError);
+    const { requestMetrics } = cluster.running.brokers[0]!.context;
+    assert.equal(requestMetrics.listener('SASL_PLAINTEXT').authenticationFailures, 1, 'it can be a guess');
     const wrong = await authenticateWithScram(await cluster.connect(), 'bob', 'wrong');
     assert.equal(wrong.errorCode, ErrorCode.SASL_AUTHENTICATION_FAILED);
   }));
