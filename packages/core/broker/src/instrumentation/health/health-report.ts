@@ -103,7 +103,7 @@ export interface BackupFacts {
 /** What has prevented PostgreSQL from vacuuming for the longest time. */
 export interface OldestSnapshot {
   readonly kind: 'session' | 'prepared_transaction' | 'slot' | 'standby';
-  /** The name of the prepared transaction or the slot, or else the backend's process ID. */
+  /** The ID of the prepared transaction, the name of the slot, or else the backend's process ID. */
   readonly name: string;
   readonly ageMs: number;
   /** The size of the journal on disk, including dead rows. */
@@ -225,7 +225,7 @@ export function checkOldestSnapshot(snapshot: OldestSnapshot | undefined): Healt
       action: `Let it finish if PostgreSQL has enough disk space, or run "select pg_terminate_backend(${name})".`,
     },
     prepared_transaction: {
-      holder: `The prepared transaction ${name}`,
+      holder: `The transaction ${name} in pg_prepared_xacts`,
       action: 'Have its owner end it with COMMIT PREPARED or ROLLBACK PREPARED.',
     },
     slot: {

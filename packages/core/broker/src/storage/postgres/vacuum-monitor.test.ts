@@ -43,6 +43,19 @@ describe('the vacuum monitor', { skip: real.missing }, () => {
     await eventually(async () => assert.equal(await problem(), undefined));
   });
 
+  it('does not report the name that another role has chosen for its prepared transaction', async (t) => {
+    const broker = fixture.connect(t);
+    // Prepared transactions are disabled by default, so this view shadows the system's.
+    await broker.sql(
+      "create temp view pg_prepared_xacts as select '3'::xid as transaction, 'secret'::text as gid",
+    );
+    const { clock } = SimulatedScheduler.fromSeed(1);
+    const monitor = new VacuumMonitor({ database: broker.database, clock, logger });
+    monitor.close();
+    const { kind, name } = await monitor.poll();
+    assert.deepEqual([kind, name], ['prepared_transaction', '3']);
+  });
+
   it('reclaims space only after the snapshot, across an outage and a wraparound of IDs', async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
     const server = { xid: 2 ** 32 - 10, nextXid: 2 ** 32 - 5, isHeld: true, isUp: true };

@@ -20,6 +20,8 @@ const MAX_SAMPLES = 4096;
 /**
  * A transaction that has written counts in any database, because it holds back every new snapshot. For the
  * same reason, it is named before the snapshots of the same age. VACUUM holds nothing back.
+ *
+ * The gid of a prepared transaction is not reported, because any role of the server can put any text in it.
  */
 const OLDEST_SNAPSHOT: Statement = {
   name: 'oldest_snapshot',
@@ -27,7 +29,7 @@ const OLDEST_SNAPSHOT: Statement = {
     with holders (xid, rank, kind, name) as (
       select backend_xid, 0, 'session', pid::text from pg_stat_activity
       union all
-      select transaction, 0, 'prepared_transaction', gid from pg_prepared_xacts
+      select transaction, 0, 'prepared_transaction', transaction::text from pg_prepared_xacts
       union all
       select xmin, 1, 'slot', slot_name::text from pg_replication_slots
       union all
