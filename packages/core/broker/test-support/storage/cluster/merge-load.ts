@@ -6,7 +6,7 @@
 import { overrideLimits, sleep } from '@moldau/primitives';
 import { type ClusterLogConfig, DEFAULT_CLUSTER_LOG_CONFIG } from '../../../src/storage/cluster/config.ts';
 import { sumOf } from '../../../src/storage/cluster/maintenance/merge-plan.ts';
-import type { PartitionLog } from '../../../src/storage/partition-log.ts';
+import type { LogConfig, PartitionLog } from '../../../src/storage/partition-log.ts';
 import { batchAt, range, TEST_CONFIG } from '../log-fixture.ts';
 import { ClusterFixture, type ClusterProcess } from './cluster-fixture.ts';
 
@@ -24,6 +24,9 @@ export interface MergeLoadOptions {
   /** Each batch goes to a random partition. Above 1, the default, some partitions get most of them. */
   readonly skew?: number;
   readonly config?: Partial<ClusterLogConfig>;
+  readonly logConfig?: (partition: number) => Partial<LogConfig>;
+  /** How far the timestamp of a batch is in the past. Default: 0. */
+  readonly ageMs?: (partition: number, offset: number) => number;
 }
 
 /** The results of one period of the load, in real sizes. */
@@ -84,8 +87,10 @@ export class MergeLoad implements Disposable {
     this.#epoch += 1;
     this.broker = this.fixture.start();
     const logs: PartitionLog[] = [];
-    for (const partition of range(0, this.#options.partitions))
-      logs.push(await this.broker.lead(partition, this.#epoch, LOG_CONFIG));
+    for (const partition of range(0, this.#options.partitions)) {
+      const config = { ...LOG_CONFIG, ...this.#options.logConfig?.(partition) };
+      logs.push(await this.broker.lead(partition, this.#epoch, config));
+    }
     for (const observer of this.broker.observers) observer.durable = observer.takeSnapshot = () => undefined;
     this.#logs = logs;
   }
@@ -126,14 +131,15 @@ export class MergeLoad implements Disposable {
 
   /** Appends the batches of one tick. Those that backpressure holds back are never sent. */
   #produce(): void {
-    const { mbPerSecond, batchBytes, skew = 1 } = this.#options;
+    const { mbPerSecond, batchBytes, ageMs, skew = 1 } = this.#options;
     const { clock, random } = this.fixture.scheduler;
     const size = STORED_BATCH_BYTES;
     this.#dueBatches += (mbPerSecond * 1000 * TICK_MS) / batchBytes;
     for (; this.#dueBatches >= 1; this.#dueBatches--) {
       const log = this.#logs[Math.floor((random.integer(1e6) / 1e6) ** skew * this.#logs.length)];
       if (log === undefined || this.broker.store.pressure) continue;
-      log.append([batchAt(log.endOffset, { size, epoch: this.#epoch, timestamp: clock.now() })]);
+      const timestamp = clock.now() - (ageMs?.(log.id.partition, log.endOffset) ?? 0);
+      log.append([batchAt(log.endOffset, { size, epoch: this.#epoch, timestamp })]);
       this.#appendedBytes += size;
     }
     clock.setTimer(TICK_MS, () => this.#produce());

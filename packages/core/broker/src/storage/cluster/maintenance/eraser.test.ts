@@ -214,7 +214,8 @@ describe('Eraser', () => {
   });
 
   it('rewrites nothing while topics with different retention times expire steadily', async () => {
-    const cluster = new Cluster(MINUTE_MS);
+    // As with the default interval, the second merge pass comes before the eraser.
+    const cluster = new Cluster(MINUTE_MS / 2);
     const logs: PartitionLog[] = [];
     for (const retentionMs of [HOUR_MS, 12 * HOUR_MS, 15 * HOUR_MS, -1])
       logs.push(await cluster.lead(logs.length, { retentionMs }));

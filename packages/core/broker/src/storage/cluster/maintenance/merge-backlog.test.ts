@@ -4,7 +4,8 @@ import { test } from 'node:test';
 
 import { sleep } from '@moldau/primitives';
 import type { ObjectStore } from '@moldau/runtime';
-import { MergeLoad } from '../../../../test-support/storage/cluster/merge-load.ts';
+import { MergeLoad, type MergeLoadOptions } from '../../../../test-support/storage/cluster/merge-load.ts';
+import { EXPIRY_PERIOD_MS } from './retention-class.ts';
 
 const MB = 1024 * 1024;
 
@@ -21,6 +22,29 @@ test('merges 100 MB/s in 200 partitions within its memory, with two rewrites and
   assert(load.rowsPerTb < 100_000, `${load.rowsPerTb} rows per TB`);
   assert(load.peakBufferBytes <= 256 * MB, `${load.peakBufferBytes} bytes`);
 });
+
+const HOSTILE_LOADS: Record<string, Partial<MergeLoadOptions>> = {
+  'each batch has the next period, and each partition its own retention class': {
+    ageMs: (partition, offset) => (1000 * (partition + 1) - offset) * EXPIRY_PERIOD_MS,
+    logConfig: () => ({ retentionMs: 30_000 * EXPIRY_PERIOD_MS }),
+  },
+  'segment.ms is 1, and each partition has its own retention.bytes': {
+    logConfig: (partition) => ({ segmentMs: 1, retentionMs: 300_000, retentionBytes: 1e12 + partition }),
+  },
+};
+
+for (const [condition, options] of Object.entries(HOSTILE_LOADS))
+  test(`keeps rows and requests few if ${condition}`, async () => {
+    const config = { mergeMinRows: 8 };
+    using load = new MergeLoad({ mbPerSecond: 5, partitions: 20, batchBytes: MB / 8, config, ...options });
+    const countRows = (): number => load.fixture.sequencer.partitions.flatMap(({ rows }) => rows).length;
+    await load.startBroker();
+    await load.run(100);
+    const before = countRows();
+    const { dollarsPerTb } = await load.run(100);
+    const addedRows = countRows() - before;
+    assert(addedRows < 250 && dollarsPerTb < 6, JSON.stringify({ addedRows, dollarsPerTb }));
+  });
 
 test('slows producers to the rate of slow merges, and a new leader clears the backlog', async () => {
   const config = { backlogMaxRows: 1000, mergeMinRows: 8, mergeMemoryBytes: 64 * MB };

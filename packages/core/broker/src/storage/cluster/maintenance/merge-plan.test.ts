@@ -27,7 +27,7 @@ const describeGroups = (groups: readonly (readonly { readonly length: number }[]
 
 test('the first pass builds runs of similar size within the limit and within a period', () => {
   const plan = (sizes: readonly number[], period = Infinity): string =>
-    describeGroups(firstPassRuns(rows(0, sizes), LIMITS, (timestamp) => Math.floor(timestamp / period)));
+    describeGroups(firstPassRuns(rows(0, sizes), LIMITS, (row) => Math.floor(row.maxTimestamp / period)));
   assert.equal(plan([30, 30, 30, 30]), '30 30 | 30 30');
   assert.equal(plan([1, 150, 1, 1]), '1 | 150 | 1 1');
   assert.equal(plan([1, 2, 3], 2), '1 2 | 3');
@@ -43,7 +43,7 @@ test('the second pass adds earlier rows only if they are small and grow by half'
   assert.equal(plan([], [1, 2], 2), '');
 });
 
-test('an object has one retention class, and the runs of a partition stay in order', () => {
+test('a lasting object has one retention class, and the runs of a partition stay in order', () => {
   const member = (logId: number, retentionMs: number): MergeMember => ({
     logId,
     leaderEpoch: 0,
@@ -53,7 +53,7 @@ test('an object has one retention class, and the runs of a partition stay in ord
     inactive: false,
     config: { ...TEST_CONFIG, retentionMs },
   });
-  const run = (owner: MergeMember, length: number) => ({ member: owner, length, rows: rows(0, [length]) });
+  const run = (owner: MergeMember, length: number) => ({ member: owner, length, rows: rows(1, [length]) });
   const [a, b, c] = [member(1, -1), member(2, 1000), member(3, -1)];
   assert.equal(describeGroups(groupOutputs([run(a, 2), run(b, 3), run(c, 4)], LIMITS)), '2 4 | 3');
   assert.equal(describeGroups(groupOutputs([run(a, 2), run(c, 60), run(c, 4)], LIMITS)), '2 | 60 | 4');

@@ -5,6 +5,7 @@
 // Invariants:
 // - A run exceeds `mergedMaxBytes` only if it is a single row. It never includes a compacted row.
 // - The second pass rewrites its own earlier result only while that is small, and if it grows by half.
+// - Whatever the timestamps, the number of periods in a pass follows from the time that has really passed.
 import { InternalLimit } from '@moldau/primitives';
 import type { LogConfig } from '../../partition-log.ts';
 import type { ClusterLogConfig } from '../config.ts';
@@ -13,7 +14,12 @@ import { EXPIRY_PERIOD_MS, retentionClass } from './retention-class.ts';
 
 export type MergeLimits = Pick<
   ClusterLogConfig,
-  'mergeMinRows' | 'mergeMemoryBytes' | 'mergedMaxBytes' | 'mergedInlineMaxBytes' | 'backlogMaxInlineBytes'
+  | 'retentionCheckIntervalMs'
+  | 'mergeMinRows'
+  | 'mergeMemoryBytes'
+  | 'mergedMaxBytes'
+  | 'mergedInlineMaxBytes'
+  | 'backlogMaxInlineBytes'
 >;
 
 /** The log of one partition, as the merger sees it. */
@@ -35,10 +41,20 @@ export interface MergeRun {
 }
 
 type Rows = readonly UnmergedRow[];
-type PeriodOf = (timestamp: number) => number;
+type PeriodOf = (row: UnmergedRow) => number;
+
+/** The rows of a partition from `offset` on were written after about `sinceMs`, which can be -Infinity. */
+export interface NewRows {
+  readonly offset: number;
+  readonly sinceMs: number;
+}
 
 /** Limits the rows that a small `segment.ms` keeps apart within one retention time. */
 const MAX_PERIODS = 1000;
+/** Shorter periods would hardly let a record expire sooner. */
+const PERIODS_PER_RETENTION_CHECK = 5;
+/** Timestamps keep their periods if they advance at most this many times as fast as the clock. */
+const MAX_TIMESTAMP_SPEED = 2;
 /** A first pass starts at the latest with this many rows, or this multiple of `mergeMemoryBytes`. */
 const PASS_ROWS = new InternalLimit('cluster.merge-pass-rows', 100_000, [5, 50]);
 const PASS_MEMORIES = 3;
@@ -144,7 +160,7 @@ function sequences(rows: Rows, periodOf: PeriodOf, accepts: (row: UnmergedRow) =
   // A row cannot expire before the rows that precede it, so periods never decrease.
   let latest = -Infinity;
   for (const row of rows.filter(accepts)) {
-    const period = periodOf(row.maxTimestamp);
+    const period = periodOf(row);
     if (period > latest || found.at(-1)?.at(-1)?.nextOffset !== row.baseOffset) found.push([]);
     found.at(-1)!.push(row);
     latest = Math.max(latest, period);
@@ -165,19 +181,40 @@ function splitEvenly(rows: Rows, { mergedMaxBytes }: MergeLimits): Rows[] {
 }
 
 /**
+ * Returns a function that maps each of `rows` to its period. Producers choose the timestamps, and could give
+ * every row its own period. New rows that are too much older than the newest one therefore share a period.
+ * Retention still removes their batches in time (expired-batches.ts).
+ */
+export function mergePeriods(
+  rows: Rows,
+  { offset, sinceMs }: NewRows,
+  config: LogConfig,
+  limits: MergeLimits,
+  nowMs: number,
+): PeriodOf {
+  const periodAt = timestampPeriods(config, limits, nowMs);
+  const newest = Math.max(...rows.map((row) => (row.baseOffset < offset ? -1 : row.maxTimestamp)));
+  const oldest = Math.min(newest, nowMs) - MAX_TIMESTAMP_SPEED * (nowMs - sinceMs);
+  return ({ baseOffset, maxTimestamp }) =>
+    periodAt(baseOffset < offset ? maxTimestamp : Math.max(maxTimestamp, oldest));
+}
+
+/**
  * Returns a function that maps a timestamp to its period. Rows of different periods are not merged, because a
  * row expires only with its newest record. A period lasts `segment.ms`, but at most `retention.ms` and
  * EXPIRY_PERIOD_MS. `max.compaction.lag.ms` also counts from a row's newest record, so it needs periods too.
  */
-export function mergePeriods(
+function timestampPeriods(
   { deletes, retentionMs, segmentMs, compacts, maxCompactionLagMs }: LogConfig,
+  { retentionCheckIntervalMs }: MergeLimits,
   nowMs: number,
-): PeriodOf {
+): (timestamp: number) => number {
   if (!deletes || retentionMs < 0) {
     if (!compacts || maxCompactionLagMs > nowMs) return () => 0;
     return (timestamp) => Math.floor(Math.min(timestamp, nowMs) / EXPIRY_PERIOD_MS);
   }
-  const wantedMs = Math.max(Math.min(segmentMs, retentionMs), retentionMs / MAX_PERIODS, 1);
+  const minMs = Math.max(retentionMs / MAX_PERIODS, retentionCheckIntervalMs / PERIODS_PER_RETENTION_CHECK);
+  const wantedMs = Math.max(Math.min(segmentMs, retentionMs), minMs);
   const periodMs = Math.min(wantedMs, EXPIRY_PERIOD_MS);
   const clamp = (timestamp: number): number => Math.min(Math.max(timestamp, nowMs - retentionMs), nowMs);
   return (timestamp) => Math.floor(clamp(timestamp) / periodMs);
@@ -207,9 +244,10 @@ export function groupOutputs(runs: readonly MergeRun[], limits: MergeLimits): Me
 
 function outputKind(run: MergeRun, limits: MergeLimits): string {
   if (run.length <= limits.mergedInlineMaxBytes) return 'inline';
-  const isFinal = run.rows[0]!.level === 0 ? isFull(run, limits) : !isSmall(run, limits);
+  // The second pass removes these together. With classes, each partition could force its own object.
+  if (run.rows[0]!.level === 0 && !isFull(run, limits)) return 'first pass';
   const maxTimestamp = Math.max(...run.rows.map((row) => row.maxTimestamp));
-  return `${isFinal ? 'final' : 'temporary'} ${retentionClass(run.member.config, maxTimestamp)}`;
+  return `${isSmall(run, limits) ? 'temporary' : 'final'} ${retentionClass(run.member.config, maxTimestamp)}`;
 }
 
 /**

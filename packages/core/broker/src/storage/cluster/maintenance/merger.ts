@@ -72,6 +72,9 @@ interface PartitionState {
   smallOffset: number;
   freshOffset: number;
   unmergedOffset: number;
+  /** About when the rows at these two offsets were written. Unknown (-Infinity) until a pass moves them. */
+  freshSinceMs: number;
+  unmergedSinceMs: number;
   unmerged: UnmergedTotals;
   /** True if a pass may have changed the rows since `unmerged` was measured. */
   isOutdated: boolean;
@@ -194,6 +197,8 @@ export class Merger {
           member,
           smallOffset: 0,
           freshOffset: unmerged.firstOffset,
+          freshSinceMs: -Infinity,
+          unmergedSinceMs: -Infinity,
         };
         this.#states.set(
           member,
@@ -228,10 +233,13 @@ export class Merger {
   /** Returns the number of bytes that were merged. */
   async #runFirstPass(): Promise<number> {
     const startMs = this.#deps.clock.monotonic();
+    const startedAtMs = this.#deps.clock.now();
     const states = this.#waiting;
     let mergedBytes = 0;
     const moveOffset = (run: MergeRun): void => {
-      this.#states.get(run.member)!.unmergedOffset = endOffset(run);
+      const state = this.#states.get(run.member)!;
+      state.unmergedOffset = endOffset(run);
+      state.unmergedSinceMs = startedAtMs;
     };
     const pass = this.#createPass(this.#listFirstPass(states), moveOffset, (run) => {
       moveOffset(run);
@@ -255,8 +263,9 @@ export class Merger {
       config,
     );
     // The row counts are fixed now, so that all partitions end at the same object.
-    const wanted = states.map(({ member, unmergedOffset, unmerged }) => ({
+    const wanted = states.map(({ member, unmergedOffset, unmergedSinceMs, unmerged }) => ({
       member,
+      sinceMs: unmergedSinceMs,
       fromOffset: unmergedOffset,
       length: Math.min(Math.ceil(fraction * unmerged.rows), ROWS_PER_QUERY.value),
     }));
@@ -267,12 +276,11 @@ export class Merger {
         maxRows: length,
       }));
       const found = Map.groupBy(await maintenance.listRows(queries), ({ logId }) => logId);
-      yield page.flatMap(({ member }) =>
-        toRuns(
-          member,
-          firstPassRuns(found.get(member.logId) ?? [], config, mergePeriods(member.config, clock.now())),
-        ),
-      );
+      yield page.flatMap(({ member, fromOffset: offset, sinceMs }) => {
+        const rows = found.get(member.logId) ?? [];
+        const periodOf = mergePeriods(rows, { offset, sinceMs }, member.config, config, clock.now());
+        return toRuns(member, firstPassRuns(rows, config, periodOf));
+      });
     }
   }
 
@@ -288,6 +296,7 @@ export class Merger {
     const finish = (run: MergeRun, isFinal: boolean): void => {
       const state = this.#states.get(run.member)!;
       state.freshOffset = endOffset(run);
+      state.freshSinceMs = state.unmergedSinceMs;
       if (isFinal) state.smallOffset = state.freshOffset;
     };
     return this.#createPass(
@@ -315,11 +324,15 @@ export class Merger {
         ({ logId }) => logId,
       );
       yield page.flatMap(({ state, query }) => {
-        const periodOf = mergePeriods(state.member.config, clock.now());
         const { compactingEnd } = state.member;
         const rows = (found.get(query.logId) ?? []).filter(({ baseOffset }) => baseOffset >= compactingEnd);
+        const fresh = { offset: state.freshOffset, sinceMs: state.freshSinceMs };
+        const periodOf = mergePeriods(rows, fresh, state.member.config, config, clock.now());
         const runs = secondPassRuns(rows, state.freshOffset, config, periodOf);
-        if (runs.length === 0) state.freshOffset = query.beforeOffset;
+        if (runs.length === 0) {
+          state.freshOffset = query.beforeOffset;
+          state.freshSinceMs = state.unmergedSinceMs;
+        }
         return toRuns(state.member, runs);
       });
     }
