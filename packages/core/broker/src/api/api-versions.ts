@@ -13,6 +13,7 @@ import {
 } from '@moldau/protocol/messages/api-versions';
 import { SUPPORTED_FEATURES } from '../metadata-image/features.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
+import { identifyLibrary } from './client-library.ts';
 import type { AnyApi } from './context.ts';
 import { defineApi } from './define-api.ts';
 
@@ -47,12 +48,6 @@ const ADVERTISED_VERSION_OVERRIDES: ReadonlyMap<
  */
 const TELEMETRY_APIS: ReadonlySet<number> = new Set([ApiKey.GetTelemetrySubscriptions, ApiKey.PushTelemetry]);
 
-/**
- * Moldau's own APIs are advertised only to the client with this software name. Kafka's tools would list them
- * as unknown, and some clients size an array by the highest API key.
- */
-const OWN_CLIENT_NAME = 'moldau';
-
 export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
   return defineApi<ApiVersionsRequest, ApiVersionsResponse>({
     request: apiVersionsRequest,
@@ -78,9 +73,11 @@ export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
       if (clusterId !== null && (clusterId !== image.clusterId || nodeId !== broker.brokerId))
         return buildApiVersionsResponse([], ErrorCode.REBOOTSTRAP_REQUIRED);
       const withTelemetry = image.clientMetricsConfigs.size > 0;
+      // Kafka's tools would list Moldau's own APIs as unknown, and some clients size an array by the highest
+      // API key.
       const advertised = [...apis()].filter(({ request: { apiKey } }) =>
         isExtensionApi(apiKey)
-          ? request.clientSoftwareName === OWN_CLIENT_NAME
+          ? identifyLibrary(context.connection) === 'moldau'
           : withTelemetry || !TELEMETRY_APIS.has(apiKey),
       );
       return {

@@ -168,7 +168,7 @@ async function describeRequestedTopics(
     const topics: MetadataResponseTopic[] = [];
     for (const topic of broker.metadata.image.topics.values()) {
       await broker.scheduler.yieldIfNeeded(context.connection);
-      topics.push(describeTopic(broker, topic, request));
+      topics.push(describeTopic(broker, context, topic, request));
     }
     return topics;
   }
@@ -188,7 +188,7 @@ async function describeRequestedTopics(
     .flatMap((topic) => requestedName(topic) ?? [])
     .filter((name) => !topics.has(name));
   if (missing.length === 0)
-    return requestedTopics.map((topic) => describeRequestedTopic(broker, topic, request));
+    return requestedTopics.map((topic) => describeRequestedTopic(broker, context, topic, request));
   const errors = await autoCreateTopics(
     broker,
     new Set(missing),
@@ -199,12 +199,13 @@ async function describeRequestedTopics(
       (request.allowAutoTopicCreation && canCreateScheduleTopic(broker, context, name)),
     broker.mutationQuotas.forRequest(context, true),
   );
-  return requestedTopics.map((topic) => describeRequestedTopic(broker, topic, request, errors));
+  return requestedTopics.map((topic) => describeRequestedTopic(broker, context, topic, request, errors));
 }
 
 /** @param errors the results of auto-creation, by topic name */
 function describeRequestedTopic(
   broker: BrokerContext,
+  context: RequestContext,
   requested: MetadataRequestTopic,
   request: MetadataRequest,
   errors?: ReadonlyMap<string, ErrorCode>,
@@ -213,7 +214,7 @@ function describeRequestedTopic(
   if (topicName === null) {
     const name = broker.metadata.image.topicNamesById.get(uuidToString(requested.topicId));
     const topic = name === undefined ? undefined : broker.metadata.image.topics.get(name);
-    if (topic !== undefined) return describeTopic(broker, topic, request);
+    if (topic !== undefined) return describeTopic(broker, context, topic, request);
     return newMetadataResponseTopic({
       errorCode: ErrorCode.UNKNOWN_TOPIC_ID,
       name: null,
@@ -221,7 +222,7 @@ function describeRequestedTopic(
     });
   }
   const topic = broker.metadata.image.topics.get(topicName);
-  if (topic !== undefined) return describeTopic(broker, topic, request);
+  if (topic !== undefined) return describeTopic(broker, context, topic, request);
   // A topic can be deleted while others are being created, or immediately after its own creation.
   const errorCode = errors?.get(topicName) || ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
   return newMetadataResponseTopic({ errorCode, name: topicName });
@@ -229,6 +230,7 @@ function describeRequestedTopic(
 
 function describeTopic(
   broker: BrokerContext,
+  context: RequestContext,
   topic: TopicImage,
   request: MetadataRequest,
 ): MetadataResponseTopic {
@@ -242,7 +244,7 @@ function describeTopic(
         partitionIndex: index,
         leaderId: partition.leader,
         leaderEpoch: partition.leaderEpoch,
-        ...advertisedReplicas(broker, topic.name, partition),
+        ...advertisedReplicas(broker, context, topic.name, partition),
         offlineReplicas: offlineReplicas(broker, topic, index),
       }),
     ),

@@ -3,9 +3,19 @@
 //
 // Invariants:
 // - The choice depends only on the metadata image, so Metadata and Fetch responses agree on all brokers.
-// - In a rack without an assigned replica, one broker serves all partitions of a leader. An object holds the
-//   batches of one leader, so the rack downloads it once.
-import type { BrokerImage, MetadataImage, PartitionImage } from './image.ts';
+// - In each rack, one broker follows all partitions of a leader, whichever replicas are assigned. An object
+//   holds the batches of one leader, so the rack downloads it once.
+// - A client is never redirected to a broker outside its `RedirectScope`. It would stop receiving records.
+import type { BrokerImage, MetadataImage, PartitionImage, TopicImage } from './image.ts';
+
+/** The brokers to which a client follows a redirect. */
+export type RedirectScope = 'any-broker' | 'topic-replicas' | 'partition-replicas';
+
+export interface ClientLocation {
+  /** The client's rack, or an empty string. */
+  readonly rack: string;
+  readonly redirectScope: RedirectScope;
+}
 
 type Brokers = MetadataImage['brokers'];
 
@@ -13,26 +23,42 @@ type Brokers = MetadataImage['brokers'];
 type FollowersByRack = ReadonlyMap<string, ReadonlyMap<number, number>>;
 
 const followersByBrokers = new WeakMap<Brokers, FollowersByRack>();
+const replicasByTopic = new WeakMap<TopicImage, readonly number[]>();
 
-/** Returns the broker in `rack` that serves the partition, or undefined if the leader serves that rack. */
+/** Returns the broker that serves the partition to the client, or undefined if the leader does. */
 export function findReadReplica(
   brokers: Brokers,
+  topic: TopicImage,
   { leader, isr }: PartitionImage,
-  rack: string,
+  { rack, redirectScope }: ClientLocation,
 ): number | undefined {
   const follower = getFollowers(brokers).get(rack)?.get(leader);
-  if (follower === undefined) return undefined;
-  return isr.find((id) => brokers.get(id)?.rack === rack) ?? follower;
+  if (follower === undefined || redirectScope === 'any-broker') return follower;
+  const known = redirectScope === 'topic-replicas' ? getTopicReplicas(topic) : isr;
+  return known.includes(follower) ? follower : known.find((id) => brokers.get(id)?.rack === rack);
 }
 
-/** Returns the results of `findReadReplica` for all racks, except the assigned replicas. */
-export function unassignedReadReplicas(brokers: Brokers, partition: PartitionImage): number[] {
-  const found: number[] = [];
-  for (const rack of getFollowers(brokers).keys()) {
-    const id = findReadReplica(brokers, partition, rack);
-    if (id !== undefined && !partition.replicas.includes(id)) found.push(id);
+/**
+ * Returns the partition with the follower of each rack among its replicas. Followers replace other replicas
+ * where possible, so that the replication factor stays the same.
+ */
+export function withReadReplicas(brokers: Brokers, partition: PartitionImage): PartitionImage {
+  const { leader, replicas, isr } = partition;
+  const followers = [...getFollowers(brokers).values()].flatMap((byLeader) => byLeader.get(leader) ?? []);
+  const missing = followers.filter((id) => !replicas.includes(id));
+  if (missing.length === 0) return partition;
+  const replaced = isr.filter((id) => id !== leader && !followers.includes(id)).slice(0, missing.length);
+  const replace = (ids: readonly number[]) => [...ids.filter((id) => !replaced.includes(id)), ...missing];
+  return { ...partition, replicas: replace(replicas), isr: replace(isr) };
+}
+
+function getTopicReplicas(topic: TopicImage): readonly number[] {
+  let replicas = replicasByTopic.get(topic);
+  if (replicas === undefined) {
+    replicas = [...new Set(topic.partitions.flatMap(({ isr }) => isr))];
+    replicasByTopic.set(topic, replicas);
   }
-  return found;
+  return replicas;
 }
 
 function getFollowers(brokers: Brokers): FollowersByRack {

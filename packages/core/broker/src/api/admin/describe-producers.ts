@@ -22,7 +22,7 @@ import { PeerError } from '../../peers/peers.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import { defineApi } from '../define-api.ts';
 import { advertisedReplicas } from '../fetch/follower-fetch.ts';
-import type { BrokerContext } from '../context.ts';
+import type { BrokerContext, RequestContext } from '../context.ts';
 import { splitByAccess, TOPIC_DENIAL } from '../guard.ts';
 
 const API = { request: describeProducersRequest, response: describeProducersResponse };
@@ -54,11 +54,12 @@ export const describeProducers = defineApi<DescribeProducersRequest, DescribePro
     ],
     size: 100,
   },
-  async handle(broker, { principal }, request) {
+  async handle(broker, context, request) {
     const topics: TopicResponse[] = [];
     for (const { name, partitionIndexes } of request.topics) {
       const partitions = partitionIndexes.map((index) => describePartitionProducers(broker, name, index));
-      if (principal !== BROKER_PRINCIPAL) await completeFromLeaders(broker, name, partitions);
+      if (context.principal !== BROKER_PRINCIPAL)
+        await completeFromLeaders(broker, context, name, partitions);
       topics.push(newTopicResponse({ name, partitions }));
     }
     return newDescribeProducersResponse({ topics });
@@ -71,6 +72,7 @@ export const describeProducers = defineApi<DescribeProducersRequest, DescribePro
  */
 async function completeFromLeaders(
   broker: BrokerContext,
+  context: RequestContext,
   name: string,
   partitions: readonly PartitionResponse[],
 ): Promise<void> {
@@ -81,7 +83,9 @@ async function completeFromLeaders(
     const isFollower =
       errorCode === ErrorCode.NOT_LEADER_OR_FOLLOWER &&
       image !== undefined &&
-      advertisedReplicas(broker, name, image).replicaNodes.includes(brokerId);
+      [...image.replicas, ...advertisedReplicas(broker, context, name, image).replicaNodes].includes(
+        brokerId,
+      );
     return isFollower ? image.leader : NO_LEADER;
   });
   const forwards = [...byLeader].map(async ([leader, forwardedPartitions]) => {

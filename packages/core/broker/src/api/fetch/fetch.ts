@@ -20,6 +20,7 @@ import { defineApi } from '../define-api.ts';
 import { buildFetchResponse, recordResponseInSession } from './fetch-response.ts';
 import { type FetchSession, FINAL_EPOCH, INITIAL_EPOCH } from './fetch-session.ts';
 import { FetchTargets, TOPIC_IDS_VERSION, type YieldIfNeeded } from './fetch-targets.ts';
+import { getRedirectScope } from './follower-fetch.ts';
 import { verifyIdleTargets, watchTargets } from './idle-targets.ts';
 import {
   EMPTY_PASS,
@@ -71,6 +72,7 @@ async function respond(
     maxBytes: Math.min(request.maxBytes, broker.config.fetchMaxBytes, maxFetchBytesForQuota(broker, context)),
     readCommitted: request.isolationLevel === READ_COMMITTED,
     rack: request.rackId,
+    redirectScope: getRedirectScope(context),
     reader: context.connection,
     isReadAuthorized: (topic) => authorizeRead(broker, context, topic),
     yieldIfNeeded,
@@ -160,6 +162,7 @@ async function readUntilEnough(
       context.principal,
       context.clientHost,
       limits.rack,
+      limits.redirectScope,
     ]);
     if (broker.verifiesFetches) verifyIdleTargets(broker, targets, limits, earlier);
     return readTargets(broker, active, { ...limits, maxBytes });

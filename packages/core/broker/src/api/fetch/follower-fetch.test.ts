@@ -4,6 +4,7 @@ import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import type { PartitionData } from '@moldau/protocol/messages/fetch';
 import { testBatch, recordsIn, concatRecords } from '../../../test-support/batches.ts';
+import { connectAs, JAVA } from '../../../test-support/machines/connect-as.ts';
 import {
   createTopic,
   describeTopic,
@@ -22,12 +23,12 @@ const TOPIC = 'clicks';
 for (const replicas of [1, 3])
   test(`the rack of the client serves old and new records with replication factor ${replicas}`, () =>
     simulateMachines({ seed: 1, machines: 3 }, async (machines) => {
-      const first = await machines.connect();
+      const first = await connectAs(JAVA, machines, 0);
       await createTopic(first, TOPIC, 1, {}, replicas);
       const leader = await findLeaderIndex(machines, first, TOPIC, 0);
       const follower = (leader + 1) % 3;
       const rackId = machines.getRack(follower);
-      const atLeader = await machines.connect(leader);
+      const atLeader = await connectAs(JAVA, machines, leader);
       await produce(atLeader, TOPIC, testBatch(['before']));
 
       const redirect = await fetch(atLeader, TOPIC, 0, { rackId, maxWaitMs: 5000 });
@@ -47,12 +48,36 @@ for (const replicas of [1, 3])
       assert.deepEqual(recordValues(await pending), ['after']);
     }));
 
+test('clients other than Java see the declared replication factor, and get only redirects that they follow', () =>
+  simulateMachines({ seed: 1, machines: 3 }, async (machines) => {
+    const admin = await machines.connect();
+    await createTopic(admin, TOPIC, 2, {}, 1);
+    const leader = await findLeaderIndex(machines, admin, TOPIC, 0);
+    const otherLeader = await findLeaderIndex(machines, admin, TOPIC, 1);
+    const others = [otherLeader, 3 - leader - otherLeader];
+    await produce(await machines.connect(leader), TOPIC, testBatch(['0']));
+    const expected = {
+      sarama: others,
+      'confluent-kafka-python': others,
+      kgo: [otherLeader, -1],
+      other: [-1, -1],
+    };
+    for (const [software, redirects] of Object.entries(expected)) {
+      const client = await connectAs(software, machines, leader);
+      assert.deepEqual((await describeTopic(client, TOPIC)).partitions[0]!.replicaNodes, [leader], software);
+      for (const [index, machine] of others.entries()) {
+        const data = await fetch(client, TOPIC, 0, { rackId: machines.getRack(machine) });
+        assert.equal(data.preferredReadReplica, redirects[index], software);
+      }
+    }
+  }));
+
 test('the leader epoch rises when a broker leaves, but only if a consumer was redirected to it', () =>
   simulateMachines({ seed: 1, machines: 3 }, async (machines) => {
     const client = await machines.connect();
     await createTopic(client, TOPIC, 1, {}, 1);
     const leader = await findLeaderIndex(machines, client, TOPIC, 0);
-    const atLeader = await machines.connect(leader);
+    const atLeader = await connectAs(JAVA, machines, leader);
     const [follower, other] = [(leader + 1) % 3, (leader + 2) % 3];
     const rackId = machines.getRack(follower);
     await produce(atLeader, TOPIC, testBatch(['0']));
@@ -119,12 +144,12 @@ test('a client without a matching follower rack reads only from the leader', () 
 
 test('a compacted topic is always read from the leader', () =>
   simulateMachines({ seed: 1, machines: 2 }, async (machines) => {
-    const client = await machines.connect();
+    const client = await connectAs(JAVA, machines, 0);
     await createTopic(client, TOPIC, 1, { 'cleanup.policy': 'compact' }, 1);
     assert.equal((await describeTopic(client, TOPIC)).partitions[0]!.replicaNodes.length, 1);
     const leader = await findLeaderIndex(machines, client, TOPIC, 0);
     const rackId = machines.getRack(1 - leader);
-    const atLeader = await fetch(await machines.connect(leader), TOPIC, 0, { rackId });
+    const atLeader = await fetch(await connectAs(JAVA, machines, leader), TOPIC, 0, { rackId });
     const follower = await fetch(await machines.connect(1 - leader), TOPIC, 0, { rackId });
     assert.deepEqual(
       [atLeader.preferredReadReplica, follower.errorCode],

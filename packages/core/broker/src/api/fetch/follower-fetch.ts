@@ -1,5 +1,6 @@
 // Fetching from the closest replica (KIP-392). If the leader is not in the client's rack but another
-// broker is, the leader redirects the client to that rack, whatever the replication factor.
+// broker is, the leader redirects the client to that rack. docs/decisions/zones.md lists what each client
+// needs to follow a redirect.
 //
 // Invariants: in cluster mode, compacted topics are read only from the leader, because followers are not
 // notified of compaction. A follower could otherwise report aborted transactions whose markers have been
@@ -8,34 +9,57 @@ import { ErrorCode } from '@moldau/protocol';
 import type { MetadataImage, PartitionImage } from '../../metadata-image/image.ts';
 import { getTopicConfig } from '../../config/topic-config.ts';
 import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
-import type { BrokerContext } from '../context.ts';
+import type { BrokerContext, RequestContext } from '../context.ts';
+import { identifyLibrary } from '../client-library.ts';
 import { undeletionStep } from '../../metadata-image/deleted-topic.ts';
-import { findReadReplica, unassignedReadReplicas } from '../../metadata-image/read-replicas.ts';
+import {
+  type ClientLocation,
+  findReadReplica,
+  type RedirectScope,
+  withReadReplicas,
+} from '../../metadata-image/read-replicas.ts';
 
-/** Returns the broker that a client in `rack` should read from instead of this one, or -1. */
+/** Returns the broker that the client should read from instead of this one, or -1. */
 export function findPreferredReadReplica(
   broker: BrokerContext,
   topic: string,
   partition: PartitionImage,
-  rack: string,
+  client: ClientLocation,
 ): number {
   const { brokerId, metadata } = broker;
-  if (rack === '' || partition.leader !== brokerId || isLeaderOnly(broker, topic)) return -1;
-  return findReadReplica(metadata.image.brokers, partition, rack) ?? -1;
+  if (client.rack === '' || partition.leader !== brokerId || isLeaderOnly(broker, topic)) return -1;
+  const { brokers, topics } = metadata.image;
+  return findReadReplica(brokers, topics.get(topic)!, partition, client) ?? -1;
+}
+
+/** An unknown client is redirected only to an assigned replica, as in Kafka. */
+export function getRedirectScope(context: RequestContext): RedirectScope {
+  const library = identifyLibrary(context.connection);
+  if (library === 'franz-go') return 'topic-replicas';
+  if (library === 'librdkafka' || library === 'sarama' || library === 'moldau') return 'any-broker';
+  return mayBeJavaConsumer(context) ? 'any-broker' : 'partition-replicas';
 }
 
 /**
- * Returns the replicas and the ISR for a Metadata response. They include every broker that the leader can
- * redirect to. The Java consumer ignores a redirect to any other broker, and would never get a record.
+ * Returns the replicas and the ISR for a Metadata response. The Java consumer ignores a redirect to a broker
+ * that they omit. Other clients get the assigned replicas, which tools such as Terraform compare with the
+ * declared replication factor.
  */
 export function advertisedReplicas(
   broker: BrokerContext,
+  context: RequestContext,
   topic: string,
   partition: PartitionImage,
 ): { readonly replicaNodes: number[]; readonly isrNodes: number[] } {
-  const unassigned = unassignedReadReplicas(broker.metadata.image.brokers, partition);
-  const added = unassigned.length > 0 && isLeaderOnly(broker, topic) ? [] : unassigned;
-  return { replicaNodes: [...partition.replicas, ...added], isrNodes: [...partition.isr, ...added] };
+  const listed = mayBeJavaConsumer(context)
+    ? withReadReplicas(broker.metadata.image.brokers, partition)
+    : partition;
+  const { replicas, isr } = listed !== partition && isLeaderOnly(broker, topic) ? partition : listed;
+  return { replicaNodes: [...replicas], isrNodes: [...isr] };
+}
+
+function mayBeJavaConsumer({ connection, clientId }: RequestContext): boolean {
+  return identifyLibrary(connection) === 'java' && !clientId.startsWith('adminclient-');
 }
 
 /**

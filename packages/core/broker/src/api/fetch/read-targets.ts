@@ -19,13 +19,12 @@ import { LogError, type LogSlice, type ReadLimits } from '../../storage/partitio
 import { checkLeaderEpoch, type LeaderLookup } from '../leader-partition.ts';
 import type { BrokerContext } from '../context.ts';
 import { type FetchTarget, TARGETS_PER_STEP, type YieldIfNeeded } from './fetch-targets.ts';
+import type { ClientLocation } from '../../metadata-image/read-replicas.ts';
 import { findPreferredReadReplica, findReadablePartition } from './follower-fetch.ts';
 
-export interface FetchLimits {
+export interface FetchLimits extends ClientLocation {
   readonly maxBytes: number;
   readonly readCommitted: boolean;
-  /** The client's rack (KIP-392), or an empty string. */
-  readonly rack: string;
   /**
    * Returns true if the client may read the topic, and audits the denial otherwise. Called on every read,
    * because ACLs can change during a session.
@@ -274,7 +273,7 @@ export function checkTarget(broker: BrokerContext, target: FetchTarget, limits: 
     lastStableOffset: partition.lastStableOffset,
     logStartOffset: partition.logStartOffset,
     diverging: undefined,
-    preferredReadReplica: findPreferredReadReplica(broker, partition.id.topic, image, limits.rack),
+    preferredReadReplica: findPreferredReadReplica(broker, partition.id.topic, image, limits),
     slice: EMPTY_SLICE,
     aborted: NONE_ABORTED,
   };
