@@ -47,3 +47,22 @@ test('a broker becomes coordinator immediately and loads its state once the part
   assert.deepEqual(events, ['leads 0', 'has loaded 0']);
   placement.close();
 });
+
+test('logs a failed load, unless the broker is shutting down', async (t) => {
+  const groups = { onElection: () => Promise.reject(new Error('The log store is closed.')) };
+  const topic = { id: 'x', partitions: [{ leader: 1, leaderEpoch: 0 }] };
+  const image = { mirrors: new Map(), topics: new Map([[GROUP_METADATA_TOPIC, topic]]) };
+  for (const isClosed of [false, true]) {
+    const error = t.mock.fn();
+    const placement = new CoordinatorPlacement(
+      [{ id: 1, context: { groups } } as unknown as Broker],
+      { image, subscribe: () => () => {} } as unknown as MetadataStore,
+      { whenIdle: () => new Promise(() => {}), get: () => undefined } as unknown as PartitionManager,
+      SimulatedScheduler.fromSeed(1).clock,
+      { ...silentLogger(), error },
+    );
+    if (isClosed) placement.close();
+    await new Promise(setImmediate);
+    assert.equal(error.mock.callCount(), isClosed ? 0 : 1);
+  }
+});

@@ -157,6 +157,8 @@ export class CoordinatorPlacement {
         new OpeningCoordinatorLog(this.#waitForLog(type, index, reported)),
       )
       .catch(async (error: unknown) => {
+        // A shutdown closes the log while it is being loaded.
+        if (this.#closing.signal.aborted) return;
         this.#logger.error(
           { event: 'coordinator.load_failed', topic: type.topic, partition: index, err: error },
           'failed to load coordinator state',
