@@ -117,10 +117,14 @@ export async function takeOver(
     databaseGeneration: state.generation,
     bucketGeneration: head?.generation ?? 0,
     lossless: isOwner || isLossless,
-    lost: (isOwner ? [] : lost).map((range) => ({
-      ...range,
-      topic: range.topic ?? metadata.image.topicNamesById.get(range.topicId),
-    })),
+    lost: (isOwner ? [] : lost)
+      .map((range) => ({
+        ...range,
+        topic: range.topic ?? metadata.image.topicNamesById.get(range.topicId),
+      }))
+      .sort(
+        (a, b) => (a.topic ?? a.topicId).localeCompare(b.topic ?? b.topicId) || a.partition - b.partition,
+      ),
     runningHosts: [...new Set(live.map(({ host }) => host))],
     orphanedObjects: 0,
   };
