@@ -1,16 +1,15 @@
 // `npm run bench -- sustained`: holds a fixed write rate on one cluster broker, beside a small producer, and
 // samples the merge backlog and the cost of each component. No process is pinned to a core.
 //
-// Ten minutes at 50 MB/s write over 60 GB to the store. A short retention and grace period bound the disk
-// space, so the run also includes retention and garbage collection.
+// Ten minutes at 50 MB/s write over 60 GB to the store. A short retention and grace period bound its
+// memory, so the run also includes retention and garbage collection.
 import assert from 'node:assert';
-import { statfsSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { freemem } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { openPostgres } from '@moldau/broker/postgres';
 import { NodeClock } from '@moldau/runtime/node';
-import { freePorts } from '@moldau/runtime/test-support';
+import { freePorts, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../test/harness/broker-process.ts';
 import { flag, type FlagValues } from '../../test/harness/flags.ts';
 import { cpuSeconds, memory, processTree, reapedSeconds } from '../../test/harness/process-tree.ts';
@@ -36,14 +35,15 @@ const FLAGS = {
   rate: flag.number('the write rate, in MB/s', 50),
   partitions: flag.integer('the number of partitions', 200),
   seconds: flag.integer('the duration of the load', 600),
-  retention: flag.integer('the retention time, in seconds; it must be well above the age of the backlog', 90),
-  'disk-gb': flag.integer('the run ends early if it uses more disk space', 30),
+  retention: flag.integer('the retention time in seconds, which must outlast both merge passes', 180),
   out: OUT_FLAG,
 };
 const STORE_LATENCY = { delayMs: 50, slowOneIn: 100, slowMs: 500, seed: 1 };
 const POSTGRES_LATENCY_MS = 2;
 const CONFIGS = [
-  'log.retention.check.interval.ms=5000',
+  // The default in a container of 2 GB.
+  'moldau.memory.max.bytes=268435456',
+  'log.retention.check.interval.ms=20000',
   'moldau.cluster.gc.interval.ms=5000',
   'moldau.cluster.deletion.grace.ms=5000',
 ];
@@ -60,7 +60,7 @@ const SMALL_LOAD = {
 };
 const SAMPLE_MS = 1000;
 const SAMPLES_PER_LOG_LINE = 10;
-const VACUUM_INTERVAL_MS = 2000;
+const MIN_FREE_MEMORY_BYTES = 1e9;
 /** A shorter run is a smoke test. It skips the warm-up of PostgreSQL, and cannot miss the rate. */
 const MIN_SECONDS = 20;
 const DATABASE_TOTALS = {
@@ -75,7 +75,7 @@ const DATABASE_TOTALS = {
 export async function sustainedBench(args: readonly string[], dataDir: string): Promise<string> {
   const options = readOptions('npm run bench -- sustained [FLAG...]', FLAGS, args);
   const isSmokeTest = options.seconds < MIN_SECONDS;
-  await using services = await Services.start();
+  await using services = await Services.start({ store: false });
   if (!isSmokeTest) await services.warmUpPostgres();
   await using cluster = await startBroker(services, dataDir);
   const samples = await runLoad(cluster, options);
@@ -90,10 +90,16 @@ export async function sustainedBench(args: readonly string[], dataDir: string): 
 type Cluster = Awaited<ReturnType<typeof startBroker>>;
 
 async function startBroker(services: Services, dataDir: string) {
-  const store = await delayRequests(services.storePort, STORE_LATENCY);
+  const store = new ProgramProcess({
+    name: 'the store',
+    command: [process.execPath, join(import.meta.dirname, 'memory-store.ts')],
+    readyPattern: READY_LINE,
+    signalAtExit: 'SIGKILL',
+  });
+  const storeProxy = await delayRequests(Number(await store.ready()), STORE_LATENCY);
   const postgres = await delayRoundTrips(services.primaryPort, POSTGRES_LATENCY_MS);
   const urlOf = (port: number): string => `postgres://postgres@127.0.0.1:${port}/postgres`;
-  const endpoint = `http://127.0.0.1:${store.port}`;
+  const endpoint = `http://127.0.0.1:${storeProxy.port}`;
   const httpPort = await freePorts(1);
   const flags = [
     ['--cluster', urlOf(postgres.port)],
@@ -110,12 +116,13 @@ async function startBroker(services: Services, dataDir: string) {
   const database = await openPostgres({ url: urlOf(services.primaryPort), clock: new NodeClock() });
   return {
     services,
+    store,
     broker,
     database,
     endpoint,
     httpPort,
     async [Symbol.asyncDispose]() {
-      await Promise.all([broker.kill(), database.close(), store.stop(), postgres.stop()]);
+      await Promise.all([broker.kill(), database.close(), store.kill(), storeProxy.stop(), postgres.stop()]);
     },
   };
 }
@@ -141,14 +148,10 @@ async function runLoad(cluster: Cluster, options: FlagValues<typeof FLAGS>): Pro
       if (samples.length % SAMPLES_PER_LOG_LINE === 1)
         log(describeInterval(samples.slice(-SAMPLES_PER_LOG_LINE - 1), first).join('\t'));
       if (last.seconds - first.seconds >= seconds) return;
-      if (last.diskBytes - first.diskBytes > options['disk-gb'] * 1e9) return log('--disk-gb is exceeded.');
+      if (freemem() < MIN_FREE_MEMORY_BYTES) return log('The memory is full. Lower --retention.');
     }
   };
-  const vacuum = async (): Promise<void> => {
-    while (!done.signal.aborted)
-      await Promise.all([cluster.services.vacuumStore(), delay(VACUUM_INTERVAL_MS)]);
-  };
-  const tasks = [bulk.run(port, done.signal), small.run(port, done.signal), sample(), vacuum()];
+  const tasks = [bulk.run(port, done.signal), small.run(port, done.signal), sample()];
   await Promise.all(tasks.map((task) => task.finally(() => done.abort())));
   return samples;
 }
@@ -161,7 +164,7 @@ async function readTotals(cluster: Cluster, bulk: PacedProducer, small: PacedPro
     cluster.database.query<DatabaseTotals>(DATABASE_TOTALS),
   ]);
   assert(backlogBytes !== undefined, 'the broker reports no merge backlog');
-  const { blocks, bfree, bsize } = statfsSync(tmpdir());
+  const storePid = cluster.store.child.pid!;
   const postgresSeconds = (pid: number): number => cpuSeconds(processTree(pid)) + reapedSeconds([pid]);
   return {
     ...database!,
@@ -172,12 +175,12 @@ async function readTotals(cluster: Cluster, bulk: PacedProducer, small: PacedPro
     bulkLatencies: bulk.latencies.splice(0),
     smallLatencies: small.latencies.splice(0),
     residentBytes: memory([broker.pid]).resident,
-    diskBytes: (blocks - bfree) * bsize,
+    storeBytes: memory([storePid]).resident,
     cpuSeconds: {
       broker: cpuSeconds([broker.pid]),
       PostgreSQL: postgresSeconds(services.readPid('primary')),
       standby: postgresSeconds(services.readPid('standby')),
-      store: cpuSeconds([services.readPid('store')]),
+      store: cpuSeconds([storePid]),
       proxies: cpuSeconds(processTree(process.pid, (name) => name.startsWith('latency-proxy'))),
       load: cpuSeconds([process.pid]),
     },

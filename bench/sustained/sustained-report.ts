@@ -18,7 +18,7 @@ const INTERVAL_HEADER = [
   'Small, ms: p50',
   'p99',
   'Max RSS, MB',
-  'Disk, GB',
+  'Store, GB',
   'Cores',
 ];
 
@@ -38,7 +38,7 @@ export interface Totals extends BacklogSample, DatabaseTotals {
   readonly bulkLatencies: readonly number[];
   readonly smallLatencies: readonly number[];
   readonly residentBytes: number;
-  readonly diskBytes: number;
+  readonly storeBytes: number;
   readonly cpuSeconds: Readonly<Record<string, number>>;
 }
 
@@ -96,7 +96,7 @@ export function describeInterval(samples: readonly Totals[], startOfRun: Totals)
     ...latencies('bulkLatencies'),
     ...latencies('smallLatencies'),
     number(Math.max(...samples.map(({ residentBytes }) => residentBytes / 1e6)), 0),
-    number((last.diskBytes - startOfRun.diskBytes) / 1e9, 1),
+    number(last.storeBytes / 1e9, 1),
     number(
       perSecond(samples, ({ cpuSeconds }) => Object.values(cpuSeconds).reduce((a, b) => a + b)),
       2,

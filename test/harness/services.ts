@@ -116,12 +116,6 @@ export class Services {
     process.kill(this.readPid('store'), 'SIGHUP');
   }
 
-  /** Frees the disk space of deleted objects, which the S3 store otherwise does only every 15 minutes. */
-  async vacuumStore(): Promise<void> {
-    const response = await fetch(`http://127.0.0.1:${this.storePort + 1}/vol/vacuum?garbageThreshold=0.9`);
-    await response.arrayBuffer();
-  }
-
   startStore(): Promise<void> {
     return this.#runScript('s3', 'start');
   }
