@@ -58,11 +58,18 @@ const SMALL_LOAD = {
   batchesPerRequest: 1,
   connections: 1,
 };
-const SAMPLE_MS = 1000;
+const SAMPLE_MS = 3000;
 const SAMPLES_PER_LOG_LINE = 10;
 const MIN_FREE_MEMORY_BYTES = 1e9;
 /** A shorter run is a smoke test. It skips the warm-up of PostgreSQL, and cannot miss the rate. */
 const MIN_SECONDS = 20;
+/** The minimum grace period is a minute, whose garbage would take another 9 GB at 50 MB/s. */
+const SHORTEN_GRACE = {
+  name: 'shorten_grace',
+  text: `update moldau.objects set since = since - interval '1 minute' where id in (
+    select id from moldau.objects
+    where state = 'doomed' and since > now() - interval '1 minute' for update skip locked)`,
+};
 const DATABASE_TOTALS = {
   name: 'totals',
   text: `select (pg_current_wal_lsn() - '0/0')::bigint as "walBytes",
@@ -142,7 +149,8 @@ async function runLoad(cluster: Cluster, options: FlagValues<typeof FLAGS>): Pro
   const done = new AbortController();
   const sample = async (): Promise<void> => {
     while (!done.signal.aborted) {
-      await delay(SAMPLE_MS);
+      await delay(Math.min(SAMPLE_MS, 1000 * seconds));
+      await cluster.database.query(SHORTEN_GRACE);
       const last = await readTotals(cluster, bulk, small);
       samples.push(last);
       if (samples.length % SAMPLES_PER_LOG_LINE === 1)
