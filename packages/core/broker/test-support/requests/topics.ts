@@ -242,6 +242,15 @@ export async function readAll(
   topic: string,
   partition = 0,
 ): Promise<ReturnType<typeof recordsIn>> {
+  return (await readUntilError(client, topic, partition)).records;
+}
+
+/** Like `readAll`, but also returns the error code of the last fetch. */
+export async function readUntilError(
+  client: SimulatedClient,
+  topic: string,
+  partition: number,
+): Promise<{ readonly records: ReturnType<typeof recordsIn>; readonly errorCode: number }> {
   const records = [];
   const earliest = newListOffsetsPartition({ partitionIndex: partition, timestamp: EARLIEST });
   const message = newListOffsetsRequest({
@@ -253,7 +262,7 @@ export async function readAll(
   let data = await fetch(client, topic, Math.max(0, start.offset), { partition });
   for (;;) {
     const read = recordsIn(concatRecords(data.records));
-    if (read.length === 0) return records;
+    if (read.length === 0) return { records, errorCode: data.errorCode };
     records.push(...read);
     data = await fetch(client, topic, records.at(-1)!.offset + 1, { partition });
   }

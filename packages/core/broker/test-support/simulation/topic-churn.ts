@@ -12,6 +12,7 @@ import {
   describeTopic,
   produce,
   readAll,
+  readUntilError,
 } from '../requests/topics.ts';
 import { retryUntilResponse, type BrokerConnections } from './broker-connections.ts';
 import { checkRetriable, recordViolation, type ClusterRun } from './run-state.ts';
@@ -158,8 +159,9 @@ export class TopicChurn {
         return await this.#connections.use(
           await this.#connections.leader(TOPIC, partition),
           async (client) => {
-            const isCurrent = idText((await describeTopic(client, TOPIC)).topicId) === id;
-            return isCurrent ? readAll(client, TOPIC, partition) : undefined;
+            if (idText((await describeTopic(client, TOPIC)).topicId) !== id) return undefined;
+            const read = await readUntilError(client, TOPIC, partition);
+            return read.errorCode === ErrorCode.NONE ? read.records : undefined;
           },
         );
       });
