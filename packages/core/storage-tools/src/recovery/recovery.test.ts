@@ -60,7 +60,10 @@ describe('recovery commands', { skip: server.missing }, () => {
       ],
       response: undefined,
     }));
-    const [log] = await sql<{ id: number }>('update partitions set next_offset = $1 returning id', ROWS * 10);
+    const [log] = await sql<{ id: number }>(
+      'update partition_ends set next_offset = $1 returning partition_id as id',
+      ROWS * 10,
+    );
     for (let row = 0; row < ROWS; row++) {
       const { bytes } = batchWithId(row, row * 10, 10, 100, 0, 0);
       const body = bindToObject(objectIdForRow(row), [{ partition: log!.id, buffers: [bytes] }]);

@@ -112,7 +112,7 @@ const PARTITIONS: Statement = {
   limitMs: SCAN_TIMEOUT_MS,
   text: `
     select id, topic_id as "topicId", partition, start_offset as "startOffset",
-      coalesce((select min(base_offset) from batches where partition_id = p.id), next_offset) as "firstRowOffset"
+      coalesce((select min(base_offset) from batches where partition_id = p.id), (partition_end(p.id)).next_offset) as "firstRowOffset"
     from partitions p where not deleted`,
 };
 
@@ -134,7 +134,7 @@ const ROWS: Statement = {
     select partition_id as number, base_offset as "baseOffset", next_offset as "nextOffset",
       max_timestamp as "maxTimestamp", length, level, object_id as object, position,
       coalesce((select min(base_offset) from batches where partition_id = b.partition_id and base_offset > b.base_offset),
-        (select next_offset from partitions where id = b.partition_id)) as "followedAt"
+        (partition_end(b.partition_id)).next_offset) as "followedAt"
     from batches b where (partition_id, base_offset) > ($1::int, $2::bigint)
     order by partition_id, base_offset limit ${PAGE_ROWS}`,
 };

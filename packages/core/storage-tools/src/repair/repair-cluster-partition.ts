@@ -90,7 +90,7 @@ const DELETE = statement('delete from batches where partition_id = $1 and base_o
 const INSERT = statement(`
   insert into batches (partition_id, base_offset, next_offset, max_timestamp, length, position, bytes, level)
   values ($1, $2, $3, $4, $5, 0, $6, $7)`);
-const RESIZE = statement('update partitions set bytes = bytes + $2 where id = $1');
+const RESIZE = statement('update partitions set removed_bytes = removed_bytes - $2 where id = $1');
 
 export interface ClusterRepairOptions {
   readonly database: Database;

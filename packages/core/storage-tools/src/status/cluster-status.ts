@@ -134,7 +134,8 @@ const scaled = (table: string, aggregate: string): string =>
 const STORAGE: Statement = {
   name: '',
   text: `
-    select (select coalesce(sum(bytes), 0)::bigint from partitions) + j.bytes as bytes, b.rows + j.rows as rows, b."inlineBytes" + j.bytes as "inlineBytes", o.objects, o."endedObjects",
+    select (select coalesce(sum((partition_end(id)).total_bytes - removed_bytes), 0)::bigint from partitions) + j.bytes as bytes,
+      b.rows + j.rows as rows, b."inlineBytes" + j.bytes as "inlineBytes", o.objects, o."endedObjects",
       pg_database_size(current_database()) as "databaseBytes",
       -- Object IDs are registered before they are used.
       greatest(0, coalesce((select n_tup_ins from pg_stat_user_tables where relid = 'objects'::regclass), 0) - o.intents) as "objectsWritten",

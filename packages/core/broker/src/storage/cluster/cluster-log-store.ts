@@ -1,7 +1,7 @@
 // The log store of the cluster engine. It manages the partitions that this process leads, and stores their
 // data in PostgreSQL and object storage. These are the main tables:
 //
-//   partitions   leader epoch, claim (a fencing token), start offset and next offset of each partition
+//   partitions   leader epoch, claim (a fencing token) and start offset of each partition
 //   batches      one row per range of consecutive batches, with the bytes or their location in an object
 //   objects      the state of each `log/<id>` object, which holds batches of many partitions
 //   snapshots    producer state for the next leader

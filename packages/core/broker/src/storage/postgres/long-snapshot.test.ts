@@ -1,7 +1,8 @@
 // Tier: ci, because it needs PostgreSQL.
 // Counts the buffers that frequent statements use while a snapshot keeps all row versions. The long form
-// creates the versions of an hour: 200 commits and a lease renewal a second, and a materialization every 5 s.
+// creates the versions of an hour: 200 commits, two materializations and a lease renewal a second.
 import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { eventually, shortOrLong } from '@moldau/runtime/test-support';
@@ -13,7 +14,9 @@ import type { SqlValue, Statement } from './database.ts';
 import { markJournalBloated, reclaimJournalSpace } from './journal-space.ts';
 
 const COMMITS = shortOrLong(20_000, 720_000);
-const MATERIALIZATIONS = shortOrLong(200, 720);
+const MATERIALIZATIONS = shortOrLong(1000, 7200);
+const START_MOVES = shortOrLong(200, 720);
+const OBJECTS = shortOrLong(10_000, 720_000);
 const RENEWALS = shortOrLong(500, 3600);
 const PARTITIONS = shortOrLong(20, 200);
 
@@ -25,7 +28,7 @@ const addVersions = (table: string, column: string, count: number): string => `
   do $$ declare places tid[] := array(select ctid from ${table}); begin
     set local enable_seqscan = off;
     for i in 1..${count} loop
-      with moved as (update ${table} set ${column} = ${column} where ctid = any (places) returning ctid)
+      with moved as (update ${table} set ${column} = ${column} + 1 where ctid = any (places) returning ctid)
       select array_agg(ctid) into places from moved;
     end loop;
   end $$`;
@@ -64,6 +67,12 @@ describe('a long snapshot', { skip: real.missing }, () => {
     const session = openSessionConnection(measured.database, new SeededRandom(1));
     const operations = {
       commit: async () => assert(await measured.commit(writer, await broker.token(writer))),
+      async commitObject() {
+        const objects = [randomUUID()];
+        await measured.tables.reserve(objects);
+        const write = { rows: [], objects, objectSizes: [1], bytes: new Uint8Array(0) };
+        assert((await measured.tables.commit(writer, await broker.token(writer), write)).done);
+      },
       follow: () => measured.tables.follow(range(1, PARTITIONS + 1), new Map()),
       readJournal: () => measured.materialize(),
       fence: () => measured.tables.advanceFencingToken(writer),
@@ -87,13 +96,30 @@ describe('a long snapshot', { skip: real.missing }, () => {
         });
         await measured.materialize();
       },
+      async saveSnapshots() {
+        const offset = await broker.sql('select coalesce(snapshot_offset(1), 0) + 1');
+        const snapshot = { offset, epochs: [], content: undefined, aborted: [] };
+        await measured.tables.saveSnapshots(
+          range(1, PARTITIONS + 1).map((logId) => ({ ...snapshot, logId })),
+        );
+      },
+      async failOver() {
+        const requested = range(2, PARTITIONS + 1).map((partition) => ({
+          topicId: '',
+          partition,
+          leaderEpoch: 0,
+        }));
+        await measured.tables.assign(writer, requested);
+        await measured.tables.open(writer, requested);
+      },
       renew: () => session.renew('1', { leaseMs: 1, reconnectMs: 1 }, { seen: 0, unopened: [] }, 0),
       probe: async () => assert.equal((await session.probe('1', 0)).sessionCount, 12),
     };
-    const measure = async (): Promise<Map<string, number>> => {
+    const measure = async (names = Object.keys(operations)): Promise<Map<string, number>> => {
       const costs = new Map<string, number>();
       // PostgreSQL can switch to a generic plan after five executions.
       for (const [name, operation] of range(0, 7).flatMap(() => Object.entries(operations))) {
+        if (!names.includes(name)) continue;
         cost = 0;
         await operation();
         costs.set(name, cost);
@@ -104,17 +130,23 @@ describe('a long snapshot', { skip: real.missing }, () => {
     await dump.sql('begin isolation level repeatable read');
     const token = await dump.token(writer);
     await broker.sql(addCommits(writer));
-    await broker.sql(addVersions('partitions', 'bytes', MATERIALIZATIONS));
+    for (const table of ['partition_ends', 'snapshots'])
+      await broker.sql(addVersions(table, 'next_offset', MATERIALIZATIONS));
+    await broker.sql(`insert into objects (id) select gen_random_uuid() from generate_series(1, ${OBJECTS});
+      update objects set state = 'used'`);
     await broker.sql(addVersions('sessions', 'renewals', RENEWALS));
-    await broker.sql('analyze partitions, sessions, fencing_tokens, journal_starts, journal_0');
+    await broker.sql(
+      'analyze partitions, partition_ends, snapshots, objects, sessions, fencing_tokens, journal_starts, journal_0',
+    );
     const after = await measure();
     assert.equal(await dump.sql('select max(turn) from fencing_tokens'), token, 'the snapshot is still held');
+    // Retention creates far fewer versions of `partitions`, so only the most frequent reads must skip them.
+    await broker.sql(addVersions('partitions', 'removed_bytes', START_MOVES));
+    await broker.sql('analyze partitions');
+    for (const [name, now] of await measure(['follow', 'isLeader'])) after.set(name, now);
     for (const [name, now] of after) t.diagnostic(`${name}: ${before.get(name)} buffers, then ${now}`);
     // An update still visits the versions of the rows that it changes.
-    const allowances: Record<string, number> = {
-      materialize: 2 * PARTITIONS * MATERIALIZATIONS,
-      renew: RENEWALS,
-    };
+    const allowances: Record<string, number> = { renew: RENEWALS };
     for (const [name, buffers] of after) {
       // The indexes have more levels now.
       const limit = 2.5 * before.get(name)! + 10 + (allowances[name] ?? 0);

@@ -2,7 +2,7 @@
 //
 //   metadata, changes ...    the metadata log and its snapshot
 //   sessions, broker_ids     broker processes, their leases and their IDs
-//   partitions               each partition's leader epoch (set by the metadata) and offsets (set by the log)
+//   partitions ...           each partition's leader epoch (set by the metadata) and offsets (set by the log)
 //   batches, objects ...     the records
 //   writers, journal ...     fencing tokens, and recent commits (journal-schema.ts)
 //
@@ -21,7 +21,7 @@
 // - A released migration is never changed.
 // - Statements list their columns, because a newer version may have added some.
 // - Rows are locked in this order: `writers`, `journal`, `partitions`. Within a table, they are locked in ID
-//   order.
+//   order. The lock on a partition also covers its row in `partition_ends`.
 import { JOURNAL_SCHEMA, USE_INDEX } from './journal-schema.ts';
 
 export interface Migration {
@@ -43,20 +43,16 @@ const RECORDS_SCHEMA = `
     -- Updated in the same transaction as the leader in the metadata.
     leader_epoch  integer not null,
     start_offset  bigint  not null default 0,
-    next_offset   bigint  not null default 0,
     -- The topic was deleted. Garbage collection removes the partition's data, then this row.
     deleted       boolean not null default false,
     -- Incremented when a broker opens the partition or resolves a commit. Fences older commits.
     claim         integer not null default 0,
-    -- Total stored size of the batches.
-    bytes         bigint  not null default 0,
-    -- The part of bytes that erasure has freed. The leader subtracts it when it moves the start offset.
+    -- The partition's size is partition_ends.total_bytes less this.
+    removed_bytes bigint  not null default 0,
+    -- The part of the size that erasure has freed. The leader subtracts it when it moves the start offset.
     erased_bytes  bigint  not null default 0,
-    -- What advances of start_offset have subtracted from bytes since the partition was opened.
+    -- What advances of start_offset have subtracted from the size since the partition was opened.
     freed_bytes   bigint  not null default 0,
-    -- The size and the largest timestamp of all batches so far, including deleted ones.
-    total_bytes   bigint  not null default 0,
-    max_timestamp bigint  not null default -1,
     -- The process that may write to the partition and may have journal entries for it.
     writer        uuid,
     -- Equal to writer once the journal has no entries of earlier writers for the partition.
@@ -66,6 +62,23 @@ const RECORDS_SCHEMA = `
     -- During a long snapshot, an update reads each page that has versions of its row.
     fillfactor = 20
   );
+
+  -- One row per partition, with what each materialization changes. See NEWEST_VERSIONS for the key.
+  create table partition_ends (
+    partition_id   integer not null references partitions on delete cascade,
+    next_offset    bigint  not null default 0,
+    -- The size and the largest timestamp of all batches so far, including deleted ones.
+    total_bytes    bigint  not null default 0,
+    max_timestamp  bigint  not null default -1,
+    primary key (partition_id, next_offset)
+  ) with (autovacuum_vacuum_cost_delay = 0, vacuum_truncate = false);
+
+  create function add_partition() returns trigger language plpgsql as $$
+  begin
+    insert into partition_ends (partition_id) values (new.id);
+    return null;
+  end $$;
+  create trigger add_partition after insert on partitions for each row execute function add_partition();
 
   create table objects (
     id     uuid primary key,
@@ -112,12 +125,14 @@ const RECORDS_SCHEMA = `
   );
   create index time_index_by_time on time_index (partition_id, max_timestamp, next_offset);
 
+  -- A partition has several rows only if its first snapshots were saved concurrently. The last one counts.
   create table snapshots (
-    partition_id  integer primary key,
+    partition_id  integer not null,
     -- The snapshot covers all batches before this offset.
     next_offset   bigint not null,
     epochs        text   not null,
-    content       bytea
+    content       bytea,
+    primary key (partition_id, next_offset)
   );
   alter table snapshots alter column content set storage external;
 
@@ -134,7 +149,9 @@ const RECORDS_SCHEMA = `
 
 /** Lets the garbage collector find its work without a scan. See maintenance/garbage-tables.ts. */
 const GARBAGE_SCHEMA = `
-  create index objects_by_age on objects (state, since) where state <> 'used';
+  -- The last condition limits the index to queries by age. A commit would otherwise use it to find its intents,
+  -- and visit every intent since the oldest snapshot.
+  create index objects_by_age on objects (state, since) where state <> 'used' and since is not null;
   create index deleted_partitions on partitions (id) where deleted;
 
   -- The objects that may have no reference. An object can occur many times, so that no insert waits.
@@ -330,13 +347,43 @@ const OWNERSHIP_SCHEMA = `
  * vacuuming, new versions go to the end of the table. An index orders equal keys by their position in the
  * table, unless it deduplicates them. A backward scan therefore meets the newest version first. Only the cost
  * depends on this order, not the result.
+ *
+ * An update visits all versions that have its key. The keys of `partition_ends` and `snapshots`, which can
+ * change several times a second, therefore include the offset.
  */
 const NEWEST_VERSIONS = `
   -- With "=" instead of "between", the planner would ignore the order.
-  create function newest_partitions(integer[]) returns setof partitions language plpgsql stable rows 10 ${USE_INDEX} as $$
+  create function newest_partitions(integer[])
+    returns table (id integer, leader_epoch integer, deleted boolean, writer uuid, start_offset bigint, next_offset bigint)
+    language plpgsql stable rows 10 ${USE_INDEX} as $$
+  #variable_conflict use_column
   begin
-    return query select p.* from unnest($1) as asked (id),
+    return query select p.id, p.leader_epoch, p.deleted, p.writer, p.start_offset,
+      (select next_offset from partition_ends where partition_id = p.id order by next_offset desc limit 1)
+    from unnest($1) as asked (id),
       lateral (select * from partitions where id between asked.id and asked.id order by id desc limit 1) p;
+  end $$;
+
+  create function partition_end(integer) returns partition_ends language plpgsql stable ${USE_INDEX} as $$
+  begin
+    return (select e from partition_ends e where partition_id = $1 order by next_offset desc limit 1);
+  end $$;
+
+  create function snapshot_offset(integer) returns bigint language plpgsql stable ${USE_INDEX} as $$
+  begin
+    return (select next_offset from snapshots where partition_id = $1 order by next_offset desc limit 1);
+  end $$;
+
+  -- Saves the snapshot of partition $1 at offset $2, unless there is a later one.
+  create function save_snapshot(integer, bigint, text, bytea) returns void language plpgsql ${USE_INDEX} as $$
+  declare
+    saved bigint := (select next_offset from snapshots where partition_id = $1 order by next_offset desc limit 1 for update);
+  begin
+    if saved is null then
+      insert into snapshots (partition_id, next_offset, epochs, content) values ($1, $2, $3, $4) on conflict do nothing;
+    elsif saved < $2 then
+      update snapshots set next_offset = $2, epochs = $3, content = $4 where partition_id = $1 and next_offset = saved;
+    end if;
   end $$;
 
   create function newest_sessions() returns setof sessions language plpgsql stable rows 10 ${USE_INDEX} as $$

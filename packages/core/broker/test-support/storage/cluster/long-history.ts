@@ -134,10 +134,11 @@ export class LongHistory implements AsyncDisposable {
     const row = `n / ${partitions}`;
     for (const text of [
       ...indexes.map(({ drop }) => drop),
-      `insert into partitions (id, topic_id, partition, leader_epoch, next_offset, bytes, max_timestamp) overriding system value
-       select n, '${TOPIC_ID}', n, 0, ${rows}, ${rows * ROW_BYTES}, ${firstMs + rows - 1} from generate_series(0, ${partitions - 1}) n`,
-      `update partitions set start_offset = greatest(0, next_offset - ${COMPACTED_ROWS}) where id = ${COMPACTED}`,
-      `insert into snapshots (partition_id, next_offset, epochs) select id, next_offset, '0:0' from partitions`,
+      `insert into partitions (id, topic_id, partition, leader_epoch) overriding system value
+       select n, '${TOPIC_ID}', n, 0 from generate_series(0, ${partitions - 1}) n`,
+      `update partition_ends set next_offset = ${rows}, total_bytes = ${rows * ROW_BYTES}, max_timestamp = ${firstMs + rows - 1}`,
+      `update partitions set start_offset = ${Math.max(0, rows - COMPACTED_ROWS)} where id = ${COMPACTED}`,
+      `insert into snapshots (partition_id, next_offset, epochs) select id, ${rows}, '0:0' from partitions`,
       `insert into batches (partition_id, base_offset, next_offset, max_timestamp, length, object_id, position, level)
        select n % ${partitions}, ${row}, ${row} + 1, ${firstMs} + ${row}, ${ROW_BYTES}, md5(n::text)::uuid, 0,
          case when n % ${partitions} = ${COMPACTED} then 2 else 1 end from ${all}`,

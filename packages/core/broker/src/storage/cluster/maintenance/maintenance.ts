@@ -8,6 +8,7 @@
 import { InternalLimit } from '@moldau/primitives';
 import { type Database, DatabaseError, type Statement } from '../../postgres/database.ts';
 import type { OwnedPartition, RowLevel, RowLocation, Span } from '../sequencer/sequencer.ts';
+import { lockIntents } from '../sequencer/statements.ts';
 import { type GarbageTables, PostgresGarbageTables } from './garbage-tables.ts';
 
 /** The maximum number of rows per partition that `listLastRows` returns. */
@@ -168,7 +169,7 @@ const COMPACT: Statement = {
   text: buildReplaceSql(
     'no key update',
     `, resized as (
-      update partitions p set bytes = p.bytes - counted.bytes + wanted.length
+      update partitions p set removed_bytes = p.removed_bytes + counted.bytes - wanted.length
       from wanted join counted using (id)
       where p.id = wanted.id
     ), told as (
@@ -306,7 +307,7 @@ function buildReplaceSql(lock: string, extraClauses: string): string {
         as w (id, leader_epoch, base_offset, next_offset, replaces, max_timestamp, object_id, position, length, parts_at, parts_length, level,
           replaces_bytes)
     ), intents as materialized (
-      select id from objects where id = any ($12::uuid[]) and state = 'intent' for update
+      ${lockIntents('$12')}
     ), held as materialized (
       select p.id
       from wanted join partitions p using (id)

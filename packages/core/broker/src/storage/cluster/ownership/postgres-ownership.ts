@@ -105,8 +105,8 @@ const LOG_ENDS: Statement = {
   name: 'ownership_log_ends',
   limitMs: SCAN_TIMEOUT_MS,
   text: `
-    select id, topic_id as "topicId", partition, leader_epoch as "leaderEpoch", next_offset as "endOffset",
-      null as entries
+    select id, topic_id as "topicId", partition, leader_epoch as "leaderEpoch",
+      (partition_end(id)).next_offset as "endOffset", null as entries
     from partitions where not deleted
     union all
     select null, null, null, null, null, encode(entries, 'base64') from live_journal where $1::boolean`,

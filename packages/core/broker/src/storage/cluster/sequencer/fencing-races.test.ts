@@ -90,6 +90,49 @@ describe('fencing in PostgreSQL', { skip: real.missing }, () => {
     assert.equal(await second.commit(writer, token + 2), false);
   });
 
+  it('keeps the later of two concurrent producer snapshots', async (t) => {
+    const { first, second, writer, unblock } = await setUp(t);
+    const logId = await first.sql('select id from partitions where writer = $1', writer);
+    const save = ({ tables }: TestConnection, offset: number) =>
+      tables.saveSnapshots([{ logId, offset, epochs: [], content: undefined, aborted: [] }]);
+    const saved = async () =>
+      (await second.tables.describe([{ topicId: writer, partition: 0 }]))[0]!.snapshot!.offset;
+    await save(first, 2);
+    await save(second, 1);
+    await first.sql('commit');
+    assert.equal(await saved(), 2);
+    for (const [running, waiting] of [
+      [4, 3],
+      [5, 6],
+    ] as const) {
+      await first.sql('begin');
+      await save(first, running);
+      await unblock(save(second, waiting));
+      assert.equal(await saved(), Math.max(running, waiting));
+    }
+  });
+
+  it('materializes an entry only once if two processes try', async (t) => {
+    const { first, second, writer, token, unblock } = await setUp(t);
+    const logId = await first.sql('select id from partitions where writer = $1', writer);
+    const commit = (baseOffset: number) => {
+      const row = { logId, baseOffset, nextOffset: baseOffset + 1, maxTimestamp: 0, position: 0, length: 1 };
+      const write = {
+        rows: [{ ...row, object: undefined }],
+        objects: [],
+        objectSizes: [],
+        bytes: new Uint8Array(1),
+      };
+      return second.tables.commit(writer, token + baseOffset, write);
+    };
+    await commit(0);
+    await first.materialize();
+    await commit(1);
+    await unblock(second.materialize());
+    const [found] = await second.tables.describe([{ topicId: writer, partition: 0 }]);
+    assert.deepEqual([found!.nextOffset, found!.sizeInBytes], [2, 2]);
+  });
+
   it('commits during a materialization, which hides neither earlier nor later entries', async (t) => {
     const { first, second, writer, token, entries } = await setUp(t);
     for (const turn of [token, token + 1]) assert(await second.commit(writer, turn));

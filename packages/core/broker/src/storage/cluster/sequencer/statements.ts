@@ -22,6 +22,11 @@ const REQUESTED_PARTITIONS = `
       join partitions p using (topic_id, partition, leader_epoch)
       where not p.deleted`;
 
+/** Joins the end `e` and the producer snapshot `s` of the partition `p`. "offset 0" keeps the join order. */
+const END_AND_SNAPSHOT = `
+    cross join partition_end(p.id) e
+    left join lateral (select * from snapshots where partition_id = p.id and next_offset = snapshot_offset(p.id) offset 0) s on true`;
+
 /**
  * Assigns the partitions to a writer, and fences their previous writers. $1 writer, $2 to $4 as in
  * REQUESTED_PARTITIONS. A partition that is concurrently assigned to another writer is left to that writer,
@@ -66,23 +71,23 @@ export const OPEN: Statement = {
       update partitions p set claim = p.claim + 1, opened_by = p.writer,
         freed_bytes = case when p.opened_by is null then 0 else p.freed_bytes end
       from held where p.id = held.id
-      returning p.id, p.topic_id, p.partition, p.claim, p.start_offset, p.next_offset, p.bytes
+      returning p.id, p.topic_id, p.partition, p.claim, p.start_offset, p.removed_bytes
     )
-    select (select fencing_token($1::uuid)) as turn, claimed.*, s.next_offset as snapshot_offset, s.epochs, s.content,
-           (select max(last_offset) from aborted_transactions where partition_id = claimed.id) as last_aborted
-    from claimed left join snapshots s on s.partition_id = claimed.id`,
+    select (select fencing_token($1::uuid)) as turn, p.*, e.next_offset, e.total_bytes - p.removed_bytes as bytes,
+           s.next_offset as snapshot_offset, s.epochs, s.content,
+           (select max(last_offset) from aborted_transactions where partition_id = p.id) as last_aborted
+    from claimed p ${END_AND_SNAPSHOT}`,
 };
 
 /** $1 topic IDs, $2 partition indexes. */
 export const DESCRIBE: Statement = {
   name: 'log_look',
   text: `
-    select p.id, p.topic_id, p.partition, 0 as claim, p.start_offset, p.next_offset, p.bytes,
+    select p.id, p.topic_id, p.partition, 0 as claim, p.start_offset, e.next_offset, e.total_bytes - p.removed_bytes as bytes,
            s.next_offset as snapshot_offset, s.epochs, s.content,
            (select max(last_offset) from aborted_transactions where partition_id = p.id) as last_aborted
     from unnest($1::text[], $2::int[]) as asked (topic_id, partition)
-    join partitions p using (topic_id, partition)
-    left join snapshots s on s.partition_id = p.id
+    join partitions p using (topic_id, partition) ${END_AND_SNAPSHOT}
     where not p.deleted`,
 };
 
@@ -154,10 +159,18 @@ export const CLAIM: Statement = {
       from held where p.id = held.id
       returning p.id, p.claim
     )
-    select (select fencing_token($1::uuid)) as turn, p.id, p.leader_epoch, coalesce(claimed.claim, p.claim) as claim, p.next_offset
+    select (select fencing_token($1::uuid)) as turn, p.id, p.leader_epoch, coalesce(claimed.claim, p.claim) as claim,
+      (partition_end(p.id)).next_offset
     from writers w left join partitions p on p.writer = w.id and not p.deleted left join claimed on claimed.id = p.id
     where w.id = $1::uuid`,
 };
+
+/**
+ * Selects and locks the intents among an array of object IDs. An empty array satisfies the condition of any
+ * partial index, so the planner could otherwise scan `objects_by_age`.
+ */
+export const lockIntents = (ids: string): string =>
+  `select id from objects where cardinality(${ids}::uuid[]) > 0 and id = any (${ids}::uuid[]) and state = 'intent' order by id for update`;
 
 /** $1 object IDs. */
 export const RESERVE: Statement = {
@@ -174,7 +187,7 @@ export const COMMIT: Statement = {
   limitMs: COMMIT_TIMEOUT_MS,
   text: `
     with intents as materialized (
-      select id from objects where id = any ($3::uuid[]) and state = 'intent' order by id for update
+      ${lockIntents('$3')}
     ), moved as materialized (
       select $1::uuid as id
       where case when (select count(*) from intents) = cardinality($3::uuid[]) then use_token($1::uuid, $2::bigint) end
@@ -227,7 +240,7 @@ export const MATERIALIZE: Statement = {
   name: 'log_settle',
   text: `
     with intents as materialized (
-      select id from objects where id = any ($17::uuid[]) and state = 'intent' for update
+      ${lockIntents('$17')}
     ), places as materialized (
       select turn from journal
       where ${JOURNAL_RANGE} and (select count(*) from intents) = cardinality($17::uuid[])
@@ -239,8 +252,9 @@ export const MATERIALIZE: Statement = {
       select * from unnest($3::int[], $4::bigint[], $5::bigint[], $6::bigint[], $7::int[], $18::bigint[])
         as h (id, base_offset, next_offset, offsets, length, max_timestamp)
     ), held as materialized (
-      select p.id, heads.next_offset, heads.length, heads.max_timestamp,
-        p.next_offset = heads.base_offset and heads.next_offset - heads.base_offset = heads.offsets as follows
+      -- The snapshot has the current ends. The caller has seen the earlier entries leave the journal, and these are locked.
+      select p.id, heads.base_offset, heads.next_offset, heads.length, heads.max_timestamp,
+        (partition_end(p.id)).next_offset = heads.base_offset and heads.next_offset - heads.base_offset = heads.offsets as follows
       from heads join partitions p using (id)
       where not p.deleted and (select whole from found)
       order by p.id
@@ -256,11 +270,11 @@ export const MATERIALIZE: Statement = {
       where s.writer = $1::uuid and s.turn >= (select journal_start($1::uuid)) and (select outcome from outcome) = 'done'
         and (select count(*) from journal where writer = $1::uuid and turn >= (select journal_start($1::uuid)) and turn < ($2::bigint[])[1]) = 0
     ), moved as (
-      update partitions p set next_offset = held.next_offset, bytes = p.bytes + held.length,
-        total_bytes = p.total_bytes + held.length, max_timestamp = greatest(p.max_timestamp, held.max_timestamp)
+      update partition_ends e set next_offset = held.next_offset,
+        total_bytes = e.total_bytes + held.length, max_timestamp = greatest(e.max_timestamp, held.max_timestamp)
       from held
-      where p.id = held.id and (select outcome from outcome) = 'done'
-      returning p.id, p.next_offset, p.max_timestamp, p.total_bytes % $19::bigint < held.length as is_indexed
+      where e.partition_id = held.id and e.next_offset = held.base_offset and (select outcome from outcome) = 'done'
+      returning held.id, e.next_offset, e.max_timestamp, e.total_bytes % $19::bigint < held.length as is_indexed
     ), indexed as (
       insert into time_index (partition_id, next_offset, max_timestamp)
       select id, next_offset, max_timestamp from moved where is_indexed
@@ -331,16 +345,12 @@ export const SAVE_SNAPSHOTS: Statement = {
     with marked as (
       insert into aborted_transactions (partition_id, last_offset, first_offset, producer_id, last_stable_offset)
       select * from unnest($7::int[], $8::bigint[], $9::bigint[], $10::bigint[], $11::bigint[]) as a (id, last_offset)
-      where a.last_offset >= coalesce((select next_offset from snapshots where partition_id = a.id), 0)
+      where a.last_offset >= coalesce(snapshot_offset(a.id), 0)
       on conflict do nothing
     )
-    insert into snapshots as s (partition_id, next_offset, epochs, content)
-    select id, next_offset, epochs, case when length is not null then substring($6::bytea from position + 1 for length) end
+    select save_snapshot(id, next_offset, epochs, substring($6::bytea from position + 1 for length))
     from unnest($1::int[], $2::bigint[], $3::text[], $4::int[], $5::int[]) as n (id, next_offset, epochs, position, length)
-    order by id
-    on conflict (partition_id) do update
-      set next_offset = excluded.next_offset, epochs = excluded.epochs, content = excluded.content
-      where excluded.next_offset > s.next_offset`,
+    order by id`,
 };
 
 /** $1 log ID, [$2, $3) range of marker offsets, $4 end offset of the read. */
@@ -393,7 +403,7 @@ export const FIND_BY_TIMESTAMP: Statement = {
 /** $1 log ID. The record with this timestamp may have been deleted. */
 export const MAX_TIMESTAMP: Statement = {
   name: 'log_max_time',
-  text: `select max_timestamp from partitions where id = $1::int`,
+  text: `select max_timestamp from partition_end($1::int) where partition_id is not null`,
 };
 
 const prunePage = (table: string, offset: string): string => `
@@ -412,7 +422,7 @@ export const PRUNE_INDEXES: Statement = {
   text: `
     with held as materialized (
       select start_offset from partitions
-      where id = $1::int and leader_epoch = $2::int and next_offset >= $3::bigint and not deleted
+      where id = $1::int and leader_epoch = $2::int and (select next_offset from partition_end($1::int)) >= $3::bigint and not deleted
       for no key update
     ), aborted as (${prunePage('aborted_transactions', 'last_offset')}
     ), times as (${prunePage('time_index', 'next_offset')}
@@ -437,7 +447,7 @@ export const MOVE_START: Statement = {
   text: `
     with held as materialized (
       select id, erased_bytes from partitions
-      where id = $1::int and leader_epoch = $2::int and next_offset >= $3::bigint and not deleted
+      where id = $1::int and leader_epoch = $2::int and (select next_offset from partition_end($1::int)) >= $3::bigint and not deleted
       for no key update
     ), gone as (
       delete from batches b using held where b.partition_id = held.id and b.base_offset < $3::bigint and b.next_offset <= $3::bigint
@@ -445,8 +455,8 @@ export const MOVE_START: Statement = {
     ), freed as materialized (
       select coalesce(sum(length), 0) + (select erased_bytes from held) as bytes from gone
     )
-    update partitions p set start_offset = greatest(p.start_offset, $3::bigint), bytes = p.bytes - freed.bytes, erased_bytes = 0,
-      freed_bytes = p.freed_bytes + freed.bytes
+    update partitions p set start_offset = greatest(p.start_offset, $3::bigint), erased_bytes = 0,
+      removed_bytes = p.removed_bytes + freed.bytes, freed_bytes = p.freed_bytes + freed.bytes
     from held, freed
     where p.id = held.id
     returning p.start_offset, p.freed_bytes`,
