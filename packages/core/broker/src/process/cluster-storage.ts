@@ -146,6 +146,7 @@ async function openClusterStorage(
         authorize: (candidates) => ownership.authorizeDeletion(candidates),
       },
       // A process that alone cannot use object storage removes its brokers, so another one takes over.
+      countProcesses: () => cluster.metadata.image.brokers.size / Math.max(1, cluster.brokerIds.length),
       isCollector: () => cluster.brokerIds.includes(getControllerId(cluster.metadata.image)),
       readOnly,
       logger,

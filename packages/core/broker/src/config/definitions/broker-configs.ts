@@ -156,7 +156,8 @@ export const GENERAL_CONFIGS = {
     doc:
       'Cluster mode: the maximum rate at which one broker process commits records through PostgreSQL, in ' +
       'bytes per second. The other records are uploaded to object storage first, which takes longer. A ' +
-      'higher value speeds up producers with little data in flight, and adds load to PostgreSQL.',
+      'higher value speeds up producers with little data in flight, and adds load to PostgreSQL. In a ' +
+      'cluster of more than three processes, each gets an equal share of three times this rate.',
   }),
   clusterPutPrice: double('moldau.cluster.price.put.per.million', '5.0', {
     valid: '[0,...]',

@@ -70,6 +70,8 @@ export interface ClusterLogStoreOptions {
   readonly deletion?: DeletionPolicy | undefined;
   /** Returns true if this process is the one that collects garbage for the cluster. Default: always. */
   readonly isCollector?: () => boolean;
+  /** Returns the number of processes that share the database. Default: 1. */
+  readonly countProcesses?: () => number;
   /**
    * Turns off all background maintenance: merging of small rows, compaction, retention and garbage
    * collection. Default: false.
@@ -160,6 +162,7 @@ export class ClusterLogStore implements SharedLogStore {
       clock,
       sequencer,
       journal: materializer,
+      countProcesses: options.countProcesses,
       uploads: this.#uploads,
       database,
       config,

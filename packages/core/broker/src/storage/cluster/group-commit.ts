@@ -43,6 +43,7 @@ export interface GroupCommitDeps {
   readonly clock: Clock;
   readonly sequencer: Sequencer;
   readonly journal: JournalState;
+  readonly countProcesses?: (() => number) | undefined;
   readonly uploads: UploadQueue;
   readonly database: OutageTracker;
   readonly config: ClusterLogConfig;
@@ -67,7 +68,7 @@ export class GroupCommit {
 
   constructor(deps: GroupCommitDeps) {
     this.#deps = deps;
-    this.#rates = new WriteRates(deps.clock, deps.config);
+    this.#rates = new WriteRates(deps.clock, deps.config, deps.countProcesses);
     this.#policy = new WritePolicy(deps.clock, deps.config, deps.journal, this.#rates);
   }
 

@@ -135,6 +135,14 @@ describe('WritePolicy', () => {
     assertAtLeast(result.producers[1]!.mbPerSecond, 5);
   });
 
+  it('divides 48 MB/s of inline writes among the processes of a large cluster', async () => {
+    const producers = [SERVICE, steadyLoad(7)];
+    const result = await runWriteLoad({ ...STEADY_RUN, producers, processes: 12 });
+    assertAtMost(result.inlineMbPerSecond, 4.5);
+    assertAtLeast(result.mbPerSecond, 6.5);
+    assertAtMost(result.producers[0]!.p99Ms, 25);
+  });
+
   it('lingers longer and declares a stall later after a slow upload', () => {
     for (const [uploadMs, lingerMs, stalledInMs] of [
       [30, 20, 2000],
@@ -146,7 +154,7 @@ describe('WritePolicy', () => {
         clock,
         DEFAULT_CLUSTER_LOG_CONFIG,
         { isBehind: false },
-        { bytesPerSecond: 100 * MB },
+        { bytesPerSecond: 100 * MB, inlineLimit: 16 * MB },
       );
       const decide = (bytes: number) => policy.decide({ bytes, readyBytes: bytes, hasOversizedBatch: false });
       assert.equal(decide(16 * MB), 'upload');

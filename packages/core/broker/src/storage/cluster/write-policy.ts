@@ -2,7 +2,7 @@
 // commit takes a few ms, but all brokers share PostgreSQL. An upload takes tens of ms and costs one PUT. Each
 // path therefore has a budget:
 //
-// - The inline budget is a token bucket of `inlineBytesPerSecond`. A part is reserved for small writes.
+// - The inline budget is a token bucket of `inlineLimit`. A part is reserved for small writes.
 // - The upload budget allows about one object per `objectBytes` written, which is the object's price. Large
 //   objects and inline writes earn credit, which pays for smaller objects.
 //
@@ -18,7 +18,7 @@
 // larger instead of more frequent, which saves requests and rows.
 //
 // Invariants:
-// - The sustained inline rate never exceeds `inlineBytesPerSecond`.
+// - The sustained inline rate never exceeds `inlineLimit`.
 // - The upload budget is exceeded only for batches that cannot be committed inline within `uploadWaitMs`.
 import type { Clock } from '@moldau/runtime';
 import type { ClusterLogConfig } from './config.ts';
@@ -55,7 +55,6 @@ const STALL_FACTOR = 3;
 type WritePolicyConfig = Pick<
   ClusterLogConfig,
   | 'inlineMaxBytes'
-  | 'inlineBytesPerSecond'
   | 'materializeBytes'
   | 'objectBytes'
   | 'objectMaxBytes'
@@ -86,7 +85,7 @@ export class WritePolicy {
   readonly #clock: Clock;
   readonly #config: WritePolicyConfig;
   readonly #journal: JournalState;
-  readonly #rates: Pick<WriteRates, 'bytesPerSecond'>;
+  readonly #rates: Pick<WriteRates, 'bytesPerSecond' | 'inlineLimit'>;
   /** The number of bytes that pay for one object. */
   readonly #price: number;
   /** The inline budget in bytes. It is negative while the reserve is in use. */
@@ -114,7 +113,7 @@ export class WritePolicy {
     clock: Clock,
     config: WritePolicyConfig,
     journal: JournalState,
-    rates: Pick<WriteRates, 'bytesPerSecond'>,
+    rates: Pick<WriteRates, 'bytesPerSecond' | 'inlineLimit'>,
   ) {
     this.#rates = rates;
     this.#price = config.objectBytes * (1 + MERGE_READ_COST);
@@ -224,7 +223,7 @@ export class WritePolicy {
   }
 
   get #isRateHigh(): boolean {
-    return this.#rates.bytesPerSecond >= BULK_RATE_FACTOR * this.#config.inlineBytesPerSecond;
+    return this.#rates.bytesPerSecond >= BULK_RATE_FACTOR * this.#rates.inlineLimit;
   }
 
   #canAfford(bytes: number): boolean {
@@ -246,19 +245,19 @@ export class WritePolicy {
    * with its last batch, so committing a part of it earlier would not help.
    */
   #inlineWaitMs(readyBytes: number): number {
-    const { inlineMaxBytes, inlineBytesPerSecond } = this.#config;
+    const { inlineMaxBytes } = this.#config;
     const missingBytes = Math.min(readyBytes, inlineMaxBytes) - this.#refill();
-    return Math.max(0, Math.ceil((missingBytes / inlineBytesPerSecond) * 1000));
+    return Math.max(0, Math.ceil((missingBytes / this.#rates.inlineLimit) * 1000));
   }
 
   get #capacity(): number {
-    const { inlineMaxBytes, inlineBytesPerSecond } = this.#config;
-    return Math.max(inlineBytesPerSecond * BURST_SECONDS, inlineMaxBytes);
+    const { inlineMaxBytes } = this.#config;
+    return Math.max(this.#rates.inlineLimit * BURST_SECONDS, inlineMaxBytes);
   }
 
   #refill(): number {
     const now = this.#clock.monotonic();
-    const earned = ((now - this.#lastRefillMs) / 1000) * this.#config.inlineBytesPerSecond;
+    const earned = ((now - this.#lastRefillMs) / 1000) * this.#rates.inlineLimit;
     this.#tokens = Math.min(this.#tokens + earned, this.#capacity);
     this.#lastRefillMs = now;
     return this.#tokens;

@@ -1,4 +1,4 @@
-// Measures write rates, to tell small producers from bulk producers. Small writes stay inline under any load.
+// Measures write rates, to distinguish small producers from bulk producers. Small writes always stay inline.
 //
 // The size of a batch does not tell them apart. A service can send one record of 50 KB per second, and a bulk
 // producer that spreads 50 MB/s over 2,000 partitions sends tiny batches. The rate of a partition does not
@@ -16,6 +16,8 @@ const SMALL_FRACTION = 0.5;
 export const RATE_AVERAGE_MS = 1000;
 const UPDATE_INTERVAL_MS = 100;
 const IDLE_BYTES_PER_SECOND = 1;
+/** All processes share one PostgreSQL, so a larger cluster divides the inline limits of this many. */
+const FULL_LIMIT_PROCESSES = 3;
 
 type WriteRatesConfig = Pick<ClusterLogConfig, 'inlineBytesPerSecond' | 'smallBatchBytes'>;
 
@@ -28,6 +30,7 @@ export interface Flow {
 export class WriteRates {
   readonly #clock: Clock;
   readonly #config: WriteRatesConfig;
+  readonly #countProcesses: () => number;
   /** The key of both maps is the topic ID. */
   readonly #smallBatchFlows = new Map<string, Flow>();
   readonly #largeBatchFlows = new Map<string, Flow>();
@@ -35,10 +38,16 @@ export class WriteRates {
   /** The recent rate of all flows together. */
   bytesPerSecond = 0;
 
-  constructor(clock: Clock, config: WriteRatesConfig) {
+  constructor(clock: Clock, config: WriteRatesConfig, countProcesses = (): number => 1) {
+    this.#countProcesses = countProcesses;
     this.#clock = clock;
     this.#config = config;
     this.#updatedMs = clock.monotonic();
+  }
+
+  /** The rate at which this process may commit inline, in bytes per second. */
+  get inlineLimit(): number {
+    return this.#config.inlineBytesPerSecond * Math.min(1, FULL_LIMIT_PROCESSES / this.#countProcesses());
   }
 
   /** Returns the flow of a write to one partition. A new flow is small. */
@@ -74,7 +83,7 @@ export class WriteRates {
     this.bytesPerSecond = 0;
     for (const flow of active.sort((a, b) => a.bytesPerSecond - b.bytesPerSecond)) {
       this.bytesPerSecond += flow.bytesPerSecond;
-      flow.isSmall = this.bytesPerSecond <= SMALL_FRACTION * this.#config.inlineBytesPerSecond;
+      flow.isSmall = this.bytesPerSecond <= SMALL_FRACTION * this.inlineLimit;
     }
   }
 }

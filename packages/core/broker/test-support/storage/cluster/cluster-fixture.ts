@@ -22,6 +22,7 @@ export class ClusterFixture {
   readonly faults = databaseFaults();
   cleaner: Partial<CleanerConfig> = {};
   deletionGraceMs = 0;
+  processCount = 1;
   readonly objects: SimulatedObjectStore;
   readonly config: Partial<ClusterLogConfig>;
 
@@ -76,6 +77,7 @@ export class ClusterProcess {
         random: scheduler.random.fork(),
         config,
         deletion: { ...UNGUARDED_DELETION, graceMs: () => fixture.deletionGraceMs },
+        countProcesses: () => fixture.processCount,
         cleaner: () => fixture.cleaner,
         logger: { info: (_details, message) => this.infos.push(message), warn: record, error: record },
         onFatal: (reason) => this.fatal.push(reason),

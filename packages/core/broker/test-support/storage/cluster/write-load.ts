@@ -44,6 +44,8 @@ export interface WriteLoad {
   readonly storeMbPerSecond?: number;
   /** The load runs for this long before the measured `ms`. Only the cost includes it. Default: 0. */
   readonly warmUpMs?: number;
+  /** The number of processes in the cluster, of which one is simulated. Default: 1. */
+  readonly processes?: number;
   readonly config?: Partial<ClusterLogConfig>;
 }
 
@@ -72,6 +74,7 @@ export async function runWriteLoad(load: WriteLoad): Promise<WriteLoadResult> {
     name.includes('Bytes') ? value / SCALE : value,
   ]);
   const fixture = new ClusterFixture(Object.fromEntries(config) as ClusterLogConfig);
+  fixture.processCount = load.processes ?? 1;
   const { objects, sequencer, scheduler, faults } = fixture;
   const { storeMs = 50 } = load;
   const latency = { minMs: storeMs - 2, maxMs: storeMs + 4 };
