@@ -149,8 +149,8 @@ const RECORDS_SCHEMA = `
 
 /** Lets the garbage collector find its work without a scan. See maintenance/garbage-tables.ts. */
 const GARBAGE_SCHEMA = `
-  -- The last condition limits the index to queries by age. A commit would otherwise use it to find its intents,
-  -- and visit every intent since the oldest snapshot.
+  -- The last condition limits the index to queries by age. A commit would otherwise use it to find its
+  -- intents, and visit every intent since the oldest snapshot.
   create index objects_by_age on objects (state, since) where state <> 'used' and since is not null;
   create index deleted_partitions on partitions (id) where deleted;
 

@@ -172,6 +172,13 @@ class CompactedRow {
     return this.changed || this.replaces > 1 || !this.#wasCompacted;
   }
 
+  /** Returns true if the span is this row, and not a row that it would replace. */
+  isStoredAs({ level, nextOffset, length }: Span): boolean {
+    // Only the length tells two compacted rows apart. In doubt, repeating their compaction is safe.
+    const isNew = !this.#wasCompacted || (length === this.length && length !== this.lengthBefore);
+    return level === 2 && nextOffset === this.nextOffset && isNew;
+  }
+
   replacement({ logId, leaderEpoch }: OwnedPartition, object: string | undefined): Replacement {
     const { baseOffset, nextOffset, length, replaces, abortMarkers } = this;
     const row = {
@@ -455,7 +462,7 @@ class RowCompaction {
         if (outcome === 'done') return true;
         // An earlier attempt might have succeeded even though its response was lost.
         const [found] = await sequencer.spans(this.#log.logId, row.baseOffset, 1);
-        return attempt > 1 && found?.level === 2 && found.nextOffset === row.nextOffset;
+        return attempt > 1 && found !== undefined && row.isStoredAs(found);
       } catch (error) {
         if (!(error instanceof DatabaseError)) throw error;
         await database.backOff(attempt, error);

@@ -5,6 +5,36 @@ import { buildBatch } from '@moldau/protocol/records';
 import { ObjectStoreError } from '@moldau/runtime';
 import { ClusterFixture } from '../../../../test-support/storage/cluster/cluster-fixture.ts';
 import { appendMany, KB, range, readAll, TEST_CONFIG } from '../../../../test-support/storage/log-fixture.ts';
+import type { PartitionLog } from '../../partition-log.ts';
+import { DatabaseError } from '../../postgres/database.ts';
+
+const COMPACTED = { ...TEST_CONFIG, compacts: true, deletes: false };
+
+function appendKey(log: PartitionLog, key: string): void {
+  const baseOffset = log.endOffset;
+  const records = [{ timestamp: 1, key: Buffer.from(key), value: Buffer.alloc(KB) }];
+  const bytes = buildBatch({ baseOffset, leaderEpoch: 0, records });
+  log.append([{ bytes, baseOffset, lastOffset: baseOffset, leaderEpoch: 0, maxTimestamp: 1 }]);
+}
+
+describe('compaction', () => {
+  it('does not mistake an old compacted row for its replacement after a lost request', async (t) => {
+    const fixture = new ClusterFixture({ mergedMaxBytes: KB, snapshotBytes: 1 });
+    const log = await fixture.start().lead(0, 0, COMPACTED);
+    const compact = async (...keys: string[]): Promise<void> => {
+      for (const key of keys) appendKey(log, key);
+      await fixture.runFor(6000);
+      await fixture.run(log.compact(fixture.scheduler.clock.now()));
+    };
+    await compact('a', 'b');
+    const { mock } = t.mock.method(fixture.maintenance, 'replace');
+    mock.mockImplementationOnce(() => Promise.reject(new DatabaseError('OUTCOME_UNKNOWN', 'timeout')), 0);
+    // The eraser has trimmed the row, or the object's intent has expired.
+    mock.mockImplementationOnce(async () => 'lost', 1);
+    await compact('a');
+    assert.deepEqual(await readAll(fixture, await fixture.start().lead(0, 1)), [1, 2]);
+  });
+});
 
 describe('merging', () => {
   it('lets a compaction finish that takes longer than both passes', async () => {
@@ -15,11 +45,9 @@ describe('merging', () => {
       compactMinBytes: 1,
     });
     fixture.cleaner = { ioBytesPerSecond: 20 * KB };
-    const log = await fixture.start().lead(0, 0, { ...TEST_CONFIG, compacts: true, deletes: false });
-    const records = [{ timestamp: 1, key: Buffer.from('key'), value: Buffer.alloc(KB) }];
-    for (const baseOffset of range(0, 600)) {
-      const bytes = buildBatch({ baseOffset, leaderEpoch: 0, records });
-      log.append([{ bytes, baseOffset, lastOffset: baseOffset, leaderEpoch: 0, maxTimestamp: 1 }]);
+    const log = await fixture.start().lead(0, 0, COMPACTED);
+    for (const _ of range(0, 600)) {
+      appendKey(log, 'key');
       await fixture.runFor(250);
     }
     assert(log.sizeInBytes < 200 * KB, `${log.sizeInBytes} bytes are left`);

@@ -252,7 +252,8 @@ export const MATERIALIZE: Statement = {
       select * from unnest($3::int[], $4::bigint[], $5::bigint[], $6::bigint[], $7::int[], $18::bigint[])
         as h (id, base_offset, next_offset, offsets, length, max_timestamp)
     ), held as materialized (
-      -- The snapshot has the current ends. The caller has seen the earlier entries leave the journal, and these are locked.
+      -- The snapshot has the current ends. The caller has seen the earlier entries leave the journal, and
+      -- these are locked.
       select p.id, heads.base_offset, heads.next_offset, heads.length, heads.max_timestamp,
         (partition_end(p.id)).next_offset = heads.base_offset and heads.next_offset - heads.base_offset = heads.offsets as follows
       from heads join partitions p using (id)
