@@ -48,7 +48,7 @@ for (const replicas of [1, 3])
       assert.deepEqual(recordValues(await pending), ['after']);
     }));
 
-test('clients other than Java see the declared replication factor, and get only redirects that they follow', () =>
+test('clients other than Java see the assigned replicas, and get only redirects that they follow', () =>
   simulateMachines({ seed: 1, machines: 3 }, async (machines) => {
     const admin = await machines.connect();
     await createTopic(admin, TOPIC, 2, {}, 1);
