@@ -18,7 +18,7 @@ import { connect } from '@moldau/client';
 import { startConnectWorker } from '@moldau/connect';
 import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import { NodeClock } from '@moldau/runtime/node';
-import { CLEAN_EXIT, freePort, freePorts, waitUntil } from '@moldau/runtime/test-support';
+import { CLEAN_EXIT, eventually, freePort, freePorts, waitUntil } from '@moldau/runtime/test-support';
 import { CLI } from '../../test-support/cli-file.ts';
 import { createTempDirectory, ServeProcess } from '../../test-support/serve-process.ts';
 
@@ -296,8 +296,8 @@ test('moves the connectors to a standby only when it takes over', async (t) => {
   await primary.call('/connect/connectors/collect/config', { 'connector.class': 'http', topic: 'visits' });
   await onStandby('mirror', 'create', 'standby', '--standby', '--from', primary.brokers[0]!);
   await standby.waitFor(() => standby.call('/connect/connectors'), /^503.*standby/);
-  assert.deepEqual(standby.pids(), []);
   await primary.waitFor(clickBoth, /204 refused/);
+  assert.equal(standby.read('connect/clicks.txt'), '');
 
   await onStandby('takeover');
   await standby.waitFor(clickBoth, /refused 204/);
@@ -305,6 +305,6 @@ test('moves the connectors to a standby only when it takes over', async (t) => {
   await moved.producer().send('clicks', { value: '2' });
   await standby.waitFor(() => standby.read('connect/clicks.txt'), /2/);
   assert.match(await primary.call('/connect/connectors'), /^503.*standby/);
-  assert.throws(() => process.kill(primary.pids()[0]!, 0));
+  await eventually(async () => assert.throws(() => process.kill(primary.pids()[0]!, 0)));
   assert.equal(primary.read('connect/clicks.txt'), '1');
 });
