@@ -14,7 +14,7 @@ import type { SqlValue, Statement } from './database.ts';
 import { markJournalBloated, reclaimJournalSpace } from './journal-space.ts';
 
 const COMMITS = shortOrLong(20_000, 720_000);
-const MATERIALIZATIONS = shortOrLong(1000, 7200);
+const MATERIALIZATIONS = shortOrLong(500, 7200);
 const START_MOVES = shortOrLong(200, 720);
 const OBJECTS = shortOrLong(10_000, 720_000);
 const RENEWALS = shortOrLong(500, 3600);

@@ -369,6 +369,13 @@ const NEWEST_VERSIONS = `
     return (select e from partition_ends e where partition_id = $1 order by next_offset desc limit 1);
   end $$;
 
+  -- Moves the end of partition $1 from offset $2 to $3, past $4 bytes whose largest timestamp is $5.
+  create function advance_end(integer, bigint, bigint, integer, bigint, out moved partition_ends) language plpgsql ${USE_INDEX} as $$
+  begin
+    update partition_ends set next_offset = $3, total_bytes = total_bytes + $4, max_timestamp = greatest(max_timestamp, $5)
+    where partition_id = $1 and next_offset = $2 returning * into strict moved;
+  end $$;
+
   create function snapshot_offset(integer) returns bigint language plpgsql stable ${USE_INDEX} as $$
   begin
     return (select next_offset from snapshots where partition_id = $1 order by next_offset desc limit 1);

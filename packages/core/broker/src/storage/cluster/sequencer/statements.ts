@@ -270,12 +270,12 @@ export const MATERIALIZE: Statement = {
       update journal_starts s set turn = greatest(s.turn, ($2::bigint[])[cardinality($2::bigint[])] + 1)
       where s.writer = $1::uuid and s.turn >= (select journal_start($1::uuid)) and (select outcome from outcome) = 'done'
         and (select count(*) from journal where writer = $1::uuid and turn >= (select journal_start($1::uuid)) and turn < ($2::bigint[])[1]) = 0
-    ), moved as (
-      update partition_ends e set next_offset = held.next_offset,
-        total_bytes = e.total_bytes + held.length, max_timestamp = greatest(e.max_timestamp, held.max_timestamp)
-      from held
-      where e.partition_id = held.id and e.next_offset = held.base_offset and (select outcome from outcome) = 'done'
-      returning held.id, e.next_offset, e.max_timestamp, e.total_bytes % $19::bigint < held.length as is_indexed
+    ), accepted as materialized (
+      select * from held where (select outcome from outcome) = 'done'
+    ), moved as materialized (
+      -- This runs for every partition, because the next step reads all of its rows.
+      select a.id, e.next_offset, e.max_timestamp, e.total_bytes % $19::bigint < a.length as is_indexed
+      from accepted a, advance_end(a.id, a.base_offset, a.next_offset, a.length, a.max_timestamp) e
     ), indexed as (
       insert into time_index (partition_id, next_offset, max_timestamp)
       select id, next_offset, max_timestamp from moved where is_indexed
