@@ -111,7 +111,10 @@ export class VacuumMonitor {
       if (!(error instanceof DatabaseError)) throw error;
       // The lease renewal already logs outages.
       if (error.code === 'NON_RETRIABLE')
-        logger.warn({ event: 'postgres.vacuum_failed', err: error }, "managing the journal's space failed");
+        logger.warn(
+          { event: 'postgres.vacuum_failed', err: error },
+          'managing the space of the journal failed',
+        );
     }
     if (!this.#closed) this.#timer = clock.setTimer(POLL_MS, () => void this.#run());
   }

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { CodecName } from '@moldau/protocol/compression';
 import { batchPositions, buildBatch, readRecords } from '@moldau/protocol/records';
+import { ObjectStoreError } from '@moldau/runtime';
 import { ClusterFixture, partitionId } from '../../../../test-support/storage/cluster/cluster-fixture.ts';
 import {
   range,
@@ -228,6 +229,35 @@ describe('Eraser', () => {
       [false, false, false, true],
     );
     assert.equal(cluster.process.store.eraser.rewrittenBytes, 0);
+  });
+
+  it('continues past several objects that the store always fails to read', async () => {
+    const cluster = new Cluster();
+    const logs: PartitionLog[] = [];
+    for (const partition of range(0, 7)) logs.push(await cluster.lead(partition));
+    for (const log of logs) {
+      cluster.append(log, ['secret', log === logs.at(-1) ? 'kept' : 'unreadable']);
+      await cluster.runFor(1000);
+      await cluster.run(log.deleteBefore(1));
+    }
+    const forProcess = cluster.objects.forProcess.bind(cluster.objects);
+    cluster.objects.forProcess = () => {
+      const store = forProcess();
+      const get = store.get.bind(store);
+      store.get = async (...args) => {
+        const bytes = await get(...args);
+        if (Buffer.from(bytes).includes('unreadable'))
+          throw new ObjectStoreError('UNAVAILABLE', 'status 500');
+        return bytes;
+      };
+      return store;
+    };
+    cluster.crash();
+    await cluster.runFor(DEADLINE_MS);
+    assert.deepEqual(
+      [cluster.stores('secret', 'unreadable'), cluster.stores('secret', 'kept')],
+      [true, false],
+    );
   });
 
   it('reports an erasure that a corrupt neighbor blocks, and continues with the others', async () => {

@@ -49,6 +49,8 @@ export class Eraser {
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #stopped = false;
+  /** The number of consecutive runs that have failed. */
+  #failedRuns = 0;
   /** For how long the cluster's oldest erasure was overdue at the last check, or 0. */
   overdueMs = 0;
   /** The bytes that this process has copied to new objects. */
@@ -68,7 +70,11 @@ export class Eraser {
   #schedule(): void {
     this.#timer = this.#deps.clock.setTimer(this.#deps.config.gcIntervalMs, () => {
       this.#running = this.#run()
-        .catch((error: unknown) => this.#reportFailure(error))
+        .then(() => void (this.#failedRuns = 0))
+        .catch((error: unknown) => {
+          this.#failedRuns += 1;
+          this.#reportFailure(error);
+        })
         .finally(() => {
           if (!this.#stopped) this.#schedule();
         });
@@ -78,6 +84,7 @@ export class Eraser {
   async #run(): Promise<void> {
     const { tables, deletion, config } = this.#deps;
     if (deletion === undefined) return;
+    let failures = 0;
     while (!this.#stopped) {
       const delayMs = Math.max(config.graceMs, deletion.graceMs() / 3);
       const oldestMs = (await tables.oldestErasureMs()) ?? 0;
@@ -86,8 +93,9 @@ export class Eraser {
       const erasure = await tables.claimErasure(delayMs, CLAIM_INTERVALS * config.gcIntervalMs);
       if (erasure === undefined) return;
       await this.#erase(erasure).catch((error: unknown) => {
-        // During an outage, the other entries would fail too.
-        if (!isCorruptOrMissing(error)) throw error;
+        // During an outage, the other entries would fail too. Each run still tries one more than the
+        // last, because the store can also fail for single objects.
+        if (!isCorruptOrMissing(error) && ++failures > this.#failedRuns) throw error;
         this.#reportFailure(error);
       });
     }
