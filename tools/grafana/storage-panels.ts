@@ -42,14 +42,6 @@ export const STORAGE_ROWS: readonly Row[] = [
         unit: 'ops',
         queries: { '{{task}}': rate('moldau_storage_maintenance_failures_total', 'task') },
       },
-      {
-        title: 'Merge backlog',
-        description: 'Above 100%, a process slows its producers down. Cluster mode only.',
-        unit: 'percentunit',
-        queries: {
-          '{{instance}} {{process}}': sum('moldau_storage_merge_backlog_ratio', 'instance, process'),
-        },
-      },
     ],
   },
   {
@@ -153,6 +145,14 @@ export const STORAGE_ROWS: readonly Row[] = [
         description: 'Partitions for which the process became the leader.',
         unit: 'ops',
         queries: { '{{instance}}': rate('moldau_leader_changes_total', 'instance') },
+      },
+      {
+        title: 'Merge backlog',
+        description: 'Above 100%, a process slows its producers down.',
+        unit: 'percentunit',
+        queries: {
+          '{{instance}} {{process}}': sum('moldau_storage_merge_backlog_ratio', 'instance, process'),
+        },
       },
     ],
   },
