@@ -135,8 +135,11 @@ export async function addressMove(
 export async function switchUnderClients(
   fixture: Fixture,
 ): Promise<{ summary: string; violations: string[] }> {
+  // This is the default. The Java client discards its metadata when it loses its only broker (KIP-899), and
+  // Kafka Streams stops if it has rejoined its group before the next refresh.
+  const configs = ['group.initial.rebalance.delay.ms=3000'];
   const start = async (name: string, flags: readonly string[]): Promise<Site> =>
-    fixture.connect(`127.0.0.1:${(await fixture.startBroker([], flags, name)).port}`);
+    fixture.connect(`127.0.0.1:${(await fixture.startBroker(configs, flags, name)).port}`);
   const first = await start('first', []);
   const second = await start('second', ['--standby-of', first.bootstrap]);
   const topics = [INPUT, 'counts', ...PRODUCERS, ...TRANSACTIONAL];
