@@ -1,6 +1,12 @@
 // The harness in which attacks run. It owns the broker, its fixture and the normal clients, and checks how
 // each attack affected them.
+import {
+  alterMirrorRequest,
+  alterMirrorResponse,
+  newAlterMirrorRequest,
+} from '@moldau/protocol/messages/alter-mirror';
 import { randomBelow, type RandomBelow } from '@moldau/protocol/test-support';
+import { WireClient } from '../../harness/wire-client.ts';
 import { megabytes } from '../fuzz/memory-monitor.ts';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
 import type { BrokerUnderAttack } from './broker-under-attack.ts';
@@ -237,6 +243,7 @@ export class AttackHarness {
 /** Creates the fixture and starts the normal clients on an empty broker. */
 async function setUpClients(broker: BrokerUnderAttack): Promise<BrokerClients> {
   const fixture = await createFixture(broker.port);
+  await loadMirrorService(broker);
   const [controlClient, load] = await Promise.all([
     ClientProcess.start<'latencies', LatencyReport>('control-client-process.ts', broker.port, broker.pid),
     ClientProcess.start<Request, Report>('normal-load-process.ts', broker.port),
@@ -266,4 +273,11 @@ export interface Attack {
   /** Number of attempts in a `--short` run. Default: one per API. */
   readonly short?: number;
   run(harness: AttackHarness): Promise<string>;
+}
+
+/** The first AlterMirror request imports the mirror service. No client can repeat that pause. */
+async function loadMirrorService(broker: BrokerUnderAttack): Promise<void> {
+  using client = await WireClient.open(broker.port);
+  const request = newAlterMirrorRequest({ name: 'missing', operation: 'delete', dryRun: true });
+  await client.request(alterMirrorRequest, alterMirrorResponse, request);
 }
