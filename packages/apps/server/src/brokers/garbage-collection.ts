@@ -35,10 +35,12 @@ const DEFAULT_FLAGS: Flags = { 'heap-growing-percent': 0, 'semi-space-growth-fac
 /** Starts the tuning, which lasts until the process exits. */
 export function tuneGarbageCollection(engine: 'local' | 'cluster'): void {
   const setFlags = createFlagSetter();
-  let [oldBytes, garbagePerSecond] = [0, 0];
+  let oldBytes = 0;
+  let garbagePerSecond = 0;
   const adjust = (): void => {
     const spaces = new Map(getHeapSpaceStatistics().map((space) => [space.space_name, space]));
-    const [old, young] = [spaces.get('old_space')!, spaces.get('new_space')!];
+    const old = spaces.get('old_space')!;
+    const young = spaces.get('new_space')!;
     const freedBytes = Math.max(0, oldBytes - old.space_used_size);
     garbagePerSecond += (1000 * freedBytes - INTERVAL_MS * garbagePerSecond) / AVERAGE_MS;
     oldBytes = old.space_used_size;

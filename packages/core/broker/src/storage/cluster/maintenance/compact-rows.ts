@@ -174,7 +174,7 @@ class CompactedRow {
 
   /** Returns true if the span is this row, and not a row that it would replace. */
   isStoredAs({ level, nextOffset, length }: Span): boolean {
-    // Only the length tells two compacted rows apart. In doubt, repeating their compaction is safe.
+    // Only the length distinguishes two compacted rows. In doubt, repeating their compaction is safe.
     const isNew = !this.#wasCompacted || (length === this.length && length !== this.lengthBefore);
     return level === 2 && nextOffset === this.nextOffset && isNew;
   }
