@@ -191,16 +191,7 @@ test('a source asks for a restart after a restore to before its offsets topic ex
 test('no transaction commits after one whose commit a restore has lost', async () => {
   await SimulatedConnect.run(async (simulation) => {
     await simulation.createTopic('numbers');
-    let context!: SourceContext<ConfigDef>;
-    const manual = defineSource({
-      ...numbers,
-      open(given) {
-        context = given;
-        return Promise.resolve({ close: async () => {} });
-      },
-    });
-    const connectors = { count: { 'connector.class': 'numbers', topic: 'numbers' } };
-    await startConnectors({ kafka: simulation.connect('a'), connectors, plugins: [manual] });
+    const context = await startManualSource(simulation);
     const transactions = await context.transactions();
     const restore = await transactions.run(async (tx) => {
       await tx.send([{ value: 1 }]);
@@ -217,6 +208,44 @@ test('no transaction commits after one whose commit a restore has lost', async (
     assert.equal((await context.transactions()).get({}), undefined);
   });
 });
+
+for (const end of ['commit', 'abort'])
+  test(`a source stops waiting for the ${end} of a transaction if the cluster is unreachable`, async () => {
+    await SimulatedConnect.run(async (simulation) => {
+      await simulation.createTopic('numbers');
+      const context = await startManualSource(simulation);
+      const transactions = await context.transactions();
+      let reconnect!: () => void;
+      await transactions.run((tx) => tx.setOffset({}, { n: 1 }));
+      const running = transactions.run(async (tx) => {
+        await tx.send([{ value: 1 }]);
+        await tx.flush();
+        reconnect = simulation.isolate('a');
+        if (end === 'abort') await tx.send([{ value: 2 }]).then(() => tx.flush());
+      });
+      await assert.rejects(Promise.race([running, simulation.sleep(90 * SECOND)]), {
+        name: 'RetriableError',
+        message: /has not ended within 30000 ms/,
+      });
+      reconnect();
+      assert.deepEqual((await context.transactions()).get({}), { n: 1 });
+    });
+  });
+
+/** Starts a source on the host `a`, and leaves its transactions to the caller. */
+async function startManualSource(simulation: SimulatedConnect): Promise<SourceContext<ConfigDef>> {
+  let context!: SourceContext<ConfigDef>;
+  const manual = defineSource({
+    ...numbers,
+    open(given) {
+      context = given;
+      return Promise.resolve({ close: async () => {} });
+    },
+  });
+  const connectors = { count: { 'connector.class': 'numbers', topic: 'numbers' } };
+  await startConnectors({ kafka: simulation.connect('a'), connectors, plugins: [manual] });
+  return context;
+}
 
 async function assertEachOnce({ kafka, logged }: SimulatedConnect): Promise<void> {
   let next = 0;

@@ -9,6 +9,7 @@
 // - Offsets are read only after the fencing, so no earlier instance of the source can commit later ones.
 // - After a transaction with an unknown outcome, nothing is written until the offsets have been read again.
 // - No transaction commits after one that a failover or a restore has lost. Its offsets would hide the gap.
+// - Every call ends, even if the cluster never responds. A source can then release what it holds elsewhere.
 // - The records of a topic are sent in the order in which the source has passed them.
 
 import {
@@ -22,6 +23,7 @@ import { partitionForKey } from '@moldau/client/records';
 import { createTopicIfMissing } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import { SCHEDULE_TOPIC_CONFIGS, scheduleTargetOf } from '@moldau/protocol/records/schedule';
+import type { Timer } from '@moldau/runtime';
 import { DataError } from '@moldau/schemas/data/data-error';
 import type { DefaultRegistry } from '../config/parse-config.ts';
 import { toTopicRecord } from '../runtime/compacted-topic.ts';
@@ -64,6 +66,8 @@ import { specifyTopic } from './topic-creation.ts';
 const MAX_RECORD_BYTES = 64 * 1024 * 1024;
 /** Half of the transaction timeout, so that a failed send reports its own cause. */
 const SEND_TIMEOUT_MS = 30_000;
+/** The client repeats a commit or an abort until it knows the outcome. A source reads its offsets instead. */
+const END_TIMEOUT_MS = 30_000;
 /** A failover or a restore interrupts a source for longer, so a busy source rarely pays for the check. */
 const VERIFY_AFTER_MS = 250;
 const MAX_KNOWN_TOPICS = 10_000;
@@ -313,7 +317,7 @@ export class SourceProducer {
       return value;
     };
     const rejectingBefore = this.#rejecting.size;
-    const result = await this.#explainFailure(() => producer.transaction(write, { retries: 0 })).catch(
+    const result = await this.#explainFailure(() => this.#runWithEndTimeout(producer, write)).catch(
       (cause: unknown) => {
         throw this.#rejecting.size > rejectingBefore
           ? new RetriableError(errorMessage(cause), { cause })
@@ -324,6 +328,30 @@ export class SourceProducer {
     committed.add([...changed.values()], stored);
     onCommitted(counts);
     return result;
+  }
+
+  /** @throws KafkaError TIMED_OUT if the commit or the abort has no outcome after END_TIMEOUT_MS */
+  async #runWithEndTimeout<T>(
+    producer: TransactionalProducer,
+    write: (tx: Transaction) => Promise<T>,
+  ): Promise<T> {
+    const { kafka, transactionalId } = this.#options;
+    const timeout = Promise.withResolvers<never>();
+    const onTimeout = (): void => {
+      const cause = kafka.cluster.unreachable;
+      const message =
+        `the transaction of ${transactionalId} has not ended within ${END_TIMEOUT_MS} ms` +
+        (cause === undefined ? '' : `: ${cause.message}`);
+      timeout.reject(new KafkaError('TIMED_OUT', { message, cause }));
+    };
+    let timer: Timer | undefined;
+    const body = (tx: Transaction): Promise<T> =>
+      write(tx).finally(() => (timer = kafka.cluster.clock.setTimer(END_TIMEOUT_MS, onTimeout)));
+    try {
+      return await Promise.race([producer.transaction(body, { retries: 0 }), timeout.promise]);
+    } finally {
+      timer?.cancel();
+    }
   }
 
   /** Makes every failure of the client retriable, unless a record or a config has caused it. */
