@@ -245,7 +245,7 @@ export const SIMULATIONS = {
   owners: {
     description: 'Restores, snapshots and former owners that compete for the same destinations and slot',
     weight: 1,
-    seeds: [1, 1_000_001, 1_000_003, 594_881_156],
+    seeds: [1, 1_000_001, 1_000_003, 594_881_156, 1_813_504_087],
     run: async (swarm) => (await import('./owners/owners-simulation.ts')).runOwnersSimulation(swarm),
   },
 } satisfies Record<string, Simulation>;

@@ -1,10 +1,11 @@
 // The source keeps the WAL that a standby or the backup lacks, so it resumes exactly after a recovery.
 import assert from 'node:assert/strict';
-import { rename, writeFile } from 'node:fs/promises';
+import { cp, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { cdcConnectors } from '@moldau/cdc';
 import { connect, sendToOutbox } from '@moldau/client';
-import { releaseSources } from '@moldau/connect';
+import { releaseSources, startConnectors } from '@moldau/connect';
+import { recordInto } from '@moldau/connect/test-support';
 import { startBroker } from '@moldau/testing';
 import { Client } from 'pg';
 import type { BrokerProcess } from '../../harness/broker-process.ts';
@@ -150,6 +151,34 @@ export const CASES: CaseTable = {
     await assert.rejects(release(former), /Another cluster has taken over the slot/);
     await release();
     assert.deepEqual(await f.sql('select oid from pg_largeobject_metadata'), [{ oid: 1 }]);
+  },
+
+  async 'a source without offsets evicts its former owner, but not the source of another cluster'(f) {
+    const directory = f.options.scratch();
+    const original = await f.startBroker(join(directory, 'a'));
+    await original.stop();
+    await cp(join(directory, 'a'), join(directory, 'b'), { recursive: true });
+    await original.start();
+    await f.useBroker(original);
+    await f.sql(`${TABLE}; insert into t values (1, 0)`);
+    await f.start();
+    const takeOverAndStart = async (bootstrap: string) => {
+      await moldau('takeover', '--yes', '-b', bootstrap);
+      const kafka = f.cleanup.use(connect({ brokers: [bootstrap], logger: recordInto([]) }));
+      const connectors = { [f.name]: f.config() };
+      return await startConnectors({ plugins: cdcConnectors, kafka, connectors, logger: recordInto([]) });
+    };
+
+    const pid = await f.readSlot('active_pid');
+    await using stranger = await takeOverAndStart((await f.startBroker(join(directory, 'c'))).bootstrap);
+    await f.until(() => /is in use/.test(stranger.status.connectors[0]!.reason ?? ''));
+    await stranger.close();
+    await insertAndConfirm(f, 2);
+    assert.equal(await f.readSlot('active_pid'), pid);
+
+    await using _ = await takeOverAndStart((await f.startBroker(join(directory, 'b'))).bootstrap);
+    await f.until(() => /Another cluster has taken over/.test(f.status.reason ?? ''));
+    await insertAndConfirm(f, 3);
   },
 
   async 'each change and each event appears once across a switch and back, beside a writer'(f) {

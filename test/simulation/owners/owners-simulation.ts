@@ -3,8 +3,7 @@
 //
 // Invariants:
 // - A node that has never been the owner changes no external system.
-// - After a new owner has changed a system, or has run for CLAIM_MS, no earlier owner changes it. A source
-//   that has never committed takes no slot from another client, so it waits until the former owner leaves it.
+// - After a new owner has changed a system, or has run for CLAIM_MS, no earlier owner changes it.
 // - The owner's connectors deliver everything, and no connector fails.
 
 import assert from 'node:assert/strict';
@@ -23,7 +22,6 @@ import { CONNECTORS, ExternalSystems, type System, SYSTEMS } from './external-sy
 const MAX_NODES = 4;
 /** A restored group first waits for the members of its original. */
 const CLAIM_MS = 20 * SECOND;
-const ORDERS = CONNECTORS.replica.topics;
 const QUIET = { logger: createLogger(() => {}) };
 
 interface Node {
@@ -164,20 +162,15 @@ class Copies {
     this.#note(`${node.name} takes over`);
     node.turn = this.#owner.turn + 1;
     this.#owner = node;
-    const { owner, partitions } = node.broker.running.brokers[0]!.context;
-    // The source commits once before it sends its first order.
-    const evictsClient = [...partitions.all()].some(
-      ({ id, log }) => id.topic === ORDERS && log.endOffset > 0,
-    );
-    await owner.takeOver(false);
+    await node.broker.running.brokers[0]!.context.owner.takeOver(false);
     // The new owner gets no click, so it must claim the archive without one.
     const others = this.#nodes.filter((each) => each !== node);
     await this.#runTraffic(others, 4);
     await this.#sleep(CLAIM_MS);
-    for (const system of SYSTEMS) if (evictsClient || system !== 'slot') this.#turns[system] = node.turn;
+    for (const system of SYSTEMS) this.#turns[system] = node.turn;
     await this.#runTraffic(others, 4);
     const { database, replica } = this.#systems;
-    if (evictsClient) await this.#waitFor('the new owner to stream', () => replica.has(database.orders));
+    await this.#waitFor('the new owner to stream', () => replica.has(database.orders));
   }
 
   async #start(broker: SimulatedCluster): Promise<Node> {

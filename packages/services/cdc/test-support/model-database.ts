@@ -1,6 +1,7 @@
 // The connections of one session to a PostgresModel. Each call is a step at which the source can crash.
 
 import assert from 'node:assert/strict';
+import { isDeepStrictEqual } from 'node:util';
 import { RetriableError } from '@moldau/connect/toolkit';
 import { sleep } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
@@ -20,6 +21,7 @@ import {
 import type { Message, Relation } from '../src/source/server/pgoutput.ts';
 import type { CapturedTable, PublicationState } from '../src/source/server/publication.ts';
 import type { ServerState, SlotState } from '../src/source/server/server-state.ts';
+import type { SourceIdentity } from '../src/source/server/slot-claims.ts';
 import type { WalEntry } from '../src/source/server/slot-copy.ts';
 import type { DefinedTable } from '../src/source/server/table-definitions.ts';
 import { Visibility } from '../src/source/server/visibility.ts';
@@ -75,6 +77,8 @@ export class ModelDatabase implements Database {
           model.claim = Math.max(model.claim, epoch);
           return true;
         }),
+      hasClient: (identity) =>
+        this.#step('identify the client', () => isDeepStrictEqual(model.sender?.identity, identity)),
       evictClient: () =>
         this.#step('evict the client', () =>
           model.sender?.fail(new RetriableError('The stream was terminated.')),
@@ -177,7 +181,7 @@ export class ModelDatabase implements Database {
     });
   }
 
-  openReplication(): Promise<Replication> {
+  openReplication(identity: SourceIdentity): Promise<Replication> {
     const model = this.#model;
     return Promise.resolve({
       identifySystem: () =>
@@ -200,7 +204,7 @@ export class ModelDatabase implements Database {
       },
       enableFailover: () => assert.fail('the slot already fails over'),
       dropSlot: () => this.#step('drop the slot', () => (model.slot = undefined)),
-      stream: (startLsn) => (this.#stream = new ModelStream(model, this.#process, startLsn)),
+      stream: (startLsn) => (this.#stream = new ModelStream(model, this.#process, identity, startLsn)),
     });
   }
 
@@ -246,6 +250,7 @@ export class ModelDatabase implements Database {
 class ModelStream implements ChangeStream {
   readonly started = Promise.resolve();
   readonly takenBytes = 0;
+  readonly identity: SourceIdentity;
   /** True while the source waits, and has received the whole WAL. */
   isIdle = false;
   readonly #model: PostgresModel;
@@ -257,9 +262,10 @@ class ModelStream implements ChangeStream {
   #failure: Error | undefined;
   #wake: (() => void) | undefined;
 
-  constructor(model: PostgresModel, process: SourceProcess, startLsn: number) {
+  constructor(model: PostgresModel, process: SourceProcess, identity: SourceIdentity, startLsn: number) {
     assert.equal(model.sender, undefined, 'the slot is in use');
     model.sender = this;
+    this.identity = identity;
     this.#model = model;
     this.#process = process;
     this.#sentLsn = Math.max(startLsn, model.slot!.confirmedLsn);

@@ -12,6 +12,7 @@
 import assert from 'node:assert/strict';
 import type { Change, Relation } from '../src/source/server/pgoutput.ts';
 import type { ColumnDefinition } from '../src/source/server/table-definitions.ts';
+import type { SourceIdentity } from '../src/source/server/slot-claims.ts';
 import { Visibility } from '../src/source/server/visibility.ts';
 
 export const INTEGER_OID = 23;
@@ -73,7 +74,9 @@ export class PostgresModel {
   claim = 0;
   slot: { readonly createdLsn: number; confirmedLsn: number; isInvalidated: boolean } | undefined;
   /** The client that streams from the slot. */
-  sender: { readonly isIdle: boolean; wake(): void; fail(error: Error): void } | undefined;
+  sender:
+    | { readonly identity: SourceIdentity; readonly isIdle: boolean; wake(): void; fail(error: Error): void }
+    | undefined;
   #nextXid = 700;
   #nextOid = FIRST_USER_OID;
 

@@ -4,6 +4,7 @@ import { type ConnectorDefinition, defineSource, RetriableError } from '@moldau/
 import { sleep } from '@moldau/primitives';
 import { openCapture, postgresSource } from '../src/source/postgres-source.ts';
 import type { Replication } from '../src/source/server/database.ts';
+import type { SourceIdentity } from '../src/source/server/slot-claims.ts';
 import { ModelDatabase, type SourceProcess } from './model-database.ts';
 import { PostgresModel } from './postgres-model.ts';
 
@@ -37,8 +38,8 @@ export class SharedDatabase {
       return result;
     };
     class ObservedDatabase extends ModelDatabase {
-      override async openReplication(): Promise<Replication> {
-        const replication = await super.openReplication();
+      override async openReplication(identity: SourceIdentity): Promise<Replication> {
+        const replication = await super.openReplication(identity);
         return {
           ...replication,
           stream(startLsn) {

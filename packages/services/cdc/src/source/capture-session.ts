@@ -56,6 +56,7 @@ import { stateOf } from './server/connection.ts';
 import type { Catalog, ChangeStream, Database, Replication } from './server/database.ts';
 import type { PublicationState } from './server/publication.ts';
 import type { ServerState, SlotState } from './server/server-state.ts';
+import type { SourceIdentity } from './server/slot-claims.ts';
 import type { DefinedTable } from './server/table-definitions.ts';
 import { SlotMonitor } from './slot-monitor.ts';
 import { SlotOwner } from './slot-owner.ts';
@@ -219,7 +220,7 @@ export class CaptureSession {
     const extended = await this.#catalog.extendPublication(publication);
     // A new slot's snapshot must not be older than the definitions, or it could lack a migration.
     const definitions = await this.#catalog.readTableDefinitions(this.#filter, extended.captured);
-    const replication = await this.#database.openReplication();
+    const replication = await this.#database.openReplication(await this.#identify());
     const storedPlan = stored && this.#loadPlan(publication);
     const hasKnownTables = storedPlan?.recognizes(publication) === true;
     const start = await slotStart({
@@ -287,14 +288,20 @@ export class CaptureSession {
     this.#states = new StoredStates(this.#transactions, this.#config.topicPrefix);
     if ((await this.#context.ownerEpoch()) !== epoch) throw new RetriableError('The cluster has taken over.');
     if (isOwned) return inspected;
-    // A source that has never run can have the slot name of another by mistake.
-    if (this.#states.position === undefined) this.#requireIdle(inspected);
+    // A source without offsets was restored to before its start, or has the slot name of another by mistake.
+    if (this.#states.position === undefined && !(await catalog.hasClient(await this.#identify())))
+      this.#requireIdle(inspected);
     if (!(await catalog.addClaim(epoch!))) this.#serverWarnings = [...this.#serverWarnings, CLAIM_DENIED];
     await this.#owner.checkClaim(catalog);
     await catalog.evictClient();
     const slot = await catalog.readSlot();
     this.#requireIdle(slot);
     return slot;
+  }
+
+  async #identify(): Promise<SourceIdentity> {
+    const { clusterId } = await this.#transactions.topics.describe([]);
+    return { clusterId: clusterId ?? '', connector: this.#context.name };
   }
 
   #requireIdle(slot: SlotState | undefined): void {

@@ -17,6 +17,7 @@ import type { Relation, Tuple } from './pgoutput.ts';
 import type { CapturedTable, PublicationState } from './publication.ts';
 import type { ReplicationStream } from './replication-stream.ts';
 import type { ServerState, SlotState } from './server-state.ts';
+import type { SourceIdentity } from './slot-claims.ts';
 import type { SlotCopy } from './slot-copy.ts';
 import type { DefinedTable } from './table-definitions.ts';
 import type { Visibility } from './visibility.ts';
@@ -28,7 +29,7 @@ export const WATERMARK_PREFIX = 'moldau.watermark';
 export interface Database extends Disposable {
   openCatalog(): Promise<Catalog>;
   openReader(lockTimeoutMs: number, statementTimeoutMs?: number): Promise<RowReader>;
-  openReplication(): Promise<Replication>;
+  openReplication(identity: SourceIdentity): Promise<Replication>;
   copySlot(): Promise<CopiedSlot>;
 }
 
@@ -36,9 +37,10 @@ export interface Database extends Disposable {
 export interface Catalog {
   readServerState(): Promise<ServerState>;
   readSlot(): Promise<SlotState | undefined>;
-  /** See slot-claims.ts for these three. */
+  /** See slot-claims.ts for these four. */
   readClaim(): Promise<number>;
   addClaim(epoch: number): Promise<boolean>;
+  hasClient(identity: SourceIdentity): Promise<boolean>;
   evictClient(): Promise<void>;
   readVersion(): Promise<CatalogVersion>;
   hasWaitingVerifier(): Promise<boolean>;

@@ -5,11 +5,20 @@
 //
 //     moldau.owner moldau_shop 1798893600000
 //
+// A source without offsets cannot know whether the slot is its own. Each source therefore identifies itself
+// with a shared advisory lock on its replication connection, which every role can see in pg_locks.
+//
 // Invariants:
 // - The highest claim counts, so concurrent claims need no lock. A cluster that never took over has none.
 // - Only the claims of roles that may replicate count. Any other user could otherwise stop the source.
 
 import { type Connection, quoteLiteral, stateOf } from './connection.ts';
+
+/** A source has the same identity in every restore and snapshot of its cluster. */
+export interface SourceIdentity {
+  readonly clusterId: string;
+  readonly connector: string;
+}
 
 const INSUFFICIENT_PRIVILEGE = '42501';
 
@@ -55,6 +64,29 @@ export async function removeClaims(connection: Connection, slot: string, below =
     [toPrefix(slot), below],
   );
   for (const { oid } of claims) await connection.query('select lo_unlink($1)', [oid]);
+}
+
+/** Lasts as long as the connection. It has no effect if the server denies advisory locks. */
+export async function identifyClient(connection: Connection, identity: SourceIdentity): Promise<void> {
+  // A replication connection accepts no parameters.
+  const keys = [identity.clusterId, identity.connector].map((text) => `hashtext(${quoteLiteral(text)})`);
+  await connection.query(`select pg_try_advisory_lock_shared(${keys.join(', ')})`).catch((error: unknown) => {
+    if (stateOf(error) !== INSUFFICIENT_PRIVILEGE) throw error;
+  });
+}
+
+/** Returns whether the slot's client has called `identifyClient` with this identity. */
+export async function hasClient(
+  connection: Connection,
+  slot: string,
+  { clusterId, connector }: SourceIdentity,
+): Promise<boolean> {
+  const rows = await connection.query(
+    `select from pg_replication_slots join pg_locks on pid = active_pid
+     where slot_name = $1 and locktype = 'advisory' and classid = hashtext($2)::oid and objid = hashtext($3)::oid`,
+    [slot, clusterId, connector],
+  );
+  return rows.length > 0;
 }
 
 /** Ends the stream of the slot's client, if that has the role and the application name of this source. */

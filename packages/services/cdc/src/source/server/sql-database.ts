@@ -15,7 +15,7 @@ import { parseLsn } from './pgoutput.ts';
 import { extendPublication, inspectPublication, isMoldauTable } from './publication.ts';
 import { ReplicationStream } from './replication-stream.ts';
 import { readServerState, readSlot } from './server-state.ts';
-import { addClaim, evictClient, readClaim } from './slot-claims.ts';
+import { addClaim, evictClient, hasClient, identifyClient, readClaim } from './slot-claims.ts';
 import { SlotCopy } from './slot-copy.ts';
 import { SqlRowReader } from './sql-row-reader.ts';
 import { readTableDefinitions } from './table-definitions.ts';
@@ -30,7 +30,11 @@ export function createSqlDatabase(
     openCatalog: async () => createCatalog(await server.connect(), config),
     openReader: async (...timeouts) =>
       await SqlRowReader.open(await server.connect(), config.publication, ...timeouts),
-    openReplication: async () => await openReplication(await server.connect('replication'), config, clock),
+    async openReplication(identity) {
+      const connection = await server.connect('replication');
+      await identifyClient(connection, identity);
+      return await openReplication(connection, config, clock);
+    },
     copySlot: async () => await SlotCopy.open(await server.connect(), config),
     [Symbol.dispose]: () => server[Symbol.dispose](),
   };
@@ -42,6 +46,7 @@ export function createCatalog(connection: Connection, config: CaptureConfig): Ca
     readSlot: () => readSlot(connection, config.slot),
     readClaim: () => readClaim(connection, config.slot),
     addClaim: (epoch) => addClaim(connection, config.slot, epoch),
+    hasClient: (identity) => hasClient(connection, config.slot, identity),
     evictClient: () => evictClient(connection, config.slot),
     readVersion: () => readCatalogVersion(connection),
     hasWaitingVerifier: () => hasWaitingVerifier(connection),
