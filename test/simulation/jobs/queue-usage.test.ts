@@ -90,6 +90,24 @@ test('a topic that becomes a queue keeps finished records for its former retenti
     assert.deepEqual(await Promise.all(kept), [String(7 * DAY), String(Number.MAX_SAFE_INTEGER), undefined]);
   }));
 
+test('a queue gets its priorities while one of its replicas is down, and they share a leader', () =>
+  simulate({ engine: 'cluster', brokers: 3 }, async (world) => {
+    const kafka = world.connect();
+    await kafka.admin.topics.create({ topic: 'mails', assignments: [[1, 0, 2]] });
+    const listLeaders = async () => {
+      const topics = await kafka.admin.topics.describe(['mails', 'mails.high', 'mails.low']);
+      return topics.values.map(({ partitions }) => partitions[0]!.leader);
+    };
+    await world.brokers.stop(1);
+    await world.sleep(10 * SECOND);
+    await queue<number>(kafka, 'mails').add(1, { priority: 'low' });
+    const [leader] = await listLeaders();
+    assert.deepEqual(await listLeaders(), [leader, leader, leader]);
+    await world.brokers.start(1);
+    await world.sleep(MINUTE);
+    assert.equal(new Set(await listLeaders()).size, 1);
+  }));
+
 test('addMany() settles the jobs that it has started before it throws', () =>
   simulate({}, async (world) => {
     const mails = queue<number>(world.connect(), 'mails');

@@ -16,13 +16,19 @@ import type { Cluster } from './cluster.ts';
 import { cancellableSleep } from './wait.ts';
 
 const MAX_REPLICATION_FACTOR = 3;
+/** The request counts or names a broker that has left. */
+const BROKER_DOWN_ERRORS: readonly number[] = [
+  ErrorCode.INVALID_REPLICATION_FACTOR,
+  ErrorCode.INVALID_REPLICA_ASSIGNMENT,
+];
 const api = { request: createTopicsRequest, response: createTopicsResponse };
 
 /**
  * Creates a topic with one partition unless it exists. An existing topic needs no CREATE permission.
  *
  * @param timeout how long transient errors are retried, in ms
- * @param replicas the brokers of the partition. Default: the controller chooses them.
+ * @param replicas the brokers of the partition, without those that the controller rejects because they are
+ *   down. Default: the controller chooses them.
  * @throws KafkaError
  */
 export async function ensureTopic(
@@ -34,13 +40,17 @@ export async function ensureTopic(
 ): Promise<void> {
   const { clock, random, retryBackoff } = cluster;
   const deadline = clock.monotonic() + timeout;
+  let isAssignmentRejected = false;
   for (let failures = 1; ; failures++) {
+    // Apache Kafka accepts a broker that is down. Omitting it there would lower the replication factor.
+    const usable = replicas?.filter((id) => !isAssignmentRejected || cluster.image.brokers.has(id));
     try {
       if (!(await cluster.topics([name], { allowMissing: true, timeout })).has(name))
-        await createTopic(cluster, name, configs, replicas);
+        await createTopic(cluster, name, configs, usable);
       return;
     } catch (error) {
       if (!(error instanceof KafkaError && error.retriable) || clock.monotonic() >= deadline) throw error;
+      isAssignmentRejected ||= error.code === 'INVALID_REPLICA_ASSIGNMENT';
     }
     cluster.refreshMetadata().catch(() => {});
     await cancellableSleep(cluster, backoff(retryBackoff, failures, random), undefined, 'creating a topic');
@@ -51,13 +61,13 @@ async function createTopic(
   cluster: Cluster,
   name: string,
   configs: Readonly<Record<string, string>>,
-  replicas: readonly number[] | undefined,
+  replicas: readonly number[] = [],
 ): Promise<void> {
   const topic = newCreatableTopic({
     name,
     numPartitions: 1,
     replicationFactor: Math.min(MAX_REPLICATION_FACTOR, cluster.image.brokers.size),
-    ...(replicas !== undefined && {
+    ...(replicas.length > 0 && {
       numPartitions: -1,
       replicationFactor: -1,
       assignments: [{ partitionIndex: 0, brokerIds: [...replicas] }],
@@ -71,8 +81,7 @@ async function createTopic(
   throw brokerError(errorCode, {
     message: errorMessage,
     topic: name,
-    // A broker has left since the metadata was read.
-    ...(errorCode === ErrorCode.INVALID_REPLICATION_FACTOR && { retriable: true }),
+    ...(BROKER_DOWN_ERRORS.includes(errorCode) && { retriable: true }),
     hint: 'The client creates this topic when it first needs it. Allow that, or create the topic yourself.',
   });
 }

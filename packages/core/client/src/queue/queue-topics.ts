@@ -95,7 +95,7 @@ export class QueueTopics {
     return this.#once('version', () => topic.retry(cluster.clock.monotonic() + CREATE_TOPIC_TIMEOUT_MS, ask));
   }
 
-  /** Returns the replicas of the topic's first partition. */
+  /** Returns the replicas of the topic's first partition, with its leader first. */
   async #prepareTopic(
     name: string,
     configs: Readonly<Record<string, string>>,
@@ -128,7 +128,8 @@ export class QueueTopics {
         'queue cannot check or set the configs of its topic',
       );
     }
-    return partitions[0]!.replicas;
+    const { leader, replicas: ids } = partitions[0]!;
+    return ids.toSorted((a, b) => Number(b === leader) - Number(a === leader));
   }
 
   #once<T>(step: 'jobs' | 'ids' | 'version' | 'scheduler', run: () => Promise<T>): Promise<T> {
