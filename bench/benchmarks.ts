@@ -14,7 +14,7 @@ export interface Benchmark {
 export const BENCHMARKS = {
   targets: {
     description: 'the broker, beside Apache Kafka',
-    smoke: '--systems moldau,kafka --rows awaiting-1,java,durable,replay --rounds 1 --scale 0.02',
+    smoke: '--systems moldau --rows awaiting-1,java,durable,replay --rounds 1 --scale 0.02',
     run: async (...args) => (await import('./targets/targets-bench.ts')).targetsBench(...args),
   },
   sustained: {
@@ -45,7 +45,7 @@ export const BENCHMARKS = {
   client: {
     description: 'the client, beside KafkaJS and @platformatic/kafka',
     smoke:
-      '--libraries moldau,kafkajs,platformatic --systems moldau --loads batches,consume --sizes 1024 ' +
+      '--libraries moldau,kafkajs --systems moldau --loads batches,consume --sizes 1024 ' +
       '--rounds 1 --scale 0.002',
     run: async (...args) => (await import('./clients/client-bench.ts')).clientBench(...args),
   },

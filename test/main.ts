@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { flag, parseFlags, UsageError } from './harness/flags.ts';
 import { print } from './harness/suite.ts';
 import { selectAffectedSteps, selectShard, selectSteps, type Step, TIERS } from './harness/tiers.ts';
-import { useReleaseInCi } from './harness/unpacked-release.ts';
+import { useReleaseInCi } from './harness/release-builds.ts';
 import { SUITES } from './suites.ts';
 
 const root = join(import.meta.dirname, '..');

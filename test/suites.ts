@@ -14,14 +14,30 @@ const CLIENT_ON_CLUSTER =
 const CLIENT_ON_OLDEST_KAFKA =
   '--only connection/requests --only producer/producer --only consumer/group-consumer ' +
   '--only transactions/transactions --only admin/topics --only group/membership --only share/';
-const CRASH_IN_CI = '--seed 1 --records 10000 --copy-kills 2';
+/** `mirror` runs Kafka Streams with the classic protocol, and `connect` runs Kafka Connect. */
+const CRASH_IN_CI =
+  '--seed 1 --records 10000 --kills 2 --copy-kills 2 --only kill,exactly-once,readers,streams ' +
+  '--application word-count --protocol streams';
+/** Each of these operations also runs in CI as a part of the suite that its comment names. */
+const OPERATIONS_OF_OTHER_SUITES = [
+  'collector-rolling-restart', // deploy
+  'diagnostics', // procedures
+  'health-during-outages', // monitoring
+  'repair-partition', // procedures
+  'rotate-ca', // procedures
+  'rotate-postgres-password', // procedures
+  'rotate-s3-key', // procedures
+  'secure-restore', // procedures
+  'upgrade-cluster', // procedures
+  'upgrade-single-process', // procedures
+].join();
 const CDC_WITH_OWN_PROCESSES = 'faults,debezium,recovery,search,replicas,servers,urls,commands,safety';
 /** Together, the two sequences have every operation, sink and kind of worker. `deploy` kills the shop. */
-const APPLICATION_IN_CI = '--seed 1 --interval 6000 --rewinds';
+const APPLICATION_IN_CI = '--seed 1 --interval 6000';
 const APPLICATION_ON_SEARCH_AND_HDFS =
-  `${APPLICATION_IN_CI} --workers built-in --sinks search,hdfs --queries-after former-owner --operations ` +
-  'kill-services,kill-worker,kill-primary,failover,failback,switch,copy,undelete,unreliable-restore,' +
-  'former-owner,hostile-visitor';
+  `${APPLICATION_IN_CI} --rewinds --workers built-in --sinks search,hdfs --queries-after former-owner ` +
+  '--operations kill-services,kill-worker,kill-primary,failover,failback,switch,copy,undelete,' +
+  'unreliable-restore,former-owner,hostile-visitor';
 const APPLICATION_ON_OTHER_SINKS =
   `${APPLICATION_IN_CI} --workers separate --sinks table,files,bucket --queries-after deploy,migrate --operations ` +
   'kill-standby,deploy,alter-table,recreate-topic,idle,restore-without-wal,migrate,hostile-visitor';
@@ -150,9 +166,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, Python 3`,
     covers: [...brokerModules('storage/local', 'partition', 'coordinator', 'process')],
     runs: [
-      ['ci', 200, `${CRASH_IN_CI} --only kill,exactly-once,readers,connect --kills 2`],
-      ['ci', 50, `${CRASH_IN_CI} --only streams --application join --protocol classic`],
-      ['ci', 60, `${CRASH_IN_CI} --only streams --application word-count --protocol streams`],
+      ['ci', 170, CRASH_IN_CI],
       ['nightly', 2000, ''],
     ],
   },
@@ -204,7 +218,10 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ...packages('storage-tools', 'server', 'archive-format', 'store-format'),
       ...brokerModules('storage', 'metadata/local', 'metadata/postgres', 'backup'),
     ],
-    runs: [['ci', 600, '']],
+    runs: [
+      ['ci', 480, `--except ${OPERATIONS_OF_OTHER_SUITES}`],
+      ['nightly', 600, ''],
+    ],
   },
   procedures: {
     program: 'operations/procedures/main.ts',
@@ -217,7 +234,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
       'docs/guides/migrating-from-kafka.md',
     ],
     runs: [
-      ['ci', 600, '--short'],
+      ['ci', 450, '--short'],
       ['nightly', 2400, ''],
     ],
   },
@@ -251,7 +268,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, Go, Python 3, ${SERVICES}`,
     covers: [...packages('registry', 'schemas')],
     runs: [
-      ['ci', 600, '--short'],
+      ['ci', 500, '--short --except kafka'],
       ['nightly', 900, ''],
     ],
   },
@@ -336,7 +353,6 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     covers: [...packages('console'), 'docs/guides/console.md', 'docs/guides/http-api.md'],
     runs: [
       ['ci', 450, '--short'],
-      ['ci', 60, '--on cluster --only cluster,shared-session'],
       ['nightly', 900, '--on local --on cluster --on kafka'],
     ],
   },
@@ -347,11 +363,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, Go, Python 3; for --on cluster: ${SERVICES}`,
     covers: [...packages('mirror'), ...brokerModules('process/mirrors')],
     runs: [
-      [
-        'ci',
-        330,
-        '--brokers 2 --rounds 1 --only cut-over,switch,secured,schedules,schemas,truncation,compaction',
-      ],
+      ['ci', 290, '--brokers 2 --rounds 1 --only cut-over,secured,schedules,schemas,truncation,compaction'],
       ['nightly', 900, ''],
       ['nightly', 300, '--on cluster --only cut-over,truncation,compaction'],
     ],

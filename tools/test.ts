@@ -74,7 +74,7 @@ if (values['affected-by'] === true && patterns.length === 0) exitWithUsage('--af
 const tier = values.tier ?? (patterns.length === 0 ? 'quick' : undefined);
 const files = selectFiles().filter((file) => tier === undefined || tierOf(file) === tier);
 if (files.length === 0) exitWithUsage(`No test file matches "${process.argv.slice(2).join(' ')}".`);
-if (tier === 'ci') await (await import('../test/harness/unpacked-release.ts')).useReleaseInCi();
+if (tier === 'ci') await (await import('../test/harness/release-builds.ts')).useReleaseInCi();
 
 // On macOS, the temporary directory is behind a symbolic link, and some tests compare paths.
 const scratch = mkdtempSync(join(realpathSync(tmpdir()), 'moldau-tests-'));

@@ -12,7 +12,7 @@ import { root } from '../../test/harness/install-cache.ts';
 import { PostgresServer } from '../../test/harness/postgres-server.ts';
 import { cpuSeconds, memory, pin } from '../../test/harness/process-tree.ts';
 import { run, startChild } from '../child.ts';
-import { buildReleaseCli } from '../../test/harness/unpacked-release.ts';
+import { buildReleaseCli } from '../../test/harness/release-builds.ts';
 import { median, percentile } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
 import { log, number, page, table, today, writeReport } from '../report.ts';

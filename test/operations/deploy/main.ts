@@ -1,7 +1,7 @@
 // `npm run suite -- deploy [FLAG...]`: tests the Helm chart and the systemd unit. See README.md.
 import { resolve } from 'node:path';
 import { Services } from '../../harness/services.ts';
-import { buildUnpackedRelease } from '../../harness/unpacked-release.ts';
+import { buildUnpackedRelease } from '../../harness/release-builds.ts';
 import { flag } from '../../harness/flags.ts';
 import { Suite } from '../../harness/suite.ts';
 import { checkClusterEngine, checkLocalEngine, checkRecovery } from './chart-releases.ts';

@@ -6,7 +6,7 @@ import { flag } from '../../harness/flags.ts';
 import { debianCommand } from '../../harness/missing-tool.ts';
 import { runAttached } from '../../harness/run-command.ts';
 import { Suite } from '../../harness/suite.ts';
-import { buildUnpackedRelease } from '../../harness/unpacked-release.ts';
+import { buildUnpackedRelease } from '../../harness/release-builds.ts';
 import { buildImage, configureEngine, installTools } from './buildah.ts';
 import { docker, type EngineCases, hasDockerEngine, IMAGE, readBlock, runScript } from './docker.ts';
 

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { forEachConcurrent } from '@moldau/primitives';
 import { findCommand, installDebianPackages, MissingToolError } from '../../harness/missing-tool.ts';
 import { Services } from '../../harness/services.ts';
-import { buildUnpackedRelease } from '../../harness/unpacked-release.ts';
+import { buildUnpackedRelease } from '../../harness/release-builds.ts';
 import { flag } from '../../harness/flags.ts';
 import { print, Suite } from '../../harness/suite.ts';
 import type { Command } from './blocks.ts';

@@ -1,15 +1,13 @@
 // `npm run suite -- release [--from DIR] [--short] [--only NAME]`: builds a release for this platform, and
 // tests its files as a user receives them. See README.md.
 import { globSync } from 'node:fs';
-import { basename, join, resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
 import { root } from '../../harness/install-cache.ts';
-import { runAttached, runCommand } from '../../harness/run-command.ts';
+import { buildPackedRelease, RELEASE_COMMIT } from '../../harness/release-builds.ts';
+import { runAttached } from '../../harness/run-command.ts';
 import { flag } from '../../harness/flags.ts';
 import { Suite } from '../../harness/suite.ts';
-import { installTools, PLATFORM, TIMEOUT_MS } from './release-files.ts';
-
-/** Passed to the build, which must then not need git. */
-const COMMIT = '0123456789abcdef0123456789abcdef01234567';
+import { installTools, TIMEOUT_MS } from './release-files.ts';
 
 const FILES = globSync('*.integration.ts', { cwd: import.meta.dirname });
 
@@ -23,21 +21,15 @@ const suite = new Suite('release', {
 });
 const { from, short } = suite.flags;
 
-async function buildRelease(): Promise<string> {
-  const directory = suite.scratchDirectory();
-  const args = ['--out', directory, '--platform', PLATFORM, '--commit', COMMIT];
-  await runCommand(process.execPath, [join(root, 'tools', 'release', 'main.ts'), ...args], {
-    deadlineMs: TIMEOUT_MS,
-  });
-  return directory;
-}
-
 await suite.run(async () => {
-  const [release] = await Promise.all([from === undefined ? buildRelease() : resolve(from), installTools()]);
+  const [release] = await Promise.all([
+    from === undefined ? buildPackedRelease() : resolve(from),
+    installTools(),
+  ]);
   const env = {
     MOLDAU_TEST_RELEASE: release,
     MOLDAU_TEST_SHORT: String(short),
-    ...(from === undefined && { MOLDAU_TEST_COMMIT: COMMIT }),
+    ...(from === undefined && { MOLDAU_TEST_COMMIT: RELEASE_COMMIT }),
   };
   const args = ['--test', '--test-reporter=spec', `--test-timeout=${TIMEOUT_MS}`];
   const run = (name: string): Promise<void> =>

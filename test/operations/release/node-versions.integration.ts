@@ -9,7 +9,7 @@ import { findFiles } from '../../../tools/find-files.ts';
 import { FOR_NODE_22 } from '../../../tools/node-22/build-options.ts';
 import { cacheDirectory, root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
-import { NODE_VERSIONS, TIMEOUT_MS } from './release-files.ts';
+import { NODE_VERSIONS, SELECTED_NODE_VERSIONS, TIMEOUT_MS } from './release-files.ts';
 
 /** The modules that use private APIs, with their tests. The paths are relative to packages/. */
 const TESTS_BY_MODULE = {
@@ -68,7 +68,7 @@ void test('every declared major version is tested, up to the pinned one', () => 
   }
 });
 
-for (const { version, command } of NODE_VERSIONS)
+for (const { version, command } of SELECTED_NODE_VERSIONS)
   void test(`the version-dependent code passes its tests on Node.js ${version}`, async (t) => {
     if (!existsSync(command) && process.env.CI !== 'true') return t.skip('installed only on Linux x64');
     const files = globSync('*.test.js', { cwd: bundles });

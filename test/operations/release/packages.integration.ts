@@ -32,6 +32,7 @@ import {
   IS_SHORT,
   NODE_VERSIONS,
   OLDEST_NODE,
+  SELECTED_NODE_VERSIONS,
   tarballFile,
   TIMEOUT_MS,
   toolsDirectory,
@@ -52,7 +53,11 @@ const npm = process.platform === 'win32' ? 'npm.cmd' : 'npm';
 const tool = (name: string): string => join(toolsDirectory, 'node_modules', '.bin', name);
 
 const RUNTIMES = [
-  ...NODE_VERSIONS.map(({ version, command }) => ({ name: `Node.js ${version}`, command, args: [] })),
+  ...SELECTED_NODE_VERSIONS.map(({ version, command }) => ({
+    name: `Node.js ${version}`,
+    command,
+    args: [],
+  })),
   { name: 'Bun 1.5.0', command: join(toolsDirectory, 'node_modules/@oven/bun-linux-x64/bin/bun'), args: [] },
   {
     name: 'Deno 2.9.6',

@@ -27,6 +27,9 @@ export const NODE_VERSIONS = ['22.15.0', '24.0.0', '25.0.0'].map((version) => ({
   command: join(toolsDirectory, 'node_modules', `node-${Number.parseInt(version, 10)}`, 'bin', 'node'),
 }));
 
+/** The short form omits Node.js 25, which has reached its end of life. */
+export const SELECTED_NODE_VERSIONS = IS_SHORT ? NODE_VERSIONS.slice(0, 2) : NODE_VERSIONS;
+
 /** Node.js 22 is installed only on Linux x64. Other platforms use the pinned version. */
 export const OLDEST_NODE: string = PLATFORM === 'linux-x64' ? NODE_VERSIONS[0]!.command : process.execPath;
 

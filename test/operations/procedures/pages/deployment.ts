@@ -1,7 +1,9 @@
 // Tests of installing.md, systemd.md and upgrading.md, and of the processes in cluster.md.
 import assert from 'node:assert/strict';
+import { cpSync } from 'node:fs';
 import { basename } from 'node:path';
 import { CLEAN_EXIT, eventually } from '@moldau/runtime/test-support';
+import { buildPackedRelease } from '../../../harness/release-builds.ts';
 import type { Block } from '../blocks.ts';
 import { type Host, POLLING } from '../fixture/host.ts';
 import { DATA, generatedPassword, type Site } from '../fixture/site.ts';
@@ -13,12 +15,11 @@ const NEW_VERSION = { replace: { NEW_VERSION: 'next' } };
 const install = defineProcedure({
   name: 'install',
   modes: ['local'],
-  blocks: { build: 'installing.md#installing npm run release', unpack: 'installing.md#installing sha256sum' },
-  async run(site, { build, unpack }) {
+  blocks: { unpack: 'installing.md#installing sha256sum' },
+  async run(site, { unpack }) {
     const { host } = site;
-    await site.enterCheckout();
-    await host.sh('umount /opt/moldau-* && rm -r /opt/moldau*');
-    await host.run(build, { replace: { 'linux-x64': `linux-${process.arch}` } });
+    cpSync(await buildPackedRelease(), host.path('/root'), { recursive: true });
+    await host.sh('umount /opt/moldau-* && rm -r /opt/moldau* /usr/local/bin/moldau');
     assert.match(
       await host.run(unpack, { replace: { 'linux-x64': `linux-${process.arch}` } }),
       /: OK$[^]*^\d+\.\d+\.\d+/m,

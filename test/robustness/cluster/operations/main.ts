@@ -44,10 +44,15 @@ const suite = new Suite('operations', {
     'runs only these cases',
     CASES.map(({ name }) => name),
   ),
+  except: flag.choices(
+    'omits these cases',
+    CASES.map(({ name }) => name),
+    [],
+  ),
   concurrency: flag.integer('cases that run concurrently', 3),
 });
 const { flags } = suite;
-const selected = CASES.filter(({ name }) => flags.only.includes(name));
+const selected = CASES.filter(({ name }) => flags.only.includes(name) && !flags.except.includes(name));
 
 await suite.run(async () => {
   const services = suite.cleanup.use(await Services.start({ standby: false }));

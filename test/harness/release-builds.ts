@@ -1,13 +1,13 @@
-// Builds the contents of this platform's release archive, once for all suites that run it.
+// Builds this platform's release, packed or unpacked, once for all suites that need it.
 //
-// Invariant: the build is repeated if the name or the content of any of its inputs has changed.
+// Invariant: a build is repeated if the name or the content of any of its inputs has changed.
 import { createHash } from 'node:crypto';
 import { globSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { cacheDirectory, installOnce, root } from './install-cache.ts';
 import { runCommand } from './run-command.ts';
 
-const BUILDS = join(cacheDirectory, 'unpacked-release');
+const PLATFORM_FLAGS = ['--platform', `${process.platform}-${process.arch}`];
 const SOURCES = [
   '{packages,tools,deploy,docs,examples/starter}/**/*',
   '{package*,tsconfig}.json',
@@ -15,44 +15,47 @@ const SOURCES = [
   'LICENSE',
 ];
 /** Replaces the commit of the checkout, which would be one more input. */
-const COMMIT = '0123456789abcdef0123456789abcdef01234567';
+export const RELEASE_COMMIT = '0123456789abcdef0123456789abcdef01234567';
 /** A suite may still run an earlier build. */
 const KEEP_MS = 2 * 3_600_000;
 const BUILD_TIMEOUT_MS = 1_200_000;
 
 /** Returns the directory `moldau-VERSION-PLATFORM`. It is shared, so the caller must not change it. */
 export async function buildUnpackedRelease(): Promise<string> {
+  const out = await buildOnce('unpacked-release', [...PLATFORM_FLAGS, '--unpacked', '--duckdb']);
+  return globSync(join(out, 'moldau-*'))[0]!;
+}
+
+/** Returns the directory with the archive, the npm packages and the checksums. It is shared too. */
+export function buildPackedRelease(): Promise<string> {
+  return buildOnce('packed-release', PLATFORM_FLAGS);
+}
+
+async function buildOnce(name: string, flags: readonly string[]): Promise<string> {
+  const builds = join(cacheDirectory, name);
   const inputs = globSync(SOURCES, {
     cwd: root,
     withFileTypes: true,
-    exclude: ({ name }) => name === 'node_modules' || name.endsWith('.test.ts'),
+    exclude: (entry) => entry.name === 'node_modules' || entry.name.endsWith('.test.ts'),
   })
     .flatMap((entry) => (entry.isFile() ? [join(entry.parentPath, entry.name)] : []))
     .toSorted();
   const hash = createHash('sha256');
   for (const path of inputs) hash.update(relative(root, path)).update(readFileSync(path));
-  const out = join(BUILDS, hash.digest('hex').slice(0, 12));
+  const out = join(builds, hash.digest('hex').slice(0, 12));
+  const files = join(out, 'files');
   const marker = join(out, 'built');
-  await installOnce('unpacked-release', marker, [], async () => {
-    for (const build of globSync('*', { cwd: BUILDS }).map((name) => join(BUILDS, name)))
+  await installOnce(name, marker, [], async () => {
+    for (const build of globSync('*', { cwd: builds }).map((each) => join(builds, each)))
       if (build === out || Date.now() - statSync(build).mtimeMs > KEEP_MS)
         rmSync(build, { recursive: true, force: true });
-    const flags = [
-      '--platform',
-      `linux-${process.arch}`,
-      '--unpacked',
-      '--duckdb',
-      '--commit',
-      COMMIT,
-      '--out',
-      out,
-    ];
-    await runCommand(process.execPath, [join(root, 'tools', 'release', 'main.ts'), ...flags], {
+    const args = [...flags, '--commit', RELEASE_COMMIT, '--out', files];
+    await runCommand(process.execPath, [join(root, 'tools', 'release', 'main.ts'), ...args], {
       deadlineMs: BUILD_TIMEOUT_MS,
     });
     writeFileSync(marker, '');
   });
-  return globSync(join(out, 'moldau-*'))[0]!;
+  return files;
 }
 
 /** Returns the file with which Node.js runs the release's `moldau`. */
