@@ -213,7 +213,8 @@ export interface PartitionLog {
    * Reads complete batches, starting with the batch that contains `offset`. Returns synchronously if they are
    * in memory. `offset` must be between `startOffset` and `durableEndOffset`. The local engine also accepts a
    * lower offset. It then returns the deleted batches if it still has them, and otherwise later ones or none.
-   * @throws LogError `CORRUPT`, `OFFLINE` or `IO`, either synchronously or as a rejection
+   * @throws LogError `CORRUPT`, `OFFLINE` or `IO`, either synchronously or as a rejection, or `FENCED` if a
+   *   later leader has deleted the batches
    */
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice>;
   /**

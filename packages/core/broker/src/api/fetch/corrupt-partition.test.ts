@@ -11,6 +11,7 @@ import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { testBatch } from '../../../test-support/batches.ts';
 import { createTopic, fetch, produce, readAll } from '../../../test-support/requests/topics.ts';
 import { simulate } from '../../../test-support/simulation/simulated-cluster.ts';
+import { LogError } from '../../storage/partition-log.ts';
 
 test('a partition with missing files returns KAFKA_STORAGE_ERROR while other partitions are served', () =>
   simulate({}, async (cluster) => {
@@ -63,4 +64,16 @@ test('a partition with missing files returns KAFKA_STORAGE_ERROR while other par
       (await readAll(client, 'intact')).map(({ value }) => value),
       ['first', 'second', 'third'],
     );
+  }));
+
+test('a read that finds a later leader is no storage error', (t) =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    await createTopic(client, 'moved');
+    await produce(client, 'moved', testBatch(['first']));
+    const [partition] = cluster.running.brokers[0]!.context.partitions.all();
+    t.mock.method(partition!.log, 'read', () =>
+      Promise.reject(new LogError('FENCED', 'The leader has changed.')),
+    );
+    assert.equal((await fetch(client, 'moved', 0)).errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
   }));

@@ -209,6 +209,8 @@ export async function readSlice(
   } catch (error) {
     for (const memory of slice.memory ?? []) memory.release();
     if (!(error instanceof LogError)) throw error;
+    if (error.code === 'FENCED')
+      return { error: ErrorCode.NOT_LEADER_OR_FOLLOWER, slice: EMPTY_SLICE, aborted: NONE_ABORTED };
     broker.logger.error(
       {
         event: 'partition.read_failed',

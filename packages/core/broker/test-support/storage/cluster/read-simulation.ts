@@ -217,7 +217,7 @@ class ReadSimulation {
     } catch (error) {
       // A former leader does not know which rows retention has deleted since.
       const isDeposed = this.#leaders[partition]?.log !== log;
-      if (!(error instanceof LogError && (error.code === 'IO' || (isDeposed && /gap/.test(error.message)))))
+      if (!(error instanceof LogError && (error.code === 'IO' || (isDeposed && error.code === 'FENCED'))))
         throw error;
     }
     return next;
