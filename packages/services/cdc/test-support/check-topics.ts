@@ -111,14 +111,18 @@ function checkTruncations(model: PostgresModel, table: ModelTable, events: reado
     model.wal.filter(({ changes }) => changes[0]?.change.kind === 'truncate').map(({ xid }) => xid),
   );
   const rows = new Map<string | undefined, number>();
+  /** A truncate event leaves its keys in the topic, so a later truncation can still delete them. */
+  const undeletedKeys = new Set<string | undefined>();
   for (const { op, key, after, source } of events) {
     if (op === 't') rows.clear();
-    else if (after === null)
+    else if (after === null) {
+      rows.delete(key);
       assert(
-        rows.delete(key) || source.txId === null || !truncating.has(source.txId),
+        undeletedKeys.delete(key) || source.txId === null || !truncating.has(source.txId),
         `a truncation deletes ${key} twice`,
       );
-    else {
+    } else {
+      undeletedKeys.add(key);
       const generation = generations.get(after['version'])!;
       for (const [other, earlier] of rows)
         assert(

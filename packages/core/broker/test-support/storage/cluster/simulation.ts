@@ -243,7 +243,8 @@ class Simulation {
     await scheduler.runFor(120_000);
     for (let partition = 0; partition < PARTITIONS; partition++) await this.#check(partition);
     this.#fixture.sequencer.remove(TOPIC_ID, PURGED);
-    await scheduler.runFor(30_000);
+    // A merge that has read the purged rows still uploads them, and each of its objects can need a slow call.
+    await scheduler.runFor(slowCalls.length === 0 ? 30_000 : 90_000);
     this.#checkObjects();
     this.#checkErasure();
     const hedgesWon = (operation: 'put' | 'get'): number =>
