@@ -10,6 +10,8 @@ const JAVA = 'Java 17, Maven';
 const SERVICES = 'PostgreSQL, S3';
 const CLIENT_ON_CLUSTER =
   '--only consumer/ --only transactions/ --only producer/ --only group/membership --only admin/';
+/** CI runs the same tests against Moldau. */
+const CLIENT_SECURITY_ON_KAFKA = 'connection/security.isolated';
 /** See docs/reference/client-kafka-versions.md. */
 const CLIENT_ON_OLDEST_KAFKA =
   '--only connection/requests --only producer/producer --only consumer/group-consumer ' +
@@ -96,13 +98,14 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     runs: [
       ['ci', 250, '--on moldau --parallel 3'],
       ['ci', 300, '--on isolated --only docs/ --only admin/'],
-      ['ci', 130, '--on isolated --except docs/ --except admin/'],
+      ['ci', 90, `--on isolated --except docs/ --except admin/ --except ${CLIENT_SECURITY_ON_KAFKA}`],
       [
         'ci',
         90,
         '--part faults,soak,long-run --on moldau --seed 1 --rounds 1 --records 500000 --minutes 0.2',
       ],
       ['nightly', 300, '--on kafka'],
+      ['nightly', 60, `--on isolated --only ${CLIENT_SECURITY_ON_KAFKA}`],
       ['nightly', 80, `--on cluster ${CLIENT_ON_CLUSTER}`],
       ['nightly', 45, `--kafka-version 2.1.1 ${CLIENT_ON_OLDEST_KAFKA}`],
       ['nightly', 700, '--part faults,soak --on moldau'],
@@ -243,7 +246,11 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'The Helm chart on Kubernetes, and the systemd unit',
     needs: `micromamba, ${SERVICES}`,
     covers: ['deploy/helm/', 'deploy/systemd/'],
-    runs: [['ci', 180, '']],
+    runs: [
+      // `readme` and the procedures also upgrade a single broker.
+      ['ci', 180, '--only values,systemd,readme,recovery,cluster'],
+      ['nightly', 200, ''],
+    ],
   },
   monitoring: {
     program: 'operations/monitoring/main.ts',
@@ -268,7 +275,8 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, Go, Python 3, ${SERVICES}`,
     covers: [...packages('registry', 'schemas')],
     runs: [
-      ['ci', 500, '--short --except kafka'],
+      // `kills` has the checks of `kafka`, and the mirror suite migrates schemas.
+      ['ci', 400, '--short --except kafka,migration'],
       ['nightly', 900, ''],
     ],
   },

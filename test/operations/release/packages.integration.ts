@@ -292,7 +292,7 @@ void describe('the packages', { concurrency: 4 }, () => {
     );
   });
 
-  void test('an ES module bundle from rollup runs without node_modules', async () => {
+  void test('an ES module bundle from rollup runs without node_modules', { skip: IS_SHORT }, async () => {
     const rollup = join(project, 'node_modules', '.bin', 'rollup');
     const options = ['--plugin', 'node-resolve', '--inlineDynamicImports', '--no-treeshake', '--silent'];
     await assertBundleRuns('rollup.mjs', (program, bundle) =>
