@@ -1,10 +1,11 @@
 // What the copies of a cluster compete for: a replication slot, an archive of clicks, and a replica of the
-// orders. The source and the archive are the real ones. The replica has the interface of the search sink.
+// orders. The source and the archive are the real ones. The replica works like the search sink.
 
-import { INSERT_HEADER } from '@moldau/change-events';
+import { COPY_HEADER, INSERT_HEADER } from '@moldau/change-events';
 import type { SharedDatabase } from '@moldau/cdc/test-support/shared-database';
-import { type ConnectorDefinition, defineSink } from '@moldau/connect';
+import { type ConnectorDefinition, defineSink, type SinkRecord } from '@moldau/connect';
 import { Archive, BucketStore, jsonLines } from '@moldau/connect/test-support/internals';
+import { type InsertedRow, InsertJournal, type JournalStore } from '@moldau/connect/toolkit';
 import { sleep } from '@moldau/primitives';
 import { SimulatedDisk, SimulatedObjectStore, type SimulatedScheduler } from '@moldau/runtime/simulated';
 
@@ -33,8 +34,9 @@ export const CONNECTORS = {
 
 export class ExternalSystems {
   readonly database: SharedDatabase;
-  /** The offset of the record that has inserted each order, or -1 for a copy. */
-  readonly replica = new Map<number, number>();
+  /** The ids of the orders. */
+  readonly replica = new Set<number>();
+  readonly #journalPages = new Map<number, string>();
   readonly #bucket: SimulatedObjectStore;
   #history: string | undefined;
   #ids = 0;
@@ -92,6 +94,16 @@ export class ExternalSystems {
 
   #createReplica(onChange: () => void): ConnectorDefinition {
     const { replica } = this;
+    const pages = this.#journalPages;
+    const store: JournalStore = {
+      read: async (page) => pages.get(page),
+      write: async (page, text) => void pages.set(page, text),
+      delete: async (page) => void pages.delete(page),
+    };
+    const deleteRows = async (rows: readonly InsertedRow[]): Promise<number> => {
+      for (const [, id] of rows) if (replica.delete(Number(id))) onChange();
+      return 0;
+    };
     return defineSink({
       name: 'replica',
       doc: '',
@@ -99,10 +111,7 @@ export class ExternalSystems {
       open: ({ clock, random }) => ({
         async write(records) {
           onChange();
-          for (const { key, offset, headers } of records) {
-            const { id } = key as { id: number };
-            if (!replica.has(id)) replica.set(id, headers.has(INSERT_HEADER) ? offset : -1);
-          }
+          for (const record of records) replica.add(idOf(record));
         },
         histories: {
           read: async () => this.#history,
@@ -114,16 +123,21 @@ export class ExternalSystems {
             onChange();
           },
         },
-        trackInserts: () => ({
-          add: async () => {},
-          async undo(lost) {
-            const { size } = replica;
-            for (const [id, offset] of replica) if (offset >= lost.offset) replica.delete(id);
-            if (replica.size < size) onChange();
-            return { deletedRows: size - replica.size, keepsRows: false, hasEverDeleted: true };
-          },
-        }),
+        trackInserts() {
+          const journal = new InsertJournal({ clock, countPartitions: async () => 1 });
+          return {
+            add: (records, generation) => journal.add(store, generation, records.flatMap(toInsertedRows)),
+            undo: (lost, generation) => journal.undo(store, { ...lost, generation, deleteRows }),
+          };
+        },
       }),
     });
   }
+}
+
+const idOf = ({ key }: SinkRecord): number => (key as { id: number }).id;
+
+function toInsertedRows(record: SinkRecord): InsertedRow[] {
+  if (record.headers.has(INSERT_HEADER)) return [[record.offset, String(idOf(record))]];
+  return record.headers.has(COPY_HEADER) ? [[record.offset]] : [];
 }
