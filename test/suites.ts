@@ -246,11 +246,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'The Helm chart on Kubernetes, and the systemd unit',
     needs: `micromamba, ${SERVICES}`,
     covers: ['deploy/helm/', 'deploy/systemd/'],
-    runs: [
-      // `readme` and the procedures also upgrade a single broker.
-      ['ci', 180, '--only values,systemd,readme,recovery,cluster'],
-      ['nightly', 200, ''],
-    ],
+    runs: [['ci', 180, '']],
   },
   monitoring: {
     program: 'operations/monitoring/main.ts',
@@ -275,8 +271,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, Go, Python 3, ${SERVICES}`,
     covers: [...packages('registry', 'schemas')],
     runs: [
-      // `kills` has the checks of `kafka`, and the mirror suite migrates schemas.
-      ['ci', 400, '--short --except kafka,migration'],
+      ['ci', 600, '--short'],
       ['nightly', 900, ''],
     ],
   },
@@ -361,6 +356,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     covers: [...packages('console'), 'docs/guides/console.md', 'docs/guides/http-api.md'],
     runs: [
       ['ci', 450, '--short'],
+      ['ci', 60, '--on cluster --only cluster,shared-session'],
       ['nightly', 900, '--on local --on cluster --on kafka'],
     ],
   },
@@ -371,7 +367,11 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, Go, Python 3; for --on cluster: ${SERVICES}`,
     covers: [...packages('mirror'), ...brokerModules('process/mirrors')],
     runs: [
-      ['ci', 290, '--brokers 2 --rounds 1 --only cut-over,secured,schedules,schemas,truncation,compaction'],
+      [
+        'ci',
+        330,
+        '--brokers 2 --rounds 1 --only cut-over,switch,secured,schedules,schemas,truncation,compaction',
+      ],
       ['nightly', 900, ''],
       ['nightly', 300, '--on cluster --only cut-over,truncation,compaction'],
     ],

@@ -26,12 +26,11 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
 
 const suite = new Suite('registry', {
   only: flag.choices('the parts', Object.keys(PARTS)),
-  except: flag.choices('the parts to omit', Object.keys(PARTS), []),
   short: flag.boolean('runs the short form of each part'),
 });
 
 await suite.run(async () => {
-  const { short, except } = suite.flags;
-  for (const only of suite.flags.only.filter((part) => !except.includes(part)))
+  const { short } = suite.flags;
+  for (const only of suite.flags.only)
     await suite.test(only, async () => (await PARTS[only]!()).run({ short }), { only });
 });
