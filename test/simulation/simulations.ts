@@ -93,7 +93,11 @@ export const SIMULATIONS = {
   sequencer: {
     description: 'The cluster log store with deposed leaders, wrong clocks and corrupt responses',
     weight: 0.5,
-    seeds: [1_000_001, 3_446_228_294],
+    seeds: [
+      1_000_001, 3_446_228_294,
+      // A follower adds a partition during a failover.
+      3_600_801_751,
+    ],
     run: async (swarm) => (await (await loadStorage()).simulateLeaderChanges({ swarm })).problems,
   },
   'read-ahead': {

@@ -85,6 +85,25 @@ test('returns a new log if a failover hides the journal entries before its snaps
   assert.equal((await catchUp()).length, 1);
 });
 
+test("keeps serving the previous leader's journal entries if it adds a partition during a failover", async () => {
+  const fixture = new ClusterFixture();
+  const leader = fixture.start();
+  appendMany(await leader.lead(0), 2);
+  await leader.lead(1);
+  await fixture.runFor();
+  const { followed } = fixture.start().store;
+  const log = (await fixture.run(followed.open(partitionId(0), new RecordingObserver())))!;
+  await fixture.run(followed.catchUp([log]));
+  const moved = [0, 1].map((partition) => ({ topicId: TOPIC_ID, partition, leaderEpoch: 0 }));
+  await fixture.sequencer.assign('next', moved);
+  const added = (await fixture.run(followed.open(partitionId(1), new RecordingObserver())))!;
+  assert.deepEqual(await fixture.run(followed.catchUp([log, added])), []);
+  // Drop the cached batches, so that the read looks up its rows.
+  followed.close(log);
+  const read = log.read(0, { maxBytes: 1000, atLeastOneBatch: true, upToOffset: 2 });
+  assert.deepEqual(sliceBaseOffsets(await fixture.run(Promise.resolve(read))), [0, 1]);
+});
+
 /** Returns a follower of a leader that has written offsets 0 and 1 in epoch 0, and 2 and 3 in epoch 1. */
 async function follow() {
   const fixture = new ClusterFixture();

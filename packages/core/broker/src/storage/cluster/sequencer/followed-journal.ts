@@ -12,6 +12,8 @@
 // - Each poll reads the materialized rows and the journal from the same database snapshot, so there is no gap
 //   between them.
 // - An end offset is reported only once the data before it is as durable as an acknowledged write.
+// - A row is forgotten only when it has been materialized. During a failover, a poll does not see the
+//   previous leader's journal, so it could not find the row again.
 import { InternalLimit } from '@moldau/primitives';
 import { type JournalPosition, type JournalRange, toStoredRow } from './journal.ts';
 import type { SequencerTables } from './sequencer-tables.ts';
@@ -62,24 +64,27 @@ export class FollowedJournal {
     const hasNewPartition = logIds.some((logId) => !this.#rows.has(logId));
     const fencingTokens = new Map(hasNewPartition ? [] : this.#fencingTokens);
     const { materialized, commits } = await this.#tables.follow(logIds, fencingTokens);
-    const newRows: PendingRow[] = [];
+    const polled: PendingRow[] = [];
     for (const { writer, fencingToken, rows } of commits) {
       fencingTokens.set(writer, fencingToken);
       for (const row of rows)
-        newRows.push({
+        polled.push({
           ...row,
           writer,
           fencingToken,
           bytes: row.object === undefined ? undefined : NO_BYTES,
         });
     }
-    const newRowsByLog = Map.groupBy(newRows, ({ logId }) => logId);
+    const polledByLog = Map.groupBy(polled, ({ logId }) => logId);
+    const newRows: PendingRow[] = [];
     const rows = new Map<number, readonly PendingRow[]>();
     const ends = new Map<number, OffsetRange>();
     for (const [logId, { startOffset, nextOffset }] of materialized) {
-      const known = hasNewPartition ? [] : this.#rows.get(logId)!;
-      const candidates = [...known, ...(newRowsByLog.get(logId) ?? [])];
-      const remaining = candidates.filter(({ baseOffset }) => baseOffset >= nextOffset);
+      const known = (this.#rows.get(logId) ?? []).filter(({ baseOffset }) => baseOffset >= nextOffset);
+      const knownEnd = known.at(-1)?.nextOffset ?? nextOffset;
+      const added = (polledByLog.get(logId) ?? []).filter(({ baseOffset }) => baseOffset >= knownEnd);
+      for (const row of added) newRows.push(row);
+      const remaining = [...known, ...added];
       rows.set(logId, remaining);
       ends.set(logId, { startOffset, nextOffset: remaining.at(-1)?.nextOffset ?? nextOffset });
     }
