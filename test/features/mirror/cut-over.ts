@@ -64,7 +64,8 @@ export async function cutOver(
   // While one of its nodes is down, Apache Kafka can reject a commit with INVALID_TXN_STATE, which stops
   // Kafka Streams. Restart it, as its operator would.
   assert.equal(await readers.stop(), CLEAN_EXIT);
-  before.events(STREAMS, 'failed').length = 0;
+  for (const failure of before.events(STREAMS, 'failed').splice(0))
+    assert.match(failure, /InvalidTxnStateException/);
   readers = await before.startJava(fixture.directory, READERS);
   await before.awaitProgress(READERS);
   assert.equal(await readers.stop(), CLEAN_EXIT);
