@@ -148,8 +148,9 @@ export const GENERAL_CONFIGS = {
     valid: '[65536,...,2097152]',
     doc:
       'Cluster mode: the maximum size of the records that one commit stores in PostgreSQL, in bytes. A ' +
-      'larger batch is always uploaded to object storage first. A lower value shortens the commits that ' +
-      'small writes have to wait for, and adds requests to object storage.',
+      'larger batch is uploaded to object storage first, or committed by itself if there is no bucket. A ' +
+      'lower value shortens the commits that small writes have to wait for, and adds requests to object ' +
+      'storage.',
   }),
   clusterInlineBytesPerSecond: int('moldau.cluster.inline.max.bytes.per.second', 16_777_216, {
     valid: '[1048576,...]',
@@ -157,7 +158,8 @@ export const GENERAL_CONFIGS = {
       'Cluster mode: the maximum rate at which one broker process commits records through PostgreSQL, in ' +
       'bytes per second. The other records are uploaded to object storage first, which takes longer. A ' +
       'higher value speeds up producers with little data in flight, and adds load to PostgreSQL. In a ' +
-      'cluster of more than three processes, each gets an equal share of three times this rate.',
+      'cluster of more than three processes, each gets an equal share of three times this rate. Without ' +
+      'a bucket, producers that exceed the rate wait.',
   }),
   clusterPutPrice: double('moldau.cluster.price.put.per.million', '5.0', {
     valid: '[0,...]',

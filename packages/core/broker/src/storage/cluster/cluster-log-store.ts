@@ -1,5 +1,5 @@
 // The log store of the cluster engine. It manages the partitions that this process leads, and stores their
-// data in PostgreSQL and object storage. These are the main tables:
+// data in PostgreSQL and, if there is a bucket, in object storage. These are the main tables:
 //
 //   partitions   leader epoch, claim (a fencing token) and start offset of each partition
 //   batches      one row per range of consecutive batches, with the bytes or their location in an object
@@ -10,6 +10,7 @@
 // - A process has at most one open log per partition.
 // - The log's observer is notified of the outcome of every append (`durable` or `discarded`), whatever
 //   happens to the partition.
+// - While `usesBucket` is false, every new row is inline, and no object ID is reserved.
 import { forEachConcurrent, InternalLimit } from '@moldau/primitives';
 import { type Clock, expiryNow, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
@@ -41,6 +42,7 @@ import { type DeletionPolicy, GarbageCollector } from './maintenance/garbage-col
 import { type Maintenance, PostgresMaintenance } from './maintenance/maintenance.ts';
 import { MergeBacklog } from './maintenance/merge-backlog.ts';
 import { Merger } from './maintenance/merger.ts';
+import { MISSING_BUCKET } from './missing-bucket.ts';
 import { newObjectId, ObjectIdAllocator, writeObject } from './object-ids.ts';
 import { OpenBatcher } from './open-batcher.ts';
 import { OutageTracker } from './outage-tracker.ts';
@@ -59,7 +61,13 @@ import { UploadQueue } from './uploads.ts';
 const RETENTION_CONCURRENCY = new InternalLimit('cluster.retention-concurrency', 4, [1]);
 
 export interface ClusterLogStoreOptions {
-  readonly objects: ObjectStore;
+  /** Undefined if the process has no bucket. */
+  readonly objects: ObjectStore | undefined;
+  /**
+   * Returns true if records may be written to `objects`. The result can change once, from false to true.
+   * Default: true if there is an object store.
+   */
+  readonly usesBucket?: () => boolean;
   readonly clock: Clock;
   readonly random: Random;
   readonly config?: Partial<ClusterLogConfig>;
@@ -121,7 +129,8 @@ export class ClusterLogStore implements SharedLogStore {
 
   constructor(options: ClusterLogStoreOptions, tables: ClusterLogTables) {
     const { clock, random, logger, deletion, readOnly = false } = options;
-    const objects = new HedgedObjectStore(options.objects, clock);
+    const objects = new HedgedObjectStore(options.objects ?? MISSING_BUCKET, clock);
+    const usesBucket = options.usesBucket ?? (() => options.objects !== undefined);
     this.objects = objects;
     const { maintenance } = tables;
     const config = { ...DEFAULT_CLUSTER_LOG_CONFIG, ...options.config };
@@ -132,7 +141,11 @@ export class ClusterLogStore implements SharedLogStore {
       await this.#snapshots.saveAfter(() => writeObject(objects, ids, id, body));
       return id.id;
     };
-    const sequencer = new FencedSequencer(tables.sequencer, newObjectId(random), { config, upload });
+    const sequencer = new FencedSequencer(tables.sequencer, newObjectId(random), {
+      config,
+      upload,
+      usesBucket,
+    });
     const { materializer } = sequencer;
     this.#clock = clock;
     this.#config = config;
@@ -150,7 +163,14 @@ export class ClusterLogStore implements SharedLogStore {
     const outages = { database, store };
     this.#health =
       tables.database &&
-      new StorageHealth({ database: tables.database, objects, clock, random, readOnly, outages });
+      new StorageHealth({
+        database: tables.database,
+        objects: options.objects && objects,
+        clock,
+        random,
+        readOnly,
+        outages,
+      });
     const onFinished = (): void => this.#commit.schedule();
     this.#uploads = new UploadQueue({ objects, ids, database, store, onFinished });
     const onFatal = (reason: LogError): void => {
@@ -164,6 +184,7 @@ export class ClusterLogStore implements SharedLogStore {
       journal: materializer,
       countProcesses: options.countProcesses,
       uploads: this.#uploads,
+      usesBucket,
       database,
       config,
       metrics,
@@ -179,6 +200,7 @@ export class ClusterLogStore implements SharedLogStore {
       maintenance,
       database,
       objects,
+      usesBucket,
       ids,
       stored: this.#stored,
       config,
@@ -202,6 +224,7 @@ export class ClusterLogStore implements SharedLogStore {
       materializer,
       maintenance,
       objects,
+      usesBucket,
       ids,
       logger,
       config,
@@ -225,6 +248,7 @@ export class ClusterLogStore implements SharedLogStore {
       clock,
       tables: tables.erasure,
       objects,
+      usesBucket,
       ids,
       deletion,
       logger,
@@ -356,7 +380,7 @@ export class ClusterLogStore implements SharedLogStore {
     return [];
   }
 
-  /** Returns -1 for both values, because object storage does not report a capacity. */
+  /** Returns -1 for both values, because neither PostgreSQL nor object storage reports a capacity. */
   async space(): Promise<{ readonly free: number; readonly total: number }> {
     return { free: -1, total: -1 };
   }

@@ -11,7 +11,8 @@ import type { TailLimits } from '../tail-memory.ts';
 export interface ClusterLogConfig extends TailLimits {
   /**
    * The maximum number of bytes that one commit stores inline. Small writes can add a fifth, and the limit is
-   * doubled while object storage is stalled. A larger batch is always uploaded.
+   * doubled while object storage is stalled. A larger batch is uploaded, or committed by itself if there is
+   * no bucket.
    */
   readonly inlineMaxBytes: number;
   /** The sustained rate limit for inline bytes (`moldau.cluster.inline.max.bytes.per.second`). */
@@ -81,7 +82,10 @@ export interface ClusterLogConfig extends TailLimits {
   readonly backlogMaxInlineBytes: number;
   /** The maximum size of a merged row, and the average size of an object with such rows. */
   readonly mergedMaxBytes: number;
-  /** Materialized and merged rows up to this size stay inline, because an object would cost more. */
+  /**
+   * Materialized and merged rows up to this size stay inline, because an object would cost more. Without a
+   * bucket, larger rows are never merged.
+   */
   readonly mergedInlineMaxBytes: number;
   /** Background compaction skips logs that have fewer uncompacted bytes than this. */
   readonly compactMinBytes: number;

@@ -46,6 +46,7 @@ export interface GroupCommitDeps {
   readonly journal: JournalState;
   readonly countProcesses?: (() => number) | undefined;
   readonly uploads: UploadQueue;
+  readonly usesBucket: () => boolean;
   readonly database: OutageTracker;
   readonly config: ClusterLogConfig;
   readonly metrics: StorageMetrics;
@@ -114,7 +115,9 @@ export class GroupCommit {
     for (const member of this.#pending) if (member.inactive) this.#pending.delete(member);
     this.#rates.update();
     const { small, large } = this.#splitSmall();
-    const decision = policy.decide(measureBacklog(large, config.inlineMaxBytes));
+    const usesBucket = this.#deps.usesBucket();
+    const backlog = measureBacklog(large, config.inlineMaxBytes);
+    const decision = usesBucket ? policy.decide(backlog) : policy.decideWithoutBucket(backlog);
     this.#scheduleRecheck(typeof decision === 'number' ? decision : Infinity);
     if (decision === 'upload' && uploads.count < config.maxUploads) {
       const sections = takeSections(large, config.objectMaxBytes);
@@ -124,7 +127,9 @@ export class GroupCommit {
       this.schedule();
     }
     if (this.#committing) return;
-    const inline = decision === 'inline' ? takeReady(large, policy.inlineBytes) : [];
+    // Without a bucket, an oversized batch is committed inline when its partition has the first turn.
+    const minBytes = usesBucket || large[0] === undefined ? 0 : nextBatchBytes(large[0]);
+    const inline = decision === 'inline' ? takeReady(large, Math.max(policy.inlineBytes, minBytes)) : [];
     if (decision === 'inline') policy.onBacklogInline(totalLength(inline));
     // A small write that follows an upload of its partition is committed inline once that upload finishes.
     const smallSections = takeReady(small, Infinity);

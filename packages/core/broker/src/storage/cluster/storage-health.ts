@@ -44,7 +44,8 @@ const UNLISTED: Statement = {
 
 export interface StorageHealthDeps {
   readonly database: Database;
-  readonly objects: ObjectStore;
+  /** Undefined if the process has no bucket. */
+  readonly objects: ObjectStore | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly readOnly: boolean;
@@ -73,7 +74,8 @@ export class StorageHealth {
     const { database, objects, outages, readOnly } = this.#deps;
     try {
       if (service === 'postgres') await this.#track(outages.database, database.query(AWAIT_REPLICATION));
-      else await this.#track(outages.store, readOnly ? objects.list('probe/') : this.#writeAndRead());
+      else if (objects !== undefined)
+        await this.#track(outages.store, readOnly ? objects.list('probe/') : this.#writeAndRead(objects));
       return undefined;
     } catch (error) {
       return (error as Error).message;
@@ -85,7 +87,7 @@ export class StorageHealth {
     const [postgresError, storeError, [missing]] = await Promise.all([
       this.probe('postgres'),
       this.probe('object_store'),
-      Promise.allSettled([this.#withTimeout(this.#findMissing())]),
+      Promise.allSettled([objects === undefined ? [] : this.#withTimeout(this.#findMissing(objects))]),
     ]);
     const problems: StorageProblem[] = [];
     if (postgresError !== undefined)
@@ -94,6 +96,7 @@ export class StorageHealth {
         location: `postgres://${database.name}`,
         message: `cannot commit to PostgreSQL: ${postgresError}`,
       });
+    if (objects === undefined) return problems;
     if (storeError !== undefined)
       problems.push({
         service: 'object_store',
@@ -109,8 +112,8 @@ export class StorageHealth {
     return problems;
   }
 
-  async #writeAndRead(): Promise<void> {
-    const { objects, clock, random } = this.#deps;
+  async #writeAndRead(objects: ObjectStore): Promise<void> {
+    const { clock, random } = this.#deps;
     // If this process does not delete the object, a later startup probe does, because its key has the same
     // format as the probe's keys (object-store-probe.ts).
     const key = `probe/${clock.now()}-${newObjectId(random)}/health`;
@@ -128,8 +131,8 @@ export class StorageHealth {
     }
   }
 
-  async #findMissing(): Promise<StorageProblem[]> {
-    const { database, objects, random } = this.#deps;
+  async #findMissing(objects: ObjectStore): Promise<StorageProblem[]> {
+    const { database, random } = this.#deps;
     let after = FIRST_ID;
     let page = await objects.list(objectKey(''));
     if (page.length >= LISTING_PAGE) {

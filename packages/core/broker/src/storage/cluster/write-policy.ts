@@ -17,6 +17,8 @@
 // inline. The other batches linger until the upload budget allows a PUT. At high rates, objects get
 // larger instead of more frequent, which saves requests and rows.
 //
+// Without a bucket, everything is committed inline, and large writes wait for the inline budget.
+//
 // Invariants:
 // - The sustained inline rate never exceeds `inlineLimit`.
 // - The upload budget is exceeded only for batches that cannot be committed inline within `uploadWaitMs`.
@@ -90,6 +92,8 @@ export class WritePolicy {
   readonly #price: number;
   /** The inline budget in bytes. It is negative while the reserve is in use. */
   #tokens: number;
+  /** What an oversized batch took beyond the budget. It delays large writes, but not small ones. */
+  #debt = 0;
   #lastRefillMs: number;
   /** The upload credit in bytes. */
   #credit = 0;
@@ -169,6 +173,11 @@ export class WritePolicy {
     return isOverdue || this.#canAfford(readyBytes) ? 'upload' : waitMs;
   }
 
+  decideWithoutBucket({ bytes }: Backlog): Exclude<WriteDecision, 'upload'> {
+    if (bytes === 0) return Infinity;
+    return this.#journal.isBehind ? JOURNAL_RECHECK_MS : this.#inlineWaitMs(bytes) || 'inline';
+  }
+
   /** Records an inline commit of small writes, or of batches that are stuck in an upload. */
   onInline(bytes: number): void {
     const { objectBytes, materializeBytes } = this.#config;
@@ -179,7 +188,9 @@ export class WritePolicy {
 
   /** Records the inline commit that `decide` asked for. */
   onBacklogInline(bytes: number): void {
-    this.onInline(bytes);
+    const excessBytes = Math.max(0, bytes - this.#config.inlineMaxBytes);
+    this.#debt += excessBytes;
+    this.onInline(bytes - excessBytes);
     this.#resetBacklog();
   }
 
@@ -246,7 +257,7 @@ export class WritePolicy {
    */
   #inlineWaitMs(readyBytes: number): number {
     const { inlineMaxBytes } = this.#config;
-    const missingBytes = Math.min(readyBytes, inlineMaxBytes) - this.#refill();
+    const missingBytes = Math.min(readyBytes, inlineMaxBytes) - this.#refill() + this.#debt;
     return Math.max(0, Math.ceil((missingBytes / this.#rates.inlineLimit) * 1000));
   }
 
@@ -258,7 +269,9 @@ export class WritePolicy {
   #refill(): number {
     const now = this.#clock.monotonic();
     const earned = ((now - this.#lastRefillMs) / 1000) * this.#rates.inlineLimit;
-    this.#tokens = Math.min(this.#tokens + earned, this.#capacity);
+    const repaid = Math.min(this.#debt, Math.max(0, this.#tokens + earned));
+    this.#debt -= repaid;
+    this.#tokens = Math.min(this.#tokens + earned - repaid, this.#capacity);
     this.#lastRefillMs = now;
     return this.#tokens;
   }

@@ -23,6 +23,7 @@ export class ClusterFixture {
   cleaner: Partial<CleanerConfig> = {};
   deletionGraceMs = 0;
   processCount = 1;
+  usesBucket = true;
   readonly objects: SimulatedObjectStore;
   readonly config: Partial<ClusterLogConfig>;
 
@@ -73,6 +74,7 @@ export class ClusterProcess {
     this.store = new ClusterLogStore(
       {
         objects: this.#objects,
+        usesBucket: () => fixture.usesBucket,
         clock,
         random: scheduler.random.fork(),
         config,

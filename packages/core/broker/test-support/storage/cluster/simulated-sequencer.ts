@@ -339,7 +339,7 @@ export class SimulatedSequencer implements SequencerTables {
       partition.bytes += row.length;
       const { object, position, length } = row;
       const rowBytes = object === undefined ? bytes.subarray(position, position + length) : undefined;
-      partition.rows.push({ ...toStoredRow(row, rowBytes), parts: row.parts });
+      partition.rows.push({ ...toStoredRow(row, rowBytes), parts: row.parts, level: row.level });
     }
     return 'done';
   }

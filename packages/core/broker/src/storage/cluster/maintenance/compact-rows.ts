@@ -45,6 +45,7 @@ import { type ObjectIdAllocator, writeObject } from '../object-ids.ts';
 import type { OutageTracker } from '../outage-tracker.ts';
 import { RowPartsBuilder } from '../row-parts.ts';
 import type { ReadScheduler } from '../read/read-scheduler.ts';
+import { INLINE_ROW_BYTES } from '../sequencer/journal.ts';
 import type { OwnedPartition, Sequencer, Span } from '../sequencer/sequencer.ts';
 import { readChunks } from '../stored-batches.ts';
 import type { Maintenance, Replacement } from './maintenance.ts';
@@ -57,6 +58,7 @@ export interface CompactionDeps {
   readonly maintenance: Maintenance;
   readonly database: OutageTracker;
   readonly objects: ObjectStore;
+  readonly usesBucket: () => boolean;
   readonly ids: ObjectIdAllocator;
   readonly stored: ReadScheduler;
   readonly config: Pick<ClusterLogConfig, 'mergedMaxBytes' | 'mergedInlineMaxBytes' | 'compactMinBytes'>;
@@ -319,6 +321,7 @@ class RowCompaction {
   readonly #log: CompactableRows;
   readonly #nowMs: number;
   readonly #startOffset: number;
+  readonly #usesBucket: boolean;
   readonly #cleaner: BatchCleaner;
   readonly #scratch = new ScratchBuffer();
   #bytesBefore = 0;
@@ -331,6 +334,7 @@ class RowCompaction {
     this.#log = log;
     this.#nowMs = nowMs;
     this.#startOffset = log.startOffset;
+    this.#usesBucket = deps.usesBucket();
     this.#cleaner = new BatchCleaner({
       throttler: new Throttler(deps.clock, () => deps.cleaner().ioBytesPerSecond),
       throwIfAborted: () => this.#throwIfAborted(),
@@ -423,7 +427,7 @@ class RowCompaction {
 
   /** Rewrites all rows below `upTo`. Returns false if some of them were replaced concurrently. */
   async #rewrite(spans: readonly Span[], upTo: number, rules: FilterRules): Promise<boolean> {
-    const { mergedMaxBytes } = this.#deps.config;
+    const maxBytes = this.#usesBucket ? this.#deps.config.mergedMaxBytes : INLINE_ROW_BYTES.value;
     const [first] = spans;
     assert(first !== undefined, 'expected at least one row to compact');
     this.#log.compactionPasses += 1;
@@ -433,7 +437,7 @@ class RowCompaction {
     for (const span of spans) {
       if (span.baseOffset >= upTo) break;
       const isFirstUnmerged = span.level === 0 && span.baseOffset === mergedEnd;
-      const isFull = row.replaces > 0 && row.length + span.length > mergedMaxBytes;
+      const isFull = row.replaces > 0 && row.length + span.length > maxBytes;
       if (isFirstUnmerged || isFull || row.expiresApartFrom(span, this.#log.config)) {
         if (!(await this.#replace(row))) return false;
         if (isFirstUnmerged) this.#cleanedTo = mergedEnd;
@@ -459,7 +463,8 @@ class RowCompaction {
     this.#bytesAfter += row.length;
     if (!row.needsWrite) return true;
     const { objects, ids, config } = this.#deps;
-    const id = row.length > config.mergedInlineMaxBytes ? await ids.allocate() : undefined;
+    const id =
+      this.#usesBucket && row.length > config.mergedInlineMaxBytes ? await ids.allocate() : undefined;
     if (id !== undefined)
       await writeObject(objects, ids, id, [{ partition: this.#log.logId, buffers: row.buffers }]);
     this.#throwIfAborted();

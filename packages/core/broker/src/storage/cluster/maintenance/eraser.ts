@@ -8,6 +8,8 @@
 // Each delay is a third of the grace period. In that time, most objects lose all of their rows and need no
 // rewrite (retention-class.ts). Every process works on the same queue, whichever partitions it leads.
 //
+// Without a bucket, only the first step exists, and it waits for no grace period.
+//
 // Invariants:
 // - Unless an erasure is reported as overdue, both steps together take at most one grace period and 35
 //   minutes. The deadline in docs/operations/backup-and-restore.md relies on this.
@@ -36,8 +38,9 @@ export interface EraserDeps {
   readonly clock: Clock;
   readonly tables: ErasureTables;
   readonly objects: ObjectStore;
+  readonly usesBucket: () => boolean;
   readonly ids: ObjectIdAllocator;
-  /** If it is undefined, no object is ever deleted, so the eraser does nothing. */
+  /** If it is undefined, no object is ever deleted, so the eraser does nothing in a cluster with a bucket. */
   readonly deletion: Pick<DeletionPolicy, 'graceMs'> | undefined;
   readonly metrics: StorageMetrics;
   readonly logger: StorageLogger | undefined;
@@ -82,11 +85,12 @@ export class Eraser {
   }
 
   async #run(): Promise<void> {
-    const { tables, deletion, config } = this.#deps;
-    if (deletion === undefined) return;
+    const { tables, deletion, usesBucket, config } = this.#deps;
     let failures = 0;
     while (!this.#stopped) {
-      const delayMs = Math.max(config.graceMs, deletion.graceMs() / 3);
+      const graceMs = usesBucket() ? deletion?.graceMs() : 0;
+      if (graceMs === undefined) return;
+      const delayMs = Math.max(config.graceMs, graceMs / 3);
       const oldestMs = (await tables.oldestErasureMs()) ?? 0;
       this.overdueMs = Math.max(0, oldestMs - 1.5 * delayMs - OVERDUE_MARGIN_MS);
       if (oldestMs <= delayMs) return;
@@ -102,8 +106,10 @@ export class Eraser {
   }
 
   async #erase(erasure: Erasure): Promise<void> {
-    const { tables } = this.#deps;
+    const { tables, usesBucket } = this.#deps;
     const rows = await tables.prepareErasure(erasure);
+    // Another process has started to use the bucket before this one.
+    if (!usesBucket() && rows[0]?.object !== undefined) return;
     const isDone =
       rows.length === 0 ||
       (await (erasure.kind === 'object' ? this.#copy(rows) : this.#trim(rows[0]!, erasure.startOffset)));

@@ -21,7 +21,7 @@ export type MergeLimits = Pick<
   | 'mergedMaxBytes'
   | 'mergedInlineMaxBytes'
   | 'backlogMaxInlineBytes'
->;
+> & { readonly isInlineOnly?: true };
 
 /** The log of one partition, as the merger sees it. */
 export interface MergeMember {
@@ -70,6 +70,15 @@ const IDLE_MIN_BYTES = new InternalLimit('cluster.idle-merge-bytes', 128 * 1024,
 const FULL_FRACTION = 1 / 2;
 /** A result of the second pass is merged again only below this fraction of `mergedMaxBytes`. */
 const SMALL_FRACTION = 1 / 8;
+
+/**
+ * Returns the limits for a process without a bucket. All results stay inline, and a row is full once it is
+ * larger than `mergedInlineMaxBytes`. Merging it again would cost more WAL than its index entry is worth.
+ */
+export function inlineOnlyLimits(limits: MergeLimits): MergeLimits {
+  const mergedMaxBytes = limits.mergedInlineMaxBytes / FULL_FRACTION;
+  return { ...limits, mergedMaxBytes, mergedInlineMaxBytes: Infinity, isInlineOnly: true };
+}
 
 /**
  * Returns true if the first pass should include the partition. It includes even a single row in an object,
@@ -232,7 +241,7 @@ export function groupOutputs(runs: readonly MergeRun[], limits: MergeLimits): Me
     const kind = outputKind(run, limits);
     const after = lastGroups.get(run.member) ?? -1;
     // Rounding to the nearest size keeps the objects at `mergedMaxBytes` on average.
-    const maxBytes = limits.mergedMaxBytes - run.length / 2;
+    const maxBytes = limits.isInlineOnly ? Infinity : limits.mergedMaxBytes - run.length / 2;
     let index = groups.findIndex((group, i) => i > after && group.kind === kind && group.bytes <= maxBytes);
     if (index === -1) index = groups.push({ kind, runs: [], bytes: 0 }) - 1;
     groups[index]!.runs.push(run);

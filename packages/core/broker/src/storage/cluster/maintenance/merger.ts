@@ -15,12 +15,15 @@
 // The first pass merges new rows, about `mergeMinRows` per partition (`isPassDue`). The second pass merges
 // the results of `mergeMinRows` first passes.
 //
+// Without a bucket, only small rows are merged (`inlineOnlyLimits`). Their results go to the same WAL as the
+// commits, so the windows are small and have pauses between them.
+//
 // Invariants:
 // - A partition's unmerged rows follow its merged rows, except for unreadable ones. A new leader therefore
 //   finds the backlog without reading the partition's history.
 // - The passes take turns byte for byte, so a slow second pass shows in the backlog of the first.
 // - The state in memory only selects rows. The statement that replaces them checks that they are unchanged.
-import { InternalLimit } from '@moldau/primitives';
+import { InternalLimit, sleep } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
 import type { StorageMetrics } from '../../storage-metrics.ts';
 import type { ClusterLogConfig } from '../config.ts';
@@ -28,8 +31,10 @@ import type { UnmergedRow, UnmergedTotals } from './maintenance.ts';
 import type { MergeBacklog } from './merge-backlog.ts';
 import {
   firstPassRuns,
+  inlineOnlyLimits,
   isPassDue,
   isSmall,
+  type MergeLimits,
   type MergeMember,
   mergePeriods,
   type MergeRun,
@@ -47,6 +52,11 @@ const ROWS_PER_QUERY = new InternalLimit('cluster.unmerged-rows', 2000, [3, 20])
 const ROWS_PER_WINDOW = new InternalLimit('cluster.merge-window-rows', 20_000, [3, 20]);
 /** The part of `mergeMemoryBytes` that a window's rows may fill. The rest is for the gaps between them. */
 const WINDOW_FRACTION = 15 / 16;
+const INLINE_WINDOW_BYTES = new InternalLimit('cluster.merge-inline-window-bytes', 1024 * 1024, [1, 2000]);
+/** A pause lasts as long as the window before it, up to this limit. */
+const MAX_PAUSE_MS = 100;
+/** From this backlog ratio on, there are no pauses, because producers would soon be throttled. */
+const URGENT_RATIO = 1 / 2;
 /** Appends of this part of `mergeMemoryBytes` end the interval early, so that one window covers a pass. */
 const EARLY_FRACTION = 13 / 16;
 /** The buffer is released when there is nothing to merge and the backlog is below this part of its size. */
@@ -60,6 +70,7 @@ export interface MergerDeps extends RowRewriterDeps {
   readonly backlog: MergeBacklog;
   readonly metrics: StorageMetrics;
   readonly config: ClusterLogConfig;
+  readonly usesBucket: () => boolean;
   members(): Iterable<MergeMember>;
 }
 
@@ -127,6 +138,11 @@ export class Merger {
     this.#rewriter.releaseBuffer();
   }
 
+  get #limits(): MergeLimits {
+    const { config, usesBucket } = this.#deps;
+    return usesBucket() ? config : inlineOnlyLimits(config);
+  }
+
   get #isIntervalFull(): boolean {
     return this.#intervalBytes >= EARLY_FRACTION * this.#deps.config.mergeMemoryBytes;
   }
@@ -176,7 +192,7 @@ export class Merger {
 
   /** Updates the backlog. Only the partitions that have changed need a query. */
   async #measure(): Promise<void> {
-    const { maintenance, backlog, config, clock } = this.#deps;
+    const { maintenance, backlog, clock } = this.#deps;
     const changed = [...this.#deps.members()].filter((member) => {
       const state = this.#states.get(member);
       if (member.inactive || member.durableEndOffset === 0) return false;
@@ -205,7 +221,8 @@ export class Merger {
         );
       }
     }
-    this.#waiting = this.#select(({ unmerged }) => needsMerge(unmerged, config));
+    const limits = this.#limits;
+    this.#waiting = this.#select(({ unmerged }) => needsMerge(unmerged, limits));
     if (this.#waiting.length === 0) this.#caughtUpMs = clock.monotonic();
     backlog.update(this.#waitingTotals);
   }
@@ -226,7 +243,7 @@ export class Merger {
     const { clock, config } = this.#deps;
     if (this.#waiting.length === 0) return false;
     const isOverdue = clock.monotonic() - this.#caughtUpMs >= config.mergeMinRows * config.mergeIntervalMs;
-    return isOverdue || isPassDue(this.#waitingTotals, this.#recentBytes, config);
+    return isOverdue || isPassDue(this.#waitingTotals, this.#recentBytes, this.#limits);
   }
 
   /** Returns the number of bytes that were merged. */
@@ -240,10 +257,14 @@ export class Merger {
       state.unmergedOffset = endOffset(run);
       state.unmergedSinceMs = startedAtMs;
     };
-    const pass = this.#createPass(this.#listFirstPass(states), moveOffset, (run) => {
-      moveOffset(run);
-      mergedBytes += run.length;
-    });
+    const pass = this.#createPass(
+      (limits) => this.#listFirstPass(states, limits),
+      moveOffset,
+      (run) => {
+        moveOffset(run);
+        mergedBytes += run.length;
+      },
+    );
     try {
       await this.#advance(pass, Infinity);
     } finally {
@@ -255,11 +276,14 @@ export class Merger {
     return mergedBytes;
   }
 
-  async *#listFirstPass(states: readonly PartitionState[]): AsyncGenerator<readonly MergeRun[]> {
-    const { maintenance, config, clock } = this.#deps;
+  async *#listFirstPass(
+    states: readonly PartitionState[],
+    limits: MergeLimits,
+  ): AsyncGenerator<readonly MergeRun[]> {
+    const { maintenance, clock } = this.#deps;
     const fraction = passFraction(
       states.map(({ unmerged }) => unmerged),
-      config,
+      limits,
     );
     // The row counts are fixed now, so that all partitions end at the same object.
     const wanted = states.map(({ member, unmergedOffset, unmergedSinceMs, unmerged }) => ({
@@ -277,8 +301,8 @@ export class Merger {
       const found = Map.groupBy(await maintenance.listRows(queries), ({ logId }) => logId);
       yield page.flatMap(({ member, fromOffset: offset, sinceMs }) => {
         const rows = found.get(member.logId) ?? [];
-        const periodOf = mergePeriods(rows, { offset, sinceMs }, member.config, config, clock.now());
-        return toRuns(member, firstPassRuns(rows, config, periodOf));
+        const periodOf = mergePeriods(rows, { offset, sinceMs }, member.config, limits, clock.now());
+        return toRuns(member, firstPassRuns(rows, limits, periodOf));
       });
     }
   }
@@ -299,14 +323,14 @@ export class Merger {
       if (isFinal) state.smallOffset = state.freshOffset;
     };
     return this.#createPass(
-      this.#listSecondPass(),
+      (limits) => this.#listSecondPass(limits),
       (run) => finish(run, true),
-      (run) => finish(run, !isSmall(run, config)),
+      (run) => finish(run, !isSmall(run, this.#limits)),
     );
   }
 
-  async *#listSecondPass(): AsyncGenerator<readonly MergeRun[]> {
-    const { maintenance, config, clock } = this.#deps;
+  async *#listSecondPass(limits: MergeLimits): AsyncGenerator<readonly MergeRun[]> {
+    const { maintenance, clock } = this.#deps;
     const wanted = this.#select(({ freshOffset, unmergedOffset }) => freshOffset < unmergedOffset).map(
       (state) => ({
         state,
@@ -326,8 +350,8 @@ export class Merger {
         const { compactingEnd } = state.member;
         const rows = (found.get(query.logId) ?? []).filter(({ baseOffset }) => baseOffset >= compactingEnd);
         const fresh = { offset: state.freshOffset, sinceMs: state.freshSinceMs };
-        const periodOf = mergePeriods(rows, fresh, state.member.config, config, clock.now());
-        const runs = secondPassRuns(rows, state.freshOffset, config, periodOf);
+        const periodOf = mergePeriods(rows, fresh, state.member.config, limits, clock.now());
+        const runs = secondPassRuns(rows, state.freshOffset, limits, periodOf);
         if (runs.length === 0) {
           state.freshOffset = query.beforeOffset;
           state.freshSinceMs = state.unmergedSinceMs;
@@ -339,13 +363,16 @@ export class Merger {
 
   /** @param skip excludes an unreadable run from later passes, so that it does not block its partition */
   #createPass(
-    runs: AsyncIterable<readonly MergeRun[]>,
+    listRuns: (limits: MergeLimits) => AsyncIterable<readonly MergeRun[]>,
     skip: (run: MergeRun) => void,
     onReplaced: (run: MergeRun) => void,
   ): Pass {
-    const { maintenance, config, logger } = this.#deps;
+    const { maintenance, logger } = this.#deps;
+    const limits = this.#limits;
+    const maxBytes = limits.isInlineOnly ? INLINE_WINDOW_BYTES.value : Infinity;
     return {
-      windows: packWindows(runs, WINDOW_FRACTION * config.mergeMemoryBytes),
+      limits,
+      windows: packWindows(listRuns(limits), Math.min(maxBytes, WINDOW_FRACTION * limits.mergeMemoryBytes)),
       failed: new Set(),
       onReplaced,
       async onUnreadable(run, { logId, baseOffset, object, level }, err) {
@@ -363,11 +390,14 @@ export class Merger {
 
   /** Merges windows of the pass until they exceed `minBytes`. */
   async #advance(pass: Pass, minBytes: number): Promise<'finished' | 'paused'> {
-    const { clock, config } = this.#deps;
+    const { clock, config, backlog } = this.#deps;
     for (let bytes = 0; bytes <= minBytes && !this.#stopped;) {
       const window = await pass.windows.next();
       if (window.done === true) return 'finished';
+      const startMs = clock.monotonic();
       await this.#rewriter.rewrite(window.value, pass);
+      if (pass.limits.isInlineOnly && backlog.ratio < URGENT_RATIO)
+        await sleep(clock, Math.min(clock.monotonic() - startMs, MAX_PAUSE_MS));
       bytes += sumOf(window.value, 'length');
       // Materialization and backpressure must not wait for the end of a long pass.
       if (this.#isIntervalFull || clock.monotonic() - this.#intervalStartMs >= config.mergeIntervalMs)

@@ -55,8 +55,9 @@ export interface RowRewriterDeps {
   readonly config: MergeLimits;
 }
 
-/** Receives the outcomes of the runs of one pass. */
+/** Has the limits of one pass, and receives the outcomes of its runs. */
 export interface RewriteProgress {
+  readonly limits: MergeLimits;
   /** The partitions with a run that was not replaced. Their later runs are left out. */
   readonly failed: Set<MergeMember>;
   onReplaced(run: MergeRun): void;
@@ -213,13 +214,13 @@ export class RowRewriter {
     sources: Sources['verified'],
     progress: RewriteProgress,
   ): Promise<void> {
-    const outputs = groupOutputs(runs, this.#deps.config).map((group) => ({
+    const outputs = groupOutputs(runs, progress.limits).map((group) => ({
       group,
       length: sumOf(group, 'length'),
       upload: Promise.withResolvers<Replacement | undefined>(),
     }));
     const uploads = this.#writes.forEach(outputs, WRITE_CONCURRENCY.value, async ({ group, upload }) =>
-      upload.resolve(await this.#upload(group, sources)),
+      upload.resolve(await this.#upload(group, sources, progress.limits)),
     );
     // The uploads that have succeeded are used even if another one fails.
     const settled = Promise.allSettled([uploads]).then(() => {
@@ -261,9 +262,13 @@ export class RowRewriter {
   }
 
   /** Uploads the runs as one object, unless they stay inline. Masks the checksums in `sources` in place. */
-  async #upload(runs: readonly MergeRun[], sources: Sources['verified']): Promise<Replacement> {
-    const { objects, ids, config } = this.#deps;
-    const id = runs[0]!.length > config.mergedInlineMaxBytes ? await ids.allocate() : undefined;
+  async #upload(
+    runs: readonly MergeRun[],
+    sources: Sources['verified'],
+    limits: MergeLimits,
+  ): Promise<Replacement> {
+    const { objects, ids } = this.#deps;
+    const id = runs[0]!.length > limits.mergedInlineMaxBytes ? await ids.allocate() : undefined;
     const object = id?.id;
     const body: Uint8Array[] = [];
     const replacing: ReplacingRow[] = [];

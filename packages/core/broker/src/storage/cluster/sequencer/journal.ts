@@ -20,7 +20,7 @@
 // together as one new object.
 import { InternalLimit } from '@moldau/primitives';
 import { RowPartsBuilder } from '../row-parts.ts';
-import type { CommitHead, CommitRow, StoredRow } from './sequencer.ts';
+import type { CommitHead, CommitRow, RowLevel, StoredRow } from './sequencer.ts';
 import { rowTime, toRowTimestamp } from '../row-time.ts';
 
 const ENCODED_ROW_BYTES = 36;
@@ -113,7 +113,7 @@ export function toStoredRow(row: CommitRow, bytes: Uint8Array | undefined): Stor
  * The size at which a run of inline rows is split. Inline rows are kept small because they are always read in
  * full.
  */
-const INLINE_ROW_BYTES = new InternalLimit('cluster.inline-row-bytes', 256 * 1024, [1, 1000]);
+export const INLINE_ROW_BYTES = new InternalLimit('cluster.inline-row-bytes', 256 * 1024, [1, 1000]);
 
 /**
  * The effect of a materialization on one partition. `baseOffset` is the partition's expected end offset
@@ -125,6 +125,7 @@ interface MaterializedHead extends Pick<CommitHead, 'logId' | 'baseOffset' | 'ne
 }
 
 interface MaterializedRow extends CommitRow {
+  readonly level: RowLevel;
   /** The encoded sparse index of a large row. See `RowPartsBuilder`. */
   readonly parts: Uint8Array | undefined;
 }
@@ -199,23 +200,25 @@ export function selectLargeRuns(runs: readonly JournalRun[], inlineMaxBytes: num
 
 /**
  * Builds the materialization that replaces `entries` with one row per run.
- * @param uploaded the ID of a new object, and the runs whose bytes it holds, in order
+ * @param large the large runs in order, and the ID of the new object that holds their bytes. Without an
+ *   object, they stay inline and count as merged.
  */
 export function planMaterialization(
   entries: readonly JournalPosition[],
   runs: readonly JournalRun[],
-  uploaded?: { readonly id: string; readonly largeRuns: readonly JournalRun[] },
+  large?: { readonly id: string | undefined; readonly largeRuns: readonly JournalRun[] },
 ): Materialization {
-  const largeRuns = new Set(uploaded?.largeRuns);
+  const largeRuns = new Set(large?.largeRuns);
   const inline: Uint8Array[] = [];
   let inlineEnd = 0;
   let objectEnd = 0;
   const rows = runs.map((run): MaterializedRow => {
     const { first, nextOffset, length, parts } = run;
     const maxTimestamp = toRowTimestamp(parts.maxTimestamp, run.timeMs);
-    const row = { ...first, nextOffset, length, maxTimestamp, parts: parts.encode() };
-    if (largeRuns.has(run)) {
-      row.object = uploaded?.id;
+    const level: RowLevel = largeRuns.has(run) && large?.id === undefined ? 1 : 0;
+    const row = { ...first, nextOffset, length, maxTimestamp, level, parts: parts.encode() };
+    if (largeRuns.has(run) && large?.id !== undefined) {
+      row.object = large.id;
       row.position = objectEnd;
       objectEnd += length;
     } else if (first.object === undefined) {
@@ -226,7 +229,7 @@ export function planMaterialization(
     return row;
   });
   const positions = entries.map(({ writer, fencingToken }) => ({ writer, fencingToken }));
-  return { positions, heads: buildHeads(rows), rows, inline, object: uploaded?.id };
+  return { positions, heads: buildHeads(rows), rows, inline, object: large?.id };
 }
 
 function buildHeads(rows: readonly CommitRow[]): MaterializedHead[] {

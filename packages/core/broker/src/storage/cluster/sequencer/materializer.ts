@@ -7,6 +7,9 @@
 // inline if the upload fails. The upload reduces the load on PostgreSQL, which then writes the bytes only
 // once (to the journal) and does not have to read them back for a later merge of rows.
 //
+// Without a bucket, every materialization is inline. Its large rows count as merged, so that PostgreSQL does
+// not write their bytes a third time.
+//
 // Invariants:
 // - No reader waits for an upload. A reader that needs the rows materializes them inline, and the garbage
 //   collector removes the unused object.
@@ -56,6 +59,8 @@ export interface MaterializerOptions {
    * @throws ObjectStoreError or DatabaseError
    */
   readonly upload?: (body: readonly PartitionBatches[]) => Promise<string>;
+  /** Default: true. */
+  readonly usesBucket?: () => boolean;
 }
 
 export class JournalMaterializer {
@@ -117,7 +122,7 @@ export class JournalMaterializer {
    */
   materializeOwn(): Promise<void> {
     return this.#mutex.run(async () => {
-      if (this.#entries.length > 0) await this.#applyOwn(planInline(this.#entries));
+      if (this.#entries.length > 0) await this.#applyOwn(this.#planInline(this.#entries));
     });
   }
 
@@ -162,7 +167,10 @@ export class JournalMaterializer {
     for (;;) {
       const entries = await this.#tables.journal(last);
       if (entries.length === 0) return;
-      if ((await this.#apply(planInline(entries))) && entries.at(-1)!.fencingToken === last.fencingToken)
+      if (
+        (await this.#apply(this.#planInline(entries))) &&
+        entries.at(-1)!.fencingToken === last.fencingToken
+      )
         return;
     }
   }
@@ -176,6 +184,17 @@ export class JournalMaterializer {
     this.#abandonUpload?.();
   }
 
+  get #usesBucket(): boolean {
+    return this.#options.usesBucket?.() ?? true;
+  }
+
+  #planInline(entries: readonly JournalEntry[]): Materialization {
+    const runs = groupIntoRuns(entries);
+    if (this.#usesBucket) return planMaterialization(entries, runs);
+    const largeRuns = selectLargeRuns(runs, this.#options.config.mergedInlineMaxBytes);
+    return planMaterialization(entries, runs, { id: undefined, largeRuns });
+  }
+
   async #materializeViaObject(): Promise<void> {
     if (this.#uploadsToSkip > 0) {
       this.#uploadsToSkip -= 1;
@@ -187,7 +206,8 @@ export class JournalMaterializer {
     const runs = groupIntoRuns(entries, Infinity);
     const largeRuns = selectLargeRuns(runs, config.mergedInlineMaxBytes);
     const bytes = largeRuns.reduce((sum, { length }) => sum + length, 0);
-    if (upload === undefined || bytes < config.materializedObjectMinBytes) return this.materializeOwn();
+    if (upload === undefined || !this.#usesBucket || bytes < config.materializedObjectMinBytes)
+      return this.materializeOwn();
     let id: string | undefined;
     try {
       id = await new Promise<string | undefined>((resolve, reject) => {
@@ -253,6 +273,3 @@ export class JournalMaterializer {
     );
   }
 }
-
-const planInline = (entries: readonly JournalEntry[]): Materialization =>
-  planMaterialization(entries, groupIntoRuns(entries));

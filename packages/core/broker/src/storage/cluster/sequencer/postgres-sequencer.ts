@@ -305,6 +305,7 @@ export class PostgresSequencer implements SequencerTables {
       newObject === undefined ? [] : [newObject],
       heads.map(({ logId }) => maxTimestamps.get(logId) ?? -1),
       TIME_INDEX_BYTES.value,
+      rows.map(({ level }) => level),
     ]);
     return result!.outcome;
   }

@@ -107,7 +107,7 @@ export interface Span extends Extent {
 /**
  * How a row was produced:
  * - 0: by a commit.
- * - 1: by merging smaller rows.
+ * - 1: by merging smaller rows, or by a materialization of a row that needs no merge.
  * - 2: by compaction, so the row can have offset gaps anywhere.
  */
 export type RowLevel = 0 | 1 | 2;

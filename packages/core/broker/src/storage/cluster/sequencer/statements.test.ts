@@ -25,7 +25,7 @@ it('journal statements do not use a quadratic plan', { skip: real.missing }, asy
     await database.query({ name: '', text });
   const fencingTokens = range(1, COMMITS + 1);
   const writers = fencingTokens.map(() => WRITER);
-  const noRows = [...range(0, 12).map(() => []), new Uint8Array(0), [], [], [], 1];
+  const noRows = [...range(0, 12).map(() => []), new Uint8Array(0), [], [], [], 1, []];
   const calls = new Map<typeof JOURNAL, SqlValue[]>([
     [JOURNAL, [WRITER, COMMITS, 1e9]],
     [READ_JOURNAL_BYTES, [writers, fencingTokens, fencingTokens, fencingTokens]],

@@ -233,7 +233,7 @@ const JOURNAL_RANGE =
  * - $1 writer, $2 the fencing tokens of the entries to materialize, in order.
  * - Per partition: $3 log ID, $4 base offset, $5 next offset, $6 offset count, $7 size, $18 max timestamp.
  * - Per row: $8 log ID, $9 base offset, $10 next offset, $11 max timestamp, $12 object, $13 position, $14
- *   length, $16 sparse index in hex (row-parts.ts).
+ *   length, $16 sparse index in hex (row-parts.ts), $20 level.
  * - $15 inline bytes, $17 the new object, if any, $19 the bytes between two entries of the time index.
  */
 export const MATERIALIZE: Statement = {
@@ -281,11 +281,11 @@ export const MATERIALIZE: Statement = {
         size = (select coalesce(sum(length), 0) from unnest($12::uuid[], $14::int[]) as r (object_id, length) where object_id = objects.id)
       where id in (select id from intents) and (select outcome from outcome) = 'done'
     ), stored as (
-      insert into batches (partition_id, base_offset, next_offset, max_timestamp, object_id, position, length, bytes, parts)
+      insert into batches (partition_id, base_offset, next_offset, max_timestamp, object_id, position, length, bytes, parts, level)
       select id, base_offset, next_offset, max_timestamp, object_id, case when object_id is null then 0 else position end, length,
-             case when object_id is null then substring($15::bytea from position + 1 for length) end, decode(parts, 'hex')
-      from unnest($8::int[], $9::bigint[], $10::bigint[], $11::bigint[], $12::uuid[], $13::int[], $14::int[], $16::text[])
-        as r (id, base_offset, next_offset, max_timestamp, object_id, position, length, parts)
+             case when object_id is null then substring($15::bytea from position + 1 for length) end, decode(parts, 'hex'), level
+      from unnest($8::int[], $9::bigint[], $10::bigint[], $11::bigint[], $12::uuid[], $13::int[], $14::int[], $16::text[], $20::int[])
+        as r (id, base_offset, next_offset, max_timestamp, object_id, position, length, parts, level)
       where (id in (select id from held)) is true and (select outcome from outcome) = 'done'
     )
     select outcome from outcome`,
