@@ -7,7 +7,6 @@ export type { BrokerContext } from '../src/api/context.ts';
 export type { ConfigDefinition, ConfigDefinitions } from '../src/config/config-definition.ts';
 export { GROUP_CONFIG_DEFS, TOPIC_CONFIG_DEFS } from '../src/config/definitions/all-configs.ts';
 export { parseJaasOptions } from '../src/config/sasl-config.ts';
-export { CONFIG_KEY_OBJECT } from '../src/metadata/postgres/config-cipher.ts';
 export { openCluster } from '../src/metadata/postgres/open-cluster.ts';
 export { AUTHENTICATION_TIMEOUT_MS } from '../src/network/client-session.ts';
 export { Partition } from '../src/partition/partition.ts';

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { CONFIG_KEY_OBJECT } from '@moldau/broker/test-support/internals';
 import { connect, type ConnectOptions } from '@moldau/client';
 import { freePort } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../../harness/broker-process.ts';
@@ -17,10 +16,9 @@ export const IDENTITY_CASES: readonly OperationsCase[] = [
   { name: 'rotate-ca', run: rotateCa },
   { name: 'foreign-ca', run: foreignCa },
   { name: 'secure-restore', run: secureRestore },
-  { name: 'lost-config-key', run: lostConfigKey },
 ];
 
-const SHARED_FILES = ['ca.pem', 'ca.key', 'token.key', 'admin.password'];
+const SHARED_FILES = ['ca.pem', 'ca.key', 'token.key', 'encoder.key', 'admin.password'];
 /** A long lease keeps a loaded machine from moving partitions. */
 const SECURE = [
   '--secure',
@@ -213,8 +211,9 @@ async function foreignCa(deployment: Deployment): Promise<void> {
   const a = new Machine(deployment, 'a');
   await a.start();
   const b = new Machine(deployment, 'b').copyFrom(a, ['admin.password']);
-  assert.match(await b.failedStart(), /is not from the cluster's CA "Moldau /);
-  assert.deepEqual(readdirSync(b.file('')), ['admin.password']);
+  assert.match(await b.failedStart(), /password\.encoder\.secret of this broker differs/);
+  assert.match(await b.copyFrom(a, ['encoder.key']).failedStart(), /is not from the cluster's CA "Moldau /);
+  assert.deepEqual(readdirSync(b.file('')).sort(), ['admin.password', 'encoder.key']);
   await a.awaitHealth(/"id":"identity",[^{}]*"severity":"warning","message":"A broker on .* does not serve/);
   const status = await deployment.cli('cluster', 'status', '--cluster', deployment.url, '--no-probe');
   assert.equal(status.status, 1);
@@ -267,7 +266,10 @@ async function secureRestore(deployment: Deployment): Promise<void> {
   assert.match(await succeeds(cluster('verify')), asksForFiles);
   assert.equal((await cluster('verify', '--data', b.data)).status, 1);
   assert.match(await succeeds(deployment.cli('takeover', ...deployment.clusterFlags(url))), asksForFiles);
-  assert.match(await b.copyFrom(a, ['admin.password']).failedStart(url), /is not from the cluster's CA/);
+  assert.match(
+    await b.copyFrom(a, ['admin.password', 'encoder.key']).failedStart(url),
+    /is not from the cluster's CA/,
+  );
   writeFileSync(b.copyFrom(a).file('admin.password'), 'wrong\n');
   assert.match((await cluster('verify', '--data', b.data)).stdout, /does not have the password/);
   await succeeds(cluster('verify', '--data', b.copyFrom(a).data));
@@ -292,30 +294,4 @@ async function secureRestore(deployment: Deployment): Promise<void> {
   for (const name of ['ca.pem', 'ca.key', 'broker.pem']) rmSync(b.file(name));
   await succeeds(deployment.cli('cluster', 'identity', '--reset', 'ca', '--yes', '--cluster', url));
   await writeToAllBrokers({ ...b.admin(await b.start(url)), sasl });
-}
-
-async function lostConfigKey(deployment: Deployment): Promise<void> {
-  const broker = await deployment.startBroker('a');
-  const bucket = await deployment.openBucket();
-  const reset = () =>
-    deployment.cli('cluster', 'identity', '--reset=config-key', '--yes', '--cluster', deployment.url);
-  try {
-    const key = await bucket.get(CONFIG_KEY_OBJECT);
-    await bucket.remove([CONFIG_KEY_OBJECT]);
-    assert.match(
-      (await deployment.cli('cluster', 'status', '--cluster', deployment.url)).stdout,
-      /is missing/,
-    );
-    assert.match(await deployment.failedStart('b'), /keys\/broker-configs in .* is missing/);
-    await assert.rejects(bucket.get(CONFIG_KEY_OBJECT), { code: 'NOT_FOUND' });
-    assert.match((await reset()).stderr, /Stop all brokers/);
-    await broker.stop();
-    await bucket.put(CONFIG_KEY_OBJECT, [key]);
-    await (await deployment.startBroker('b')).stop();
-    await bucket.remove([CONFIG_KEY_OBJECT]);
-    await succeeds(reset());
-    await deployment.startBroker('b');
-  } finally {
-    bucket.close();
-  }
 }

@@ -10,6 +10,7 @@ import type { MetadataImage } from '@moldau/broker/metadata';
 import { addYesOption, commandAction, localCommand } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
 import type { View } from '../output/output.ts';
+import { NodeRandom } from '@moldau/runtime/node';
 import { ADMIN, SecurityDirectory, SHARED_FILES } from '@moldau/server/security-directory';
 import { clusterOption, withClusterDatabase } from './connection.ts';
 
@@ -24,10 +25,11 @@ const RESETS = {
     effect:
       'The next broker that starts decides the token key. Another key invalidates all delegation tokens.',
   },
-  'config-key': {
-    fields: { configKey: undefined },
+  'secrets-key': {
+    fields: { secretsKey: undefined },
     effect:
-      'The next broker that starts creates a key if the bucket has none. Stored password configs are then lost.',
+      'The next broker that starts creates a new secrets key. The stored password configs, and the passwords ' +
+      'of connectors and mirrors, are lost.',
   },
 } as const;
 
@@ -54,28 +56,29 @@ export function addClusterIdentity(parent: Command): void {
       commandAction<IdentityOptions>(async (context, { cluster, reset }) => {
         if (reset === undefined)
           return await context.output.show(
-            toView(await withClusterDatabase(cluster, ({ database }) => readIdentity(database))),
+            await toView(await withClusterDatabase(cluster, ({ database }) => readIdentity(database))),
           );
         const { fields, effect } = RESETS[reset];
         await context.confirm(effect);
         const identity = await withIdentityTables(cluster, async (tables) => {
-          // Running brokers would keep encrypting with the lost key.
-          if (reset === 'config-key' && (await tables.listLoadedCas()).length > 0)
+          // Running brokers would keep encrypting with the old key.
+          if (reset === 'secrets-key' && (await tables.listLoadedCas()).length > 0)
             throw usageFailure('Brokers are running. Nothing was changed.', 'Stop all brokers first.');
           return await tables.update((stored) => ({ ...stored, ...fields }));
         });
-        await context.output.show(withNotice(toView(identity), effect));
+        await context.output.show(withNotice(await toView(identity), effect));
       }),
     );
 }
 
-function toView({ ca, nextCa, previousCa, tokenKey, configKey }: ClusterIdentity): View {
+async function toView(identity: ClusterIdentity): Promise<View> {
+  const { ca, nextCa, previousCa, tokenKey } = identity;
   const data = {
     ca: describeCa(ca),
     nextCa: describeCa(nextCa),
     previousCa: describeCa(previousCa),
     tokenKey: tokenKey ?? null,
-    configKey: configKey ?? null,
+    secretsKey: await describeSecretsKey(identity),
   };
   const format = (each: typeof data.ca): string =>
     each === null ? 'none' : `${each.name}, valid until ${each.validUntil}, SHA-256 ${each.fingerprint}`;
@@ -84,9 +87,14 @@ function toView({ ca, nextCa, previousCa, tokenKey, configKey }: ClusterIdentity
     ['next CA', format(data.nextCa)],
     ['previous CA', format(data.previousCa)],
     ['token key', data.tokenKey ?? 'none'],
-    ['config key', data.configKey ?? 'none'],
+    ['secrets key', data.secretsKey ?? 'none'],
   ] as const;
   return { data, tables: [{ fields }] };
+}
+
+async function describeSecretsKey({ secretsKey }: ClusterIdentity) {
+  if (secretsKey === undefined) return null;
+  return (await loadStorage()).isEncryptedKey(secretsKey) ? 'encrypted' : 'unencrypted';
 }
 
 function describeCa(pem: string | undefined) {
@@ -120,18 +128,23 @@ export function withNotice(view: View, notice: string | undefined): View {
   return { ...view, data: { ...(view.data as object), notice }, tables: [...view.tables, notice] };
 }
 
-/** Says which secrets a new machine needs besides the database and the bucket, if it needs any. */
-export function describeMissingSecrets({ ca, tokenKey }: ClusterIdentity): string | undefined {
+/** Says which secrets a new machine needs besides the cluster's storage, if it needs any. */
+export async function describeMissingSecrets(identity: ClusterIdentity): Promise<string | undefined> {
+  const { ca, tokenKey } = identity;
   if (ca !== undefined)
     return (
       `Important: brokers need --secure, and the files ${SHARED_FILES} of the CA "${describeCa(ca)!.name}". ` +
-      'They are in neither the database nor the bucket. Copy them into the security directory of each new ' +
-      'machine before you start it.'
+      'No backup of the database has them. Copy them into the security directory of each new machine ' +
+      'before you start it.'
     );
-  return tokenKey === undefined
+  const configs = [
+    ...(tokenKey === undefined ? [] : ['delegation.token.secret.key']),
+    ...((await describeSecretsKey(identity)) === 'encrypted' ? ['password.encoder.secret'] : []),
+  ];
+  return configs.length === 0
     ? undefined
-    : 'Important: brokers need the same delegation.token.secret.key as before. It is in neither the database ' +
-        'nor the bucket.';
+    : `Important: brokers need the same ${configs.join(' and ')} as before. No backup of the database has ` +
+        `${configs.length === 1 ? 'it' : 'them'}.`;
 }
 
 /** Returns the reasons why a broker could not start, or its administrator not log in, with `data`. */
@@ -145,12 +158,15 @@ export async function checkSecurityDirectory(
   const { allHavePassword, findCredentials } = await import('@moldau/broker/metadata');
   try {
     const own = await identifyDirectory(directory);
+    const encoder = new (await loadStorage()).KeyEncoder(directory.encoderSecret, new NodeRandom());
     const trusted = directory.trustedCas.map((ca) => ca.toString());
     const inUse = [identity.ca, ...(identity.previousCa === undefined ? [] : [identity.previousCa])];
     return Object.entries({
       [`the CA "${describeCa(identity.ca)!.name}"`]:
         inUse.includes(own.ca!) && inUse.every((ca) => trusted.includes(ca)),
       "the cluster's token.key": identity.tokenKey === undefined || identity.tokenKey === own.tokenKey,
+      "the cluster's encoder.key":
+        identity.secretsKey === undefined || encoder.decode(identity.secretsKey) !== undefined,
       [`the password that the database has for "${ADMIN}" in admin.password`]:
         directory.hasPassword && (await allHavePassword(findCredentials(image, ADMIN), directory.password)),
     }).flatMap(([part, isThere]) => (isThere ? [] : [`${directory.path} does not have ${part}.`]));

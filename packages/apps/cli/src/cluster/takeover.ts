@@ -26,7 +26,7 @@ export async function takeOverDatabase(
     async (context) =>
       [
         await takeOver(context, acceptDataLoss, options.dryRun),
-        describeMissingSecrets(await readIdentity(context.database)),
+        await describeMissingSecrets(await readIdentity(context.database)),
       ] as const,
   );
   if (report.outcome === 'standby') return false;

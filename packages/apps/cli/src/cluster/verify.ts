@@ -43,7 +43,7 @@ export function addClusterVerify(parent: Command): void {
         const report = { ...verified, problems: [...verified.problems, ...fileProblems] };
         const isChecked = data !== undefined && identity.ca !== undefined;
         await output.show(
-          withNotice(toView(report), isChecked ? undefined : describeMissingSecrets(identity)),
+          withNotice(toView(report), isChecked ? undefined : await describeMissingSecrets(identity)),
         );
         if (report.unreadable.length > 0)
           throw new CommandFailure(

@@ -53,8 +53,8 @@ test(
     rmSync(join(data, 'security'), { recursive: true });
     const failing = new ServeProcess(t, data, ...ARGS);
     assert.equal(await failing.exited, 'ended with status 1');
-    assert.match(failing.output, /copy ca\.pem, ca\.key, token\.key and admin\.password there/);
-    assert.deepEqual(readdirSync(join(data, 'security')), []);
+    assert.match(failing.output, /copy ca\.pem, ca\.key, token\.key, encoder\.key and admin\.password there/);
+    assert.deepEqual(readdirSync(join(data, 'security')), ['encoder.key']);
     for (const { file, text } of savedFiles) writeFileSync(file, text);
     await new ServeProcess(t, data, ...ARGS).ready();
   },

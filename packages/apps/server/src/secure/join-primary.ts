@@ -22,7 +22,7 @@ import type { ServerOptions } from '../server-options.ts';
 import { ADMIN, getCertificateHosts, SecurityDirectory } from './security-directory.ts';
 
 const STATE_FILE = 'joining.json';
-const SECRET_FILES = ['ca.key', 'next-ca.key', 'token.key', 'admin.password'];
+const SECRET_FILES = ['ca.key', 'next-ca.key', 'token.key', 'encoder.key', 'admin.password'];
 const MECHANISMS = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN'] as const;
 const ATTEMPT_MS = 5000;
 const PAUSE_MS = 1000;

@@ -79,6 +79,7 @@ export function createSecureMode(options: {
       'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       `super.users=User:${ADMIN}`,
       `delegation.token.secret.key=${directory.tokenKey}`,
+      `password.encoder.secret=${directory.encoderSecret}`,
     ],
     users: hadPassword && directory.password === '' ? [] : [ADMIN],
     async onStarted(running, resetAdmin) {
@@ -105,6 +106,7 @@ export function createSecureMode(options: {
       return { directory: directory.path, broker: brokerAddress, isNewCa };
     },
     onStartupFailed() {
+      // encoder.key stays, because a new cluster has encrypted its secrets key with it.
       if (isInUse) return;
       if (!hadPassword) directory.remove('admin.password');
       if (isNewCa) directory.remove('broker.pem', 'ca.pem', 'ca.key');

@@ -4,6 +4,7 @@
 //                   ca.key            the key of the CA that signs certificates, which is valid for ten years
 //                   next-ca.key       the key of the CA that a rotation has prepared
 //                   token.key         the key from which the secrets of delegation tokens are derived
+//                   encoder.key       the secret that encrypts a cluster's secrets key in PostgreSQL
 //                   broker.pem        the broker's key and certificate, valid for 90 days
 //                   admin.password    the admin's password, for clients (the broker stores only a hash)
 //                   ...               ready-to-use client configs (secure-mode.ts)
@@ -28,12 +29,13 @@ export const ADMIN = 'admin';
 /** The SASL mechanism in the admin's client configs. */
 export const ADMIN_MECHANISM = 'SCRAM-SHA-512';
 /** The files that all brokers of a cluster have in common, and that a new machine needs. */
-export const SHARED_FILES = 'ca.pem, ca.key, token.key and admin.password';
+export const SHARED_FILES = 'ca.pem, ca.key, token.key, encoder.key and admin.password';
 const CA_VALIDITY_DAYS = 3650;
 export const BROKER_CERT_VALIDITY_DAYS = 90;
 export const RENEW_BEFORE_EXPIRY_DAYS = 30;
 const DAY_MS = 86_400_000;
 const PASSWORD_BYTES = 18;
+const ENCODER_SECRET_BYTES = 32;
 const PRIVATE_DIRECTORY_MODE = 0o700;
 const WORLD_READABLE_MODE = 0o644;
 
@@ -107,6 +109,11 @@ export class SecurityDirectory {
     if (this.#read('token.key').trim() === '') this.write('token.key', `${this.tokenKey}\n`);
   }
 
+  /** The value of `password.encoder.secret`. Empty if the file is missing. */
+  get encoderSecret(): string {
+    return this.#read('encoder.key').trim();
+  }
+
   /** Creates the next CA unless there is one, and adds it to the trusted CAs. */
   prepareNextCa(nowMs: number): X509Certificate {
     if (this.nextCa === undefined) {
@@ -137,8 +144,8 @@ export class SecurityDirectory {
   }
 
   /**
-   * Creates the directory, the CA and the admin password if they are missing. Also issues a broker
-   * certificate if one is needed (see `renew`).
+   * Creates the directory, the CA, encoder.key and the admin password if they are missing. Also issues a
+   * broker certificate if one is needed (see `renew`).
    * @returns true if a new CA was created
    * @throws Error if only a part of the CA is there
    */
@@ -163,6 +170,8 @@ export class SecurityDirectory {
       // On a full disk, the broker starts with the certificate that it has, and renews it later.
       if (!isDiskFull(error) || !existsSync(this.file('broker.pem'))) throw error;
     }
+    if (this.encoderSecret === '')
+      this.write('encoder.key', `${randomBytes(ENCODER_SECRET_BYTES).toString('base64url')}\n`);
     if (!this.hasPassword)
       this.write('admin.password', `${randomBytes(PASSWORD_BYTES).toString('base64url')}\n`);
     return needsCa;

@@ -14,11 +14,20 @@ import { parseConfigValue } from './config-value.ts';
 import { GENERAL_CONFIGS, NODE_CONFIGS } from './definitions/broker-configs.ts';
 import { COORDINATOR_CONFIGS, IN_MEMORY_DESCRIPTION_PLUGIN } from './definitions/coordinator-configs.ts';
 import { OTHER_GROUP_CONFIGS, STICKY_ASSIGNOR, STREAMS_GROUP_CONFIGS } from './definitions/group-configs.ts';
-import { AUTHORIZER_CONFIGS, DELEGATION_TOKEN_CONFIGS } from './definitions/security-configs.ts';
+import {
+  AUTHORIZER_CONFIGS,
+  DELEGATION_TOKEN_CONFIGS,
+  ENCODER_CONFIGS,
+} from './definitions/security-configs.ts';
 import { TOPIC_CONFIGS } from './definitions/topic-configs.ts';
 import { type ListenerConfig, parseListeners, selectInterBrokerListener } from './listeners.ts';
 
-const BROKER_CONFIGS = { ...GENERAL_CONFIGS, ...COORDINATOR_CONFIGS, tokens: DELEGATION_TOKEN_CONFIGS };
+const BROKER_CONFIGS = {
+  ...GENERAL_CONFIGS,
+  ...COORDINATOR_CONFIGS,
+  ...ENCODER_CONFIGS,
+  tokens: DELEGATION_TOKEN_CONFIGS,
+};
 
 /**
  * The typed broker config. It has one field for each key in `BROKER_CONFIGS`, plus fields that need further

@@ -146,8 +146,8 @@ describe('the config definitions', () => {
       extension !== true && !/^(?:moldau|confluent)\./.test(name);
     assert.equal([...TOPIC_CONFIG_DEFS.values()].filter(isKafkas).length, 38);
     assert.equal([...GROUP_CONFIG_DEFS.values()].filter(isKafkas).length, 27);
-    // Kafka's table of broker configs lacks the two configs of its authorizer.
-    assert.equal([...BROKER_CONFIG_DEFS.values()].filter(isKafkas).length, 379 + 2);
+    // Kafka's table of broker configs lacks the two configs of its authorizer, and password.encoder.secret.
+    assert.equal([...BROKER_CONFIG_DEFS.values()].filter(isKafkas).length, 379 + 3);
   });
 
   it('document every supported config', () => {

@@ -10,6 +10,7 @@ export {
 export { decryptionProblems, mapImage, openConfigCipher } from '../metadata/postgres/config-cipher.ts';
 export { requestHealth } from '../metadata/postgres/health-requests.ts';
 export { classifySessions, endSessions } from '../metadata/postgres/inherited-sessions.ts';
+export { isEncryptedKey, KeyEncoder } from '../metadata/postgres/key-encoder.ts';
 export {
   openPostgresMetadataStore,
   type PostgresMetadataStore,

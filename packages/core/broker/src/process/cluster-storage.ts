@@ -19,15 +19,15 @@ import { crc32 } from '../storage/cluster/crc32.ts';
 import { MeasuredObjectStore } from '../storage/cluster/measured-object-store.ts';
 import { hasStore, readOnlyStore } from '../storage/cluster/store-identity.ts';
 import { serveHealthRequests } from '../metadata/postgres/health-requests.ts';
-import { decryptionProblems, openConfigCipher } from '../metadata/postgres/config-cipher.ts';
-import { MetadataError } from '../metadata/metadata-store.ts';
+import { decryptionProblems } from '../metadata/postgres/config-cipher.ts';
 import { IdentityTables } from '../metadata/postgres/cluster-identity.ts';
+import { KeyEncoder } from '../metadata/postgres/key-encoder.ts';
 import { openCluster } from '../metadata/postgres/open-cluster.ts';
 import { startServerMonitor, warnOfConnectionLimit } from '../metadata/postgres/server-monitor.ts';
 import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
 import { SecretsKey } from '../security/secrets-key.ts';
 import { CleanupStack } from './cleanup-stack.ts';
-import { IdentityGuard } from './identity-guard.ts';
+import { IdentityGuard, openAdmittedCipher } from './identity-guard.ts';
 import { waitForService } from './wait-for-service.ts';
 
 export interface ClusterStorageOptions {
@@ -100,8 +100,9 @@ async function openClusterStorage(
       if (isDataLoss(error)) await ownership.reportLoss();
     };
     const onFatal = (reason: Error): void => void recordDataLoss(reason).then(() => options.onFatal(reason));
+    const encoder = new KeyEncoder(config.encoderSecret, random);
     const cipher = await waitForService(options, () =>
-      openConfigCipher({ database, objects, random, readOnly }),
+      openAdmittedCipher({ database, encoder, random, readOnly }, options.dir),
     );
     const cluster = await openCluster({
       database,
@@ -185,20 +186,13 @@ async function openClusterStorage(
       clock,
       session: () => cluster.members.id,
       async check() {
-        const [storageProblems, ...problems] = await Promise.all([
-          logs.checkHealth(),
-          openConfigCipher({ database, objects, random, readOnly: true }).then(
-            () => [],
-            (error: Error) => (error instanceof MetadataError ? [error.message] : []),
-          ),
-          probePeers(),
-        ]);
+        const [storageProblems, peerProblems] = await Promise.all([logs.checkHealth(), probePeers()]);
         const warnings = [checkOldestSnapshot(vacuum.oldest), checkMergeBacklog(logs.mergeBacklogRatio)];
         return {
           storeWorks: storageProblems.every(({ service }) => service !== 'object_store'),
           problems: [
             ...storageProblems.map(({ message }) => message),
-            ...problems.flat(),
+            ...peerProblems,
             ...warnings.flatMap((found) => (found === undefined ? [] : `${found.message} ${found.action}`)),
             ...decryptionProblems(cluster.metadata.image),
           ],
@@ -220,6 +214,7 @@ async function openClusterStorage(
         IdentityGuard.start(
           {
             tables: new IdentityTables(database),
+            encoder,
             clock,
             dir: options.dir,
             readOnly,

@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { after, before, beforeEach, describe, it } from 'node:test';
-import { NodeClock } from '@moldau/runtime/node';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { testDatabase } from '../../test-support/test-database.ts';
 import { parseBrokerConfig } from '../config/broker-config.ts';
 import { IdentityTables } from '../metadata/postgres/cluster-identity.ts';
+import { KeyEncoder } from '../metadata/postgres/key-encoder.ts';
 import {
   type CertificateWithKey,
   createCa,
@@ -16,11 +17,12 @@ import type { Certificates } from '../security/tls/certificate-store.ts';
 import type { Database } from '../storage/postgres/database.ts';
 import { migrate } from '../storage/postgres/migrate.ts';
 import { openPostgres } from '../storage/postgres/postgres-database.ts';
-import { IdentityGuard, MAX_MISMATCHED_POLLS } from './identity-guard.ts';
+import { IdentityGuard, MAX_MISMATCHED_POLLS, openAdmittedCipher } from './identity-guard.ts';
 
 const real = await testDatabase('identity');
 after(() => real.drop());
 
+const random = new NodeRandom();
 const VALIDITY = { nowMs: Date.now(), days: 1 };
 const [first, second] = [createCa({ name: 'first', ...VALIDITY }), createCa({ name: 'second', ...VALIDITY })];
 
@@ -72,17 +74,21 @@ describe('IdentityGuard', { skip: real.missing }, () => {
   async function start(
     dir: string,
     loaded: Certificates | undefined,
-    { key = 'key', readOnly = false } = {},
+    { key = 'key', secret = '', readOnly = false, configs = [] as string[] } = {},
   ) {
     const stores = ['ssl.keystore.location=/security/broker.pem', 'ssl.truststore.location=/security/ca.pem'];
     const { config } = parseBrokerConfig('', [
       `delegation.token.secret.key=${key}`,
       ...(loaded === undefined ? [] : ['listeners=SSL://:0', ...stores]),
+      ...configs,
     ]);
+    const encoder = new KeyEncoder(secret, random);
+    const { derivedSecret } = await openAdmittedCipher({ database, encoder, random, readOnly }, dir);
     const state = { loaded, fatal: [] as Error[], clock: new PollClock() };
     const guard = await IdentityGuard.start(
       {
         tables,
+        encoder,
         clock: state.clock,
         dir,
         readOnly,
@@ -91,7 +97,7 @@ describe('IdentityGuard', { skip: real.missing }, () => {
       },
       { securityDirectory: loaded && '/security', config: () => config, certificates: () => state.loaded },
     );
-    return Object.assign(state, { guard });
+    return Object.assign(state, { guard, derivedSecret });
   }
 
   it('rejects a broker with another CA or token key, or without --secure', async () => {
@@ -110,6 +116,39 @@ describe('IdentityGuard', { skip: real.missing }, () => {
     const brokers = [await start('a', load(first)), await start('b', load(second))];
     const results = await Promise.allSettled(brokers.map(({ guard }) => guard.record()));
     assert.deepEqual(results.map(({ status }) => status).sort(), ['fulfilled', 'rejected']);
+  });
+
+  it('encrypts the secrets key once a broker with the secret has started, and then requires it', async () => {
+    const old = await start('a', load(first));
+    const secured = await start('b', load(first), { secret: 's' });
+    await start('c', load(first));
+    await secured.guard.record();
+    assert.equal((await start('c', load(first), { secret: 's' })).derivedSecret, old.derivedSecret);
+    await old.clock.poll();
+    assert.match(old.guard.problems[0]!.message, /could not start again.*password\.encoder\.secret/);
+    assert.deepEqual(old.fatal, []);
+    await assert.rejects(old.guard.record(), /without password\.encoder\.secret/);
+    await assert.rejects(start('c', load(first), { secret: 'other' }), /differs from the cluster's/);
+    assert.equal((await tables.listRejected()).length, 2);
+    assert.equal((await start('d', undefined, { key: '', readOnly: true })).derivedSecret, undefined);
+  });
+
+  it('records nothing of the second of two brokers that secure a cluster differently', async () => {
+    await tables.update(({ secretsKey }) => ({ secretsKey }));
+    const winner = await start('a', undefined, { key: '', secret: 'a' });
+    const loser = await start('b', load(second), { secret: 'b' });
+    await winner.guard.record();
+    const recorded = await tables.read();
+    await assert.rejects(loser.guard.record(), /differs from the cluster's/);
+    assert.deepEqual(await tables.read(), recorded);
+  });
+
+  it('warns if clients authenticate and the secrets key is not encrypted', async () => {
+    const configs = ['ssl.client.auth=required'];
+    const { guard } = await start('a', load(first), { configs });
+    assert.match(guard.problems[0]!.message, /Set password\.encoder\.secret/);
+    for (const options of [{}, { configs, secret: 's' }, { configs, readOnly: true }])
+      assert.deepEqual((await start('a', load(first), options)).guard.problems, []);
   });
 
   it('reports a rejected broker until it starts, or for ten minutes', async () => {

@@ -1,9 +1,11 @@
-// Keeps a process from serving with a CA or a token key that differs from the cluster's. Clients would
-// otherwise reach only some of the partitions, and tokens would work on only some of the brokers.
+// Keeps a process from serving with a CA, a token key or a `password.encoder.secret` that differs from the
+// cluster's. Clients would otherwise reach only some of the partitions, and tokens and stored secrets would
+// work on only some of the brokers.
 //
 // Invariants:
 // - A process that differs at startup never joins the cluster.
 // - A running process that loads another CA reports it at once, and exits unless that is corrected.
+// - A startup that fails does not encrypt the secrets key of a running cluster, which would lock it.
 // - The reason is stored in PostgreSQL, so that `moldau cluster status` and the other brokers report it.
 import { X509Certificate } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -14,8 +16,15 @@ import {
   type ClusterIdentity,
   describeRejection,
   fingerprintKey,
-  type IdentityTables,
+  IdentityTables,
 } from '../metadata/postgres/cluster-identity.ts';
+import {
+  type ConfigCipher,
+  type ConfigCipherOptions,
+  openConfigCipher,
+} from '../metadata/postgres/config-cipher.ts';
+import { isEncryptedKey, type KeyEncoder } from '../metadata/postgres/key-encoder.ts';
+import { MetadataError } from '../metadata/metadata-store.ts';
 import type { IdentityProblem } from '../instrumentation/health/health-report.ts';
 import { getCommonName } from '../security/tls/certificate-authority.ts';
 import type { Certificates } from '../security/tls/certificate-store.ts';
@@ -30,11 +39,15 @@ const IDENTITY_POLL_MS = 5000;
 export const MAX_MISMATCHED_POLLS = 6;
 
 const COPY_FILES =
-  'Copy ca.pem, ca.key, token.key and admin.password into the security directory, from another broker or ' +
-  'from your backup.';
+  'Copy ca.pem, ca.key, token.key, encoder.key and admin.password into the security directory, from another ' +
+  'broker or from your backup.';
+const UNENCRYPTED_KEY =
+  'Clients authenticate, but a reader of the database or of its backups can decrypt the stored secrets. ' +
+  'Set password.encoder.secret to the same long random value on all brokers, and restart them one at a time.';
 
 export interface IdentityGuardOptions {
   readonly tables: IdentityTables;
+  readonly encoder: KeyEncoder;
   readonly clock: Clock;
   /** The data directory. */
   readonly dir: string;
@@ -69,21 +82,26 @@ export class IdentityGuard implements IdentityCheck {
   }
 
   async record(): Promise<void> {
-    const { tables, readOnly } = this.#options;
+    const { tables, encoder, readOnly } = this.#options;
     const certificates = this.#managedCertificates();
     const ca = certificates && findIssuer(certificates)?.toString();
-    const stored = await tables.read();
-    const isComplete = (ca === undefined || stored.ca) && (this.#tokenKey === undefined || stored.tokenKey);
     if (readOnly) return;
-    await this.#admit(
-      isComplete
-        ? stored
-        : await tables.update((identity) => ({
+    const isComplete = (identity: ClusterIdentity): boolean =>
+      (ca === undefined || identity.ca !== undefined) &&
+      (this.#tokenKey === undefined || identity.tokenKey !== undefined) &&
+      !(encoder.hasSecret && hasUnencryptedKey(identity));
+    // A process that is about to be rejected must leave no part of its identity behind.
+    const complete = (identity: ClusterIdentity): ClusterIdentity =>
+      this.#findMismatch(identity) === undefined
+        ? {
             ...identity,
             ca: identity.ca ?? ca,
             tokenKey: identity.tokenKey ?? this.#tokenKey,
-          })),
-    );
+            secretsKey: identity.secretsKey && encoder.encrypt(identity.secretsKey),
+          }
+        : identity;
+    const stored = await tables.read();
+    await this.#admit(isComplete(stored) ? stored : await tables.update(complete));
   }
 
   close(): void {
@@ -92,7 +110,7 @@ export class IdentityGuard implements IdentityCheck {
   }
 
   async #admit(identity: ClusterIdentity): Promise<void> {
-    const reason = this.#findCaMismatch(identity) ?? this.#findKeyMismatch(identity);
+    const reason = this.#findMismatch(identity);
     await this.#options.tables.setRejection(hostname(), this.#options.dir, reason);
     if (reason !== undefined) throw new Error(reason);
   }
@@ -128,6 +146,7 @@ export class IdentityGuard implements IdentityCheck {
             'This broker still trusts the retired CA. Run "moldau certificates rotate-ca finish" on its machine.',
           ]
         : []),
+      ...(this.#exposesSecrets(identity) ? [UNENCRYPTED_KEY] : []),
       ...(await tables.listRejected()).map(describeRejection),
     ];
     this.problems = [
@@ -153,6 +172,18 @@ export class IdentityGuard implements IdentityCheck {
     return this.#managedCertificates()?.trusted.some((ca) => ca.fingerprint256 === fingerprint256) === true;
   }
 
+  #exposesSecrets(identity: ClusterIdentity): boolean {
+    const { encoder, readOnly } = this.#options;
+    const authenticates = this.#sources
+      .config()
+      .listeners.some(({ sasl, tls }) => sasl !== undefined || tls?.clientAuth === 'required');
+    return authenticates && !readOnly && !encoder.hasSecret && hasUnencryptedKey(identity);
+  }
+
+  #findMismatch(identity: ClusterIdentity): string | undefined {
+    return this.#findCaMismatch(identity) ?? this.#findKeyMismatch(identity);
+  }
+
   #findCaMismatch({ ca, previousCa }: ClusterIdentity): string | undefined {
     if (ca === undefined) return undefined;
     const inUse = [ca, ...(previousCa === undefined ? [] : [previousCa])].map(
@@ -176,9 +207,12 @@ export class IdentityGuard implements IdentityCheck {
     return `${problem} ${COPY_FILES} If they are lost, run ${reset}.`;
   }
 
-  #findKeyMismatch({ tokenKey }: ClusterIdentity): string | undefined {
+  #findKeyMismatch({ tokenKey, secretsKey }: ClusterIdentity): string | undefined {
+    const { encoder, readOnly } = this.#options;
+    const needsSecret = secretsKey !== undefined && (encoder.hasSecret || !readOnly);
+    if (needsSecret && encoder.decode(secretsKey) === undefined) return encoder.describeMismatch();
     if (tokenKey === undefined || tokenKey === this.#tokenKey) return undefined;
-    if (this.#options.readOnly && this.#tokenKey === undefined) return undefined;
+    if (readOnly && this.#tokenKey === undefined) return undefined;
     const remedy =
       this.#sources.securityDirectory === undefined
         ? 'Set the same delegation.token.secret.key as on the other brokers.'
@@ -188,6 +222,24 @@ export class IdentityGuard implements IdentityCheck {
       `${remedy} To replace the key and invalidate all tokens, run "moldau cluster identity --reset token-key".`
     );
   }
+}
+
+/**
+ * Like `openConfigCipher`, but records a rejection. The metadata needs the cipher before the guard starts.
+ * @param dir the data directory
+ */
+export async function openAdmittedCipher(options: ConfigCipherOptions, dir: string): Promise<ConfigCipher> {
+  try {
+    return await openConfigCipher(options);
+  } catch (error) {
+    if (error instanceof MetadataError)
+      await new IdentityTables(options.database).setRejection(hostname(), dir, error.message);
+    throw error;
+  }
+}
+
+function hasUnencryptedKey({ secretsKey }: ClusterIdentity): boolean {
+  return secretsKey !== undefined && !isEncryptedKey(secretsKey);
 }
 
 function usesDirectory({ peerListener: { tls } }: BrokerConfig, directory: string): boolean {

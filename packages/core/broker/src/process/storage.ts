@@ -23,7 +23,8 @@ export interface IdentityCheck {
   /** How this process, or one that was rejected, differs from the cluster. */
   readonly problems: readonly IdentityProblem[];
   /**
-   * Makes the CA and the token key of this process the cluster's, if the cluster has none yet.
+   * Makes the CA and the token key of this process the cluster's, if the cluster has none yet. Also
+   * encrypts the secrets key, if this process is the first with `password.encoder.secret`.
    * @throws Error if another process has just recorded different ones
    */
   record(): Promise<void>;

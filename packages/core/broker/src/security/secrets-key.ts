@@ -1,6 +1,6 @@
 // The one key of the secrets in the metadata: the credentials of mirrors, and the keys of topics.
 //
-//   secrets.key, or the key in a cluster's bucket ──> a topic's key ──> the passwords of connectors
+//   secrets.key, or the key in a cluster's identity ──> a topic's key ──> the passwords of connectors
 //
 // Invariants:
 // - The key is not part of the metadata, and no response contains it.
@@ -28,7 +28,7 @@ export class SecretsKey {
     return new SecretsKey(new KeyFile(disk, directory, random), random);
   }
 
-  /** @param clusterSecret undefined only in a read-only cluster that has never had a key */
+  /** @param clusterSecret undefined only in a read-only cluster that has no key or cannot decrypt it */
   static ofCluster(clusterSecret: string | undefined, random: Random): SecretsKey {
     const key = createHmac('sha256', clusterSecret ?? random.bytes(KEY_BYTES))
       .update('stored secrets')

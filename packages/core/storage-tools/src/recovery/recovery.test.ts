@@ -9,6 +9,7 @@ import {
   Generations,
   migrate,
   IdentityTables,
+  KeyEncoder,
   newObjectId,
   objectKey,
   openConfigCipher,
@@ -18,7 +19,6 @@ import {
 import { openPostgres } from '@moldau/broker/postgres';
 import {
   bindToObject,
-  CONFIG_KEY_OBJECT,
   DEFAULT_CLUSTER_LOG_CONFIG,
   OutageTracker,
   PostgresGarbageTables,
@@ -109,37 +109,29 @@ describe('recovery commands', { skip: server.missing }, () => {
   const verifyReadOnly = () =>
     verifyCluster({ ...context, objects: readOnlyStore(bucket) }, { checksums: false });
 
-  it('verify does not count the encryption key or probe objects as unreferenced', async () => {
-    assert.deepEqual((await verifyReadOnly()).problems, [], 'no config needs the key yet');
-    await openConfigCipher(context);
+  it('verify does not count probe objects as unreferenced', async () => {
     await bucket.put('probe/1-a/health', [Buffer.from('left by a crash')]);
     const { unreferencedObjects, problems } = await verifyReadOnly();
     assert.deepEqual([unreferencedObjects, problems], [0, []]);
   });
 
-  it('verify reports a missing, replaced or truncated encryption key', async () => {
-    const configs = { 'plugin.secret': (await openConfigCipher(context)).encrypt('plugin.secret', 'x') };
+  it('verify names the configs that a reset of the secrets key has lost', async () => {
+    const tables = new IdentityTables(context.database);
+    const encoder = new KeyEncoder(undefined, context.random);
+    const { encrypt } = await openConfigCipher({ ...context, encoder });
+    const configs = { 'plugin.secret': encrypt('plugin.secret', 'x') };
     await context.metadata.propose(() => ({
       changes: [{ kind: 'configs-changed', resource: 'broker', name: '', configs }],
       response: undefined,
     }));
-    const problemsWith = async (key: Uint8Array | undefined): Promise<string> => {
-      await bucket.remove([CONFIG_KEY_OBJECT]);
-      if (key !== undefined) await bucket.put(CONFIG_KEY_OBJECT, [key], { ifAbsent: true });
+    const problemsWith = async (secretsKey: string): Promise<string> => {
+      await tables.update(() => ({ secretsKey }));
       return (await verifyReadOnly()).problems.join();
     };
-    const key = await bucket.get(CONFIG_KEY_OBJECT);
-    assert.match(await problemsWith(undefined), /keys\/broker-configs in .* is missing/);
-    assert.match(await problemsWith(context.random.bytes(32)), /keys\/broker-configs in .* was replaced/);
-    // After an operator has accepted the loss, the report names the configs to set again.
-    const tables = new IdentityTables(context.database);
-    const { configKey } = await tables.read();
-    await tables.update(() => ({}));
-    assert.match(await problemsWith(undefined), /default\/plugin\.secret.*keys\/broker-configs/);
-    assert.match(await problemsWith(context.random.bytes(32)), /default\/plugin\.secret/);
-    await tables.update(() => ({ configKey }));
-    assert.match(await problemsWith(key.subarray(1)), /has 31 bytes/);
-    assert.equal(await problemsWith(key), '');
+    const stored = (await tables.read()).secretsKey!;
+    assert.match(await problemsWith(encoder.create()), /default\/plugin\.secret/);
+    assert.equal(await problemsWith(new KeyEncoder('secret', context.random).encrypt(stored)), '');
+    assert.equal(await problemsWith(stored), '');
   });
 
   it('verify continues after temporary failures of the bucket and the database', async (t) => {
@@ -213,7 +205,7 @@ describe('recovery commands', { skip: server.missing }, () => {
     };
     await new Generations(bucket, context.storeId).create(head);
     const orphan = newObjectId(context.random);
-    // The marks that are checked below must not include probe objects or the encryption key.
+    // The marks that are checked below must not include probe objects.
     await bucket.put(`probe/1-${newObjectId(context.random)}/health`, [Buffer.from('left by a crash')]);
     await bucket.put(objectKey(orphan), [Buffer.from('written after the backup')]);
     await sql(

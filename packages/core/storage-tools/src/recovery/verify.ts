@@ -16,6 +16,7 @@ import {
   decodeEntries,
   decryptionProblems,
   hasMarker,
+  KeyEncoder,
   mapImage,
   objectKey,
   openConfigCipher,
@@ -26,7 +27,6 @@ import {
   verifyRow,
 } from '@moldau/broker/cluster-storage';
 import { LogError } from '@moldau/broker/storage';
-import { MetadataError } from '@moldau/broker/metadata';
 import type { RecoveryContext } from './open-recovery.ts';
 import { type RetryingStorage, retryingStorage } from './retrying-storage.ts';
 
@@ -281,13 +281,10 @@ async function checkMarkerAndKey(context: RecoveryContext): Promise<string[]> {
       `${objects.name} has no object cluster/${storeId}, so brokers cannot start. Check --bucket. If it is ` +
         'correct, create an object of that name, with any content.',
     );
-  try {
-    const { decrypt } = await openConfigCipher({ ...context, readOnly: true });
-    problems.push(...decryptionProblems(mapImage(metadata.image, decrypt)));
-  } catch (error) {
-    if (!(error instanceof MetadataError)) throw error;
-    problems.push(error.message);
-  }
+  // The command has no password.encoder.secret. If the key needs one, only the brokers can check the configs.
+  const encoder = new KeyEncoder(undefined, context.random);
+  const { derivedSecret, decrypt } = await openConfigCipher({ ...context, encoder, readOnly: true });
+  if (derivedSecret !== undefined) problems.push(...decryptionProblems(mapImage(metadata.image, decrypt)));
   return problems;
 }
 

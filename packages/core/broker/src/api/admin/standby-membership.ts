@@ -77,6 +77,7 @@ async function join(broker: BrokerContext, context: RequestContext): Promise<Res
     'ca.key',
     'next-ca.key',
     'token.key',
+    'encoder.key',
     'broker.pem',
     ...admin,
   ]);

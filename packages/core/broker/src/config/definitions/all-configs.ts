@@ -13,6 +13,7 @@ import { IGNORED_BROKER_CONFIGS } from './ignored-broker-configs.ts';
 import {
   AUTHORIZER_CONFIGS,
   DELEGATION_TOKEN_CONFIGS,
+  ENCODER_CONFIGS,
   SASL_CONFIGS,
   TLS_CONFIGS,
 } from './security-configs.ts';
@@ -46,7 +47,13 @@ export const GROUP_CONFIG_DEFS = indexAsDynamic(
 /** Kafka's broker configs, and Moldau's additions. */
 export const BROKER_CONFIG_DEFS = indexByName([
   ...listDefinitions(GENERAL_CONFIGS, NODE_CONFIGS, COORDINATOR_CONFIGS),
-  ...listDefinitions(AUTHORIZER_CONFIGS, DELEGATION_TOKEN_CONFIGS, SASL_CONFIGS, TLS_CONFIGS),
+  ...listDefinitions(
+    AUTHORIZER_CONFIGS,
+    DELEGATION_TOKEN_CONFIGS,
+    ENCODER_CONFIGS,
+    SASL_CONFIGS,
+    TLS_CONFIGS,
+  ),
   ...[...TOPIC_CONFIG_DEFS.values(), ...GROUP_CONFIG_DEFS.values()].flatMap(
     ({ synonyms = [], min, max, extension = false }) =>
       [...synonyms, min, max].flatMap((related) => (related === undefined ? [] : { ...related, extension })),

@@ -1,5 +1,5 @@
-// The broker configs for authorization, delegation tokens, SASL and TLS. The SASL and TLS configs can be set
-// for one listener with the prefix `listener.name.NAME.`.
+// The broker configs for authorization, delegation tokens, stored secrets, SASL and TLS. The SASL and TLS
+// configs can be set for one listener with the prefix `listener.name.NAME.`.
 import { boolean, type ConfigOf, int, list, long, oneOf, password, string } from '../config-definition.ts';
 
 export const AUTHORIZER_CONFIGS = {
@@ -39,6 +39,17 @@ export const DELEGATION_TOKEN_CONFIGS = {
 };
 
 export type DelegationTokenConfig = ConfigOf<typeof DELEGATION_TOKEN_CONFIGS>;
+
+export const ENCODER_CONFIGS = {
+  // Kafka 4 has removed the config, so DescribeConfigs lists it only if it is set.
+  encoderSecret: password('password.encoder.secret', null, {
+    internal: true,
+    doc:
+      'The secret that encrypts the key of the passwords that a cluster stores in PostgreSQL. Use a long ' +
+      'random value, and the same on all brokers. Once one broker has started with it, every broker needs ' +
+      'it. A single node has its key in its data directory instead.',
+  }),
+};
 
 export const SASL_CONFIGS = {
   mechanisms: list('sasl.enabled.mechanisms', 'GSSAPI', {

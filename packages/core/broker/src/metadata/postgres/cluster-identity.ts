@@ -1,11 +1,13 @@
-// The cluster's identity: the CA and the keys that all of its brokers must have. PostgreSQL stores only
-// certificates and fingerprints, with which a broker checks its own files (process/identity-guard.ts).
+// The cluster's identity: the CA and the keys that all of its brokers must have. A broker checks its own
+// files against it (process/identity-guard.ts). Apart from the secrets key, PostgreSQL stores only
+// certificates and fingerprints.
 //
 // The steps of `moldau certificates rotate-ca` move a CA through these fields:
 //
 //   nextCa --activate--> ca --activate (of the next rotation)--> previousCa --finish--> retiredCa
 //
-// Invariant: a broker only fills in a field that is not set. Only an operator's command changes one.
+// Invariant: a broker only fills in a field that is not set, or encrypts the secrets key. Only an operator's
+// command replaces a CA or a key.
 import { scryptSync } from 'node:crypto';
 import type { Database, Queries, Statement } from '../../storage/postgres/database.ts';
 
@@ -24,8 +26,8 @@ export interface ClusterIdentity {
   readonly retiredCa?: string | undefined;
   /** The fingerprint of `delegation.token.secret.key`. */
   readonly tokenKey?: string | undefined;
-  /** The fingerprint of the key that encrypts configs. An operator removes it to accept the key's loss. */
-  readonly configKey?: string | undefined;
+  /** The key of the stored secrets, as `KeyEncoder` writes it. It must not be logged or shown. */
+  readonly secretsKey?: string | undefined;
 }
 
 /** The CAs that a running process has loaded, as SHA-256 fingerprints. */
@@ -125,7 +127,7 @@ async function readValue(queries: Queries, statement: Statement): Promise<Cluste
 }
 
 /** Identifies a key. The hash is slow, because an operator may have chosen a key that can be guessed. */
-export function fingerprintKey(key: string | Uint8Array): string {
+export function fingerprintKey(key: string): string {
   return scryptSync(key, 'moldau key fingerprint', 16, { cost: 4096 }).toString('hex');
 }
 

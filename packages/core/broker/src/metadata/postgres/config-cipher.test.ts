@@ -2,12 +2,13 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
-import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 import { migrate } from '../../storage/postgres/migrate.ts';
 import { openPostgres } from '../../storage/postgres/postgres-database.ts';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
 import { testDatabase } from '../../../test-support/test-database.ts';
+import { IdentityTables } from './cluster-identity.ts';
 import { configCipher, openConfigCipher, type ConfigCipher } from './config-cipher.ts';
+import { KeyEncoder } from './key-encoder.ts';
 import { openPostgresMetadataStore } from './postgres-metadata-store.ts';
 
 const PASSWORD = 'listener.name.clients.ssl.keystore.password';
@@ -24,13 +25,6 @@ it('encrypts passwords and unknown configs, and binds each value to its name', (
     assert.deepEqual([decrypt(name, stored), decrypt('ssl.provider', stored)], ['plänted', stored]);
   }
 });
-
-/** A bucket that already holds this key. */
-const bucketWith = (key: Uint8Array) =>
-  ({
-    get: async () => key,
-    put: () => Promise.reject(new ObjectStoreError('EXISTS', '')),
-  }) as unknown as ObjectStore;
 
 describe('password configs in PostgreSQL', { skip: real.missing }, () => {
   it('are encrypted in changes and snapshots', async (t) => {
@@ -67,7 +61,7 @@ describe('password configs in PostgreSQL', { skip: real.missing }, () => {
     };
     // Values this long trigger a snapshot when the threshold is 0.
     const [first, second] = ['planted'.repeat(200), 'planted'.repeat(600)];
-    const cipher = await openConfigCipher({ database, objects: bucketWith(random.bytes(32)), random });
+    const cipher = await openConfigCipher({ database, encoder: new KeyEncoder('secret', random), random });
     for (const [snapshotAfterBytes, value] of [
       [0, first],
       [0, second],
@@ -79,13 +73,30 @@ describe('password configs in PostgreSQL', { skip: real.missing }, () => {
     assert.deepEqual(logged, []);
     assert.match((await session(configCipher(random.bytes(32), random), 1e9)) ?? '', /^moldau-encrypted/);
     assert.match(logged.join(), /config\.decryption_failed/);
+  });
 
-    const open = (objects: ObjectStore) => openConfigCipher({ database, objects, random });
-    const emptyBucket = {
-      get: () => Promise.reject(new ObjectStoreError('NOT_FOUND', '')),
-      put: () => assert.fail('a lost key must not be replaced'),
-    } as unknown as ObjectStore;
-    await assert.rejects(open(emptyBucket), /is missing/);
-    await assert.rejects(open(bucketWith(random.bytes(32))), /was replaced/);
+  it('have one key, which only the secret of the first broker decrypts', async (t) => {
+    const database = await openPostgres({ url: real.url, clock });
+    t.after(() => database.close());
+    await migrate(database);
+    const tables = new IdentityTables(database);
+    const open = async (secret: string | undefined, readOnly = false) =>
+      (await openConfigCipher({ database, encoder: new KeyEncoder(secret, random), random, readOnly }))
+        .derivedSecret;
+
+    await tables.update(() => ({}));
+    assert.deepEqual([await open('a', true), await tables.read()], [undefined, {}]);
+    const keys = await Promise.all([open('a'), open('a'), open('a')]);
+    assert.equal(new Set([...keys, await open('a', true)]).size, 1);
+    await assert.rejects(open(undefined), /runs without --secure and without password\.encoder\.secret/);
+    await assert.rejects(open(''), /runs without --secure/);
+    for (const readOnly of [false, true])
+      await assert.rejects(open('b', readOnly), /differs from the cluster's/);
+    assert.equal(await open(undefined, true), undefined);
+
+    await tables.update(() => ({}));
+    const unencrypted = await open(undefined);
+    assert.notEqual(unencrypted, keys[0]);
+    assert.deepEqual([await open('a'), await open(undefined)], [unencrypted, unencrypted]);
   });
 });

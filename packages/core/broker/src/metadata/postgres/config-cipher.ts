@@ -1,17 +1,18 @@
 // Encrypts sensitive dynamic broker configs before they are written to PostgreSQL (AES-256-GCM).
 //
-// The key is an object in the cluster's bucket. A dump, standby or WAL archive of the database therefore
-// reveals no password, and the operator has no extra secret to distribute. The in-memory image holds plain
-// text.
+// The cluster's secrets key is in the `identity` row, encrypted with `password.encoder.secret` if the brokers
+// have one (key-encoder.ts). A dump, standby or WAL archive of the database then reveals no password. The
+// in-memory image holds plain text.
 //
 // Invariants:
 // - A value decrypts only under its own config name, so it cannot be moved to a config that DescribeConfigs
 //   shows.
 // - A value that cannot be decrypted stays encrypted and is written back unchanged. Tools that open the
-//   metadata without the bucket rely on this.
-// - A lost key is never replaced unless an operator has accepted the loss.
+//   metadata without the key rely on this.
+// - A key is never replaced unless an operator has accepted the loss.
+// - A key that a broker with the secret creates never reaches the database unencrypted.
 import { createHmac } from 'node:crypto';
-import { ObjectStoreError, type ObjectStore, type Random } from '@moldau/runtime';
+import type { Random } from '@moldau/runtime';
 import type { Database } from '../../storage/postgres/database.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
@@ -24,22 +25,15 @@ import {
   type ValueCipher,
   type ValueMapper,
 } from '@moldau/runtime/value-cipher';
-import { fingerprintKey, IdentityTables } from './cluster-identity.ts';
-
-/** The name of the object in the bucket that holds the encryption key. */
-export const CONFIG_KEY_OBJECT = 'keys/broker-configs';
-
-const KEY_BYTES = 32;
+import { IdentityTables } from './cluster-identity.ts';
+import type { KeyEncoder } from './key-encoder.ts';
 
 export interface ConfigCipher extends ValueCipher {
   /** A secret for other purposes, which does not reveal the key. */
   readonly derivedSecret?: string;
 }
 
-/**
- * A cipher that leaves values unchanged, for tools that have no access to the bucket and do not alter broker
- * configs.
- */
+/** A cipher that leaves values unchanged, for a tool or a read-only broker that cannot decrypt the key. */
 export const NO_CIPHER: ConfigCipher = { encrypt: (_, value) => value, decrypt: (_, value) => value };
 
 export function configCipher(key: Uint8Array, random: Random): ConfigCipher {
@@ -58,55 +52,32 @@ export function configCipher(key: Uint8Array, random: Random): ConfigCipher {
 
 export interface ConfigCipherOptions {
   readonly database: Database;
-  readonly objects: ObjectStore;
+  readonly encoder: KeyEncoder;
   readonly random: Random;
-  /** If true, nothing is written to the bucket or the database. */
+  /** If true, nothing is written, and an encoder without a secret is accepted. */
   readonly readOnly?: boolean;
 }
 
 /**
- * Reads the key from the bucket, or creates the key of a new cluster.
- * @throws MetadataError if the key is lost or was replaced, ObjectStoreError or DatabaseError
+ * Reads the secrets key, or creates that of a new cluster. A key that is not encrypted stays so until a
+ * broker with the secret has started (process/identity-guard.ts).
+ * @throws MetadataError if the encoder cannot decrypt the key, or DatabaseError
  */
 export async function openConfigCipher(options: ConfigCipherOptions): Promise<ConfigCipher> {
-  const { database, objects, random, readOnly = false } = options;
+  const { database, encoder, random, readOnly = false } = options;
   const tables = new IdentityTables(database);
-  const lostKeyError = (problem: string): MetadataError =>
-    new MetadataError(
-      'CORRUPT',
-      `The object ${CONFIG_KEY_OBJECT} in ${objects.name} ${problem}. It holds the key that encrypts the ` +
-        "cluster's password configs. Restore it from your copy. Without a copy, stop all brokers, run " +
-        '"moldau cluster identity --reset config-key", start them, and set those configs again.',
-    );
-  // The fingerprint is read first, because it is written after the key.
-  const { configKey } = await tables.read();
-  let key = await objects.get(CONFIG_KEY_OBJECT).catch(ignore('NOT_FOUND'));
-  if (key === undefined) {
-    if (configKey !== undefined) throw lostKeyError('is missing');
-    if (readOnly) return NO_CIPHER;
-    await objects
-      .put(CONFIG_KEY_OBJECT, [random.bytes(KEY_BYTES)], { ifAbsent: true })
-      .catch(ignore('EXISTS'));
-    key = await objects.get(CONFIG_KEY_OBJECT);
-  }
-  if (key.length !== KEY_BYTES)
-    throw new MetadataError(
-      'CORRUPT',
-      `The object ${CONFIG_KEY_OBJECT} in ${objects.name} has ${key.length} bytes instead of ${KEY_BYTES}. Restore it from a backup of the bucket.`,
-    );
-  const fingerprint = fingerprintKey(key);
-  if (configKey !== undefined && configKey !== fingerprint) throw lostKeyError('was replaced');
-  const cipher = configCipher(key, random);
-  if (readOnly) return cipher;
-  if (configKey === undefined) await tables.update((identity) => ({ ...identity, configKey: fingerprint }));
-  return cipher;
+  let { secretsKey } = await tables.read();
+  if (secretsKey === undefined && !readOnly)
+    ({ secretsKey } = await tables.update((identity) => ({
+      ...identity,
+      secretsKey: identity.secretsKey ?? encoder.create(),
+    })));
+  if (secretsKey === undefined) return NO_CIPHER;
+  const key = encoder.decode(secretsKey);
+  if (key !== undefined) return configCipher(key, random);
+  if (readOnly && !encoder.hasSecret) return NO_CIPHER;
+  throw new MetadataError('CORRUPT', encoder.describeMismatch());
 }
-
-const ignore =
-  (code: ObjectStoreError['code']) =>
-  (error: unknown): undefined => {
-    if (!(error instanceof ObjectStoreError) || error.code !== code) throw error;
-  };
 
 /**
  * Returns the names of the configs that are still encrypted in `image` because the key is missing or wrong.
@@ -128,8 +99,8 @@ export function decryptionProblems(image: MetadataImage): string[] {
   const configs = undecryptedConfigs(image);
   if (configs.length === 0) return [];
   return [
-    `Cannot decrypt the dynamic configs ${configs.join(', ')}: the object ${CONFIG_KEY_OBJECT} is missing or ` +
-      'was replaced. Restore it and restart the brokers, or set the configs again.',
+    `Cannot decrypt the dynamic configs ${configs.join(', ')}. Either the secrets key was reset, or a ` +
+      'read-only broker runs without password.encoder.secret. After a reset, set the configs again.',
   ];
 }
 

@@ -120,7 +120,7 @@ function waitForImage(
 }
 
 describe('cluster processes', { skip: postgres.missing }, () => {
-  it("have secrets that take both the database and the bucket's key to derive", async () => {
+  it('have secrets that take both the database and the secrets key to derive', async () => {
     const database = await openDatabase(newSchema());
     const openWithKey = async (name: string, byte: number): Promise<Cluster['members']> =>
       (await open(database, name, { cipher: configCipher(Buffer.alloc(32, byte), new NodeRandom()) }))

@@ -45,14 +45,7 @@ import {
   type ProposalBatch,
 } from '../proposals.ts';
 import { lostHistoryError } from './cluster.ts';
-import {
-  CONFIG_KEY_OBJECT,
-  type ConfigCipher,
-  mapChange,
-  mapImage,
-  NO_CIPHER,
-  undecryptedConfigs,
-} from './config-cipher.ts';
+import { type ConfigCipher, mapChange, mapImage, NO_CIPHER, undecryptedConfigs } from './config-cipher.ts';
 import * as tables from './metadata-tables.ts';
 import {
   type ChainPosition,
@@ -471,8 +464,8 @@ export async function openPostgresMetadataStore(
   const configs = options.cipher === undefined ? [] : undecryptedConfigs(store.image);
   if (configs.length > 0)
     options.logger.error(
-      { event: 'config.decryption_failed', configs, keyObject: CONFIG_KEY_OBJECT },
-      'dynamic configs cannot be decrypted, restore the key object in the bucket or set them again',
+      { event: 'config.decryption_failed', configs },
+      'dynamic configs cannot be decrypted, set them again if the secrets key was reset',
     );
   return store;
 }

@@ -271,7 +271,8 @@ export function openSessionConnection(database: Database, random: Random): Sessi
 
 /**
  * Returns the secret with which a session's process authenticates to other brokers.
- * @param key comes from the bucket, so that a reader of the database cannot authenticate as a broker
+ * @param key comes from the secrets key. If that is encrypted, a reader of the database cannot authenticate
+ *   as a broker.
  */
 export function deriveSecret(stored: string, key = ''): string {
   return createHmac('sha256', key).update(stored).digest('base64url');

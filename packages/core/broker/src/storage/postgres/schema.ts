@@ -262,7 +262,7 @@ const METADATA_SCHEMA = `
     -- The newest schema version that the process supports.
     schema_version  integer     not null,
     broker_ids      integer[]   not null,
-    -- With a key from the bucket, it yields the secret that authenticates the process to its peers.
+    -- With the secrets key, it yields the secret that authenticates the process to its peers.
     secret          text        not null,
     lease_end       timestamptz not null,
     renewals        bigint      not null default 0,

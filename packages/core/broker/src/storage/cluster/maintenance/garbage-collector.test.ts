@@ -7,7 +7,6 @@ import {
   SimulatedMaintenance,
   SimulatedSequencer,
 } from '../../../../test-support/storage/cluster/simulated-sequencer.ts';
-import { CONFIG_KEY_OBJECT } from '../../../metadata/postgres/config-cipher.ts';
 import { silentLogger } from '../../../instrumentation/logger.ts';
 import { JumpGuard } from '../../time/jump-guard.ts';
 import { DEFAULT_CLUSTER_LOG_CONFIG } from '../config.ts';
@@ -17,7 +16,7 @@ import { GarbageCollector } from './garbage-collector.ts';
 
 const HOUR_MS = 3_600_000;
 const GRACE_MS = 24 * HOUR_MS;
-const OTHER_KEYS = ['cluster/a', CONFIG_KEY_OBJECT, 'owner/a/1', 'probe/1-a/health'];
+const OTHER_KEYS = ['cluster/a', 'owner/a/1', 'probe/1-a/health'];
 
 it('keeps objects for the grace period when the database clock jumps, and deletes only record objects', async () => {
   const random = new SeededRandom(1);
