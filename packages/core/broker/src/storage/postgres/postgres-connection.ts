@@ -1,5 +1,5 @@
-// A single connection to the first PostgreSQL server that is not a standby. The connection cannot be reused
-// after a failure.
+// A single connection to a PostgreSQL server that is not a standby. The connection cannot be reused after a
+// failure.
 //
 // Errors are classified by SQLSTATE, never by their messages, which are localized.
 //
@@ -93,24 +93,18 @@ const INVALID_PASSWORD = '28P01';
 
 /** @throws DatabaseError */
 export async function connectPostgres(
-  servers: readonly PostgresServer[],
+  server: PostgresServer,
   config: ConnectionConfig,
   ordered: boolean,
 ): Promise<Connection> {
-  const failures: DatabaseError[] = [];
-  for (const server of servers) {
-    const { name } = server;
-    try {
-      return await connectToServer(server, (route) =>
-        connectWithPasswordFile({ name, config: route }, config, ordered),
-      );
-    } catch (error) {
-      failures.push(connectionError(name, error));
-    }
+  const { name } = server;
+  try {
+    return await connectToServer(server, (route) =>
+      connectWithPasswordFile({ name, config: route }, config, ordered),
+    );
+  } catch (error) {
+    throw connectionError(name, error);
   }
-  const [first] = failures;
-  if (first !== undefined && failures.length === 1) throw first;
-  throw new DatabaseError('UNAVAILABLE', failures.map(({ message }) => message).join('; '), { cause: first });
 }
 
 function encodeByteArrays(list: readonly Uint8Array[]): Buffer {

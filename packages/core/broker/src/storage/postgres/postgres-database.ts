@@ -22,6 +22,7 @@ import {
   type Statement,
 } from './database.ts';
 import type { PoolUsage, PostgresMetrics } from './postgres-metrics.ts';
+import { PrimaryFinder } from './primary-finder.ts';
 
 const RETRY_MS = 500;
 const PING_INTERVAL_MS = 10_000;
@@ -293,7 +294,8 @@ async function createConnectFunction(options: PostgresOptions): Promise<{ name: 
   const { servers, connectTimeoutMs, ignored } = await resolveAddress(url);
   if (ignored.length > 0) options.onIgnoredParameters?.(ignored);
   const config = { schema, clock, connectMs: Math.min(connectMs, connectTimeoutMs), statementMs };
-  const connect: Connect = (ordered) => connectPostgres(servers, config, ordered);
+  const primary = new PrimaryFinder(clock, servers);
+  const connect: Connect = (ordered) => primary.connect((server) => connectPostgres(server, config, ordered));
   return {
     name: servers.map(({ name }) => name).join(','),
     connect: options.metrics?.measure(connect) ?? connect,
