@@ -158,6 +158,7 @@ export class SimulatedProcess {
         this.#execute(limitMs, () => ({
           holdsLock: rows.get(ownId)?.lock === this.#backend,
           sessionCount: rows.size,
+          expiredCount: [...rows.values()].filter(({ leaseEnd }) => leaseEnd < table.now).length,
           disconnected: [...rows]
             .filter(([id, { lock }]) => id !== ownId && lock?.isOpen === false)
             .map(([id, { renewals, reconnectMs }]) => ({

@@ -18,7 +18,7 @@ function createDetector() {
   const probe = (count: number, result: Partial<ProbeResult> = {}, gapMs = PROBE_MS): string =>
     Array.from({ length: count }, () => {
       nowMs += gapMs;
-      const usual = { holdsLock: true, sessionCount: 2, disconnected: [SUSPECT] };
+      const usual = { holdsLock: true, sessionCount: 2, expiredCount: 0, disconnected: [SUSPECT] };
       return detector.recordProbe({ ...usual, ...result }).length;
     }).join('');
   return { detector, renewAfter, probe };
@@ -36,6 +36,17 @@ describe('FailureDetector', () => {
       false,
       true,
     ]);
+  });
+
+  it('trusts expired leases after half a lease in which most leases were valid', () => {
+    const { renewAfter, probe } = createDetector();
+    const beat = (expiredCount: number): number => {
+      probe(1, { sessionCount: 4, expiredCount });
+      return Number(renewAfter(0));
+    };
+    assert.equal([2, 1, 1, 1, 1, 2].map(beat).join(''), '000010');
+    assert.equal([1, 1, 1, 1].map(beat).join(''), '1111');
+    assert.equal(renewAfter(LEASE_MS / 2 + 1), false);
   });
 
   it('reports a disconnected session when its reconnect period has passed', () => {

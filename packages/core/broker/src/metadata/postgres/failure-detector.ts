@@ -9,6 +9,10 @@
 // uninterrupted for a full lease period. It also ignores closed connections while most processes are
 // disconnected, because a failure of a shared proxy is then the more likely cause.
 //
+// For an expired lease, half a lease period is enough if most leases have been valid for that time. The
+// outage is then over for most processes. Without this rule, a machine that fails with a broker and the
+// synchronous standby would cost two waits: one for another standby, and then a whole lease.
+//
 // Invariant: a session is reported as disconnected only after its whole reconnect period has passed since its
 // connection closed. Its process relies on that (`Heartbeat.isConfirmed`).
 import type { Clock } from '@moldau/runtime';
@@ -25,6 +29,8 @@ export class FailureDetector {
   readonly #leaseMs: number;
   readonly #renewals: UnbrokenSeries;
   readonly #probes: UnbrokenSeries;
+  /** The probes that found most leases valid. */
+  readonly #mostlyValid: UnbrokenSeries;
   /** The sessions that were disconnected at the last probe, by ID. */
   #suspects: ReadonlyMap<string, Suspect> = new Map();
 
@@ -34,6 +40,7 @@ export class FailureDetector {
     this.#leaseMs = leaseMs;
     this.#renewals = new UnbrokenSeries(leaseMs / 2);
     this.#probes = new UnbrokenSeries(maxProbeGapMs);
+    this.#mostlyValid = new UnbrokenSeries(leaseMs / 2);
   }
 
   /** The next time at which a reconnect period ends, in monotonic time. Infinity if none is running. */
@@ -43,14 +50,26 @@ export class FailureDetector {
     return Math.min(...deadlines.filter((deadline) => deadline > now));
   }
 
-  /** Records a successful renewal. Returns true if sessions with an expired lease may be ended. */
+  /** True if a renewal that succeeds now may end the sessions with an expired lease. */
+  get trustsExpiry(): boolean {
+    const now = this.#clock.monotonic();
+    const requiredMs =
+      this.#mostlyValid.durationAt(now) >= this.#leaseMs / 2 ? this.#leaseMs / 2 : this.#leaseMs;
+    return this.#renewals.durationAt(now) >= requiredMs;
+  }
+
+  /** Records a successful renewal. Returns `trustsExpiry`. */
   recordRenewal(): boolean {
-    return this.#renewals.extend(this.#clock.monotonic()) >= this.#leaseMs;
+    this.#renewals.extend(this.#clock.monotonic());
+    return this.trustsExpiry;
   }
 
   /** Records a successful probe. Returns the disconnected sessions that may be ended. */
-  recordProbe({ holdsLock, sessionCount, disconnected }: ProbeResult): readonly DisconnectedSession[] {
+  recordProbe(probe: ProbeResult): readonly DisconnectedSession[] {
+    const { holdsLock, sessionCount, expiredCount, disconnected } = probe;
     const now = this.#clock.monotonic();
+    if (expiredCount < sessionCount / 2) this.#mostlyValid.extend(now);
+    else this.#mostlyValid.interrupt();
     // The lock is missing because this process has lost its own connection since the last probe.
     if (!holdsLock) this.#probes.interrupt();
     const isSteady = this.#probes.extend(now) >= this.#leaseMs;
@@ -81,6 +100,11 @@ class UnbrokenSeries {
     if (now - this.#lastAt > this.#maxGapMs) this.#startedAt = now;
     this.#lastAt = now;
     return now - this.#startedAt;
+  }
+
+  /** Returns the duration that the series would have with an event at `now`, in ms. */
+  durationAt(now: number): number {
+    return now - this.#lastAt > this.#maxGapMs ? 0 : now - this.#startedAt;
   }
 
   interrupt(): void {

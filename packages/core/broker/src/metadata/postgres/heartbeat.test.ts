@@ -82,9 +82,18 @@ describe('a process keeps its partitions until its lease expires', () => {
       inject(a);
       await run(LEASE_MS + 1500);
       assert.deepEqual(evicted(), ['a lease_expired']);
-      assertEvictedBetween(LEASE_MS - 1100, LEASE_MS + 1100);
+      assertEvictedBetween(LEASE_MS - 1100, LEASE_MS + 400);
     });
   }
+
+  it('when its machine also interrupts the database, but for only half a lease after that', async () => {
+    const { a, b, c, run, evicted, assertEvictedBetween } = await startCluster();
+    a.network = 'drops';
+    for (const process of [b, c]) process.disconnectFor(10_000);
+    await run(10_000 + LEASE_MS);
+    assert.deepEqual(evicted(), ['a lease_expired']);
+    assertEvictedBetween(10_000 + LEASE_MS / 2, 10_000 + LEASE_MS / 2 + 1000);
+  });
 
   it('when most processes die together', async () => {
     const { a, b, run, evicted } = await startCluster();

@@ -202,7 +202,9 @@ export class Heartbeat {
     if (probe.holdsLock) this.#confirm(requestedAt);
     const disconnected = this.#detector.recordProbe(probe);
     if (disconnected.length > 0) this.#deps.onDisconnected(disconnected);
-    if (!probe.holdsLock || clock.monotonic() >= this.#renewAt) await this.#renew();
+    // Only a renewal starts the eviction of expired sessions, so it must not wait until it is due.
+    const canEvict = probe.expiredCount > 0 && this.#detector.trustsExpiry;
+    if (!probe.holdsLock || canEvict || clock.monotonic() >= this.#renewAt) await this.#renew();
   }
 
   async #renew(): Promise<void> {

@@ -52,7 +52,12 @@ async function createSessions() {
 describe('session locks', { skip: postgres.missing }, () => {
   it('report neither a connected session nor one that takes no lock', async () => {
     const { a } = await createSessions();
-    assert.deepEqual(await a.probe(), { holdsLock: true, sessionCount: 3, disconnected: [] });
+    assert.deepEqual(await a.probe(), {
+      holdsLock: true,
+      sessionCount: 3,
+      expiredCount: 0,
+      disconnected: [],
+    });
   });
 
   it('report a session from the end of its connection until its next renewal', async () => {

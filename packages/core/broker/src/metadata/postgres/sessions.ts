@@ -115,7 +115,8 @@ const RENEW: Statement = {
 const PROBE: Statement = {
   name: 'sessions_probe',
   text: `
-    select count(*) as "sessionCount", coalesce(bool_or(lock_key = ${LOCK_KEY}) filter (where id = $1), false) as "holdsLock",
+    select count(*) as "sessionCount", count(*) filter (where lease_end < clock_timestamp()) as "expiredCount",
+      coalesce(bool_or(lock_key = ${LOCK_KEY}) filter (where id = $1), false) as "holdsLock",
       coalesce(json_agg(json_build_object('id', id, 'host', host, 'brokerIds', broker_ids, 'renewals', renewals, 'reconnectMs', reconnect_ms))
         filter (where id <> $1 and pg_try_advisory_xact_lock_shared(lock_key)), '[]') as disconnected
     from newest_sessions()`,
@@ -219,6 +220,8 @@ export interface ProbeResult {
   readonly holdsLock: boolean;
   /** The number of sessions in the cluster. */
   readonly sessionCount: number;
+  /** The number of sessions whose lease has expired. */
+  readonly expiredCount: number;
   /** The disconnected sessions of other processes. */
   readonly disconnected: readonly DisconnectedSession[];
 }
