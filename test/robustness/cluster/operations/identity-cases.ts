@@ -2,7 +2,11 @@
 // follow docs/operations/security.md and backup-and-restore.md.
 import assert from 'node:assert/strict';
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type ConnectOptions } from '@moldau/client';
 import { freePort } from '@moldau/runtime/test-support';
@@ -16,6 +20,7 @@ export const IDENTITY_CASES: readonly OperationsCase[] = [
   { name: 'rotate-ca', run: rotateCa },
   { name: 'foreign-ca', run: foreignCa },
   { name: 'secure-restore', run: secureRestore },
+  { name: 'secrets-key', run: secretsKey },
 ];
 
 const SHARED_FILES = ['ca.pem', 'ca.key', 'token.key', 'encoder.key', 'admin.password'];
@@ -270,8 +275,12 @@ async function secureRestore(deployment: Deployment): Promise<void> {
     await b.copyFrom(a, ['admin.password', 'encoder.key']).failedStart(url),
     /is not from the cluster's CA/,
   );
-  writeFileSync(b.copyFrom(a).file('admin.password'), 'wrong\n');
-  assert.match((await cluster('verify', '--data', b.data)).stdout, /does not have the password/);
+  b.copyFrom(a);
+  for (const name of ['encoder.key', 'admin.password']) writeFileSync(b.file(name), 'wrong\n');
+  assert.match(
+    (await cluster('verify', '--data', b.data)).stdout,
+    /does not have the cluster's encoder\.key[^]*does not have the password/,
+  );
   await succeeds(cluster('verify', '--data', b.copyFrom(a).data));
   const restored = await b.start(url);
   await writeToAllBrokers({ ...source.admin(restored), sasl });
@@ -294,4 +303,81 @@ async function secureRestore(deployment: Deployment): Promise<void> {
   for (const name of ['ca.pem', 'ca.key', 'broker.pem']) rmSync(b.file(name));
   await succeeds(deployment.cli('cluster', 'identity', '--reset', 'ca', '--yes', '--cluster', url));
   await writeToAllBrokers({ ...b.admin(await b.start(url)), sasl });
+}
+
+/** A connector's password outlives securing the cluster and the reverse, and no later dump reveals it. */
+async function secretsKey(deployment: Deployment): Promise<void> {
+  const password = 'Bearer planted-password';
+  const received = new Map<string, string | undefined>();
+  await using hook = createServer(async (request, response) => {
+    received.set(await text(request), request.headers.authorization);
+    response.end();
+  }).listen(0, '127.0.0.1');
+  await once(hook, 'listening');
+  const checkDelivery = async (options: ConnectOptions, value: string): Promise<void> => {
+    await using kafka = connect(options);
+    await kafka.producer().sendMany('orders', [{ value }]);
+    const find = () => [...received].find(([body]) => body.includes(value));
+    await until(`the connector delivers ${value}`, () => find() !== undefined);
+    assert.equal(find()![1], password);
+  };
+  const identity = (...args: string[]) =>
+    deployment.cli('cluster', 'identity', '--cluster', deployment.url, '--yes', ...args);
+  const http = `127.0.0.1:${await freePort()}`;
+  const unsecured = ['--lease', '30s', '--http', http, '--connect', 'on', ...FEW_INTERNAL_PARTITIONS];
+
+  const first = await deployment.startBroker('a', { flags: unsecured });
+  await deployment.createTopic(first, 'orders');
+  const config = {
+    'connector.class': 'webhook',
+    topics: 'orders',
+    'value.converter': 'org.apache.kafka.connect.storage.StringConverter',
+    'http.url': `http://127.0.0.1:${(hook.address() as AddressInfo).port}/visible-path`,
+    'http.headers.authorization': password,
+  };
+  const put = {
+    method: 'PUT',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify(config),
+  };
+  await until(
+    'the worker stores the connector',
+    async () => (await fetch(`http://${http}/connect/connectors/hook/config`, put)).ok,
+  );
+  await checkDelivery({ brokers: [first.bootstrap] }, 'unsecured');
+  const key = await deployment.sql(`select value->>'secretsKey' from identity`);
+  assert.equal(Buffer.from(key, 'base64').length, 32);
+  await first.stop();
+
+  const a = new Machine(deployment, 'a');
+  const secured = await a.start();
+  await checkDelivery(a.admin(secured), 'with-tls');
+  const file = await dump(deployment);
+  const sql = await runCommand('pg_restore', ['--file=-', file]);
+  const isInDump = (value: string | Buffer): boolean =>
+    sql.includes(value.toString()) || sql.includes(Buffer.from(value).toString('hex'));
+  assert.ok(isInDump('visible-path'), "the dump has the connector's config");
+  assert.deepEqual([password, key, Buffer.from(key, 'base64'), a.read('encoder.key')].filter(isInDump), []);
+  assert.match((await identity('--reset=secrets-key')).stderr, /Stop all brokers/);
+  await secured.stop();
+
+  const url = await restore(deployment, file, 'drill');
+  const drill = await deployment.startBroker('drill', { url, flags: ['--read-only'] });
+  assert.deepEqual(await deployment.consume(drill, 'orders'), ['unsecured', 'with-tls']);
+  await drill.stop();
+
+  for (const part of ['ca', 'token-key']) await succeeds(identity('--reset', part));
+  assert.match(await deployment.failedStart('a', { flags: unsecured }), /without password\.encoder\.secret/);
+  const flags = [...unsecured, '--set', `password.encoder.secret=${a.read('encoder.key')}`];
+  const byHand = await deployment.startBroker('a', { flags });
+  await checkDelivery({ brokers: [byHand.bootstrap] }, 'by-hand');
+  await byHand.stop();
+
+  assert.match(await succeeds(identity('--reset=secrets-key')), /secrets key +none/);
+  await deployment.startBroker('a', { flags: unsecured });
+  await until('the connector reports the loss', async () =>
+    (await (await fetch(`http://${http}/connect/connectors/hook/status`)).text()).includes(
+      'cannot be decrypted',
+    ),
+  );
 }

@@ -12,7 +12,7 @@ export { quotaEntityKey } from '../metadata-image/client-quota-entity.ts';
 export { type ScramCredential, scramKey } from '../metadata-image/credentials.ts';
 export type { MetadataImage } from '../metadata-image/image.ts';
 export { findCollidingTopic } from '../metadata-image/topic-name.ts';
-export { MetadataError, type MetadataStore } from '../metadata/metadata-store.ts';
+export type { MetadataStore } from '../metadata/metadata-store.ts';
 export { createAcls } from '../security/acls/alter-acls.ts';
 export { alterClientQuotas } from '../security/quotas/alter-client-quotas.ts';
 export { allHavePassword, findCredentials } from '../security/scram-credentials.ts';

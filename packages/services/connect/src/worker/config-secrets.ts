@@ -109,9 +109,9 @@ function listEncrypted(config: RawConfig): string[] {
 export function rejectEncrypted(connector: string, config: RawConfig): void {
   const errors = listEncrypted(config).map(
     (name) =>
-      `${connector}: "${name}" cannot be decrypted, because the brokers have lost its key. Either copy ` +
-      'secrets.key from the original data directory and restart the broker, or send the secrets of all ' +
-      'connectors again, for example with "moldau apply".',
+      `${connector}: "${name}" cannot be decrypted, because the brokers have lost its key. On a single ` +
+      'node, copy secrets.key from the original data directory and restart the broker. Otherwise send the ' +
+      'secrets of all connectors again, for example with "moldau apply".',
   );
   if (errors.length > 0) throw new ConfigError(errors);
 }
