@@ -11,8 +11,9 @@ export function addTakeover(parent: Command): void {
   const command = addYesOption(clientCommand(parent, 'takeover'))
     .description(
       'Make a running node the owner of its data: a restored one, a copy or a standby. It then runs the ' +
-        'connectors and continues the backup, and the former owner becomes a drill. With --cluster, make a ' +
-        'restored or copied database the owner of the bucket, which stops the brokers of other databases.',
+        'connectors and continues the backup, and the former owner becomes a drill. With --cluster, continue ' +
+        'a cluster on a restored or copied database, or bring back the partitions that a failover of PostgreSQL ' +
+        'has taken offline.',
     )
     .option('--dry-run', 'show what would happen, and change nothing')
     .option(

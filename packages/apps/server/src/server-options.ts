@@ -62,13 +62,13 @@ export interface ServerOptions {
 
   /** The URL of the PostgreSQL database that coordinates a cluster. Default: the local engine. */
   readonly cluster?: string | undefined;
-  /** The bucket that stores a cluster's records: s3://name or s3://name/prefix. */
+  /** The bucket for a cluster's records: s3://name or s3://name/prefix. Default: they stay in PostgreSQL. */
   readonly bucket?: string | undefined;
   /** The endpoint of an S3-compatible object store, for `bucket` or `backup`. */
   readonly s3Endpoint?: string | undefined;
   /** How long a cluster's broker may be unresponsive before failover, in ms. Default: 6000. */
   readonly lease?: number | undefined;
-  /** Serves a restored copy of a cluster's database without modifying the bucket. */
+  /** Serves a restored copy of a cluster's database, without running connectors or modifying the bucket. */
   readonly readOnly?: boolean | undefined;
   /** The number of broker processes of a cluster. With more than one, all are child processes. Default: 1. */
   readonly processes?: number | 'auto' | undefined;
@@ -295,7 +295,9 @@ function findConflict(options: ServerOptions): string | undefined {
   if (cluster !== undefined) {
     if (backup !== undefined)
       return '--backup is for a single node. To back up a cluster, back up its PostgreSQL database';
-    return bucket === undefined ? '--cluster requires --bucket, for example --bucket s3://name' : undefined;
+    return bucket === undefined && options.s3Endpoint !== undefined
+      ? '--s3-endpoint requires --bucket'
+      : undefined;
   }
   if (options.readOnly === true) return '--read-only requires --cluster';
   if (processes !== 1)
@@ -307,7 +309,7 @@ function findConflict(options: ServerOptions): string | undefined {
       'otherwise forge the backup. Create a key with "openssl rand -hex 32", and keep a copy elsewhere'
     );
   if (options.s3Endpoint !== undefined && !isBucketUrl(backup ?? ''))
-    return '--s3-endpoint requires --cluster, or --backup with a bucket';
+    return '--s3-endpoint requires --bucket, or --backup with a bucket';
   return undefined;
 }
 

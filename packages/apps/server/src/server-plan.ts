@@ -266,6 +266,6 @@ function toBackupSpec(options: ServerOptions, data: string): BrokerSpec['backup'
 /** Returns undefined for the local engine. */
 function toClusterOptions(options: ServerOptions): BrokerSpec['cluster'] {
   const { cluster, bucket, s3Endpoint, lease = DEFAULTS.leaseMs, readOnly } = options;
-  if (cluster === undefined || bucket === undefined) return undefined;
+  if (cluster === undefined) return undefined;
   return { postgres: cluster, bucket, endpoint: s3Endpoint, leaseMs: lease, readOnly };
 }

@@ -20,7 +20,7 @@ export { DEFAULT_CLUSTER_LOG_CONFIG, READ_LIMITS } from '../src/storage/cluster/
 export { PostgresGarbageTables } from '../src/storage/cluster/maintenance/garbage-tables.ts';
 export { OutageTracker } from '../src/storage/cluster/outage-tracker.ts';
 export { StorageHealth } from '../src/storage/cluster/storage-health.ts';
-export { readOnlyStore } from '../src/storage/cluster/store-identity.ts';
+export { readOnlyStore, registerStore } from '../src/storage/cluster/store-identity.ts';
 export type { LocalLogStore } from '../src/storage/local/local-log-store.ts';
 export { openLocalLogStore } from '../src/storage/local/open-store.ts';
 export { MANY_SEGMENTS } from '../src/storage/local/partition/local-partition-log.ts';

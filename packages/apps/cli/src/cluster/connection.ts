@@ -57,25 +57,22 @@ export interface BucketOptions {
 }
 
 export function addBucketOptions(command: Command): Command {
-  const bucket = new Option('--bucket <url>', "the cluster's bucket, s3://name or s3://name/prefix");
+  const bucket = new Option(
+    '--bucket <url>',
+    "the cluster's bucket, if it has one: s3://name or s3://name/prefix",
+  );
   return command
     .addOption(clusterOption())
     .addOption(bucket.env('MOLDAU_BUCKET'))
     .option('--s3-endpoint <url>', 'the endpoint of an S3-compatible object store');
 }
 
-export function requireBucket({ bucket }: BucketOptions): string {
-  if (bucket === undefined) throw usageFailure('No bucket was specified.', 'Use --bucket or MOLDAU_BUCKET.');
-  return bucket;
-}
-
-/** Connects to the database and the bucket, runs `work`, and disconnects. */
+/** Connects to the database, and to the bucket if the cluster has one, runs `work`, and disconnects. */
 export async function withClusterAndBucket<Result>(
   options: BucketOptions,
   work: (context: RecoveryContext) => Promise<Result>,
 ): Promise<Result> {
-  const { cluster, s3Endpoint: endpoint } = options;
-  const bucket = requireBucket(options);
+  const { cluster, bucket, s3Endpoint: endpoint } = options;
   const { withCluster } = await import('@moldau/storage-tools/recovery');
   return withClusterDatabase(cluster, (deps) => withCluster({ ...deps, bucket, endpoint }, work));
 }

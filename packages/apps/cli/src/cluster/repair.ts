@@ -9,7 +9,7 @@ import { EXIT } from '../command/exit-code.ts';
 import { pluralize } from '../output/format.ts';
 import type { View } from '../output/output.ts';
 import { integerInRange } from '../command/option-values.ts';
-import { addBucketOptions, type BucketOptions, requireBucket, withClusterDatabase } from './connection.ts';
+import { addBucketOptions, type BucketOptions, withClusterAndBucket } from './connection.ts';
 
 interface RepairOptions extends BucketOptions {
   readonly acceptDataLoss?: boolean;
@@ -42,18 +42,11 @@ async function repair(
   topic: string,
   partition: number,
 ): Promise<LostOffsets[] | undefined> {
-  const { cluster, s3Endpoint: endpoint, acceptDataLoss = false } = options;
-  const bucket = requireBucket(options);
-  const { openBucket } = await import('@moldau/runtime/node/s3');
+  const { acceptDataLoss = false } = options;
   const { repairClusterPartition } = await import('@moldau/storage-tools/repair/cluster');
-  return withClusterDatabase(cluster, async (deps) => {
-    const objects = await openBucket({ ...deps, bucket, endpoint, mustExist: true });
-    try {
-      return await repairClusterPartition({ ...deps, objects, topic, partition, acceptDataLoss });
-    } finally {
-      objects.close();
-    }
-  });
+  return withClusterAndBucket(options, (context) =>
+    repairClusterPartition({ ...context, topic, partition, acceptDataLoss }),
+  );
 }
 
 function view(name: string, lost: readonly LostOffsets[], repaired: boolean): View {

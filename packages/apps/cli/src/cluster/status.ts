@@ -14,7 +14,8 @@ const PRICE = { per1000Puts: 0.005, gigabyteMonth: 0.023 };
 
 const NO_STANDBY =
   'Warning: PostgreSQL has no synchronous standby. A failover can lose acknowledged records. ' +
-  'synchronous_standby_names must name a physical standby, and must match no logical reader.';
+  'synchronous_standby_names must name a physical standby that every commit waits for, and must match no ' +
+  'logical reader. If your provider replicates the storage, set moldau.cluster.replicated.storage=true.';
 
 interface StatusOptions {
   readonly cluster?: string;

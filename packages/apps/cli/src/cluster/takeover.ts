@@ -1,5 +1,5 @@
-// `moldau takeover`: shows which acknowledged offsets a restored or stale database lacks, and makes
-// that database the owner of the bucket. Brokers can use a bucket only with the database that owns it.
+// `moldau takeover --cluster`: shows which acknowledged offsets a restored or stale database lacks, and
+// continues the cluster on that database.
 import type { TakeoverReport } from '@moldau/storage-tools/recovery';
 import type { CommandContext } from '../command/client-command.ts';
 import { CommandFailure, usageFailure } from '../command/command-failure.ts';
@@ -8,6 +8,8 @@ import { formatCount } from '../output/format.ts';
 import type { View } from '../output/output.ts';
 import { withClusterAndBucket, type BucketOptions } from './connection.ts';
 import { describeMissingSecrets, readIdentity, withNotice } from './identity.ts';
+
+const MAX_NAMED_PARTITIONS = 20;
 
 export interface DatabaseTakeoverOptions extends BucketOptions {
   readonly dryRun?: boolean;
@@ -30,7 +32,8 @@ export async function takeOverDatabase(
       ] as const,
   );
   if (report.outcome === 'standby') return false;
-  await output.show(withNotice(toView(report), notice));
+  // Running brokers have the secrets.
+  await output.show(withNotice(toView(report), report.runningHosts.length > 0 ? undefined : notice));
   if (report.outcome === 'in-use')
     throw new CommandFailure(
       EXIT.failed,
@@ -47,7 +50,7 @@ export async function takeOverDatabase(
 
 function toView(report: TakeoverReport): View {
   if (report.outcome === 'already-owner')
-    return { data: report, tables: ['This database already owns the bucket.'] };
+    return { data: report, tables: ["This database already is the cluster's."] };
   const right = { align: 'right' } as const;
   const lost = {
     title: 'Acknowledged offsets that this database lacks',
@@ -66,28 +69,23 @@ function toView(report: TakeoverReport): View {
       fromOffset === undefined ? 'not in this database' : '',
     ]),
   };
-  const generations = {
-    fields: [
-      ['generation of the database', formatCount(report.databaseGeneration)],
-      ['generation of the bucket', formatCount(report.bucketGeneration)],
-    ] as const,
-  };
+  const { inDoubt, hasBucket, outcome } = report;
+  const unnamed = inDoubt.length - MAX_NAMED_PARTITIONS;
+  const doubts =
+    'Offline, because a failover may have lost their newest records: ' +
+    `${inDoubt.slice(0, MAX_NAMED_PARTITIONS).join(', ')}${unnamed > 0 ? ` and ${unnamed} more` : ''}.`;
   const lossSummary = report.lossless
     ? 'The old cluster was shut down, and this database has everything that it acknowledged.'
-    : 'The list may be incomplete: it can lack the offsets that the old cluster acknowledged in its ' +
-      'last seconds. Changes to topics, configs, users and ACLs made after this database was copied ' +
-      'are lost too.';
-  const doneMessage =
-    'This database now owns the bucket, and leader epochs were raised. Start the brokers. The ' +
-    `objects that only the old cluster referenced (${formatCount(report.orphanedObjects)}) will be ` +
-    'deleted after the grace period.';
-  return {
-    data: report,
-    tables: [
-      generations,
-      ...(report.lossless ? [] : [lost]),
-      lossSummary,
-      ...(report.outcome === 'done' ? [doneMessage] : []),
-    ],
+    : 'The list may be incomplete, because a broker that has died cannot report what it acknowledged. ' +
+      'Changes to topics, configs, users and ACLs that this database has not received are lost too.';
+  const oldCluster = hasBucket
+    ? `The objects that only the old cluster referenced (${formatCount(report.orphanedObjects)}) will be ` +
+      'deleted after the grace period.'
+    : 'If the old brokers still run on another database, stop them first, because nothing else does.';
+  const results: Partial<Record<typeof outcome, string>> = {
+    done: `This database is now the cluster's, and leader epochs were raised. Start the brokers. ${oldCluster}`,
+    accepted: 'These partitions are served again, in a new leader epoch.',
   };
+  const tables = [!report.lossless && lost, lossSummary, inDoubt.length > 0 && doubts, results[outcome]];
+  return { data: report, tables: tables.filter((table) => table !== false && table !== undefined) };
 }

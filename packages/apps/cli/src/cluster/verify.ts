@@ -17,8 +17,8 @@ interface VerifyOptions extends BucketOptions {
 export function addClusterVerify(parent: Command): void {
   addBucketOptions(localCommand(parent, 'verify'))
     .description(
-      'Check that the bucket has every object that the database references, and list unreadable offsets by ' +
-        'partition. It changes nothing, and works on a running cluster and on a restored backup.',
+      'Check that the database and the bucket, if there is one, have every record, and list unreadable offsets ' +
+        'by partition. It changes nothing, and works on a running cluster and on a restored backup.',
     )
     .option('--checksums', 'also download all records and check their checksums')
     .option(

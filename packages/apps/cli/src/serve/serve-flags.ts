@@ -116,7 +116,7 @@ function addDeploymentOptions(command: Command): void {
     .addOption(
       new Option(
         '--bucket <url>',
-        'cluster mode: the bucket that stores the records, s3://name or s3://name/prefix',
+        'cluster mode: store the records in this bucket instead of PostgreSQL, s3://name or s3://name/prefix',
       ).env('MOLDAU_BUCKET'),
     )
     .option('--s3-endpoint <url>', 'the endpoint of an S3-compatible object store, for --bucket or --backup')
@@ -129,7 +129,10 @@ function addDeploymentOptions(command: Command): void {
         .argParser(parseLease)
         .default(DEFAULTS.leaseMs, `${DEFAULTS.leaseMs / 1000}s`),
     )
-    .option('--read-only', 'cluster mode: serve a restored copy of the database without modifying the bucket')
+    .option(
+      '--read-only',
+      'cluster mode: serve a restored copy of the database, without connectors or new records',
+    )
     .addOption(
       new Option(
         '--processes <n>',

@@ -18,6 +18,8 @@ export type LeaderLookup =
       readonly partition: undefined;
       readonly image: PartitionImage | undefined;
       readonly topic: TopicImage | undefined;
+      /** Tells the client why the partition is not open. */
+      readonly message?: string | undefined;
     };
 
 /** Returns the partition if this broker is its leader, else the error. */
@@ -32,7 +34,11 @@ export function findLeaderPartition(broker: BrokerContext, name: string, index: 
     return { error, partition: undefined, image, topic };
   }
   const partition = broker.partitions.get(topic.id, index);
-  if (partition === undefined) return { error: ErrorCode.NOT_LEADER_OR_FOLLOWER, partition, image, topic };
+  if (partition === undefined) {
+    const offline = broker.partitions.offlineError(topic.id, index);
+    const error = offline === undefined ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode.KAFKA_STORAGE_ERROR;
+    return { error, partition, image, topic, message: offline?.message };
+  }
   if (partition.log.offlineError !== undefined)
     return { error: ErrorCode.KAFKA_STORAGE_ERROR, partition: undefined, image, topic };
   return { error: ErrorCode.NONE, partition, image, topic };

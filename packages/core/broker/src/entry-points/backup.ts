@@ -26,7 +26,6 @@ export {
   splitChunks,
   type StoredManifest,
 } from '../backup/manifest.ts';
-export { NewHistory } from '../metadata/controller/new-history.ts';
 export { type SecretFiles, SECURITY_DIRECTORY } from '../backup/stored-metadata.ts';
 export {
   readTransactionRecord,

@@ -1,6 +1,7 @@
 // The metadata image and its changes, for the storage tools.
 
 export { replaceReplicas, unregisterBroker } from '../metadata/controller/broker-removal.ts';
+export { NewHistory } from '../metadata/controller/new-history.ts';
 export { planDrill, planTakeover } from '../metadata/controller/owner-epoch.ts';
 export { PRODUCER_ID_BLOCK_SIZE } from '../metadata/controller/producer-ids.ts';
 export { createTopics } from '../metadata/controller/topics.ts';

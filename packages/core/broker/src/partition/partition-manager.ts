@@ -73,6 +73,8 @@ interface Topic {
   readonly name: string;
   /** The opened partitions, by partition index. An element is undefined if that partition is not open. */
   readonly opened: (OpenPartition | undefined)[];
+  /** Why the cluster engine keeps partitions closed that this process leads, by partition index. */
+  readonly offline: Map<number, LogError>;
   readonly traffic: TopicTraffic;
   /** The partitions that startup has not opened, and their config. */
   deferred: { readonly indexes: Set<number>; config: TopicConfig } | undefined;
@@ -204,8 +206,9 @@ export class PartitionManager {
 
   /** Returns why the partition is offline, if it is. Unlike `get`, it does not open a deferred partition. */
   offlineError(topicId: string, index: number): LogError | undefined {
-    const partition = this.#byId.get(topicId)?.opened[index]?.partition;
-    return partition?.closed === false ? partition.log.offlineError : undefined;
+    const topic = this.#byId.get(topicId);
+    const partition = topic?.opened[index]?.partition;
+    return partition?.closed === false ? partition.log.offlineError : topic?.offline.get(index);
   }
 
   /** Returns the topic's counters, or undefined if this process has not seen the topic yet. */
@@ -240,11 +243,11 @@ export class PartitionManager {
     const { topics } = this.#options.metadata.image;
     return [...new Set([...this.#topicMutex.keys(), ...this.#retryTimers.keys()])].flatMap((name) => {
       const { id = '', partitions = [] } = topics.get(name) ?? {};
-      const { opened, deferred } = this.#byId.get(id) ?? {};
+      const { opened, deferred, offline } = this.#byId.get(id) ?? {};
       return partitions.flatMap((partition, index) => {
         const leaderEpoch = this.#localEpoch(partition);
         const isOpen = leaderEpoch === opened?.[index]?.leaderEpoch || deferred?.indexes.has(index);
-        return leaderEpoch === undefined || isOpen ? [] : [`${name}-${index}`];
+        return leaderEpoch === undefined || isOpen || offline?.has(index) ? [] : [`${name}-${index}`];
       });
     });
   }
@@ -335,7 +338,14 @@ export class PartitionManager {
   }
 
   #addTopic(id: string, name: string): Topic {
-    const topic = { id, name, opened: [], traffic: new TopicTraffic(), deferred: undefined };
+    const topic = {
+      id,
+      name,
+      opened: [],
+      offline: new Map(),
+      traffic: new TopicTraffic(),
+      deferred: undefined,
+    };
     this.#byName.set(name, topic);
     this.#byId.set(id, topic);
     return topic;
@@ -357,8 +367,8 @@ export class PartitionManager {
   #onRecovered(id: PartitionId): void {
     const opened = this.#byId.get(id.topicId)?.opened;
     const entry = opened?.[id.partition];
-    if (this.#closed || opened === undefined || entry === undefined) return;
-    opened[id.partition] = { ...entry, leaderEpoch: OUTDATED_EPOCH };
+    if (this.#closed || opened === undefined) return;
+    if (entry !== undefined) opened[id.partition] = { ...entry, leaderEpoch: OUTDATED_EPOCH };
     this.#scheduleReconcile(id.topic);
     this.onReopening(id);
   }
@@ -445,6 +455,7 @@ export class PartitionManager {
     const local = this.#byName.get(name) ?? this.#addTopic(topic.id, name);
     const outdated = topic.partitions.flatMap((partition, index) => {
       const leaderEpoch = this.#localEpoch(partition);
+      if (leaderEpoch === undefined) local.offline.delete(index);
       const isCurrent =
         leaderEpoch === local.opened[index]?.leaderEpoch || local.deferred?.indexes.has(index);
       return isCurrent ? [] : [{ index, leaderEpoch }];
@@ -473,7 +484,7 @@ export class PartitionManager {
     leaderEpoch: number | undefined,
     config: TopicConfig,
   ): Promise<void> {
-    const { logs, metadata, shared } = this.#options;
+    const { logs, metadata, shared, logger } = this.#options;
     const before = topic.opened[index]?.partition;
     if (before !== undefined) {
       before.close();
@@ -493,8 +504,16 @@ export class PartitionManager {
       partition.releaseProducers();
       // Another process has become the leader. A later metadata image will report that change.
       if (error instanceof LogError && error.code === 'FENCED') return;
-      throw error;
+      if (shared === undefined || !(error instanceof LogError) || error.code !== 'OFFLINE') throw error;
+      if (!topic.offline.has(index))
+        logger.error(
+          { event: 'partition.in_doubt', topic: topic.name, partition: index, err: error },
+          'partition is offline after a failover of PostgreSQL',
+        );
+      topic.offline.set(index, error);
+      return;
     }
+    topic.offline.delete(index);
     topic.opened[index] = { partition, leaderEpoch };
     // The leadership can have moved while the log was being opened.
     const current = metadata.image.topics.get(topic.name)?.partitions[index];

@@ -1,16 +1,19 @@
-// Opens the cluster storage engine: PostgreSQL for metadata and sequencing, and object storage for records.
-// The data directory holds only the process's identity.
+// Opens the cluster storage engine: PostgreSQL for metadata, sequencing and records, and a bucket if there
+// is one. The data directory holds only the process's identity.
 //
 // This module is loaded only in cluster mode.
+import type { ObjectStore } from '@moldau/runtime';
 import { openBucket } from '@moldau/runtime/node/s3';
-import { admitToBucket, isDataLoss } from './bucket-admission.ts';
+import { ClusterBucket } from './cluster/cluster-bucket.ts';
+import {
+  type ClusterDatabaseOptions,
+  type ClusterDatabase,
+  openClusterDatabase,
+} from './cluster/cluster-database.ts';
 import { openDataDirectory } from './data-directory.ts';
 import { getControllerId } from '../api/metadata.ts';
-import { checkPostgresConnections, openPostgres } from '../storage/postgres/postgres-database.ts';
-import { PostgresMetrics } from '../storage/postgres/postgres-metrics.ts';
 import { VacuumMonitor } from '../storage/postgres/vacuum-monitor.ts';
 import { checkMergeBacklog, checkOldestSnapshot } from '../instrumentation/health/health-report.ts';
-import { checkSchema, migrate } from '../storage/postgres/migrate.ts';
 import { DynamicBrokerConfig } from '../config/dynamic-broker-config.ts';
 import { memoryMaxBytes } from '../resources/memory-budget.ts';
 import { openClusterLogStore } from '../storage/cluster/cluster-log-store.ts';
@@ -23,26 +26,23 @@ import { decryptionProblems } from '../metadata/postgres/config-cipher.ts';
 import { IdentityTables } from '../metadata/postgres/cluster-identity.ts';
 import { KeyEncoder } from '../metadata/postgres/key-encoder.ts';
 import { openCluster } from '../metadata/postgres/open-cluster.ts';
-import { startServerMonitor, warnOfConnectionLimit } from '../metadata/postgres/server-monitor.ts';
+import { acceptLoss } from '../metadata/postgres/accept-loss.ts';
+import { bucketRequiredError } from '../metadata/postgres/cluster.ts';
+import { warnOfConnectionLimit } from '../metadata/postgres/server-monitor.ts';
 import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
 import { SecretsKey } from '../security/secrets-key.ts';
 import { CleanupStack } from './cleanup-stack.ts';
 import { IdentityGuard, openAdmittedCipher } from './identity-guard.ts';
+import { UncleanElections } from './cluster/unclean-elections.ts';
 import { waitForService } from './wait-for-service.ts';
 
-export interface ClusterStorageOptions {
-  /** The database URL, `postgres://user@host/database`. List several hosts to allow failover to a standby. */
-  readonly postgres: string;
-  /** The bucket URL, `s3://name` or `s3://name/prefix`. */
-  readonly bucket: string;
+export interface ClusterStorageOptions extends ClusterDatabaseOptions {
+  /** The bucket URL, `s3://name` or `s3://name/prefix`. Without it, all records are in PostgreSQL. */
+  readonly bucket: string | undefined;
   /** The endpoint of an S3-compatible service other than AWS. */
   readonly endpoint: string | undefined;
-  /** How long a process may be unresponsive before its partitions fail over. */
-  readonly leaseMs: number;
   /** The software version and its commit, shown in the cluster status. */
   readonly program: string;
-  /** If true, the broker runs on a copy of the database and never changes the bucket. Default: false. */
-  readonly readOnly?: boolean | undefined;
 }
 
 /**
@@ -63,43 +63,12 @@ async function openClusterStorage(
   return cleanup.cleanUpOnError(async () => {
     const directory = await openDataDirectory(disk, options.dir, true);
     cleanup.push(() => directory.release());
-    const postgres = { url: clusterOptions.postgres, clock: options.clock };
-    const connectionLimit = await waitForService(options, () => checkPostgresConnections(postgres));
-    const postgresMetrics = new PostgresMetrics(options.clock);
-    const onIgnoredParameters = (parameters: readonly string[]): void =>
-      logger.warn(
-        { event: 'postgres.parameters_ignored', parameters },
-        'parameters of the URL have no effect',
-      );
-    const database = await waitForService(options, () =>
-      openPostgres({ ...postgres, metrics: postgresMetrics, onIgnoredParameters }),
-    );
-    cleanup.push(() => database.close());
-    const monitor = await startServerMonitor({ ...options, database, limits: config.clockJump });
-    cleanup.push(async () => monitor.close());
-    const { clock } = monitor;
-    const { bucket, endpoint, leaseMs, readOnly = false } = clusterOptions;
-    // In read-only mode, `admitToBucket` migrates the schema once it knows that the database is a copy.
-    await (readOnly ? checkSchema(database) : migrate(database));
-    const mustExist = await hasStore(database);
-    const bucketStore = await waitForService(options, () =>
-      openBucket({ bucket, endpoint, clock, random, mustExist, crc32 }),
-    );
-    cleanup.push(async () => bucketStore.close());
-    const measuredStore = new MeasuredObjectStore(bucketStore, clock, {
-      put: config.clusterPutPrice / 1000,
-      get: config.clusterGetPrice / 1000,
-    });
-    const objects = readOnly ? readOnlyStore(measuredStore) : measuredStore;
-    const intervalMs = leaseMs;
-    const ownership = await admitToBucket({ database, objects, clock, random, logger, intervalMs, readOnly });
-    cleanup.push(() => ownership.close());
-    // If PostgreSQL has lost acknowledged data, record the loss before reporting the error. Once the loss is
-    // recorded, no broker can start on this database, even with a different data directory.
-    const recordDataLoss = async (error: unknown): Promise<void> => {
-      if (isDataLoss(error)) await ownership.reportLoss();
-    };
-    const onFatal = (reason: Error): void => void recordDataLoss(reason).then(() => options.onFatal(reason));
+    const postgres = await openClusterDatabase(clusterOptions, options, cleanup);
+    const { database, clock, guard } = postgres;
+    const { leaseMs, readOnly = false } = clusterOptions;
+    const { objects, bucket } = (await openClusterBucket(clusterOptions, options, postgres, cleanup)) ?? {};
+    const onFatal = (reason: Error): void =>
+      void postgres.recordDataLoss(reason).then(() => options.onFatal(reason));
     const encoder = new KeyEncoder(config.encoderSecret, random);
     const cipher = await waitForService(options, () =>
       openAdmittedCipher({ database, encoder, random, readOnly }, options.dir),
@@ -114,18 +83,19 @@ async function openClusterStorage(
       logger,
       config,
       leaseMs,
-      takeover: ownership.takeover,
+      bucket: clusterOptions.bucket,
+      takeover: guard.takeover,
       readOnly,
       program: clusterOptions.program,
       brokers: options.brokers,
       firstBrokerId: config.nodeIdIsSet ? config.nodeId : undefined,
       onFatal,
     }).catch(async (error: unknown) => {
-      await recordDataLoss(error);
+      await postgres.recordDataLoss(error);
       throw error;
     });
     cleanup.push(() => cluster.close());
-    await warnOfConnectionLimit(database, connectionLimit, logger);
+    await warnOfConnectionLimit(database, postgres.connectionLimit, logger);
     const effectiveConfig = new DynamicBrokerConfig(
       config,
       () => cluster.metadata.image,
@@ -134,6 +104,7 @@ async function openClusterStorage(
     const logs = await openClusterLogStore({
       database,
       objects,
+      usesBucket: () => bucket?.isInUse === true,
       clock,
       random,
       config: {
@@ -146,7 +117,7 @@ async function openClusterStorage(
       cleaner: () => effectiveConfig.current.cleaner,
       deletion: {
         graceMs: () => effectiveConfig.current.clusterDeletionGraceMs,
-        authorize: (candidates) => ownership.authorizeDeletion(candidates),
+        authorize: async (candidates) => (await bucket?.authorizeDeletion(candidates)) ?? [],
       },
       countProcesses: () => cluster.metadata.image.brokers.size / Math.max(1, cluster.brokerIds.length),
       // A process that alone cannot use object storage removes its brokers, so another one takes over.
@@ -156,15 +127,38 @@ async function openClusterStorage(
       onFatal,
     });
     cleanup.push(() => logs.close());
+    const topicName = (topicId: string): string | undefined =>
+      cluster.metadata.image.topicNamesById.get(topicId);
+    postgres.watch(
+      {
+        session: () => cluster.session,
+        acknowledged: () => logs.acknowledged(),
+        reopenLogs: () => logs.reopenAll(),
+        setDoubts: (partitions) => logs.setDoubts(partitions),
+      },
+      () => cluster.metadata.position,
+    );
+    const elections = new UncleanElections({
+      clock,
+      logger,
+      config,
+      intervalMs: leaseMs,
+      brokerIds: cluster.brokerIds,
+      image: () => cluster.metadata.image,
+      doubts: () => logs.doubts,
+      accept: (partitions) => acceptLoss(cluster.metadata, partitions, clock.now()),
+    });
+    cleanup.push(async () => elections.close());
     const vacuum = new VacuumMonitor({ database, clock, logger });
     cleanup.push(async () => vacuum.close());
     options.metrics?.register((out) => {
       logs.metrics.collect(out);
-      logs.objects.collect(out);
+      if (objects !== undefined) logs.objects.collect(out);
       logs.mergeBacklog.collect(out);
-      postgresMetrics.collect(out);
+      postgres.metrics.collect(out);
       vacuum.collect(out);
-      measuredStore.collect(out);
+      out.set('moldau_postgres_synchronous_standby', Number(!guard.lacksSynchronousStandby));
+      out.add('kafka_controller_controllerstats_uncleanleaderelections_total', elections.count);
       out.set('moldau_storage_gc_backlog_seconds', logs.gcBacklogMs / 1000);
       out.set('moldau_storage_erasure_overdue_seconds', logs.erasureOverdueMs / 1000);
       out.set('moldau_storage_erasure_rewritten_bytes_total', logs.eraser.rewrittenBytes);
@@ -172,13 +166,7 @@ async function openClusterStorage(
       for (const [reason, count] of Object.entries(cluster.failovers))
         out.set('moldau_cluster_failovers_total', count, reason);
     });
-    const ownershipCallbacks = {
-      session: () => cluster.members.id,
-      acknowledged: () => logs.acknowledged(),
-      topicName: (topicId: string) => cluster.metadata.image.topicNamesById.get(topicId),
-      onFatal,
-    };
-    if (!readOnly) await waitForService(options, () => ownership.start(ownershipCallbacks));
+    await bucket?.start({ acknowledged: () => logs.acknowledged(), topicName, onFatal });
     let probePeers = async (): Promise<readonly string[]> => [];
     const probeStore = async (): Promise<boolean> => (await logs.probeService('object_store')) === undefined;
     const stopHealthRequests = serveHealthRequests({
@@ -189,7 +177,8 @@ async function openClusterStorage(
         const [storageProblems, peerProblems] = await Promise.all([logs.checkHealth(), probePeers()]);
         const warnings = [checkOldestSnapshot(vacuum.oldest), checkMergeBacklog(logs.mergeBacklogRatio)];
         return {
-          storeWorks: storageProblems.every(({ service }) => service !== 'object_store'),
+          storeWorks:
+            objects !== undefined && storageProblems.every(({ service }) => service !== 'object_store'),
           problems: [
             ...storageProblems.map(({ message }) => message),
             ...peerProblems,
@@ -209,7 +198,7 @@ async function openClusterStorage(
       clusterSecret: cipher.derivedSecret,
       secretsKey: SecretsKey.ofCluster(cipher.derivedSecret, options.random),
       brokerIds: cluster.brokerIds,
-      logDir: clusterOptions.bucket,
+      logDir: clusterOptions.bucket ?? `postgres://${database.name}`,
       checkIdentity: (sources) =>
         IdentityGuard.start(
           {
@@ -231,6 +220,11 @@ async function openClusterStorage(
       onClusterUnreachable: (callback) => cluster.onClusterUnreachable(callback),
       holdsLease: () => cluster.holdsLease,
       oldestSnapshot: () => vacuum.oldest,
+      describeCluster: () => ({
+        lacksSynchronousStandby: !readOnly && guard.lacksSynchronousStandby,
+        hasDoubts: logs.doubts.length > 0,
+        hostsWithoutBucket: bucket?.awaitedHosts ?? [],
+      }),
       confirmation: cluster.confirmation,
       maxIdleBufferBytes: DEFAULT_CLUSTER_LOG_CONFIG.pressureBytes,
       reportUnopened: (partitions) => cluster.reportUnopened(partitions),
@@ -239,4 +233,43 @@ async function openClusterStorage(
       close: () => cleanup.run(),
     };
   });
+}
+
+/** Resolves to undefined if the process has no bucket, and the cluster needs none. */
+async function openClusterBucket(
+  { bucket: url, endpoint, leaseMs, readOnly = false }: ClusterStorageOptions,
+  options: StorageOptions,
+  { database, clock }: ClusterDatabase,
+  cleanup: CleanupStack,
+): Promise<{ readonly objects: ObjectStore; readonly bucket: ClusterBucket } | undefined> {
+  const { random, config, logger } = options;
+  const isRegistered = await hasStore(database);
+  if (url === undefined) {
+    if (isRegistered) throw bucketRequiredError(database.name);
+    return undefined;
+  }
+  const mustExist = isRegistered || readOnly;
+  const store = await waitForService(options, () =>
+    openBucket({ bucket: url, endpoint, clock, random, mustExist, crc32 }),
+  );
+  cleanup.push(async () => store.close());
+  const measured = new MeasuredObjectStore(store, clock, {
+    put: config.clusterPutPrice / 1000,
+    get: config.clusterGetPrice / 1000,
+  });
+  options.metrics?.register((out) => measured.collect(out));
+  const objects = readOnly ? readOnlyStore(measured) : measured;
+  const bucket = new ClusterBucket({
+    database,
+    objects,
+    url,
+    clock,
+    random,
+    logger,
+    intervalMs: leaseMs,
+    readOnly,
+  });
+  cleanup.push(() => bucket.close());
+  await bucket.admit();
+  return { objects, bucket };
 }

@@ -179,8 +179,7 @@ async function checkEngine(disk: Disk, directory: string, isCluster: boolean): P
           'served in cluster mode. Nothing was changed. Choose another directory with --data. To move ' +
           'the topics, start that broker again, and pass its address to this one with --standby-of.'
       : `the data directory ${directory} belongs to a cluster member, but no cluster was specified. ` +
-          'Nothing was changed. Start with --cluster and --bucket (or MOLDAU_CLUSTER and MOLDAU_BUCKET), ' +
-          'or use another directory.',
+          'Nothing was changed. Start with --cluster or MOLDAU_CLUSTER, or use another directory.',
   );
 }
 

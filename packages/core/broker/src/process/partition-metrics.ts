@@ -77,7 +77,7 @@ export async function collectPartitionMetrics(
   out.set('kafka_controller_kafkacontroller_globaltopiccount', once(image.topics.size));
   out.set('kafka_controller_kafkacontroller_globalpartitioncount', once(cluster.partitions));
   out.set('kafka_controller_kafkacontroller_preferredreplicaimbalancecount', once(cluster.imbalanced));
-  out.set('kafka_controller_controllerstats_uncleanleaderelections_total', 0);
+  out.add('kafka_controller_controllerstats_uncleanleaderelections_total', 0);
   out.set('kafka_log_logmanager_offlinelogdirectorycount', 0);
 }
 

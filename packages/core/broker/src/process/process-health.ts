@@ -9,6 +9,7 @@ import {
   assessHealth,
   type BackupFacts,
   type CertificateExpiry,
+  type ClusterFacts,
   COMPLETE_REPORT_WAIT_MS,
   HEALTH_CHECKS,
   type HealthFacts,
@@ -38,6 +39,7 @@ interface HealthSources extends Pick<
   /** Resolves to the brokers that this process cannot reach. Never rejects. */
   readonly probePeers: () => Promise<readonly UnreachableBroker[]>;
   readonly oldestSnapshot?: (() => OldestSnapshot | undefined) | undefined;
+  readonly describeCluster?: (() => ClusterFacts) | undefined;
 }
 
 interface PeerProbeResult {
@@ -129,6 +131,7 @@ export class ProcessHealth {
     const lease = holdsLease() ? 'held' : 'expired';
     return assessHealth({
       nowMs: clock.now(),
+      ...this.#sources.describeCluster?.(),
       postgresError,
       oldestSnapshot: this.#sources.oldestSnapshot?.(),
       objectStorageError,

@@ -302,7 +302,12 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     const probePeers = () => brokers[0]!.findUnreachableBrokers();
     storage.reportUnreachable?.(async () => (await probePeers()).map(describeUnreachable));
     const health = new ProcessHealth(
-      { ...shared, probePeers, oldestSnapshot: storage.oldestSnapshot },
+      {
+        ...shared,
+        probePeers,
+        oldestSnapshot: storage.oldestSnapshot,
+        describeCluster: storage.describeCluster,
+      },
       () => stepDown.isSuspended,
     );
     if (identity !== undefined) health.watchIdentity(() => identity.problems);

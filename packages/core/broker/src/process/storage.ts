@@ -7,7 +7,11 @@ import type { SharedLogStore } from '../storage/partition-log.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import type { Logger } from '../instrumentation/logger.ts';
 import type { BrokerMetrics } from '../instrumentation/metrics/catalog.ts';
-import type { IdentityProblem, OldestSnapshot } from '../instrumentation/health/health-report.ts';
+import type {
+  ClusterFacts,
+  IdentityProblem,
+  OldestSnapshot,
+} from '../instrumentation/health/health-report.ts';
 import type { Certificates } from '../security/tls/certificate-store.ts';
 
 /** The CA and the keys of a process. */
@@ -36,6 +40,8 @@ export interface Storage extends StorageContext {
   readonly shared: SharedLogStore | undefined;
   /** Absent for the local engine. */
   readonly oldestSnapshot?: () => OldestSnapshot | undefined;
+  /** Absent for the local engine. */
+  readonly describeCluster?: () => ClusterFacts;
   /** The IDs of this process's brokers. */
   readonly brokerIds: readonly number[];
   /**

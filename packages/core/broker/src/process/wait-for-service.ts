@@ -9,7 +9,8 @@ const STARTUP_TIMEOUT_MS = 60_000;
 const RETRY_INTERVAL_MS = 1000;
 
 /**
- * Retries `work` while it fails with the code UNAVAILABLE, for up to `STARTUP_TIMEOUT_MS`.
+ * Retries `work`, which must be idempotent, while it fails with the code UNAVAILABLE or OUTCOME_UNKNOWN, for
+ * up to `STARTUP_TIMEOUT_MS`.
  *
  * @throws the error of `work`, if the error has another code or the timeout has passed
  */
@@ -22,7 +23,8 @@ export async function waitForService<Result>(
     try {
       return await work();
     } catch (error) {
-      if ((error as { code?: unknown }).code !== 'UNAVAILABLE' || clock.monotonic() >= deadlineMs)
+      const { code } = error as { code?: unknown };
+      if ((code !== 'UNAVAILABLE' && code !== 'OUTCOME_UNKNOWN') || clock.monotonic() >= deadlineMs)
         throw error;
       if (!logged)
         logger.warn(

@@ -325,7 +325,8 @@ export interface LogStore {
    * files until the first append.
    * @param leaderEpoch the epoch in which this process leads the partition. The cluster engine does not
    *   append batches of other epochs. The local engine ignores this parameter.
-   * @throws LogError `FENCED` if the epoch is stale
+   * @throws LogError `FENCED` if the epoch is stale. The cluster engine throws `OFFLINE` for a partition that
+   *   stays closed until the `onRecovered` listener is called.
    */
   open(id: PartitionId, config: LogConfig, observer: LogObserver, leaderEpoch: number): Promise<PartitionLog>;
   /** Whether the log is closed, and opening it needs no I/O. Only the local engine has this method. */
@@ -342,8 +343,9 @@ export interface LogStore {
   /** Creates empty logs with `isDeleted` in place of removed ones. Only the local engine has this method. */
   createRetained?(ids: readonly PartitionId[]): Promise<void>;
   /**
-   * Makes the local engine retry the partitions whose files are inaccessible. It calls `listener` when it has
-   * recovered a partition and closed its offline log. The listener must open the partition again.
+   * Calls `listener` when a partition must be opened again, which the listener must do. The local engine
+   * starts to retry the partitions whose files are inaccessible, and calls it when it has recovered one and
+   * closed its offline log. The cluster engine calls it after a failover of PostgreSQL.
    */
   onRecovered?(listener: (id: PartitionId) => void): void;
   /**
@@ -445,8 +447,8 @@ export interface FollowedLogs<Log extends PartitionLog = PartitionLog> {
  * - `FAILED`: an fsync failed or the engine has stopped. The broker must restart and recover.
  * - `IO`: a read failed.
  * - `CORRUPT`: stored data failed verification. The message names the file and position.
- * - `OFFLINE`: the partition is offline because its files are missing or corrupt. Other partitions are
- *   unaffected.
+ * - `OFFLINE`: the partition is offline because its files are missing or corrupt, or because a failover of
+ *   PostgreSQL may have lost its records. Other partitions are unaffected.
  * - `CLOSED`: the log was closed or removed.
  * - `UNAVAILABLE`: too much data is waiting for an unreachable database or object store. Appends resume when
  *   it responds.

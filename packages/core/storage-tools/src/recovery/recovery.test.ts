@@ -4,7 +4,7 @@ import { after, before, describe, it } from 'node:test';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { SimulatedObjectStore } from '@moldau/runtime/simulated';
 import {
-  checkStoreIdentity,
+  readStoreId,
   DatabaseError,
   Generations,
   migrate,
@@ -23,6 +23,7 @@ import {
   OutageTracker,
   PostgresGarbageTables,
   readOnlyStore,
+  registerStore,
   StorageHealth,
 } from '@moldau/broker/test-support/internals';
 import { batchWithId, TOPIC_ID } from '@moldau/broker/test-support/storage';
@@ -51,7 +52,8 @@ describe('recovery commands', { skip: server.missing }, () => {
     const runtime = { clock: new NodeClock({ keepAlive: true }), random: new NodeRandom() };
     const database = await openPostgres({ url: server.url, ...runtime });
     await migrate(database);
-    const storeId = await checkStoreIdentity(database, bucket);
+    await registerStore(database, bucket, 's3://bucket');
+    const storeId = await readStoreId(database);
     const options = { database, ...runtime, logger: silentLogger(), onFatal: assert.fail };
     context = { ...options, objects: bucket, storeId, metadata: await openPostgresMetadataStore(options) };
     const partitions = [{ leader: 0, leaderEpoch: 3, replicas: [0], isr: [0] }];
@@ -203,7 +205,7 @@ describe('recovery commands', { skip: server.missing }, () => {
       endsDue: 0,
       ends,
     };
-    await new Generations(bucket, context.storeId).create(head);
+    await new Generations(bucket, context.storeId!).create(head);
     const orphan = newObjectId(context.random);
     // The marks that are checked below must not include probe objects.
     await bucket.put(`probe/1-${newObjectId(context.random)}/health`, [Buffer.from('left by a crash')]);
@@ -226,7 +228,7 @@ describe('recovery commands', { skip: server.missing }, () => {
     bucket.faults.fail({ operation: 'list', path: 'log/' });
     assert.equal((await takeOver(context, true)).outcome, 'done');
     const { generation, takeover, blocked } = await tables.read();
-    assert.deepEqual([generation, takeover, blocked], [9, 9, null]);
+    assert.deepEqual([generation, takeover > 0, blocked], [9, true, null]);
     assert((await tables.logEnds(true))[0]!.leaderEpoch > 5000);
     assert(context.metadata.image.nextProducerId > 9 * 2 ** 20);
     assert(context.metadata.image.ownerEpoch > 0);

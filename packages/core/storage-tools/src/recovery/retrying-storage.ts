@@ -4,7 +4,7 @@
 // Invariant: callers send only statements that are safe to repeat.
 import { backoff, sleep } from '@moldau/primitives';
 import { type ObjectStore, ObjectStoreError } from '@moldau/runtime';
-import { DatabaseError, type Queries } from '@moldau/broker/cluster-storage';
+import { DatabaseError, MISSING_BUCKET, type Queries } from '@moldau/broker/cluster-storage';
 import type { RecoveryContext } from './open-recovery.ts';
 
 const BACKOFF = { initial: 100, max: 10_000 };
@@ -16,7 +16,12 @@ export interface RetryingStorage {
   readonly objects: Pick<ObjectStore, 'get' | 'list'>;
 }
 
-export function retryingStorage({ database, objects, clock, random }: RecoveryContext): RetryingStorage {
+export function retryingStorage({
+  database,
+  objects = MISSING_BUCKET,
+  clock,
+  random,
+}: RecoveryContext): RetryingStorage {
   async function retry<Result>(request: () => Promise<Result>): Promise<Result> {
     const deadline = clock.monotonic() + RETRY_MS;
     for (let attempt = 1; ; attempt++) {

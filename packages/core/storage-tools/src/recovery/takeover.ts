@@ -1,10 +1,13 @@
-// `moldau takeover`: makes a restored, copied or stale database the owner of its bucket prefix.
+// `moldau takeover --cluster`: continues the cluster on a database that can lack acknowledged records.
 //
-// Only one database is allowed to own a prefix. The owner proves its ownership by periodically writing a
-// "generation" to the bucket. A generation is a numbered object that can also list end offsets and leader
-// epochs. "The old cluster" is the previous owner.
+// After a failover of PostgreSQL, only some partitions may be in doubt. The command then brings those back,
+// while the brokers run. A restored, copied or blocked database needs a whole takeover:
 //
 //   assess --> block the database --> fence the old owner --> raise epochs --> mark orphans --> unblock
+//
+// Only one database is allowed to own a bucket prefix. The owner proves its ownership by periodically writing
+// a "generation" to the bucket, which is a numbered object that can also list end offsets. "The old cluster"
+// is the previous owner. Without a bucket, nothing can fence it, and there are no orphans.
 //
 // Blocking the database keeps brokers from starting on it. Orphans are objects that this database does not
 // reference.
@@ -15,32 +18,26 @@
 //   before brokers can start.
 import { forEachConcurrent, sleep } from '@moldau/primitives';
 import {
+  acceptLoss,
   assessTakeover,
   checkStoreIdentity,
   claimBucket,
   classifySessions,
+  createRecord,
   endSessions,
   Generations,
-  type LogEnd,
   type LostRange,
   migrate,
   otherClusters,
-  partitionIdKey,
+  type PartitionKey,
   PostgresOwnership,
   type Statement,
 } from '@moldau/broker/cluster-storage';
-import { isStandby, type MetadataChange, type MetadataImage, planTakeover } from '@moldau/broker/metadata';
-import type { RecoveryContext } from './open-recovery.ts';
+import { isStandby, type MetadataImage, NewHistory, planTakeover } from '@moldau/broker/metadata';
+import { type RecoveryContext, requireBucket } from './open-recovery.ts';
 import { retryingStorage } from './retrying-storage.ts';
 import { listLogObjects } from './verify.ts';
 
-/**
- * The amount that is added to every leader epoch. It covers the leader changes that the old cluster made
- * after it last listed its epochs in the bucket.
- */
-const EPOCH_MARGIN = 1000;
-/** An upper bound on the number of producer ids that a cluster allocates during one generation. */
-const PRODUCER_IDS_PER_GENERATION = 2 ** 20;
 /**
  * How long to wait for the old cluster's brokers to notice the takeover, as a multiple of the interval
  * between two generations. Those brokers check the bucket once per interval.
@@ -62,20 +59,30 @@ const MARK_ORPHANS: Statement = {
 export interface TakeoverReport {
   /**
    * The result of the takeover:
-   * - `done`: the database now owns the bucket.
-   * - `already-owner`: the database already owned the bucket. Only the owner epoch was raised.
+   * - `done`: the database is now the cluster's.
+   * - `accepted`: the database already was the cluster's, and its partitions in doubt are served again.
+   * - `already-owner`: the database already was the cluster's. Only the owner epoch was raised.
    * - `standby`: the cluster is a standby, which takes over through its broker. Nothing was changed.
    * - `dry-run`: nothing was changed.
    * - `needs-acceptance`: the takeover would or might lose records, and the caller did not accept data loss.
    *   Nothing was changed.
    * - `in-use`: brokers are running on this database. Nothing was changed.
    */
-  readonly outcome: 'done' | 'dry-run' | 'already-owner' | 'standby' | 'needs-acceptance' | 'in-use';
-  readonly databaseGeneration: number;
-  readonly bucketGeneration: number;
+  readonly outcome:
+    | 'done'
+    | 'accepted'
+    | 'dry-run'
+    | 'already-owner'
+    | 'standby'
+    | 'needs-acceptance'
+    | 'in-use';
+  /** False if the cluster uses no bucket, so that the takeover cannot stop the old cluster. */
+  readonly hasBucket: boolean;
+  /** The partitions that are offline because a failover may have lost their records, as `topic-index`. */
+  readonly inDoubt: readonly string[];
   /**
-   * True if the takeover loses no records. That is the case if the database already owns the bucket, or if
-   * the old cluster has shut down and the database has all of its records.
+   * True if the takeover loses no records. That is the case if the database already is the cluster's and no
+   * partition is in doubt, or if the old cluster has shut down and the database has all of its records.
    */
   readonly lossless: boolean;
   /**
@@ -103,20 +110,23 @@ export async function takeOver(
   acceptDataLoss: boolean,
   dryRun = false,
 ): Promise<TakeoverReport> {
-  const { database, objects, metadata, storeId, clock, random } = context;
+  const { database, metadata, objects, storeId, clock, random } = context;
   await migrate(database);
-  await checkStoreIdentity(database, objects);
   const tables = new PostgresOwnership(database);
-  const generations = new Generations(objects, storeId);
+  if (objects !== undefined) await checkStoreIdentity(database, objects, storeId!);
+  const generations = objects && new Generations(objects, storeId!);
   // classifySessions() waits until each broker has renewed its lease or let it expire. Do that before the
   // assessment, because brokers that are still stopping can add to the lost offsets.
   const { live, inherited } = await classifySessions(database, clock);
-  const { state, head, isOwner, isLossless, lost, known } = await assessTakeover(tables, generations);
+  const { seen, head, isOwner, isLossless, lost } = await assessTakeover(tables, generations);
+  // Running brokers have checked the database against the bucket, so the command does not need it.
+  const onlyDoubts = seen.doubts.length > 0 && (live.length > 0 ? seen.blocked === null : isOwner);
+  const bucket = onlyDoubts && live.length > 0 ? undefined : requireBucket(context);
   const report = {
-    databaseGeneration: state.generation,
-    bucketGeneration: head?.generation ?? 0,
-    lossless: isOwner || isLossless,
-    lost: (isOwner ? [] : lost)
+    hasBucket: storeId !== undefined,
+    inDoubt: namePartitions(seen.doubts, metadata.image),
+    lossless: seen.doubts.length === 0 && (isOwner || isLossless),
+    lost: (isOwner && !onlyDoubts ? [] : lost)
       .map((range) => ({
         ...range,
         topic: range.topic ?? metadata.image.topicNamesById.get(range.topicId),
@@ -127,8 +137,8 @@ export async function takeOver(
     runningHosts: [...new Set(live.map(({ host }) => host))],
     orphanedObjects: 0,
   };
-  if (isOwner && isStandby(metadata.image)) return { ...report, outcome: 'standby' };
-  if (isOwner) {
+  if (isOwner && !onlyDoubts) {
+    if (isStandby(metadata.image)) return { ...report, outcome: 'standby' };
     // Sinks follow a log that a repair has shortened only at a higher epoch.
     if (!dryRun)
       await metadata.propose((image) => ({
@@ -138,45 +148,37 @@ export async function takeOver(
     return { ...report, outcome: 'already-owner' };
   }
   if (dryRun) return { ...report, outcome: 'dry-run' };
-  if (live.length > 0) return { ...report, outcome: 'in-use' };
-  if (!isLossless && !acceptDataLoss) return { ...report, outcome: 'needs-acceptance' };
+  if (live.length > 0 && !onlyDoubts) return { ...report, outcome: 'in-use' };
+  if (!report.lossless && !acceptDataLoss) return { ...report, outcome: 'needs-acceptance' };
+  if (onlyDoubts) {
+    await acceptLoss(metadata, seen.doubts, clock.now());
+    return { ...report, outcome: 'accepted' };
+  }
 
-  await tables.block(state, 'takeover', []);
-  const { generation, token } = await claimBucket(tables, generations, random);
+  await tables.block(seen, 'takeover', []);
+  const claim = generations && (await claimBucket(tables, generations, random));
   await endSessions(metadata, inherited);
+  // A higher leader epoch makes consumers check for truncation (KIP-320). A reused producer id would make the
+  // broker drop a new producer's records as duplicates of an old producer's.
+  const history = new NewHistory(clock.now(), clock.now());
   await metadata.propose((image) => ({
-    changes: [...epochAndProducerIdChanges(image, known, generation), planTakeover(image, clock.now())],
+    changes: [...history.planMetadataChanges(image), planTakeover(image, clock.now())],
     response: undefined,
   }));
   // Give the old cluster's brokers time to exit, so that the search for orphans below also finds the last
   // objects that they wrote. Safety does not depend on this wait.
   if (head?.idle === false) await sleep(clock, FENCING_INTERVALS * head.intervalMs);
-  const hasOtherClusters = (await otherClusters(objects, storeId)).length > 0;
-  const orphanedObjects = hasOtherClusters ? 0 : await markOrphansForDeletion(context);
-  await tables.finishTakeover(generation, token);
+  const isOnlyUser =
+    bucket !== undefined && (await otherClusters(bucket.objects, bucket.storeId)).length === 0;
+  const orphanedObjects = isOnlyUser ? await markOrphansForDeletion(context) : 0;
+  await tables.finishTakeover(createRecord(seen), claim);
   return { ...report, orphanedObjects, outcome: 'done' };
 }
 
-/**
- * Moves leader epochs and producer ids past everything that the old cluster gave to clients. A higher epoch
- * makes consumers check for truncation (KIP-320). A reused producer id would make the broker drop a new
- * producer's records as duplicates of an old producer's.
- */
-function epochAndProducerIdChanges(
-  image: MetadataImage,
-  oldLogEnds: ReadonlyMap<string, LogEnd>,
-  generation: number,
-): MetadataChange[] {
-  const changes: MetadataChange[] = [];
-  for (const { name: topic, id: topicId, partitions } of image.topics.values()) {
-    for (const [partition, state] of partitions.entries()) {
-      const oldEpoch = oldLogEnds.get(partitionIdKey({ topicId, partition }))?.leaderEpoch ?? 0;
-      const leaderEpoch = Math.max(state.leaderEpoch, oldEpoch) + EPOCH_MARGIN;
-      changes.push({ kind: 'partition-changed', topic, partition, state: { ...state, leaderEpoch } });
-    }
-  }
-  const floor = Math.max(image.nextProducerId, generation * PRODUCER_IDS_PER_GENERATION);
-  return [...changes, { kind: 'producer-ids-allocated', next: floor + PRODUCER_IDS_PER_GENERATION }];
+function namePartitions(partitions: readonly PartitionKey[], { topicNamesById }: MetadataImage): string[] {
+  return partitions
+    .map(({ topicId, partition }) => `${topicNamesById.get(topicId) ?? topicId}-${partition}`)
+    .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
 }
 
 /**

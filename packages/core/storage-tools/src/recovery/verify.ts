@@ -1,4 +1,5 @@
-// `moldau cluster verify`: checks that the bucket has every object that the database references.
+// `moldau cluster verify`: checks that every offset is stored, and that the bucket, if there is one, has every
+// object that the database references.
 //
 // Two database tables reference batches. New commits go to `journal`, and are later moved to per-partition
 // rows in `batches`. The bytes of a batch are either in an object or "inline", which means in PostgreSQL
@@ -27,7 +28,7 @@ import {
   verifyRow,
 } from '@moldau/broker/cluster-storage';
 import { LogError } from '@moldau/broker/storage';
-import type { RecoveryContext } from './open-recovery.ts';
+import { type RecoveryContext, requireBucket } from './open-recovery.ts';
 import { type RetryingStorage, retryingStorage } from './retrying-storage.ts';
 
 const PAGE_ROWS = 1000;
@@ -196,10 +197,15 @@ export async function* listLogObjects(
  * @throws DatabaseError or ObjectStoreError
  */
 export async function verifyCluster(context: RecoveryContext, options: VerifyOptions): Promise<VerifyReport> {
+  const hasBucket = requireBucket(context) !== undefined;
   const { database, objects } = retryingStorage(context);
   // Entries only move from `journal` to `batches`, so reading the journal first cannot miss one.
   const journal = await readJournal(database, options);
-  const { totals, isSuspect } = await compareListing({ database, objects }, journal);
+  const { totals, isSuspect } = await compareListing(
+    database,
+    hasBucket ? listLogObjects(objects) : [],
+    journal,
+  );
   const checker = new ReferenceChecker(database, objects, isSuspect, options);
   const problems = await checkMarkerAndKey(context);
   const findings: Finding[] = [];
@@ -233,7 +239,11 @@ export async function verifyCluster(context: RecoveryContext, options: VerifyOpt
  * Merges the bucket listing with the referenced objects, which are both sorted by ID. An object is suspect
  * if the listing lacks it, or shows too few bytes.
  */
-async function compareListing({ database, objects }: RetryingStorage, journal: readonly Reference[]) {
+async function compareListing(
+  database: Queries,
+  listing: AsyncIterable<readonly SizedObject[]> | readonly never[],
+  journal: readonly Reference[],
+) {
   const totals = { referencedObjects: 0, referencedBytes: 0, unreferencedObjects: 0, unreferencedBytes: 0 };
   const suspects = new Set<string>();
   const inJournal = new Map<string, number>();
@@ -247,7 +257,7 @@ async function compareListing({ database, objects }: RetryingStorage, journal: r
   };
   const referenced = listReferencedObjects(database);
   let next = await referenced.next();
-  for await (const page of listLogObjects(objects)) {
+  for await (const page of listing) {
     for (const { id, bytes } of page) {
       for (; !next.done && next.value.id < id; next = await referenced.next()) addReferenced(next.value);
       if (!next.done && next.value.id === id) {
@@ -276,7 +286,7 @@ async function* listReferencedObjects(database: Queries): AsyncGenerator<SizedOb
 async function checkMarkerAndKey(context: RecoveryContext): Promise<string[]> {
   const { objects, metadata, storeId } = context;
   const problems: string[] = [];
-  if (!(await hasMarker(objects, storeId)))
+  if (objects !== undefined && !(await hasMarker(objects, storeId!)))
     problems.push(
       `${objects.name} has no object cluster/${storeId}, so brokers cannot start. Check --bucket. If it is ` +
         'correct, create an object of that name, with any content.',

@@ -24,7 +24,10 @@
 // - Only batches that pass their checksum are kept.
 import type { MetadataStore } from '@moldau/broker/metadata';
 import {
+  bucketRequiredError,
   checkStoreIdentity,
+  MISSING_BUCKET,
+  readStoreId,
   type Database,
   FencedSequencer,
   fetchVerifiedRow,
@@ -96,7 +99,8 @@ const RESIZE = statement(
 
 export interface ClusterRepairOptions {
   readonly database: Database;
-  readonly objects: ObjectStore;
+  /** Undefined if the cluster uses no bucket. */
+  readonly objects: ObjectStore | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly topic: string;
@@ -121,7 +125,11 @@ export async function repairClusterPartition(
 ): Promise<LostOffsets[] | undefined> {
   const { database, random, topic, partition } = options;
   // Make sure that the bucket belongs to this cluster. In the wrong bucket, every object would look lost.
-  await checkStoreIdentity(database, options.objects);
+  const storeId = await readStoreId(database);
+  if (storeId !== undefined) {
+    if (options.objects === undefined) throw bucketRequiredError(database.name);
+    await checkStoreIdentity(database, options.objects, storeId);
+  }
   const metadata = await openPostgresMetadataStore({ ...options, logger: silentLogger(), onFatal: () => {} });
   const tables = new PostgresSequencer(database);
   try {
@@ -234,7 +242,7 @@ async function repairRows(
   sequencer: Sequencer,
   partitionState: FollowedPartition,
 ): Promise<LostOffsets[]> {
-  const { database, objects, acceptDataLoss } = options;
+  const { database, objects = MISSING_BUCKET, acceptDataLoss } = options;
   const { logId, snapshot } = partitionState;
   const lost: LostOffsets[] = [];
   let leaderEpoch = 0;

@@ -11,7 +11,6 @@ import {
   damageError,
   isDamage,
   makeDataPrivate,
-  NewHistory,
   type OnDownload,
   saveClockCheckpoint,
 } from '@moldau/broker/backup';
@@ -22,6 +21,7 @@ import {
   applyChanges,
   createTopics,
   type MetadataImage,
+  NewHistory,
   planDrill,
   planPurgeOfAll,
 } from '@moldau/broker/metadata';

@@ -11,14 +11,13 @@
 // - Nothing is appended to a mirrored topic, whose offsets are those of its source.
 import {
   readTransactionRecord,
-  type NewHistory,
   type PartitionCopy,
   partitionIdKey,
   transactionTombstone,
 } from '@moldau/broker/backup';
 import { type BrokerConfig, getTopicConfig, TRANSACTION_STATE_TOPIC } from '@moldau/broker/config';
 import { Partition, type Storage } from '@moldau/broker/local-storage';
-import type { MetadataImage } from '@moldau/broker/metadata';
+import type { MetadataImage, NewHistory } from '@moldau/broker/metadata';
 import { type AppendedBatch, emptyBatches, LogError, type PartitionId } from '@moldau/broker/storage';
 import { DecodeError, ErrorCode } from '@moldau/protocol';
 import { CompressionError } from '@moldau/protocol/compression';

@@ -4,15 +4,15 @@
 // Invariant: `clusterStatus` writes nothing, and none of its statements waits for a lock.
 import type { MetadataImage } from '@moldau/broker/metadata';
 import {
-  type BlockReason,
   checkSchema,
   type Database,
   DatabaseError,
   describeRejection,
   explainOwnership,
-  HAS_SYNCHRONOUS_STANDBY,
   IdentityTables,
+  lacksSynchronousStandby,
   openPostgresMetadataStore,
+  PostgresOwnership,
   requestHealth,
   type Statement,
 } from '@moldau/broker/cluster-storage';
@@ -62,10 +62,12 @@ export interface ClusterStatus {
   readonly leaderless: number;
   readonly storage: StorageStatus;
   /**
-   * Whether PostgreSQL commits wait for a physical standby. If they do not, a database failover can lose
-   * acknowledged records.
+   * Whether a standby has every commit, or the provider replicates the storage. Otherwise a failover of
+   * PostgreSQL can lose acknowledged records.
    */
   readonly synchronousStandby: boolean;
+  /** The number of partitions that are offline because a failover may have lost their newest records. */
+  readonly inDoubt: number;
   /**
    * A message that explains why brokers cannot start on this database, and what to do. Null if they can
    * start.
@@ -103,11 +105,6 @@ interface StorageStatus {
 const HAS_CLUSTER: Statement = {
   name: '',
   text: `select to_regclass('metadata_snapshot') is not null as there`,
-};
-
-const DURABILITY: Statement = {
-  name: '',
-  text: `select ${HAS_SYNCHRONOUS_STANDBY} as "synchronousStandby", blocked from ownership`,
 };
 
 const PROCESSES: Statement = {
@@ -182,7 +179,7 @@ export async function clusterStatus(
   };
 }
 
-type Durability = Pick<ClusterStatus, 'synchronousStandby' | 'blocked'>;
+type Durability = Pick<ClusterStatus, 'synchronousStandby' | 'inDoubt' | 'blocked'>;
 
 /**
  * Returns true if the database has a cluster's tables.
@@ -195,13 +192,13 @@ export async function hasCluster(database: Database): Promise<boolean> {
 }
 
 async function readDurability(database: Database): Promise<Durability> {
-  const [server] = await database.query<{ synchronousStandby: boolean; blocked: BlockReason | null }>(
-    DURABILITY,
-  );
-  const reason = server!.blocked;
+  const { standbys, record, doubts, blocked } = await new PostgresOwnership(database).observe(false);
+  // Only the brokers have the config.
+  const isStorageReplicated = record?.isStorageReplicated === true;
   return {
-    synchronousStandby: server!.synchronousStandby,
-    blocked: reason === null ? null : explainOwnership(reason),
+    synchronousStandby: !lacksSynchronousStandby({ standbys, isStorageReplicated }),
+    inDoubt: doubts.length,
+    blocked: blocked === null ? null : explainOwnership(blocked),
   };
 }
 
@@ -235,11 +232,17 @@ function summarizeImage(
 export function statusProblems({
   processes,
   leaderless,
+  inDoubt,
   blocked,
   rejected,
-}: Pick<ClusterStatus, 'processes' | 'leaderless' | 'blocked' | 'rejected'>): string[] {
+}: Pick<ClusterStatus, 'processes' | 'leaderless' | 'inDoubt' | 'blocked' | 'rejected'>): string[] {
   const problems = [...rejected];
-  if (blocked !== null) problems.push(`This database does not own its bucket. ${blocked}`);
+  if (blocked !== null) problems.push(`Brokers cannot use this database. ${blocked}`);
+  else if (inDoubt > 0)
+    problems.push(
+      `Partitions that are offline because a failover of PostgreSQL may have lost their newest records: ${inDoubt}. ` +
+        'To serve them without those records, run "moldau takeover --cluster URL --accept-data-loss".',
+    );
   if (processes.every(({ leaseMs }) => leaseMs < 0)) problems.push('No broker is running.');
   else if (leaderless > 0) problems.push(`Partitions without a leader: ${leaderless}.`);
   for (const process of processes) {

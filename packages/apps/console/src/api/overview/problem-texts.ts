@@ -9,11 +9,15 @@ type Text = readonly [message: string, action: string];
 /** By the ID of the check. */
 export const PROBLEM_TITLES: Readonly<Record<string, { readonly en: string; readonly ko: string }>> = {
   postgres: { en: 'PostgreSQL is unavailable', ko: 'PostgreSQL을 사용할 수 없습니다' },
+  postgres_standby: {
+    en: 'A failover of PostgreSQL can lose records',
+    ko: 'PostgreSQL 장애 조치 시 레코드가 유실될 수 있습니다',
+  },
   postgres_snapshot: {
     en: 'An old snapshot makes PostgreSQL grow',
     ko: '오래된 스냅샷 때문에 PostgreSQL이 커지고 있습니다',
   },
-  object_storage: { en: 'Object storage is unavailable', ko: '오브젝트 스토리지를 사용할 수 없습니다' },
+  object_storage: { en: 'Object storage needs attention', ko: '오브젝트 스토리지에 문제가 있습니다' },
   lease: { en: 'A lease has expired', ko: '리스가 만료되었습니다' },
   peers: { en: 'Brokers cannot reach each other', ko: '브로커끼리 연결할 수 없습니다' },
   disk_space: { en: 'Disk space is low', ko: '디스크 공간이 부족합니다' },
@@ -74,6 +78,10 @@ export const KOREAN_PROBLEMS: Readonly<Record<string, (...values: string[]) => T
     `PostgreSQL에 커밋할 수 없습니다.${cause(error)}`,
     'PostgreSQL, 동기 스탠바이, 네트워크 경로를 확인하세요. 브로커는 자동으로 다시 연결하므로 재시작하지 마세요.',
   ],
+  postgres_standby: () => [
+    '모든 커밋을 가진 동기 스탠바이가 없어, PostgreSQL 장애 조치 시 확인 응답을 보낸 레코드가 유실될 수 있습니다.',
+    'synchronous_standby_names에 물리 스탠바이를 지정하세요. 제공 업체가 스토리지를 복제한다면 moldau.cluster.replicated.storage=true를 설정하세요.',
+  ],
   'postgres_snapshot.session': (pid, minutes, mib) => [
     `pid ${pid} 세션 ${noVacuum(minutes, mib)}`,
     `PostgreSQL의 디스크 공간이 충분하면 끝날 때까지 기다리고, 아니면 "select pg_terminate_backend(${pid})"를 실행하세요.`,
@@ -93,6 +101,10 @@ export const KOREAN_PROBLEMS: Readonly<Record<string, (...values: string[]) => T
   object_storage: (error) => [
     `오브젝트 스토리지를 사용할 수 없습니다.${cause(error)}`,
     '오브젝트 스토리지, 네트워크 경로, 브로커의 자격 증명을 확인하세요. 브로커는 자동으로 재시도합니다.',
+  ],
+  'object_storage.unused': (hosts) => [
+    `${hosts}의 브로커에 버킷이 없거나 다른 버킷이 지정되어 있어 아직 버킷을 사용하지 않습니다.`,
+    '해당 브로커를 같은 --bucket으로 하나씩 재시작하세요.',
   ],
   'lease.expired': () => [
     'PostgreSQL에서 갱신하지 못해 이 프로세스의 리스가 만료되었습니다.',
@@ -126,6 +138,10 @@ export const KOREAN_PROBLEMS: Readonly<Record<string, (...values: string[]) => T
   offline_partitions: (count, names) => [
     `${names} 등 파티션 ${count}개가 오프라인입니다.`,
     '로그에서 원인을 찾으세요. 파일 접근 문제라면 해결한 뒤 1분 안에 파티션이 복구됩니다. 장치 오류였다면 브로커를 재시작하세요. 손상된 파일은 "moldau doctor"로, 중지된 브로커는 "moldau cluster status"로 확인합니다.',
+  ],
+  'offline_partitions.doubt': (count, names) => [
+    `${names} 등 파티션 ${count}개가 오프라인입니다. PostgreSQL 장애 조치로 최신 레코드가 유실되었을 수 있습니다.`,
+    '그 레코드 없이 서비스를 재개하려면 "moldau takeover --cluster URL --accept-data-loss"를 실행하세요.',
   ],
   identity: (difference) => [
     `브로커의 CA나 키가 클러스터의 것과 다릅니다.${cause(difference)}`,

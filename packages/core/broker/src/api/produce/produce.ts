@@ -175,7 +175,7 @@ class ProduceOperation {
     const leader = findLeaderPartition(broker, name, index);
     if (leader.partition === undefined) {
       this.#reportLeaderError(leader, result);
-      return complete(appendError(leader.error, null));
+      return complete(appendError(leader.error, leader.message ?? null));
     }
     const rejection = checkWritable(broker, leader, acks, principal);
     if (rejection !== undefined) return complete(rejection);

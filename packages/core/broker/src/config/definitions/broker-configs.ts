@@ -161,6 +161,13 @@ export const GENERAL_CONFIGS = {
       'cluster of more than three processes, each gets an equal share of three times this rate. Without ' +
       'a bucket, producers that exceed the rate wait.',
   }),
+  clusterStorageIsReplicated: boolean('moldau.cluster.replicated.storage', false, {
+    doc:
+      'Cluster mode: true if the provider of PostgreSQL keeps every commit through a failover without a ' +
+      'synchronous standby that the broker can see, as RDS Multi-AZ and Cloud SQL with high availability ' +
+      'do. The broker then trusts a promoted server, accepts fsync = off, and does not warn about a missing ' +
+      'standby. Aurora and Neon are recognized without this config.',
+  }),
   clusterPutPrice: double('moldau.cluster.price.put.per.million', '5.0', {
     valid: '[0,...]',
     doc: "Cluster mode: the object store's price for a million PUT or LIST requests, in dollars. It is used only for the estimated cost metric.",

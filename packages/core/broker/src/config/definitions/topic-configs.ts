@@ -191,8 +191,9 @@ export const TOPIC_CONFIGS = {
   }),
   uncleanLeaderElectionEnable: boolean('unclean.leader.election.enable', false, {
     doc:
-      'Whether an out-of-sync replica may become leader. The value does not matter in Moldau, because ' +
-      'every replica has all acknowledged records.',
+      'Cluster mode: whether a partition is served although a failover of PostgreSQL may have lost its ' +
+      'newest records. If false, it stays offline until an operator accepts the loss. The value does not ' +
+      'matter on a single node.',
     synonyms: [{ name: 'unclean.leader.election.enable', dynamic: 'cluster-wide' }],
   }),
   queue: {

@@ -7,6 +7,7 @@
 
 export const HEALTH_CHECKS = [
   'postgres',
+  'postgres_standby',
   'postgres_snapshot',
   'object_storage',
   'lease',
@@ -29,11 +30,13 @@ export const HEALTH_CHECKS = [
 /** One code for each wording of a problem. The console translates a problem by its code. */
 export const PROBLEM_CODES = [
   'postgres',
+  'postgres_standby',
   'postgres_snapshot.session',
   'postgres_snapshot.prepared_transaction',
   'postgres_snapshot.slot',
   'postgres_snapshot.standby',
   'object_storage',
+  'object_storage.unused',
   'lease.expired',
   'lease.removed',
   'peers',
@@ -43,6 +46,7 @@ export const PROBLEM_CODES = [
   'disk_space.low',
   'disk_space.full',
   'offline_partitions',
+  'offline_partitions.doubt',
   'identity',
   'certificate.expiring',
   'certificate.expired',
@@ -148,10 +152,17 @@ export interface OldestSnapshot {
   readonly journalBytes: number;
 }
 
-export interface HealthFacts extends Pick<
-  ServiceFacts,
-  'registryError' | 'connectError' | 'failedConnectors'
-> {
+export interface ClusterFacts {
+  /** True if no standby is known to have every commit, and the storage is not replicated either. */
+  readonly lacksSynchronousStandby: boolean;
+  /** True if partitions are offline because a failover of PostgreSQL may have lost their records. */
+  readonly hasDoubts: boolean;
+  /** The hosts whose processes keep the cluster from using this process's bucket. */
+  readonly hostsWithoutBucket: readonly string[];
+}
+
+export interface HealthFacts
+  extends Partial<ClusterFacts>, Pick<ServiceFacts, 'registryError' | 'connectError' | 'failedConnectors'> {
   readonly nowMs: number;
   /** Why the last probe of PostgreSQL failed. Undefined if it succeeded, and for the local engine. */
   readonly postgresError: string | undefined;
@@ -210,8 +221,9 @@ export interface HealthReport {
 export function assessHealth(facts: HealthFacts): HealthReport {
   const problems = [
     checkPostgres(facts),
+    checkStandby(facts),
     checkOldestSnapshot(facts.oldestSnapshot),
-    checkObjectStorage(facts),
+    checkObjectStorage(facts) ?? checkBucketUse(facts),
     checkLease(facts),
     checkPeers(facts),
     checkGcBacklog(facts),
@@ -254,6 +266,21 @@ function checkPostgres({ postgresError }: HealthFacts): HealthProblem | undefine
     action:
       'Check PostgreSQL, its synchronous standby and the network path. The broker reconnects by itself, ' +
       'so do not restart it.',
+  };
+}
+
+export function checkStandby(facts: Partial<ClusterFacts>): HealthProblem | undefined {
+  if (facts.lacksSynchronousStandby !== true) return undefined;
+  return {
+    id: 'postgres_standby',
+    code: 'postgres_standby',
+    values: [],
+    severity: 'warning',
+    message:
+      'PostgreSQL has no synchronous standby with every commit, so a failover can lose acknowledged records.',
+    action:
+      'Name a physical standby in synchronous_standby_names. If your provider replicates the storage instead, ' +
+      'set moldau.cluster.replicated.storage=true.',
   };
 }
 
@@ -302,6 +329,19 @@ function checkObjectStorage({ objectStorageError }: HealthFacts): HealthProblem 
     message: `Cannot use object storage: ${objectStorageError}`,
     action:
       "Check the object store, the network path and the broker's credentials. The broker retries by itself.",
+  };
+}
+
+function checkBucketUse({ hostsWithoutBucket = [] }: HealthFacts): HealthProblem | undefined {
+  if (hostsWithoutBucket.length === 0) return undefined;
+  const hosts = hostsWithoutBucket.slice(0, MAX_NAMED_BROKERS).join(', ');
+  return {
+    id: 'object_storage',
+    code: 'object_storage.unused',
+    values: [hosts],
+    severity: 'warning',
+    message: `The bucket is not used yet, because the brokers on ${hosts} have none, or another one.`,
+    action: 'Restart those brokers one at a time, with the same --bucket.',
   };
 }
 
@@ -413,16 +453,26 @@ function checkDisk({ disk, isDiskFull }: HealthFacts): HealthProblem | undefined
 
 const toMib = (bytes: number): number => Math.floor(bytes / MIB);
 
-function checkPartitions({ offlinePartitions }: HealthFacts): HealthProblem | undefined {
+function checkPartitions({ offlinePartitions, hasDoubts }: HealthFacts): HealthProblem | undefined {
   if (offlinePartitions.length === 0) return undefined;
   const unnamed = offlinePartitions.length - MAX_NAMED_PARTITIONS;
   const names = offlinePartitions.slice(0, MAX_NAMED_PARTITIONS).join(', ');
-  return {
+  const problem = {
     id: 'offline_partitions',
-    code: 'offline_partitions',
-    values: [String(offlinePartitions.length), names],
+    values: [String(offlinePartitions.length), names] as string[],
     severity: 'critical',
     message: `Partitions are offline: ${names}${unnamed > 0 ? ` and ${unnamed} more` : ''}.`,
+  } as const;
+  if (hasDoubts === true)
+    return {
+      ...problem,
+      code: 'offline_partitions.doubt',
+      message: `${problem.message} A failover of PostgreSQL may have lost their newest records.`,
+      action: 'To serve them without those records, run "moldau takeover --cluster URL --accept-data-loss".',
+    };
+  return {
+    ...problem,
+    code: 'offline_partitions',
     action:
       'Find the cause in the log. If files are inaccessible, fix that, and the partitions come back within ' +
       'a minute. After a device error, restart the broker. "moldau doctor" diagnoses corrupt files, and ' +

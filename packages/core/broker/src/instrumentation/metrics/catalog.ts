@@ -125,7 +125,7 @@ const PARTITION_METRICS = defineMetrics('Partitions and controller', {
   ),
   kafka_controller_controllerstats_uncleanleaderelections_total: counter(
     [],
-    'Always 0, because every broker has access to all acknowledged records.',
+    'Partitions that this process has brought back through unclean.leader.election.enable, after a failover of PostgreSQL.',
   ),
 });
 

@@ -160,6 +160,10 @@ const CLUSTER_METRICS = defineMetrics('Cluster mode', {
     ['code'],
     'Failed statements and connection attempts. UNAVAILABLE and UNKNOWN indicate an outage. CONFLICT is retried. REFUSED is permanent.',
   ),
+  moldau_postgres_synchronous_standby: gauge(
+    [],
+    '1 if a standby has every commit, or if the storage is replicated. At 0, a failover of PostgreSQL can lose acknowledged records.',
+  ),
   moldau_postgres_pool_connections: gauge(['state'], 'Pooled connections that are busy or idle.'),
   moldau_postgres_pool_max_connections: gauge([], 'Size of the connection pool.'),
   moldau_postgres_oldest_snapshot_age_seconds: gauge(

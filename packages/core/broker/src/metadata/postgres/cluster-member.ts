@@ -15,6 +15,7 @@
 // - Work that the heartbeat triggers runs in the background, so that it never delays a renewal.
 // - Rebalancing (leader-rebalancer.ts) is not such a task, so that it never delays an eviction.
 import { sleep } from '@moldau/primitives';
+import { hasStore } from '../../storage/cluster/store-identity.ts';
 import { DatabaseError, type Queries } from '../../storage/postgres/database.ts';
 import { SCHEMA_VERSION } from '../../storage/postgres/schema.ts';
 import { planMembershipChange } from '../controller/membership.ts';
@@ -22,7 +23,13 @@ import { newUuid } from '../ids.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { BrokerImage, MetadataImage } from '../../metadata-image/image.ts';
 import { MetadataError } from '../metadata-store.ts';
-import { brokerIdsInUseError, type Cluster, type ClusterOptions, outdatedError } from './cluster.ts';
+import {
+  brokerIdsInUseError,
+  bucketRequiredError,
+  type Cluster,
+  type ClusterOptions,
+  outdatedError,
+} from './cluster.ts';
 import { requestHealth } from './health-requests.ts';
 import { Heartbeat, RENEWALS_PER_LEASE } from './heartbeat.ts';
 import { LeaderRebalancer } from './leader-rebalancer.ts';
@@ -345,7 +352,7 @@ export class ClusterMember implements Cluster {
    * those sessions.
    */
   async #beginSession(): Promise<readonly SessionInfo[]> {
-    const { clock, database, random, leaseMs, brokers, firstBrokerId, program = '' } = this.#options;
+    const { clock, database, random, leaseMs, brokers, firstBrokerId, bucket, program = '' } = this.#options;
     const { directory, host } = this.#deps;
     const requestedAt = clock.monotonic();
     const id = newUuid(random);
@@ -365,7 +372,9 @@ export class ClusterMember implements Cluster {
           schemaVersion: SCHEMA_VERSION,
           brokerIds,
           secret,
+          bucket,
         };
+        if (bucket === undefined && (await hasStore(queries))) throw bucketRequiredError(database.name);
         if (!(await sessions.beginSession(queries, session, leaseMs))) throw outdatedError();
         this.#brokerIds = brokerIds;
       });

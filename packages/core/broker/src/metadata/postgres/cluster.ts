@@ -32,6 +32,8 @@ export interface ClusterOptions {
   readonly config: BrokerConfig;
   /** The Moldau version, shown by `moldau cluster status`. */
   readonly program?: string;
+  /** The URL of this process's bucket. Required once the cluster has started to use one. */
+  readonly bucket?: string | undefined;
   /** The lease duration. A process's partitions fail over if it does not renew its lease within this time. */
   readonly leaseMs: number;
   /** The number of brokers in this process. */
@@ -39,10 +41,10 @@ export interface ClusterOptions {
   /** The first broker id, if configured. Otherwise the cluster assigns the ids. */
   readonly firstBrokerId?: number | undefined;
   /**
-   * The generation number of the last disaster recovery (`moldau takeover`). Default: 0.
+   * Identifies the last disaster recovery (`moldau takeover`). Default: 0.
    *
    * To detect lost commits, the process compares the database with the state that it last saved in its data
-   * directory. It skips the comparison if the saved state predates the takeover with this generation number.
+   * directory. It skips the comparison if the saved state predates this takeover.
    */
   readonly takeover?: number;
   /**
@@ -114,6 +116,7 @@ export interface Cluster {
 /**
  * Why the process cannot join or stay in the cluster:
  * - `BROKER_ID_IN_USE`: another live process has this process's broker IDs.
+ * - `BUCKET_REQUIRED`: the cluster has records in a bucket, and this process has none.
  * - `CLUSTER_ID_MISMATCH`: the data directory belongs to another cluster.
  * - `SCHEMA_TOO_NEW`: the cluster's schema is newer than this release supports.
  * - `DURABILITY_DISABLED`: the PostgreSQL server's config allows it to lose committed transactions.
@@ -121,6 +124,7 @@ export interface Cluster {
  */
 export type ClusterErrorCode =
   | 'BROKER_ID_IN_USE'
+  | 'BUCKET_REQUIRED'
   | 'CLUSTER_ID_MISMATCH'
   | 'SCHEMA_TOO_NEW'
   | 'DURABILITY_DISABLED'
@@ -147,7 +151,7 @@ export function lostHistoryError(database: string, missing: string): ClusterErro
     `PostgreSQL ${database} has lost committed data: ${missing} is not in it. Either a lagging ` +
       'standby was promoted or an old backup was restored. Acknowledged records are probably missing ' +
       'too. Stop all brokers and make the up-to-date server the primary again. If there is none, run ' +
-      '"moldau takeover" with --cluster and --bucket to review and accept the loss.',
+      '"moldau takeover --cluster URL" to review and accept the loss.',
   );
 }
 
@@ -162,6 +166,14 @@ export function brokerIdsInUseError({
     'BROKER_ID_IN_USE',
     `The broker ids ${brokerIds.join(', ')} belong to a process that is running on ${host}. Stop ` +
       'that process, or give this one another node.id or a data directory that is not a copy.',
+  );
+}
+
+export function bucketRequiredError(database: string): ClusterError {
+  return new ClusterError(
+    'BUCKET_REQUIRED',
+    `The cluster in PostgreSQL ${database} stores records in a bucket. Pass it with --bucket or ` +
+      'MOLDAU_BUCKET. A cluster cannot give up its bucket.',
   );
 }
 

@@ -24,7 +24,7 @@ import {
 import type { Database } from '../../storage/postgres/database.ts';
 import { newUuid, planClusterCreation } from '../ids.ts';
 import { ClusterMember } from './cluster-member.ts';
-import { type Cluster, ClusterError, type ClusterOptions, lostHistoryError } from './cluster.ts';
+import { ClusterError, type ClusterOptions, lostHistoryError } from './cluster.ts';
 import { classifySessions, endSessions } from './inherited-sessions.ts';
 import { type ChainPosition, containsPosition } from './metadata-tables.ts';
 import { openPostgresMetadataStore, type PostgresMetadataStore } from './postgres-metadata-store.ts';
@@ -33,8 +33,8 @@ import { type KnownSession, wasRolledBack } from './sessions.ts';
 
 /**
  * How often the lease renewal count is saved to `cluster.json`, in ms. If PostgreSQL is restored from a
- * backup that is newer than the last save, the saved count does not reveal the lost commits. The ownership
- * check on the object storage bucket detects that case instead.
+ * backup that is newer than the last save, the saved count does not reveal the lost commits. A bucket
+ * detects that case too.
  */
 const SAVE_LEASE_INTERVAL_MS = 30_000;
 
@@ -43,9 +43,9 @@ const SAVE_LEASE_INTERVAL_MS = 30_000;
  * session holds the broker IDs, waits until that session expires. Fails with `BROKER_ID_IN_USE` if that
  * session is renewed instead.
  */
-export async function openCluster(options: ClusterOptions): Promise<Cluster> {
+export async function openCluster(options: ClusterOptions): Promise<ClusterMember> {
   const { database, disk, directory, random, config } = options;
-  await checkServer(database);
+  await checkServer(database, config.clusterStorageIsReplicated);
   const file = new IdentityFile(disk, directory);
   const identity = await file.read(random);
   const snapshotAfterBytes = config.metadataSnapshotAfterBytes;
@@ -85,7 +85,7 @@ interface DirectoryIdentity {
   readonly seen: ChainPosition;
   readonly session?: KnownSession | undefined;
   /**
-   * The generation number of the latest disaster recovery (`moldau takeover`) at the time that `seen`
+   * Identifies the latest disaster recovery (`moldau takeover`) at the time that `seen`
    * was written. It is 0 if there was none.
    */
   readonly takeover: number;

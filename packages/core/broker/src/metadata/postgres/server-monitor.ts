@@ -10,6 +10,7 @@ import type { Clock, Timer } from '@moldau/runtime';
 import type { Logger } from '../../instrumentation/logger.ts';
 import { type ConnectionLimit, CONNECTIONS_PER_PROCESS } from '../../storage/postgres/connection-check.ts';
 import { type Database, DatabaseError, type Statement } from '../../storage/postgres/database.ts';
+import { HAS_REPLICATED_STORAGE } from '../../storage/postgres/synchronous-standby.ts';
 import { ClusterClock } from '../../storage/time/cluster-clock.ts';
 import { JumpGuard, type JumpLimits } from '../../storage/time/jump-guard.ts';
 import { ClusterError } from './cluster.ts';
@@ -17,6 +18,7 @@ import { ClusterError } from './cluster.ts';
 const SERVER_STATE: Statement = {
   name: 'server_state',
   text: `select current_setting('fsync') as fsync, current_setting('full_page_writes') as "fullPageWrites",
+    ${HAS_REPLICATED_STORAGE} as "isStorageReplicated",
     (extract(epoch from clock_timestamp()) * 1000)::float8 as "nowMs"`,
 };
 
@@ -27,6 +29,8 @@ export interface ServerMonitorOptions {
   /** This machine's clock. */
   readonly clock: Clock;
   readonly limits: JumpLimits;
+  /** `moldau.cluster.replicated.storage`. Default: false. */
+  readonly isStorageReplicated?: boolean;
   readonly logger: Logger;
   readonly onFatal: (reason: Error) => void;
 }
@@ -47,11 +51,11 @@ export async function startServerMonitor(options: ServerMonitorOptions): Promise
   let fullPageWrites = 'on';
   const poll = async (): Promise<void> => {
     const sentAtMs = local.monotonic();
-    const state = await checkServer(database);
+    const state = await checkServer(database, options.isStorageReplicated);
     clusterClock.synchronize(state.nowMs, sentAtMs);
     // `full_page_writes=off` causes only a warning, because copy-on-write file systems and some managed
     // services are safe without full page writes.
-    if (state.fullPageWrites !== 'on' && fullPageWrites === 'on') {
+    if (state.fullPageWrites !== 'on' && fullPageWrites === 'on' && !state.isStorageReplicated) {
       logger.warn(
         { event: 'postgres.full_page_writes_off', database: database.name },
         'PostgreSQL runs with full_page_writes off, a power failure can corrupt it unless page writes are atomic',
@@ -118,6 +122,8 @@ export async function warnOfConnectionLimit(
 export interface ServerState {
   readonly fsync: string;
   readonly fullPageWrites: string;
+  /** True if other servers store the WAL, so that this one need not sync its own files. */
+  readonly isStorageReplicated: boolean;
   /** The server's clock, in milliseconds since the Unix epoch. */
   readonly nowMs: number;
 }
@@ -131,11 +137,12 @@ export interface ServerState {
  * @throws ClusterError `DURABILITY_DISABLED` if the server can lose acknowledged commits
  * @throws DatabaseError if the query fails
  */
-export async function checkServer(database: Database): Promise<ServerState> {
-  const [state] = await database.query<ServerState>(SERVER_STATE);
-  if (state!.fsync === 'on') return state!;
+export async function checkServer(database: Database, isStorageReplicated = false): Promise<ServerState> {
+  const state = (await database.query<ServerState>(SERVER_STATE))[0]!;
+  if (isStorageReplicated || state.isStorageReplicated) return { ...state, isStorageReplicated: true };
+  if (state.fsync === 'on') return state;
   throw new ClusterError(
     'DURABILITY_DISABLED',
-    `PostgreSQL ${database.name} runs with fsync off, so a power failure can lose acknowledged records. Set fsync = on, reload PostgreSQL and start the broker again.`,
+    `PostgreSQL ${database.name} runs with fsync off, so a power failure can lose acknowledged records. Set fsync = on, reload PostgreSQL and start the broker again. If your provider stores the WAL on other servers, set moldau.cluster.replicated.storage=true instead.`,
   );
 }

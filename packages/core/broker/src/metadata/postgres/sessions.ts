@@ -29,6 +29,8 @@ export interface Session {
   readonly brokerIds: readonly number[];
   /** A random value. See `deriveSecret`. */
   readonly secret: string;
+  /** The URL of the process's bucket, if it has one. */
+  readonly bucket?: string | undefined;
 }
 
 export interface SessionInfo {
@@ -84,8 +86,8 @@ const WITH_IDS: Statement = {
 const BEGIN: Statement = {
   name: '',
   text: `
-    insert into sessions (id, directory, host, program, schema_version, broker_ids, secret, lease_end)
-    select $1, $2, $3, $4, $5::integer, $6, $7, clock_timestamp() + $8 * interval '1 millisecond'
+    insert into sessions (id, directory, host, program, schema_version, broker_ids, secret, lease_end, bucket)
+    select $1, $2, $3, $4, $5::integer, $6, $7, clock_timestamp() + $8 * interval '1 millisecond', $9
     where (select max(needs) from migrations) <= $5::integer
     returning id`,
 };
@@ -184,8 +186,8 @@ export function sessionsWithIds(queries: Queries, ids: readonly number[]): Promi
  * release.
  */
 export async function beginSession(queries: Queries, session: Session, leaseMs: number): Promise<boolean> {
-  const { id, directory, host, program, schemaVersion, brokerIds, secret } = session;
-  const values = [id, directory, host, program, schemaVersion, brokerIds, secret, leaseMs];
+  const { id, directory, host, program, schemaVersion, brokerIds, secret, bucket = null } = session;
+  const values = [id, directory, host, program, schemaVersion, brokerIds, secret, leaseMs, bucket];
   return (await queries.query(BEGIN, values)).length > 0;
 }
 

@@ -11,6 +11,7 @@
 // - The log's observer is notified of the outcome of every append (`durable` or `discarded`), whatever
 //   happens to the partition.
 // - While `usesBucket` is false, every new row is inline, and no object ID is reserved.
+// - A partition in doubt (ownership/judge-server.ts) has no open log.
 import { forEachConcurrent, InternalLimit } from '@moldau/primitives';
 import { type Clock, expiryNow, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
@@ -46,7 +47,7 @@ import { MISSING_BUCKET } from './missing-bucket.ts';
 import { newObjectId, ObjectIdAllocator, writeObject } from './object-ids.ts';
 import { OpenBatcher } from './open-batcher.ts';
 import { OutageTracker } from './outage-tracker.ts';
-import type { LogEnd } from './ownership/ownership-tables.ts';
+import type { LogEnd, PartitionKey } from './ownership/ownership-tables.ts';
 import { ReadScheduler } from './read/read-scheduler.ts';
 import { ReadCache } from './read-cache.ts';
 import { FencedSequencer } from './sequencer/fenced-sequencer.ts';
@@ -123,6 +124,14 @@ export class ClusterLogStore implements SharedLogStore {
   readonly eraser: Eraser;
   readonly objectStoreOutage: Pick<OutageTracker, 'hasFailed'>;
   readonly readOnly: boolean;
+  /** The partitions that a failover of PostgreSQL may have shortened, by `partitionIdKey()`. */
+  #doubts: ReadonlyMap<string, PartitionKey> = new Map();
+  /** The partitions that were not opened because they are in doubt. */
+  readonly #offline = new Map<string, PartitionId>();
+  /** The number of `reopenAll` calls. */
+  #reopenings = 0;
+  #onRecovered: (id: PartitionId) => void = () => {};
+  readonly #sequencer: FencedSequencer;
   #retention: Timer | undefined;
   #failure: LogError | undefined;
   #closing: Promise<void> | undefined;
@@ -147,6 +156,7 @@ export class ClusterLogStore implements SharedLogStore {
       usesBucket,
     });
     const { materializer } = sequencer;
+    this.#sequencer = sequencer;
     this.#clock = clock;
     this.#config = config;
     this.#tables = tables;
@@ -268,6 +278,52 @@ export class ClusterLogStore implements SharedLogStore {
     }));
   }
 
+  get doubts(): readonly PartitionKey[] {
+    return [...this.#doubts.values()];
+  }
+
+  /** Takes these partitions offline, and has those opened again that no longer are in doubt. */
+  setDoubts(partitions: readonly PartitionKey[]): void {
+    this.#doubts = new Map(partitions.map((key) => [partitionIdKey(key), key]));
+    for (const key of this.#doubts.keys()) this.#reopen(this.#open.get(key));
+    for (const [key, id] of this.#offline) {
+      if (this.#doubts.has(key)) continue;
+      this.#offline.delete(key);
+      this.#onRecovered(id);
+    }
+  }
+
+  /**
+   * Discards the logs and everything else that was read from PostgreSQL, which has failed over to a server
+   * that can lack this process's last writes. No statement may be in flight, or wait for a connection.
+   */
+  reopenAll(): void {
+    this.#reopenings += 1;
+    this.#sequencer.reset();
+    this.followed.reopenAll();
+    for (const log of this.#open.values()) this.#reopen(log);
+  }
+
+  onRecovered(listener: (id: PartitionId) => void): void {
+    this.#onRecovered = listener;
+  }
+
+  #reopen(log: ClusterPartitionLog | undefined): void {
+    if (log === undefined) return;
+    void this.release(log.id);
+    this.#onRecovered(log.id);
+  }
+
+  #throwIfInDoubt(id: PartitionId): void {
+    if (!this.#doubts.has(partitionIdKey(id))) return;
+    this.#offline.set(partitionIdKey(id), id);
+    throw new LogError(
+      'OFFLINE',
+      `${id.topic}-${id.partition} is offline, because a failover of PostgreSQL may have lost its newest ` +
+        'records. To serve it without them, run "moldau takeover --cluster URL --accept-data-loss".',
+    );
+  }
+
   memoryUsage(): StorageMemory {
     const read = { usedBytes: this.#context.cache.bytes, limitBytes: this.#config.readCacheBytes };
     return { ...this.#memory.usage(), read };
@@ -309,8 +365,10 @@ export class ClusterLogStore implements SharedLogStore {
     leaderEpoch: number,
   ): Promise<PartitionLog> {
     this.#throwIfClosed();
+    this.#throwIfInDoubt(id);
     const { topicId, partition } = id;
     const opened = await this.#openBatcher.enqueue({ topicId, partition, leaderEpoch });
+    const reopenings = this.#reopenings;
     this.#throwIfClosed();
     if (opened === undefined)
       throw new LogError(
@@ -329,6 +387,9 @@ export class ClusterLogStore implements SharedLogStore {
       );
     });
     this.#throwIfClosed();
+    this.#throwIfInDoubt(id);
+    if (reopenings !== this.#reopenings)
+      throw new LogError('IO', `PostgreSQL failed over while ${id.topic}-${partition} was being opened.`);
     if (replayed.bytes > 0) this.#snapshots.appended(log, replayed.bytes);
     const key = partitionIdKey(id);
     this.#open.get(key)?.release();

@@ -48,6 +48,8 @@ export interface FollowersDeps extends FollowedLogDeps {
 export class Followers implements FollowedLogs<FollowedPartitionLog> {
   readonly #deps: FollowersDeps;
   readonly #openBatcher: OpenBatcher<PartitionId, FollowedPartition | undefined>;
+  /** The logs that were opened since the last `reopenAll`. */
+  #current = new WeakSet<FollowedPartitionLog>();
 
   constructor(deps: FollowersDeps) {
     this.#deps = deps;
@@ -58,6 +60,7 @@ export class Followers implements FollowedLogs<FollowedPartitionLog> {
     const found = await wrapDatabaseErrors(() => this.#openBatcher.enqueue(id));
     if (found === undefined) return undefined;
     const log = new FollowedPartitionLog(this.#deps, id, found, observer);
+    this.#current.add(log);
     const { endOffset } = await replay(this.#deps.stored, log, { ...found, claim: 0 }, observer).catch(
       (error: unknown) => log.rethrowReadError(error, found.startOffset),
     );
@@ -66,8 +69,14 @@ export class Followers implements FollowedLogs<FollowedPartitionLog> {
     return log;
   }
 
+  /** Makes the next `catchUp` report all logs as stale, because they can have records that are lost. */
+  reopenAll(): void {
+    this.#current = new WeakSet();
+  }
+
   async catchUp(logs: readonly FollowedPartitionLog[]): Promise<readonly FollowedPartitionLog[]> {
     const ends = await wrapDatabaseErrors(() => this.#deps.sequencer.follow(logs.map(({ logId }) => logId)));
+    if (logs.some((log) => !this.#current.has(log))) return logs;
     const stale = logs.filter(({ logId, needsReopen, snapshotOffset }) => {
       const end = ends.get(logId);
       // During a failover, a poll misses the previous leader's journal, which the snapshot can already cover.

@@ -165,8 +165,10 @@ export class SnapshotManager {
       const { log, logId, offset, content } = snapshot;
       const isFull =
         toSave.size === MAX_SNAPSHOTS_PER_STATEMENT.value || bytes >= MAX_BYTES_PER_STATEMENT.value;
+      // After a failover of PostgreSQL, the database can lack batches that a closed log has committed.
+      if (log.inactive) continue;
       if (isFull || offset > log.durableEndOffset) {
-        if (!log.inactive) remaining.push(snapshot);
+        remaining.push(snapshot);
         continue;
       }
       bytes += content?.length ?? 0;

@@ -3,11 +3,13 @@
 // prefix that is already in use would start as an empty cluster.
 //   PostgreSQL: store.id  <-- must match -->  marker object cluster/<id>
 //
-// The first broker of a cluster creates both the store ID and the marker object. Copies of the database have
-// the same store ID, so this check cannot distinguish a copy from the original. `BucketOwnership` makes that
-// distinction.
+// A cluster without a store ID uses no bucket. It registers in one once all of its processes have that
+// bucket, so that no process meets an object that it cannot read. Copies of the database have the same store
+// ID, so this check cannot distinguish a copy from the original. `BucketOwnership` makes that distinction.
+//
+// Invariant: once there is a store ID, every session has a bucket (see also cluster-member.ts).
 import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
-import type { Queries, Statement } from '../postgres/database.ts';
+import type { Database, Queries, Statement } from '../postgres/database.ts';
 import { objectKey } from './object-ids.ts';
 
 const MARKER_PREFIX = 'cluster/';
@@ -17,6 +19,13 @@ const MARKER_TEXT =
 const HAS_SCHEMA: Statement = { name: '', text: `select where to_regclass('store') is not null` };
 const STORE_ID: Statement = { name: '', text: 'select id from store' };
 const NEW_STORE_ID: Statement = { name: '', text: 'select store_id as id from ownership' };
+/** A process holds this lock while it begins its session. */
+const LOCK_SESSIONS: Statement = { name: '', text: 'lock table broker_ids in share row exclusive mode' };
+/** $1 the URL of the bucket. */
+const OTHER_HOSTS: Statement = {
+  name: 'store_other_hosts',
+  text: 'select distinct host from sessions where bucket is distinct from $1 order by host',
+};
 const REGISTER: Statement = {
   name: '',
   text: 'insert into store (id) values ($1) on conflict (only_row) do nothing',
@@ -45,16 +54,14 @@ export async function hasStore(database: Queries): Promise<boolean> {
 }
 
 /**
- * Registers a new cluster in the bucket, or checks that an existing one is registered there.
+ * Checks that the cluster is registered in the bucket.
  *
- * @returns the store ID
  * @throws ObjectStoreError with code `NON_RETRIABLE` if the prefix does not belong to this cluster
  * @throws DatabaseError
  */
-export async function checkStoreIdentity(database: Queries, objects: ObjectStore): Promise<string> {
-  const id = (await readStoreId(database)) ?? (await register(database, objects));
+export async function checkStoreIdentity(database: Queries, objects: ObjectStore, id: string): Promise<void> {
   const marker = MARKER_PREFIX + id;
-  if (await objectExists(objects, marker)) return id;
+  if (await objectExists(objects, marker)) return;
   const sample = await database.query<{ id: string }>(SAMPLE_OBJECTS, []);
   const found = await Promise.all(sample.map((object) => objectExists(objects, objectKey(object.id))));
   throw new ObjectStoreError(
@@ -99,19 +106,43 @@ export async function objectExists(objects: ObjectStore, key: string): Promise<b
 }
 
 /**
- * Writes the marker object and saves the store ID. This is idempotent: brokers that start at the same time,
- * or a broker that retries after a crash, all write the same marker.
+ * Checks that no other cluster uses the bucket, and returns the ID under which this one would register.
+ * @throws ObjectStoreError or DatabaseError
  */
-async function register(database: Queries, objects: ObjectStore): Promise<string> {
+export async function checkStoreUnused(database: Queries, objects: ObjectStore): Promise<string> {
   const [{ id } = { id: '' }] = await database.query<{ id: string }>(NEW_STORE_ID, []);
-  if ((await otherClusters(objects, id)).length > 0)
-    throw new ObjectStoreError(
-      'NON_RETRIABLE',
-      `${objects.name} belongs to another cluster, and this database is empty. Check that --cluster names the right database. To recover that cluster, restore a backup of its database. For a new cluster, use an unused prefix.`,
-    );
+  if ((await otherClusters(objects, id)).length === 0) return id;
+  throw new ObjectStoreError(
+    'NON_RETRIABLE',
+    `${objects.name} belongs to another cluster, and this database has never used a bucket. Check that --cluster names the right database. To recover that cluster, restore a backup of its database. For this one, use an unused prefix.`,
+  );
+}
+
+/**
+ * Writes the marker object and saves the store ID, if all processes have the bucket. This is idempotent:
+ * brokers that call it at the same time, or a broker that retries after a crash, all write the same marker.
+ *
+ * @param url the value of `--bucket`
+ * @returns the hosts of the processes that lack the bucket. If there is one, the cluster was not registered.
+ * @throws ObjectStoreError or DatabaseError
+ */
+export async function registerStore(
+  database: Database,
+  objects: ObjectStore,
+  url: string,
+): Promise<string[]> {
+  const listOthers = async (queries: Queries): Promise<string[]> =>
+    (await queries.query<{ host: string }>(OTHER_HOSTS, [url])).map(({ host }) => host);
+  const others = await listOthers(database);
+  if (others.length > 0) return others;
+  const id = await checkStoreUnused(database, objects);
   await objects.put(MARKER_PREFIX + id, [Buffer.from(MARKER_TEXT)]);
-  await database.query(REGISTER, [id]);
-  return id;
+  return await database.transaction(async (queries) => {
+    await queries.query(LOCK_SESSIONS);
+    const joined = await listOthers(queries);
+    if (joined.length === 0) await queries.query(REGISTER, [id]);
+    return joined;
+  });
 }
 
 /** Wraps an object store for read-only mode. Every write is rejected. */

@@ -78,11 +78,13 @@ export function migrate(database: Database, steps: readonly Migration[] = MIGRAT
 
 /**
  * Checks that this version of Moldau can use the schema, and writes nothing. An empty database passes.
+ * @returns false if the database is empty
  * @throws DatabaseError `NON_RETRIABLE` if the schema is too old or too new
  */
-export async function checkSchema(database: Database): Promise<void> {
+export async function checkSchema(database: Database): Promise<boolean> {
   const hasMigrations = (await database.query(HAS_MIGRATIONS)).length > 0;
   if (hasMigrations) await readSupportedSchema(database, database, MIGRATIONS);
+  return hasMigrations;
 }
 
 async function readSupportedSchema(

@@ -22,6 +22,7 @@ import {
   type SqlValue,
   type Statement,
 } from './database.ts';
+import { INSTANCE, type ServerGate } from './server-gate.ts';
 
 const HEADER_BYTES = 20;
 const BYTEA = 17;
@@ -44,6 +45,7 @@ export interface ConnectionConfig {
   readonly connectMs: number;
   /** The server-side statement timeout. The client waits one second longer. */
   readonly statementMs: number;
+  readonly gate?: ServerGate | undefined;
 }
 
 /**
@@ -76,7 +78,8 @@ const BEGIN_SESSION = {
     set_config('default_transaction_isolation', 'read committed', false),
     -- A plan's estimated cost grows with the tables, until each execution would be compiled.
     set_config('jit', 'off', false),
-    set_config('bytea_output', 'hex', false), ${SET_SYNCHRONOUS_COMMIT}, pg_is_in_recovery() as standby`,
+    set_config('bytea_output', 'hex', false), ${SET_SYNCHRONOUS_COMMIT}, pg_is_in_recovery() as standby,
+    ${INSTANCE} as instance`,
 };
 const COMMIT = { name: '', text: 'commit' };
 /**
@@ -236,7 +239,7 @@ async function connectTo(
   const connection = new PostgresConnection(name, client, connectionConfig, ordered);
   try {
     await client.connect();
-    const [session] = await connection.query<{ standby: boolean }>(BEGIN_SESSION, [
+    const [session] = await connection.query<{ standby: boolean; instance: string }>(BEGIN_SESSION, [
       connectionConfig.schema,
       connectionConfig.statementMs,
       IDLE_IN_TRANSACTION_MS,
@@ -248,6 +251,7 @@ async function connectTo(
           'a:5432,b:5432.',
       );
     }
+    await connectionConfig.gate?.pass(connection, session!.instance);
     return connection;
   } catch (error) {
     connection.close();
@@ -333,6 +337,12 @@ class PostgresConnection implements Connection {
     for (const callback of this.#endCallbacks) callback();
   }
 
+  destroy(): void {
+    // A graceful close would wait for the statements in flight.
+    this.#client.connection.stream.destroy();
+    this.close();
+  }
+
   async #run(statement: Statement, values: readonly SqlValue[]): Promise<QueryResult> {
     if (this.#ended) {
       throw new DatabaseError('UNAVAILABLE', `The connection to PostgreSQL ${this.#database} is closed.`);
@@ -357,8 +367,7 @@ class PostgresConnection implements Connection {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.setTimer(limitMs, () => {
         reject(new Error(`timed out after ${limitMs} ms`));
-        // A graceful close would wait for the statements that are pipelined after this one.
-        this.#client.connection.stream.destroy();
+        this.destroy();
       });
       this.#client.query({ name, text, values }, (error: Error | null, result: QueryResult) => {
         timer.cancel();

@@ -23,6 +23,7 @@ import {
 } from './database.ts';
 import type { PoolUsage, PostgresMetrics } from './postgres-metrics.ts';
 import { PrimaryFinder } from './primary-finder.ts';
+import type { ServerGate } from './server-gate.ts';
 
 const RETRY_MS = 500;
 const PING_INTERVAL_MS = 10_000;
@@ -49,6 +50,8 @@ export interface PostgresOptions {
   /** The default statement timeout in milliseconds. Default 8,000. */
   readonly statementMs?: number;
   readonly metrics?: PostgresMetrics;
+  /** Checks each new server instance before it is used. */
+  readonly gate?: ServerGate;
   /** Receives the names of the URL's parameters that have no effect, if there are any. */
   readonly onIgnoredParameters?: (names: readonly string[]) => void;
 }
@@ -65,10 +68,10 @@ const ROLLBACK = { name: '', text: 'rollback' };
  * @throws DatabaseError
  */
 export async function openPostgres(options: PostgresOptions): Promise<Database> {
-  const { clock, connections = 5, statementMs = STATEMENT_MS, metrics } = options;
+  const { clock, connections = 5, statementMs = STATEMENT_MS, metrics, gate } = options;
   const { name, connect } = await createConnectFunction(options);
   const onTimeout = (error: DatabaseError): void => metrics?.recordError(error);
-  const pool = new ConnectionPool(clock, connect, { connections, waitMs: statementMs, onTimeout });
+  const pool = new ConnectionPool(clock, connect, { connections, waitMs: statementMs, onTimeout, gate });
   if (metrics !== undefined) metrics.pool = pool;
   await pool.use(async () => undefined);
   return new PostgresDatabase(name, clock, connect, pool);
@@ -150,6 +153,7 @@ export interface PoolConfig {
   readonly waitMs: number;
   /** Called when such a wait times out. */
   readonly onTimeout?: (error: DatabaseError) => void;
+  readonly gate?: ServerGate | undefined;
 }
 
 /**
@@ -190,8 +194,10 @@ export class ConnectionPool {
    * @throws DatabaseError `UNAVAILABLE` if no connection is available, or the error from `work`
    */
   async use<Result>(work: (connection: Connection) => Promise<Result>): Promise<Result> {
+    const endWaiting = this.#config.gate?.beginWaiting();
     const connection = await this.#acquire();
     try {
+      endWaiting?.();
       return await work(connection);
     } finally {
       this.#release(connection);
@@ -282,7 +288,7 @@ export async function checkPostgresConnections(options: PostgresOptions): Promis
 }
 
 async function createConnectFunction(options: PostgresOptions): Promise<{ name: string; connect: Connect }> {
-  const { url, clock, schema = 'moldau', connectMs = 3000, statementMs = STATEMENT_MS } = options;
+  const { url, clock, schema = 'moldau', connectMs = 3000, statementMs = STATEMENT_MS, gate } = options;
   if (!SCHEMA.test(schema)) {
     throw new DatabaseError(
       'NON_RETRIABLE',
@@ -293,9 +299,19 @@ async function createConnectFunction(options: PostgresOptions): Promise<{ name: 
   const { connectPostgres } = await import('./postgres-connection.ts');
   const { servers, connectTimeoutMs, ignored } = await resolveAddress(url);
   if (ignored.length > 0) options.onIgnoredParameters?.(ignored);
-  const config = { schema, clock, connectMs: Math.min(connectMs, connectTimeoutMs), statementMs };
+  const config = { schema, clock, connectMs: Math.min(connectMs, connectTimeoutMs), statementMs, gate };
   const primary = new PrimaryFinder(clock, servers);
-  const connect: Connect = (ordered) => primary.connect((server) => connectPostgres(server, config, ordered));
+  const connect: Connect = async (ordered) => {
+    const endWaiting = gate?.beginWaiting();
+    const connection = await primary.connect((server) => connectPostgres(server, config, ordered));
+    try {
+      endWaiting?.();
+    } catch (error) {
+      connection.close();
+      throw error;
+    }
+    return connection;
+  };
   return {
     name: servers.map(({ name }) => name).join(','),
     connect: options.metrics?.measure(connect) ?? connect,

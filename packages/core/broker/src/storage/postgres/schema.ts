@@ -278,8 +278,8 @@ const METADATA_SCHEMA = `
     health_answered     bigint not null default 0,
     health_problems     text[],
     health_store_works  boolean,
-    -- The server instance on which the broker has found everything that it acknowledged.
-    vouched_instance    text,
+    -- The URL of the process's bucket. The cluster starts to use a bucket once all processes have it.
+    bucket              text,
     -- The CA of the process's certificate, and the CAs that the process trusts.
     loaded_cas          jsonb
   ) with (fillfactor = 50);
@@ -307,12 +307,16 @@ const METADATA_SCHEMA = `
   );
 `;
 
+/** The errors of a function that the server does not offer. */
+const UNSUPPORTED =
+  'feature_not_supported or insufficient_privilege or object_not_in_prerequisite_state or undefined_function';
+
 /**
- * The tables for bucket ownership. Only one database, the owner, is allowed to use an object storage bucket.
- * See docs/internals/bucket-ownership.md for the protocol.
+ * The tables that tell the cluster's database from its copies, and from a standby that lacks commits. See
+ * docs/internals/promotions.md and docs/internals/bucket-ownership.md.
  */
 const OWNERSHIP_SCHEMA = `
-  -- The id under which the cluster has registered in the bucket.
+  -- The id under which the cluster has registered in the bucket. Without a row, it uses no bucket.
   create table store (
     only_row  boolean primary key default true check (only_row),
     id        uuid not null
@@ -328,10 +332,13 @@ const OWNERSHIP_SCHEMA = `
     token       text    not null default '',
     -- The token for generation + 1. It is stored before the bucket is written.
     next_token  text,
-    -- The generation that the last "moldau takeover" wrote.
+    -- The time of the last "moldau takeover", in ms since the Unix epoch.
     takeover    bigint  not null default 0,
     -- Why brokers must not start. Only a takeover clears it.
-    blocked     text
+    blocked     text,
+    -- The server that the brokers last used (ServerRecord), and when that was written.
+    server      jsonb,
+    recorded_at timestamptz not null default now()
   ) with (fillfactor = 50);
   insert into ownership default values;
 
@@ -341,7 +348,30 @@ const OWNERSHIP_SCHEMA = `
     at            timestamptz not null default now()
   );
 
-  -- What brokers had acknowledged when they found the database blocked. A takeover reports the difference.
+  -- The partitions that are offline, because a failover may have lost their records.
+  create table doubts (
+    partition_id  integer primary key references partitions on delete cascade,
+    -- No evidence can end the doubt, but only an operator.
+    is_final      boolean not null
+  );
+
+  -- Some hosted servers reject the functions that describe the files of PostgreSQL, because they have none.
+  create function describe_server(out database text, out timeline bigint) language plpgsql as $$
+  begin
+    -- A restored dump has a new table, even in the same database. A branch of Neon has a new timeline_id.
+    database := concat_ws('/', (select oid from pg_database where datname = current_database()),
+      'ownership'::regclass::oid, current_setting('neon.timeline_id', true));
+    begin
+      database := concat_ws('/', (select system_identifier from pg_control_system()), database);
+    exception when ${UNSUPPORTED} then null;
+    end;
+    begin
+      timeline := ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint;
+    exception when ${UNSUPPORTED} then null;
+    end;
+  end $$;
+
+  -- What brokers had acknowledged when they found a loss. A takeover reports the difference.
   create table acknowledged_ends (
     topic_id      text    not null,
     partition     integer not null,
@@ -424,9 +454,9 @@ const NEWEST_VERSIONS = `
 /** The first migration creates the whole schema. A database with a lower version than that is rejected. */
 export const MIGRATIONS: readonly Migration[] = [
   {
-    version: 17,
+    version: 18,
     name: 'initial schema',
-    needs: 17,
+    needs: 18,
     sql:
       RECORDS_SCHEMA +
       GARBAGE_SCHEMA +

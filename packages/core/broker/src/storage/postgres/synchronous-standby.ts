@@ -1,24 +1,56 @@
-// Decides whether a PostgreSQL commit waits for a standby that can be promoted.
+// Finds the standbys of a PostgreSQL server, and those among them that have every commit. It does no I/O.
 //
 // `synchronous_standby_names` matches any replication client by its application name. A logical reader, such
-// as Debezium, or a WAL archiver can therefore confirm a commit that no standby has.
+// as Debezium, or a WAL archiver can therefore confirm a commit that no standby has. With a quorum, such as
+// `ANY 1 (a, b)`, each commit is on one of the standbys, but neither of them need have all commits.
 //
-// Invariant: the expression reads only columns that a role without privileges can see. Such a role cannot see
+// Invariant: the facts are those that a role without privileges can read. Such a role cannot see
 // `sync_state`, so a client counts as soon as its name matches.
 
-/** An SQL expression of type boolean. */
-export const HAS_SYNCHRONOUS_STANDBY = String.raw`(
-  with names as (
-    select lower(coalesce(replace(token[1], '""', '"'), token[2])) as name
-    from regexp_matches(current_setting('synchronous_standby_names'), '"((?:[^"]|"")*)"|([^\s,()"]+)', 'g') as token
-  )
-  select exists (select from names)
-    -- Only a logical WAL sender is connected to a database.
-    and not exists (
-      select from pg_stat_replication as sender join pg_stat_activity as activity using (pid)
-        join names on name in ('*', lower(sender.application_name))
-      where activity.datid is not null or sender.application_name in ('pg_receivewal', 'barman_receive_wal')
-    )
-    -- The reader of an idle slot can connect at any time.
-    and not exists (select from pg_replication_slots, names where slot_type = 'logical' and name = '*')
-)`;
+export interface ReplicationFacts {
+  /** The value of `synchronous_standby_names`. */
+  readonly standbyNames: string;
+  /** The rows of `pg_stat_replication`. */
+  readonly clients: readonly { readonly name: string; readonly isLogical: boolean }[];
+  readonly hasLogicalSlot: boolean;
+}
+
+/** The application names of the connected physical standbys, sorted. A name can occur several times. */
+export interface Standbys {
+  /** The standbys for which every commit waits. */
+  readonly synchronous: readonly string[];
+  readonly asynchronous: readonly string[];
+}
+
+/** An SQL expression that is true on Neon and Aurora, whose storage outlives the server. */
+export const HAS_REPLICATED_STORAGE = `(
+  coalesce(current_setting('neon.tenant_id', true), '') <> '' or to_regproc('pg_catalog.aurora_version') is not null)`;
+
+/** These programs copy the WAL, but cannot be promoted. */
+const ARCHIVERS: ReadonlySet<string> = new Set(['pg_receivewal', 'barman_receive_wal', 'pg_basebackup']);
+
+const METHOD = /^\s*(any|first)?\s*(\d+)\s*\((.*)\)\s*$/is;
+const NAME = /"((?:[^"]|"")*)"|([^\s,"]+)/g;
+
+export function findStandbys({ standbyNames, clients, hasLogicalSlot }: ReplicationFacts): Standbys {
+  const [, method = 'first', count = '1', list = standbyNames] = METHOD.exec(standbyNames) ?? [];
+  const names = Array.from(list.matchAll(NAME), ([, quoted, plain]) =>
+    (quoted?.replaceAll('""', '"') ?? plain!).toLowerCase(),
+  );
+  const ranked = clients.map(({ name, isLogical }) => {
+    const position = names.findIndex((each) => each === '*' || each === name.toLowerCase());
+    const rank = position === -1 ? Infinity : method.toLowerCase() === 'any' ? 0 : position;
+    return { name, rank, isStandby: !isLogical && !ARCHIVERS.has(name) };
+  });
+  const candidates = ranked.filter(({ rank }) => rank < Infinity);
+  // The reader of an idle logical slot can connect at any time.
+  const isReliable =
+    candidates.every(({ isStandby }) => isStandby) && !(hasLogicalSlot && names.includes('*'));
+  // Among clients of the same rank, PostgreSQL takes whichever it finds first.
+  const isAwaited = (rank: number): boolean =>
+    isReliable && rank < Infinity && candidates.filter((other) => other.rank <= rank).length <= Number(count);
+  const standbys = ranked.filter(({ isStandby }) => isStandby);
+  const namesOf = (isSynchronous: boolean): string[] =>
+    standbys.flatMap(({ name, rank }) => (isAwaited(rank) === isSynchronous ? [name] : [])).sort();
+  return { synchronous: namesOf(true), asynchronous: namesOf(false) };
+}

@@ -4,28 +4,30 @@
 // The checker verifies that:
 // - the database that owns the bucket references only objects that exist;
 // - the same holds for every backup of an owner that is younger than the grace period;
-// - a copy never serves while the original is healthy, and a logical copy never serves at all;
+// - a dump or a recovered backup never serves, and neither does any copy while a healthy original has a bucket;
 // - an acknowledged batch is in the final log, unless a loss was reported and the operator accepted it;
-// - a cluster that has lost nothing is never blocked.
+// - a failover to a synchronous standby needs no operator;
+// - if all brokers survive a failover, only the partitions that have lost records stay offline.
 import { batchBaseOffset, batchLastOffset, batchPositions } from '@moldau/protocol/records';
 import { SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { objectKey } from '../../../src/storage/cluster/object-ids.ts';
 import { assessTakeover, claimBucket } from '../../../src/storage/cluster/ownership/claim-bucket.ts';
 import { Generations } from '../../../src/storage/cluster/ownership/generations.ts';
+import { createRecord } from '../../../src/storage/cluster/ownership/judge-server.ts';
 import type { LogEnd } from '../../../src/storage/cluster/ownership/ownership-tables.ts';
+import type { Standbys } from '../../../src/storage/postgres/synchronous-standby.ts';
 import type { Swarm } from '../../simulation/swarm.ts';
-import { TOPIC_ID } from '../log-fixture.ts';
+import { range, TOPIC_ID } from '../log-fixture.ts';
 import { databaseFaults } from './faulty-connection.ts';
 import {
   BROKERS,
-  type CopyKind,
   INTERVAL_MS,
   SimulatedBrokers,
-  SimulatedDatabase,
   type SimulatedEnvironment,
   type SimulatedGuards,
   STORE_ID,
 } from './simulated-brokers.ts';
+import { type CopyKind, NO_STANDBYS, SimulatedDatabase } from './simulated-database.ts';
 import { SimulatedSequencer } from './simulated-sequencer.ts';
 import { type Append, ID_AT, type Leadership } from './simulation.ts';
 import { varyConfig } from './vary-config.ts';
@@ -39,7 +41,12 @@ export type EventKind = (typeof EVENT_KINDS)[number];
 const EVENT_MS = 25_000;
 const CLOCK_JUMP_MS = 86_400_000;
 const RECOVERY_LIMIT_MS = 120_000;
-const COPY_KINDS: readonly CopyKind[] = ['dump', 'snapshot', 'promotion'];
+const COPY_KINDS: readonly CopyKind[] = ['dump', 'snapshot', 'promotion', 'recovery'];
+const TOPOLOGIES: readonly Standbys[] = [
+  { synchronous: [], asynchronous: ['replica'] },
+  { synchronous: ['standby'], asynchronous: [] },
+  { synchronous: ['standby'], asynchronous: ['replica'] },
+];
 
 const CONFIG = {
   inlineMaxBytes: KB,
@@ -62,6 +69,8 @@ export interface CopySimulationOptions {
   readonly disabled?: SimulatedGuards;
   /** Default: three events drawn from the seed. */
   readonly events?: readonly EventKind[];
+  /** Default: drawn from the seed. */
+  readonly hasBucket?: boolean;
 }
 
 export interface CopySimulationResult {
@@ -77,6 +86,7 @@ export function simulateCopies(options: CopySimulationOptions): Promise<CopySimu
 class CopySimulation {
   readonly #environment: SimulatedEnvironment;
   readonly #graceMs: number;
+  readonly #standbys: Standbys;
   /** The brokers that clients use. */
   #production: SimulatedBrokers;
   /** Appends that must survive if they were acknowledged. */
@@ -92,7 +102,11 @@ class CopySimulation {
   readonly #counts: Record<string, number> = {};
   #isProducing = true;
 
-  constructor({ swarm, disabled = {} }: CopySimulationOptions) {
+  constructor({
+    swarm,
+    disabled = {},
+    hasBucket = swarm.limit('bucket', true, false),
+  }: CopySimulationOptions) {
     const scheduler = SimulatedScheduler.fromSeed(swarm.seed);
     const random = scheduler.random.fork();
     const objects = new SimulatedObjectStore({ scheduler });
@@ -100,6 +114,7 @@ class CopySimulation {
       scheduler,
       random,
       objects,
+      hasBucket,
       faults: databaseFaults(),
       config: varyConfig(swarm, CONFIG),
       disabled,
@@ -109,7 +124,7 @@ class CopySimulation {
     if (swarm.limit('clock-jumps', false, true))
       this.#every(20_000 + random.integer(100_000), () => (this.#postgresSkewMs += CLOCK_JUMP_MS));
     const database = new SimulatedDatabase(new SimulatedSequencer({}, postgresNow));
-    database.server = { ...database.server, synchronous: random.chance(0.3) };
+    this.#standbys = TOPOLOGIES[random.integer(TOPOLOGIES.length)]!;
     for (let partition = 0; partition < BROKERS; partition++) database.sequencer.lead(TOPIC_ID, partition, 0);
     this.#production = new SimulatedBrokers(this.#environment, database, this.#graceMs);
   }
@@ -161,10 +176,15 @@ class CopySimulation {
     await this.#wait(2 * EVENT_MS);
     original.reachesGenerations = true;
     if (!copy.hasServed) return;
-    if (isOriginalHealthy || kind === 'dump') {
-      this.#problems.add(`a copy (${kind}) took the bucket from its original`);
+    const { hasBucket } = this.#environment;
+    // Such a promotion would have stopped the commits of the original.
+    const isLegitimate = kind === 'promotion' && this.#standbys.asynchronous.length === 0;
+    if ((isOriginalHealthy && hasBucket) || !(kind === 'snapshot' || isLegitimate)) {
+      this.#problems.add(`a copy (${kind}) served beside its original`);
       return;
     }
+    // The documented limit of a cluster without a bucket. The two then have nothing in common.
+    if (!hasBucket) return this.#count('a snapshot passed for a restart');
     // The documented limit: the original did not advance for a whole probation, so the copy may win.
     this.#count('copy won against a stalled original');
     await this.#switchTo(copy, copyEnds);
@@ -175,20 +195,38 @@ class CopySimulation {
   async #failOver(): Promise<void> {
     const { random } = this.#environment;
     const brokers = this.#production;
-    const { synchronous } = brokers.database.server;
+    const { synchronous: names, asynchronous } = this.#standbys;
+    const synchronous = asynchronous.length === 0 || (names.length > 0 && random.chance(0.5));
     this.#count(synchronous ? 'synchronous failover' : 'stale promotion');
     const standby = synchronous ? brokers.database : brokers.database.copy('promotion');
     await this.#wait(random.integer(random.chance(0.7) ? INTERVAL_MS / 4 : 3 * INTERVAL_MS));
     brokers.isDatabaseUp = false;
     this.#formerPrimary = brokers.database.copy('snapshot');
-    for (let index = 0; index < BROKERS; index++) if (random.chance(0.4)) brokers.crash(index);
+    const victims = range(0, BROKERS).filter(() => random.chance(0.4));
+    for (const index of victims) brokers.crash(index);
     await this.#wait(100 + random.integer(INTERVAL_MS));
     if (synchronous) standby.restart('promotion');
+    standby.standbys = NO_STANDBYS;
     brokers.database = standby;
     brokers.isDatabaseUp = true;
     if (random.chance(0.5)) this.#injectFaults();
+    // The other standby follows the promoted one.
+    await this.#wait(random.integer(3 * INTERVAL_MS));
+    standby.standbys = { synchronous: synchronous ? asynchronous : names, asynchronous: [] };
     await this.#wait(EVENT_MS);
+    if (victims.length === 0) await this.#checkDoubts(standby);
     await this.#recover(!synchronous);
+  }
+
+  async #checkDoubts(database: SimulatedDatabase): Promise<void> {
+    this.#clearFaults();
+    await this.#wait(EVENT_MS);
+    const lost = (await database.acknowledgedEnds()).map(({ partition }) => partition);
+    if (
+      database.row.blocked === null &&
+      database.doubts.keys().some((partition) => !lost.includes(partition))
+    )
+      this.#problems.add('a complete partition is offline, although all brokers have survived');
   }
 
   /** A backup younger than the grace period takes over while the old cluster is still running. */
@@ -220,11 +258,9 @@ class CopySimulation {
     }
   }
 
-  /** Ends the faults and waits until production serves and advances. The operator acts if it is blocked. */
+  /** Ends the faults and waits until production serves and advances. The operator acts if it does not. */
   async #recover(mayBeBlocked = false): Promise<void> {
-    const { faults, objects } = this.#environment;
-    faults.clear();
-    objects.faults.clear();
+    this.#clearFaults();
     const brokers = this.#production;
     const { database } = brokers;
     const isBlocked = (): boolean => database.row.blocked !== null;
@@ -232,8 +268,15 @@ class CopySimulation {
     await this.#wait(11_000);
     const { generation } = database.row;
     const isHealthy = (): boolean =>
-      brokers.leaderships.length === BROKERS && database.row.generation > generation + 1;
+      brokers.leaderships.length + database.doubts.size === BROKERS &&
+      (!this.#environment.hasBucket || database.row.generation > generation + 1);
     await this.#waitUntil(() => isHealthy() || isBlocked());
+    if (database.doubts.size > 0 && !isBlocked()) {
+      this.#count(`partitions in doubt: ${database.doubts.size}`);
+      if (!mayBeBlocked) this.#problems.add('partitions are in doubt, although nothing was lost');
+      await this.#acceptLoss(database);
+      await this.#waitUntil(() => isHealthy() || isBlocked());
+    }
     if (isBlocked()) {
       this.#count(`blocked: ${database.row.blocked}`);
       if (!mayBeBlocked) this.#problems.add(`blocked as ${database.row.blocked}, although nothing was lost`);
@@ -244,20 +287,34 @@ class CopySimulation {
       await this.#waitUntil(() => this.#production.leaderships.length === BROKERS);
     }
     if (this.#production.leaderships.length < BROKERS) this.#problems.add('the cluster does not recover');
+    database.standbys = this.#standbys;
+  }
+
+  /** `moldau takeover --accept-data-loss`, while the brokers run. */
+  async #acceptLoss(database: SimulatedDatabase): Promise<void> {
+    const { doubts, sequencer } = database;
+    const ends = await database.logEnds(true);
+    this.#appends = this.#appends.filter(
+      ({ partition, lastOffset }) => !doubts.has(partition) || lastOffset < ends[partition]!.endOffset,
+    );
+    const accepted = ends.filter(({ partition }) => doubts.has(partition));
+    for (const { partition, leaderEpoch } of accepted) sequencer.lead(TOPIC_ID, partition, leaderEpoch + 1);
+    await database.endDoubts(accepted);
   }
 
   /** `moldau takeover --accept-data-loss`. */
   async #takeOver(database: SimulatedDatabase): Promise<void> {
-    const { scheduler, objects, random } = this.#environment;
-    const generations = new Generations(objects, STORE_ID);
-    const { state, isLossless } = await scheduler.run(assessTakeover(database, generations));
+    const { scheduler, objects, random, hasBucket } = this.#environment;
+    const generations = hasBucket ? new Generations(objects, STORE_ID) : undefined;
+    const { seen, isLossless } = await scheduler.run(assessTakeover(database, generations));
     if (isLossless) this.#problems.add('a takeover from a running cluster claims to be lossless');
-    await database.block(state, 'takeover', []);
+    await database.block(seen, 'takeover', []);
+    const claim = async () =>
+      generations && (await scheduler.run(claimBucket(database, generations, random)));
     // An interrupted takeover is repeated.
-    if (random.chance(0.3)) await scheduler.run(claimBucket(database, generations, random));
-    const { generation, token } = await scheduler.run(claimBucket(database, generations, random));
+    if (random.chance(0.3)) await claim();
     database.sessionRows.clear();
-    await database.finishTakeover(generation, token);
+    await database.finishTakeover(createRecord(seen), await claim());
   }
 
   /** Moves clients to other brokers. Only the appends that exist in the new database must survive. */
@@ -270,6 +327,11 @@ class CopySimulation {
     );
   }
 
+  #clearFaults(): void {
+    this.#environment.faults.clear();
+    this.#environment.objects.faults.clear();
+  }
+
   #injectFaults(): void {
     const { faults, objects } = this.#environment;
     const ownership = {
@@ -278,7 +340,8 @@ class CopySimulation {
       confirmGeneration: 0.1,
       block: 0.2,
       logEnds: 0.05,
-      vouch: 0.1,
+      observe: 0.01,
+      applyVerdict: 0.2,
     };
     faults.setRates({
       ...ownership,

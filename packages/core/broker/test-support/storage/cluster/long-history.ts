@@ -7,6 +7,7 @@ import { type ClusterLogStore, openClusterLogStore } from '../../../src/storage/
 import { DEFAULT_CLUSTER_LOG_CONFIG as CONFIG } from '../../../src/storage/cluster/config.ts';
 import { PostgresGarbageTables } from '../../../src/storage/cluster/maintenance/garbage-tables.ts';
 import { newObjectId } from '../../../src/storage/cluster/object-ids.ts';
+import { createRecord } from '../../../src/storage/cluster/ownership/judge-server.ts';
 import { PostgresOwnership } from '../../../src/storage/cluster/ownership/postgres-ownership.ts';
 import { FencedSequencer } from '../../../src/storage/cluster/sequencer/fenced-sequencer.ts';
 import {
@@ -85,7 +86,10 @@ export class LongHistory implements AsyncDisposable {
       await this.#sql(`update partitions set deleted = false where id = ${DELETED}`);
       assert.equal(await this.#garbage.markForDeletion(CONFIG), DELETED_ROWS);
     },
-    'end of a takeover': () => new PostgresOwnership(this.database).finishTakeover(this.#epoch, 'token'),
+    'end of a takeover': async () => {
+      const tables = new PostgresOwnership(this.database);
+      await tables.finishTakeover(createRecord(await tables.observe(false)));
+    },
   };
 
   private constructor(database: Database, objects: number, partitions: number) {

@@ -1,5 +1,6 @@
-// The brokers of one simulated database, for copy-simulation.ts. Each runs the real log store and the real
-// ownership protocol, leads one partition, and is restarted with an empty data directory whenever it exits.
+// The brokers of one simulated database, for copy-simulation.ts. Each runs the real log store, server guard
+// and ownership protocol, leads one partition, and is restarted with an empty data directory when it exits.
+import { Mutex } from '@moldau/primitives';
 import { type ObjectStore, ObjectStoreError } from '@moldau/runtime';
 import type { SeededRandom, SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { ClusterLogStore } from '../../../src/storage/cluster/cluster-log-store.ts';
@@ -11,30 +12,24 @@ import {
 } from '../../../src/storage/cluster/ownership/bucket-ownership.ts';
 import { Generations } from '../../../src/storage/cluster/ownership/generations.ts';
 import {
-  type BlockReason,
-  highestEnds,
-  type LogEnd,
-  type OwnershipState,
-  type OwnershipTables,
-  type PreparedAdvance,
-  type ServerIdentity,
-} from '../../../src/storage/cluster/ownership/ownership-tables.ts';
+  type DisabledServerGuards,
+  ServerGuard,
+} from '../../../src/storage/cluster/ownership/server-guard.ts';
+import { LogError } from '../../../src/storage/partition-log.ts';
 import { DatabaseError } from '../../../src/storage/postgres/database.ts';
+import { ServerGate } from '../../../src/storage/postgres/server-gate.ts';
 import { TEST_CONFIG, TOPIC_ID } from '../log-fixture.ts';
 import { partitionId } from './cluster-fixture.ts';
 import { type DatabaseFaults, FaultyConnection } from './faulty-connection.ts';
-import { SimulatedMaintenance, SimulatedSequencer } from './simulated-sequencer.ts';
+import type { SimulatedDatabase } from './simulated-database.ts';
 import { Leadership } from './simulation.ts';
-
-/** Identities only have to differ, so the counter does not affect determinism. */
-let identities = 0;
 
 export const BROKERS = 2;
 export const INTERVAL_MS = 2000;
 export const STORE_ID = 'simulated';
 const RESTART_MS = 1000;
 
-export interface SimulatedGuards extends DisabledGuards {
+export interface SimulatedGuards extends DisabledGuards, DisabledServerGuards {
   /** Brokers do not use the generations in the bucket at all. */
   readonly generations?: boolean;
   /** Objects are deleted without a grace period. */
@@ -45,14 +40,25 @@ export interface SimulatedEnvironment {
   readonly scheduler: SimulatedScheduler;
   readonly random: SeededRandom;
   readonly objects: SimulatedObjectStore;
+  /** If false, the brokers do not use `objects`. */
+  readonly hasBucket: boolean;
   readonly faults: DatabaseFaults;
   readonly config: Partial<ClusterLogConfig>;
   readonly disabled: SimulatedGuards;
 }
 
+type Tables = Parameters<FaultyConnection['wrap']>[0];
+
+/** A process's connection to one server instance. */
+interface Connection {
+  readonly database: SimulatedDatabase;
+  readonly instance: string;
+  isDestroyed: boolean;
+}
+
 interface SimulatedProcess {
   /** Set while the broker serves its partition. */
-  leadership?: Leadership;
+  leadership?: Leadership | undefined;
   readonly kill: () => void;
 }
 
@@ -62,7 +68,7 @@ export class SimulatedBrokers {
   isDatabaseUp = true;
   /** False makes requests for generations fail, while record objects can still be written and deleted. */
   reachesGenerations = true;
-  /** Whether any broker has ever become ready. */
+  /** Whether any broker has ever served its partition. */
   hasServed = false;
   readonly #environment: SimulatedEnvironment;
   readonly #graceMs: number;
@@ -117,65 +123,142 @@ export class SimulatedBrokers {
     objects: ObjectStore,
     random: SeededRandom,
   ): Promise<void> {
-    const { scheduler, config, disabled } = this.#environment;
+    const { scheduler, config, disabled, hasBucket } = this.#environment;
     const { clock } = scheduler;
-    const ownership = new BucketOwnership({
-      tables: network.wrap(this.#connection((database) => database)),
-      generations: new Generations(this.#generationStore(objects), STORE_ID),
-      databaseName: 'simulated',
-      intervalMs: INTERVAL_MS,
-      clock,
-      random,
-      disabled,
+    const gate = new ServerGate();
+    const connections = this.#createPool(gate);
+    const connect = <Selected extends Tables>(select: (database: SimulatedDatabase) => Selected): Selected =>
+      this.#bind(network, connections.acquire, select);
+    const common = { tables: connect((database) => database), databaseName: 'simulated', clock, disabled };
+    const guard = new ServerGuard({
+      ...common,
+      leaseMs: INTERVAL_MS,
+      isStorageReplicated: false,
+      onFatal: process.kill,
     });
-    if (!disabled.generations) await ownership.admit();
-    const session = `${index}/${newToken(random)}`;
-    const { sessionRows } = this.database;
+    let epoch = -1;
+    gate.start(await guard.start(), (_, admission) => {
+      const connection = connections.opening();
+      return guard.admit({
+        ...admission,
+        tables: this.#bind(
+          network,
+          async () => connection,
+          (database) => database,
+        ),
+        hasMetadata: async () => connection.database.sequencer.partitions[index]!.leaderEpoch >= epoch,
+      });
+    });
+    const generations = new Generations(this.#generationStore(objects), STORE_ID);
+    const ownership =
+      hasBucket && !disabled.generations
+        ? new BucketOwnership({ ...common, generations, intervalMs: INTERVAL_MS, random })
+        : undefined;
+    await ownership?.admit();
+    const session = { id: `${index}/${newToken(random)}`, renewals: 0 };
+    const { sessionRows } = (await connections.acquire()).database;
     for (const id of sessionRows.keys()) if (id.startsWith(`${index}/`)) sessionRows.delete(id);
-    sessionRows.set(session, undefined);
+    sessionRows.set(session.id, 0);
     const store = new ClusterLogStore(
       {
-        objects,
+        objects: hasBucket ? objects : undefined,
         clock,
         random,
         config,
         deletion: {
           graceMs: () => this.#graceMs,
-          authorize: async (ids) => (disabled.generations ? ids : ownership.authorizeDeletion(ids)),
+          authorize: async (ids) => (await ownership?.authorizeDeletion(ids)) ?? ids,
         },
         onFatal: () =>
-          void (disabled.acknowledged ? Promise.resolve() : ownership.reportLoss()).then(process.kill),
+          void (disabled.acknowledged ? Promise.resolve() : guard.reportLoss()).then(process.kill),
       },
       {
-        sequencer: network.wrap(this.#connection(({ sequencer }) => sequencer)),
-        maintenance: network.wrap(this.#connection(({ maintenance }) => maintenance)),
-        erasure: network.wrap(this.#connection(({ sequencer }) => sequencer.erasure)),
+        sequencer: connect((database) => database.sequencer),
+        maintenance: connect((database) => database.maintenance),
+        erasure: connect((database) => database.sequencer.erasure),
       },
     );
-    const broker = {
+    const acknowledged = () => store.acknowledged();
+    guard.watch({
       session: () => session,
-      acknowledged: () => store.acknowledged(),
-      topicName: () => 'topic',
-      onFatal: process.kill,
-    };
-    if (!disabled.generations) await ownership.start(broker);
-    this.hasServed = true;
-    const { sequencer } = this.database;
-    const epoch = sequencer.partitions[index]!.leaderEpoch + 1;
+      acknowledged,
+      reopenLogs: () => store.reopenAll(),
+      setDoubts: (partitions) => store.setDoubts(partitions),
+    });
+    await ownership?.start({ acknowledged, topicName: () => 'topic', onFatal: process.kill });
+    const { sequencer } = (await connections.acquire()).database;
+    epoch = sequencer.partitions[index]!.leaderEpoch + 1;
     sequencer.lead(TOPIC_ID, index, epoch);
-    const leadership = new Leadership(index, epoch);
-    leadership.log = await store.open(partitionId(index), TEST_CONFIG, leadership, epoch);
-    process.leadership = leadership;
+    const open = async (): Promise<void> => {
+      process.leadership = undefined;
+      // An operator who accepts a loss raises the epoch.
+      const { leaderEpoch } = this.database.sequencer.partitions[index]!;
+      const leadership = new Leadership(index, leaderEpoch);
+      try {
+        leadership.log = await store.open(partitionId(index), TEST_CONFIG, leadership, leaderEpoch);
+        process.leadership = leadership;
+        this.hasServed = true;
+      } catch (error) {
+        if (!(error instanceof LogError)) throw error;
+        if (error.code !== 'OFFLINE') clock.setTimer(RESTART_MS, () => void open());
+      }
+    };
+    store.onRecovered(() => void open());
+    await open();
   }
 
-  /** Sends each statement to the server that is current at that moment. */
-  #connection<Tables extends object>(selectTables: (database: SimulatedDatabase) => Tables): Tables {
-    return new Proxy({} as Tables, {
-      get: (_, operation) => {
-        if (!this.isDatabaseUp) return () => Promise.reject(new DatabaseError('UNAVAILABLE', 'down'));
-        const tables = selectTables(this.database);
-        return (Reflect.get(tables, operation) as () => unknown).bind(tables);
-      },
+  /** Keeps one connection, and replaces it once the server that the brokers reach has changed. */
+  #createPool(gate: ServerGate) {
+    const connecting = new Mutex();
+    let opening: Connection | undefined;
+    let open: Connection | undefined;
+    const acquire = async (): Promise<Connection> => {
+      const endWaiting = gate.beginWaiting();
+      await connecting.run(async () => {
+        const { database } = this;
+        const { instance } = database.server;
+        if (open?.isDestroyed === false && (open.instance === instance || !this.isDatabaseUp)) return;
+        const connection = { database, instance, isDestroyed: false };
+        opening = connection;
+        const destroy = (): void => void (connection.isDestroyed = true);
+        await gate
+          .pass({ destroy, onEnded: () => {}, query: async () => [] }, instance)
+          .catch((cause: unknown) => {
+            throw new DatabaseError('UNAVAILABLE', 'not admitted', { cause });
+          });
+        open = connection;
+      });
+      endWaiting();
+      return open!;
+    };
+    return { acquire, opening: () => opening! };
+  }
+
+  /** Returns tables whose calls use a connection. A call fails if its server instance has ended. */
+  #bind<Selected extends Tables>(
+    network: FaultyConnection,
+    acquire: () => Promise<Connection>,
+    select: (database: SimulatedDatabase) => Selected,
+  ): Selected {
+    const call = (tables: object, operation: string | symbol, args: unknown[]): Promise<unknown> =>
+      (Reflect.get(tables, operation) as (...all: unknown[]) => Promise<unknown>).apply(tables, args);
+    const proxy = (run: (operation: string | symbol, args: unknown[]) => Promise<unknown>): Selected =>
+      new Proxy({} as Selected, {
+        get:
+          (_, operation) =>
+          (...args: unknown[]) =>
+            run(operation, args),
+      });
+    return proxy(async (operation, args) => {
+      const connection = await acquire();
+      const server = proxy(async () => {
+        if (!this.isDatabaseUp || connection.instance !== this.database.server.instance)
+          throw new DatabaseError('UNAVAILABLE', 'down');
+        return await call(select(connection.database), operation, args);
+      });
+      const result = await call(network.wrap(server), operation, args);
+      if (connection.isDestroyed) throw new DatabaseError('OUTCOME_UNKNOWN', 'destroyed');
+      return result;
     });
   }
 
@@ -190,132 +273,5 @@ export class SimulatedBrokers {
       remove: (keys) => objects.remove(keys),
       close: () => {},
     };
-  }
-}
-
-/** `dump` is a logical copy. `snapshot` and `promotion` are physical; the latter starts a new timeline. */
-export type CopyKind = 'dump' | 'snapshot' | 'promotion';
-
-/**
- * A simulated PostgreSQL server that can be copied, restarted and promoted: the log's tables, the sessions,
- * and the ownership tables by the rules of postgres-ownership.ts.
- */
-export class SimulatedDatabase implements OwnershipTables {
-  readonly sequencer: SimulatedSequencer;
-  readonly maintenance: SimulatedMaintenance;
-  /** By session id: the server instance that the session has vouched for. */
-  readonly sessionRows = new Map<string, string | undefined>();
-  server: ServerIdentity = { database: 'first', instance: 'first', timeline: 1, synchronous: false };
-  row: Omit<OwnershipState, 'server'> = {
-    generation: 0,
-    token: '',
-    nextToken: null,
-    takeover: 0,
-    blocked: null,
-  };
-  #acknowledged: readonly LogEnd[] = [];
-
-  constructor(sequencer = new SimulatedSequencer()) {
-    this.sequencer = sequencer;
-    this.maintenance = new SimulatedMaintenance(sequencer);
-  }
-
-  copy(kind: CopyKind): SimulatedDatabase {
-    const copy = new SimulatedDatabase(this.sequencer.copy());
-    copy.row = this.row;
-    copy.server = this.server;
-    copy.#acknowledged = this.#acknowledged;
-    for (const [id, instance] of this.sessionRows) copy.sessionRows.set(id, instance);
-    copy.restart(kind);
-    return copy;
-  }
-
-  /** The same data on another server instance. `promotion` is a failover that loses nothing. */
-  restart(kind: CopyKind = 'snapshot'): void {
-    const instance = `server-${++identities}`;
-    const { database, timeline, synchronous } = this.server;
-    this.server = {
-      database: kind === 'dump' ? instance : database,
-      instance,
-      timeline: kind === 'promotion' ? timeline + 1 : timeline,
-      synchronous,
-    };
-  }
-
-  /** The ids of all objects that rows or journal entries reference. */
-  referencedObjects(): Set<string> {
-    const { partitions, entries } = this.sequencer;
-    const rows = partitions.filter(({ deleted }) => !deleted).flatMap((partition) => partition.rows);
-    return new Set([
-      ...rows.flatMap(({ object }) => object ?? []),
-      ...entries.flatMap(({ objects }) => objects),
-    ]);
-  }
-
-  async read(): Promise<OwnershipState> {
-    return { ...this.row, server: this.server };
-  }
-
-  async prepare(
-    seen: OwnershipState,
-    token: string,
-    candidates: readonly string[],
-  ): Promise<PreparedAdvance | undefined> {
-    const { generation, blocked, nextToken } = this.row;
-    if (generation !== seen.generation || !this.#isInstance(seen) || blocked !== null) return undefined;
-    this.row = { ...this.row, nextToken: nextToken ?? token };
-    const isMarked = (id: string): boolean =>
-      ['doomed', 'removed'].includes(this.sequencer.objects.get(id)?.state ?? '');
-    return {
-      token: nextToken ?? token,
-      deletable: candidates.filter(isMarked),
-      idle: this.sessionRows.size === 0,
-      preparedAtMs: this.sequencer.now(),
-    };
-  }
-
-  async confirmGeneration(generation: number, token: string, unownedSinceMs = Infinity): Promise<void> {
-    if (this.row.generation !== generation - 1 || this.row.nextToken !== token) return;
-    this.row = { ...this.row, generation, token, nextToken: null };
-    for (const object of this.sequencer.objects.values())
-      if (object.state === 'doomed' && object.sinceMs >= unownedSinceMs)
-        object.sinceMs = this.sequencer.now();
-  }
-
-  async block(seen: OwnershipState, reason: BlockReason, acknowledged: readonly LogEnd[]): Promise<void> {
-    if (this.row.takeover !== seen.takeover || !this.#isInstance(seen)) return;
-    this.row = { ...this.row, blocked: this.row.blocked ?? reason };
-    this.#acknowledged = [...highestEnds(this.#acknowledged, acknowledged).values()];
-  }
-
-  async acknowledgedEnds(): Promise<readonly LogEnd[]> {
-    return this.#acknowledged;
-  }
-
-  async logEnds(exact: boolean): Promise<readonly LogEnd[]> {
-    const journal = exact ? this.sequencer.entries.flatMap(({ rows }) => rows) : [];
-    return this.sequencer.partitions.flatMap(({ logId, deleted, leaderEpoch, nextOffset }) => {
-      const endOffset = journal.findLast((row) => row.logId === logId)?.nextOffset ?? nextOffset;
-      return deleted ? [] : [{ topicId: TOPIC_ID, partition: logId, leaderEpoch, endOffset }];
-    });
-  }
-
-  async vouch(seen: OwnershipState, session: string): Promise<void> {
-    if (this.sessionRows.has(session)) this.sessionRows.set(session, seen.server.instance);
-  }
-
-  async sessions(): Promise<ReadonlyMap<string, boolean>> {
-    return new Map([...this.sessionRows].map(([id, instance]) => [id, instance === this.server.instance]));
-  }
-
-  async finishTakeover(generation: number, token: string): Promise<void> {
-    this.row = { generation, token, nextToken: null, takeover: generation, blocked: null };
-    this.#acknowledged = [];
-    for (const object of this.sequencer.objects.values())
-      if (object.state === 'doomed') object.sinceMs = this.sequencer.now();
-  }
-
-  #isInstance({ server }: OwnershipState): boolean {
-    return server.instance === this.server.instance;
   }
 }

@@ -20,7 +20,7 @@ import { openPostgres } from '../../../src/storage/postgres/postgres-database.ts
 import { FIRST_SWARM_SEED, Swarm } from '../../simulation/swarm.ts';
 import { testDatabase } from '../../test-database.ts';
 import { range, TOPIC_ID } from '../log-fixture.ts';
-import { SimulatedDatabase } from './simulated-brokers.ts';
+import { SimulatedDatabase } from './simulated-database.ts';
 import { SimulatedSequencer } from './simulated-sequencer.ts';
 import { DAY_MS, SESSION, TableOperations, type Tables } from './table-operations.ts';
 
@@ -116,7 +116,7 @@ const ALIGN_TOKENS = {
 function emptyModel(): [SimulatedDatabase, Tables] {
   let nowMs = 0;
   const model = new SimulatedDatabase(new SimulatedSequencer({}, () => nowMs));
-  model.sessionRows.set(SESSION, undefined);
+  model.sessionRows.set(SESSION, 0);
   const { sequencer, maintenance } = model;
   const tables: Tables = {
     sequencer,

@@ -7,14 +7,16 @@ import type { GcLimits } from '../../../src/storage/cluster/maintenance/garbage-
 import type { Maintenance } from '../../../src/storage/cluster/maintenance/maintenance.ts';
 import { newObjectId } from '../../../src/storage/cluster/object-ids.ts';
 import type {
+  LogEnd,
   OwnershipState,
   OwnershipTables,
+  Verdict,
 } from '../../../src/storage/cluster/ownership/ownership-tables.ts';
 import { groupIntoRuns, planMaterialization } from '../../../src/storage/cluster/sequencer/journal.ts';
 import type { SequencerTables } from '../../../src/storage/cluster/sequencer/sequencer-tables.ts';
 import type { CommitRow, RowLevel } from '../../../src/storage/cluster/sequencer/sequencer.ts';
 import { range, TOPIC_ID } from '../log-fixture.ts';
-import type { SimulatedDatabase } from './simulated-brokers.ts';
+import { NO_STANDBYS, type SimulatedDatabase } from './simulated-database.ts';
 
 export const SESSION = 'session';
 /** Time passes in whole days, and every deadline is at noon. The real time of a test then has no effect. */
@@ -26,7 +28,7 @@ export interface Tables {
   readonly sequencer: SequencerTables;
   readonly maintenance: Maintenance;
   readonly erasure: ErasureTables;
-  readonly ownership: OwnershipTables;
+  readonly ownership: OwnershipTables & Pick<SimulatedDatabase, 'endDoubts'>;
   /** Creates the partition or raises its epoch, as the metadata store does. */
   lead(partition: number, leaderEpoch: number): Promise<void>;
   remove(partition: number, leaderEpoch: number): Promise<void>;
@@ -354,8 +356,20 @@ export class TableOperations {
       return { ...state, generation, takeover, server: { ...state.server, ...otherServer } };
     };
     const token = `token ${random.integer(3)}`;
+    const { sequencer } = this.#model;
+    const record = {
+      database: '',
+      instance: token,
+      timeline: 1,
+      standbys: NO_STANDBYS,
+      isStorageReplicated: false,
+    };
     return {
-      read: () => async (tables) => ({ ...(await tables.ownership.read()), server: undefined }),
+      read: () => async (tables) => ({
+        ...(await tables.ownership.read()),
+        server: undefined,
+        takeover: undefined,
+      }),
       prepare: () => {
         const candidates = this.#some(this.#objects);
         return async (tables) => {
@@ -371,14 +385,7 @@ export class TableOperations {
         };
       },
       block: () => {
-        const reason = this.#pick(['behind', 'lost'] as const);
-        const ends = this.#some(this.#owned()).map(({ logId, leaderEpoch }) => ({
-          topicId: TOPIC_ID,
-          partition: logId,
-          topic: random.chance(0.5) ? 'topic' : undefined,
-          leaderEpoch,
-          endOffset: this.#offset(logId),
-        }));
+        const [reason, ends] = [this.#pick(['behind', 'lost'] as const), this.#ends()];
         return async (tables) => tables.ownership.block(await seen(tables), reason, ends);
       },
       acknowledgedEnds: () => async (tables) =>
@@ -387,12 +394,46 @@ export class TableOperations {
         const isExact = random.chance(0.5);
         return async (tables) => sortBy(await tables.ownership.logEnds(isExact), 'partition');
       },
-      vouch: () => async (tables) => {
-        await tables.ownership.vouch(await seen(tables), SESSION);
-        return tables.ownership.sessions();
+      observe: () => async (tables) => {
+        const { record, sessions, doubts } = await tables.ownership.observe(false);
+        return { record, sessions, doubts: sortBy(doubts, 'partition') };
       },
-      finishTakeover: () => (tables) => tables.ownership.finishTakeover(row.generation + 2, token),
+      applyVerdict: () => {
+        const isStale = random.chance(0.1);
+        const verdict: Verdict = {
+          record,
+          finalizesDoubts: random.chance(0.2),
+          doubtsAll: random.chance(0.5),
+          lost: this.#ends()
+            .filter(({ partition }) => !sequencer.partitions[partition]!.deleted)
+            .slice(0, 1),
+          confirmed: random.chance(0.2) ? 'all' : this.#ends(),
+          renewal: random.chance(0.5) ? undefined : { session: SESSION, renewals: random.integer(20) },
+        };
+        return async ({ ownership }) => {
+          const observed = await ownership.observe(false);
+          return ownership.applyVerdict(isStale ? { ...observed, record } : observed, verdict);
+        };
+      },
+      endDoubts: () => {
+        const partitions = this.#ends().filter(({ partition }) => !sequencer.partitions[partition]!.dropped);
+        return (tables) => tables.ownership.endDoubts(partitions);
+      },
+      finishTakeover: () => {
+        const claim = random.chance(0.5) ? undefined : { generation: row.generation + 2, token };
+        return (tables) => tables.ownership.finishTakeover(record, claim);
+      },
     };
+  }
+
+  #ends(): LogEnd[] {
+    return this.#some(this.#owned()).map(({ logId, leaderEpoch }) => ({
+      topicId: TOPIC_ID,
+      partition: logId,
+      topic: this.#random.chance(0.5) ? 'topic' : undefined,
+      leaderEpoch,
+      endOffset: this.#offset(logId),
+    }));
   }
 
   #remember(operation: Operation): Operation {

@@ -4,10 +4,8 @@ import type { ObjectStore } from '@moldau/runtime';
 import { SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { TOPIC_ID } from '../../../../test-support/storage/log-fixture.ts';
 import { BucketOwnership } from './bucket-ownership.ts';
-import { assessTakeover, claimBucket } from './claim-bucket.ts';
 import { Generations } from './generations.ts';
-import type { LogEnd } from './ownership-tables.ts';
-import { SimulatedDatabase } from '../../../../test-support/storage/cluster/simulated-brokers.ts';
+import { SimulatedDatabase } from '../../../../test-support/storage/cluster/simulated-database.ts';
 import { SimulatedSequencer } from '../../../../test-support/storage/cluster/simulated-sequencer.ts';
 
 const INTERVAL_MS = 6000;
@@ -22,7 +20,7 @@ class Fixture {
 
   constructor() {
     this.database.sequencer.lead(TOPIC_ID, 0, 0);
-    this.database.sessionRows.set('session', undefined);
+    this.database.sessionRows.set('session', 0);
   }
 
   ownership(tables = this.database, objects: ObjectStore = this.objects): BucketOwnership {
@@ -38,11 +36,10 @@ class Fixture {
     });
   }
 
-  async start(ownership = this.ownership(), acknowledged: readonly LogEnd[] = []): Promise<BucketOwnership> {
+  async start(ownership = this.ownership()): Promise<BucketOwnership> {
     await this.run(
       ownership.start({
-        session: () => 'session',
-        acknowledged: () => acknowledged,
+        acknowledged: () => [],
         topicName: () => 'topic',
         onFatal: (reason) => this.fatal.push((reason as Error & { code: string }).code),
       }),
@@ -57,27 +54,12 @@ class Fixture {
     objects.kill();
   }
 
-  async takeOver(database: SimulatedDatabase): Promise<void> {
-    const { generation, token } = await this.run(
-      claimBucket(database, this.generations, this.scheduler.random),
-    );
-    await database.finishTakeover(generation, token);
-  }
-
   run<T>(work: Promise<T>): Promise<T> {
     return this.scheduler.run(work, { limitMs: 300 * INTERVAL_MS });
   }
 }
 
 describe('bucket ownership', () => {
-  it('blocks a logical copy that has the newest generation', async () => {
-    const fixture = new Fixture();
-    await fixture.start();
-    const copy = fixture.database.copy('dump');
-    await assert.rejects(fixture.run(fixture.ownership(copy).admit()), { code: 'copy' });
-    assert.equal(copy.row.blocked, 'copy');
-  });
-
   it('lets a live original win against a physical copy that has the newest generation', async () => {
     const fixture = new Fixture();
     await fixture.start();
@@ -197,69 +179,6 @@ describe('bucket ownership', () => {
     assert.deepEqual(fixture.errors, ['bucket ownership cannot be renewed, deletions are suspended']);
   });
 
-  it('records what a new server lacks, and stays blocked until a takeover', async () => {
-    const fixture = new Fixture();
-    const { database } = fixture;
-    const acknowledged: LogEnd[] = [];
-    await fixture.start(fixture.ownership(), acknowledged);
-    acknowledged.push({ topicId: TOPIC_ID, topic: 'topic', partition: 0, leaderEpoch: 0, endOffset: 600 });
-    database.restart('promotion');
-    await fixture.scheduler.runFor(INTERVAL_MS);
-    assert.deepEqual(fixture.fatal, ['lost']);
-    await assert.rejects(fixture.run(fixture.ownership().admit()), { code: 'lost' });
-    const { lost, isLossless } = await fixture.run(assessTakeover(database, fixture.generations));
-    assert.deepEqual(lost, [
-      { topicId: TOPIC_ID, topic: 'topic', partition: 0, fromOffset: 0, toOffset: 600 },
-    ]);
-    assert.equal(isLossless, false);
-    await fixture.takeOver(database);
-    await fixture.run(fixture.ownership().admit());
-  });
-
-  it('blocks a promoted standby if a broker died, unless the standby was synchronous', async () => {
-    for (const synchronous of [false, true]) {
-      const fixture = new Fixture();
-      fixture.database.server = { ...fixture.database.server, synchronous };
-      await fixture.startAndKill();
-      const standby = fixture.database.copy('promotion');
-      await fixture.run(fixture.ownership(standby).admit()).catch(() => {});
-      assert.equal(standby.row.blocked, synchronous ? null : 'unproven');
-    }
-  });
-
-  it('accepts an asynchronous standby that every broker has vouched for', async () => {
-    const fixture = new Fixture();
-    await fixture.start();
-    fixture.database.restart('promotion');
-    await fixture.scheduler.runFor(5 * INTERVAL_MS);
-    assert.deepEqual(fixture.fatal, []);
-    assert.equal((await fixture.run(fixture.generations.head()))?.server.timeline, 2);
-  });
-
-  it('does not let a broker from before a takeover block the database again', async () => {
-    const fixture = new Fixture();
-    const old = await fixture.start();
-    await fixture.takeOver(fixture.database);
-    await fixture.run(old.reportLoss());
-    await fixture.scheduler.runFor(INTERVAL_MS);
-    assert.deepEqual([fixture.fatal, fixture.database.row.blocked], [['superseded'], null]);
-  });
-
-  it('retries recording a loss, and logs an error if the database stays unavailable', async (t) => {
-    for (const failures of [4, 5]) {
-      const fixture = new Fixture();
-      const ownership = await fixture.start();
-      const unavailable = () => Promise.reject(new Error('unavailable'));
-      t.mock.method(fixture.database, 'block', unavailable, { times: failures });
-      await fixture.run(ownership.reportLoss());
-      assert.equal(fixture.database.row.blocked, failures === 4 ? 'lost' : null);
-      assert.equal(
-        fixture.errors.includes('data loss could not be recorded in the database'),
-        failures === 5,
-      );
-    }
-  });
-
   it('shuts down although the last generation cannot be written', async () => {
     const fixture = new Fixture();
     const ownership = await fixture.start();
@@ -269,16 +188,5 @@ describe('bucket ownership', () => {
     await fixture.run(ownership.close());
     fixture.objects.faults.clear();
     assert.deepEqual([await fixture.run(fixture.generations.head()), fixture.fatal], [head, []]);
-  });
-
-  it('admits only copies to read-only mode, and writes nothing for them', async () => {
-    const fixture = new Fixture();
-    await fixture.startAndKill();
-    await assert.rejects(fixture.run(fixture.ownership().admitReadOnly()), { code: 'owner' });
-    const copy = fixture.database.copy('snapshot');
-    const { put, remove } = fixture.objects.requests;
-    await fixture.run(fixture.ownership(copy).admitReadOnly());
-    assert.deepEqual([fixture.objects.requests.put, fixture.objects.requests.remove], [put, remove]);
-    await assert.rejects(fixture.run(fixture.ownership(copy).admit()), { code: 'read-only' });
   });
 });

@@ -12,8 +12,6 @@
 // - Server instance: one run of a PostgreSQL server. A restart, a failover or a copy is a new instance.
 // - Probation: the time for which a broker on a new instance watches the head, to check that no other
 //   database advances it.
-// - Session: a broker process's registration in the database.
-// - Vouch: a broker confirms that an instance has all data that this broker acknowledged.
 // - Block: mark the database so that brokers refuse to use it.
 // - Takeover: `moldau takeover`, with which an operator makes a database the owner.
 //
@@ -26,7 +24,7 @@
 // - If the process must stop using the database, it stores the reason in the database before it exits.
 import { InternalLimit, sleep } from '@moldau/primitives';
 import type { Clock, Random, Timer } from '@moldau/runtime';
-import { partitionIdKey, type StorageLogger } from '../../partition-log.ts';
+import type { StorageLogger } from '../../partition-log.ts';
 import { isWrittenBy, type Generation, type Generations } from './generations.ts';
 import { OwnershipError, type OwnershipErrorCode } from './ownership-error.ts';
 import {
@@ -49,7 +47,6 @@ const PROBATION_INTERVALS = 3;
  * database.
  */
 const ADVANCE_ATTEMPTS = 20;
-const BLOCK_ATTEMPTS = 5;
 /**
  * A generation's object can list the log end offsets of all partitions. If a cluster has more partitions than
  * this constant, only some generations list the offsets, so that a generation holds about this many offsets
@@ -65,14 +62,6 @@ export interface DisabledGuards {
   /** If true, objects are deleted without winning a new generation first. */
   readonly deletionProof?: boolean;
   readonly probation?: boolean;
-  readonly databaseIdentity?: boolean;
-  /**
-   * If true, a running broker does not check that a new server instance has the offsets that the broker
-   * acknowledged.
-   */
-  readonly acknowledged?: boolean;
-  /** If true, a promoted asynchronous standby is accepted even if some brokers have not vouched for it. */
-  readonly survivorCheck?: boolean;
 }
 
 export interface BucketOwnershipOptions {
@@ -90,8 +79,6 @@ export interface BucketOwnershipOptions {
 
 /** The view of a running broker that the ownership protocol needs. */
 export interface RunningBroker {
-  /** The id of the broker's current session. */
-  session(): string;
   /** The committed end offsets of the partitions that this process leads. */
   acknowledged(): readonly LogEnd[];
   topicName(topicId: string): string | undefined;
@@ -108,8 +95,6 @@ interface Inspection {
 
 interface Probation {
   readonly instance: string;
-  /** The broker sessions that existed when the probation began and have not yet vouched for this instance. */
-  readonly unconfirmed: Set<string>;
   /**
    * The head's generation, and the monotonic time since which it has been unchanged. Reset to undefined when
    * a request to the bucket or the database fails.
@@ -121,10 +106,8 @@ export class BucketOwnership {
   readonly #options: BucketOwnershipOptions;
   readonly #disabled: DisabledGuards;
   #broker: RunningBroker | undefined;
-  /** The generation of the last takeover, as of this process's first read of the database. */
-  #takeover: number | undefined;
-  /** The server instance that is known to have all data that this process acknowledged. */
-  #verifiedInstance: string | undefined;
+  /** The server instance of the last read. */
+  #instance: string | undefined;
   #probation: Probation | undefined;
   /** The database's generation, and the monotonic time at which this process first saw that generation. */
   #seen = { generation: -1, sinceMs: 0 };
@@ -138,11 +121,6 @@ export class BucketOwnership {
     this.#disabled = options.disabled ?? {};
   }
 
-  /** The generation written by the last takeover, or 0. Valid after `admit()`. */
-  get takeover(): number {
-    return this.#takeover ?? 0;
-  }
-
   /**
    * Resolves once the database is confirmed as the owner of the bucket. After a restart or failover of
    * PostgreSQL, this waits for the probation to end.
@@ -150,23 +128,7 @@ export class BucketOwnership {
    * @throws OwnershipError, DatabaseError, ObjectStoreError
    */
   async admit(): Promise<void> {
-    await this.#awaitProbation();
-  }
-
-  /**
-   * Checks that the database is a copy of the bucket's owner, and then blocks the database. Afterwards, only
-   * read-only brokers can start on it.
-   * @throws OwnershipError `owner` or `takeover`, DatabaseError, ObjectStoreError
-   */
-  async admitReadOnly(): Promise<void> {
-    const { tables } = this.#options;
-    try {
-      const { state, head } = await this.#awaitProbation();
-      if (head === undefined || head.server.instance === state.server.instance) throw this.#error('owner');
-    } catch (error) {
-      if (!(error instanceof OwnershipError) || ['owner', 'takeover'].includes(error.code)) throw error;
-    }
-    await tables.block(await tables.read(), 'read-only', []);
+    while (!(await this.#inspect()).mayAdvance) await this.#sleep();
   }
 
   /**
@@ -178,8 +140,6 @@ export class BucketOwnership {
    */
   async start(broker: RunningBroker): Promise<void> {
     this.#broker = broker;
-    // The new session has not vouched for the server yet.
-    this.#verifiedInstance = undefined;
     do await this.admit();
     while ((await this.#winGeneration([], true)) === undefined);
     this.#schedulePoll();
@@ -198,31 +158,6 @@ export class BucketOwnership {
   }
 
   /**
-   * Blocks the database. Call this when the database is found to have lost acknowledged commits. Never
-   * rejects.
-   */
-  async reportLoss(): Promise<void> {
-    const { tables, logger } = this.#options;
-    const acknowledged = this.#broker?.acknowledged() ?? [];
-    for (let attempt = 1; ; attempt++) {
-      try {
-        const state = await tables.read();
-        // Do not block again after a takeover, because the operator has already accepted this loss.
-        if (state.takeover === this.#takeover) await tables.block(state, 'lost', acknowledged);
-        return;
-      } catch (error) {
-        if (attempt < BLOCK_ATTEMPTS) await this.#sleep();
-        else {
-          return logger?.error?.(
-            { event: 'ownership.loss_not_recorded', err: error },
-            'data loss could not be recorded in the database',
-          );
-        }
-      }
-    }
-  }
-
-  /**
    * Stops advancing. If this process was advancing, tries to write one last generation, so that the protocol
    * detects every backup taken before the shutdown as stale.
    */
@@ -238,14 +173,6 @@ export class BucketOwnership {
       new Promise<void>((resolve) => (closeTimer = this.#options.clock.setTimer(CLOSE_TIMEOUT_MS, resolve))),
     ]);
     closeTimer?.cancel();
-  }
-
-  async #awaitProbation(): Promise<Inspection> {
-    for (;;) {
-      const inspection = await this.#inspect();
-      if (inspection.mayAdvance) return inspection;
-      await this.#sleep();
-    }
   }
 
   #schedulePoll(): void {
@@ -352,11 +279,9 @@ export class BucketOwnership {
         if (headGeneration < state.generation) expected = state.generation;
         else if (head === undefined) return { state, head, mayAdvance: true };
         else if (!isWrittenBy(head, state)) throw await this.#block(state, 'behind');
-        else if (head.server.database !== state.server.database && !this.#disabled.databaseIdentity)
-          throw await this.#block(state, 'copy');
         else if (headGeneration > state.generation)
           await tables.confirmGeneration(headGeneration, head.token, head.unownedSinceMs);
-        else return { state, head, mayAdvance: await this.#checkProbation(state, head) };
+        else return { state, head, mayAdvance: this.#checkProbation(state, head) };
       }
     } catch (error) {
       // Restart the probation. The failure might also have kept a live owner from advancing, so an unchanged
@@ -368,25 +293,12 @@ export class BucketOwnership {
 
   /** Reads the database's ownership state. Rejects if this process must stop using the database. */
   async #readState(): Promise<OwnershipState> {
-    const { tables } = this.#options;
-    const state = await tables.read();
-    this.#takeover ??= state.takeover;
-    if (state.takeover > this.#takeover) throw this.#error('superseded');
+    const state = await this.#options.tables.read();
     if (state.blocked !== null) throw await this.#block(state, state.blocked);
-    if (state.server.instance === this.#verifiedInstance) return state;
-    const expected = this.#disabled.acknowledged ? [] : (this.#broker?.acknowledged() ?? []);
-    if (expected.length > 0) {
-      const stored = highestEnds(await tables.logEnds(true));
-      // Ignore partitions that the database lacks. Either such a partition was deleted, or the database lost
-      // its creation. The metadata log detects a lost creation separately.
-      if (expected.some((end) => end.endOffset > (stored.get(partitionIdKey(end))?.endOffset ?? Infinity)))
-        throw await this.#block(state, 'lost');
-    }
     // A new server instance might be stale, so make the next poll inspect the bucket immediately.
-    if (this.#verifiedInstance !== undefined)
+    if (state.server.instance !== (this.#instance ?? state.server.instance))
       this.#seen = { generation: state.generation, sinceMs: -Infinity };
-    if (this.#broker !== undefined) await tables.vouch(state, this.#broker.session());
-    this.#verifiedInstance = state.server.instance;
+    this.#instance = state.server.instance;
     return state;
   }
 
@@ -397,33 +309,25 @@ export class BucketOwnership {
    * over. If the database is a copy, the original may still be advancing the head. A broker on a new server
    * instance therefore watches the head before it advances.
    */
-  async #checkProbation(state: OwnershipState, head: Generation): Promise<boolean> {
-    const { tables, clock, logger } = this.#options;
-    const { instance, timeline } = state.server;
+  #checkProbation(state: OwnershipState, head: Generation): boolean {
+    const { clock, logger } = this.#options;
+    const { instance } = state.server;
     if (head.server.instance === instance || head.idle || this.#disabled.probation) {
       this.#probation = undefined;
       return true;
     }
     const waitMs = PROBATION_INTERVALS * head.intervalMs;
-    const sessions = await tables.sessions();
     if (this.#probation?.instance !== instance) {
-      this.#probation = { instance, unconfirmed: new Set(sessions.keys()), watched: undefined };
+      this.#probation = { instance, watched: undefined };
       logger?.info?.(
         { event: 'ownership.probation', waitMs },
         'PostgreSQL restarted or failed over, checking that no other database uses the bucket',
       );
     }
     const probation = this.#probation;
-    for (const [session, hasVouched] of sessions) if (hasVouched) probation.unconfirmed.delete(session);
     if (probation.watched?.generation !== head.generation)
       probation.watched = { generation: head.generation, sinceMs: clock.monotonic() };
-    if (clock.monotonic() - probation.watched.sinceMs < waitMs) return false;
-    // A promoted asynchronous standby might lack commits made after the last generation. Only the brokers
-    // know what they acknowledged since that generation, so every broker has to vouch for the new instance.
-    const mayHaveLost = timeline !== head.server.timeline && !head.server.synchronous;
-    if (mayHaveLost && probation.unconfirmed.size > 0 && !this.#disabled.survivorCheck)
-      throw await this.#block(state, 'unproven');
-    return true;
+    return clock.monotonic() - probation.watched.sinceMs >= waitMs;
   }
 
   /**

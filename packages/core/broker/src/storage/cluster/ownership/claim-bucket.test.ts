@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom, SimulatedObjectStore } from '@moldau/runtime/simulated';
-import { SimulatedDatabase } from '../../../../test-support/storage/cluster/simulated-brokers.ts';
+import { SimulatedDatabase } from '../../../../test-support/storage/cluster/simulated-database.ts';
 import { TOPIC_ID } from '../../../../test-support/storage/log-fixture.ts';
 import { assessTakeover, claimBucket } from './claim-bucket.ts';
 import { type Generation, Generations } from './generations.ts';

@@ -1,13 +1,14 @@
-// Implements the bucket's part of `moldau takeover`, which makes a database (such as a restored
-// backup) the owner of a bucket. `assessTakeover` finds the acknowledged offsets that the database lacks, and
-// `claimBucket` fences the old owner. recovery/takeover.ts makes the matching metadata changes.
+// Implements the storage's part of `moldau takeover`, which makes a database (such as a restored backup) the
+// cluster's. `assessTakeover` finds the acknowledged offsets that the database lacks, and `claimBucket`
+// fences the old owner of a bucket. recovery/takeover.ts makes the matching metadata changes.
 //
 // Ownership is decided by generations, which are numbered objects in the bucket. The owner regularly writes
 // the next generation. The highest generation is called the head (see generations.ts).
 import { ObjectStoreError, type Random } from '@moldau/runtime';
 import { newToken } from './bucket-ownership.ts';
 import { isWrittenBy, type Generation, type Generations } from './generations.ts';
-import { highestEnds, type LogEnd, type OwnershipState, type OwnershipTables } from './ownership-tables.ts';
+import { findCopy, isPromoted } from './judge-server.ts';
+import { highestEnds, type Observation, type OwnershipTables } from './ownership-tables.ts';
 
 /**
  * The maximum number of attempts to write the next generation. A live owner writes a generation only every
@@ -64,37 +65,34 @@ export interface LostRange {
 }
 
 export interface TakeoverAssessment {
-  readonly state: OwnershipState;
+  readonly seen: Observation;
   readonly head: Generation | undefined;
-  /** True if the database already owns the bucket, so that brokers can use it without a takeover. */
+  /** True if the database already is the cluster's, so that brokers can use it without a takeover. */
   readonly isOwner: boolean;
   /**
    * True only if the cluster that owns the bucket was shut down, and this database has all data up to that
-   * shutdown.
+   * shutdown. Without a bucket, nothing shows what has happened since a copy was made.
    */
   readonly isLossless: boolean;
   readonly lost: readonly LostRange[];
-  /**
-   * The highest end offset and leader epoch that each partition is known to have reached before the takeover,
-   * keyed by `partitionIdKey()`.
-   */
-  readonly known: ReadonlyMap<string, LogEnd>;
 }
 
 /**
  * Reports what a takeover would lose, without changing anything.
+ * @param generations undefined if the cluster has no bucket
  * @throws DatabaseError or ObjectStoreError
  */
 export async function assessTakeover(
   tables: OwnershipTables,
-  generations: Generations,
+  generations: Generations | undefined,
 ): Promise<TakeoverAssessment> {
-  let head = await generations.head();
+  let head = await generations?.head();
   const state = await tables.read();
   // Read the head again, because this database's brokers might have written a generation between the two
   // reads.
-  if ((head?.generation ?? 0) < state.generation) head = await generations.head();
-  const known = highestEnds(await generations.lastEnds(), await tables.acknowledgedEnds());
+  if ((head?.generation ?? 0) < state.generation) head = await generations?.head();
+  const seen = await tables.observe(false);
+  const known = highestEnds((await generations?.lastEnds()) ?? [], await tables.acknowledgedEnds());
   const stored = highestEnds(await tables.logEnds(true));
   const lost = [...known].flatMap(([key, { topicId, topic, partition, endOffset }]) => {
     const fromOffset = stored.get(key)?.endOffset;
@@ -102,15 +100,14 @@ export async function assessTakeover(
       ? [{ topicId, topic, partition, fromOffset, toOffset: endOffset }]
       : [];
   });
-  const isCurrent = head === undefined ? state.generation === 0 : isWrittenBy(head, state);
+  const isCurrent = head === undefined ? !generations || state.generation === 0 : isWrittenBy(head, state);
   const { database, instance } = head?.server ?? state.server;
   const isSameServer = database === state.server.database && instance === state.server.instance;
   return {
-    state,
+    seen,
     head,
-    isOwner: isCurrent && isSameServer && state.blocked === null,
+    isOwner: isCurrent && isSameServer && state.blocked === null && !findCopy(seen) && !isPromoted(seen),
     isLossless: isCurrent && head?.idle === true && state.blocked !== 'lost' && lost.length === 0,
     lost,
-    known,
   };
 }

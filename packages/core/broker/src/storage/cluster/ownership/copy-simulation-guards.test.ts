@@ -8,14 +8,21 @@ import type { SimulatedGuards } from '../../../../test-support/storage/cluster/s
 
 /** The search starts at a seed that once found the loss, because each seed takes about a second. */
 const MUTATIONS: readonly (readonly [keyof SimulatedGuards, EventKind, RegExp, firstSeed: number])[] = [
-  ['generations', 'copy', /the owner references a deleted object/, 1],
-  ['probation', 'copy', /the owner references a deleted object/, 6],
-  ['databaseIdentity', 'copy', /a copy \(dump\) took the bucket/, 21],
-  ['deletionProof', 'restore', /references a deleted object/, 5],
+  ['generations', 'copy', /the owner references a deleted object/, 2],
+  ['probation', 'copy', /the owner references a deleted object/, 10],
+  ['databaseIdentity', 'copy', /a copy \(dump\) served/, 1],
+  ['deletionProof', 'restore', /references a deleted object/, 8],
   ['grace', 'restore', /the owner references a deleted object/, 1],
-  ['acknowledged', 'failover', /lost silently/, 29],
-  ['survivorCheck', 'failover', /lost silently/, 24],
+  ['acknowledged', 'failover', /lost silently/, 7],
+  ['doubts', 'failover', /lost silently/, 1],
 ];
+
+/** A bucket often reveals the same faults as these guards. */
+const WITHOUT_BUCKET: ReadonlySet<keyof SimulatedGuards> = new Set([
+  'databaseIdentity',
+  'acknowledged',
+  'doubts',
+]);
 
 describe('the checker of the copy simulation', () => {
   for (const [guard, event, expected, firstSeed] of MUTATIONS) {
@@ -25,6 +32,7 @@ describe('the checker of the copy simulation', () => {
           swarm: new Swarm(seed),
           disabled: { [guard]: true },
           events: [event],
+          hasBucket: !WITHOUT_BUCKET.has(guard),
         });
         if (problems.some((problem) => expected.test(problem))) return;
       }

@@ -1,12 +1,16 @@
-// The database interface of the bucket ownership protocol (bucket-ownership.ts). Implemented by
-// PostgresOwnership and SimulatedDatabase.
+// The database interface of the checks that a database is the cluster's: against the former server
+// (server-guard.ts), and against the bucket (bucket-ownership.ts). Implemented by PostgresOwnership and
+// SimulatedDatabase.
 //
 // The database that owns the bucket regularly advances a counter, the generation, by storing the same random
 // token in the database and in the bucket. A takeover (`moldau takeover`) makes another database the
 // owner. A "blocked" database is marked so that brokers refuse to start on it. A session is a broker
 // process's registration in the database.
 // Invariants: every method is atomic. A method that writes resolves only once the write is durable.
-import { partitionIdKey } from '../../partition-log.ts';
+import { type PartitionId, partitionIdKey } from '../../partition-log.ts';
+import type { Standbys } from '../../postgres/synchronous-standby.ts';
+
+export type PartitionKey = Pick<PartitionId, 'topicId' | 'partition'>;
 
 /** Distinguishes a database from its copies. */
 export interface ServerIdentity {
@@ -20,10 +24,6 @@ export interface ServerIdentity {
    * restart.
    */
   readonly instance: string;
-  /** PostgreSQL's timeline. It changes when a standby is promoted, and with point-in-time recovery. */
-  readonly timeline: number;
-  /** Whether commits wait for a physical standby, and no other replication client can confirm them. */
-  readonly synchronous: boolean;
 }
 
 /**
@@ -32,29 +32,77 @@ export interface ServerIdentity {
  * - `behind`: the bucket has a generation that the database did not write.
  * - `copy`: the database is a logical copy of the owner.
  * - `lost`: a broker found that the database lacks acknowledged data.
- * - `unproven`: an asynchronous standby was promoted, and not every broker survived to confirm that the
- *   standby has all acknowledged data.
  * - `read-only`: the database is a copy that was used in read-only mode.
  * - `takeover`: a takeover began and did not finish.
  */
-export type BlockReason = 'behind' | 'copy' | 'lost' | 'unproven' | 'read-only' | 'takeover';
+export type BlockReason = 'behind' | 'copy' | 'lost' | 'read-only' | 'takeover';
 
 export interface OwnershipState {
   readonly generation: number;
   readonly token: string;
   /** The token for `generation + 1`, if an advance has begun. */
   readonly nextToken: string | null;
-  /** The number of the generation that the last takeover wrote, or 0 if there has been no takeover. */
+  /** The time of the last takeover in ms since the Unix epoch, or 0. It increases with each takeover. */
   readonly takeover: number;
   readonly blocked: BlockReason | null;
   /** The PostgreSQL server that returned this state. */
   readonly server: ServerIdentity;
 }
 
+/** What the database stores about the server that the brokers last used. A standby inherits it. */
+export interface ServerRecord extends ServerIdentity {
+  /**
+   * PostgreSQL's timeline, which changes when a standby is promoted, and with point-in-time recovery. Null
+   * if the server does not reveal it.
+   */
+  readonly timeline: number | null;
+  readonly standbys: Standbys;
+  /** True if the provider keeps every commit through a failover. */
+  readonly isStorageReplicated: boolean;
+  /** Present if this timeline was not known to be complete when the brokers first used it. */
+  readonly doubt?: {
+    /** The server instance on which the doubt began. */
+    readonly instance: string;
+    /** The sessions of the former server that have not compared the new one with their memory. */
+    readonly witnesses: readonly string[];
+    /** The asynchronous standbys that the server may have been. Null if no standby can prove it complete. */
+    readonly suspects: readonly string[] | null;
+  };
+}
+
+/** A server as it is now, with its record. Times are in ms since the Unix epoch. */
+export interface Observation
+  extends
+    Pick<OwnershipState, 'takeover' | 'blocked' | 'server'>,
+    Pick<ServerRecord, 'timeline' | 'standbys' | 'isStorageReplicated'> {
+  /** Undefined until the first broker has started. */
+  readonly record: ServerRecord | undefined;
+  readonly startedAtMs: number;
+  /** When the brokers last wrote the record, or when the last of their leases ends. */
+  readonly lastUsedAtMs: number;
+  /** The number of lease renewals of each session, by its ID. */
+  readonly sessions: ReadonlyMap<string, number>;
+  /** The partitions that may lack acknowledged records. */
+  readonly doubts: readonly PartitionKey[];
+}
+
+/** The changes that follow from an observation, in the order in which they apply. */
+export interface Verdict {
+  readonly record: ServerRecord;
+  /** If true, the existing doubts become final: only an operator can end them. */
+  readonly finalizesDoubts: boolean;
+  /** If true, all partitions are now in doubt. */
+  readonly doubtsAll: boolean;
+  /** The ends that the database lacks. The doubts about these partitions become final. */
+  readonly lost: readonly LogEnd[];
+  /** The partitions whose doubts end, unless they are final. */
+  readonly confirmed: readonly PartitionKey[] | 'all';
+  /** Present if the server lacks commits of this session. Its count of renewals is restored. */
+  readonly renewal: { readonly session: string; readonly renewals: number } | undefined;
+}
+
 /** The log end offset of one partition at some moment. */
-export interface LogEnd {
-  readonly topicId: string;
-  readonly partition: number;
+export interface LogEnd extends PartitionKey {
   /** The topic's name, if it is known. */
   readonly topic?: string | undefined;
   readonly leaderEpoch: number;
@@ -80,6 +128,12 @@ export interface PreparedAdvance {
  */
 export interface OwnershipTables {
   read(): Promise<OwnershipState>;
+  /** @param isStorageReplicated the broker's config. Some providers are also recognized without it. */
+  observe(isStorageReplicated: boolean): Promise<Observation>;
+  /** Returns false, and does nothing, if the record, the server instance or the block differs from `seen`. */
+  applyVerdict(seen: Observation, verdict: Verdict): Promise<boolean>;
+  /** Resolves once the synchronous standby, if there is one, has confirmed a write. */
+  awaitReplication(): Promise<void>;
   /**
    * Stores `token` as the token for the next generation, unless one is stored already. Does nothing and
    * returns undefined if the database is blocked, or if its generation or server instance differs from
@@ -104,8 +158,12 @@ export interface OwnershipTables {
    * producers. If the database is already blocked, the earlier reason is kept. Does nothing if the server
    * instance or the last takeover differs from `seen`.
    */
-  block(seen: OwnershipState, reason: BlockReason, acknowledged: readonly LogEnd[]): Promise<void>;
-  /** Returns each partition's highest end offset that `block` has recorded since the last takeover. */
+  block(
+    seen: Pick<OwnershipState, 'takeover' | 'server'>,
+    reason: BlockReason,
+    acknowledged: readonly LogEnd[],
+  ): Promise<void>;
+  /** Returns each partition's highest end offset that was recorded as lost, and is not yet accepted. */
   acknowledgedEnds(): Promise<readonly LogEnd[]>;
   /**
    * Returns the end offsets of all partitions that are not deleted.
@@ -115,17 +173,11 @@ export interface OwnershipTables {
    */
   logEnds(exact: boolean): Promise<readonly LogEnd[]>;
   /**
-   * Records that the broker with this session ID has checked the server instance in `seen`, and found all
-   * data that the broker acknowledged.
+   * Unblocks the database, ends all doubts, and records its server. Restarts the grace period of objects that
+   * are marked for deletion.
+   * @param claim the generation that was written to the bucket, if the cluster has one
    */
-  vouch(seen: OwnershipState, session: string): Promise<void>;
-  /** Returns, for each broker session ID, whether that broker has called `vouch` for this server instance. */
-  sessions(): Promise<ReadonlyMap<string, boolean>>;
-  /**
-   * Makes `generation` the current generation and unblocks the database. Restarts the grace period of objects
-   * that are marked for deletion.
-   */
-  finishTakeover(generation: number, token: string): Promise<void>;
+  finishTakeover(record: ServerRecord, claim?: Pick<OwnershipState, 'generation' | 'token'>): Promise<void>;
 }
 
 /** Merges lists by partition, keeping the highest end offset and the highest leader epoch. */

@@ -3,38 +3,99 @@
 //
 // Invariant: a statement that acts on an earlier read also checks that it runs on the same server instance.
 // With several hosts in the URL, two statements of one process can reach different servers.
-import type { Queries, Statement } from '../../postgres/database.ts';
-import { HAS_SYNCHRONOUS_STANDBY } from '../../postgres/synchronous-standby.ts';
+import type { Queries, SqlValue, Statement } from '../../postgres/database.ts';
+import { INSTANCE } from '../../postgres/server-gate.ts';
+import {
+  findStandbys,
+  HAS_REPLICATED_STORAGE,
+  type ReplicationFacts,
+} from '../../postgres/synchronous-standby.ts';
 import { decodeEntries } from '../sequencer/journal.ts';
+import { AWAIT_REPLICATION } from '../sequencer/statements.ts';
 import type {
   BlockReason,
   LogEnd,
+  Observation,
   OwnershipState,
   OwnershipTables,
+  PartitionKey,
   PreparedAdvance,
   ServerIdentity,
+  ServerRecord,
+  Verdict,
 } from './ownership-tables.ts';
 
-/**
- * Identifies a server instance by its start time, which has microsecond precision. Converting the time to
- * Unix epoch seconds keeps the text independent of the session's time zone.
- */
-const INSTANCE = `extract(epoch from pg_postmaster_start_time())::text`;
-
-/**
- * The database identity includes the OID of the `ownership` table. Restoring a dump recreates the table, so
- * the identity changes even if the dump is restored into the same database.
- */
 const READ: Statement = {
   name: 'ownership_read',
   text: `
-    select generation, token, next_token as "nextToken", takeover, blocked,
-      concat_ws('/', (select system_identifier from pg_control_system()),
-        (select oid from pg_database where datname = current_database()), tableoid) as database,
-      ${INSTANCE} as instance,
-      ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint as timeline,
-      ${HAS_SYNCHRONOUS_STANDBY} as synchronous
-    from ownership`,
+    select generation, token, next_token as "nextToken", takeover, blocked, database, ${INSTANCE} as instance
+    from ownership, describe_server()`,
+};
+
+const toMs = (time: string): string => `(extract(epoch from ${time}) * 1000)::float8`;
+
+const OBSERVE: Statement = {
+  name: 'ownership_observe',
+  text: `
+    select takeover, blocked, server as record, database, ${INSTANCE} as instance, timeline,
+      ${HAS_REPLICATED_STORAGE} as "isStorageReplicated", ${toMs('pg_postmaster_start_time()')} as "startedAtMs",
+      ${toMs('greatest(recorded_at, s.lease_end)')} as "lastUsedAtMs", s.sessions,
+      (select coalesce(json_agg(json_build_object('topicId', topic_id, 'partition', partition)), '[]')
+       from doubts, lateral (select * from partitions where id = partition_id offset 0) p where not deleted) as doubts,
+      json_build_object(
+        'standbyNames', current_setting('synchronous_standby_names'),
+        'hasLogicalSlot', exists (select from pg_replication_slots where slot_type = 'logical'),
+        -- Only a logical WAL sender is connected to a database.
+        'clients', array(
+          select json_build_object('name', sender.application_name, 'isLogical', activity.datid is not null)
+          from pg_stat_replication as sender join pg_stat_activity as activity using (pid))) as replication
+    from ownership, describe_server(), (
+      select max(lease_end) as lease_end, coalesce(json_object_agg(id, renewals), '{}') as sessions from newest_sessions()
+    ) s`,
+};
+
+const recordEnds = (source: string): string => `
+      insert into acknowledged_ends as a (topic_id, partition, topic, leader_epoch, end_offset) ${source}
+      on conflict (topic_id, partition) do update
+        set topic = coalesce(excluded.topic, a.topic),
+          leader_epoch = greatest(a.leader_epoch, excluded.leader_epoch),
+          end_offset = greatest(a.end_offset, excluded.end_offset)`;
+
+/**
+ * $1 the last takeover, $2 server instance, $3 the old record, $4 to $8 the lost ends, $9 the new record, $10
+ * `finalizesDoubts`, $11 `doubtsAll`, $12 and $13 the confirmed partitions or null for all, $14 and $15 the
+ * session and its renewals. The steps change different rows, because one statement cannot change a row twice.
+ */
+const APPLY_VERDICT: Statement = {
+  name: '',
+  text: `
+    with recorded as (
+      update ownership set server = $9::text::jsonb, recorded_at = now()
+      where takeover = $1 and ${INSTANCE} = $2 and server is not distinct from $3::text::jsonb and blocked is null
+      returning 1
+    ), lost as materialized (
+      select p.id, e.* from recorded,
+        unnest($4::text[], $5::int[], $6::text[], $7::int[], $8::bigint[]) as e (topic_id, partition, topic, leader_epoch, end_offset)
+        join partitions p using (topic_id, partition)
+      where $11::boolean or p.id in (select partition_id from doubts)
+    ), confirmed as materialized (
+      select id from recorded, partitions
+      where ($12::text[] is null or ((topic_id, partition) in (select * from unnest($12::text[], $13::int[]))) is true)
+        and id not in (select id from lost)
+    ), finalized as (
+      update doubts set is_final = true from recorded where $10::boolean or partition_id in (select id from lost)
+    ), added as (
+      insert into doubts (partition_id, is_final)
+      select id, id in (select id from lost) from recorded, partitions
+      where $11::boolean and not deleted and id not in (select id from confirmed)
+      on conflict do nothing
+    ), ended as (
+      delete from doubts where not ($10::boolean or is_final) and (partition_id in (select id from confirmed)) is true
+    ), reported as (${recordEnds('select topic_id, partition, topic, leader_epoch, end_offset from lost')}
+    ), renewed as (
+      update sessions set renewals = greatest(renewals, $15::bigint) from recorded where id = $14::text
+    )
+    select from recorded`,
 };
 
 /**
@@ -71,7 +132,7 @@ const CONFIRM: Statement = {
 };
 
 /**
- * $1 generation of the last takeover, $2 server instance, $3 reason, $4 to $8 the columns of
+ * $1 the last takeover, $2 server instance, $3 reason, $4 to $8 the columns of
  * acknowledged_ends.
  */
 const BLOCK: Statement = {
@@ -79,13 +140,7 @@ const BLOCK: Statement = {
   text: `
     with blocked as (
       update ownership set blocked = coalesce(blocked, $3) where takeover = $1 and ${INSTANCE} = $2 returning 1
-    )
-    insert into acknowledged_ends as a (topic_id, partition, topic, leader_epoch, end_offset)
-    select e.* from blocked, unnest($4::text[], $5::int[], $6::text[], $7::int[], $8::bigint[]) as e
-    on conflict (topic_id, partition) do update
-      set topic = coalesce(excluded.topic, a.topic),
-        leader_epoch = greatest(a.leader_epoch, excluded.leader_epoch),
-        end_offset = greatest(a.end_offset, excluded.end_offset)`,
+    )${recordEnds('select e.* from blocked, unnest($4::text[], $5::int[], $6::text[], $7::int[], $8::bigint[]) as e')}`,
 };
 
 const ACKNOWLEDGED: Statement = {
@@ -110,16 +165,10 @@ const LOG_ENDS: Statement = {
     select null, null, null, null, null, encode(entries, 'base64') from live_journal where $1::boolean`,
 };
 
-const VOUCH: Statement = { name: '', text: 'update sessions set vouched_instance = $2 where id = $1' };
-
-const SESSIONS: Statement = {
-  name: '',
-  text: `select id, vouched_instance is not distinct from ${INSTANCE} as vouched from sessions`,
-};
-
 /**
- * $1 generation, $2 token. Also restarts the grace period of objects that are marked for deletion, because
- * backups of the cluster that owned the bucket before the takeover might still reference those objects.
+ * $1 the record, $2 generation, $3 token. Also restarts the grace period of objects that are marked for
+ * deletion, because backups of the cluster that owned the bucket before the takeover might still reference
+ * those objects. The new `store_id` keeps a copy without a bucket out of one that its original adds.
  */
 const FINISH_TAKEOVER: Statement = {
   name: '',
@@ -127,11 +176,34 @@ const FINISH_TAKEOVER: Statement = {
   text: `
     with cleared as (
       delete from acknowledged_ends
+    ), accepted as (
+      delete from doubts
     ), restarted as (
       insert into grace_restarts (marked_since) values ('-infinity')
     )
-    update ownership set generation = $1, token = $2, next_token = null, takeover = $1, blocked = null`,
+    update ownership set server = $1::text::jsonb, recorded_at = now(), store_id = gen_random_uuid(),
+      generation = coalesce($2, generation), token = coalesce($3, token), next_token = null,
+      takeover = greatest(takeover + 1, ${toMs('now()')}), blocked = null`,
 };
+
+/** $1 topic IDs, $2 partition indexes. */
+const END_DOUBTS: Statement = {
+  name: '',
+  text: `
+    with accepted as materialized (
+      select * from unnest($1::text[], $2::int[]) as a (topic_id, partition)
+    ), cleared as (
+      delete from acknowledged_ends where (topic_id, partition) in (select * from accepted)
+    )
+    delete from doubts where partition_id in (select id from partitions join accepted using (topic_id, partition))`,
+};
+
+interface ObservedRow
+  extends ServerIdentity, Omit<Observation, 'record' | 'server' | 'standbys' | 'sessions'> {
+  readonly record: ServerRecord | null;
+  readonly sessions: Readonly<Record<string, number>>;
+  readonly replication: ReplicationFacts;
+}
 
 type LogEndRow = (LogEnd & { readonly id: number; readonly entries: null }) | { readonly entries: string };
 
@@ -143,10 +215,48 @@ export class PostgresOwnership implements OwnershipTables {
   }
 
   async read(): Promise<OwnershipState> {
-    const [row] = await this.#database.query<Omit<OwnershipState, 'server'> & ServerIdentity>(READ);
-    if (row === undefined) throw new Error('The ownership table is empty. Restore the whole database.');
-    const { database, instance, timeline, synchronous, ...state } = row;
-    return { ...state, server: { database, instance, timeline, synchronous } };
+    const rows = await this.#database.query<Omit<OwnershipState, 'server'> & ServerIdentity>(READ);
+    const { database, instance, ...state } = requireRow(rows);
+    return { ...state, server: { database, instance } };
+  }
+
+  async observe(isStorageReplicated: boolean): Promise<Observation> {
+    const rows = await this.#database.query<ObservedRow>(OBSERVE);
+    const { database, instance, record, sessions, replication, ...row } = requireRow(rows);
+    return {
+      ...row,
+      server: { database, instance },
+      record: record ?? undefined,
+      standbys: findStandbys(replication),
+      isStorageReplicated: isStorageReplicated || row.isStorageReplicated,
+      sessions: new Map(Object.entries(sessions)),
+    };
+  }
+
+  async applyVerdict({ takeover, server, record }: Observation, verdict: Verdict): Promise<boolean> {
+    const { lost, confirmed, renewal } = verdict;
+    const rows = await this.#database.query(APPLY_VERDICT, [
+      takeover,
+      server.instance,
+      record === undefined ? null : JSON.stringify(record),
+      ...toEndColumns(lost),
+      JSON.stringify(verdict.record),
+      verdict.finalizesDoubts,
+      verdict.doubtsAll,
+      ...(confirmed === 'all' ? [null, null] : toKeyColumns(confirmed)),
+      renewal?.session ?? null,
+      renewal?.renewals ?? null,
+    ]);
+    return rows.length > 0;
+  }
+
+  /** Ends the doubts about these partitions, whether or not they are final. */
+  async endDoubts(partitions: readonly PartitionKey[]): Promise<void> {
+    await this.#database.query(END_DOUBTS, toKeyColumns(partitions));
+  }
+
+  async awaitReplication(): Promise<void> {
+    await this.#database.query(AWAIT_REPLICATION);
   }
 
   async prepare(
@@ -162,17 +272,12 @@ export class PostgresOwnership implements OwnershipTables {
     await this.#database.query(CONFIRM, [generation, token, unownedSinceMs ?? null]);
   }
 
-  async block(seen: OwnershipState, reason: BlockReason, acknowledged: readonly LogEnd[]): Promise<void> {
-    await this.#database.query(BLOCK, [
-      seen.takeover,
-      seen.server.instance,
-      reason,
-      acknowledged.map(({ topicId }) => topicId),
-      acknowledged.map(({ partition }) => partition),
-      acknowledged.map(({ topic }) => topic ?? null),
-      acknowledged.map(({ leaderEpoch }) => leaderEpoch),
-      acknowledged.map(({ endOffset }) => endOffset),
-    ]);
+  async block(
+    { takeover, server }: Pick<OwnershipState, 'takeover' | 'server'>,
+    reason: BlockReason,
+    acknowledged: readonly LogEnd[],
+  ): Promise<void> {
+    await this.#database.query(BLOCK, [takeover, server.instance, reason, ...toEndColumns(acknowledged)]);
   }
 
   acknowledgedEnds(): Promise<readonly LogEnd[]> {
@@ -194,16 +299,29 @@ export class PostgresOwnership implements OwnershipTables {
     });
   }
 
-  async vouch({ server }: OwnershipState, session: string): Promise<void> {
-    await this.#database.query(VOUCH, [session, server.instance]);
+  async finishTakeover(
+    record: ServerRecord,
+    claim?: Pick<OwnershipState, 'generation' | 'token'>,
+  ): Promise<void> {
+    const values = [JSON.stringify(record), claim?.generation ?? null, claim?.token ?? null];
+    await this.#database.query(FINISH_TAKEOVER, values);
   }
+}
 
-  async sessions(): Promise<ReadonlyMap<string, boolean>> {
-    const rows = await this.#database.query<{ id: string; vouched: boolean }>(SESSIONS);
-    return new Map(rows.map(({ id, vouched }) => [id, vouched]));
-  }
+function requireRow<Row>([row]: readonly Row[]): Row {
+  if (row === undefined) throw new Error('The ownership table is empty. Restore the whole database.');
+  return row;
+}
 
-  async finishTakeover(generation: number, token: string): Promise<void> {
-    await this.#database.query(FINISH_TAKEOVER, [generation, token]);
-  }
+function toKeyColumns(partitions: readonly PartitionKey[]): SqlValue[] {
+  return [partitions.map(({ topicId }) => topicId), partitions.map(({ partition }) => partition)];
+}
+
+function toEndColumns(ends: readonly LogEnd[]): SqlValue[] {
+  return [
+    ...toKeyColumns(ends),
+    ends.map(({ topic }) => topic ?? null),
+    ends.map(({ leaderEpoch }) => leaderEpoch),
+    ends.map(({ endOffset }) => endOffset),
+  ];
 }

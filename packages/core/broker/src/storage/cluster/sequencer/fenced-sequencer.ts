@@ -61,7 +61,7 @@ export class FencedSequencer implements Sequencer {
    * successful `open`. It is -1 until then.
    */
   #lastClaimToken = -1;
-  readonly #followed: FollowedJournal;
+  #followed: FollowedJournal;
   readonly materializer: JournalMaterializer;
 
   /** @param writer a new, unique ID for this process */
@@ -74,6 +74,14 @@ export class FencedSequencer implements Sequencer {
     this.#tables = tables;
     this.#followed = new FollowedJournal(tables);
     this.#writer = writer;
+  }
+
+  /** Drops everything that is cached, because PostgreSQL may have lost it. The next commit takes a claim. */
+  reset(): void {
+    this.#held.clear();
+    this.#fencingToken = undefined;
+    this.#followed = new FollowedJournal(this.#tables);
+    this.materializer.reset();
   }
 
   async open(requested: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]> {

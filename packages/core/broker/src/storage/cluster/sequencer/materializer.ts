@@ -13,7 +13,7 @@
 // Invariants:
 // - No reader waits for an upload. A reader that needs the rows materializes them inline, and the garbage
 //   collector removes the unused object.
-// - Entries are dropped from memory only after they have left the journal.
+// - Entries are dropped from memory only after they have left the journal, or after a failover of PostgreSQL.
 import { InternalLimit, Mutex } from '@moldau/primitives';
 import { ObjectStoreError } from '@moldau/runtime';
 import { LogError } from '../../partition-log.ts';
@@ -184,6 +184,13 @@ export class JournalMaterializer {
     this.#abandonUpload?.();
   }
 
+  /** Drops the entries in memory. Those that the journal still has are read back from it. */
+  reset(): void {
+    this.#entries = [];
+    this.#firstOffsets.clear();
+    this.#bytes = 0;
+  }
+
   get #usesBucket(): boolean {
     return this.#options.usesBucket?.() ?? true;
   }
@@ -244,9 +251,7 @@ export class JournalMaterializer {
       throw error;
     }
     const later = this.#entries.slice(positions.length);
-    this.#entries = [];
-    this.#firstOffsets.clear();
-    this.#bytes = 0;
+    this.reset();
     for (const entry of later) this.#addEntry(entry);
   }
 

@@ -1,0 +1,138 @@
+// Decides when a broker process may write to its bucket. A cluster can run without one, and gets one through
+// a rolling restart:
+//
+//   no process has --bucket --> some have it, and do not use it --> all have it: the cluster registers there
+//
+// From then on, every process needs the bucket, and first checks that its database owns it
+// (storage/cluster/ownership/). A new cluster takes all steps during the startup of its first process.
+//
+// Invariant: `isInUse` is true only once the database has won a generation in the bucket.
+import { type Clock, type ObjectStore, probeObjectStore, type Random, type Timer } from '@moldau/runtime';
+import type { Logger } from '../../instrumentation/logger.ts';
+import { BucketOwnership, type RunningBroker } from '../../storage/cluster/ownership/bucket-ownership.ts';
+import { Generations } from '../../storage/cluster/ownership/generations.ts';
+import { OwnershipError } from '../../storage/cluster/ownership/ownership-error.ts';
+import { PostgresOwnership } from '../../storage/cluster/ownership/postgres-ownership.ts';
+import {
+  checkStoreIdentity,
+  checkStoreUnused,
+  readStoreId,
+  registerStore,
+} from '../../storage/cluster/store-identity.ts';
+import type { Database } from '../../storage/postgres/database.ts';
+import { waitForService } from '../wait-for-service.ts';
+
+/** How often a process checks whether the others have the bucket. */
+const POLL_MS = 1000;
+
+export interface ClusterBucketOptions {
+  readonly database: Database;
+  readonly objects: ObjectStore;
+  /** The value of `--bucket`. */
+  readonly url: string;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  /** How often the bucket's generation is incremented, in ms. */
+  readonly intervalMs: number;
+  /** If true, nothing is written to the bucket, not even the test object of `probeObjectStore`. */
+  readonly readOnly: boolean;
+}
+
+export class ClusterBucket {
+  readonly #options: ClusterBucketOptions;
+  #ownership: BucketOwnership | undefined;
+  #timer: Timer | undefined;
+  #closed = false;
+  /** True once the process may write records to the bucket. */
+  isInUse = false;
+  /** The hosts of the processes that lack the bucket, for as long as the cluster waits for them. */
+  awaitedHosts: readonly string[] = [];
+
+  constructor(options: ClusterBucketOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Checks that the bucket works, and that it is either unused or owned by this database. Call it before the
+   * process begins its session.
+   * @throws OwnershipError, DatabaseError, ObjectStoreError
+   */
+  async admit(): Promise<void> {
+    const options = this.#options;
+    const { database, objects, readOnly } = options;
+    const storeId = await readStoreId(database);
+    if (storeId !== undefined) await waitForService(options, () => this.#checkOwnership(storeId));
+    if (readOnly) return;
+    await waitForService(options, () => probeObjectStore(objects, options));
+    if (storeId === undefined) await waitForService(options, () => checkStoreUnused(database, objects));
+  }
+
+  /**
+   * Starts to use the bucket, now or once all processes have it. Call it after the process has begun its
+   * session, and before it serves clients.
+   * @throws OwnershipError, DatabaseError, ObjectStoreError
+   */
+  async start(broker: RunningBroker): Promise<void> {
+    if (this.#options.readOnly) return;
+    await waitForService(this.#options, () => this.#tryToUse(broker));
+    this.#schedule(broker);
+  }
+
+  /** See `DeletionPolicy.authorize`. */
+  async authorizeDeletion(candidates: readonly string[]): Promise<readonly string[]> {
+    return this.isInUse ? await this.#ownership!.authorizeDeletion(candidates) : [];
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#timer?.cancel();
+    await this.#ownership?.close();
+  }
+
+  async #checkOwnership(storeId: string): Promise<void> {
+    const { database, objects, readOnly } = this.#options;
+    await checkStoreIdentity(database, objects, storeId);
+    if (readOnly || this.#closed) return;
+    const ownership = new BucketOwnership({
+      ...this.#options,
+      tables: new PostgresOwnership(database),
+      generations: new Generations(objects, storeId),
+      databaseName: database.name,
+    });
+    await ownership.admit();
+    this.#ownership = ownership;
+  }
+
+  async #tryToUse(broker: RunningBroker): Promise<void> {
+    const { database, objects, url } = this.#options;
+    if (this.#ownership === undefined) {
+      const isRegistered = (await readStoreId(database)) !== undefined;
+      this.awaitedHosts = isRegistered ? [] : await registerStore(database, objects, url);
+      if (this.awaitedHosts.length > 0) return;
+      await this.#checkOwnership((await readStoreId(database))!);
+    }
+    if (this.#closed) return;
+    await this.#ownership!.start(broker);
+    this.isInUse = true;
+  }
+
+  #schedule(broker: RunningBroker): void {
+    if (this.#closed || this.isInUse) return;
+    this.#timer = this.#options.clock.setTimer(POLL_MS, () => void this.#poll(broker));
+  }
+
+  async #poll(broker: RunningBroker): Promise<void> {
+    const { logger, url } = this.#options;
+    try {
+      await this.#tryToUse(broker);
+      if (this.isInUse)
+        logger.info({ event: 'cluster.bucket_added', bucket: url }, 'cluster uses the bucket');
+    } catch (error) {
+      // The health probes report a service that fails. Only a bucket of another database cannot recover.
+      if (error instanceof OwnershipError) return this.#closed ? undefined : broker.onFatal(error);
+      logger.warn({ event: 'cluster.bucket_not_added', err: error }, 'adding the bucket failed, will retry');
+    }
+    this.#schedule(broker);
+  }
+}

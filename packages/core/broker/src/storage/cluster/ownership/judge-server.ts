@@ -1,0 +1,150 @@
+// Decides how far a PostgreSQL server can be trusted to have every acknowledged record. It does no I/O. See
+// docs/internals/promotions.md for the argument and its limits.
+//
+// A promoted standby cannot tell what it has missed. The database therefore holds a record of the server that
+// the brokers last used, and each broker that has survived compares the new server with its own memory.
+//
+//   another database identity ---------------------------------------------------> a copy
+//   the same timeline ------------------------------------------------------------> complete
+//   a new timeline -+- it was no running standby (a point-in-time recovery) ------> a copy
+//                   +- it was a synchronous standby, or the storage is replicated -> complete
+//                   +- otherwise -------------------------------------------------> all partitions in doubt
+//   whatever the above says, a broker misses one of its own commits --------------> all partitions in doubt
+//
+// A partition stays in doubt until one of these happens:
+// - Its leader finds all of its records, and knows that it still led the partition on the former server.
+// - Every broker of the former server has compared, and has found all of the partition's records.
+// - Every asynchronous standby follows the server, which therefore was the synchronous one.
+// - An operator accepts the loss (accept-loss.ts).
+//
+// Invariants:
+// - Only an operator ends the doubt about a partition whose records are known to be lost.
+// - Judging the result of a verdict again changes nothing, so a verdict can be retried.
+import { partitionIdKey } from '../../partition-log.ts';
+import type { Standbys } from '../../postgres/synchronous-standby.ts';
+import type { LogEnd, Observation, ServerRecord, Verdict } from './ownership-tables.ts';
+
+/** What a running broker knows about the servers that it has used before this one. */
+export interface Testimony {
+  readonly session: string;
+  /** How often the broker has renewed its lease. */
+  readonly renewals: number;
+  /** The committed ends of the partitions that it has open. */
+  readonly acknowledged: readonly LogEnd[];
+  /** The ends in the database, read after `acknowledged`, by `partitionIdKey()`. */
+  readonly stored: ReadonlyMap<string, LogEnd>;
+  /**
+   * True if the former server closed its connections while the broker was in contact with it. Otherwise that
+   * server can have kept running, and have given the broker's partitions to another one.
+   */
+  readonly sawFormerEnd: boolean;
+}
+
+/**
+ * Returns why the database is not the one that the brokers last used, or undefined if it may be.
+ *
+ * @param isSurvivor true if the caller has been running since before the server changed
+ */
+export function findCopy(seen: Observation, isSurvivor = false): 'copy' | 'recovered' | undefined {
+  const { record, server, standbys, startedAtMs, lastUsedAtMs } = seen;
+  if (record === undefined) return undefined;
+  if (record.database !== server.database) return 'copy';
+  if (!isPromoted(seen) || isSurvivor) return undefined;
+  // A standby was running when it received the brokers' last writes, and a recovered backup was not. After a
+  // power failure of all machines, only the standbys that follow the server tell the two apart.
+  const isFollowed = listAll(record.standbys).some((name) => listAll(standbys).includes(name));
+  return startedAtMs <= lastUsedAtMs || isFollowed ? undefined : 'recovered';
+}
+
+/** Returns true if the server may have been promoted since the record was written. */
+export function isPromoted({ record, server, timeline, isStorageReplicated }: Observation): boolean {
+  if (record === undefined) return false;
+  if (timeline !== null && record.timeline !== null) return timeline !== record.timeline;
+  // Without a timeline, a restart looks like a promotion.
+  return server.instance !== record.instance && !isStorageReplicated && !record.isStorageReplicated;
+}
+
+/** Returns true if a failover can lose commits, because no standby is known to have all of them. */
+export function lacksSynchronousStandby(
+  server: Pick<ServerRecord, 'standbys' | 'isStorageReplicated'>,
+): boolean {
+  return !server.isStorageReplicated && server.standbys.synchronous.length === 0;
+}
+
+/** Returns the changes for a database that `findCopy` has accepted. */
+export function judgeServer(seen: Observation, testimony?: Testimony): Verdict {
+  const { record, server, standbys, sessions } = seen;
+  const { confirmed = [], lost = [], hasLostCommits = false } = testimony ? compare(seen, testimony) : {};
+  const promoted = isPromoted(seen);
+  let doubt = promoted ? undefined : record?.doubt;
+  // A loss is no news to a doubt that still expects this broker, or that an operator has ended.
+  const isExpected =
+    doubt !== undefined &&
+    doubt.suspects?.length !== 0 &&
+    (doubt.instance === server.instance || doubt.witnesses.includes(testimony?.session ?? ''));
+  const suspects = promoted ? findSuspects(record!, seen) : [];
+  const isNew = (hasLostCommits && !isExpected) || (suspects?.length !== 0 && sessions.size > 0);
+  if (isNew) doubt = { instance: server.instance, witnesses: [...sessions.keys()].sort(), suspects };
+  const wasOpen = isNew || isOpen(doubt);
+  doubt &&= {
+    instance: doubt.instance,
+    witnesses: doubt.witnesses.filter((session) => session !== testimony?.session),
+    suspects: hasLostCommits ? null : doubt.suspects && subtract(doubt.suspects, listAll(standbys)),
+  };
+  return {
+    record: { ...createRecord(seen), ...(doubt && { doubt }) },
+    // The evidence about this server says nothing about what an earlier one has lost.
+    finalizesDoubts: promoted || isNew,
+    doubtsAll: isNew,
+    confirmed: wasOpen && !isOpen(doubt) ? 'all' : wasOpen ? confirmed : [],
+    lost,
+    renewal: testimony && hasLostCommits ? testimony : undefined,
+  };
+}
+
+/** Returns the record of a server about which there is no doubt. */
+export function createRecord({ server, timeline, standbys, isStorageReplicated }: Observation): ServerRecord {
+  return { ...server, timeline, standbys, isStorageReplicated };
+}
+
+/** Returns true while more evidence can end the doubt. */
+export function isOpen(doubt: ServerRecord['doubt']): boolean {
+  return doubt !== undefined && doubt.witnesses.length > 0 && doubt.suspects?.length !== 0;
+}
+
+function compare({ sessions }: Observation, testimony: Testimony) {
+  const { session, renewals, acknowledged, stored, sawFormerEnd } = testimony;
+  const confirmed: LogEnd[] = [];
+  const lost: LogEnd[] = [];
+  for (const end of acknowledged) {
+    // The database lacks the partitions of a deleted topic.
+    const found = stored.get(partitionIdKey(end));
+    if (found === undefined) continue;
+    if (found.endOffset < end.endOffset) lost.push(end);
+    else if (sawFormerEnd && found.leaderEpoch === end.leaderEpoch) confirmed.push(end);
+  }
+  const hasLostRenewals = (sessions.get(session) ?? Infinity) < renewals;
+  return { confirmed, lost, hasLostCommits: lost.length > 0 || hasLostRenewals };
+}
+
+/**
+ * Returns the asynchronous standbys that the promoted server may have been. If there is none, the server is
+ * complete. Returns null if no standby was known to be complete.
+ */
+function findSuspects(former: ServerRecord, seen: Observation): readonly string[] | null {
+  if (former.isStorageReplicated || seen.isStorageReplicated) return [];
+  if (lacksSynchronousStandby(former)) return null;
+  // If a name is ambiguous, the follower may be the synchronous standby.
+  const { synchronous, asynchronous } = former.standbys;
+  if (asynchronous.some((name) => synchronous.includes(name))) return null;
+  return subtract(asynchronous, listAll(seen.standbys));
+}
+
+const listAll = ({ synchronous, asynchronous }: Standbys): string[] => [...synchronous, ...asynchronous];
+
+/** Removes a name only if `others` has it at least as often, so that a repeated call changes nothing. */
+function subtract(names: readonly string[], others: readonly string[]): string[] {
+  const count = (list: readonly string[], name: string): number =>
+    list.filter((each) => each === name).length;
+  return names.filter((name) => count(others, name) < count(names, name));
+}

@@ -1,0 +1,314 @@
+// Checks each PostgreSQL server that a broker process uses, and keeps the database's record of it current.
+// judge-server.ts makes the decisions, and this module does their I/O. Every process runs one ServerGuard,
+// with or without a bucket.
+//
+//   start   refuses a copy, and judges a promotion that happened while no broker was running
+//   admit   runs before the first statement on a new server instance (server-gate.ts), with this broker's
+//           testimony
+//   poll    records the standbys, and learns which partitions are in doubt
+//
+// Invariants:
+// - The logs know the partitions in doubt before any of their statements reaches a new instance.
+// - On a server that can lack commits of this process, the logs discard their state in memory first.
+// - If the process must stop using the database, it stores the reason in the database before it exits.
+import { isDeepStrictEqual } from 'node:util';
+import { sleep } from '@moldau/primitives';
+import type { Clock, Timer } from '@moldau/runtime';
+import type { StorageLogger } from '../../partition-log.ts';
+import { DatabaseError } from '../../postgres/database.ts';
+import type { Admission } from '../../postgres/server-gate.ts';
+import {
+  findCopy,
+  isOpen,
+  isPromoted,
+  judgeServer,
+  lacksSynchronousStandby,
+  type Testimony,
+} from './judge-server.ts';
+import { OwnershipError, type OwnershipErrorCode } from './ownership-error.ts';
+import {
+  type BlockReason,
+  highestEnds,
+  type LogEnd,
+  type Observation,
+  type OwnershipTables,
+  type PartitionKey,
+  type Verdict,
+} from './ownership-tables.ts';
+
+const POLLS_PER_LEASE = 6;
+const BLOCK_ATTEMPTS = 5;
+
+/** Safety checks that a simulation can disable, to prove that its checker detects the resulting data loss. */
+export interface DisabledServerGuards {
+  /** If true, a logical copy passes for its original. */
+  readonly databaseIdentity?: boolean;
+  /** If true, a broker does not compare a new server with the offsets that it has acknowledged. */
+  readonly acknowledged?: boolean;
+  /** If true, partitions in doubt are served. */
+  readonly doubts?: boolean;
+}
+
+export interface ServerGuardOptions {
+  readonly tables: OwnershipTables;
+  /** The name of the database, for messages. */
+  readonly databaseName: string;
+  readonly clock: Clock;
+  readonly logger?: StorageLogger | undefined;
+  readonly leaseMs: number;
+  /** `moldau.cluster.replicated.storage`. */
+  readonly isStorageReplicated: boolean;
+  /** Called at most once, when a running process must stop using the database. It must then exit. */
+  readonly onFatal: (reason: Error) => void;
+  readonly disabled?: DisabledServerGuards | undefined;
+}
+
+/** The view of a running broker that the guard needs. */
+export interface GuardedBroker {
+  session(): { readonly id: string; readonly renewals: number };
+  /** The committed end offsets of the partitions that this process leads. */
+  acknowledged(): readonly LogEnd[];
+  /** Closes all logs, drops everything that was read from the database, and opens the logs again. */
+  reopenLogs(): void;
+  /** Takes these partitions offline, and brings all others back. */
+  setDoubts(partitions: readonly PartitionKey[]): void;
+}
+
+/** A connection to a server instance that this process has not used yet. */
+export interface NewInstance extends Admission {
+  readonly tables: OwnershipTables;
+  /** Resolves to false if the server lacks a metadata change that this process has seen. */
+  hasMetadata(): Promise<boolean>;
+}
+
+export class ServerGuard {
+  readonly #options: ServerGuardOptions;
+  #broker: GuardedBroker | undefined;
+  /** The latest observation of an admitted server. */
+  #seen: Observation | undefined;
+  /** When the last successful poll began, and when the first one after it failed, in monotonic time. */
+  #contactMs = -Infinity;
+  #failedMs: number | undefined;
+  #sawFormerEnd = false;
+  #timer: Timer | undefined;
+  #stopped = false;
+
+  constructor(options: ServerGuardOptions) {
+    this.#options = options;
+  }
+
+  /** Identifies the last takeover, or 0 if there was none. Valid after `start()`. */
+  get takeover(): number {
+    return this.#seen!.takeover;
+  }
+
+  /** True if a failover of the current server can lose acknowledged records. Valid after `start()`. */
+  get lacksSynchronousStandby(): boolean {
+    return lacksSynchronousStandby(this.#seen!);
+  }
+
+  /**
+   * Checks the server at startup, and returns its instance.
+   * @throws OwnershipError or DatabaseError
+   */
+  async start(): Promise<string> {
+    const { tables, isStorageReplicated } = this.#options;
+    await this.#judge(tables, await tables.observe(isStorageReplicated), false);
+    return this.#seen!.server.instance;
+  }
+
+  /**
+   * Like `start`, but requires a copy, and blocks it. Afterwards, only read-only brokers can start on it.
+   * @throws OwnershipError `owner` or `takeover`, or DatabaseError
+   */
+  async startReadOnly(): Promise<void> {
+    const { tables, isStorageReplicated } = this.#options;
+    const seen = await tables.observe(isStorageReplicated);
+    const { record, server, blocked } = seen;
+    if (blocked === 'takeover') throw this.#error(blocked);
+    if (blocked === null && record?.database === server.database && record.instance === server.instance)
+      throw this.#error('owner');
+    await tables.block(seen, 'read-only', []);
+    this.#seen = seen;
+  }
+
+  /** Starts polling. Call it before the broker opens a log. */
+  watch(broker: GuardedBroker): void {
+    this.#broker = broker;
+    this.#publishDoubts();
+    this.#schedulePoll();
+  }
+
+  /**
+   * Checks a new server instance. Resolves once the process may use it.
+   * @throws DatabaseError, or OwnershipError after calling `onFatal`
+   */
+  async admit(instance: NewInstance): Promise<void> {
+    const { clock, leaseMs, databaseName, isStorageReplicated } = this.#options;
+    const { tables } = instance;
+    const former = this.#seen!;
+    const found = await tables.observe(isStorageReplicated);
+    if (
+      found.server.database === former.server.database &&
+      (found.timeline ?? Infinity) < (former.timeline ?? 0)
+    )
+      throw new DatabaseError(
+        'UNAVAILABLE',
+        `A former primary of PostgreSQL ${databaseName} is running again, on timeline ${found.timeline} ` +
+          `instead of ${former.timeline}. Stop it, or make it a standby.`,
+      );
+    instance.leaveFormer();
+    // A server that is silent instead, or a pause of this process, shows only after a timeout.
+    this.#failedMs ??= clock.monotonic();
+    this.#sawFormerEnd = this.#failedMs - this.#contactMs < leaseMs / 2;
+    try {
+      this.#throwIfSuperseded(found);
+      if (!(await instance.hasMetadata())) throw await this.#block(tables, found, 'lost');
+      const { record, renewal } = await this.#judge(tables, found, true);
+      if (renewal === undefined && record.doubt?.instance !== record.instance) return;
+      this.#broker?.reopenLogs();
+      instance.rejectWaiting();
+    } catch (error) {
+      this.#stopIfFatal(error);
+      throw error;
+    }
+  }
+
+  /** Blocks the database. Call this when it has lost commits that no doubt covers. Never rejects. */
+  async reportLoss(): Promise<void> {
+    const { tables, clock, leaseMs, logger } = this.#options;
+    for (let attempt = 1; !this.#stopped; attempt++) {
+      try {
+        const state = await tables.read();
+        // Do not block again after a takeover, because the operator has already accepted this loss.
+        if (state.takeover === this.takeover) await this.#block(tables, state, 'lost');
+        return;
+      } catch (error) {
+        if (attempt === BLOCK_ATTEMPTS)
+          return logger?.error?.(
+            { event: 'ownership.loss_not_recorded', err: error },
+            'data loss could not be recorded in the database',
+          );
+      }
+      await sleep(clock, leaseMs / POLLS_PER_LEASE);
+    }
+  }
+
+  close(): void {
+    this.#stopped = true;
+    this.#timer?.cancel();
+  }
+
+  #schedulePoll(): void {
+    const { clock, leaseMs } = this.#options;
+    if (!this.#stopped) this.#timer = clock.setTimer(leaseMs / POLLS_PER_LEASE, () => void this.#poll());
+  }
+
+  async #poll(): Promise<void> {
+    const { clock, tables, isStorageReplicated } = this.#options;
+    const startedMs = clock.monotonic();
+    try {
+      const seen = await tables.observe(isStorageReplicated);
+      this.#contactMs = startedMs;
+      this.#failedMs = undefined;
+      await this.#judge(tables, seen, false);
+    } catch (error) {
+      // The lease renewal already logs outages.
+      if (!(error instanceof DatabaseError || error instanceof OwnershipError)) throw error;
+      this.#failedMs ??= clock.monotonic();
+      this.#stopIfFatal(error);
+    }
+    this.#schedulePoll();
+  }
+
+  /**
+   * Judges the server, stores the verdict and tells the logs the result.
+   * @param isAdmission true for the first contact of a running process with a new instance
+   */
+  async #judge(tables: OwnershipTables, first: Observation, isAdmission: boolean): Promise<Verdict> {
+    const observe = (): Promise<Observation> => tables.observe(this.#options.isStorageReplicated);
+    let seen = first;
+    if (isPromoted(seen) && findCopy(seen) !== 'copy') {
+      // With strictly synchronous replication, this returns once a standby follows the promoted server.
+      await tables.awaitReplication();
+      seen = await observe();
+    }
+    for (; ; seen = await observe()) {
+      await this.#throwIfUnusable(tables, seen, isAdmission);
+      const { doubt } = seen.record ?? {};
+      const isWitness = isOpen(doubt) && doubt!.witnesses.includes(this.#broker?.session().id ?? '');
+      const verdict = judgeServer(seen, isAdmission || isWitness ? await this.#testify(tables) : undefined);
+      // A restarted server may not accept writes, which must not keep the process from reading.
+      const canWait = isAdmission && !isPromoted(seen);
+      if (verdict.renewal !== undefined || !(canWait || isDeepStrictEqual(seen.record, verdict.record))) {
+        if (!(await tables.applyVerdict(seen, verdict))) continue;
+        this.#logVerdict(seen, verdict);
+        seen = await observe();
+      }
+      this.#seen = seen;
+      this.#publishDoubts();
+      return verdict;
+    }
+  }
+
+  async #throwIfUnusable(tables: OwnershipTables, seen: Observation, isSurvivor: boolean): Promise<void> {
+    this.#throwIfSuperseded(seen);
+    const copy = this.#options.disabled?.databaseIdentity ? undefined : findCopy(seen, isSurvivor);
+    const reason = seen.blocked ?? copy;
+    // A standby that follows later can still show that the server is no backup, so that is not stored.
+    if (reason === 'recovered') throw this.#error(reason);
+    if (reason !== undefined) throw await this.#block(tables, seen, reason);
+  }
+
+  async #testify(tables: OwnershipTables): Promise<Testimony | undefined> {
+    if (this.#broker === undefined) return undefined;
+    const { id: session, renewals } = this.#broker.session();
+    const acknowledged = this.#options.disabled?.acknowledged ? [] : this.#broker.acknowledged();
+    const stored = highestEnds(await tables.logEnds(true));
+    return { session, renewals, acknowledged, stored, sawFormerEnd: this.#sawFormerEnd };
+  }
+
+  #logVerdict(seen: Observation, { record, doubtsAll, lost }: Verdict): void {
+    const { logger } = this.#options;
+    const { timeline } = record;
+    if (doubtsAll)
+      logger?.warn(
+        { event: 'postgres.promotion_unproven', timeline, standbys: seen.record?.standbys },
+        'PostgreSQL may lack commits, checking which partitions are complete',
+      );
+    else if (isPromoted(seen))
+      logger?.info?.({ event: 'postgres.promoted', timeline }, 'promoted PostgreSQL server has all commits');
+    for (const { topic, partition, endOffset } of lost)
+      logger?.error?.(
+        { event: 'postgres.records_lost', topic, partition, acknowledgedEndOffset: endOffset },
+        'PostgreSQL lacks acknowledged records',
+      );
+  }
+
+  #publishDoubts(): void {
+    if (!this.#options.disabled?.doubts) this.#broker?.setDoubts(this.#seen!.doubts);
+  }
+
+  #throwIfSuperseded({ takeover }: Observation): void {
+    if (takeover > (this.#seen?.takeover ?? Infinity)) throw this.#error('superseded');
+  }
+
+  async #block(
+    tables: OwnershipTables,
+    seen: Pick<Observation, 'takeover' | 'server'>,
+    reason: BlockReason,
+  ): Promise<OwnershipError> {
+    await tables.block(seen, reason, this.#broker?.acknowledged() ?? []);
+    return this.#error(reason);
+  }
+
+  #stopIfFatal(error: unknown): void {
+    if (this.#stopped || !(error instanceof OwnershipError)) return;
+    this.close();
+    this.#options.onFatal(error);
+  }
+
+  #error(code: OwnershipErrorCode): OwnershipError {
+    return new OwnershipError(code, this.#options.databaseName);
+  }
+}
