@@ -32,7 +32,7 @@ import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import { sameEndpoint } from './cluster-image.ts';
 import type { BrokerInfo, RequestOptions } from './cluster.ts';
 
-export type ConnectionKey = NonNullable<RequestOptions['connectionKey']>;
+export type ConnectionKey = NonNullable<RequestOptions['connectionKey']> | 'probe';
 
 /** If a connection attempt takes this long, another broker is tried in parallel. */
 const PARALLEL_CONNECT_DELAY_MS = 1_000;
@@ -153,16 +153,16 @@ export class BrokerPool {
   /** Drops all known brokers and keeps only the bootstrap addresses. */
   rebootstrap(): void {
     for (const [id, broker] of this.#known) this.#retire(id, broker);
-    for (const broker of this.#retired) {
-      for (const link of broker.links) {
-        link.close(
-          clientError('CONNECTION_FAILED', 'the client is rebootstrapping from its bootstrap addresses', {
-            retriable: true,
-          }),
-        );
-      }
-    }
-    this.#retired.clear();
+    for (const broker of this.#retired)
+      this.#disconnect(broker, 'the client is rebootstrapping from its bootstrap addresses');
+  }
+
+  /** Drops all other brokers, and fails their requests in flight. Returns whether there were any. */
+  disconnectAllBut(ids: ReadonlySet<number>): boolean {
+    const others = [...this.#known.values(), ...this.#retired].filter(({ info }) => !ids.has(info.id));
+    for (const [id, broker] of this.#known) if (!ids.has(id)) this.#retire(id, broker);
+    for (const broker of others) this.#disconnect(broker, `broker ${broker.info.id} has left the cluster`);
+    return others.length > 0;
   }
 
   close(error: KafkaError): void {
@@ -271,6 +271,13 @@ export class BrokerPool {
       }
     }
     if (hasPendingRequests) this.#retired.add(broker);
+  }
+
+  /** Closes the remaining connections of a retired broker. */
+  #disconnect(broker: KnownBroker, reason: string): void {
+    this.#retired.delete(broker);
+    for (const link of broker.links)
+      link.close(clientError('CONNECTION_FAILED', reason, { retriable: true }));
   }
 
   #onLinkReady(broker: KnownBroker, connectionKey: ConnectionKey, link: BrokerLink): void {

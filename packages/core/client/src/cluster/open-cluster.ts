@@ -42,6 +42,7 @@ import {
 } from './cluster.ts';
 import { MetadataCache, TopicLookup, type TopicLookupOptions } from './metadata-cache.ts';
 import { CoordinatorCache, RequestRouter } from './request-router.ts';
+import { SilentBrokerDetector } from './silent-broker-detector.ts';
 import { closedError } from './wait.ts';
 
 /** A shorter outage is not logged, because a broker's restart causes one. */
@@ -93,6 +94,7 @@ class ConnectedCluster implements OpenCluster {
   readonly #coordinators: CoordinatorCache;
   readonly #listeners = new Map<(image: ClusterImage) => void, () => Iterable<string>>();
   readonly #router: RequestRouter;
+  readonly #silentBrokers: SilentBrokerDetector;
   readonly #topics: TopicLookup;
   /**
    * The ApiVersions response with the highest `finalizedFeaturesEpoch` seen so far. `feature()` reads the
@@ -160,6 +162,11 @@ class ConnectedCluster implements OpenCluster {
       cluster: this,
       brokers: this.#brokers,
       coordinators: this.#coordinators,
+    });
+    this.#silentBrokers = new SilentBrokerDetector({
+      cluster: this,
+      brokers: this.#brokers,
+      pendingRequests: () => this.#deadlines.requests,
     });
     this.#topics = new TopicLookup(this, this.#metadata, () => this.#brokers.unreachable);
     if (options.signal !== undefined) this.#closeOnAbort(options.signal);
@@ -276,6 +283,7 @@ class ConnectedCluster implements OpenCluster {
     this.#closing.abort(error);
     this.#metadata.close(error);
     this.#deadlines.close(closedError);
+    this.#silentBrokers.close(closedError);
     this.#brokers.close(error);
     return Promise.resolve();
   }
@@ -310,6 +318,7 @@ class ConnectedCluster implements OpenCluster {
       if (request.settled) return;
       if (message !== undefined) this.#closeTimeout.onRequest();
       this.#deadlines.add(request);
+      this.#silentBrokers.watch(request);
       this.#router.send(request, target, options?.connectionKey ?? 'main');
     });
   }

@@ -22,6 +22,10 @@ export class Deadlines {
     return this.#pending.size;
   }
 
+  get requests(): Iterable<PendingRequest> {
+    return this.#pending;
+  }
+
   add(request: PendingRequest): void {
     if (request.settled) return;
     this.#pending.add(request);
