@@ -43,6 +43,8 @@ export interface OperationsCase {
 export interface BrokerOptions {
   /** Default: the deployment's database. */
   readonly url?: string;
+  /** If false, the broker gets no `--bucket`. */
+  readonly bucket?: false;
   /** Default: the shared object store. */
   readonly endpoint?: string;
   /** Additional flags of `moldau serve`. They override the defaults, including `--lease 2s`. */
@@ -113,10 +115,11 @@ export class Deployment {
   /** Creates a broker without starting it. Brokers of the same name share a data directory and a log. */
   async broker(name: string, options: BrokerOptions = {}): Promise<BrokerProcess> {
     const flags = [
-      ...this.clusterFlags(options.url, options.endpoint),
+      ...(options.bucket === false
+        ? ['--cluster', options.url ?? this.url]
+        : [...this.clusterFlags(options.url, options.endpoint), ...UPLOAD_LARGE_BATCHES]),
       '--lease',
       '2s',
-      ...UPLOAD_LARGE_BATCHES,
     ];
     const broker = new BrokerProcess(
       join(this.directory, name),

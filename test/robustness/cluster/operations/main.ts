@@ -14,6 +14,7 @@ import { IDENTITY_CASES } from './identity-cases.ts';
 import { OWNERSHIP_CASES } from './ownership-cases.ts';
 import { POSTGRES_CASES } from './postgres-cases.ts';
 import { PROCESS_CASES } from './process-cases.ts';
+import { PROMOTION_CASES } from './promotion-cases.ts';
 import { READ_CASES } from './read-cases.ts';
 import { RELEASE_UPGRADE_CASES } from './release-upgrade-cases.ts';
 import { REPLICA_CASES } from './replica-cases.ts';
@@ -33,6 +34,7 @@ const CASES: readonly OperationsCase[] = [
   ...ACCESS_CASES,
   ...UPGRADE_CASES,
   ...OWNERSHIP_CASES,
+  ...PROMOTION_CASES,
   ...HEALTH_CASES,
   ...IDENTITY_CASES,
   ...CREDENTIAL_CASES,

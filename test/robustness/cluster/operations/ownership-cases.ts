@@ -1,4 +1,4 @@
-// Cases for bucket ownership, backup and restore, and PostgreSQL failovers. The procedures suite runs the
+// Cases for bucket ownership, adding a bucket, and backup and restore. The procedures suite runs the
 // documented steps.
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
@@ -7,17 +7,15 @@ import { promisify } from 'node:util';
 import type { TakeoverReport, VerifyReport } from '@moldau/storage-tools/recovery';
 import { connect } from '@moldau/client';
 import type { BrokerProcess } from '../../../harness/broker-process.ts';
-import { installConfluentKafka } from '../../../compatibility/interop/clients/libraries.ts';
 import { numberedValues, until, type Deployment, type OperationsCase } from './deployment.ts';
 
 const run = promisify(execFile);
 
 export const OWNERSHIP_CASES: readonly OperationsCase[] = [
-  { name: 'failover-backwards', dedicatedPostgres: true, run: failoverBackwards },
+  { name: 'add-bucket', run: addBucket },
   { name: 'deletion-grace', run: deletionGrace },
   { name: 'cluster-db-copy', run: clusterDbCopy },
   { name: 'standby-beside-primary', dedicatedPostgres: true, run: standbyBesidePrimary },
-  { name: 'failover-without-witness', dedicatedPostgres: true, run: failoverWithoutWitness },
   { name: 'failover-synchronous', dedicatedPostgres: true, run: failoverSynchronous },
   { name: 'logical-reader', dedicatedPostgres: true, run: logicalReader },
   { name: 'read-only-original', run: readOnlyOriginal },
@@ -29,6 +27,38 @@ const ORDERS = numberedValues(0, 40, 100_000);
 const FAST_GC = ['--set', 'moldau.cluster.gc.interval.ms=300'];
 const BOTH_CHOICES = /--read-only.*moldau takeover/s;
 
+/** A rolling restart adds a bucket, which is used only once every broker can read it. */
+async function addBucket(deployment: Deployment): Promise<void> {
+  const bucket = false;
+  const [a, b] = await Promise.all([deployment.startBroker('a', { bucket }), deployment.startBroker('b', { bucket })]);
+  await writeOrders(deployment, a);
+  const countObjects = async () => Number(await deployment.sql(`select count(*) from objects where state = 'used'`));
+  await a.stop();
+  const first = await deployment.startBroker('a');
+  for (let index = 0; index < 2; index++) {
+    await deployment.createTopic(first, `during-${index}`);
+    await deployment.produce(first, `during-${index}`, ORDERS);
+  }
+  assert.equal(await countObjects(), 0);
+  const copy = await restore(deployment, await dump(deployment), 'copy');
+  await b.stop();
+  const second = await deployment.startBroker('b');
+  await until('both use the bucket', async () => /cluster\.bucket_added/.test(await deployment.log('a')));
+  await deployment.produce(first, 'orders', ORDERS);
+  assert((await countObjects()) > 0);
+  await first.stop();
+  assert.match(await deployment.failedStart('a', { bucket }), /stores records in a bucket.*--bucket/);
+  assert.deepEqual(await deployment.consume(second, 'orders'), [...ORDERS, ...ORDERS]);
+  assert.deepEqual((await verify(deployment, deployment.url, '--checksums')).unreadable, []);
+
+  // A dump from before needs no bucket, and stays out of this one.
+  assert.match(await deployment.failedStart('copy', { url: copy, bucket }), BOTH_CHOICES);
+  assert.equal((await takeover(deployment, copy, '--accept-data-loss')).outcome, 'done');
+  assert.match(await deployment.failedStart('copy', { url: copy }), /belongs to another cluster/);
+  const restored = await deployment.startBroker('copy', { url: copy, bucket });
+  assert.deepEqual(await deployment.consume(restored, 'orders'), ORDERS);
+}
+
 /** A logical copy refuses to start, cannot do harm in read-only mode, and fences the original on takeover. */
 async function clusterDbCopy(deployment: Deployment): Promise<void> {
   // With this lease, the copy is almost always taken and started between two generations.
@@ -37,7 +67,7 @@ async function clusterDbCopy(deployment: Deployment): Promise<void> {
   const url = await restore(deployment, await dump(deployment), 'staging');
   const flags = [...FAST_GC, '--set', 'moldau.cluster.deletion.grace.ms=0'];
   assert.match(await deployment.failedStart('copy', { url, flags }), BOTH_CHOICES);
-  assert.match(await deployment.failedStart('mistake', { flags: ['--read-only'] }), /owns the bucket/);
+  assert.match(await deployment.failedStart('mistake', { flags: ['--read-only'] }), /is the cluster's own/);
   const empty = await deployment.createDatabase(`${deployment.database}_empty`);
   assert.match(await deployment.failedStart('empty', { url: empty }), /belongs to another cluster/);
 
@@ -82,46 +112,6 @@ async function deletionGrace(deployment: Deployment): Promise<void> {
   assert(expired.unreadable.length > 0);
   for (const { topic, partition, problem } of expired.unreadable)
     assert.deepEqual([topic, partition, problem], ['orders', 0, 'missing']);
-}
-
-/** The broker survives the promotion of a standby that has 100 of 600 acknowledged records. */
-async function failoverBackwards(deployment: Deployment): Promise<void> {
-  const python = installConfluentKafka();
-  const { broker, url, standby } = await startWithStaleStandby(deployment, '2s');
-  assert.match(await deployment.log('a'), /postgres\.no_synchronous_standby/);
-  const status = await deployment.cli('cluster', 'status', '--cluster', url);
-  assert.match(status.stdout, /no synchronous standby/i);
-  const oldEpoch = await deployment.sql('select max(leader_epoch) from partitions');
-  await deployment.postgres.postgres('kill-primary');
-  await deployment.postgres.postgres('promote');
-
-  await until('the broker stops', () => !broker.running);
-  for (const directory of ['a', 'empty'])
-    assert.match(await deployment.failedStart(directory, { url }), BOTH_CHOICES);
-  const shown = await deployment.cli('takeover', ...deployment.clusterFlags(url));
-  assert.equal(shown.status, 2, shown.stderr);
-  assert.match(shown.stdout, /^t +0 +100 +599 +500/m);
-  assert.notEqual(await deployment.sql('select blocked from ownership', standby), '');
-
-  assert.equal((await takeover(deployment, url, '--accept-data-loss')).outcome, 'done');
-  const restarted = await deployment.startBroker('a', { url });
-  assert.deepEqual(await deployment.consume(restarted, 't'), numberedValues(0, 100));
-  // librdkafka resumes at offset 600 of the old epoch. It must notice, also once the log has grown past 600.
-  await deployment.produce(restarted, 't', numberedValues(1000, 600));
-  const script = join(import.meta.dirname, 'resume_consumer.py');
-  const resumed = await run(await python, [script, restarted.bootstrap, 't', '600', oldEpoch]);
-  assert.match(resumed.stdout, /log truncation detected at offset 600 .* broker end offset is 100 /);
-}
-
-/** No broker and no data directory survives, and the standby has the newest generation. */
-async function failoverWithoutWitness(deployment: Deployment): Promise<void> {
-  const { broker, url } = await startWithStaleStandby(deployment, '10s');
-  await broker.kill();
-  await deployment.postgres.postgres('kill-primary');
-  await deployment.postgres.postgres('promote');
-  for (const directory of ['empty', 'another'])
-    assert.match(await deployment.failedStart(directory, { url }), BOTH_CHOICES);
-  assert.equal((await takeover(deployment, url)).outcome, 'needs-acceptance');
 }
 
 /** A physical copy that is up to date cannot take the bucket from a live original. */
@@ -215,7 +205,7 @@ async function readOnlyOriginal(deployment: Deployment): Promise<void> {
   await original.stop();
   const flags = ['--read-only'];
   const url = await restore(deployment, await dump(deployment), 'copy');
-  assert.match(await deployment.failedStart('mistake', { flags }), /owns the bucket/);
+  assert.match(await deployment.failedStart('mistake', { flags }), /is the cluster's own/);
   const empty = await deployment.createDatabase(`${deployment.database}_empty`);
   await deployment.failedStart('empty', { url: empty, flags });
   assert.equal(await deployment.sql(`select to_regnamespace('moldau')`, empty), '');
@@ -236,31 +226,10 @@ async function plannedMove(deployment: Deployment): Promise<void> {
   await deployment.sql(`create database ${name} owner ${name}`);
   const url = deployment.databaseUrl(name).replace('postgres@', `${name}@`);
   await run('pg_restore', ['--no-owner', '--exit-on-error', '--dbname', url, await dump(deployment)]);
-  assert.match(await deployment.failedStart('a', { url }), /copy of the one that owns the bucket/);
+  assert.match(await deployment.failedStart('a', { url }), /is a copy of the cluster's/);
   const report = await takeover(deployment, url);
   assert.deepEqual([report.outcome, report.lossless], ['done', true]);
   assert.deepEqual(await deployment.consume(await deployment.startBroker('a', { url }), 'orders'), ORDERS);
-}
-
-/** Acknowledges 600 records in topic `t`, of which the asynchronous standby receives the first 100. */
-async function startWithStaleStandby(deployment: Deployment, lease: string) {
-  const { postgres, database } = deployment;
-  await postgres.postgres('start-replica');
-  await makeAsynchronous(deployment);
-  const url = deployment.databaseUrl(database, [postgres.primaryPort, postgres.standbyPort]);
-  const standby = deployment.databaseUrl(database, [postgres.standbyPort]);
-  const broker = await deployment.startBroker('a', { url, flags: ['--lease', lease] });
-  await deployment.createTopic(broker, 't');
-  await deployment.produce(broker, 't', numberedValues(0, 100));
-  await awaitGeneration(deployment, deployment.url);
-  const position = await deployment.sql('select pg_current_wal_lsn()');
-  const holds = async (sql: string): Promise<boolean> => (await deployment.sql(sql, standby)) === 't';
-  await until('the standby has caught up', () => holds(`select pg_last_wal_replay_lsn() >= '${position}'`));
-  await deployment.sql(`alter system set primary_conninfo = ''`, standby);
-  await deployment.sql('select pg_reload_conf()', standby);
-  await until('replication has stopped', () => holds('select count(*) = 0 from pg_stat_wal_receiver'));
-  await deployment.produce(broker, 't', numberedValues(100, 500));
-  return { broker, url, standby };
 }
 
 async function makeAsynchronous(deployment: Deployment): Promise<void> {

@@ -349,10 +349,12 @@ export class TableOperations {
   #ownership(): Generators {
     const { row } = this.#model;
     const random = this.#random;
-    const [generation, takeover] = [this.#stale(row.generation), this.#stale(row.takeover)];
+    const generation = this.#stale(row.generation);
+    const takeoverLag = random.chance(0.1) ? 1 : 0;
     const otherServer = random.chance(0.2) && { instance: 'other' };
     const seen = async ({ ownership }: Tables): Promise<OwnershipState> => {
       const state = await ownership.read();
+      const takeover = state.takeover - takeoverLag;
       return { ...state, generation, takeover, server: { ...state.server, ...otherServer } };
     };
     const token = `token ${random.integer(3)}`;

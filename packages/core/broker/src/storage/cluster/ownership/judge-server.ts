@@ -24,6 +24,9 @@ import { partitionIdKey } from '../../partition-log.ts';
 import type { Standbys } from '../../postgres/synchronous-standby.ts';
 import type { LogEnd, Observation, ServerRecord, Verdict } from './ownership-tables.ts';
 
+/** The name of a standby that was given none: PostgreSQL's default, or Debian's, such as `15/main`. */
+const DEFAULT_NAME = /^(walreceiver|\d+\/.+)$/;
+
 /** What a running broker knows about the servers that it has used before this one. */
 export interface Testimony {
   readonly session: string;
@@ -134,17 +137,14 @@ function compare({ sessions }: Observation, testimony: Testimony) {
 function findSuspects(former: ServerRecord, seen: Observation): readonly string[] | null {
   if (former.isStorageReplicated || seen.isStorageReplicated) return [];
   if (lacksSynchronousStandby(former)) return null;
-  // If a name is ambiguous, the follower may be the synchronous standby.
-  const { synchronous, asynchronous } = former.standbys;
-  if (asynchronous.some((name) => synchronous.includes(name))) return null;
+  // A follower with an ambiguous name may be another machine.
+  const names = listAll(former.standbys);
+  const { asynchronous } = former.standbys;
+  if (new Set(names).size < names.length || asynchronous.some((name) => DEFAULT_NAME.test(name))) return null;
   return subtract(asynchronous, listAll(seen.standbys));
 }
 
 const listAll = ({ synchronous, asynchronous }: Standbys): string[] => [...synchronous, ...asynchronous];
 
-/** Removes a name only if `others` has it at least as often, so that a repeated call changes nothing. */
-function subtract(names: readonly string[], others: readonly string[]): string[] {
-  const count = (list: readonly string[], name: string): number =>
-    list.filter((each) => each === name).length;
-  return names.filter((name) => count(others, name) < count(names, name));
-}
+const subtract = (names: readonly string[], others: readonly string[]): string[] =>
+  names.filter((name) => !others.includes(name));
