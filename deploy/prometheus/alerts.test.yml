@@ -154,6 +154,20 @@ tests:
             value: 1
       - { eval_time: 11m, expr: *firing, exp_samples: [] }
 
+  - name: a standby that stays away raises one alert for all processes
+    interval: 1m
+    input_series:
+      - { series: 'moldau_postgres_synchronous_standby{job="m",instance="a"}', values: 1 0x9 1x5 }
+      - { series: 'moldau_postgres_synchronous_standby{job="m",instance="b"}', values: 1 0x9 1x5 }
+    promql_expr_test:
+      - { eval_time: 5m, expr: *firing, exp_samples: [] }
+      - eval_time: 10m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauPostgresNoSynchronousStandby",severity="warning",job="m"}'
+            value: 1
+      - { eval_time: 11m, expr: *firing, exp_samples: [] }
+
   - name: an old snapshot raises one alert for all processes
     interval: 1m
     input_series:

@@ -90,6 +90,15 @@ groups:
           description: '{{ $value }} processes of job {{ $labels.job }} cannot acknowledge writes.'
           runbook_url: docs/operations/runbook.md#moldaupostgresunavailable
 
+      - alert: MoldauPostgresNoSynchronousStandby
+        expr: count by (namespace, job) (moldau_postgres_synchronous_standby == 0)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A failover of PostgreSQL can lose acknowledged records.
+          description: No standby has every commit of job {{ $labels.job }}.
+          runbook_url: docs/operations/runbook.md#moldaupostgresnosynchronousstandby
+
       - alert: MoldauPostgresSnapshotOld
         expr: count by (namespace, job) (moldau_health_problem{check="postgres_snapshot"} == 1)
         for: 2m

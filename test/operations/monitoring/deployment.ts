@@ -54,7 +54,7 @@ export class Deployment {
 
   /** @throws MissingToolError if the services cannot be started */
   static async start(name: DeploymentName, directory: string): Promise<Deployment> {
-    const services = name === 'cluster' ? await Services.start({ standby: false }) : undefined;
+    const services = name === 'cluster' ? await Services.start() : undefined;
     const brokers: MonitoredBroker[] = [];
     for (let index = 0; index < (services === undefined ? 1 : 3); index++) {
       const data = join(directory, `${name}-${index}`);

@@ -56,10 +56,21 @@ export const FAULTS: readonly Fault[] = [
       'MoldauLeaseLost',
       'MoldauMaintenanceFailing',
       'MoldauBrokerUnreachable',
+      'MoldauPostgresNoSynchronousStandby',
     ],
     async inject({ services }) {
       await services!.postgres('kill-primary');
       return { remove: () => services!.postgres('start') };
+    },
+  },
+  {
+    name: 'standby-stopped',
+    on: ['cluster'],
+    fires: ['MoldauPostgresNoSynchronousStandby'],
+    consequences: [],
+    async inject({ services }) {
+      await services!.postgres('stop-replica');
+      return { remove: () => services!.postgres('start-replica') };
     },
   },
   {

@@ -70,12 +70,15 @@ const cluster = defineProcedure({
     drill: `${PAGE}#the-restore-drill --read-only`,
     cleanUp: `${PAGE}#the-restore-drill dropdb`,
     preview: `${PAGE}#restoring-from-a-backup moldau takeover`,
+    doubts: `${PAGE}#a-failover-that-loses-commits moldau takeover`,
     takeover: `${PAGE}#restoring-from-a-backup takeover --accept-data-loss`,
   },
   async run(site, blocks) {
     const { host } = site;
     await site.startBroker(host, UPLOAD_LARGE_BATCHES.join(' '));
     for (const value of ORDERS) await site.produce('orders', [value]);
+    // The suite `operations` has the failovers.
+    assert.match(await host.run(blocks.doubts), /already is the cluster's/);
     await host.run(blocks.grace);
     await host.run(blocks.dump);
     await host.run(blocks.verifySecrets, { status: 1 });
@@ -132,6 +135,7 @@ const move = defineProcedure({
     await site.produce('orders', ['second']);
 
     const cluster = await site.addHost('host-2');
+    await cluster.sh('unset MOLDAU_BUCKET');
     if (site.isSecure) {
       const token = await host.sh(`MOLDAU_CONFIG=${SECURITY}/profiles.json moldau standby token`);
       cluster.write('/root/join.token', token, 0o600);

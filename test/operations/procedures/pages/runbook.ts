@@ -37,6 +37,7 @@ const cluster = defineProcedure({
   modes: CLUSTER,
   blocks: {
     postgres: 'runbook.md#moldaupostgresunavailable',
+    standby: 'runbook.md#moldaupostgresnosynchronousstandby',
     snapshot: 'runbook.md#moldaupostgressnapshotold',
     lease: 'runbook.md#moldauleaselost',
     store: 'runbook.md#moldauobjectstorageunavailable',
@@ -62,6 +63,10 @@ const cluster = defineProcedure({
     await assertShows(site, blocks.postgres.commands[1]!, /no response/, { status: 2 });
     await assertShows(site, blocks.lease.commands[0]!, /"id": ?"lease"/);
     await service('postgres.sh start');
+    await assertShows(site, blocks.standby.commands[0]!, /"id": ?"postgres_standby"/);
+    await assertShows(site, blocks.standby.commands[1]!, /\(0 rows\)/);
+    await service('postgres.sh start-replica');
+    await assertShows(site, blocks.standby.commands[1]!, /streaming +\| sync/);
     await assertShows(site, blocks.lease.commands[0]!, /"status": ?"ok"/);
     await assertShows(site, blocks.snapshot.commands[0]!, /"status": ?"ok"/);
     await assertShows(site, blocks.lease.commands[1]!, /host-1:9092/);

@@ -12,21 +12,22 @@ const runCluster = defineProcedure({
   modes: ['cluster-secure', 'cluster'],
   blocks: {
     serve: 'cluster.md#running-a-cluster',
+    addBucket: 'cluster.md#adding-a-bucket',
     decommission: 'cluster.md#replacing-and-removing-brokers',
     slots: 'runbook.md#moldausourceretainswal',
   },
-  async run(site, { serve, decommission, slots }) {
+  async run(site, { serve, addBucket, decommission, slots }) {
     const hosts = [site.host, await site.addHost('host-2'), await site.addHost('host-3')];
-    const start = async (index: number, flags = '') => {
+    const start = async (index: number, flags = '', block = serve) => {
       const host = hosts[index]!;
       if (site.isSecure && index > 0) await site.copySecurityFiles(host);
       await host.sh('unset MOLDAU_CLUSTER MOLDAU_BUCKET');
-      return await host.start(serve, {
+      return await host.start(block, {
         replace: { 'host-1': host.name },
         append: `${site.secureFlag} --data ${DATA} ${flags}`,
       });
     };
-    await start(0, '--set default.replication.factor=2');
+    const first = await start(0, '--set default.replication.factor=2');
     const leaving = await start(1, '--set node.id=3');
     await site.assertBrokers(['host-1:9092', 'host-2:9092']);
     await eventually(() => site.produce('orders', ['one'], `${site.kcat()} -b host-1:9092`), POLLING);
@@ -36,11 +37,16 @@ const runCluster = defineProcedure({
       );
     assert.equal(await replicas(), '[0,3]\n');
 
-    await start(2, '--set node.id=4');
+    await start(2, '--set node.id=4', addBucket);
     await leaving.terminate();
     await site.host.run(decommission);
     await eventually(async () => assert.equal(await replicas(), '[0,4]\n'), POLLING);
-    assert.deepEqual(await site.consume('orders'), ['one']);
+    await first.terminate();
+    await start(0, '', addBucket);
+    const large = 'two'.padEnd(500_000, '.');
+    await site.produce('orders', [large]);
+    assert.deepEqual(await site.consume('orders'), ['one', large]);
+    await site.assertFails(`moldau cluster verify --cluster ${DATABASE_URL}`, /stores records in a bucket/);
 
     // This diagnosis needs only a database, which is too expensive for a test of its own.
     await site.host.sh(`export DATABASE_URL=${DATABASE_URL}`);

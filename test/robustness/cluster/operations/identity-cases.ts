@@ -31,6 +31,9 @@ const SECURE = [
   '30s',
   '--set',
   'moldau.console.niceness=0',
+  // The shared PostgreSQL has no standby, and the cases wait for a health report without any warning.
+  '--set',
+  'moldau.cluster.replicated.storage=true',
   ...FEW_INTERNAL_PARTITIONS,
 ];
 

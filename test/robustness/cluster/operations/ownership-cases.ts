@@ -30,9 +30,13 @@ const BOTH_CHOICES = /--read-only.*moldau takeover/s;
 /** A rolling restart adds a bucket, which is used only once every broker can read it. */
 async function addBucket(deployment: Deployment): Promise<void> {
   const bucket = false;
-  const [a, b] = await Promise.all([deployment.startBroker('a', { bucket }), deployment.startBroker('b', { bucket })]);
+  const [a, b] = await Promise.all([
+    deployment.startBroker('a', { bucket }),
+    deployment.startBroker('b', { bucket }),
+  ]);
   await writeOrders(deployment, a);
-  const countObjects = async () => Number(await deployment.sql(`select count(*) from objects where state = 'used'`));
+  const countObjects = async () =>
+    Number(await deployment.sql(`select count(*) from objects where state = 'used'`));
   await a.stop();
   const first = await deployment.startBroker('a');
   for (let index = 0; index < 2; index++) {

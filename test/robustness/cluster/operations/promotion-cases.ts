@@ -11,7 +11,13 @@ import { installConfluentKafka } from '../../../compatibility/interop/clients/li
 import type { BrokerProcess } from '../../../harness/broker-process.ts';
 import { PostgresServer } from '../../../harness/postgres-server.ts';
 import { configFlags } from '../../../harness/serve-command.ts';
-import { type BrokerOptions, type Deployment, numberedValues, type OperationsCase, until } from './deployment.ts';
+import {
+  type BrokerOptions,
+  type Deployment,
+  numberedValues,
+  type OperationsCase,
+  until,
+} from './deployment.ts';
 
 export const PROMOTION_CASES: readonly OperationsCase[] = [
   { name: 'failover-backwards', run: failoverBackwards },
@@ -33,7 +39,8 @@ async function failoverBackwards(deployment: Deployment): Promise<void> {
   await using kafka = connect({ brokers: [broker.bootstrap] });
   for (const topic of ['t', 'complete']) await deployment.createTopic(broker, topic);
   await kafka.admin.topics.create({ topic: 'unclean', configs: { 'unclean.leader.election.enable': true } });
-  for (const topic of ['t', 'complete', 'unclean']) await deployment.produce(broker, topic, numberedValues(0, 100));
+  for (const topic of ['t', 'complete', 'unclean'])
+    await deployment.produce(broker, topic, numberedValues(0, 100));
   assert.match(await get('health'), /no synchronous standby/);
   assert.match(await get('metrics'), /^moldau_postgres_synchronous_standby 0$/m);
   const oldEpoch = await deployment.sql('select max(leader_epoch) from partitions', primary.url());
@@ -62,7 +69,10 @@ async function failoverBackwards(deployment: Deployment): Promise<void> {
   assert.equal((await retried).offset, 100);
   // librdkafka resumes at offset 600 of the old epoch. It must notice, also once the log has grown past 600.
   await deployment.produce(broker, 't', numberedValues(1001, 599));
-  assert.deepEqual(await deployment.consume(broker, 't'), [...numberedValues(0, 100), ...numberedValues(1000, 600)]);
+  assert.deepEqual(await deployment.consume(broker, 't'), [
+    ...numberedValues(0, 100),
+    ...numberedValues(1000, 600),
+  ]);
   const script = join(import.meta.dirname, 'resume_consumer.py');
   const resumed = await promisify(execFile)(await python, [script, broker.bootstrap, 't', '600', oldEpoch]);
   assert.match(resumed.stdout, /log truncation detected at offset 600 .* broker end offset is 100 /);
@@ -87,7 +97,10 @@ async function failoverWrongStandby(deployment: Deployment): Promise<void> {
   await using kafka = connect({ brokers: [survivor.bootstrap] });
   const { brokers } = await kafka.admin.cluster.describe();
   for (const [topic, { port }] of Object.entries({ kept: survivor, lost: victim }))
-    await kafka.admin.topics.create({ topic, assignments: [[brokers.find((each) => each.port === port)!.id]] });
+    await kafka.admin.topics.create({
+      topic,
+      assignments: [[brokers.find((each) => each.port === port)!.id]],
+    });
   await deployment.produce(survivor, 'kept', numberedValues(0, 10));
   await caughtUp(primary, replica);
   // Unlike a disconnected replica, a stalled one is still listed.
@@ -151,13 +164,21 @@ async function hostedPostgres(deployment: Deployment): Promise<void> {
     return broker;
   };
   const plain = { url: server.url('other', 'app'), bucket: false } as const;
-  assert.match(await deployment.failedStart('other', plain), /fsync off.*moldau\.cluster\.replicated\.storage/);
+  assert.match(
+    await deployment.failedStart('other', plain),
+    /fsync off.*moldau\.cluster\.replicated\.storage/,
+  );
   await (await start('other', configFlags(['moldau.cluster.replicated.storage=true']))).kill();
 
-  await server.sql(`alter database neon set neon.tenant_id = 'a'; alter database neon set neon.timeline_id = 'main'`);
+  await server.sql(
+    `alter database neon set neon.tenant_id = 'a'; alter database neon set neon.timeline_id = 'main'`,
+  );
   await (await start('neon')).kill();
   await server.sql(`alter database neon set neon.timeline_id = 'branch'`);
-  assert.match(await deployment.failedStart('branch', { ...plain, url: server.url('neon', 'app') }), /is a copy/);
+  assert.match(
+    await deployment.failedStart('branch', { ...plain, url: server.url('neon', 'app') }),
+    /is a copy/,
+  );
 
   await server.sql(
     `alter function pg_catalog.pg_current_wal_lsn() rename to hidden_lsn;
@@ -195,7 +216,9 @@ async function caughtUp(primary: PostgresServer, standby: PostgresServer): Promi
 async function disconnect(primary: PostgresServer, standby: PostgresServer): Promise<void> {
   await caughtUp(primary, standby);
   await standby.set('primary_conninfo', '');
-  await until('replication has stopped', () => holds(standby, 'not exists (select from pg_stat_wal_receiver)'));
+  await until('replication has stopped', () =>
+    holds(standby, 'not exists (select from pg_stat_wal_receiver)'),
+  );
 }
 
 async function takeover(deployment: Deployment, url: string, ...flags: string[]): Promise<TakeoverReport> {

@@ -17,7 +17,8 @@ export const PROBLEM_TITLES: Readonly<Record<string, { readonly en: string; read
     en: 'An old snapshot makes PostgreSQL grow',
     ko: '오래된 스냅샷 때문에 PostgreSQL이 커지고 있습니다',
   },
-  object_storage: { en: 'Object storage needs attention', ko: '오브젝트 스토리지에 문제가 있습니다' },
+  object_storage: { en: 'Object storage is unavailable', ko: '오브젝트 스토리지를 사용할 수 없습니다' },
+  unused_bucket: { en: 'The bucket is not used yet', ko: '버킷을 아직 사용하지 않습니다' },
   lease: { en: 'A lease has expired', ko: '리스가 만료되었습니다' },
   peers: { en: 'Brokers cannot reach each other', ko: '브로커끼리 연결할 수 없습니다' },
   disk_space: { en: 'Disk space is low', ko: '디스크 공간이 부족합니다' },
@@ -102,7 +103,7 @@ export const KOREAN_PROBLEMS: Readonly<Record<string, (...values: string[]) => T
     `오브젝트 스토리지를 사용할 수 없습니다.${cause(error)}`,
     '오브젝트 스토리지, 네트워크 경로, 브로커의 자격 증명을 확인하세요. 브로커는 자동으로 재시도합니다.',
   ],
-  'object_storage.unused': (hosts) => [
+  unused_bucket: (hosts) => [
     `${hosts}의 브로커에 버킷이 없거나 다른 버킷이 지정되어 있어 아직 버킷을 사용하지 않습니다.`,
     '해당 브로커를 같은 --bucket으로 하나씩 재시작하세요.',
   ],

@@ -10,6 +10,7 @@ export const HEALTH_CHECKS = [
   'postgres_standby',
   'postgres_snapshot',
   'object_storage',
+  'unused_bucket',
   'lease',
   'peers',
   'gc_backlog',
@@ -36,7 +37,7 @@ export const PROBLEM_CODES = [
   'postgres_snapshot.slot',
   'postgres_snapshot.standby',
   'object_storage',
-  'object_storage.unused',
+  'unused_bucket',
   'lease.expired',
   'lease.removed',
   'peers',
@@ -223,7 +224,8 @@ export function assessHealth(facts: HealthFacts): HealthReport {
     checkPostgres(facts),
     checkStandby(facts),
     checkOldestSnapshot(facts.oldestSnapshot),
-    checkObjectStorage(facts) ?? checkBucketUse(facts),
+    checkObjectStorage(facts),
+    checkBucketUse(facts),
     checkLease(facts),
     checkPeers(facts),
     checkGcBacklog(facts),
@@ -269,7 +271,7 @@ function checkPostgres({ postgresError }: HealthFacts): HealthProblem | undefine
   };
 }
 
-export function checkStandby(facts: Partial<ClusterFacts>): HealthProblem | undefined {
+function checkStandby(facts: Partial<ClusterFacts>): HealthProblem | undefined {
   if (facts.lacksSynchronousStandby !== true) return undefined;
   return {
     id: 'postgres_standby',
@@ -336,8 +338,8 @@ function checkBucketUse({ hostsWithoutBucket = [] }: HealthFacts): HealthProblem
   if (hostsWithoutBucket.length === 0) return undefined;
   const hosts = hostsWithoutBucket.slice(0, MAX_NAMED_BROKERS).join(', ');
   return {
-    id: 'object_storage',
-    code: 'object_storage.unused',
+    id: 'unused_bucket',
+    code: 'unused_bucket',
     values: [hosts],
     severity: 'warning',
     message: `The bucket is not used yet, because the brokers on ${hosts} have none, or another one.`,

@@ -24,7 +24,10 @@ describe('ServerGate', () => {
     await gate.pass(connections[1], 'new');
     gate.start('new', assert.fail as never);
     await gate.pass(createConnection(), 'new');
-    assert.deepEqual(connections.map(({ isDestroyed }) => isDestroyed), [true, false]);
+    assert.deepEqual(
+      connections.map(({ isDestroyed }) => isDestroyed),
+      [true, false],
+    );
   });
 
   it('holds all connections to a new instance until one admission has ended', async () => {
@@ -37,7 +40,9 @@ describe('ServerGate', () => {
       events.push(`admitted, former is destroyed: ${former.isDestroyed}`);
     });
     await gate.pass(former, 'old');
-    await Promise.all([1, 2].map(() => gate.pass(createConnection(), 'new').then(() => events.push('passed'))));
+    await Promise.all(
+      [1, 2].map(() => gate.pass(createConnection(), 'new').then(() => events.push('passed'))),
+    );
     assert.deepEqual(events, ['admitted, former is destroyed: true', 'passed', 'passed']);
   });
 

@@ -7,7 +7,9 @@ function find(standbyNames: string, clients: string, hasLogicalSlot = false): st
   const { synchronous, asynchronous } = findStandbys({
     standbyNames,
     hasLogicalSlot,
-    clients: clients.split(' ').map((name) => ({ name: name.replace('!', ''), isLogical: name.endsWith('!') })),
+    clients: clients
+      .split(' ')
+      .map((name) => ({ name: name.replace('!', ''), isLogical: name.endsWith('!') })),
   });
   return `${synchronous.join(' ')} | ${asynchronous.join(' ')}`.trim();
 }

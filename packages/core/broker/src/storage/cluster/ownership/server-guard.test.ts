@@ -95,14 +95,23 @@ class Process {
         },
     });
     const onFatal = (reason: Error): number => this.fatal.push((reason as OwnershipError).code);
-    this.guard = new ServerGuard({ tables, databaseName: 'db', clock, leaseMs: LEASE_MS, isStorageReplicated, onFatal });
+    this.guard = new ServerGuard({
+      tables,
+      databaseName: 'db',
+      clock,
+      leaseMs: LEASE_MS,
+      isStorageReplicated,
+      onFatal,
+    });
   }
 
   async start(): Promise<this> {
     await this.guard.start();
     this.guard.watch({
       session: () => ({ id: `session ${this.#index}`, renewals: this.renewals }),
-      acknowledged: () => [{ topicId: TOPIC_ID, partition: this.#index, leaderEpoch: 0, endOffset: this.endOffset }],
+      acknowledged: () => [
+        { topicId: TOPIC_ID, partition: this.#index, leaderEpoch: 0, endOffset: this.endOffset },
+      ],
       reopenLogs: () => void (this.reopenings += 1),
       setDoubts: (doubts) => void (this.offline = doubts.map(({ partition }) => partition)),
     });
@@ -221,7 +230,10 @@ describe('a promoted standby', () => {
     await fixture.failOver();
     await assert.rejects(fixture.admit(0), { code: 'lost' });
     await assert.rejects(fixture.admit(1), { code: 'lost' });
-    assert.deepEqual(fixture.processes.flatMap(({ fatal }) => fatal), ['lost', 'lost']);
+    assert.deepEqual(
+      fixture.processes.flatMap(({ fatal }) => fatal),
+      ['lost', 'lost'],
+    );
   });
 
   it('is not left for the former primary', async () => {

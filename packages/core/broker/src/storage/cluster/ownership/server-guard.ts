@@ -112,7 +112,8 @@ export class ServerGuard {
    * @throws OwnershipError or DatabaseError
    */
   async start(): Promise<string> {
-    const { tables, isStorageReplicated } = this.#options;
+    const { tables, clock, isStorageReplicated } = this.#options;
+    this.#contactMs = clock.monotonic();
     await this.#judge(tables, await tables.observe(isStorageReplicated), false);
     return this.#seen!.server.instance;
   }
