@@ -40,6 +40,22 @@ describe('schema migrations', { skip: real.missing }, () => {
     );
   });
 
+  it('give every table the replica identity that a publication FOR ALL TABLES requires', async () => {
+    const database = await open('identities');
+    await migrate(database);
+    const tables = await database.query<{ name: string; hasIdentity: boolean }>({
+      name: '',
+      text: `select relname as name, relreplident = 'd' and exists (
+          select from pg_index where indrelid = c.oid and indisprimary and indimmediate) as "hasIdentity"
+        from pg_class c where relnamespace = 'identities'::regnamespace and relkind in ('r', 'p')`,
+    });
+    assert.ok(tables.some(({ name }) => name === 'batches'));
+    assert.deepEqual(
+      tables.filter(({ hasIdentity }) => !hasIdentity),
+      [],
+    );
+  });
+
   it('allow an older version unless a migration requires a newer one', async () => {
     const database = await open('versions');
     await migrate(database, [step(1, 1)]);

@@ -20,6 +20,8 @@
 // Invariants:
 // - A released migration is never changed.
 // - Statements list their columns, because a newer version may have added some.
+// - Every table has a primary key. An application's publication FOR ALL TABLES would otherwise make
+//   PostgreSQL reject its updates and deletes.
 // - Rows are locked in this order: `writers`, `journal`, `partitions`. Within a table, they are locked in ID
 //   order. The lock on a partition also covers its row in `partition_ends`.
 import { JOURNAL_SCHEMA, USE_INDEX } from './journal-schema.ts';
@@ -344,6 +346,7 @@ const OWNERSHIP_SCHEMA = `
 
   -- Each row restarts, at the time "at", the grace period of the objects that were marked since marked_since.
   create table grace_restarts (
+    id            bigint generated always as identity primary key,
     marked_since  timestamptz not null,
     at            timestamptz not null default now()
   );
