@@ -118,6 +118,7 @@ export class MetadataMember implements MetadataStore {
   #onSilence: (unreachable: boolean) => void = () => {};
   #alive = true;
   #disconnected = false;
+  #hasLeft = false;
   joined = false;
   renewedAtMs = 0;
   /** Until this time, the membership is not confirmed although the lease is held. */
@@ -187,6 +188,7 @@ export class MetadataMember implements MetadataStore {
   async leave(): Promise<void> {
     await this.#networkDelay();
     if (this.#disconnected || !this.joined) return;
+    this.#hasLeft = true;
     this.renewedAtMs = -Infinity;
     this.#metadata.expire();
     await this.#waitForVersion(this.#metadata.image.version);
@@ -236,7 +238,7 @@ export class MetadataMember implements MetadataStore {
 
   async #renew(): Promise<void> {
     await this.#networkDelay();
-    if (!this.#alive) return;
+    if (!this.#alive || this.#hasLeft) return;
     if (!this.#disconnected) {
       this.renewedAtMs = this.#metadata.scheduler.clock.monotonic();
       if (!this.joined) {
