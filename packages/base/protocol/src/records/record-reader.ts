@@ -228,6 +228,11 @@ export class RecordCursor {
     return read(this.#bytes, this.#keyAt, this.#keySize);
   }
 
+  /** Calls `read` with the position of the value. It allocates no view. A null value has the size -1. */
+  readValue<T>(read: (bytes: Uint8Array, at: number, size: number) => T): T {
+    return read(this.#bytes, this.#valueAt, this.#valueSize);
+  }
+
   /**
    * Folds the positions of the headers into a number. It allocates no view. A null value has the size -1.
    */

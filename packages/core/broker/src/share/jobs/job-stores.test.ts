@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { ErrorCode } from '@moldau/protocol';
 import { batchRecordCount, buildBatch } from '@moldau/protocol/records';
+import type { JobOperation } from '@moldau/protocol/records/job';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { Decompressor } from '../../resources/decompressor.ts';
 import { type JobPartition, JobStores } from './job-stores.ts';
@@ -78,4 +80,18 @@ test('a queue whose writer has exceeded the limit leaves memory for another', as
   assert.deepEqual(await stores.apply(forged, [RESERVE]), [{ outcome: 'full' }]);
   const other = createTopic(IDS.slice(0, 10).map((id) => [`job:${id}`, JOB]));
   assert.deepEqual(await stores.apply(other, [RESERVE]), [{ outcome: 'applied' }]);
+});
+
+test('a new leader serves an id before it has decoded the others', async () => {
+  const clock = new SimulatedClock();
+  const stores = new JobStores(clock, 1e9);
+  const ids = Array.from({ length: 2000 }, (_, index) => String(index));
+  const topic = createTopic([...ids.map((id) => [`job:${id}`, JOB] as const), ['job:invalid', {}]]);
+  const apply = async (...operations: JobOperation[]): Promise<string[]> =>
+    (await stores.apply(topic, operations)).map(({ outcome }) => outcome);
+  const reserves = ['1999', 'invalid', 'new'].map((id) => ({ ...RESERVE, id }));
+  const count = { type: 'count', age: 0 } as const;
+  assert.deepEqual(await apply(...reserves, count), ['ignored', 'applied', 'applied', 'busy']);
+  while (clock.runOne()) await setImmediate();
+  assert.deepEqual(await apply({ ...RESERVE, id: '1998' }, count), ['ignored', 'applied']);
 });

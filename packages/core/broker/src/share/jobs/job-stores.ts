@@ -1,5 +1,5 @@
 // Keeps the job ids of the queues whose `Q.ids` topic this process leads. A topic is loaded at its first
-// request. Requests are served in rounds:
+// request, and decoded in the background. Requests are served in rounds:
 //
 //   apply the committed command records ──> apply the waiting requests ──> append one batch ──> respond
 //
@@ -9,7 +9,9 @@
 // - A command is applied once, because the position of the next one is in the batch that has its effects.
 // - A record with an unknown token does not run while a command that could register it is unread.
 // - The memory is bounded, whatever a producer has written to the topic.
+import { InternalLimit } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
+import type { RecordCursor } from '@moldau/protocol/records';
 import {
   COMMAND_KEY_PREFIX,
   decodeJobOperation,
@@ -25,10 +27,19 @@ import type { Partition } from '../../partition/partition.ts';
 import type { AbortedTransaction } from '../../storage/aborted-transaction.ts';
 import type { LogSlice } from '../../storage/partition-log.ts';
 import { JOB_KEY_PREFIX, JobTable } from './job-table.ts';
+import { type LoadBudget, LoadedRecords } from './loaded-records.ts';
 import { MARKER_KEY_PREFIX } from './obsolete-records.ts';
-import { type JobLogRecord, type ReadResources, visitJobRecords } from './visit-job-records.ts';
+import {
+  decodeKey,
+  type JobRecordVisitor,
+  type ReadResources,
+  visitJobRecords,
+} from './visit-job-records.ts';
 
 const TABLE_KEY = 'table';
+const TABLE_KEY_BYTES = Buffer.from(TABLE_KEY);
+const JOB_PREFIX_BYTES = Buffer.from(JOB_KEY_PREFIX);
+const MARKER_PREFIX_BYTES = Buffer.from(MARKER_KEY_PREFIX);
 /** The memory for a queue's completed and canceled jobs, and again for its dead ones. */
 const MAX_HISTORY_BYTES = 16 * 1024 * 1024;
 /** `add()` is rejected from this fraction of the memory on. The rest is for jobs that are already durable. */
@@ -39,6 +50,10 @@ const DISCARD_FRACTION = 3 / 2;
 const WEIGHT_OF_OTHERS = 2 / 3;
 /** How often a request makes the other queues delete their expired jobs. */
 const SWEEP_INTERVAL_MS = 10_000;
+/** The additional memory for the undecoded records of all queues. Beyond it, a load decodes them at once. */
+const UNDECODED_FRACTION = 1 / 2;
+/** Decoding this many records blocks the event loop for a few milliseconds. */
+const DECODING_STEP = new InternalLimit('jobs.decoding-step', 500, [1, 3]);
 
 /** The partition of a queue's ids, during one leader epoch. */
 export interface JobPartition extends ReadResources {
@@ -55,6 +70,7 @@ interface Memory {
   readonly maxBytes: number;
   usedBytes: number;
   maxHistoryBytes: number;
+  readonly undecoded: LoadBudget;
 }
 
 interface Request extends PromiseWithResolvers<JobResult[]> {
@@ -69,7 +85,8 @@ export class JobStores {
 
   constructor(clock: Clock, maxBytes: number) {
     this.#clock = clock;
-    this.#memory = { maxBytes, usedBytes: 0, maxHistoryBytes: MAX_HISTORY_BYTES };
+    const undecoded = { freeBytes: maxBytes * UNDECODED_FRACTION };
+    this.#memory = { maxBytes, usedBytes: 0, maxHistoryBytes: MAX_HISTORY_BYTES, undecoded };
   }
 
   /** @throws CoordinatorAppendError, LogError or JobMemoryError. The operations may have been applied. */
@@ -109,7 +126,8 @@ class JobStore {
   readonly #clock: Clock;
   readonly #memory: Memory;
   readonly #log: PartitionCoordinatorLog;
-  readonly #table = new JobTable();
+  readonly #undecoded: LoadedRecords;
+  readonly #table: JobTable;
   readonly #requests: Request[] = [];
   #state: 'unloaded' | 'idle' | 'serving' | 'closed' = 'unloaded';
   /** The commands before this offset were applied. */
@@ -121,6 +139,8 @@ class JobStore {
     this.#clock = clock;
     this.#memory = memory;
     this.#log = new PartitionCoordinatorLog(source.partition, source.leaderEpoch, clock);
+    this.#undecoded = new LoadedRecords(memory.undecoded);
+    this.#table = new JobTable(this.#undecoded);
   }
 
   get isCurrent(): boolean {
@@ -141,6 +161,7 @@ class JobStore {
 
   close(): void {
     this.#state = 'closed';
+    this.#undecoded.clear();
     this.#countMemory();
   }
 
@@ -159,21 +180,33 @@ class JobStore {
     }
   }
 
-  #load(): Promise<void> {
-    const table = this.#table;
+  async #load(): Promise<void> {
     const now = this.#clock.now();
-    const restore = ({ key, value, producerId }: JobLogRecord): 'continue' => {
+    let position: Uint8Array | undefined;
+    const restore: JobRecordVisitor = (record, producerId) => {
       if (producerId !== undefined) return 'continue';
-      if (key.startsWith(JOB_KEY_PREFIX) || key.startsWith(MARKER_KEY_PREFIX)) {
-        const job = value === null ? undefined : decodeStoredJob(value);
-        table.restore(key, job, now);
+      if (record.startsWith('key', JOB_PREFIX_BYTES) || record.startsWith('key', MARKER_PREFIX_BYTES)) {
+        if (this.#undecoded.add(record)) return 'indexed';
+        const { value } = record;
+        this.#table.restore(decodeKey(record), value === null ? undefined : decodeStoredJob(value), now);
         this.#requireMemory();
+      } else if (record.hasValue && TABLE_KEY_BYTES.equals(record.key!)) {
+        position = Buffer.from(record.value!);
+        return 'indexed';
       }
-      const position = key === TABLE_KEY && value !== null ? decodeTablePosition(value) : undefined;
-      if (position !== undefined) this.#commandOffset = position.commandOffset;
       return 'continue';
     };
-    return this.#log.scan((buffers, from) => visitJobRecords(this.#source, buffers, from, restore));
+    await this.#log.scan((buffers, from) => visitJobRecords(this.#source, buffers, from, restore));
+    this.#commandOffset = (position && decodeTablePosition(position))?.commandOffset ?? 0;
+    void this.#decodeAll();
+  }
+
+  /** Runs beside the rounds. Closing the store ends it, because that removes the undecoded records. */
+  async #decodeAll(): Promise<void> {
+    while (!this.#table.decodeNext(DECODING_STEP.value, this.#clock.now())) {
+      await new Promise<void>((resolve) => this.#clock.defer(resolve));
+      await this.#source.scheduler.yieldIfNeeded(this.#source);
+    }
   }
 
   async #runRound(): Promise<void> {
@@ -186,7 +219,7 @@ class JobStore {
       const { type } = operation;
       if ((type === 'claim' || type === 'fail') && operation.token !== undefined) {
         const commandOffset = Math.min(highWatermark, operation.commandOffset ?? Infinity);
-        if (this.#commandOffset < commandOffset && !this.#table.knows(operation))
+        if (this.#commandOffset < commandOffset && !this.#table.knows(operation, now))
           return { outcome: isBlocked ? 'full' : 'busy', commandOffset };
       }
       return this.#table.apply(operation, now, this.#isFull(type === 'reserve' ? RESERVE_FRACTION : 1));
@@ -219,12 +252,12 @@ class JobStore {
     if (slice.byteLength === 0)
       throw new CoordinatorAppendError(ErrorCode.KAFKA_STORAGE_ERROR, 'the log is unreadable');
     let reason: 'end' | 'busy' | 'full' = 'end';
-    const apply = (record: JobLogRecord): 'continue' | 'stop' => {
-      const operation = toCommand(record, aborted);
+    const apply: JobRecordVisitor = (record, producerId) => {
+      const operation = toCommand(record, producerId, aborted);
       if (operation === undefined) return 'continue';
       const { outcome } = this.#table.apply(operation, record.timestamp, this.#isFull(1));
       if (outcome === 'busy' || (outcome === 'full' && operation.type === 'add')) reason = outcome;
-      else this.#table.deleteKey(record.key);
+      else this.#table.deleteKey(decodeKey(record));
       return reason === 'end' ? 'continue' : 'stop';
     };
     try {
@@ -273,11 +306,16 @@ class JobStore {
 }
 
 /** Returns undefined unless the record is a valid and committed command. */
-function toCommand(record: JobLogRecord, aborted: readonly AbortedTransaction[]): JobOperation | undefined {
-  const { key, value, offset } = record;
+function toCommand(
+  record: RecordCursor,
+  writerId: number | undefined,
+  aborted: readonly AbortedTransaction[],
+): JobOperation | undefined {
+  const { value, offset } = record;
   const covers = ({ producerId, firstOffset, lastOffset }: AbortedTransaction): boolean =>
-    producerId === record.producerId && firstOffset <= offset && offset <= lastOffset;
-  if (!key.startsWith(COMMAND_KEY_PREFIX) || value === null || aborted.some(covers)) return undefined;
+    producerId === writerId && firstOffset <= offset && offset <= lastOffset;
+  if (!decodeKey(record).startsWith(COMMAND_KEY_PREFIX) || value === null || aborted.some(covers))
+    return undefined;
   const operation = decodeJobOperation(value);
   return operation?.type === 'add' || operation?.type === 'cancel' || operation?.type === 'fail'
     ? operation

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { buildBatch, openBatch } from '@moldau/protocol/records';
 import {
   decodeJobOperation,
   decodeStoredJob,
@@ -7,11 +8,24 @@ import {
   readJobClaim,
 } from '@moldau/protocol/records/job';
 import { JobTable } from './job-table.ts';
+import { LoadedRecords } from './loaded-records.ts';
 
 const DAY_MS = 86_400_000;
 
-function setUp() {
-  const table = new JobTable();
+function load(log: Iterable<readonly [string, string | null]>): LoadedRecords {
+  const records = Array.from(log, ([key, json]) => ({
+    timestamp: 0,
+    key: Buffer.from(key),
+    value: json === null ? null : Buffer.from(json),
+  }));
+  const loaded = new LoadedRecords({ freeBytes: Infinity });
+  for (const cursor = openBatch(buildBatch({ records }), 0); cursor.next();) loaded.add(cursor);
+  return loaded;
+}
+
+/** @param log the keys and values with which the table starts, undecoded */
+function setUp(log?: Iterable<readonly [string, string | null]>) {
+  const table = new JobTable(log && load(log));
   const apply = (operation: JobOperation, isFull = false) =>
     table.apply(decodeJobOperation(Buffer.from(JSON.stringify(operation)))!, 100, isFull);
   const reserve = (id: string, token = 't', window = 0) =>
@@ -159,4 +173,33 @@ test('a claim of an attempt that has ended applies only with the current revisio
   assert.deepEqual([second.outcome, state()], ['attempted', 'dead']);
   apply({ type: 'claim', ...attempt, revision: second.revision });
   assert.equal(state(), 'running');
+});
+
+test('keeps a job that finishes while the table is decoded for longer than the loaded ones', () => {
+  const old = JSON.stringify({ state: 'completed', topic: 'q', addedAt: 0, attempts: 1, finishedAt: 1 });
+  const { table, apply, claim } = setUp(['a', 'b', 'c'].map((id) => [`job:${id}`, old]));
+  claim('new', '0');
+  apply({ type: 'complete', id: 'new', record: '0' });
+  assert.notEqual(table.endRound(100, 0).get('job:new'), null);
+  assert.equal(table.decodeNext(3, 100), true);
+  assert.deepEqual([...table.endRound(100, 0).keys()], ['job:a', 'job:b', 'job:c', 'job:new']);
+});
+
+test('finds the marker of a canceled job before the table is decoded', () => {
+  const former = setUp();
+  former.reserve('a');
+  former.apply({ type: 'confirm', id: 'a', token: 't' });
+  former.apply({ type: 'cancel', id: 'a', token: 'c' });
+  former.reserve('a', 'later');
+  const log = former.table.endRound(100, Infinity);
+  const record = { id: 'a', token: 't', record: '0', topic: 'q', addedAt: 50, attempts: 1 };
+  assert.equal(setUp(log).table.knows(record, 100), true);
+  assert.equal(setUp(log).claim('a', '0', 't'), 'ignored');
+});
+
+test('does not replace a job with an older record that it decodes later', () => {
+  const { table, apply } = setUp([['job:a', '{"state":"waiting","topic":"q","addedAt":0,"attempts":0}']]);
+  table.restore('job:a', undefined, 100);
+  table.decodeNext(1, 100);
+  assert.equal(apply({ type: 'get', id: 'a' }).job, undefined);
 });

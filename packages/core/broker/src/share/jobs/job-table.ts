@@ -2,12 +2,24 @@
 //
 //   unfinished ──> within its window ──> history ── too old, or the history is too large ──> deleted
 //
+// A new leader would need seconds to decode a large table. The table therefore starts with the undecoded
+// records. It decodes those that an operation needs at once, and the others in `decodeNext`.
+//
 // Invariants:
+// - Until all records are decoded, an operation on the whole table is busy, and the history is not trimmed.
 // - A job is never deleted while it is unfinished or within its window. New ids are rejected instead.
 //   The exception is a reservation that was never confirmed. If its record does exist, it still runs.
 // - The changes of one round fit in one batch, so they become durable together.
-import type { IdOperation, JobClaim, JobOperation, JobResult, StoredJob } from '@moldau/protocol/records/job';
+import {
+  decodeStoredJob,
+  type IdOperation,
+  type JobClaim,
+  type JobOperation,
+  type JobResult,
+  type StoredJob,
+} from '@moldau/protocol/records/job';
 import { jobTransition, loseJob, windowEnd } from './job-transition.ts';
+import type { LoadedRecords } from './loaded-records.ts';
 import { endsRecord, MARKER_KEY_PREFIX, markerKey, newMarker, newMarkers } from './obsolete-records.ts';
 
 export const JOB_KEY_PREFIX = 'job:';
@@ -23,10 +35,11 @@ const MIN_SWEEP = 100;
 /** Beyond this many unfinished purges, they start over. */
 const MAX_PURGES = 100;
 const RECORD_OVERHEAD = 16;
+const TABLE_OPERATIONS = new Set<JobOperation['type']>(['purge', 'count', 'expire', 'overdue']);
 
 /** Finished jobs, with the times at which they finished, in about that order. */
 interface History {
-  readonly keys: Map<string, number>;
+  keys: Map<string, number>;
   readonly retentionMs: number;
   bytes: number;
 }
@@ -48,6 +61,12 @@ export class JobTable {
   readonly #purges = new Map<string, Iterator<string, undefined>>();
   #changes = new Map<string, string | null>();
   #roundLength = 0;
+  /** The jobs and markers that are not in `#jobs` yet. Undefined once all are decoded. */
+  #undecoded: LoadedRecords | undefined;
+
+  constructor(undecoded?: LoadedRecords) {
+    this.#undecoded = undecoded;
+  }
 
   get isRoundFull(): boolean {
     return this.#roundLength >= MAX_ROUND_LENGTH;
@@ -55,6 +74,7 @@ export class JobTable {
 
   /** Sets a job without recording a change. */
   restore(key: string, job: StoredJob | undefined, now: number): void {
+    this.#undecoded?.take(key);
     const previousBytes = this.#sizeOf(key);
     this.#holds.delete(key);
     this.#index(key, job, now);
@@ -72,9 +92,23 @@ export class JobTable {
     history.bytes += this.#sizeOf(key);
   }
 
+  /** Decodes up to `count` records. Returns true if none is left. */
+  decodeNext(count: number, now: number): boolean {
+    if (this.#undecoded === undefined) return true;
+    for (const [key, value] of this.#undecoded.takeNext(count))
+      this.restore(key, decodeStoredJob(value), now);
+    if (!this.#undecoded.isEmpty) return false;
+    this.#undecoded = undefined;
+    // The jobs that have finished since the load would otherwise be deleted first.
+    for (const history of [this.#done, this.#dead])
+      history.keys = new Map([...history.keys].sort(([, a], [, b]) => a - b));
+    return true;
+  }
+
   /** @param isFull whether there is no memory for another id, or for a progress, an error or a result */
   apply(operation: JobOperation, now: number, isFull: boolean): JobResult {
     if (this.isRoundFull) return { outcome: 'busy' };
+    if (this.#undecoded !== undefined && TABLE_OPERATIONS.has(operation.type)) return { outcome: 'busy' };
     if (operation.type === 'purge') return this.#purge(operation, now);
     if (operation.type === 'count') return this.#countObsolete(now - operation.age, now);
     if (operation.type === 'expire') return this.#expire(operation.dueAt, now);
@@ -86,6 +120,7 @@ export class JobTable {
   }
 
   #applyToId(operation: IdOperation, now: number, isFull: boolean): JobResult {
+    this.#decodeId(operation, now);
     const obsolete = this.#applyToMarker(operation, now);
     if (obsolete !== undefined) return obsolete;
     const key = JOB_KEY_PREFIX + operation.id;
@@ -103,7 +138,8 @@ export class JobTable {
   }
 
   /** Returns whether the table has seen the registration of a record that has a token. */
-  knows(claim: JobClaim): boolean {
+  knows(claim: JobClaim, now: number): boolean {
+    this.#decodeId(claim, now);
     return (
       this.#jobs.has(markerKey(claim.id, claim)) ||
       this.#get(JOB_KEY_PREFIX + claim.id)?.token === claim.token
@@ -128,7 +164,7 @@ export class JobTable {
       this.#endHoldIfDue(entry[0], now);
     }
     this.#roundLength = 0;
-    for (const history of [this.#done, this.#dead]) {
+    for (const history of this.#undecoded === undefined ? [this.#done, this.#dead] : []) {
       for (const [key, finishedAt] of history.keys) {
         if (this.isRoundFull || (history.bytes <= maxHistoryBytes && now < finishedAt + history.retentionMs))
           break;
@@ -139,6 +175,14 @@ export class JobTable {
     this.#changes = new Map();
     this.#roundLength = 0;
     return changes;
+  }
+
+  #decodeId(operation: IdOperation | JobClaim, now: number): void {
+    if (this.#undecoded === undefined) return;
+    for (const key of [JOB_KEY_PREFIX + operation.id, markerKey(operation.id, operation)]) {
+      const value = this.#undecoded.take(key);
+      if (value !== undefined) this.restore(key, decodeStoredJob(value), now);
+    }
   }
 
   /** Returns undefined unless the operation concerns an obsolete record. */
