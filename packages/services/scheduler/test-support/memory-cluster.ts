@@ -249,6 +249,7 @@ export class MemoryCluster {
       closed: this.signal,
       image: { topics: new Map() },
       refreshMetadata: async () => {},
+      onImage: () => () => {},
       request: (_leader: number, _api: unknown, request: FetchRequest, options: object) =>
         this.#fetch(request, options),
       topics: async () => {

@@ -35,6 +35,21 @@ void describe('metadata', () => {
       await client.close();
     }));
 
+  void it('is refreshed without a backoff after many lookups of topics', () =>
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation);
+      cluster.topic('a', [{ leader: 1, epoch: 3 }]);
+      await cluster.listen();
+      const client = cluster.client();
+      await client.topics(['a']);
+      for (let round = 0; round < 10; round++) await client.topics(['missing'], { allowMissing: true });
+      const refreshed = client.refreshMetadata();
+      await simulation.sleep(200);
+      assert.equal(countRequests(cluster, 'a'), 2);
+      await refreshed;
+      await client.close();
+    }));
+
   void it('of unused topics is evicted even while other topics are refreshed more often', () =>
     forEachSeed(async (simulation) => {
       const cluster = new ScriptedCluster(simulation);

@@ -96,7 +96,8 @@ export class MetadataCache {
   #backingOff = false;
   #timer: Timer | undefined;
   #failures = 0;
-  #rapidRefreshes = 0;
+  /** The full refreshes in quick succession, and the monotonic time of the last one's response. */
+  #rapid = { count: 0, lastAt: -Infinity };
   #refreshedAt = -Infinity;
   /**
    * Monotonic time from which the periodic refresh is scheduled, in ms. This is normally the start of the
@@ -216,9 +217,9 @@ export class MetadataCache {
     this.#timer?.cancel();
     const { clock, random, retryBackoff } = this.#options.cluster;
     // Back off exponentially between refreshes in quick succession.
-    const delay =
-      urgent || this.#rapidRefreshes === 0 ? 0 : backoff(retryBackoff, this.#rapidRefreshes, random);
-    const dueInMs = this.#refreshedAt + delay - clock.monotonic();
+    const { count, lastAt } = this.#rapid;
+    const delay = urgent || count === 0 ? 0 : backoff(retryBackoff, count, random);
+    const dueInMs = lastAt + delay - clock.monotonic();
     this.#backingOff = dueInMs > 0 && !urgent;
     if (this.#backingOff) this.#timer = clock.setTimer(dueInMs, () => void this.#runRefresh());
     // Defer to a microtask so that calls in the same tick share one request.
@@ -277,6 +278,11 @@ export class MetadataCache {
       }
       return;
     }
+    // If lookups of topics counted, they would delay the refresh that finds a new leader.
+    if (fullRefresh) {
+      const isRapid = this.#refreshedAt - this.#rapid.lastAt <= retryBackoff.max;
+      this.#rapid = { count: isRapid ? this.#rapid.count + 1 : 1, lastAt: this.#refreshedAt };
+    }
     this.#failures = 0;
     this.#lastError = undefined;
     this.#refreshing = false;
@@ -305,9 +311,7 @@ export class MetadataCache {
         retriable: true,
       });
     }
-    const now = cluster.clock.monotonic();
-    this.#rapidRefreshes = now - this.#refreshedAt > cluster.retryBackoff.max ? 1 : this.#rapidRefreshes + 1;
-    this.#refreshedAt = now;
+    this.#refreshedAt = cluster.clock.monotonic();
     this.#failingSince = undefined;
     this.#apply(response, names);
   }

@@ -5,8 +5,9 @@
 // - All records come from one incarnation of the topic. Once that is deleted, calls fail with
 //   StaleStateError.
 // - `retry()` repeats a transient failure, after a metadata refresh, until its deadline has passed.
+//   It does not wait once the topic has another leader.
 
-import { InternalLimit } from '@moldau/primitives';
+import { backoff, InternalLimit, sleep } from '@moldau/primitives';
 import { ErrorCode, isTopicRecreated, isZeroUuid } from '@moldau/protocol';
 import { newFetchPartition, newFetchRequest, type PartitionData } from '@moldau/protocol/messages/fetch';
 import {
@@ -15,7 +16,7 @@ import {
   newListOffsetsPartition,
   newListOffsetsRequest,
 } from '@moldau/protocol/messages/list-offsets';
-import type { Cluster, PartitionInfo, RequestOptions } from '../cluster/cluster.ts';
+import type { Cluster, ClusterImage, PartitionInfo, RequestOptions, TopicInfo } from '../cluster/cluster.ts';
 import { acquireConnectionKey } from '../cluster/connection-keys.ts';
 import { FETCH, FETCH_BY_NAME_VERSION } from '../cluster/fetch-partition.ts';
 import { openLogReader } from '../consumer/position/log-reader.ts';
@@ -27,7 +28,6 @@ import {
   StaleStateError,
   type StateBatch,
 } from './partition-cursor.ts';
-import { SupervisedLoop } from './supervised-loop.ts';
 
 const LIST_OFFSETS = { request: listOffsetsRequest, response: listOffsetsResponse };
 const READ_UNCOMMITTED = 0;
@@ -41,6 +41,7 @@ const OFFSET_QUERIES = {
 const FETCH_BYTES = new InternalLimit('client.state-fetch-bytes', 1024 * 1024, [1, 400]);
 const DEFAULT_ATTEMPT_TIMEOUT_MS = 10_000;
 const RETRY_BACKOFF = { initial: 20, max: 500 };
+const LEADER_MOVED = new Set(['NOT_LEADER_OR_FOLLOWER', 'FENCED_LEADER_EPOCH']);
 
 export interface StateTopicOptions {
   /** Cancels all requests. */
@@ -99,20 +100,23 @@ export class StateTopic {
   /**
    * Calls `attempt` until it succeeds, it fails with an error that is not transient, or the deadline passes.
    */
-  retry<T>(deadline: number, attempt: () => Promise<T>): Promise<T> {
-    const { clock, random } = this.#cluster;
-    const loop = new SupervisedLoop({
-      clock,
-      random,
-      signal: this.#options.signal,
-      backoff: RETRY_BACKOFF,
-      retryIf: isTransient,
-      beforeRetry: (failure) => {
-        this.#cluster.refreshMetadata().catch(() => {});
-        if (clock.monotonic() >= deadline) throw failure;
-      },
-    });
-    return loop.retry(attempt);
+  async retry<T>(deadline: number, attempt: () => Promise<T>): Promise<T> {
+    const cluster = this.#cluster;
+    const { signal } = this.#options;
+    for (let failures = 1; ; failures++) {
+      signal.throwIfAborted();
+      const tried = cluster.image.topics.get(this.name);
+      try {
+        return await attempt();
+      } catch (error) {
+        signal.throwIfAborted();
+        if (!isTransient(error)) throw error;
+        // These responses have no leader hint. A refresh of all topics can wait for a second.
+        cluster.refreshMetadata(LEADER_MOVED.has(error.code) ? [this.name] : undefined).catch(() => {});
+        if (cluster.clock.monotonic() >= deadline) throw error;
+      }
+      if ((await this.#backOff(failures, tried)) === 'moved') failures = 0;
+    }
   }
 
   /** Calls `send` with the leader of one partition, and retries as `retry()` does. */
@@ -235,6 +239,23 @@ export class StateTopic {
     if (beforeStart.length > 0) await this.#skipToStart(leader, beforeStart);
   }
 
+  /** The backoff protects the broker that has failed. It must not delay a request to the next leader. */
+  async #backOff(failures: number, tried: TopicInfo | undefined): Promise<'moved' | 'waited'> {
+    const cluster = this.#cluster;
+    const moved = new AbortController();
+    const check = ({ topics }: ClusterImage): void => {
+      const isNew = ({ partition, leader }: PartitionInfo): boolean =>
+        leader >= 0 && leader !== tried?.partitions[partition]?.leader;
+      if (topics.get(this.name)?.partitions.some(isNew) === true) moved.abort();
+    };
+    const unsubscribe = cluster.onImage(check);
+    check(cluster.image);
+    const delayMs = backoff(RETRY_BACKOFF, failures, cluster.random);
+    await sleep(cluster.clock, delayMs, this.#options.signal, moved.signal);
+    unsubscribe();
+    return moved.signal.aborted ? 'moved' : 'waited';
+  }
+
   async #sendFetch(
     leader: Leader,
     fetches: ReadonlyMap<PartitionCursor, CursorFetch>,
@@ -308,6 +329,6 @@ export class StateTopic {
   }
 }
 
-function isTransient(error: unknown): boolean {
+function isTransient(error: unknown): error is KafkaError {
   return error instanceof KafkaError && (error.retriable || error.code === 'CONNECTION_FAILED');
 }

@@ -329,10 +329,11 @@ export async function getCurrentTopicMetadata(
   options: RequestOptions,
 ): Promise<ReadonlyMap<string, TopicInfo>> {
   const { cluster } = context;
-  if (names.some((name) => cluster.image.topics.has(name))) {
+  const cached = names.filter((name) => cluster.image.topics.has(name));
+  if (cached.length > 0) {
     const timeout = options.timeout ?? cluster.requestTimeout;
     await withTimeout(cluster, { signal: options.signal, timeout }, 'Metadata', () =>
-      cluster.refreshMetadata(),
+      cluster.refreshMetadata(cached),
     );
   }
   return await getTopicMetadata(context, names, options);
