@@ -29,6 +29,7 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
     return { CASES: SEARCH_CASES, MORE_CASES: MORE_SEARCH_CASES };
   },
   security: () => import('./security-cases.ts'),
+  cluster: () => import('./cluster-cases.ts'),
   outbox: () => import('./outbox-cases.ts'),
   schemas: () => import('./schema-cases.ts'),
   commands: () => import('./command-cases.ts'),

@@ -16,21 +16,12 @@ export const CASES: CaseTable = {
     await f.sql(`create role ${f.name} login; grant create on schema public to ${f.name};
       create table t (id int primary key); create table "${long}" (id int primary key); create table "x\ny" (id int primary key);
       insert into t values (1); insert into "${long}" values (1);
-      set role ${f.name}; create table acknowledged_ends (); reset role;
+      set role ${f.name}; create table metadata_snapshot (); create table broker_ids (); reset role;
       create schema theirs authorization ${f.name} create table u (id int primary key)`);
     await f.start({ 'table.exclude.list': 'public.x.*' });
     await f.waitForLog('postgres.table_copied', 2);
     assert.deepEqual(await published(f), [long, 't']);
     assert.match(warnings(f), /as a superuser[^]*Reading theirs.u would let its owner run code/);
-  },
-
-  async "a publication FOR ALL TABLES does not send a Moldau cluster's tables"(f) {
-    await f.sql(`create schema moldau create table acknowledged_ends (id int primary key);
-      create table t (id int primary key); create publication p for all tables`);
-    await f.start({ 'publication.name': 'p' });
-    await f.sql('insert into moldau.acknowledged_ends values (1); insert into t values (1)');
-    await f.events('t', 1);
-    assert.equal(f.status.records, 1);
   },
 
   async "a publication FOR ALL TABLES does not send the sinks' offsets"(f) {

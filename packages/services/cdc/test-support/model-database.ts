@@ -108,7 +108,7 @@ export class ModelDatabase implements Database {
       readTableDefinitions: (_filter, captured) =>
         this.#step('read the definitions', () => captured.map((table) => define(model, table))),
       describeRelation: (relation) => this.#step('describe a relation', () => toTable(relation)),
-      isMoldauTable: () => Promise.resolve(false),
+      readTableOrigin: () => Promise.resolve('application'),
       readPartitionFile: () => assert.fail('the model has no partitions'),
       readOpenTransactions: () =>
         this.#step('list the transactions', () => Array.from(model.running, ({ xid }) => xid)),

@@ -9,7 +9,8 @@ import { Server } from '../source/server/connection.ts';
 import { protectClusterDatabases } from './cluster-database.ts';
 import { parseConnectionUrl } from './connection-url.ts';
 import { PostgresDatabase, type Query } from './postgres-database.ts';
-import { readTable } from '../sink/table-definition.ts';
+import { prepareOffsetsTable } from '../sink/offsets-table.ts';
+import { readTable, requirePrivileges } from '../sink/table-definition.ts';
 
 const [cluster, application] = [await testDatabase('cluster'), await testDatabase('application')];
 const skip = cluster.missing;
@@ -29,13 +30,43 @@ async function openSource(url: string, kind: 'sql' | 'replication'): Promise<voi
   await server.connect(kind);
 }
 
+async function createClusterTables(): Promise<void> {
+  const tables = await openPostgres({ url: cluster.url, clock: new NodeClock() });
+  await migrate(tables);
+  await tables.close();
+}
+
+test("a sink neither uses nor creates a table in a cluster's schema", { skip }, async () => {
+  await createClusterTables();
+  const uses: ((query: Query, table: string) => Promise<unknown>)[] = [
+    readTable,
+    (query, table) => requirePrivileges(query, table, ['insert'], undefined),
+    (query, table) => prepareOffsetsTable(query, table, 'sink'),
+  ];
+  for (const use of uses) {
+    for (const [url, table] of [
+      [cluster.url, 'moldau.batches'],
+      [cluster.url, 'moldau.missing'],
+      [`${cluster.url}?currentSchema=public,moldau`, 'sessions'],
+      [`${cluster.url}?currentSchema=moldau`, 'missing'],
+    ] as const)
+      await assert.rejects(
+        useSink(url, (query) => use(query, table)),
+        /in the schema of a Moldau cluster/,
+      );
+    await useSink(cluster.url, (query) => use(query, 'sessions'));
+  }
+  await useSink(application.url, async (query) => {
+    await query('create schema moldau create table sessions ()');
+    assert.notEqual(await readTable(query, 'moldau.sessions'), undefined);
+  });
+});
+
 test(
   "denies a cluster's database under any name, and no other database of its server",
   { skip },
   async () => {
-    const tables = await openPostgres({ url: cluster.url, clock: new NodeClock() });
-    await migrate(tables);
-    await tables.close();
+    await createClusterTables();
     const readSecrets = (query: Query) => query('select secret from moldau.sessions');
     await useSink(cluster.url, readSecrets);
 

@@ -8,7 +8,7 @@ import { OWN_SCHEMA } from '../database/own-schema.ts';
 import { type Query, quoteIdentifier } from '../database/postgres-database.ts';
 import { checkOwnSchema, ownTableExists } from '../database/trusted-owners.ts';
 import { DEFAULT_OFFSETS_TABLE } from './common-configs.ts';
-import { quoteTable, requirePrivileges, runDdl } from './table-definition.ts';
+import { quoteTable, rejectClusterSchema, requirePrivileges, runDdl } from './table-definition.ts';
 
 const EARLIER_TABLE = 'moldau_offsets';
 const COLUMNS =
@@ -28,6 +28,7 @@ export async function prepareOffsetsTable(query: Query, table: string, connector
     // Another role can have been first.
     await checkLocation(query, table, connector);
   }
+  await rejectClusterSchema(query, table);
   if (!(await ownTableExists(query, quoted))) {
     const { rows } = await query<{ comment: string }>(
       'select quote_nullable($1::text || current_schema()) as comment',

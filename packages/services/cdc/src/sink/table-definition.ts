@@ -3,6 +3,7 @@
 
 import { ConnectorFailure, RecordError } from '@moldau/connect/toolkit';
 import { sqlState } from '@moldau/postgres';
+import { isClusterTableSql } from '../database/cluster-database.ts';
 import { type Query, quoteIdentifier } from '../database/postgres-database.ts';
 
 /** The type of a column, or of the elements of an array column. */
@@ -95,17 +96,25 @@ select c.relnatts as slots, a.attname as column, b.modifier, b.is_array as array
   exists (select from pg_index where indrelid = c.oid and indisprimary and a.attnum = any(indkey)) as "isKey",
   c.relhastriggers or c.relhasrules or (
     select coalesce(bool_or(p.relhastriggers), false) from pg_partition_tree(to_regclass($1)) join pg_class p on p.oid = relid
-  ) as "hasSideEffects"
+  ) as "hasSideEffects",
+  (select ${isClusterTableSql('r.relnamespace', 'r.relowner')} from pg_class r where r.oid = to_regclass($1)) as "inCluster"
 from pg_class c
   left join base b on true
   left join pg_attribute a on a.attrelid = c.oid and a.attnum = b.attnum
   left join pg_type t on t.oid = b.type
 where c.oid = to_regclass($1) order by b.attnum`;
 
+/** A missing table would be created in the schema $2, or else in the first one of the search path. */
+const CLUSTER_QUERY = `
+select from (select) one left join pg_class c on c.oid = to_regclass($1)
+  left join pg_namespace n on n.nspname = coalesce($2, current_schema()) join pg_roles r on r.rolname = current_user
+where ${isClusterTableSql('coalesce(c.relnamespace, n.oid)', 'coalesce(c.relowner, r.oid)')}`;
+
 interface ColumnRow extends Column {
   readonly column: string | null;
   readonly isKey: boolean;
   readonly isCatalog: boolean;
+  readonly inCluster: boolean;
   readonly slots: number;
   readonly hasSideEffects: boolean;
 }
@@ -113,6 +122,7 @@ interface ColumnRow extends Column {
 /** Reads a table's definition. Returns undefined if the table does not exist. */
 export async function readTable(query: Query, table: string): Promise<TableDefinition | undefined> {
   const { rows } = await query<ColumnRow>(COLUMNS_QUERY, [quoteTable(table)]);
+  if (rows[0]?.inCluster !== false) await rejectClusterSchema(query, table);
   if (rows.length === 0) return undefined;
   // A superuser's rows in a catalog can define roles and functions, which reach the server's other databases.
   if (rows[0]!.isCatalog)
@@ -123,6 +133,7 @@ export async function readTable(query: Query, table: string): Promise<TableDefin
     slots: _slots,
     hasSideEffects: _effects,
     isCatalog: _,
+    inCluster: _cluster,
     isKey,
     column,
     ...definition
@@ -132,6 +143,16 @@ export async function readTable(query: Query, table: string): Promise<TableDefin
     if (isKey) primaryKey.push(column);
   }
   return { columns, usedSlots: rows[0]!.slots, primaryKey, hasSideEffects: rows[0]!.hasSideEffects };
+}
+
+/** @throws ConnectorFailure if the table is in the schema of a Moldau cluster, or would be created there */
+export async function rejectClusterSchema(query: Query, table: string): Promise<void> {
+  const { rows } = await query(CLUSTER_QUERY, [quoteTable(table), table.split('.').at(-2) ?? null]);
+  if (rows.length === 0) return;
+  throw new ConnectorFailure(
+    `The table ${table} is in the schema of a Moldau cluster, to which a sink never writes. Name another ` +
+      'schema in the name of the table, or set "currentSchema" in "connection.url".',
+  );
 }
 
 /** Returns the definition, which cannot change until the transaction ends. */
@@ -182,6 +203,7 @@ export async function requirePrivileges(
   privileges: readonly string[],
   creationHint: string | undefined,
 ): Promise<void> {
+  await rejectClusterSchema(query, table);
   const quoted = quoteTable(table);
   if (await tableExists(query, quoted)) {
     const { rows } = await query<{ name: string }>(

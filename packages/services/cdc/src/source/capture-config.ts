@@ -187,6 +187,31 @@ export class CaptureConfig {
     return [...patterns, ...missing];
   }
 
+  /** Returns a problem for each name or pattern that matches only tables of a Moldau cluster. */
+  findClusterRequests(tables: readonly (TableName & { readonly inCluster: boolean })[]): string[] {
+    const check = (config: string, text: string, isMatch: (table: TableName) => boolean): string[] => {
+      const matching = tables.filter(isMatch);
+      if (matching.length === 0 || !matching.every(({ inCluster }) => inCluster)) return [];
+      return [
+        `${text} of "${config}" selects only tables of a Moldau cluster, which a source never captures. Remove it.`,
+      ];
+    };
+    const patterns = (
+      ['schema.include.list', 'table.include.list', 'snapshot.request.tables'] as const
+    ).flatMap((config) =>
+      (this.configs[config] ?? []).flatMap((pattern) =>
+        check(config, textOf(pattern), (table) =>
+          pattern.test(config === 'schema.include.list' ? table.schema : qualify(table)),
+        ),
+      ),
+    );
+    const names = (['outbox.table', 'signal.data.collection'] as const).flatMap((config) => {
+      const name = this.configs[config];
+      return name === undefined ? [] : check(config, name, (table) => qualify(table) === name);
+    });
+    return [...patterns, ...names];
+  }
+
   /** The case must match. A wildcard never matches a topic that can control a broker or a worker. */
   allowsOutboxTopic(topic: string): boolean {
     const isInternal = /^_|-(?:configs|offsets|status)$/.test(topic);

@@ -18,6 +18,7 @@ import { lacksId, OUTBOX_PREFIX, parseOutboxMessage, toPublishedRecord } from '@
 import { ConnectorFailure, RetriableError } from '@moldau/connect/toolkit';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { MAX_MESSAGE_BYTES } from '../database/bounded-client.ts';
+import { CLUSTER_MESSAGE_PREFIX } from '../database/cluster-database.ts';
 import { matches, qualify } from './capture-config.ts';
 import { type Origin, toEventTime, wallClockEventTime } from './events/event-writer.ts';
 import type { TableFormat } from './events/table-format.ts';
@@ -159,8 +160,7 @@ export class ChangeProcessor implements AsyncDisposable {
     this.#describedOid = relation.oid;
     plan.observeName(relation.oid, qualify(relation));
     const selected = plan.getSetAsideMode(relation.oid) === 'skips-all' ? undefined : config.roleOf(relation);
-    // A publication FOR ALL TABLES also sends Moldau's own tables.
-    const role = selected === 'data' && (await catalog.isMoldauTable(relation)) ? undefined : selected;
+    const role = selected === undefined || (await this.#belongsToCluster(relation)) ? undefined : selected;
     if (role !== 'data') return void this.#tables.set(relation.oid, { role, relation });
     if (this.#context.repairs.hasEvents(relation)) this.#unobserved.add(relation.oid);
     else this.#unchanged.add(relation.oid);
@@ -170,6 +170,13 @@ export class ChangeProcessor implements AsyncDisposable {
     const table = await catalog.describeRelation(relation, previousKey);
     const format = createFormat(table);
     this.#tables.set(relation.oid, { role, format, observe: this.#context.migrations.watchChanges(format) });
+  }
+
+  async #belongsToCluster(relation: Relation): Promise<boolean> {
+    const { catalog, plan } = this.#context;
+    const origin = await catalog.readTableOrigin(relation, this.#requireTransaction().xid);
+    // The changes of a cluster that has been removed still have its secrets.
+    return origin === 'unknown' ? !plan.knows(qualify(relation)) : origin === 'cluster';
   }
 
   #applyChange(change: Change): Promise<void> | void {
@@ -356,7 +363,9 @@ export class ChangeProcessor implements AsyncDisposable {
     const { config, events } = this.#context;
     const { lsn, prefix, content } = message;
     const isOutbox = prefix === OUTBOX_PREFIX && config.hasOutboxMessages;
-    if (!isOutbox && (prefix === WATERMARK_PREFIX || !config.capturesMessage(prefix))) return;
+    const isInternal =
+      prefix === WATERMARK_PREFIX || (prefix === CLUSTER_MESSAGE_PREFIX && content.length === 0);
+    if (!isOutbox && (isInternal || !config.capturesMessage(prefix))) return;
     if (!isOutbox && !message.isCut) return events.addMessage(message, origin);
     if (!isNew) return;
     const event = { lsn, origin: prefix, content };

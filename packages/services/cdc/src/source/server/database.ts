@@ -20,6 +20,7 @@ import type { ServerState, SlotState } from './server-state.ts';
 import type { SourceIdentity } from './slot-claims.ts';
 import type { SlotCopy } from './slot-copy.ts';
 import type { DefinedTable } from './table-definitions.ts';
+import type { TableOrigin } from './table-origin.ts';
 import type { Visibility } from './visibility.ts';
 
 /** The prefix of the logical message whose commit makes the stream reach a watermark. */
@@ -51,7 +52,7 @@ export interface Catalog {
   readAttributes(): Promise<TableAttributes[]>;
   readTableDefinitions(filter: ColumnFilter, captured: readonly CapturedTable[]): Promise<DefinedTable[]>;
   describeRelation(relation: Relation, previousKey: readonly string[]): Promise<Table>;
-  isMoldauTable(relation: Relation): Promise<boolean>;
+  readTableOrigin(relation: Relation, xid: number): Promise<TableOrigin>;
   /** See truncated-partition.ts. */
   readPartitionFile(oid: number, xid: number): Promise<number | undefined>;
   /** Returns the ids of the transactions that have written in this database, and are not visible yet. */

@@ -11,6 +11,7 @@
 //   or if the config names it.
 
 import { errorMessage } from '@moldau/connect/toolkit';
+import { isClusterTableSql } from '../../database/cluster-database.ts';
 import { quoteIdentifier } from '../../database/postgres-database.ts';
 import type { CaptureConfig, UnmatchedName } from '../capture-config.ts';
 import { type Connection, quoteLiteral, stateOf } from './connection.ts';
@@ -56,6 +57,8 @@ interface TableRow extends CapturedTable {
   readonly readable: boolean;
   readonly secured: boolean;
   readonly published: boolean;
+  /** True for a table of a Moldau cluster. */
+  readonly inCluster: boolean;
   /** True if the publication names the table or its schema. */
   readonly listed: boolean;
   /** The replica identity: default, full, index or nothing. */
@@ -83,10 +86,6 @@ interface PublicationRow {
 /** The role can already act as the source's user, or owns the database. */
 const isTrusted = (role: string): string =>
   `(pg_has_role(${role}, current_user, 'member') or pg_has_role(${role}, 'pg_database_owner', 'member'))`;
-/**
- * A table that only a Moldau cluster has. The other tables of its owner in its schema belong to that cluster.
- */
-const MOLDAU_SCHEMAS = `select relnamespace, relowner from pg_class where relname = 'acknowledged_ends' and relkind in ('r', 'p')`;
 
 const KEY_INDEX = `pg_index i where i.indrelid = c.oid and i.indisvalid and i.indimmediate
   and case c.relreplident when 'i' then i.indisreplident else i.indisprimary end`;
@@ -105,7 +104,7 @@ select c.oid, n.nspname as schema, c.relname as name, format('%I.%I', n.nspname,
   case when c.relispartition then array(select relid::oid from pg_partition_ancestors(c.oid) where relid <> c.oid)
     else '{}' end as ancestors,
   pg_has_role(c.relowner, 'usage') as owned, ${isTrusted('c.relowner')} as trusted,
-  row_security_active(c.oid) as secured,
+  row_security_active(c.oid) as secured, ${isClusterTableSql('n.oid', 'c.relowner')} as "inCluster",
   has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select') as readable,
   coalesce(r.oid, 0) as entry, r.oid is not null or n.oid = any($2) as listed,
   coalesce(k.names, '{}') as key,
@@ -121,7 +120,6 @@ from pg_class c join pg_namespace n on n.oid = c.relnamespace
       max(attgenerated::text) as generated
     from pg_attribute, ${KEY_INDEX} and attrelid = c.oid and attnum = any(i.indkey[0:i.indnkeyatts - 1])) k
 where c.relkind in ('r', 'p') and c.relpersistence <> 't' and c.oid >= 16384
-  and (n.oid, c.relowner) not in (${MOLDAU_SCHEMAS})
 order by n.nspname, c.relname`;
 
 const PUBLICATION_QUERY = `
@@ -137,7 +135,8 @@ export async function inspectPublication(
   config: CaptureConfig,
 ): Promise<PublicationState> {
   const [publication] = await connection.query<PublicationRow>(PUBLICATION_QUERY, [config.publication]);
-  const tables = await readTables(connection, publication);
+  const allTables = await readTables(connection, publication);
+  const tables = allTables.filter(({ inCluster }) => !inCluster);
   const viaRoot = publication?.pubviaroot ?? config.publishesViaRoot;
   const matching = new Set(tables.filter((table) => config.capturesTable(table)).map(({ oid }) => oid));
   const partitions = Map.groupBy(
@@ -149,7 +148,7 @@ export async function inspectPublication(
   const state = {
     captured: [] as TableRow[],
     addable: [] as string[],
-    problems: [] as string[],
+    problems: config.findClusterRequests(allTables),
     warnings: [] as string[],
     tableWarnings: [] as string[],
   };
@@ -183,7 +182,7 @@ export async function inspectPublication(
   return {
     ...state,
     warnings: [...state.tableWarnings, ...state.warnings],
-    unmatched: config.findUnmatched(tables),
+    unmatched: config.findUnmatched(allTables),
     exists: publication !== undefined,
     hasAllTables: publication?.puballtables ?? false,
     newestOid: tables.reduce((highest, { oid }) => Math.max(highest, oid), 0),
@@ -219,19 +218,6 @@ export async function extendPublication(
       });
   const next = await inspectPublication(connection, config);
   return { ...next, problems: [...next.problems, ...failures] };
-}
-
-/** Returns whether a table of the stream, which can have been dropped since, belongs to a Moldau cluster. */
-export async function isMoldauTable(
-  connection: Connection,
-  { oid, schema }: Pick<CapturedTable, 'oid' | 'schema'>,
-): Promise<boolean> {
-  const rows = await connection.query(
-    `select from (${MOLDAU_SCHEMAS}) m join pg_namespace n on n.oid = m.relnamespace
-      where nspname = $2 and not exists (select from pg_class where oid = $1 and relowner <> m.relowner)`,
-    [oid, schema],
-  );
-  return rows.length > 0;
 }
 
 /** Returns whether this source has created the publication. */

@@ -12,13 +12,14 @@ import { type Connection, Server } from './connection.ts';
 import { type Catalog, type Database, type Replication, WATERMARK_PREFIX } from './database.ts';
 import { includeFuturePartitions, readInclusion } from './outbox-publication.ts';
 import { parseLsn } from './pgoutput.ts';
-import { extendPublication, inspectPublication, isMoldauTable } from './publication.ts';
+import { extendPublication, inspectPublication } from './publication.ts';
 import { ReplicationStream } from './replication-stream.ts';
 import { readServerState, readSlot } from './server-state.ts';
 import { addClaim, evictClient, hasClient, identifyClient, readClaim } from './slot-claims.ts';
 import { SlotCopy } from './slot-copy.ts';
 import { SqlRowReader } from './sql-row-reader.ts';
 import { readTableDefinitions } from './table-definitions.ts';
+import { readTableOrigin } from './table-origin.ts';
 import { readPartitionFile } from './truncated-partition.ts';
 
 export function createSqlDatabase(
@@ -57,7 +58,7 @@ export function createCatalog(connection: Connection, config: CaptureConfig): Ca
     readAttributes: () => readAttributes(connection),
     readTableDefinitions: (filter, captured) => readTableDefinitions(connection, config, filter, captured),
     describeRelation: (relation, previousKey) => describeRelation(connection, relation, previousKey),
-    isMoldauTable: (relation) => isMoldauTable(connection, relation),
+    readTableOrigin: (relation, xid) => readTableOrigin(connection, relation, xid),
     readPartitionFile: (oid, xid) => readPartitionFile(connection, oid, xid),
     readOpenTransactions: () => readOpenTransactions(connection),
     async emitWatermark() {
