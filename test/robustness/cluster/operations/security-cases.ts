@@ -22,6 +22,7 @@ async function startBroker(deployment: Deployment, id: number) {
     'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'super.users=User:ANONYMOUS;User:root',
     'delegation.token.secret.key=key',
+    'password.encoder.secret=secret',
   ];
   // A long lease keeps a loaded machine from closing connections for another reason.
   const flags = ['--listen', `127.0.0.1:${port}`, '--lease', '60s', ...configFlags(configs)];
