@@ -1,5 +1,5 @@
-# Three brokers with PostgreSQL, an object store, Prometheus and Grafana, for evaluation on one machine. The
-# passwords are public, and PostgreSQL has no standby. See docs/operations/containers.md.
+# Three brokers with PostgreSQL, Prometheus and Grafana, for evaluation on one machine. The password is
+# public, and PostgreSQL has no standby. See docs/operations/containers.md.
 #
 #   docker compose -f deploy/compose/cluster.yml build
 #   docker compose -f deploy/compose/cluster.yml up --wait
@@ -13,15 +13,7 @@
 # MOLDAU_PROCESSES (see docs/operations/cluster.md).
 name: moldau-cluster
 
-x-object-store-keys: &object-store-keys
-  AWS_ACCESS_KEY_ID: moldau
-  AWS_SECRET_ACCESS_KEY: ${OBJECT_STORE_SECRET:-moldau-secret}
-
 x-broker-environment: &broker-environment
-  <<: *object-store-keys
-  AWS_ENDPOINT_URL: http://object-store:8333
-  AWS_REGION: us-east-1
-  MOLDAU_BUCKET: s3://moldau
   MOLDAU_CLUSTER: postgres://moldau@postgres:5432/moldau
   PGPASSWORD: ${POSTGRES_PASSWORD:-moldau-secret}
   KAFKA_LISTENERS: HOST://:9092,INTERNAL://:19092
@@ -34,13 +26,19 @@ x-broker-environment: &broker-environment
   MOLDAU_CONNECT: 'on'
   MOLDAU_CONNECT_DIR: /var/lib/kafka/connect
   MOLDAU_SCHEMA_REGISTRY: 0.0.0.0:8081
+  # For an optional bucket. The values come from your environment.
+  MOLDAU_BUCKET:
+  AWS_ACCESS_KEY_ID:
+  AWS_SECRET_ACCESS_KEY:
+  AWS_REGION:
+  AWS_ENDPOINT_URL:
 
 x-broker: &broker
   image: ${MOLDAU_IMAGE:-moldau}
   # No image is published, so the name must never be looked up in a registry.
   pull_policy: never
-  # A broker retries both services for a minute at startup.
-  depends_on: [postgres, object-store]
+  # A broker retries PostgreSQL for a minute at startup.
+  depends_on: [postgres]
   read_only: true
   cap_drop: [ALL]
   security_opt: [no-new-privileges:true]
@@ -127,14 +125,6 @@ services:
       - postgres:/var/lib/postgresql/data
     restart: unless-stopped
 
-  object-store:
-    image: chrislusf/seaweedfs:4.48
-    command: [mini, -dir=/data]
-    environment: *object-store-keys
-    volumes:
-      - object-store:/data
-    restart: unless-stopped
-
   prometheus:
     image: prom/prometheus:v3.5.0
     ports:
@@ -164,5 +154,4 @@ volumes:
   broker-3:
   connect:
   postgres:
-  object-store:
   prometheus:

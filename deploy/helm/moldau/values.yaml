@@ -4,7 +4,7 @@
 enabled: true
 
 # local: one broker on a persistent volume.
-# cluster: several brokers that share PostgreSQL and an S3-compatible bucket.
+# cluster: several brokers that share PostgreSQL, and optionally an S3-compatible bucket.
 # The engine of an installed release cannot be changed. To move its data to a cluster, install a new release
 # with one replica, and with --standby-of=HOST in extraArgs until "moldau takeover".
 engine: local
@@ -51,7 +51,13 @@ cluster:
   postgresSecret:
     name: ''
     key: url
-  # Required. s3://name or s3://name/prefix.
+  # Required with SASL. The Secret with the value of password.encoder.secret, which protects the passwords
+  # that the brokers store in PostgreSQL. Keep a copy, because no broker starts without it afterwards.
+  encoderSecret:
+    name: ''
+    key: key
+  # s3://name or s3://name/prefix. Without it, the records stay in PostgreSQL. An upgrade can add a bucket,
+  # but cannot remove it.
   bucket: ''
   # How long a broker may be unresponsive before its partitions fail over.
   lease: 6s

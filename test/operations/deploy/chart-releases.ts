@@ -74,7 +74,7 @@ export async function checkLocalEngine(kubernetes: Kubernetes): Promise<void> {
     `0 ${pod!.status.hostIP}:${service.spec.ports[0]!.nodePort}`,
   ]);
 
-  const cluster = { bucket: 's3://other', postgresSecret: { name: 'other' } };
+  const cluster = { postgresSecret: { name: 'other' } };
   await assert.rejects(release.deploy({ ports, engine: 'cluster', cluster }), /StatefulSet.* is invalid/);
 }
 
@@ -126,6 +126,7 @@ export async function checkClusterEngine(kubernetes: Kubernetes, services: Servi
   const release = await Release.create(kubernetes, 'cluster', {
     postgres: { url: `postgres://postgres@${await nodes.exposePort(services.primaryPort)}/postgres` },
     s3: keys,
+    encoder: { key: 'e'.repeat(64) },
     admin: { username: 'admin', password: PASSWORD },
     tls,
     project: PROJECT_SECRET,
@@ -141,12 +142,11 @@ export async function checkClusterEngine(kubernetes: Kubernetes, services: Servi
     engine: 'cluster',
     cluster: {
       postgresSecret: { name: 'postgres' },
-      bucket: `s3://${BUCKET}/cluster`,
+      encoderSecret: { name: 'encoder' },
       startupDelaySeconds: nodes.dnsCacheSeconds,
       minReadySeconds: 0,
       zones: { whenUnsatisfiable: 'DoNotSchedule' },
     },
-    s3,
     ports,
     config: { 'num.partitions': 6 },
     connect: { existingClaim: 'archive' },
@@ -196,11 +196,15 @@ export async function checkClusterEngine(kubernetes: Kubernetes, services: Servi
   await release.client([...external, ...produce], records.join('\n'));
   await checkDisruptionBudget(api, release);
 
-  // The upgrade replaces every pod, and with it every data directory.
+  const identity = await release.exec(['/opt/moldau/bin/moldau', 'cluster', 'identity', '-o', 'json']);
+  assert.match(identity, /"secretsKey": *"encrypted"/);
+
+  // The upgrade adds a bucket. It replaces every pod, and with it every data directory.
   const installed = await release.podUids();
-  const cluster = { ...values.cluster, zones: { ...values.cluster.zones, source: 'podLabel' } };
+  const bucket = `s3://${BUCKET}/cluster`;
+  const cluster = { ...values.cluster, bucket, zones: { ...values.cluster.zones, source: 'podLabel' } };
   const { accepted, errors, slowestMs } = await clickDuring(release, () =>
-    release.deploy({ ...values, cluster, project: PROJECT }, ...MONITORING_FILES),
+    release.deploy({ ...values, cluster, s3, project: PROJECT }, ...MONITORING_FILES),
   );
   const refused = [`${errors.length} refused`, ...new Set(errors)].join('\n  ');
   // An overloaded machine can exceed the timeout of a click, so this tolerates a minority of errors.
@@ -213,7 +217,8 @@ export async function checkClusterEngine(kubernetes: Kubernetes, services: Servi
   await release.checkCollectors();
   await checkMonitoring(api, release, tls['ca.crt']!);
 
-  await release.deploy({ ...values, cluster: { ...cluster, replicas: 2 } });
+  await assert.rejects(release.deploy(values), /cannot give up its bucket\. Set cluster\.bucket=s3:/);
+  await release.deploy({ ...values, s3, cluster: { ...cluster, replicas: 2 } });
   await eventually(async () => assert.deepEqual(await release.podUids(), upgraded.slice(0, 2)), RETRY);
   // In the hosts file, the bootstrap name can still lead to the removed pod.
   const internal = kcat(`moldau-0.moldau-brokers.cluster.svc.cluster.local:${ports.internal}`);

@@ -8,7 +8,7 @@ import { condaProgram, TIMEOUT_MS } from './programs.ts';
 
 export const CHART = join(root, 'deploy', 'helm', 'moldau');
 
-const CLUSTER = 'engine=cluster,cluster.bucket=s3://b,cluster.postgresSecret.name=p';
+const CLUSTER = 'engine=cluster,cluster.postgresSecret.name=p';
 const EXPOSED = 'external.allowInsecure=true,external.type';
 
 /** Pairs of a `--set` argument and a text that the error must contain. */
@@ -19,7 +19,10 @@ const REJECTED: readonly (readonly [string, string])[] = [
   ['tls.enabled=true', "'enabled' not allowed"],
   ['cluster.bucket=s3://b', '/cluster/bucket'],
   ['cluster.replicas=5', '/cluster/replicas'],
-  ['engine=cluster,cluster.bucket=s3://b', '/cluster/postgresSecret/name'],
+  ['engine=cluster', '/cluster/postgresSecret/name'],
+  ['cluster.encoderSecret.name=e', '/cluster/encoderSecret/name'],
+  [`${CLUSTER},sasl.adminSecret.name=a`, 'cluster.encoderSecret.name'],
+  ['config.password\\.encoder\\.secret=secret', '/config/password.encoder.secret'],
   [`${CLUSTER},local.existingClaim=c`, '/local/existingClaim'],
   [`${CLUSTER},config.broker\\.rack=a`, '/config/broker.rack'],
   [`${CLUSTER},${EXPOSED}=LoadBalancer,external.host=same.example`, '/external/host'],
@@ -73,7 +76,7 @@ export async function checkChartValues(directory: string): Promise<void> {
   const rendered = await helm('template', CLUSTER, '--kube-version=1.35.0');
   assert.ok(rendered.includes(`image: "moldau:${version}"`), 'appVersion is the package version');
   assert.match(rendered, /--rack=\$\(ZONE\)/);
-  assert.doesNotMatch(rendered, /ClusterRole|read-zone/);
+  assert.doesNotMatch(rendered, /ClusterRole|read-zone|--bucket/);
   assert.match(rendered, /initContainers:[^]*command: \[sleep, "30"\]/, 'a new pod waits for DNS caches');
 }
 

@@ -254,8 +254,11 @@ void test('the compose files publish each port that a broker advertises on both 
   }
 });
 
-void test('the cluster compose file is valid, and the files that it mounts exist', async () => {
-  const mounts = Object.values(await renderCompose('cluster.yml')).flatMap(({ volumes }) => volumes);
+void test('the cluster compose file needs no bucket, and the files that it mounts exist', async () => {
+  const services = await renderCompose('cluster.yml');
+  // Compose passes on such a variable only if its own environment has it.
+  assert.equal(services['broker-1']!.environment['MOLDAU_BUCKET'], null);
+  const mounts = Object.values(services).flatMap(({ volumes }) => volumes);
   const files = mounts.filter(({ type }) => type === 'bind').map(({ source }) => source);
   assert.notDeepEqual(files, []);
   assert.deepEqual(

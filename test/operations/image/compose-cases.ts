@@ -15,25 +15,29 @@ const COLLECTOR_PORTS = [9070, 9071, 9072];
 /** These two limit the load, so that a small machine has time for the restarts. */
 const SENDERS = 8;
 const CLICK_INTERVAL_MS = 200;
-/** The cluster file's object store also holds the backup of the single node. */
-const STORE = {
-  services: {
-    'object-store': { extends: { file: join(COMPOSE_FILES, 'cluster.yml'), service: 'object-store' } },
-  },
-  volumes: { 'object-store': {} },
-};
 const STORE_VARIABLES = {
   AWS_ACCESS_KEY_ID: 'moldau',
   AWS_SECRET_ACCESS_KEY: 'moldau-secret',
   AWS_REGION: 'us-east-1',
   AWS_ENDPOINT_URL: 'http://object-store:8333',
 };
+/** A compose file with an object store for the backup of the single node and the cluster's bucket. */
+const STORE = {
+  services: {
+    'object-store': {
+      image: 'chrislusf/seaweedfs:4.48',
+      command: ['mini', '-dir=/data'],
+      environment: {
+        AWS_ACCESS_KEY_ID: STORE_VARIABLES.AWS_ACCESS_KEY_ID,
+        AWS_SECRET_ACCESS_KEY: STORE_VARIABLES.AWS_SECRET_ACCESS_KEY,
+      },
+    },
+  },
+};
 
 export const COMPOSE_CASES: EngineCases = {
   async "one broker archives the README's clicks, and is restored from its backup"(context) {
-    const storeFile = join(context.directory, 'store.json');
-    writeFileSync(storeFile, JSON.stringify(STORE));
-    const run = openProject(context, [join(COMPOSE_FILES, 'single-node.yml'), storeFile], STORE_VARIABLES);
+    const run = openProject(context, 'single-node.yml');
     await run('docker compose up --wait object-store');
     assert.match(await run(readBlock(`${PROJECT} docker compose up`)), /create connector archive/);
     await run(readBlock(`${PROJECT} curl`));
@@ -68,8 +72,8 @@ export const COMPOSE_CASES: EngineCases = {
     await eventually(async () => assert.match(await readArchive(), /ada[^]*bob|bob[^]*ada/), WAIT);
   },
 
-  async 'three brokers archive every accepted click during a rolling restart'(context) {
-    const run = openProject(context, [join(COMPOSE_FILES, 'cluster.yml')]);
+  async 'three brokers archive every accepted click during a rolling restart that adds a bucket'(context) {
+    const run = openProject(context, 'cluster.yml');
     await run(readBlock('running-three-brokers run --rm apply'));
     const metadata = await runCommand('kcat', ['-b', 'localhost:9094', '-L', '-t', 'clicks']);
     assert.match(metadata, /3 brokers[^]*replicas: \d,\d,\d/);
@@ -79,9 +83,10 @@ export const COMPOSE_CASES: EngineCases = {
       );
     await clickEverywhere();
 
+    await run('docker compose up --wait object-store');
     const stop = new AbortController();
     const clicks = sendClicks(stop.signal);
-    await run(readBlock('running-three-brokers --force-recreate'))
+    await run(`export MOLDAU_BUCKET=s3://moldau\n${readBlock('running-three-brokers --force-recreate')}`)
       .then(clickEverywhere)
       .finally(() => stop.abort());
     const { accepted, rejected } = await clicks;
@@ -99,9 +104,11 @@ export const COMPOSE_CASES: EngineCases = {
 };
 
 /** Writes the README's project, and returns a function that runs a script in its directory. */
-function openProject({ directory, cleanup }: CaseContext, files: readonly string[], variables = {}) {
+function openProject({ directory, cleanup }: CaseContext, file: string) {
   writeReadmeProject(directory);
-  const env = { ...variables, COMPOSE_FILE: files.join(':') };
+  const storeFile = join(directory, 'store.json');
+  writeFileSync(storeFile, JSON.stringify(STORE));
+  const env = { ...STORE_VARIABLES, COMPOSE_FILE: `${join(COMPOSE_FILES, file)}:${storeFile}` };
   // The page's line selects the first of the files.
   const run = (script: string): Promise<string> =>
     runScript(script.replace(/^export COMPOSE_FILE=.*/m, '$&; COMPOSE_FILE=$FILES'), {

@@ -41,7 +41,7 @@ export const CONTAINER_CASES: EngineCases = {
 
   async 'reaps orphans, and SIGTERM ends a broker that still waits for PostgreSQL'({ cleanup }) {
     removeAfterwards(cleanup);
-    await start(IMAGE, 'serve', '--cluster=postgres://moldau@127.0.0.1:1/moldau', '--bucket=s3://moldau');
+    await start(IMAGE, 'serve', '--cluster=postgres://moldau@127.0.0.1:1/moldau');
     await eventually(() => exec('moldau health'), WAIT);
     const orphan = await exec('sleep 0.1 >/dev/null 2>&1 & echo $!');
     await eventually(() => exec(`[ ! -e /proc/${orphan} ]`), WAIT);

@@ -153,6 +153,9 @@ INTERNAL://$(POD_NAME).{{ include "moldau.name" . }}-brokers.{{ include "moldau.
 {{- if and $backup.bucket .Values.sasl.adminSecret.name (not $backup.keySecret.name) -}}
 {{- fail "With SASL, the backup needs local.backup.keySecret.name." -}}
 {{- end -}}
+{{- if and (eq .Values.engine "cluster") .Values.sasl.adminSecret.name (not .Values.cluster.encoderSecret.name) -}}
+{{- fail "With SASL, a cluster needs cluster.encoderSecret.name." -}}
+{{- end -}}
 {{- if and $backup.restore .Values.local.standbyOf -}}
 {{- fail "Set only one of local.backup.restore and local.standbyOf." -}}
 {{- end -}}
@@ -170,5 +173,21 @@ INTERNAL://$(POD_NAME).{{ include "moldau.name" . }}-brokers.{{ include "moldau.
 {{- $name := include "moldau.name" . -}}
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) -}}
 {{- fail (printf "%s is not a valid Service name. Set fullnameOverride." $name) -}}
+{{- end -}}
+{{- end -}}
+
+{{/*
+A broker without the cluster's bucket does not start, which the Job before an upgrade cannot find out. Without
+access to Kubernetes, as in "helm template", this check is skipped, and the rolling update stops at one pod.
+*/}}
+{{- define "moldau.validateUpgrade" -}}
+{{- if and (eq .Values.engine "cluster") (not .Values.cluster.bucket) -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "moldau.name" .) -}}
+{{- range (first .spec.template.spec.containers).args -}}
+{{- if hasPrefix "--bucket=" . -}}
+{{- fail (printf "A cluster cannot give up its bucket. Set cluster.bucket=%s. If no broker has ever started with it, run \"helm rollback\"." (trimPrefix "--bucket=" .)) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}

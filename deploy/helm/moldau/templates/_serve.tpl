@@ -32,8 +32,10 @@
 {{- end }}
 - --log-level={{ .Values.logLevel }}
 {{- if eq .Values.engine "cluster" }}
-- --bucket={{ .Values.cluster.bucket }}
 - --lease={{ .Values.cluster.lease }}
+{{- end }}
+{{- with .Values.cluster.bucket }}
+- --bucket={{ . }}
 {{- end }}
 {{- with .Values.local.backup.bucket }}
 - --backup={{ . }}
@@ -68,6 +70,10 @@
 {{- if eq .Values.engine "cluster" }}
 - name: MOLDAU_CLUSTER
   valueFrom: { secretKeyRef: {{ toJson .Values.cluster.postgresSecret }} }
+{{- end }}
+{{- if .Values.cluster.encoderSecret.name }}
+- name: KAFKA_PASSWORD_ENCODER_SECRET
+  valueFrom: { secretKeyRef: {{ toJson .Values.cluster.encoderSecret }} }
 {{- end }}
 {{- include "moldau.s3Env" . | nindent 0 }}
 {{- if and (eq .Values.engine "local") .Values.tls.secret .Values.tls.caKey }}

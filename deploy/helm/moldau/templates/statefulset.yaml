@@ -1,4 +1,5 @@
 {{- include "moldau.validate" . }}
+{{- include "moldau.validateUpgrade" . }}
 {{- $name := include "moldau.name" . }}
 {{- $isCluster := eq .Values.engine "cluster" }}
 {{- $backup := .Values.local.backup }}

@@ -80,6 +80,7 @@ const cluster = defineProcedure({
     ...SHARED_BLOCKS,
     postgres: 'kubernetes.md#a-cluster kubectl',
     values: 'kubernetes.md#a-cluster engine: cluster',
+    bucket: 'kubernetes.md#adding-a-bucket s3://my-records',
     external: 'kubernetes.md#tls-and-access-from-outside LoadBalancer',
     monitoring: 'kubernetes.md#monitoring',
     restart: 'kubernetes.md#probes-upgrades-and-drains rollout restart',
@@ -93,13 +94,15 @@ const cluster = defineProcedure({
         -addext 'subjectAltName=DNS:moldau.streaming.svc.cluster.local,DNS:*.moldau-brokers.streaming.svc.cluster.local'
       kubectl -n streaming create secret tls moldau-tls --cert ca.crt --key tls.key`);
     await host.sh('cat >values.yaml', { input: `${blocks.values.text}\n${blocks.external.text}\n` });
-    const append = `${OWN_ADDRESS} ${NO_DELAYS} ${S3_ENDPOINT}`;
+    const append = `${OWN_ADDRESS} ${NO_DELAYS}`;
     assert.match(await host.run(blocks.install, { append }), /kafka-0\.example\.com:9094 +moldau-0-external/);
     await host.sh(ROLLOUT);
     const kcat = `${kcatAsAdmin('SASL_SSL', BOOTSTRAP)} -X ssl.ca.location=ca.crt`;
     await site.produce('orders', ['one'], kcat);
 
-    await host.run(blocks.monitoring, { append });
+    await host.sh('cat >bucket.yaml', { input: `${blocks.bucket.text}\n` });
+    await host.run(blocks.monitoring, { append: `${append} --values bucket.yaml ${S3_ENDPOINT}` });
+    await host.sh(ROLLOUT);
     await host.sh(
       'kubectl -n streaming get servicemonitor/moldau prometheusrule/moldau configmap/moldau-dashboard',
     );

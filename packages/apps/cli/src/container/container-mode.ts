@@ -59,7 +59,7 @@ export function createContainerMode<Options extends ContainerOptions>(
   for (const problem of errors) process.stderr.write(`moldau: ${problem}\n`);
   if (errors.length > 0) return undefined;
   const data = resolve(options.data ?? configs.get('log.dirs')!);
-  // A cluster's records are in PostgreSQL and in object storage.
+  // A cluster's records are in PostgreSQL or in object storage.
   if (!isCluster && isLostWithContainer(container, data))
     logger.warn(
       { event: 'storage.not_persistent', data },

@@ -20,8 +20,8 @@ export function findTopologyError(
   return (
     `This container is configured as one node of a multi-node Kafka cluster: ${evidence.reason}. Moldau ` +
     'brokers do not form a cluster this way, so each container would have separate topics. Either keep one ' +
-    `container and remove ${evidence.remove} from it, or set MOLDAU_CLUSTER and MOLDAU_BUCKET on every ` +
-    `broker to run in cluster mode. ${DOCUMENTATION}`
+    `container and remove ${evidence.remove} from it, or set MOLDAU_CLUSTER to a PostgreSQL URL on ` +
+    `every broker to run in cluster mode. ${DOCUMENTATION}`
   );
 }
 
