@@ -182,6 +182,22 @@ tests:
             value: 1
       - { eval_time: 11m, expr: *firing, exp_samples: [] }
 
+  - name: a cluster without a bucket stays near its advised limit
+    interval: 1m
+    input_series:
+      - {
+          series: 'moldau_health_problem{job="m",instance="a",check="postgres_capacity"}',
+          values: 0 1x39 0x5,
+        }
+    promql_expr_test:
+      - { eval_time: 30m, expr: *firing, exp_samples: [] }
+      - eval_time: 40m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauPostgresCapacity",severity="warning",job="m"}'
+            value: 1
+      - { eval_time: 41m, expr: *firing, exp_samples: [] }
+
   - name: one process cannot reach object storage
     interval: 1m
     input_series:

@@ -108,6 +108,15 @@ groups:
           description: The database of job {{ $labels.job }} grows with every commit.
           runbook_url: docs/operations/runbook.md#moldaupostgressnapshotold
 
+      - alert: MoldauPostgresCapacity
+        expr: count by (namespace, job) (moldau_health_problem{check="postgres_capacity"} == 1)
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: A cluster without a bucket is outgrowing PostgreSQL.
+          description: Job {{ $labels.job }} has reached 80% of the advised size or write rate.
+          runbook_url: docs/operations/runbook.md#moldaupostgrescapacity
+
       - alert: MoldauObjectStorageUnavailable
         expr: count by (namespace, job) (moldau_health_problem{check="object_storage"} == 1)
         for: 2m

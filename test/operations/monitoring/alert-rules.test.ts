@@ -17,7 +17,7 @@ function sections(text: string, heading: string): Map<string, string> {
 
 const RULES = sections(read('deploy/prometheus/alerts.yml'), '      - alert: ');
 /** The causes of these alerts take hours to develop. Tests with a simulated clock cover their metrics. */
-const WITHOUT_FAULT = ['MoldauPostgresSnapshotOld'];
+const WITHOUT_FAULT = ['MoldauPostgresSnapshotOld', 'MoldauPostgresCapacity'];
 
 test('each alert links to its own runbook entry, and the runbook has no other entries', () => {
   const entries = sections(read('docs/operations/runbook.md'), '### ');

@@ -39,6 +39,7 @@ const cluster = defineProcedure({
     postgres: 'runbook.md#moldaupostgresunavailable',
     standby: 'runbook.md#moldaupostgresnosynchronousstandby',
     snapshot: 'runbook.md#moldaupostgressnapshotold',
+    capacity: 'runbook.md#moldaupostgrescapacity',
     lease: 'runbook.md#moldauleaselost',
     store: 'runbook.md#moldauobjectstorageunavailable',
     produceErrors: 'runbook.md#moldauproduceerrors',
@@ -69,6 +70,7 @@ const cluster = defineProcedure({
     await assertShows(site, blocks.standby.commands[1]!, /streaming +\| sync/);
     await assertShows(site, blocks.lease.commands[0]!, /"status": ?"ok"/);
     await assertShows(site, blocks.snapshot.commands[0]!, /"status": ?"ok"/);
+    await assertShows(site, blocks.capacity.commands[0]!, /"status": ?"ok"/);
     await assertShows(site, blocks.lease.commands[1]!, /host-1:9092/);
     await site.produce('payments', ['two']);
 

@@ -178,6 +178,13 @@ export class Deployment {
     return stdout.trim();
   }
 
+  /** Changes a setting of a dedicated PostgreSQL server, and waits until new sessions have it. */
+  async reconfigure(name: string, value: string): Promise<void> {
+    await this.sql(`alter system set ${name} = '${value}'`);
+    await this.sql('select pg_reload_conf()');
+    await until(`${name} is ${value}`, async () => (await this.sql(`show ${name}`)) === value);
+  }
+
   /** Opens the case's bucket prefix. The caller closes it. */
   openBucket(): Promise<ObjectStore> {
     const { AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION } = this.shared.credentials;

@@ -5,6 +5,7 @@ import { Services } from '../../../harness/services.ts';
 import { flag } from '../../../harness/flags.ts';
 import { print, Suite } from '../../../harness/suite.ts';
 import { ACCESS_CASES } from './access-cases.ts';
+import { CAPACITY_CASES } from './capacity-cases.ts';
 import { CLOCK_CASES } from './clock-cases.ts';
 import { COLLECTOR_CASES } from './collector-cases.ts';
 import { Deployment, type OperationsCase } from './deployment.ts';
@@ -28,6 +29,7 @@ const CASES: readonly OperationsCase[] = [
   ...COLLECTOR_CASES,
   ...READ_CASES,
   ...POSTGRES_CASES,
+  ...CAPACITY_CASES,
   ...CLOCK_CASES,
   ...REPLICA_CASES,
   ...SECURITY_CASES,

@@ -51,12 +51,6 @@ async function startPgBouncer(
   return { poolUrl, [Symbol.dispose]: stop };
 }
 
-async function reconfigure(deployment: Deployment, name: string, value: string): Promise<void> {
-  await deployment.sql(`alter system set ${name} = '${value}'`);
-  await deployment.sql('select pg_reload_conf()');
-  await until(`${name} is ${value}`, async () => (await deployment.sql(`show ${name}`)) === value);
-}
-
 export const POSTGRES_CASES: readonly OperationsCase[] = [
   {
     name: 'synchronous-commit-off',
@@ -66,8 +60,8 @@ export const POSTGRES_CASES: readonly OperationsCase[] = [
       await deployment.createTopic(broker, 't');
       await deployment.produce(broker, 't', numberedValues(0, 10));
       // An asynchronous commit now stays in memory for up to 10 s, so the crash would lose it.
-      await reconfigure(deployment, 'wal_writer_delay', '10s');
-      await reconfigure(deployment, 'synchronous_commit', 'off');
+      await deployment.reconfigure('wal_writer_delay', '10s');
+      await deployment.reconfigure('synchronous_commit', 'off');
       for (let first = 10; first < 50; first += 10)
         await deployment.produce(broker, 't', numberedValues(first, 10));
       await deployment.postgres.postgres('kill-primary');
@@ -76,7 +70,7 @@ export const POSTGRES_CASES: readonly OperationsCase[] = [
       await broker.start();
       assert.deepEqual(await deployment.consume(broker, 't'), numberedValues(0, 50));
 
-      await reconfigure(deployment, 'fsync', 'off');
+      await deployment.reconfigure('fsync', 'off');
       await until('the broker stops', () => !broker.running);
       assert.match(broker.log, /fsync off/);
       assert.match(await deployment.failedStart('a'), /fsync off/);

@@ -59,9 +59,19 @@ function toView(status: ClusterStatus, problems: readonly string[]): View {
   const putsUsd = (storage.objectsWritten / 1000) * PRICE.per1000Puts;
   const monthUsd = ((storage.bytes - storage.inlineBytes) / 1e9) * PRICE.gigabyteMonth;
   const since = storage.countedSinceMs === null ? '' : ` since ${formatTimestamp(storage.countedSinceMs)}`;
+  const inline = storage.hasBucket ? `including ${formatByteSize(storage.inlineBytes)}` : 'all';
+  const bucketFields = [
+    [
+      'objects',
+      `${formatCount(storage.objects)}, and ${formatCount(storage.endedObjects)} awaiting deletion`,
+    ],
+    ['written', `${formatCount(storage.objectsWritten)} objects${since}: $${putsUsd.toFixed(2)}`],
+    ['storage', `$${monthUsd.toFixed(2)} per month at S3 list prices`],
+  ] as const;
+  const cost = storage.hasBucket ? { writtenObjectsUsd: putsUsd, storageUsdAMonth: monthUsd } : null;
   const right = { align: 'right' } as const;
   return {
-    data: { ...status, problems, cost: { writtenObjectsUsd: putsUsd, storageUsdAMonth: monthUsd } },
+    data: { ...status, problems, cost },
     tables: [
       {
         columns: [
@@ -95,18 +105,10 @@ function toView(status: ClusterStatus, problems: readonly string[]): View {
             'partitions',
             `${formatCount(status.partitions)}, ${formatCount(status.leaderless)} without a leader`,
           ],
-          [
-            'records',
-            `${formatByteSize(storage.bytes)}, including ${formatByteSize(storage.inlineBytes)} in PostgreSQL`,
-          ],
+          ['records', `${formatByteSize(storage.bytes)}, ${inline} in PostgreSQL`],
           ['rows', formatCount(storage.rows)],
-          [
-            'objects',
-            `${formatCount(storage.objects)}, and ${formatCount(storage.endedObjects)} awaiting deletion`,
-          ],
           ['database', formatByteSize(storage.databaseBytes)],
-          ['written', `${formatCount(storage.objectsWritten)} objects${since}: $${putsUsd.toFixed(2)}`],
-          ['storage', `$${monthUsd.toFixed(2)} per month at S3 list prices`],
+          ...(storage.hasBucket ? bucketFields : []),
         ],
       },
       ...(status.synchronousStandby ? [] : [NO_STANDBY]),

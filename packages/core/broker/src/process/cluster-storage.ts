@@ -36,6 +36,12 @@ import { IdentityGuard, openAdmittedCipher } from './identity-guard.ts';
 import { UncleanElections } from './cluster/unclean-elections.ts';
 import { waitForService } from './wait-for-service.ts';
 
+/**
+ * The default interval of retention without a bucket. Expired records occupy PostgreSQL's disk, and deleting
+ * five minutes of them at once is a burst of WAL that also delays autovacuum.
+ */
+const INLINE_RETENTION_CHECK_MS = 60_000;
+
 export interface ClusterStorageOptions extends ClusterDatabaseOptions {
   /** The bucket URL, `s3://name` or `s3://name/prefix`. Without it, all records are in PostgreSQL. */
   readonly bucket: string | undefined;
@@ -108,7 +114,10 @@ async function openClusterStorage(
       clock,
       random,
       config: {
-        retentionCheckIntervalMs: config.logRetentionCheckIntervalMs,
+        retentionCheckIntervalMs:
+          clusterOptions.bucket === undefined && !config.retentionCheckIntervalIsSet
+            ? INLINE_RETENTION_CHECK_MS
+            : config.logRetentionCheckIntervalMs,
         gcIntervalMs: config.clusterGcIntervalMs,
         inlineMaxBytes: config.clusterInlineMaxBytes,
         inlineBytesPerSecond: config.clusterInlineBytesPerSecond,

@@ -134,6 +134,7 @@ export class ProcessHealth {
       ...this.#sources.describeCluster?.(),
       postgresError,
       oldestSnapshot: this.#sources.oldestSnapshot?.(),
+      postgresLoad: logs.postgresLoad,
       objectStorageError,
       gcBacklogMs: this.#sources.logs.gcBacklogMs,
       mergeBacklogRatio: this.#sources.logs.mergeBacklogRatio,

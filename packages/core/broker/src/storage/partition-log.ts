@@ -370,6 +370,8 @@ export interface LogStore {
   readonly gcBacklogMs?: number;
   /** The merge backlog divided by the limit above which producers are slowed down. Cluster engine only. */
   readonly mergeBacklogRatio?: number;
+  /** The size and the write rate of all records. Only a cluster without a bucket has this property. */
+  readonly postgresLoad?: { readonly bytes: number; readonly bytesPerSecond: number } | undefined;
   /**
    * Records a producer's write. Returns how long its connection must wait before the next one, in ms, so that
    * merging can keep up. Cluster engine only.
@@ -450,8 +452,8 @@ export interface FollowedLogs<Log extends PartitionLog = PartitionLog> {
  * - `OFFLINE`: the partition is offline because its files are missing or corrupt, or because a failover of
  *   PostgreSQL may have lost its records. Other partitions are unaffected.
  * - `CLOSED`: the log was closed or removed.
- * - `UNAVAILABLE`: too much data is waiting for an unreachable database or object store. Appends resume when
- *   it responds.
+ * - `UNAVAILABLE`: too much data is waiting for an unreachable database or object store, or the database is
+ *   full or read-only. Appends resume when it works again.
  * - `FENCED`: the leader or epoch has changed and nothing was written. Clients get NOT_LEADER_OR_FOLLOWER.
  */
 export type LogErrorCode =

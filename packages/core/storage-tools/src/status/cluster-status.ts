@@ -79,6 +79,8 @@ export interface ClusterStatus {
 
 /** Once a table exceeds 16 MB, its counts and `inlineBytes` are estimated from a sample. */
 interface StorageStatus {
+  /** False if PostgreSQL stores all records. */
+  readonly hasBucket: boolean;
   /** Total size of all record batches. */
   readonly bytes: number;
   /** The part of `bytes` that is stored in PostgreSQL. */
@@ -133,7 +135,7 @@ const STORAGE: Statement = {
   text: `
     select (select coalesce(sum((partition_end(id)).total_bytes - removed_bytes), 0)::bigint from partitions) + j.bytes as bytes,
       b.rows + j.rows as rows, b."inlineBytes" + j.bytes as "inlineBytes", o.objects, o."endedObjects",
-      pg_database_size(current_database()) as "databaseBytes",
+      exists (select from store) as "hasBucket", pg_database_size(current_database()) as "databaseBytes",
       -- Object IDs are registered before they are used.
       greatest(0, coalesce((select n_tup_ins from pg_stat_user_tables where relid = 'objects'::regclass), 0) - o.intents) as "objectsWritten",
       (select (extract(epoch from stats_reset) * 1000)::bigint from pg_stat_database where datname = current_database()) as "countedSinceMs"

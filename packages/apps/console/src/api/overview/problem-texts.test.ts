@@ -21,6 +21,7 @@ test("keeps the numbers and the commands of a broker's problems in Korean", () =
     nowMs: 0,
     postgresError: 'error 1',
     oldestSnapshot: { kind: 'session', name: '77', ageMs: 9e6, journalBytes: 5 * MIB },
+    postgresLoad: { bytes: 93e9, bytesPerSecond: 4.2e6 },
     objectStorageError: 'error 2',
     gcBacklogMs: 9e6,
     mergeBacklogRatio: 0.7,
@@ -37,7 +38,7 @@ test("keeps the numbers and the commands of a broker's problems in Korean", () =
     isFenced: true,
   };
   const { problems } = assessHealth(facts);
-  assert.equal(problems.length, 15);
+  assert.equal(problems.length, 16);
   for (const problem of problems) {
     const { text } = describeProblem(problem, 'ko');
     assert.doesNotMatch(text, /undefined/);

@@ -17,6 +17,10 @@ export const PROBLEM_TITLES: Readonly<Record<string, { readonly en: string; read
     en: 'An old snapshot makes PostgreSQL grow',
     ko: '오래된 스냅샷 때문에 PostgreSQL이 커지고 있습니다',
   },
+  postgres_capacity: {
+    en: 'The cluster is outgrowing PostgreSQL',
+    ko: '클러스터가 PostgreSQL의 권장 한도에 가까워졌습니다',
+  },
   object_storage: { en: 'Object storage is unavailable', ko: '오브젝트 스토리지를 사용할 수 없습니다' },
   unused_bucket: { en: 'The bucket is not used yet', ko: '버킷을 아직 사용하지 않습니다' },
   lease: { en: 'A lease has expired', ko: '리스가 만료되었습니다' },
@@ -77,7 +81,7 @@ const backupState = (error: string, ownerError: string): string =>
 export const KOREAN_PROBLEMS: Readonly<Record<string, (...values: string[]) => Text>> = {
   postgres: (error) => [
     `PostgreSQL에 커밋할 수 없습니다.${cause(error)}`,
-    'PostgreSQL, 동기 스탠바이, 네트워크 경로를 확인하세요. 브로커는 자동으로 다시 연결하므로 재시작하지 마세요.',
+    'PostgreSQL, 남은 공간, 동기 스탠바이, 네트워크 경로를 확인하세요. 브로커는 자동으로 다시 연결하므로 재시작하지 마세요.',
   ],
   postgres_standby: () => [
     '모든 커밋을 가진 동기 스탠바이가 없어, PostgreSQL 장애 조치 시 확인 응답을 보낸 레코드가 유실될 수 있습니다.',
@@ -98,6 +102,10 @@ export const KOREAN_PROBLEMS: Readonly<Record<string, (...values: string[]) => T
   'postgres_snapshot.standby': (pid, minutes, mib) => [
     `pg_stat_replication의 pid ${pid} 스탠바이 ${noVacuum(minutes, mib)}`,
     '그 스탠바이에서 오래 걸리는 쿼리를 끝내거나 hot_standby_feedback을 끄세요.',
+  ],
+  postgres_capacity: (size, rate, maxSize, maxRate) => [
+    `PostgreSQL에 레코드 ${size} GB가 저장되어 있고 ${rate} MB/s로 기록되고 있습니다. 버킷이 없는 클러스터의 권장 한도는 ${maxSize} GB, ${maxRate} MB/s입니다.`,
+    '롤링 재시작으로 --bucket을 추가하세요. 아니면 보존 기간을 줄이거나 레코드를 압축하세요.',
   ],
   object_storage: (error) => [
     `오브젝트 스토리지를 사용할 수 없습니다.${cause(error)}`,

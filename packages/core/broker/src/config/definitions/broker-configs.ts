@@ -43,7 +43,7 @@ export const GENERAL_CONFIGS = {
   }),
   logRetentionCheckIntervalMs: long('log.retention.check.interval.ms', 300_000, {
     valid: '[1,...]',
-    doc: 'How often the broker checks for segments to delete, in ms.',
+    doc: 'How often the broker checks for segments to delete, in ms. In a cluster without a bucket, the default is one minute.',
   }),
   logDirectWriteMinBytes: int('moldau.log.direct.write.min.bytes', 524_288, {
     valid: '[1,...]',

@@ -22,6 +22,16 @@ const CASES: readonly [string, Partial<HealthFacts>, string][] = [
   ['an expired lease', { lease: 'expired' }, 'lease critical'],
   ['a removed process', { lease: 'removed' }, 'lease critical'],
   ['an hour of uncollected garbage', { gcBacklogMs: 3_600_001 }, 'gc_backlog warning'],
+  [
+    '80 GB without a bucket',
+    { postgresLoad: { bytes: 80e9, bytesPerSecond: 0 } },
+    'postgres_capacity warning',
+  ],
+  [
+    '8 MB/s without a bucket',
+    { postgresLoad: { bytes: 0, bytesPerSecond: 8e6 } },
+    'postgres_capacity warning',
+  ],
   ['a merge backlog near its limit', { mergeBacklogRatio: 0.6 }, 'merge_backlog warning'],
   ['an overdue erasure', { erasureOverdueMs: 1 }, 'erasure warning'],
   ['a disk with 9% free', { disk: { free: 9 * GIB, total: 100 * GIB } }, 'disk_space warning'],

@@ -9,6 +9,7 @@ export const HEALTH_CHECKS = [
   'postgres',
   'postgres_standby',
   'postgres_snapshot',
+  'postgres_capacity',
   'object_storage',
   'unused_bucket',
   'lease',
@@ -36,6 +37,7 @@ export const PROBLEM_CODES = [
   'postgres_snapshot.prepared_transaction',
   'postgres_snapshot.slot',
   'postgres_snapshot.standby',
+  'postgres_capacity',
   'object_storage',
   'unused_bucket',
   'lease.expired',
@@ -85,6 +87,9 @@ const MAX_BACKUP_AGE_MS = 60_000;
 const MAX_SNAPSHOT_AGE_MS = 7_200_000;
 /** A younger snapshot is a problem too if the journal grows quickly. */
 const LARGE_JOURNAL = { ageMs: 300_000, bytes: 10_240 * MIB };
+/** The advised limits of a cluster without a bucket. docs/operations/sizing.md derives them. */
+const ADVISED_LOAD = { gigabytes: 100, megabytesPerSecond: 10 };
+const LOAD_WARNING_FRACTION = 0.8;
 const MAX_NAMED_PARTITIONS = 5;
 const MAX_NAMED_BROKERS = 3;
 const MAX_NAMED_CONNECTORS = 20;
@@ -153,6 +158,12 @@ export interface OldestSnapshot {
   readonly journalBytes: number;
 }
 
+/** The records of a whole cluster that has no bucket. */
+export interface PostgresLoad {
+  readonly bytes: number;
+  readonly bytesPerSecond: number;
+}
+
 export interface ClusterFacts {
   /** True if no standby is known to have every commit, and the storage is not replicated either. */
   readonly lacksSynchronousStandby: boolean;
@@ -169,6 +180,8 @@ export interface HealthFacts
   readonly postgresError: string | undefined;
   /** Undefined for the local engine. */
   readonly oldestSnapshot?: OldestSnapshot | undefined;
+  /** See `LogStore.postgresLoad`. */
+  readonly postgresLoad?: PostgresLoad | undefined;
   /** Why the last probe of object storage failed. Undefined if it succeeded, and for the local engine. */
   readonly objectStorageError: string | undefined;
   /** See `LogStore.gcBacklogMs`. */
@@ -224,6 +237,7 @@ export function assessHealth(facts: HealthFacts): HealthReport {
     checkPostgres(facts),
     checkStandby(facts),
     checkOldestSnapshot(facts.oldestSnapshot),
+    checkPostgresCapacity(facts.postgresLoad),
     checkObjectStorage(facts),
     checkBucketUse(facts),
     checkLease(facts),
@@ -266,8 +280,8 @@ function checkPostgres({ postgresError }: HealthFacts): HealthProblem | undefine
     severity: 'critical',
     message: `Cannot commit to PostgreSQL: ${postgresError}`,
     action:
-      'Check PostgreSQL, its synchronous standby and the network path. The broker reconnects by itself, ' +
-      'so do not restart it.',
+      'Check PostgreSQL, its free space, its synchronous standby and the network path. The broker ' +
+      'reconnects by itself, so do not restart it.',
   };
 }
 
@@ -318,6 +332,23 @@ export function checkOldestSnapshot(snapshot: OldestSnapshot | undefined): Healt
       `${holder} has prevented PostgreSQL from vacuuming for at least ${Math.floor(ageMs / 60_000)} minutes. ` +
       `The journal has grown to ${toMib(journalBytes)} MiB.`,
     action,
+  };
+}
+
+function checkPostgresCapacity(load: PostgresLoad | undefined): HealthProblem | undefined {
+  if (load === undefined) return undefined;
+  const { gigabytes, megabytesPerSecond } = ADVISED_LOAD;
+  const [size, rate] = [load.bytes / 1e9, load.bytesPerSecond / 1e6];
+  if (Math.max(size / gigabytes, rate / megabytesPerSecond) < LOAD_WARNING_FRACTION) return undefined;
+  return {
+    id: 'postgres_capacity',
+    code: 'postgres_capacity',
+    values: [size.toFixed(0), rate.toFixed(1), String(gigabytes), String(megabytesPerSecond)],
+    severity: 'warning',
+    message:
+      `PostgreSQL stores ${size.toFixed(0)} GB of records, and receives ${rate.toFixed(1)} MB/s. A cluster ` +
+      `without a bucket is advised up to ${gigabytes} GB and ${megabytesPerSecond} MB/s.`,
+    action: 'Add --bucket with a rolling restart. Otherwise shorten the retention, or compress the records.',
   };
 }
 

@@ -30,6 +30,7 @@ import {
 } from '../partition-log.ts';
 import { StorageMetrics } from '../storage-metrics.ts';
 import { type Database, DatabaseError } from '../postgres/database.ts';
+import { LoadMonitor } from '../postgres/load-monitor.ts';
 import { TailMemory } from '../tail-memory.ts';
 import type { PartitionBatches } from './bound-checksum.ts';
 import { type ClusterLogContext, ClusterPartitionLog } from './cluster-partition-log.ts';
@@ -119,6 +120,7 @@ export class ClusterLogStore implements SharedLogStore {
   readonly #compactor: Compactor;
   readonly #garbageCollector: GarbageCollector;
   readonly #health: StorageHealth | undefined;
+  readonly #loadMonitor: LoadMonitor | undefined;
   readonly #open = new Map<string, ClusterPartitionLog>();
   readonly followed: Followers;
   readonly eraser: Eraser;
@@ -171,6 +173,8 @@ export class ClusterLogStore implements SharedLogStore {
     });
     this.objectStoreOutage = store;
     const outages = { database, store };
+    const writeError = (): DatabaseError | undefined => this.#commit.notWritable ?? materializer.notWritable;
+    this.#loadMonitor = tables.database && new LoadMonitor({ database: tables.database, clock, usesBucket });
     this.#health =
       tables.database &&
       new StorageHealth({
@@ -180,6 +184,7 @@ export class ClusterLogStore implements SharedLogStore {
         random,
         readOnly,
         outages,
+        writeError,
       });
     const onFinished = (): void => this.#commit.schedule();
     this.#uploads = new UploadQueue({ objects, ids, database, store, onFinished });
@@ -220,6 +225,8 @@ export class ClusterLogStore implements SharedLogStore {
       commit: this.#commit,
       snapshots: this.#snapshots,
       cache: new ReadCache(this.#stored, config),
+      isDatabaseFull: () => writeError() !== undefined,
+      journalStart: (logId) => materializer.firstOffset(logId),
       appendError: () => this.#appendError(),
       onAppended: (bytes) => this.#merger.appended(bytes),
     };
@@ -331,6 +338,10 @@ export class ClusterLogStore implements SharedLogStore {
 
   get mergeBacklogRatio(): number {
     return this.mergeBacklog.ratio;
+  }
+
+  get postgresLoad(): SharedLogStore['postgresLoad'] {
+    return this.#loadMonitor?.load;
   }
 
   throttleWrite(bytes: number): number {
@@ -466,6 +477,7 @@ export class ClusterLogStore implements SharedLogStore {
       await this.#commit.next();
     timeout.cancel();
     this.#retention?.cancel();
+    this.#loadMonitor?.close();
     this.#uploads.stop();
     this.#commit.stop();
     this.#snapshots.stop();
@@ -521,6 +533,9 @@ export class ClusterLogStore implements SharedLogStore {
   #appendError(): LogError | undefined {
     if (this.#failure !== undefined) return this.#failure;
     if (this.#closing !== undefined) return new LogError('CLOSED', 'The log store is closed.');
+    const cause = this.#commit.notWritable;
+    if (cause !== undefined)
+      return new LogError('UNAVAILABLE', `The database is full or read-only: ${cause.message}`, { cause });
     return this.#memory.exhausted
       ? new LogError(
           'UNAVAILABLE',

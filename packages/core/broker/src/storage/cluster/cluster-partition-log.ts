@@ -57,6 +57,10 @@ export interface ClusterLogContext extends CompactionDeps {
   readonly commit: { add(member: CommitMember): void; next(): Promise<void> };
   readonly snapshots: Pick<SnapshotManager, 'appended' | 'saveNow'>;
   readonly cache: ReadCache;
+  /** Returns true while the log's writes fail because the database is full or read-only. */
+  isDatabaseFull(): boolean;
+  /** Returns the partition's first offset that is only in the journal, or Infinity. */
+  journalStart(logId: number): number;
   /** Returns an error if appends must be rejected now, for example because too much data is pending. */
   appendError(): LogError | undefined;
   onAppended(bytes: number): void;
@@ -352,13 +356,23 @@ export class ClusterPartitionLog
     if (!this.config.deletes) return 0;
     let rows = 0;
     for (let hasMore = true; hasMore;) {
-      const found = await this.#expiredRows.find(this.#context.sequencer, this, nowMs);
+      const found = await this.#expiredRows.find(this.#context.sequencer, this, nowMs, this.#deletableEnd);
       await this.deleteBefore(found.startOffset);
       rows += found.rows;
       hasMore = found.hasMore;
     }
+    if (this.#context.isDatabaseFull()) return rows;
     await this.deleteBefore(await this.#expiredBatches.findEnd(this.#context.stored, this, nowMs));
     return rows;
+  }
+
+  /**
+   * The offset up to which retention may delete rows. In a full database, a deletion must not wait for a
+   * snapshot or a materialization, which need the space that it would free.
+   */
+  get #deletableEnd(): number {
+    if (!this.#context.isDatabaseFull()) return Infinity;
+    return Math.min(this.#snapshotOffset, this.#context.journalStart(this.logId));
   }
 
   get name(): string {

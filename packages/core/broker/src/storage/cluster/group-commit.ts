@@ -30,7 +30,7 @@
 import assert from 'node:assert';
 import type { Clock, Timer } from '@moldau/runtime';
 import { LogError } from '../partition-log.ts';
-import { DatabaseError } from '../postgres/database.ts';
+import { asNotWritable, DatabaseError } from '../postgres/database.ts';
 import type { StorageMetrics } from '../storage-metrics.ts';
 import type { ClusterLogConfig } from './config.ts';
 import type { OutageTracker } from './outage-tracker.ts';
@@ -67,6 +67,8 @@ export class GroupCommit {
   #waiters: (() => void)[] = [];
   /** The number of commits since startup. */
   count = 0;
+  /** Set while the commit in flight is retried because the database is full or read-only. */
+  notWritable: DatabaseError | undefined;
 
   constructor(deps: GroupCommitDeps) {
     this.#deps = deps;
@@ -194,6 +196,7 @@ export class GroupCommit {
       this.#deps.onFatal(error);
     } finally {
       this.#committing = false;
+      this.notWritable = undefined;
       this.#wake();
     }
     this.schedule();
@@ -252,6 +255,7 @@ export class GroupCommit {
       } catch (error) {
         if (!(error instanceof DatabaseError)) throw error;
         mayBeCommitted ||= error.code === 'OUTCOME_UNKNOWN';
+        this.notWritable = asNotWritable(error);
         failures += 1;
         this.#deps.metrics.commitFailures += 1;
         await database.backOff(failures, error);

@@ -28,7 +28,15 @@ function createHealth({ unlisted = [] as string[], readOnly = false, isDatabaseU
     if (values.length > 0) listings.push([...values]);
     return unlisted.map((id) => ({ id }));
   });
-  const health = new StorageHealth({ database, objects, clock, random, outages, readOnly });
+  const health = new StorageHealth({
+    database,
+    objects,
+    clock,
+    random,
+    outages,
+    readOnly,
+    writeError: () => undefined,
+  });
   const check = async (): Promise<string[]> =>
     (await scheduler.run(health.check())).map(({ message }) => message.split(/[:,]/)[0]!);
   return { scheduler, objects, events, listings, health, check };

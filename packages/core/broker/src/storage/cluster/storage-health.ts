@@ -9,7 +9,7 @@
 // Invariants: check() never rejects and resolves within TIME_LIMIT_MS. At most one check runs at a time.
 import type { Clock, ObjectStore, Random } from '@moldau/runtime';
 
-import type { Database, Statement } from '../postgres/database.ts';
+import type { Database, DatabaseError, Statement } from '../postgres/database.ts';
 import type { StorageProblem, StorageService } from '../partition-log.ts';
 import { newObjectId, objectKey } from './object-ids.ts';
 import type { OutageTracker } from './outage-tracker.ts';
@@ -23,6 +23,12 @@ const MAX_LEFTOVERS = 100;
 const FIRST_ID = '00000000-0000-0000-0000-000000000000';
 const LAST_ID = 'ffffffff-ffff-ffff-ffff-ffffffffffff';
 const OBJECT_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+
+/** The update changes no row, but fails if the database is read-only. */
+const PROBE_COMMIT: Statement = {
+  name: 'log_probe',
+  text: `with nothing as (update journal_target set part = part where false) ${AWAIT_REPLICATION.text}`,
+};
 
 /**
  * Selects the objects that PostgreSQL references but that are missing from the bucket listing. ($1, $2] is
@@ -50,6 +56,8 @@ export interface StorageHealthDeps {
   readonly random: Random;
   readonly readOnly: boolean;
   readonly outages: { readonly database: OutageTracker; readonly store: OutageTracker };
+  /** Returns the error of the log's own writes while the database is full, which a probe may not notice. */
+  readonly writeError: () => DatabaseError | undefined;
 }
 
 export class StorageHealth {
@@ -71,9 +79,10 @@ export class StorageHealth {
 
   /** Tests one service. Resolves to the reason if it fails. In read-only mode, the bucket is only listed. */
   async probe(service: StorageService): Promise<string | undefined> {
-    const { database, objects, outages, readOnly } = this.#deps;
+    const { database, objects, outages, readOnly, writeError } = this.#deps;
+    if (service === 'postgres' && writeError() !== undefined) return writeError()!.message;
     try {
-      if (service === 'postgres') await this.#track(outages.database, database.query(AWAIT_REPLICATION));
+      if (service === 'postgres') await this.#track(outages.database, database.query(PROBE_COMMIT));
       else if (objects !== undefined)
         await this.#track(outages.store, readOnly ? objects.list('probe/') : this.#writeAndRead(objects));
       return undefined;

@@ -80,3 +80,39 @@ export async function replay(
     );
   return { bytes, endOffset };
 }
+
+/**
+ * Reads consecutive ranges of a log through one stream. A stream for each range would read far beyond the end
+ * of a small one.
+ */
+export class BatchCursor implements AsyncDisposable {
+  readonly #chunks: AsyncGenerator<StoredChunk>;
+  /** The unread part of the last chunk. */
+  #rest: Pick<StoredChunk, 'bytes' | 'starts' | 'toOffset'>;
+
+  constructor(stored: ReadScheduler, logId: number, from: number, end: number) {
+    this.#chunks = readChunks(stored, logId, from, end);
+    this.#rest = { bytes: new Uint8Array(0), starts: [], toOffset: from };
+  }
+
+  /**
+   * Yields the next batches that start before `offset`.
+   * @throws LogError `CORRUPT` or `IO`
+   */
+  async *readUpTo(offset: number): AsyncGenerator<Pick<StoredChunk, 'bytes' | 'starts'>> {
+    for (;;) {
+      const { bytes, starts, toOffset } = this.#rest;
+      const wanted = starts.filter((at) => batchBaseOffset(bytes, at) < offset);
+      this.#rest = { bytes, starts: starts.slice(wanted.length), toOffset };
+      yield { bytes, starts: wanted };
+      if (toOffset >= offset) return;
+      const next = await this.#chunks.next();
+      if (next.done === true) return;
+      this.#rest = next.value;
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#chunks.return(undefined);
+  }
+}

@@ -112,6 +112,14 @@ export class DatabaseError extends Error {
   }
 }
 
+/** The SQLSTATEs for a full disk and for a read-only transaction. */
+const NOT_WRITABLE = new Set(['53100', '25006']);
+
+/** Returns the error if it says that the database is full or read-only, and otherwise undefined. */
+export function asNotWritable(error: unknown): DatabaseError | undefined {
+  return error instanceof DatabaseError && NOT_WRITABLE.has(error.sqlState ?? '') ? error : undefined;
+}
+
 /** A single database connection. */
 export interface Connection extends Queries {
   /** True once the connection is closed or has failed. */

@@ -114,18 +114,23 @@ const RECORDS_SCHEMA = `
   ) with (
     -- Rows are short-lived, so vacuum must reclaim their space quickly.
     autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 0,
-    toast.autovacuum_vacuum_scale_factor = 0.02, toast.autovacuum_vacuum_threshold = 5000, toast.autovacuum_vacuum_cost_delay = 0
+    toast.autovacuum_vacuum_scale_factor = 0.02, toast.autovacuum_vacuum_threshold = 5000, toast.autovacuum_vacuum_cost_delay = 0,
+    -- With checksums, vacuuming a new page writes it to the WAL again, unless no checkpoint has come between.
+    toast.autovacuum_vacuum_insert_scale_factor = 0, toast.autovacuum_vacuum_insert_threshold = 5000
   );
   -- Batches are either compressed already or not worth compressing.
   alter table batches alter column bytes set storage external;
   create index batches_by_object on batches (object_id) where object_id is not null;
 
   -- See PAGE_END. In a plain statement, the planner would sort the whole range for each page.
-  create function page_end(integer, bigint, integer) returns setof bigint language plpgsql stable ${USE_INDEX} as $$
+  create function page_end(integer, bigint, integer, integer) returns setof bigint language plpgsql stable ${USE_INDEX} as $$
   begin
-    return query select base_offset from batches
-    where partition_id = $1 and base_offset >= (select rows_from from partitions where id = $1) and base_offset < $2
-    order by base_offset offset $3 limit 1;
+    return query select base_offset from (
+      select base_offset, count(*) over earlier as rows, sum(length) filter (where object_id is null) over earlier as inline_bytes
+      from batches
+      where partition_id = $1 and base_offset >= (select rows_from from partitions where id = $1) and base_offset < $2
+      window earlier as (order by base_offset rows between unbounded preceding and 1 preceding)
+    ) counted where rows >= $3 or inline_bytes >= $4 limit 1;
   end $$;
 
   -- A sparse index: no record before next_offset has a timestamp above max_timestamp.

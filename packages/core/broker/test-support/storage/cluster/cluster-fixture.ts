@@ -12,6 +12,7 @@ import { FencedSequencer } from '../../../src/storage/cluster/sequencer/fenced-s
 import type { CleanerConfig } from '../../../src/storage/compaction/compactor.ts';
 import type { LogConfig, LogError, PartitionId, PartitionLog } from '../../../src/storage/partition-log.ts';
 import { RecordingObserver, TEST_CONFIG, TOPIC_ID } from '../log-fixture.ts';
+import { usesBucketAt } from './bucket-choice.ts';
 import { databaseFaults, FaultyConnection } from './faulty-connection.ts';
 import { type DisabledChecks, SimulatedMaintenance, SimulatedSequencer } from './simulated-sequencer.ts';
 
@@ -23,7 +24,9 @@ export class ClusterFixture {
   cleaner: Partial<CleanerConfig> = {};
   deletionGraceMs = 0;
   processCount = 1;
-  usesBucket = true;
+  /** See `chooseBucketFromMs`. */
+  bucketFromMs = 0;
+  startedProcesses = 0;
   readonly objects: SimulatedObjectStore;
   readonly config: Partial<ClusterLogConfig>;
 
@@ -67,6 +70,7 @@ export class ClusterProcess {
 
   constructor(fixture: ClusterFixture, config: Partial<ClusterLogConfig>, clock: Clock) {
     const { scheduler, faults } = fixture;
+    const index = fixture.startedProcesses++;
     this.#fixture = fixture;
     this.database = new FaultyConnection({ faults, scheduler, random: scheduler.random.fork() });
     this.#objects = fixture.objects.forProcess();
@@ -74,7 +78,7 @@ export class ClusterProcess {
     this.store = new ClusterLogStore(
       {
         objects: this.#objects,
-        usesBucket: () => fixture.usesBucket,
+        usesBucket: () => usesBucketAt(scheduler.clock.monotonic(), fixture.bucketFromMs, index),
         clock,
         random: scheduler.random.fork(),
         config,

@@ -35,8 +35,10 @@ import type {
   SequencerTables,
   WriterState,
 } from '../../../src/storage/cluster/sequencer/sequencer-tables.ts';
+import { totalInlineLimit } from '../../../src/storage/cluster/sequencer/sequencer-tables.ts';
 import type {
   FollowedPartition,
+  FoundRows,
   MoveStartResult,
   OwnedPartition,
   PartitionToFollow,
@@ -344,7 +346,8 @@ export class SimulatedSequencer implements SequencerTables {
     return 'done';
   }
 
-  async rowsOfMany(requests: readonly RowRequest[]): Promise<readonly (readonly StoredRow[])[]> {
+  async rowsOfMany(requests: readonly RowRequest[]): Promise<readonly FoundRows[]> {
+    let remainingBytes = totalInlineLimit(requests);
     return requests.map(({ logId, offset, maxRows, maxBytes, maxInlineBytes }) => {
       const found: StoredRow[] = [];
       let bytes = 0;
@@ -352,6 +355,8 @@ export class SimulatedSequencer implements SequencerTables {
       for (const row of this.partitions[logId]?.rows ?? []) {
         if (row.nextOffset <= offset) continue;
         if (found.length === maxRows || bytes >= maxBytes || inlineBytes >= maxInlineBytes) break;
+        if (row.bytes !== undefined && remainingBytes <= 0) return found.length === 0 ? 'skipped' : found;
+        remainingBytes -= row.bytes?.length ?? 0;
         found.push(row);
         bytes += row.length;
         inlineBytes += row.bytes?.length ?? 0;

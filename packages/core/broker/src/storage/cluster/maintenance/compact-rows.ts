@@ -19,12 +19,7 @@
 //   replaced rows are therefore dropped.
 import assert from 'node:assert';
 import { InternalLimit } from '@moldau/primitives';
-import {
-  batchBaseOffset,
-  batchSizeInBytes,
-  batchMaxTimestamp,
-  batchRecordCount,
-} from '@moldau/protocol/records';
+import { batchSizeInBytes, batchMaxTimestamp, batchRecordCount } from '@moldau/protocol/records';
 import type { Clock, ObjectStore } from '@moldau/runtime';
 import { BatchCleaner, TransactionOutcomes } from '../../compaction/batch-cleaner.ts';
 import { type FilterRules, ScratchBuffer } from '../../compaction/batch-filter.ts';
@@ -47,7 +42,7 @@ import { RowPartsBuilder } from '../row-parts.ts';
 import type { ReadScheduler } from '../read/read-scheduler.ts';
 import { INLINE_ROW_BYTES } from '../sequencer/journal.ts';
 import type { OwnedPartition, Sequencer, Span } from '../sequencer/sequencer.ts';
-import { readChunks } from '../stored-batches.ts';
+import { BatchCursor } from '../stored-batches.ts';
 import type { Maintenance, Replacement } from './maintenance.ts';
 import { rowTime, toRowTimestamp } from '../row-time.ts';
 import { EXPIRY_PERIOD_MS } from './retention-class.ts';
@@ -418,7 +413,8 @@ class RowCompaction {
   async #fillKeyMap(keys: KeyMap, from: number, endOffset: number): Promise<number> {
     const outcomes = new TransactionOutcomes(await this.#log.aborted.find(from, endOffset));
     let fullAt: number | undefined;
-    await this.#read(from, endOffset, async (bytes, at, size) => {
+    await using batches = new BatchCursor(this.#deps.stored, this.#log.logId, from, endOffset);
+    await this.#read(batches, endOffset, async (bytes, at, size) => {
       fullAt = await this.#cleaner.mapKeys(bytes, at, size, from, keys, outcomes);
       return fullAt === undefined;
     });
@@ -427,13 +423,23 @@ class RowCompaction {
 
   /** Rewrites all rows below `upTo`. Returns false if some of them were replaced concurrently. */
   async #rewrite(spans: readonly Span[], upTo: number, rules: FilterRules): Promise<boolean> {
-    const maxBytes = this.#usesBucket ? this.#deps.config.mergedMaxBytes : INLINE_ROW_BYTES.value;
+    const maxBytes = Math.min(
+      this.#deps.config.mergedMaxBytes,
+      this.#usesBucket ? Infinity : INLINE_ROW_BYTES.value,
+    );
     const [first] = spans;
     assert(first !== undefined, 'expected at least one row to compact');
     this.#log.compactionPasses += 1;
     const outcomes = new TransactionOutcomes(await this.#log.aborted.find(first.baseOffset, upTo));
     let row = new CompactedRow(first.baseOffset);
     const mergedEnd = spans.findLast(({ level }) => level === 1)?.nextOffset;
+    // Erasure can drop the batches before the start offset at any time.
+    await using batches = new BatchCursor(
+      this.#deps.stored,
+      this.#log.logId,
+      Math.max(first.baseOffset, this.#startOffset),
+      upTo,
+    );
     for (const span of spans) {
       if (span.baseOffset >= upTo) break;
       const isFirstUnmerged = span.level === 0 && span.baseOffset === mergedEnd;
@@ -443,9 +449,7 @@ class RowCompaction {
         if (isFirstUnmerged) this.#cleanedTo = mergedEnd;
         row = new CompactedRow(span.baseOffset);
       }
-      // Erasure can drop the batches before the start offset at any time.
-      const from = Math.max(span.baseOffset, this.#startOffset);
-      await this.#read(from, span.nextOffset, async (bytes, at, size) => {
+      await this.#read(batches, span.nextOffset, async (bytes, at, size) => {
         const { filtered, aborted } = await this.#cleaner.filter(bytes, at, size, rules, outcomes);
         if (aborted !== undefined) row.abortMarkers.push(aborted.lastOffset);
         if (filtered === 'keep') row.add(bytes.subarray(at, at + size));
@@ -496,18 +500,15 @@ class RowCompaction {
     throw new CompactionAbortedError();
   }
 
-  /** Visits the batches in [from, to) until the visitor returns false. */
+  /** Visits the cursor's batches before `to`, until the visitor returns false. */
   async #read(
-    from: number,
+    batches: BatchCursor,
     to: number,
     visit: (bytes: Uint8Array, at: number, size: number) => Promise<boolean>,
   ): Promise<void> {
-    for await (const chunk of readChunks(this.#deps.stored, this.#log.logId, from, to)) {
+    for await (const { bytes, starts } of batches.readUpTo(to)) {
       this.#throwIfAborted();
-      for (const at of chunk.starts) {
-        if (batchBaseOffset(chunk.bytes, at) >= to) return;
-        if (!(await visit(chunk.bytes, at, batchSizeInBytes(chunk.bytes, at)))) return;
-      }
+      for (const at of starts) if (!(await visit(bytes, at, batchSizeInBytes(bytes, at)))) return;
     }
   }
 

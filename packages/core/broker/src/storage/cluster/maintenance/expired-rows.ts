@@ -33,9 +33,15 @@ export class ExpiredRows {
 
   /**
    * Returns the log start offset that retention requires.
+   * @param maxOffset the result is at most this offset, and no later row is looked up
    * @throws DatabaseError
    */
-  async find(sequencer: Pick<Sequencer, 'spans'>, log: RetainedLog, nowMs: number): Promise<RetentionStart> {
+  async find(
+    sequencer: Pick<Sequencer, 'spans'>,
+    log: RetainedLog,
+    nowMs: number,
+    maxOffset: number,
+  ): Promise<RetentionStart> {
     const { retentionBytes, retentionMs } = log.config;
     let excessBytes = retentionBytes < 0 ? -1 : log.sizeInBytes - retentionBytes;
     const isExpired = (span: Span): boolean => retentionMs >= 0 && nowMs - rowTime(span) > retentionMs;
@@ -49,11 +55,15 @@ export class ExpiredRows {
     if (log.startOffset === log.durableEndOffset || (excessBytes < 0 && (retentionMs < 0 || isFirstKept)))
       return found;
     while (found.rows < MAX_RETENTION_ROWS.value) {
+      if (found.startOffset >= maxOffset) return found;
       const limit = found.rows + 1;
       const spans = await sequencer.spans(log.logId, found.startOffset, limit);
       for (const span of spans) {
         excessBytes -= span.length;
-        if ((excessBytes < 0 && !isExpired(span)) || span.nextOffset > log.durableEndOffset) {
+        if (
+          (excessBytes < 0 && !isExpired(span)) ||
+          span.nextOffset > Math.min(log.durableEndOffset, maxOffset)
+        ) {
           this.#kept = span;
           return found;
         }

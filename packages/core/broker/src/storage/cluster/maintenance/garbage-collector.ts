@@ -12,6 +12,7 @@ import { forEachConcurrent, InternalLimit } from '@moldau/primitives';
 import { expiryNow, type Clock, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 
 import type { StorageLogger } from '../../partition-log.ts';
+import { asNotWritable } from '../../postgres/database.ts';
 import type { StorageMetrics } from '../../storage-metrics.ts';
 import { objectKey } from '../object-ids.ts';
 import { type GarbageTables, type GcLimits, MAX_OBJECTS } from './garbage-tables.ts';
@@ -94,7 +95,10 @@ export class GarbageCollector {
   async run(): Promise<Progress> {
     const { clock, materializer, maintenance, config } = this.#options;
     this.#behindSinceMs ??= clock.monotonic();
-    await materializer.materializeAbandoned();
+    await materializer.materializeAbandoned().catch((error: unknown) => {
+      // In a full database, this step needs the space that the purge frees.
+      if (asNotWritable(error) === undefined) throw error;
+    });
     // These steps pass the dead rows of a long snapshot, so they run once and do not use up the interval.
     await maintenance.findQueueHeads();
     await this.#dropPartitions();

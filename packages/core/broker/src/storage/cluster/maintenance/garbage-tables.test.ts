@@ -97,7 +97,7 @@ describe('the garbage tables', { skip: server.missing }, () => {
       metered.costs.filter(({ rows }) => rows > 100),
       [],
     );
-    await metered.query(PAGE_END, [11, 10_000, 500]);
+    await metered.query(PAGE_END, [11, 10_000, 500, 1e9]);
     assert(metered.costs.at(-1)!.rows < 600, 'a page does not read the rows of later pages');
   });
 });

@@ -45,7 +45,7 @@ export interface GarbageTables {
    * `GcLimits.redeleteMs`). After the second deletion, its entry in the `objects` table is dropped.
    */
   markRemoved(objects: readonly string[], limits: GcLimits): Promise<void>;
-  /** Deletes the next `maxRows` rows of deleted topics. Returns false at the end, and then starts again. */
+  /** Deletes up to `maxRows` rows of deleted topics. Returns false at the end, and then starts again. */
   purge(maxRows: number): Promise<boolean>;
   /**
    * Returns the log IDs of deleted partitions that have no rows left. An in-flight merge can still add a row
@@ -75,6 +75,9 @@ export const MAX_OBJECTS = new InternalLimit('cluster.deletable-objects', 4000);
 
 /** The intents or queue entries that one statement handles. An object can have thousands of rows. */
 const MARK_PAGE = new InternalLimit('cluster.marked-objects', 200);
+
+/** A deletion writes the pages of its inline rows to the WAL. */
+const PURGE_PAGE_BYTES = 32 * 1024 * 1024;
 
 /** The result of a statement that marks objects. `last` is the ID of the last queue entry that it took. */
 interface MarkedPage {
@@ -194,27 +197,35 @@ interface PageEnd {
 
 /**
  * Deletes $3 rows of deleted partitions after the `PageEnd` ($1, $2), and returns the new one. $4: the log
- * IDs, or null for all. A page can pass any number of dead rows, and can free gigabytes of inline batches.
+ * IDs, or null for all. A page can pass any number of dead rows. It ends early after PURGE_PAGE_BYTES.
+ * @param inlineBytes an expression for the bytes of records that a row stores
  */
-const deletePage = (table: string, offset: string): Statement => ({
+const deletePage = (table: string, offset: string, inlineBytes = '0'): Statement => ({
   name: `log_purge_${table}`,
   canBeSlow: true,
   text: `
-    with page as materialized (
-      select t.place, p.id, t.${offset} from (
+    with listed as materialized (
+      select t.place, p.id, t.${offset}, t.size from (
         select id from partitions where deleted and id >= $1::int and ($4::int[] is null or id = any ($4::int[])) order by id
       ) p cross join lateral (
-        select ctid as place, ${offset} from ${table}
+        select ctid as place, ${offset}, ${inlineBytes} as size from ${table}
         where partition_id = p.id and ${offset} > case when p.id = $1::int then $2::bigint else -1 end
         order by ${offset} limit $3::int
       ) t limit $3::int
+    ), page as materialized (
+      select * from (select *, sum(size) over (order by id, ${offset}) - size as before from listed) counted
+      where before < ${PURGE_PAGE_BYTES}
     ), gone as (
       delete from ${table} where ctid = any (array(select place from page))
     )
     select id as "logId", ${offset} as "offset" from page order by 1 desc, 2 desc limit 1`,
 });
 
-const PURGE_BATCHES = deletePage('batches', 'base_offset');
+const PURGE_BATCHES = deletePage(
+  'batches',
+  'base_offset',
+  'case when object_id is null then length else 0 end',
+);
 const PURGE_INDEXES = [
   deletePage('aborted_transactions', 'last_offset'),
   deletePage('time_index', 'next_offset'),

@@ -69,6 +69,8 @@ export interface ScheduledStream {
    * - `ended`: nothing more is stored, or the lookup failed.
    */
   lookup: 'possible' | 'running' | 'deferred' | 'ended';
+  /** Orders the streams whose last lookup reached its limit of inline bytes. 0 for the others. */
+  inlineTurn: number;
 }
 
 export interface PlannedPiece extends ByteRange {
@@ -190,7 +192,12 @@ export class ReadPlan {
     const streams = this.#active
       .filter((stream) => this.#needsRows(stream))
       // An object holds partitions in the order of their log IDs.
-      .sort((a, b) => priority(a) - priority(b) || a.state.source.logId - b.state.source.logId)
+      .sort(
+        (a, b) =>
+          priority(a) - priority(b) ||
+          a.inlineTurn - b.inlineTurn ||
+          a.state.source.logId - b.state.source.logId,
+      )
       .slice(0, MAX_STREAMS_PER_LOOKUP.value);
     // The inline rows of the lookups in flight are not counted yet, so they must fit into the reserved
     // memory.

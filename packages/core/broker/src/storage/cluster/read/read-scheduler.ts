@@ -65,6 +65,7 @@ export class ReadScheduler {
   /** The open streams, least recently used first. */
   readonly #streams = new Set<OpenStream>();
   #lookups = 0;
+  #inlineTurns = 0;
   #isStopped = false;
   #isScheduled = false;
   #planTimer: Timer | undefined;
@@ -103,6 +104,7 @@ export class ReadScheduler {
       usedMs: 0,
       isAwaited: false,
       lookup: 'possible',
+      inlineTurn: 0,
       progress: undefined,
       failures: 0,
       error: undefined,
@@ -309,7 +311,13 @@ export class ReadScheduler {
       try {
         if (result.status === 'rejected') throw result.reason;
         const rows = result.value[i]!;
+        if (rows === 'skipped') {
+          stream.lookup = 'possible';
+          continue;
+        }
         stream.state.addRows(rows);
+        const inlineBytes = rows.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0);
+        stream.inlineTurn = inlineBytes >= lookup.maxInlineBytes ? ++this.#inlineTurns : 0;
         stream.lookup = rows.length > 0 ? 'possible' : lookup.isReadAhead ? 'deferred' : 'ended';
       } catch (error) {
         stream.state.lookupFailure = { error, wasAwaited: stream.isAwaited && !lookup.isReadAhead };

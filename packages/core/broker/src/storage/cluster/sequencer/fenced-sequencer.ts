@@ -30,6 +30,7 @@ import type {
   CommitHead,
   CommitOutcome,
   FollowedPartition,
+  FoundRows,
   MoveStartResult,
   OffsetRange,
   OpenedPartition,
@@ -192,10 +193,10 @@ export class FencedSequencer implements Sequencer {
 
   async rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
     const request = { logId, offset, ...limits, maxInlineBytes: limits.maxBytes, isReadAhead: false };
-    return (await this.rowsOfMany([request]))[0]!;
+    return (await this.rowsOfMany([request]))[0] as readonly StoredRow[];
   }
 
-  async rowsOfMany(requests: readonly RowRequest[]): Promise<readonly (readonly StoredRow[])[]> {
+  async rowsOfMany(requests: readonly RowRequest[]): Promise<readonly FoundRows[]> {
     const journalRows = await Promise.all(
       requests.map(async (request) => {
         const { logId, offset, isReadAhead } = request;
@@ -225,7 +226,7 @@ export class FencedSequencer implements Sequencer {
   }
 
   async moveStart(partition: OwnedPartition, offset: number): Promise<MoveStartResult | undefined> {
-    await this.materializer.materializeOwnAt(partition.logId, offset);
+    await this.materializer.materializeOwnAt(partition.logId, offset - 1);
     return this.#tables.moveStart(partition, offset);
   }
 

@@ -17,6 +17,7 @@
 import { InternalLimit, Mutex } from '@moldau/primitives';
 import { ObjectStoreError } from '@moldau/runtime';
 import { LogError } from '../../partition-log.ts';
+import { asNotWritable, type DatabaseError } from '../../postgres/database.ts';
 import type { PartitionBatches } from '../bound-checksum.ts';
 import type { ClusterLogConfig } from '../config.ts';
 import {
@@ -83,6 +84,8 @@ export class JournalMaterializer {
    * stop.
    */
   failure: LogError | undefined;
+  /** Set if the last materialization of own entries found the database full or read-only. */
+  notWritable: DatabaseError | undefined;
 
   constructor(tables: SequencerTables, options: MaterializerOptions) {
     this.#tables = tables;
@@ -124,6 +127,11 @@ export class JournalMaterializer {
     return this.#mutex.run(async () => {
       if (this.#entries.length > 0) await this.#applyOwn(this.#planInline(this.#entries));
     });
+  }
+
+  /** Returns the first offset of the partition's unmaterialized batches, or Infinity if it has none. */
+  firstOffset(logId: number): number {
+    return this.#firstOffsets.get(logId) ?? Infinity;
   }
 
   /** Calls `materializeOwn` if the partition has unmaterialized batches at or before `offset`. */
@@ -248,8 +256,10 @@ export class JournalMaterializer {
       if (!(await this.#apply(materialization))) await this.materializeUpTo(positions.at(-1)!);
     } catch (error) {
       if (error instanceof LogError) this.failure = error;
+      this.notWritable = asNotWritable(error);
       throw error;
     }
+    this.notWritable = undefined;
     const later = this.#entries.slice(positions.length);
     this.reset();
     for (const entry of later) this.#addEntry(entry);

@@ -24,6 +24,7 @@ import {
   type JournalRange,
   type Materialization,
 } from './journal.ts';
+import { totalInlineLimit } from './sequencer-tables.ts';
 import type {
   FollowResult,
   JournalWrite,
@@ -36,6 +37,7 @@ import type {
 } from './sequencer-tables.ts';
 import type {
   FollowedPartition,
+  FoundRows,
   MoveStartResult,
   OffsetRange,
   OpenedPartition,
@@ -121,7 +123,7 @@ interface BatchesRow extends SpanRow {
   readonly request: number;
   readonly object_id: string | null;
   readonly position: number;
-  /** The batches, base64-encoded. Null if they are in object storage. */
+  /** The batches, base64-encoded. Null if they are in object storage, or exceed the query's limit. */
   readonly bytes: string | null;
   readonly parts: Uint8Array | null;
 }
@@ -164,6 +166,11 @@ export const JOURNAL_BYTES = new InternalLimit(
 export const TIME_INDEX_BYTES = new InternalLimit('cluster.time-index-bytes', 128 * 1024 * 1024, [1, 20]);
 /** The maximum number of rows that one statement searches or deletes. */
 const PAGE_ROWS = new InternalLimit('cluster.page-rows', 5000);
+/**
+ * A page of deleted rows also ends at this many inline bytes. The deletion writes each of their pages to the
+ * WAL, and blocks the partition's materialization meanwhile.
+ */
+const PAGE_INLINE_BYTES = new InternalLimit('cluster.page-inline-bytes', 4 * 1024 * 1024, [1, 20]);
 
 export class PostgresSequencer implements SequencerTables {
   readonly #database: Database;
@@ -330,16 +337,20 @@ export class PostgresSequencer implements SequencerTables {
     return { done: result!.done, lostObjects: result!.lost?.split(' ') ?? [] };
   }
 
-  async rowsOfMany(requests: readonly RowRequest[]): Promise<readonly (readonly StoredRow[])[]> {
+  async rowsOfMany(requests: readonly RowRequest[]): Promise<readonly FoundRows[]> {
     const rows = await this.#database.query<BatchesRow>(ROWS, [
       requests.map(({ logId }) => logId),
       requests.map(({ offset }) => offset),
       requests.map(({ maxRows }) => maxRows),
       requests.map(({ maxBytes }) => maxBytes),
       requests.map(({ maxInlineBytes }) => maxInlineBytes),
+      totalInlineLimit(requests),
     ]);
     const found = requests.map((): StoredRow[] => []);
+    const cutShort = new Set<number>();
     for (const row of rows) {
+      if (row.object_id === null && row.bytes === null) cutShort.add(row.request - 1);
+      if (cutShort.has(row.request - 1)) continue;
       found[row.request - 1]!.push({
         ...toSpan(row),
         object: row.object_id ?? undefined,
@@ -348,7 +359,7 @@ export class PostgresSequencer implements SequencerTables {
         parts: row.parts ?? undefined,
       });
     }
-    return found;
+    return found.map((list, i) => (list.length === 0 && cutShort.has(i) ? 'skipped' : list));
   }
 
   async saveSnapshots(snapshots: readonly SnapshotToSave[]): Promise<void> {
@@ -426,7 +437,8 @@ export class PostgresSequencer implements SequencerTables {
       if (pruned.count < limit) break;
     }
     for (;;) {
-      const [end] = await database.query<{ base_offset: number }>(PAGE_END, [logId, offset, limit]);
+      const page = [logId, offset, limit, PAGE_INLINE_BYTES.value];
+      const [end] = await database.query<{ base_offset: number }>(PAGE_END, page);
       const values = [logId, leaderEpoch, end?.base_offset ?? offset];
       const [row] = await database.query<{ start_offset: number; freed_bytes: number }>(MOVE_START, values);
       if (row === undefined) return undefined;

@@ -22,6 +22,7 @@ import type {
   OpenedPartition,
   OwnedPartition,
   PartitionToOpen,
+  RowRequest,
   Sequencer,
 } from './sequencer.ts';
 
@@ -121,4 +122,12 @@ export interface JournalWriteResult {
    */
   readonly done: boolean;
   readonly lostObjects: readonly string[];
+}
+
+/**
+ * Returns the soft limit on the inline bytes of one `rowsOfMany` call. Each request may exceed its own limit
+ * by a row, and a row can have megabytes.
+ */
+export function totalInlineLimit(requests: readonly RowRequest[]): number {
+  return 2 * requests.reduce((sum, { maxInlineBytes }) => sum + maxInlineBytes, 0);
 }

@@ -202,8 +202,10 @@ await describeOnBothBackends('sequencer', (setUp) => {
     await fillRows(fixture, two, ['dd', 'ee']);
     await sequencer.commit(commitGroup({ to: two, from: 4, texts: ['f'] }));
     const request = { ...LIMITS, maxInlineBytes: 1000, isReadAhead: true };
-    const bases = async (requests: RowRequest[]): Promise<number[][]> =>
-      (await sequencer.rowsOfMany(requests)).map((rows) => rows.map(({ baseOffset }) => baseOffset));
+    const bases = async (requests: RowRequest[]): Promise<(number[] | 'skipped')[]> =>
+      (await sequencer.rowsOfMany(requests)).map((rows) =>
+        rows === 'skipped' ? rows : rows.map(({ baseOffset }) => baseOffset),
+      );
     const found = await bases([
       { ...request, logId: two.logId, offset: 1 },
       { ...request, logId: two.logId, offset: 4 },
@@ -212,6 +214,8 @@ await describeOnBothBackends('sequencer', (setUp) => {
     ]);
     assert.deepEqual(found, [[0, 2], [], [0, 5], [5]], 'read-ahead does not materialize the journal');
     assert.deepEqual(await bases([{ ...request, logId: two.logId, offset: 4, isReadAhead: false }]), [[4]]);
+    const tiny = [one, two].map(({ logId }) => ({ ...request, logId, offset: 0, maxInlineBytes: 1 }));
+    assert.deepEqual(await bases(tiny), [[0], 'skipped'], 'one large row fills the response');
   });
 
   it('reports where the saved aborted transactions end', async () => {

@@ -60,8 +60,8 @@ export interface Sequencer {
   commit(group: CommitGroup): Promise<CommitOutcome>;
   /** Returns rows in offset order, starting with the row that contains `offset` or the first row after it. */
   rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]>;
-  /** Like `rows`, but for several positions with one query. Returns one list per request. */
-  rowsOfMany(requests: readonly RowRequest[]): Promise<readonly (readonly StoredRow[])[]>;
+  /** Like `rows`, but for several positions with one query. Returns one result per request. */
+  rowsOfMany(requests: readonly RowRequest[]): Promise<readonly FoundRows[]>;
   /**
    * Saves producer snapshots, so that the next leader need not replay the whole log. Never overwrites a newer
    * snapshot.
@@ -225,6 +225,9 @@ export interface RowRequest extends RowLimits {
   /** If true, the result is empty if the rows would have to be materialized first. */
   readonly isReadAhead: boolean;
 }
+
+/** A request is `skipped` if the earlier ones have filled the response. The first one never is. */
+export type FoundRows = readonly StoredRow[] | 'skipped';
 
 export interface StoredRow extends Span, RowLocation {
   /** The batches, or undefined if they are in an object. */

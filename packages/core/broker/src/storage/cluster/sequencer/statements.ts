@@ -303,13 +303,15 @@ const FROM_OFFSET = fromOffset('$1::int', '$2::bigint');
 
 /**
  * Per request: $1 log ID, $2 offset, $3 row limit, $4 size limit, $5 size limit for inline rows. `request` is
- * the 1-based index of the request that a result row belongs to.
+ * the 1-based index of the request that a result row belongs to. After $6 inline bytes of all requests
+ * together, the inline rows have no bytes.
  */
 export const ROWS: Statement = {
   name: 'log_rows',
   text: `
     select r.request, base_offset, next_offset, max_timestamp, object_id, position, length,
-      encode(bytes, 'base64') as bytes, level, parts
+      case when coalesce(sum(length) filter (where object_id is null) over all_earlier, 0) < $6::bigint then encode(bytes, 'base64') end as bytes,
+      level, parts
     from unnest($1::int[], $2::bigint[], $3::int[], $4::bigint[], $5::bigint[])
       with ordinality as r(log_id, from_offset, max_rows, max_bytes, max_inline_bytes, request)
     cross join lateral (
@@ -324,6 +326,7 @@ export const ROWS: Statement = {
       window earlier as (order by base_offset rows between unbounded preceding and 1 preceding)
     ) near
     where coalesce(before, 0) < r.max_bytes and coalesce(inline_before, 0) < r.max_inline_bytes
+    window all_earlier as (order by r.request, base_offset rows between unbounded preceding and 1 preceding)
     order by r.request, base_offset`,
 };
 
@@ -428,10 +431,13 @@ export const PRUNE_INDEXES: Statement = {
     select greatest((select count(*) from aborted), (select count(*) from times)) as count from held`,
 };
 
-/** $1 log ID, $2 offset, $3 row count. Returns where the first $3 rows end, if that is before $2. */
+/**
+ * $1 log ID, $2 offset, $3 row limit, $4 size limit for inline rows. Returns where the first rows reach a
+ * limit, if that is before $2.
+ */
 export const PAGE_END: Statement = {
   name: 'log_page_end',
-  text: `select base_offset from page_end($1::int, $2::bigint, $3::int) as base_offset`,
+  text: `select base_offset from page_end($1::int, $2::bigint, $3::int, $4::int) as base_offset`,
 };
 
 /**

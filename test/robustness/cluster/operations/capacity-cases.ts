@@ -1,0 +1,122 @@
+// A cluster without a bucket whose database is full, or is read-only as providers make it when it is full.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmdirSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { connect } from '@moldau/client';
+import { ErrorCode } from '@moldau/protocol';
+import { buildBatch } from '@moldau/protocol/records';
+import { freePort } from '@moldau/runtime/test-support';
+import { MissingToolError } from '../../../harness/missing-tool.ts';
+import { produceBatch } from '../../../harness/requests.ts';
+import { configFlags } from '../../../harness/serve-command.ts';
+import { WireClient } from '../../../harness/wire-client.ts';
+import { type Deployment, numberedValues, type OperationsCase, until } from './deployment.ts';
+
+const DISK_MB = 64;
+const BULK_BYTES = 500_000;
+const REQUEST_TIMEOUT_MS = 500;
+/** The server has no standby, which is a warning. */
+const HEALTHY = /"status":"(?:ok|warning)"/;
+
+export const CAPACITY_CASES: readonly OperationsCase[] = [
+  {
+    name: 'database-full',
+    dedicatedPostgres: true,
+    async run(deployment) {
+      using disk = mountSmallDisk();
+      await deployment.sql(`create tablespace small location '${disk.path}'`);
+      await deployment.sql('create database on_small_disk tablespace small');
+      await deployment.reconfigure('autovacuum_naptime', '1s');
+      const cluster = await startCluster(deployment, deployment.databaseUrl('on_small_disk'));
+      const { broker } = cluster;
+      await deployment.produce(broker, 'kept', numberedValues(0, 10));
+
+      // Until the records fill the disk, each run of autovacuum makes room in the journal.
+      await until('the journal cannot be materialized', async () => {
+        await writeUntilRejected(broker.port);
+        return /merge_failed.*No space left on device/.test(await deployment.log('a'));
+      });
+      await cluster.waitForHealth(/"id":"postgres".*No space left on device/);
+      assert.deepEqual(await deployment.consume(broker, 'kept'), numberedValues(0, 10));
+
+      // The disk keeps its size, so only retention can end the outage.
+      await using kafka = connect({ brokers: [broker.bootstrap] });
+      await kafka.admin.configs.alter({ type: 'topic', name: 'bulk', set: { 'retention.ms': '1' } });
+      await cluster.waitForHealth(HEALTHY);
+      await deployment.produce(broker, 'kept', numberedValues(10, 10));
+      assert.deepEqual(await deployment.consume(broker, 'kept'), numberedValues(0, 20));
+    },
+  },
+  {
+    name: 'database-read-only',
+    dedicatedPostgres: true,
+    async run(deployment) {
+      const cluster = await startCluster(deployment, deployment.url);
+      const { broker } = cluster;
+      await deployment.produce(broker, 'kept', numberedValues(0, 10));
+      const { stdout } = await deployment.cli('cluster', 'status', '--cluster', deployment.url);
+      assert.match(stdout, /all in PostgreSQL/);
+      assert.doesNotMatch(stdout, /object|S3|\$/);
+
+      await deployment.reconfigure('default_transaction_read_only', 'on');
+      await cluster.waitForHealth(/"id":"postgres".*read-only transaction/);
+      await writeUntilRejected(broker.port);
+      const waiting = deployment.produce(broker, 'kept', numberedValues(10, 10));
+      await cluster.waitForHealth(/"id":"lease"/);
+
+      await deployment.reconfigure('default_transaction_read_only', 'off');
+      await waiting;
+      await cluster.waitForHealth(HEALTHY);
+      assert.deepEqual(await deployment.consume(broker, 'kept'), numberedValues(0, 20));
+    },
+  },
+];
+
+/** Starts one broker, with the topic `kept`. */
+async function startCluster(deployment: Deployment, url: string) {
+  const address = `127.0.0.1:${await freePort()}`;
+  const broker = await deployment.startBroker('a', {
+    url,
+    bucket: false,
+    flags: ['--http', address, ...configFlags(['log.retention.check.interval.ms=1000'])],
+  });
+  await deployment.createTopic(broker, 'kept');
+  await deployment.createTopic(broker, 'bulk');
+  const waitForHealth = (pattern: RegExp): Promise<void> =>
+    until(`the health report matches ${pattern}`, async () =>
+      pattern.test(await (await fetch(`http://${address}/health`)).text()),
+    );
+  return { broker, waitForHealth };
+}
+
+/** Writes to the topic `bulk` until a write fails, and checks that the error is retriable. */
+async function writeUntilRejected(port: number): Promise<void> {
+  for (;;) {
+    using client = await WireClient.open(port);
+    const records = [{ timestamp: Date.now(), value: new Uint8Array(BULK_BYTES) }];
+    // The write that first meets the error stays pending. Like a producer, give up on its connection.
+    const [response] = await Promise.race([
+      produceBatch(client, 'bulk', [0], buildBatch({ records })),
+      delay(REQUEST_TIMEOUT_MS, []),
+    ]);
+    if (response !== undefined && response.errorCode !== ErrorCode.NONE)
+      return assert.equal(response.errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+  }
+}
+
+function mountSmallDisk(): Disposable & { readonly path: string } {
+  if (process.getuid?.() !== 0) throw new MissingToolError('mounting a small disk requires root');
+  const path = mkdtempSync(join(tmpdir(), 'moldau-small-disk-'));
+  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${DISK_MB}m`, 'tmpfs', path]);
+  execFileSync('chown', ['postgres', path]);
+  const unmount = (): void => {
+    process.off('exit', unmount);
+    execFileSync('umount', ['--lazy', path]);
+    rmdirSync(path);
+  };
+  process.once('exit', unmount);
+  return { path, [Symbol.dispose]: unmount };
+}
