@@ -21,6 +21,8 @@ export interface BrokersOptions {
   readonly engine?: Engine;
   /** The number of brokers. Default: 1 on the local engine, and 2 on the cluster engine. */
   readonly brokers?: number;
+  /** For the cluster engine. See `chooseBucketFromMs`. Default: 0. */
+  readonly bucketFromMs?: number;
   /** Broker configs as `key=value`. */
   readonly config?: readonly string[];
   /** The memory of each process's scheduler, in bytes. Default: the scheduler's. */
@@ -115,6 +117,7 @@ export function createBrokers(options: BrokersOptions, shared?: SharedSimulation
   const cluster = new SimulatedMachines({
     seed,
     machines: length,
+    bucketFromMs: options.bucketFromMs,
     config,
     readUrl,
     loadScheduler,

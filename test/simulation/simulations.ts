@@ -87,16 +87,25 @@ export const SIMULATIONS = {
   'machines-transactions': {
     description: 'The workload of `transactions` on three machines with the cluster engine',
     weight: 1,
-    seeds: [1_000_001],
+    // The last seed has no bucket.
+    seeds: [...recordedWithout(['bucket'], [1_000_001]), 1_000_003],
     run: async (swarm) => (await (await loadBroker()).runMachinesTransactions(swarm)).violations,
   },
   sequencer: {
     description: 'The cluster log store with deposed leaders, wrong clocks and corrupt responses',
     weight: 0.5,
     seeds: [
-      1_000_001, 3_446_228_294,
-      // A follower adds a partition during a failover.
-      3_600_801_751,
+      // Without a bucket, and with one that is added midway.
+      1_000_003,
+      1_000_004,
+      ...recordedWithout(
+        ['bucket'],
+        [
+          1_000_001, 3_446_228_294,
+          // A follower adds a partition during a failover.
+          3_600_801_751,
+        ],
+      ),
     ],
     run: async (swarm) => (await (await loadStorage()).simulateLeaderChanges({ swarm })).problems,
   },
@@ -104,9 +113,11 @@ export const SIMULATIONS = {
     description: 'Reads from object storage during merges, compaction and retention',
     weight: 0.5,
     seeds: [
-      1_000_001,
+      ...recordedWithout(['bucket'], [1_000_001]),
+      // Without a bucket.
+      1_000_003,
       // The read cache must stay within its limit between two plans.
-      ...recordedWithout(['small-limits', 'engine-options', 'waits'], [649_144_399]),
+      ...recordedWithout(['small-limits', 'engine-options', 'waits', 'bucket'], [649_144_399]),
     ],
     run: async (swarm) => {
       await (await loadStorage()).simulateReads(swarm);
@@ -122,7 +133,7 @@ export const SIMULATIONS = {
   applications: {
     description: 'Clients, the registry and connectors for months, with default configs',
     weight: 3,
-    seeds: [316_669_197, 1_011_143_247, 2_443_810_750, 1_067_275_500],
+    seeds: recordedWithout(['bucket'], [316_669_197, 1_011_143_247, 2_443_810_750, 1_067_275_500]),
     // A snapshot of a used heap would be too large: Node.js keeps the abort listeners of killed applications,
     // and with them earlier simulations.
     needsNewProcess: async (seed) => (await import('./applications/plan.ts')).choosePlan(seed).checksHeap,
@@ -137,7 +148,7 @@ export const SIMULATIONS = {
   jobs: {
     description: 'Scheduled delivery and share workers for months, with crashes, races and clock jumps',
     weight: 2,
-    seeds: [1, 3_000_002],
+    seeds: [1, ...recordedWithout(['bucket'], [3_000_002])],
     run: async (swarm) => {
       await (await import('./jobs/job-simulation.ts')).runJobSimulation(swarm);
       return [];
@@ -149,7 +160,7 @@ export const SIMULATIONS = {
     seeds: [
       1,
       // A worker crashes, or gives up in a shutdown, before it has reconnected after a network partition.
-      1_075_658_215, 3_764_190_205,
+      ...recordedWithout(['bucket'], [1_075_658_215, 3_764_190_205]),
     ],
     run: async (swarm) => {
       await (await import('./jobs/queue-simulation.ts')).runQueueSimulation(swarm);
@@ -178,6 +189,7 @@ export const SIMULATIONS = {
           'call-timeout',
           'from',
           'on-failure',
+          'bucket',
         ],
         [1_112_651_735],
       ),
@@ -212,7 +224,7 @@ export const SIMULATIONS = {
   mirror: {
     description: 'Two clusters that mirror each other in turn, with promotions, failovers and faults',
     weight: 2,
-    seeds: [3_000_002],
+    seeds: recordedWithout(['bucket'], [3_000_002]),
     run: async (swarm) => {
       await (await import('./mirror/mirror-simulation.ts')).runMirrorSimulation(swarm);
       return [];

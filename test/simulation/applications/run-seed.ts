@@ -2,6 +2,7 @@
 //
 // Invariant: the same seed gives the same history.
 import { mock } from 'node:test';
+import { chooseBucketFromMs } from '@moldau/broker/test-support';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { BusyLoopDetector } from '../busy-loop-detector.ts';
 import { useSynchronousCrypto } from '../synchronous-crypto.ts';
@@ -37,7 +38,13 @@ export async function runSeed(swarm: Swarm, plan = choosePlan(swarm.seed)): Prom
   process.on('unhandledRejection', onUnhandled);
   try {
     await simulate(
-      { seed, engine: plan.engine, brokers: plan.brokers, ...securityOptions(plan) },
+      {
+        seed,
+        engine: plan.engine,
+        brokers: plan.brokers,
+        bucketFromMs: chooseBucketFromMs(swarm, 3_600_000),
+        ...securityOptions(plan),
+      },
       (world) => {
         journal = new Journal(world.clock);
         world.busyLoopDetector = new BusyLoopDetector();

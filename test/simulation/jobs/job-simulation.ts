@@ -6,6 +6,7 @@
 //
 // Invariants: once the faults have ended, every owed record is delivered, and every delivered job has either
 // succeeded or become a dead letter. The same seed gives the same history.
+import { chooseBucketFromMs } from '@moldau/broker/test-support';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { json, type Kafka, type Producer, topic } from '@moldau/client';
 import { Scheduler } from '@moldau/scheduler';
@@ -29,6 +30,7 @@ export async function runJobSimulation(swarm: Swarm): Promise<void> {
   const options = {
     seed: swarm.seed,
     engine,
+    bucketFromMs: chooseBucketFromMs(swarm, 20_000),
     brokers: (engine === 'local' ? 1 : 2) + Number(swarm.enables('more-brokers', 0.3)),
     schedulerBytes: swarm.limit('scheduler-bytes', 40_000_000, 600, 3000),
   };

@@ -4,6 +4,7 @@
 // Invariants: once the faults have ended, every job has finished, every occurrence has run, the queue is
 // empty, and no id is taken. The same seed gives the same history.
 import assert from 'node:assert/strict';
+import { chooseBucketFromMs } from '@moldau/broker/test-support';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { type ShareJobContext, json, type Kafka, type Queue, queue, topic } from '@moldau/client';
 import type { ApplicationProcess } from '../application-process.ts';
@@ -33,7 +34,8 @@ interface Worker {
 export async function runQueueSimulation(swarm: Swarm): Promise<void> {
   const engine = swarm.limit<'local' | 'cluster'>('engine', 'local', 'cluster');
   const brokers = (engine === 'local' ? 1 : 2) + Number(swarm.enables('more-brokers', 0.3));
-  await runWithJournal(swarm, { seed: swarm.seed, engine, brokers }, (world, journal) =>
+  const bucketFromMs = chooseBucketFromMs(swarm, 20_000);
+  await runWithJournal(swarm, { seed: swarm.seed, engine, brokers, bucketFromMs }, (world, journal) =>
     new QueueSystem(world, swarm, journal).run(),
   );
 }

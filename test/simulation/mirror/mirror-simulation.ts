@@ -4,6 +4,7 @@
 //
 // Invariants: no fault gives a partition a cause to stop. The same seed gives the same history.
 import { newProducerId, SimulatedCluster } from '@moldau/broker/test-support';
+import { chooseBucketFromMs } from '@moldau/broker/test-support';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { KafkaError } from '@moldau/client';
 import { type MirrorDefinition, type MirrorFinding, STOPPED_STATES } from '@moldau/mirror/admin';
@@ -44,6 +45,7 @@ export async function runMirrorSimulation(swarm: Swarm): Promise<void> {
     const engine = swarm.limit<'local' | 'cluster'>(`${side}-engine`, 'local', 'cluster');
     return {
       engine,
+      bucketFromMs: chooseBucketFromMs(swarm, 20_000),
       config: copiesAcls(swarm) ? AUTHORIZER_CONFIG : [],
       brokers: (engine === 'local' ? 1 : 2) + Number(swarm.enables(`${side}-more-brokers`, 0.3)),
     };

@@ -7,6 +7,7 @@
 // - After a failback, each acknowledged record is either on the primary or in the saved file.
 import assert from 'node:assert/strict';
 import { SimulatedCluster } from '@moldau/broker/test-support';
+import { chooseBucketFromMs } from '@moldau/broker/test-support';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { KafkaError } from '@moldau/client';
 import { MirrorError } from '@moldau/protocol/mirror';
@@ -37,7 +38,8 @@ export async function runSwitchSimulation(swarm: Swarm, engine: Engine): Promise
   const options = { seed: swarm.seed, config, brokers: swarm.limit('a-brokers', 1, 1, 2) };
   await runWithJournal(swarm, options, async (world, journal) => {
     const brokers = engine === 'cluster' ? 1 : swarm.limit('b-brokers', 1, 1, 2);
-    const second = await world.addCluster('b', { config, engine, brokers });
+    const bucketFromMs = engine === 'cluster' ? chooseBucketFromMs(swarm, 20_000) : 0;
+    const second = await world.addCluster('b', { config, engine, brokers, bucketFromMs });
     await new SwitchSystem(
       world,
       swarm,

@@ -4,6 +4,7 @@
 // have ended, the outputs and the queries equal a batch computation of the inputs. The same seed gives
 // the same history.
 import { DatabaseSync } from 'node:sqlite';
+import { chooseBucketFromMs } from '@moldau/broker/test-support';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { deadLetter, type Kafka } from '@moldau/client';
 import { createLogger, formatLogEvent } from '@moldau/client/logger';
@@ -27,7 +28,8 @@ export async function runStreamsSimulation(swarm: Swarm): Promise<void> {
   await loadAdminModules();
   const engine = swarm.limit<'local' | 'cluster'>('engine', 'local', 'cluster');
   const brokers = (engine === 'local' ? 1 : 2) + Number(swarm.enables('more-brokers', 0.3));
-  await runWithJournal(swarm, { seed: swarm.seed, engine, brokers }, (world, journal) =>
+  const bucketFromMs = chooseBucketFromMs(swarm, 20_000);
+  await runWithJournal(swarm, { seed: swarm.seed, engine, brokers, bucketFromMs }, (world, journal) =>
     new StreamsSystem(world, swarm, journal).run(),
   );
 }

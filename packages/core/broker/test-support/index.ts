@@ -27,3 +27,4 @@ export {
   SimulatedCluster,
 } from './simulation/simulated-cluster.ts';
 export { runTransactionSimulation } from './simulation/transaction-simulation.ts';
+export { chooseBucketFromMs } from './storage/cluster/bucket-choice.ts';

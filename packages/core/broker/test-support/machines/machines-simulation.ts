@@ -13,11 +13,13 @@ import {
   TRANSACTION_CONFIG,
   type TransactionSimulationResult,
 } from '../simulation/transaction-simulation.ts';
+import { chooseBucketFromMs } from '../storage/cluster/bucket-choice.ts';
 import { varyConfig } from '../storage/cluster/vary-config.ts';
 import { MachineFaults } from './machine-faults.ts';
 import { SimulatedMachines, type MachinesOptions } from './simulated-machines.ts';
 
 const MACHINES = 3;
+const MIDWAY_MS = 2000;
 /** These vary even without the choice `engine-options`, as they did for the regression seeds. */
 const TINY_LIMITS = {
   inlineMaxBytes: [200, 2000],
@@ -62,6 +64,7 @@ function machinesEngine(
     machines: MACHINES,
     config: [...config, ...chooseBrokerLimits(swarm)],
     engineConfig: varyConfig(swarm, Object.fromEntries(limits)),
+    bucketFromMs: chooseBucketFromMs(swarm, MIDWAY_MS),
     disabledSafeguard,
   });
   const all = [...Array(MACHINES).keys()];

@@ -33,6 +33,7 @@ import { recordingLogger } from '../recording-logger.ts';
 import type { SimulatedBrokers } from '../simulation/run-state.ts';
 import { SimulatedClient } from '../simulation/simulated-client.ts';
 import { CLIENT_HOST, type SharedSimulation, TEST_CONFIG } from '../simulation/simulated-cluster.ts';
+import { usesBucketAt } from '../storage/cluster/bucket-choice.ts';
 import { databaseFaults, FaultyConnection } from '../storage/cluster/faulty-connection.ts';
 import {
   type DisabledChecks,
@@ -56,6 +57,8 @@ export interface MachinesOptions {
   readonly config?: readonly string[];
   /** Overrides ENGINE_CONFIG. */
   readonly engineConfig?: Partial<ClusterLogConfig>;
+  /** See `chooseBucketFromMs`. Default: 0. */
+  readonly bucketFromMs?: number | undefined;
   /** Uses the real defaults instead of TEST_CONFIG, ENGINE_CONFIG and a short lease. */
   readonly defaults?: boolean;
   /** Serves the JSON Web Key Set for OAUTHBEARER. */
@@ -192,8 +195,18 @@ export class SimulatedMachines implements SimulatedBrokers {
       const erasure = database.wrap(this.sequencer.erasure);
       const config =
         this.#options.defaults === true ? {} : { ...ENGINE_CONFIG, ...this.#options.engineConfig };
+      const { bucketFromMs = 0 } = this.#options;
+      const usesBucket = (): boolean => usesBucketAt(this.scheduler.clock.monotonic(), bucketFromMs, machine);
       const logs = new ClusterLogStore(
-        { objects, clock, random, onFatal, config, deletion: UNGUARDED_DELETION },
+        {
+          objects: bucketFromMs === Infinity ? undefined : objects,
+          usesBucket,
+          clock,
+          random,
+          onFatal,
+          config,
+          deletion: UNGUARDED_DELETION,
+        },
         { sequencer, maintenance, erasure },
       );
       return {

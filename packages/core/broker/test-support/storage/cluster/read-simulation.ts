@@ -19,11 +19,12 @@ import {
   readRecords,
 } from '@moldau/protocol/records';
 import type { SeededRandom } from '@moldau/runtime/simulated';
-import type { ClusterLogConfig } from '../../../src/storage/cluster/config.ts';
+import { type ClusterLogConfig, READ_LIMITS } from '../../../src/storage/cluster/config.ts';
 import { LogError, type PartitionLog } from '../../../src/storage/partition-log.ts';
 import type { Swarm } from '../../simulation/swarm.ts';
 import { COMPACTED } from '../compaction-fixture.ts';
 import { KB, range, RecordingObserver, TEST_CONFIG, TOPIC_ID } from '../log-fixture.ts';
+import { chooseBucketFromMs } from './bucket-choice.ts';
 import { ClusterFixture, type ClusterProcess, partitionId } from './cluster-fixture.ts';
 import { ClockAndReadFaults } from './clock-and-read-faults.ts';
 import { varyConfig } from './vary-config.ts';
@@ -78,10 +79,12 @@ class ReadSimulation {
   /** If false, consumers only poll, as they do while another of their partitions always has records. */
   readonly #waits: boolean;
   #isEnding = false;
+  #largestInlineRow = 0;
 
   constructor(swarm: Swarm) {
     this.#waits = swarm.limit('waits', true, false);
     this.#fixture = new ClusterFixture(varyConfig(swarm, CONFIG), swarm.seed);
+    this.#fixture.bucketFromMs = chooseBucketFromMs(swarm, FAULT_MS / 2);
     this.#fixture.cleaner = { backoffMs: 2000, dedupeBufferBytes: 64 * KB };
     this.#random = this.#fixture.scheduler.random.fork();
     this.#processes = [this.#fixture.start(), this.#fixture.start()];
@@ -178,10 +181,20 @@ class ReadSimulation {
       await new Promise<void>((resolve) => this.#fixture.scheduler.clock.defer(resolve));
       for (const { store } of this.#processes) {
         const { usedBytes, limitBytes } = store.memoryUsage().read;
-        assert(usedBytes <= 1.25 * limitBytes, `reads use ${usedBytes} bytes`);
+        assert(usedBytes <= 1.25 * limitBytes + this.#lookupExcess(), `reads use ${usedBytes} bytes`);
       }
       await sleep(this.#fixture.scheduler.clock, random.integer(random.chance(0.02) ? 4000 : 20));
     }
+  }
+
+  /** Without a bucket, each lookup in flight can add a whole row, which here is a large part of the limit. */
+  #lookupExcess(): number {
+    const { bucketFromMs, sequencer } = this.#fixture;
+    if (bucketFromMs === 0) return 0;
+    for (const { rows } of sequencer.partitions)
+      for (const { bytes } of rows)
+        this.#largestInlineRow = Math.max(this.#largestInlineRow, bytes?.length ?? 0);
+    return READ_LIMITS.lookups.value * this.#largestInlineRow;
   }
 
   /** Reads once, checks the result and returns the next offset. */

@@ -24,6 +24,7 @@ import {
 } from '../../../src/storage/partition-log.ts';
 import type { Swarm } from '../../simulation/swarm.ts';
 import { TEST_CONFIG, TOPIC_ID } from '../log-fixture.ts';
+import { chooseBucketFromMs } from './bucket-choice.ts';
 import { ClusterFixture, type ClusterProcess, partitionId } from './cluster-fixture.ts';
 import type { DisabledChecks } from './simulated-sequencer.ts';
 import { varyConfig } from './vary-config.ts';
@@ -179,6 +180,7 @@ class Simulation {
     this.#swarm = swarm;
     this.#ms = ms;
     this.#fixture = new ClusterFixture(varyConfig(swarm, config), swarm.seed, disabledChecks);
+    this.#fixture.bucketFromMs = chooseBucketFromMs(swarm, ms / 2);
     this.#random = this.#fixture.scheduler.random.fork();
     this.#clocksAndReads = new ClockAndReadFaults(
       this.#fixture.scheduler.clock,
@@ -439,7 +441,9 @@ class Simulation {
 
   /** Checks that the database tracks every object in the bucket. */
   #checkObjects(): void {
-    const { sequencer, objects } = this.#fixture;
+    const { sequencer, objects, bucketFromMs } = this.#fixture;
+    if (bucketFromMs === Infinity && sequencer.objects.size + objects.requests.put > 0)
+      this.#problems.push('a cluster without a bucket has reserved or written an object');
     for (const key of objects.objects.keys())
       if (!sequencer.objects.has(key.slice('log/'.length)))
         this.#problems.push(`${key} is not tracked in the database`);
