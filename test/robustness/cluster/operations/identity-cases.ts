@@ -6,7 +6,6 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type ConnectOptions } from '@moldau/client';
 import { freePort } from '@moldau/runtime/test-support';
@@ -312,9 +311,13 @@ async function secureRestore(deployment: Deployment): Promise<void> {
 async function secretsKey(deployment: Deployment): Promise<void> {
   const password = 'Bearer planted-password';
   const received = new Map<string, string | undefined>();
-  await using hook = createServer(async (request, response) => {
-    received.set(await text(request), request.headers.authorization);
-    response.end();
+  await using hook = createServer((request, response) => {
+    let body = '';
+    request.on('data', (chunk: Buffer) => (body += chunk.toString()));
+    request.on('end', () => {
+      received.set(body, request.headers.authorization);
+      response.end();
+    });
   }).listen(0, '127.0.0.1');
   await once(hook, 'listening');
   const checkDelivery = async (options: ConnectOptions, value: string): Promise<void> => {
