@@ -71,6 +71,11 @@ export class ConnectionServer {
     for (const session of this.#sessions) session.end();
   }
 
+  /** Closes all connections, and ignores the requests that still arrive on them. */
+  disconnectAll(): void {
+    for (const session of this.#sessions) session.stop();
+  }
+
   /** Closes the connections whose credential was revoked. Call it when credentials or tokens change. */
   checkCredentials(): void {
     for (const session of this.#sessions) session.checkCredential();

@@ -119,6 +119,10 @@ export class PeerConnection {
     this.#disconnect('UNKNOWN_BROKER', 'the broker has left the cluster');
   }
 
+  reset(): void {
+    this.#disconnect('UNREACHABLE', 'this broker has rejoined the cluster');
+  }
+
   close(): void {
     this.#closed = true;
     this.#disconnect('CLOSED', 'this broker is shutting down');

@@ -71,6 +71,11 @@ export class PeerConnections implements Peers {
       if (this.#options.findAddress(id) === undefined) connection.onBrokerRemoved();
   }
 
+  /** Fails all pending requests. Later ones use new connections. */
+  disconnectAll(): void {
+    for (const connection of this.#connections.values()) connection.reset();
+  }
+
   close(): void {
     this.#closed = true;
     for (const connection of this.#connections.values()) connection.close();

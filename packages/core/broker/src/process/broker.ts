@@ -191,6 +191,11 @@ export class Broker {
     this.#server.suspend();
   }
 
+  /** Closes the connections of clients, and those to other brokers. */
+  disconnectAll(): void {
+    for (const each of [this.#server, this.#peers, this.monitoringPeers]) each.disconnectAll();
+  }
+
   /** Resolves to true if another broker reports that this broker is no longer in the cluster. */
   isRemovedFromCluster(): Promise<boolean> {
     const { metadata, brokerId } = this.context;

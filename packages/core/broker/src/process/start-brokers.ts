@@ -296,7 +296,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       unregisterStateMetrics();
       stateMetrics.close();
     });
-    const stepDown = new StepDown(brokers, clock, logger);
+    const stepDown = new StepDown(brokers, storage.membership, clock, logger);
     cleanup.push(async () => stepDown.close());
     storage.onClusterUnreachable((unreachable) => stepDown.setUnreachable(unreachable));
     const probePeers = () => brokers[0]!.findUnreachableBrokers();

@@ -8,22 +8,38 @@
 //
 // Without such a report, the process keeps serving. The database may be down for all processes, and then no
 // failover can have happened.
+//
+// A process that has rejoined closes its old connections before its partitions return. After a network
+// partition, TCP delivers their data many seconds late. Its own requests would wait that long, and it would
+// execute requests that clients have long retried elsewhere, such as an outdated offset commit.
 import type { Clock, Timer } from '@moldau/runtime';
 import type { Broker } from './broker.ts';
 import type { Logger } from '../instrumentation/logger.ts';
 
 const POLL_INTERVAL_MS = 1_000;
 
+type SteppingBroker = Pick<Broker, 'open' | 'suspend' | 'disconnectAll' | 'isRemovedFromCluster'>;
+
 export class StepDown {
-  readonly #brokers: readonly Broker[];
+  readonly #brokers: readonly SteppingBroker[];
+  /** Its ID changes when the process rejoins. */
+  readonly #session: { readonly id: string } | undefined;
   readonly #clock: Clock;
   readonly #logger: Logger;
   #unreachable = false;
   #suspended = false;
+  #lastSessionId: string | undefined;
   #timer: Timer | undefined;
 
-  constructor(brokers: readonly Broker[], clock: Clock, logger: Logger) {
+  constructor(
+    brokers: readonly SteppingBroker[],
+    session: { readonly id: string } | undefined,
+    clock: Clock,
+    logger: Logger,
+  ) {
     this.#brokers = brokers;
+    this.#session = session;
+    this.#lastSessionId = session?.id;
     this.#clock = clock;
     this.#logger = logger;
   }
@@ -37,8 +53,10 @@ export class StepDown {
     if (unreachable === this.#unreachable) return;
     this.#unreachable = unreachable;
     this.#timer?.cancel();
-    if (unreachable) void this.#pollPeers();
-    else if (this.#suspended) {
+    if (unreachable) return void this.#pollPeers();
+    if (this.#session?.id !== this.#lastSessionId) for (const broker of this.#brokers) broker.disconnectAll();
+    this.#lastSessionId = this.#session?.id;
+    if (this.#suspended) {
       this.#suspended = false;
       for (const broker of this.#brokers) broker.open();
       this.#logger.info({ event: 'cluster.serving_resumed' }, 'rejoined the cluster, serving clients again');
