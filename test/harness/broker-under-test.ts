@@ -6,6 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CLEAN_EXIT, freePorts } from '@moldau/runtime/test-support';
 import { Brokers } from './brokers.ts';
+import { flag } from './flags.ts';
+import type { Suite } from './suite.ts';
 import { DEFAULT_TIMEOUT_MS } from './wait.ts';
 import { Services } from './services.ts';
 import { BrokerProcess } from './broker-process.ts';
@@ -25,6 +27,8 @@ const CONFIGS = [
 export interface BrokerUnderTestOptions {
   /** `cluster` starts three processes on PostgreSQL and an S3 store. */
   readonly on?: Engine | undefined;
+  /** See TestClusterOptions. */
+  readonly bucket?: boolean;
   /** Address of an already running broker. */
   readonly bootstrap?: string | undefined;
   /** A command that starts another broker, with `{port}` and `{data}` placeholders. */
@@ -57,7 +61,7 @@ export async function startBrokerUnderTest(options: BrokerUnderTestOptions): Pro
     return { bootstrap: options.bootstrap, process: undefined, stop: async () => {} };
   }
   const configs = configFlags([...CONFIGS, ...(options.configs ?? [])]);
-  if (options.on === 'cluster') return await startClusterAsBroker(configs);
+  if (options.on === 'cluster') return await startClusterAsBroker(configs, options.bucket ?? true);
   const flags = ['--brokers', String(options.brokers), ...configs];
   const { broker, removeData } = await startOnTempDirectory(flags, options.command);
   return { bootstrap: broker.bootstrap, process: broker, stop: () => broker.kill().finally(removeData) };
@@ -79,10 +83,13 @@ export interface MoldauProcess {
 
 /**
  * Starts Moldau with additional `serve` flags, such as `['--brokers', '3']`.
- * @param cluster start three processes on PostgreSQL and an S3 store, each with the flags
+ * @param cluster starts three processes of a cluster, each with the flags
  */
-export async function startMoldau(flags: readonly string[] = [], cluster = false): Promise<MoldauProcess> {
-  if (cluster) return await startClusterAsMoldau(flags);
+export async function startMoldau(
+  flags: readonly string[] = [],
+  cluster?: { readonly bucket: boolean },
+): Promise<MoldauProcess> {
+  if (cluster !== undefined) return await startClusterAsMoldau(flags, cluster.bucket);
   const startedAt = performance.now();
   const { broker, removeData } = await startOnTempDirectory(flags);
   return {
@@ -111,11 +118,29 @@ async function startOnTempDirectory(
   return { broker, removeData };
 }
 
+/** Every suite with `--on cluster` has this flag. */
+export const BUCKET_FLAG = {
+  'no-bucket': flag.boolean('with --on cluster: runs the brokers on PostgreSQL alone'),
+};
+
+/** Returns false for `--no-bucket`. Exits if the suite has that flag, but starts no cluster. */
+export function usesBucket(
+  suite: Pick<Suite, 'rejectFlags'> & {
+    readonly flags: { readonly on: string | readonly string[]; readonly 'no-bucket': boolean };
+  },
+): boolean {
+  const { on, 'no-bucket': hasNoBucket } = suite.flags;
+  if (hasNoBucket && ![on].flat().includes('cluster')) suite.rejectFlags('--no-bucket requires --on cluster');
+  return !hasNoBucket;
+}
+
 export const ENGINES = ['cluster', 'embedded'] as const;
 type Engine = (typeof ENGINES)[number];
 
 export interface TestClusterOptions {
   readonly on: Engine;
+  /** False runs a cluster on PostgreSQL alone. Default: true. */
+  readonly bucket?: boolean;
   readonly count: number;
   /** Additional flags for `moldau serve`. */
   readonly flags: readonly string[];
@@ -141,7 +166,8 @@ export interface TestCluster {
  * @throws MissingToolError if PostgreSQL or the S3 store cannot be started
  */
 export async function startCluster(options: TestClusterOptions): Promise<TestCluster> {
-  const services = options.on === 'cluster' ? await Services.start() : undefined;
+  const services =
+    options.on === 'cluster' ? await Services.start({ store: options.bucket ?? true }) : undefined;
   const directory = await mkdtemp(join(tmpdir(), 'moldau-cluster-'));
   let brokers: Brokers | undefined;
   const end = async (keepDirectory = false): Promise<void> => {
@@ -159,8 +185,8 @@ export async function startCluster(options: TestClusterOptions): Promise<TestClu
 }
 
 /** Starts a cluster for suites that kill and restart one broker. Each kill targets the next process. */
-async function startClusterAsBroker(flags: readonly string[]): Promise<BrokerUnderTest> {
-  const { brokers, end: stop } = await startCluster({ on: 'cluster', count: 3, flags, seed: 0 });
+async function startClusterAsBroker(flags: readonly string[], bucket: boolean): Promise<BrokerUnderTest> {
+  const { brokers, end: stop } = await startCluster({ on: 'cluster', bucket, count: 3, flags, seed: 0 });
   const { processes } = brokers;
   let index = 0;
   const next = (): BrokerProcess => processes[index % processes.length] as BrokerProcess;
@@ -180,9 +206,9 @@ async function startClusterAsBroker(flags: readonly string[]): Promise<BrokerUnd
 }
 
 /** Starts a cluster for suites that need one broker to stay up throughout. */
-async function startClusterAsMoldau(flags: readonly string[]): Promise<MoldauProcess> {
+async function startClusterAsMoldau(flags: readonly string[], bucket: boolean): Promise<MoldauProcess> {
   const startedAt = performance.now();
-  const { brokers, end } = await startCluster({ on: 'cluster', count: 3, flags, seed: 0 });
+  const { brokers, end } = await startCluster({ on: 'cluster', bucket, count: 3, flags, seed: 0 });
   const { processes } = brokers;
   return {
     bootstrap: brokers.bootstrap,

@@ -6,7 +6,7 @@
 //
 //   broker ==> proxy ==> PostgreSQL's primary
 //          ==> proxy ==> its standby
-//          ==> proxy ==> the S3 store
+//          ==> proxy ==> the S3 store, if it runs
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePorts } from '@moldau/runtime/test-support';
@@ -87,25 +87,30 @@ export class Brokers {
 
 export class ServiceProxies {
   readonly #postgres: readonly FlakyProxy[];
-  readonly #store: FlakyProxy;
+  readonly #store: FlakyProxy | undefined;
 
-  private constructor(postgres: readonly FlakyProxy[], store: FlakyProxy) {
+  private constructor(postgres: readonly FlakyProxy[], store: FlakyProxy | undefined) {
     this.#postgres = postgres;
     this.#store = store;
   }
 
   static async open(services: Services, seed: number): Promise<ServiceProxies> {
-    const ports = [services.primaryPort, services.standbyPort, services.storePort];
+    const ports = [
+      services.primaryPort,
+      services.standbyPort,
+      ...(services.hasStore ? [services.storePort] : []),
+    ];
     const proxies = await Promise.all(
       ports.map((port, i) => FlakyProxy.listen(0, { host: '127.0.0.1', port }, NO_FAULTS_PLAN, seed + i)),
     );
-    return new ServiceProxies(proxies.slice(0, 2), proxies[2] as FlakyProxy);
+    return new ServiceProxies(proxies.slice(0, 2), proxies[2]);
   }
 
   /** Flags that point `moldau serve` at the proxies. */
   get flags(): string[] {
     const hosts = this.#postgres.map(({ port }) => `127.0.0.1:${port}`).join(',');
     const cluster = `postgres://postgres@${hosts}/${DATABASE}`;
+    if (this.#store === undefined) return ['--cluster', cluster];
     const endpoint = `http://127.0.0.1:${this.#store.port}`;
     return [
       '--cluster',
@@ -156,6 +161,6 @@ export class ServiceProxies {
   }
 
   get #all(): FlakyProxy[] {
-    return [...this.#postgres, this.#store];
+    return [...this.#postgres, this.#store ?? []].flat();
   }
 }

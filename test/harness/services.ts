@@ -44,12 +44,21 @@ export class Services {
   readonly primaryPort: number;
   readonly standbyPort: number;
   readonly storePort: number;
+  /** False if only PostgreSQL runs. Brokers then have no bucket. */
+  readonly hasStore: boolean;
   readonly #directory: string;
   readonly #scripts: string;
   readonly #stopOnExit = (): void => this.#stopNow();
   #promoted = false;
 
-  private constructor(scripts: string, directory: string, postgresPort: number, storePort: number) {
+  private constructor(
+    scripts: string,
+    directory: string,
+    postgresPort: number,
+    storePort: number,
+    hasStore: boolean,
+  ) {
+    this.hasStore = hasStore;
     this.#scripts = scripts;
     this.#directory = directory;
     this.primaryPort = postgresPort;
@@ -68,7 +77,7 @@ export class Services {
     // PostgreSQL runs as a different user.
     await chmod(directory, 0o755);
     await installStore(scripts, directory);
-    const services = new Services(scripts, directory, await freePorts(2), await freeStorePort());
+    const services = new Services(scripts, directory, await freePorts(2), await freeStorePort(), store);
     process.once('exit', services.#stopOnExit);
     try {
       await Promise.all([
@@ -174,8 +183,9 @@ export class Services {
       .map((line) => line.split('\t'));
   }
 
-  /** Lists all objects in the bucket. */
+  /** Lists all objects in the bucket, if there is one. */
   async objects(): Promise<StoredObject[]> {
+    if (!this.hasStore) return [];
     const store = await openBucket({
       clock: new NodeClock(),
       random: new NodeRandom(),

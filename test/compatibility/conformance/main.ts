@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import { freePorts } from '@moldau/runtime/test-support';
 import { Services } from '../../harness/services.ts';
+import { BUCKET_FLAG, usesBucket } from '../../harness/broker-under-test.ts';
 import { flag } from '../../harness/flags.ts';
 import { print, Suite } from '../../harness/suite.ts';
 import { DIFFERENCES } from './differences.ts';
@@ -26,9 +27,11 @@ const suite = new Suite('conformance', {
   short: flag.boolean('runs only the smoke tests'),
   only: flag.custom('runs only the tests whose names match', 'REGEX', (text) => new RegExp(text)),
   on: flag.choice('the brokers', ['local', 'cluster', 'kafka']),
+  ...BUCKET_FLAG,
   jobs: flag.integer('JVMs that run in parallel', 3),
   retries: flag.integer('how often a failed test is retried', 2, 0),
 });
+const bucket = usesBucket(suite);
 const { on, jobs, retries, short, only = /./ } = suite.flags;
 
 const subset = short ? readTests('short') : undefined;
@@ -104,7 +107,7 @@ function report(test: string): void {
 await suite.run(async () => {
   const classPath = await installJars();
   const target: Target =
-    on === 'cluster' ? { on, services: await Services.start({ standby: false }) } : { on };
+    on === 'cluster' ? { on, services: await Services.start({ store: bucket, standby: false }) } : { on };
   const directory = suite.scratchDirectory({ keepOnFailure: true });
   print(`${selected.length} tests. Logs of failed tests: ${directory}`);
   await runAll({ classPath, target, directory });

@@ -103,11 +103,13 @@ export class TestBrokers {
     const logFile = join(directory, `broker-${index}.log`);
     const sets = configFlags([...DEFAULT_CONFIGS, ...configs]);
     if (target.on === 'cluster') {
-      const { primaryPort, storePort, credentials } = target.services;
+      const { primaryPort, storePort, hasStore, credentials } = target.services;
       const flags = Object.entries({
         '--cluster': `postgres://postgres@127.0.0.1:${primaryPort}/${this.#database}`,
-        '--bucket': `s3://${BUCKET}/${this.#database}`,
-        '--s3-endpoint': `http://127.0.0.1:${storePort}`,
+        ...(hasStore && {
+          '--bucket': `s3://${BUCKET}/${this.#database}`,
+          '--s3-endpoint': `http://127.0.0.1:${storePort}`,
+        }),
         '--set': `node.id=${index}`,
       }).flat();
       return new BrokerProcess(data, firstPort + index, [...flags, ...sets], { env: credentials, logFile });

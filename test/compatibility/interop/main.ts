@@ -2,7 +2,7 @@
 // Apache Kafka (`--bootstrap`); otherwise the scenario is wrong. See README.md.
 import { forEachConcurrent } from '@moldau/primitives';
 import { CLEAN_EXIT } from '@moldau/runtime/test-support';
-import { startMoldau } from '../../harness/broker-under-test.ts';
+import { BUCKET_FLAG, startMoldau, usesBucket } from '../../harness/broker-under-test.ts';
 import { flag, UsageError } from '../../harness/flags.ts';
 import { print, Suite } from '../../harness/suite.ts';
 import { runAdoptSuite } from './adopt/run-adopt.ts';
@@ -22,6 +22,7 @@ const SHORT_STRIDE = 3;
 const suite = new Suite('interop', {
   bootstrap: flag.text('uses a running broker, such as Apache Kafka as an oracle', 'HOST:PORT'),
   on: flag.choice('cluster starts three processes on PostgreSQL and S3', ['embedded', 'cluster']),
+  ...BUCKET_FLAG,
   client: flag.texts('runs only this client', 'NAME'),
   scenario: flag.texts('runs only the scenarios whose name contains this text'),
   parallel: flag.integer('clients that run concurrently', 2),
@@ -31,6 +32,7 @@ const suite = new Suite('interop', {
   docs: flag.boolean('only runs the examples of the documentation'),
   seed: flag.seed(),
 });
+const bucket = usesBucket(suite);
 const { flags } = suite;
 if (
   (flags.secured || flags.codecs || flags.docs) &&
@@ -55,7 +57,10 @@ async function runClients(rows: readonly Row[]): Promise<void> {
   const clients = selectClients(available);
   const moldau =
     flags.bootstrap === undefined
-      ? await startMoldau(['--set', 'group.initial.rebalance.delay.ms=0'], flags.on === 'cluster')
+      ? await startMoldau(
+          ['--set', 'group.initial.rebalance.delay.ms=0'],
+          flags.on === 'cluster' ? { bucket } : undefined,
+        )
       : undefined;
   const bootstrap = moldau?.bootstrap ?? flags.bootstrap ?? '';
   print(

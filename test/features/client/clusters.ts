@@ -36,13 +36,14 @@ export async function startMoldau(): Promise<StartedCluster> {
 }
 
 /**
- * Starts three processes on PostgreSQL and S3.
+ * Starts three processes on PostgreSQL, with or without S3.
  *
  * @throws MissingToolError
  */
-export async function startMoldauCluster(): Promise<StartedCluster> {
+export async function startMoldauCluster(bucket: boolean): Promise<StartedCluster> {
   const { brokers, end } = await startCluster({
     on: 'cluster',
+    bucket,
     count: MOLDAU_BROKERS,
     flags: MOLDAU_FLAGS,
     seed: 0,

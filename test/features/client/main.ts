@@ -2,6 +2,7 @@
 import { globSync } from 'node:fs';
 import { forEachConcurrent } from '@moldau/primitives';
 import { root } from '../../harness/install-cache.ts';
+import { BUCKET_FLAG, usesBucket } from '../../harness/broker-under-test.ts';
 import { flag } from '../../harness/flags.ts';
 import { print, Suite } from '../../harness/suite.ts';
 import {
@@ -27,6 +28,7 @@ const suite = new Suite('client', {
   only: flag.texts('runs only the files whose path contains this text'),
   except: flag.texts('skips the files whose path contains this text'),
   on: flag.choices('where to run (default: all but cluster)', TARGETS, []),
+  ...BUCKET_FLAG,
   kafka: flag.text('uses a running Kafka instead of starting one', 'HOST:PORT'),
   'kafka-version': flag.custom(
     'starts this Kafka, 2.1.0 or later, and implies --on kafka',
@@ -40,6 +42,7 @@ const suite = new Suite('client', {
   minutes: flag.number('long-run: the duration', 30),
   seed: flag.seed(),
 });
+const bucket = usesBucket(suite);
 const { only, except, kafka, 'kafka-version': release, limit, parallel } = suite.flags;
 const { part: parts, rounds, records, minutes, seed } = suite.flags;
 if (release !== undefined && kafka !== undefined)
@@ -49,7 +52,7 @@ const targets = suite.flags.on.length > 0 ? suite.flags.on : defaults;
 
 const START = {
   moldau: startMoldau,
-  cluster: startMoldauCluster,
+  cluster: () => startMoldauCluster(bucket),
   kafka: async () => (kafka === undefined ? startKafka(release) : runningKafka(kafka)),
 };
 const totals = { files: 0, passedTests: 0 };

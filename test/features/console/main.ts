@@ -3,6 +3,7 @@ import { readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { connect } from '@moldau/client';
 import type { Browser } from 'playwright-core';
+import { BUCKET_FLAG, usesBucket } from '../../harness/broker-under-test.ts';
 import { flag } from '../../harness/flags.ts';
 import { print, Suite } from '../../harness/suite.ts';
 import { ConsoleTab, launchBrowser } from './browser.ts';
@@ -14,17 +15,19 @@ const WALKS = readdirSync(join(import.meta.dirname, 'walks')).map((file) => base
 
 const suite = new Suite('console', {
   on: flag.choices('the clusters', ['local', 'cluster', 'kafka'], ['local']),
+  ...BUCKET_FLAG,
   only: flag.choices('the walks', WALKS),
   short: flag.boolean('checks the accessibility of each screen in only one language'),
   screenshots: flag.text('saves screenshots in this directory', 'DIR'),
   serve: flag.boolean('only keeps the cluster and its load running, and prints the URL'),
 });
+const bucket = usesBucket(suite);
 const { flags } = suite;
 if (flags.short && flags.screenshots !== undefined)
   suite.rejectFlags('--screenshots needs the full form. Omit --short.');
 
 async function walkTarget(browser: Browser, target: TargetName): Promise<void> {
-  await using cluster = await startTarget(target);
+  await using cluster = await startTarget(target, bucket);
   const { brokers, url } = cluster;
   await using _load = await startShopLoad(brokers);
   await using kafka = connect({ brokers });
@@ -38,7 +41,7 @@ async function walkTarget(browser: Browser, target: TargetName): Promise<void> {
     const run = async (): Promise<void> => {
       await using tab = await openTab({});
       try {
-        await walk.run({ target, brokers, kafka, tab, openTab });
+        await walk.run({ target, bucket, brokers, kafka, tab, openTab });
         for (const [screen, path] of Object.entries(target === 'local' ? walk.screens : {})) {
           await korean.page.goto(path);
           await korean.check(screen, { accessibility: !flags.short || !tab.checked.has(screen) });
@@ -57,7 +60,7 @@ async function walkTarget(browser: Browser, target: TargetName): Promise<void> {
 
 await suite.run(async () => {
   if (flags.serve) {
-    const { brokers, url } = suite.cleanup.use(await startTarget(flags.on[0]!));
+    const { brokers, url } = suite.cleanup.use(await startTarget(flags.on[0]!, bucket));
     suite.cleanup.use(await startShopLoad(brokers));
     print(`Console: ${url}\nBrokers: ${brokers.join()}`);
     await new Promise(() => {});

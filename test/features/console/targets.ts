@@ -12,19 +12,19 @@ export interface Target extends AsyncDisposable {
   readonly url: string;
 }
 
-export const startTarget = (name: TargetName): Promise<Target> =>
-  name === 'kafka' ? startKafkaTarget() : startMoldauTarget(name === 'local' ? 'embedded' : name);
+export const startTarget = (name: TargetName, bucket: boolean): Promise<Target> =>
+  name === 'kafka' ? startKafkaTarget() : startMoldauTarget(name === 'local' ? 'embedded' : name, bucket);
 
 /** Reads the URL from the log of a broker that has just started. */
 export const findConsoleUrl = ({ log }: { readonly log: string }): string =>
   /(?<=http\.listening.*)http:\/\/[\d.:]+/.exec(log)![0];
 
 /** Three brokers, and the console that the first process serves. */
-async function startMoldauTarget(on: 'embedded' | 'cluster'): Promise<Target> {
+async function startMoldauTarget(on: 'embedded' | 'cluster', bucket: boolean): Promise<Target> {
   // At its usual low priority, the console would starve while other suites load the machine.
   const configs = configFlags(['group.initial.rebalance.delay.ms=0', 'moldau.console.niceness=0']);
   const flags = ['--http', '127.0.0.1:0', ...configs];
-  const { brokers, end } = await startCluster({ on, count: 3, flags, seed: 0 });
+  const { brokers, end } = await startCluster({ on, bucket, count: 3, flags, seed: 0 });
   return {
     brokers: brokers.bootstrap.split(','),
     url: findConsoleUrl(brokers.processes[0]!),

@@ -6,6 +6,8 @@ export type TargetName = 'local' | 'cluster' | 'kafka';
 
 export interface WalkContext {
   readonly target: TargetName;
+  /** False if a cluster must run on PostgreSQL alone. */
+  readonly bucket: boolean;
   /** The cluster's bootstrap servers. The cluster has the topics, groups and traffic of shop-load.ts. */
   readonly brokers: readonly string[];
   /** A client, to arrange state and to verify what an action did. */

@@ -25,16 +25,21 @@ interface SingleKafka {
   readonly logDir: string;
 }
 
+interface Engine {
+  readonly on: 'embedded' | 'cluster';
+  readonly bucket: boolean;
+}
+
 export class Fixture implements AsyncDisposable {
   /** Receives the data and the logs. */
   readonly directory: string;
   readonly cleanup = new AsyncDisposableStack();
-  readonly #engine: 'embedded' | 'cluster';
+  readonly #engine: Engine;
   readonly #parent: Fixture;
   #sharedKafka: SingleKafka | undefined;
 
   /** @param parent the fixture of the whole suite, which owns the servers that cases share */
-  constructor(directory: string, engine: 'embedded' | 'cluster', parent?: Fixture) {
+  constructor(directory: string, engine: Engine, parent?: Fixture) {
     this.directory = directory;
     this.#engine = engine;
     this.#parent = parent ?? this;
@@ -116,7 +121,8 @@ export class Fixture implements AsyncDisposable {
     count: number,
     configs: readonly string[] = [],
   ): Promise<{ target: Site; processes: readonly Restartable[] }> {
-    const services = this.#engine === 'cluster' ? await Services.start() : undefined;
+    const { on, bucket } = this.#engine;
+    const services = on === 'cluster' ? await Services.start({ store: bucket }) : undefined;
     this.cleanup.defer(() => services?.stop());
     const flags = ['--http', 'off', ...configFlags([...TARGET_CONFIGS, ...configs])];
     // The JVMs can starve a broker for longer than the default lease. A killed process fails over sooner.

@@ -1,5 +1,6 @@
 // `npm run suite -- mirror`: mirrors Apache Kafka into Moldau, and switches real clients over. See README.md.
 import { join } from 'node:path';
+import { BUCKET_FLAG, usesBucket } from '../../harness/broker-under-test.ts';
 import { flag } from '../../harness/flags.ts';
 import { Suite } from '../../harness/suite.ts';
 import { addressMove, LAYOUTS, switchUnderClients } from './address-move.ts';
@@ -37,16 +38,18 @@ const suite = new Suite('mirror', {
     'embedded',
     'cluster',
   ]),
+  ...BUCKET_FLAG,
   brokers: flag.integer("the size of Kafka's cluster in cut-over", 3, 2),
   rounds: flag.integer('how often cut-over moves the leaders and kills a broker of each side', 2),
 });
+const engine = { on: suite.flags.on, bucket: usesBucket(suite) };
 
 await suite.run(async () => {
   const directory = suite.scratchDirectory({ keepOnFailure: true });
-  const shared = suite.cleanup.use(new Fixture(directory, suite.flags.on));
+  const shared = suite.cleanup.use(new Fixture(directory, engine));
   for (const only of suite.flags.only) {
     const run = async () => {
-      await using fixture = suite.cleanup.use(new Fixture(join(directory, only), suite.flags.on, shared));
+      await using fixture = suite.cleanup.use(new Fixture(join(directory, only), engine, shared));
       return await CASES[only]!(fixture);
     };
     await suite.test(only, run, { only });

@@ -16,7 +16,7 @@ import { Registrations } from './registrations.ts';
 export async function run({ short }: { readonly short: boolean }): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
   const directory = cleanup.use(await mkdtempDisposable(join(tmpdir(), 'moldau-registry-'))).path;
-  const services = cleanup.use(await Services.start({ standby: false }));
+  const services = cleanup.use(await Services.start({ store: false, standby: false }));
   const proxies = await ServiceProxies.open(services, 0);
   cleanup.defer(() => proxies.close());
   const firstPort = await freePorts(6);

@@ -19,7 +19,7 @@ const ALICE = 'alice:secret';
 export async function run(): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
   const data = cleanup.use(await mkdtempDisposable(join(tmpdir(), 'moldau-registry-'))).path;
-  const services = cleanup.use(await Services.start({ standby: false }));
+  const services = cleanup.use(await Services.start({ store: false, standby: false }));
   const proxies = await ServiceProxies.open(services, 0);
   cleanup.defer(() => proxies.close());
   const port = await freePorts(3);

@@ -25,6 +25,7 @@ export interface Fault {
   readonly name: string;
   /** Whether the fault also applies in embedded mode. */
   readonly embedded?: true;
+  readonly needsBucket?: true;
   /** Whether the fault can be injected only once. Such a fault runs last. */
   readonly last?: true;
   /** Whether any error seen by a client is a violation. */
@@ -95,6 +96,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: 'store-killed',
+    needsBucket: true,
     async inject({ services }) {
       await services?.killStore();
       await services?.startStore();

@@ -9,6 +9,7 @@
 // - connect: Kafka Connect. See test/compatibility/kafka-connect/README.md.
 import { runConnect } from '../../compatibility/kafka-connect/run-connect.ts';
 import { runStreams } from '../../compatibility/kafka-streams/run-streams.ts';
+import { BUCKET_FLAG, usesBucket } from '../../harness/broker-under-test.ts';
 import { flag } from '../../harness/flags.ts';
 import { print, Suite } from '../../harness/suite.ts';
 import { parseCopierKinds, runExactlyOnceCopy } from './exactly-once-copy.ts';
@@ -29,11 +30,13 @@ const suite = new Suite('crash', {
     'embedded',
     'cluster',
   ]),
+  ...BUCKET_FLAG,
   broker: flag.text('starts a broker other than Moldau; may contain {port} and {data}', 'COMMAND'),
   bootstrap: flag.text('uses a running broker, and kills nothing', 'HOST:PORT'),
 });
+const bucket = usesBucket(suite);
 const { only, seed, kills, records, copiers = 'java,librdkafka', on, bootstrap, brokers } = suite.flags;
-const broker = { on, bootstrap, brokers, command: suite.flags.broker };
+const broker = { on, bucket, bootstrap, brokers, command: suite.flags.broker };
 if (only.includes('kill') && (on === 'cluster' || (bootstrap ?? broker.command) !== undefined))
   suite.rejectFlags('The case kill runs only on a local Moldau. Select other cases with --only.');
 const options = { records, kills: suite.flags['copy-kills'], seed, broker, print };

@@ -9,7 +9,7 @@ import { createInterface } from 'node:readline';
 import { connect } from '@moldau/client';
 import { CLEAN_EXIT } from '@moldau/runtime/test-support';
 import { cacheDirectory } from '../../../harness/install-cache.ts';
-import { startMoldau } from '../../../harness/broker-under-test.ts';
+import { BUCKET_FLAG, startMoldau, usesBucket } from '../../../harness/broker-under-test.ts';
 import { flag } from '../../../harness/flags.ts';
 import { print, Suite } from '../../../harness/suite.ts';
 import {
@@ -45,10 +45,12 @@ const TIMEOUT_SECONDS = '900';
 const suite = new Suite('librdkafka', {
   bootstrap: flag.text('uses a running broker', 'HOST:PORT'),
   on: flag.choice('cluster starts three processes on PostgreSQL and S3', ['embedded', 'cluster']),
+  ...BUCKET_FLAG,
   tests: flag.text('test numbers or names, separated by commas (default: all)', 'LIST'),
   parallel: flag.integer('tests that run concurrently', 2),
   'group-protocol': flag.choice("the consumers' group protocol", ['classic', 'consumer']),
 });
+const bucket = usesBucket(suite);
 const { flags } = suite;
 
 /**
@@ -65,7 +67,7 @@ function isSelected(expectation: Expectation): boolean {
 }
 
 async function runScenario(scenario: string, tests: readonly Expectation[]): Promise<void> {
-  const cluster = flags.on === 'cluster';
+  const cluster = flags.on === 'cluster' ? { bucket } : undefined;
   const configs = [...BROKER_CONFIGS, SCENARIOS[scenario] as string];
   const brokers = cluster ? [] : ['--brokers', '3'];
   const serveFlags = [...brokers, ...configFlags(configs)];

@@ -13,7 +13,7 @@ import type { Walk } from '../walk.ts';
 export default {
   targets: ['cluster'],
   screens: {},
-  async run() {
+  async run({ bucket }) {
     using directory = mkdtempDisposableSync(join(tmpdir(), 'moldau-console-'));
     const [keystore, password] = [join(directory.path, 'broker.pem'), join(directory.path, 'password')];
     // As under the Helm chart, the brokers share one certificate and do not have its CA.
@@ -37,7 +37,7 @@ export default {
       password,
       ...configs,
     ];
-    const { brokers, end } = await startCluster({ on: 'cluster', count: 2, flags, seed: 0 });
+    const { brokers, end } = await startCluster({ on: 'cluster', bucket, count: 2, flags, seed: 0 });
     await using _stop = { [Symbol.asyncDispose]: () => end() };
     const [first, second] = brokers.processes.map(findConsoleUrl);
     const post = (url: string, body: object, cookie = ''): Promise<Response> =>
