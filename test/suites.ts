@@ -106,7 +106,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ],
       ['nightly', 300, '--on kafka'],
       ['nightly', 60, `--on isolated --only ${CLIENT_SECURITY_ON_KAFKA}`],
-      ['nightly', 80, `--on cluster ${CLIENT_ON_CLUSTER}`],
+      ['nightly', 80, `--on cluster --no-bucket ${CLIENT_ON_CLUSTER}`],
       ['nightly', 45, `--kafka-version 2.1.1 ${CLIENT_ON_OLDEST_KAFKA}`],
       ['nightly', 700, '--part faults,soak --on moldau'],
       ['nightly', 2000, '--part long-run'],
@@ -209,7 +209,22 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     ],
     runs: [
       ['ci', 260, '--short --rate 10 --seed 1'],
-      ['nightly', 1500, ''],
+      ['nightly', 800, '--minutes 5'],
+      ['nightly', 700, '--minutes 5 --no-bucket'],
+    ],
+  },
+  'three-machines': {
+    program: 'robustness/cluster/three-machines/main.ts',
+    description: 'The recipe with Patroni survives killed brokers, power losses and network partitions',
+    needs: `Debian 12, root, ${JAVA}, Python 3`,
+    covers: [
+      ...brokerModules('storage/postgres', 'metadata/postgres'),
+      'deploy/three-machines/',
+      'docs/operations/three-machines.md',
+    ],
+    runs: [
+      ['ci', 200, '--kills 1 --machine-faults 1 --clients moldau --seed 1'],
+      ['nightly', 2000, '--outage'],
     ],
   },
   operations: {
@@ -356,7 +371,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     covers: [...packages('console'), 'docs/guides/console.md', 'docs/guides/http-api.md'],
     runs: [
       ['ci', 450, '--short'],
-      ['ci', 60, '--on cluster --only cluster,shared-session'],
+      ['ci', 60, '--on cluster --no-bucket --only cluster,shared-session'],
       ['nightly', 900, '--on local --on cluster --on kafka'],
     ],
   },

@@ -2,10 +2,10 @@
 // coverage.md.
 import { posix } from 'node:path';
 import { markdownTable } from '../../../tools/replace-section.ts';
+import { RECIPE } from '../../robustness/cluster/three-machines/recipe.ts';
 import { FAULTS } from '../monitoring/faults.ts';
 import { type Block, BLOCKS } from './blocks.ts';
 import { PROCEDURES } from './pages/all-procedures.ts';
-import type { Procedure } from './procedure.ts';
 
 const RUNBOOK = 'runbook.md#';
 const MAX_COMMAND_CHARACTERS = 60;
@@ -54,8 +54,9 @@ export function findCoverageProblems(blocks: readonly Block[]): string[] {
   });
 }
 
-function testsOf(block: Block): Procedure[] {
-  return PROCEDURES.filter(({ blocks }) => blocks.includes(block));
+function testsOf(block: Block): { readonly name: string }[] {
+  const threeMachines = { name: 'suite three-machines', blocks: Object.values(RECIPE) };
+  return [...PROCEDURES, threeMachines].filter(({ blocks }) => blocks.includes(block));
 }
 
 function names(tests: readonly { readonly name: string }[]): string {

@@ -5,28 +5,28 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
 import { listOffsetsOnce } from '@moldau/client/test-support/internals';
-import type { SeededRandom } from '@moldau/runtime/simulated';
 import { poll, waitUntil } from '@moldau/runtime/test-support';
-import type { Brokers } from '../../harness/brokers.ts';
 import type { Fault } from './faults.ts';
 import { END, History, LATE } from './history/history.ts';
 import { PauseTracker } from './history/pauses.ts';
 import type { Report } from './history/report.ts';
 import { type ClientName, type InstalledClients, Load, readAll, TOPICS } from './load/load.ts';
+import { clientSecurity } from './load/client-security.ts';
 import type { Services } from '../../harness/services.ts';
 
 const INTERVAL_MS = 500;
 const TIMEOUT_MS = 2000;
 
 export interface FaultRunOptions {
-  readonly brokers: Brokers;
-  readonly services: Services | undefined;
+  readonly bootstrap: string;
+  /** Without them, leader changes are not counted. */
+  readonly services?: Services | undefined;
   readonly installed: InstalledClients;
   readonly clients: readonly ClientName[];
   readonly rate: number;
-  readonly random: SeededRandom;
   readonly directory: string;
   readonly print: (line: string) => void;
+  readonly onReport?: (report: Report) => void;
 }
 
 /** The effect of one fault on clients. */
@@ -40,6 +40,8 @@ export interface FaultImpact {
   /** Number of times that a partition's leader epoch rose. Always 0 in embedded mode. */
   readonly leaderChanges: number;
 }
+
+type FaultName = Pick<Fault, 'name' | 'expectsNoErrors'>;
 
 const PARTITIONS = 6;
 /** Every client must make progress within this time, both before the first fault and after each fault. */
@@ -66,9 +68,8 @@ export class FaultRun {
 
   /** Creates the topics and starts the clients. Resolves once all clients make progress. */
   async start(): Promise<void> {
-    const { brokers, clients } = this.#options;
-    const { bootstrap } = brokers;
-    const kafka = connect({ brokers: bootstrap.split(',') });
+    const { bootstrap, clients } = this.#options;
+    const kafka = connect({ brokers: bootstrap.split(','), ...clientSecurity() });
     for (const topic of TOPICS) await kafka.admin.topics.create({ topic, partitions: PARTITIONS });
     await kafka.close();
     const onReport = (report: Report): void => this.#record(report);
@@ -96,13 +97,14 @@ export class FaultRun {
     );
   }
 
-  async inject(fault: Fault): Promise<void> {
+  /** Runs `cause`, and resolves once all partitions and clients have made progress again. */
+  async inject(fault: FaultName, cause: () => Promise<void>): Promise<void> {
     const { print } = this.#options;
     const epochsBefore = await this.#sumLeaderEpochs();
     for (const pauses of [this.#writes, this.#reads]) pauses.reset();
     this.#errors = [];
     const startedAt = Date.now();
-    await fault.inject({ ...this.#options, catchUp: () => this.#catchUp() });
+    await cause();
     await this.#recover(fault);
     const now = Date.now();
     const [write, read] = [this.#writes.longest(now), this.#reads.longest(now)];
@@ -126,17 +128,17 @@ export class FaultRun {
   }
 
   /** Runs a late consumer that reads all existing records. */
-  async #catchUp(): Promise<void> {
-    const { installed, brokers } = this.#options;
+  async catchUp(): Promise<void> {
+    const { installed, bootstrap } = this.#options;
     this.#lateReaders += 1;
-    await readAll(installed, brokers.bootstrap, `${LATE}${this.#lateReaders}`, (report) =>
+    await readAll(installed, bootstrap, `${LATE}${this.#lateReaders}`, (report) =>
       this.history.record(report),
     );
   }
 
   /** Stops the load, reads all records again and checks the history. */
   async finish(): Promise<void> {
-    const { brokers, installed, clients, print } = this.#options;
+    const { bootstrap, installed, clients, print } = this.#options;
     // A writer that fails to stop is a violation, but the history is still checked.
     await this.#load?.stopWriting().catch((error: Error) => this.violations.push(error.message));
     const lagging = (): ClientName[] => clients.filter((client) => this.history.unseenBy(client) > 0);
@@ -147,7 +149,7 @@ export class FaultRun {
       `${this.history.acknowledged} records were acknowledged; offsets were sampled ` +
         `${this.#offsetMonitor?.observationCount} times`,
     );
-    await readAll(installed, brokers.bootstrap, END, (report) => this.history.record(report));
+    await readAll(installed, bootstrap, END, (report) => this.history.record(report));
     this.violations.push(...this.history.check());
   }
 
@@ -158,6 +160,7 @@ export class FaultRun {
 
   #record(report: Report): void {
     this.history.record(report);
+    this.#options.onReport?.(report);
     const { time } = report;
     switch (report.kind) {
       case 'stored':
@@ -185,7 +188,7 @@ export class FaultRun {
   }
 
   /** Waits until every partition and every client has made progress again. */
-  async #recover(fault: Fault): Promise<void> {
+  async #recover(fault: FaultName): Promise<void> {
     const since = Date.now();
     const stuck = (): string[] =>
       [this.#writes, this.#reads, this.#clients].flatMap((pauses) => pauses.idleSince(since));
@@ -233,6 +236,7 @@ export class OffsetMonitor {
       clientId: 'offset-watch',
       requestTimeout: TIMEOUT_MS,
       connectTimeout: 1000,
+      ...clientSecurity(),
     });
     this.#done = Promise.all([
       this.#poll(() => this.#sampleHighWatermarks()),

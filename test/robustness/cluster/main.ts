@@ -4,9 +4,9 @@ import { SeededRandom } from '@moldau/runtime/simulated';
 import { flag } from '../../harness/flags.ts';
 import { shuffled } from '../../harness/shuffle.ts';
 import { print, Suite } from '../../harness/suite.ts';
-import { FAULTS } from './faults.ts';
+import { type Fault, FAULTS } from './faults.ts';
 import { CLIENTS, installClients } from './load/load.ts';
-import { ENGINES, startCluster } from '../../harness/broker-under-test.ts';
+import { BUCKET_FLAG, ENGINES, startCluster, usesBucket } from '../../harness/broker-under-test.ts';
 import { StorageMonitor } from './storage-monitor.ts';
 import { FaultRun, type FaultImpact } from './fault-run.ts';
 import { configFlags } from '../../harness/serve-command.ts';
@@ -28,6 +28,7 @@ const suite = new Suite('cluster', {
     [],
   ),
   on: flag.choice('embedded runs all brokers in one process, to validate the test itself', ENGINES),
+  ...BUCKET_FLAG,
   broker: flag.text('with --on embedded: starts another broker, with {port} and {data}', 'COMMAND'),
   brokers: flag.integer('the number of brokers', 3),
   rate: flag.number('the rate of the load', 60),
@@ -35,26 +36,32 @@ const suite = new Suite('cluster', {
   set: flag.texts('a broker config', 'KEY=VALUE'),
   keep: flag.boolean('keeps the logs and reports even if the run passes'),
 });
+const bucket = usesBucket(suite);
 const { only, short, on, seed, broker: command, brokers: count, set } = suite.flags;
 if (command !== undefined && on === 'cluster') suite.rejectFlags('--broker requires --on embedded');
 const faults = FAULTS.filter(
-  (fault) => (only.length === 0 || only.includes(fault.name)) && (on === 'cluster' || fault.embedded),
+  (fault) =>
+    (only.length === 0 || only.includes(fault.name)) &&
+    (on === 'cluster' || fault.embedded) &&
+    (bucket || !fault.needsBucket),
 );
-if (faults.length < new Set(only).size) suite.rejectFlags('--only names a fault that needs --on cluster');
+if (faults.length < new Set(only).size)
+  suite.rejectFlags('--only names a fault that needs --on cluster, or a bucket');
 const flags = configFlags(['group.initial.rebalance.delay.ms=0', ...(short ? SHORT_CONFIGS : []), ...set]);
-const options = { ...suite.flags, command, count, flags };
+const options = { ...suite.flags, bucket, command, count, flags };
 
 async function run(): Promise<{ violations: readonly string[] }> {
   const installed = await installClients();
   const cluster = await startCluster(options);
-  const { brokers, directory } = cluster;
+  const { brokers, services, directory } = cluster;
   print(`cluster: ${options.on}, ${options.count} brokers at ${brokers.bootstrap}`);
   const random = new SeededRandom(seed);
-  const trial = new FaultRun({ ...options, ...cluster, installed, random, print });
-  const storage = cluster.services && new StorageMonitor(cluster.services);
+  const trial = new FaultRun({ ...options, ...cluster, bootstrap: brokers.bootstrap, installed, print });
+  const context = { brokers, services, random, catchUp: () => trial.catchUp() };
+  const storage = services && new StorageMonitor(services);
   try {
     await trial.start();
-    await injectFaults(trial, random);
+    await injectFaults((fault) => trial.inject(fault, () => fault.inject(context)), random);
     await trial.finish();
     if (storage !== undefined) {
       const { summary, violations } = await storage.orphans();
@@ -76,17 +83,17 @@ async function run(): Promise<{ violations: readonly string[] }> {
 /**
  * Injects the faults in random order until the time is up. Faults that can occur only once run at the end.
  */
-async function injectFaults(trial: FaultRun, random: SeededRandom): Promise<void> {
+async function injectFaults(inject: (fault: Fault) => Promise<void>, random: SeededRandom): Promise<void> {
   const last = faults.filter((fault) => fault.last);
   const others = faults.filter((fault) => !fault.last);
   const end = Date.now() + options.minutes * 60_000;
   do {
     for (const fault of shuffled(others, (bound) => random.integer(bound))) {
-      await trial.inject(fault);
+      await inject(fault);
       if (!short && Date.now() > end) break;
     }
   } while (!options.short && others.length > 0 && Date.now() < end);
-  for (const fault of last) await trial.inject(fault);
+  for (const fault of last) await inject(fault);
 }
 
 function formatTable(outcomes: readonly FaultImpact[]): string {

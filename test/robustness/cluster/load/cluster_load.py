@@ -5,6 +5,7 @@
 A line on stdin stops the producers. Closing stdin stops the consumer.
 """
 
+import os
 import random
 import sys
 import threading
@@ -34,6 +35,15 @@ COMMON = {
     "metadata.recovery.strategy": "none",
     "log_level": 2,
 }
+# See client-security.ts.
+if "LOAD_CA_FILE" in os.environ:
+    COMMON |= {
+        "security.protocol": "SASL_SSL",
+        "ssl.ca.location": os.environ["LOAD_CA_FILE"],
+        "sasl.mechanism": "SCRAM-SHA-512",
+        "sasl.username": "admin",
+        "sasl.password": os.environ["LOAD_PASSWORD"],
+    }
 
 
 def report(kind, *words):

@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Transaction } from '@moldau/client';
 import { SeededRandom } from '@moldau/runtime/simulated';
+import { clientSecurity } from './client-security.ts';
 
 const MAX_IN_FLIGHT = 2000;
 const MAX_TRANSACTION = 20;
@@ -23,6 +24,7 @@ const kafka = connect({
   clientId: name,
   requestTimeout: 2000,
   connectTimeout: 1000,
+  ...clientSecurity(),
 });
 
 function report(kind: string, ...words: readonly unknown[]): void {

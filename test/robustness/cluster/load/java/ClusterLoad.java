@@ -83,13 +83,28 @@ public final class ClusterLoad {
     System.out.println(line.toString().replace('\n', ' '));
   }
 
+  /** See client-security.ts. */
+  private static Map<String, Object> connection(String bootstrap) {
+    Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", bootstrap));
+    if (System.getenv("LOAD_CA_FILE") == null) return config;
+    config.put("security.protocol", "SASL_SSL");
+    config.put("ssl.truststore.type", "PEM");
+    config.put("ssl.truststore.location", System.getenv("LOAD_CA_FILE"));
+    config.put("sasl.mechanism", "SCRAM-SHA-512");
+    config.put("sasl.jaas.config", "org.apache.kafka.common.security.scram.ScramLoginModule required "
+        + "username=\"admin\" password=\"" + System.getenv("LOAD_PASSWORD") + "\";");
+    return config;
+  }
+
   private Map<String, Object> common() {
-    return new HashMap<>(Map.of(
-        "bootstrap.servers", bootstrap,
+    Map<String, Object> config = connection(bootstrap);
+    config.putAll(Map.of(
         "client.id", name,
         "request.timeout.ms", 2000,
         "socket.connection.setup.timeout.ms", 1000,
+        "socket.connection.setup.timeout.max.ms", 1000,
         "metadata.recovery.strategy", "none"));
+    return config;
   }
 
   private KafkaProducer<String, byte[]> producer() {
@@ -237,8 +252,8 @@ public final class ClusterLoad {
 
   private static void readOnce(String bootstrap, String reader, long seconds) {
     long deadline = System.nanoTime() + Duration.ofSeconds(seconds).toNanos();
-    try (var consumer = consumer(new HashMap<>(Map.of("bootstrap.servers", bootstrap)));
-        var all = TopicTool.consumer(bootstrap, "read_uncommitted")) {
+    try (var consumer = consumer(connection(bootstrap));
+        var all = new KafkaConsumer<>(connection(bootstrap), new StringDeserializer(), new StringDeserializer())) {
       List<TopicPartition> partitions = new ArrayList<>(TopicTool.partitions(all, PLAIN));
       partitions.addAll(TopicTool.partitions(all, MOVED));
       consumer.assign(partitions);
