@@ -340,7 +340,7 @@ export const COMMANDS: CommandTable = {
     },
   },
   cluster: {
-    summary: 'inspect and repair a cluster (PostgreSQL and object storage)',
+    summary: 'inspect and repair the storage of a cluster',
     commands: {
       status: {
         summary: 'show processes, leases, leaders, storage usage and cost',

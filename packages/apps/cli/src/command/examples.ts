@@ -9,7 +9,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'moldau serve --secure',
     'moldau serve --data /var/lib/moldau --listen 0.0.0.0:9092 --set advertised.listeners=PLAINTEXT://kafka.example:9092',
     'moldau serve --backup s3://backups/shop',
-    'moldau serve --cluster postgres://moldau@db.example/moldau --bucket s3://records --processes auto',
+    'moldau serve --cluster postgres://moldau@db.example/moldau --processes auto',
   ],
   console: ['moldau console -b localhost:9092', 'moldau console --profile prod --read-only'],
   health: ['moldau health', 'moldau health --ready https://kafka.example:9080'],
@@ -139,7 +139,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'cluster identity': ['moldau cluster identity --cluster postgres://db/moldau'],
   takeover: [
     'moldau takeover --dry-run',
-    'moldau takeover --cluster postgres://db/restored --bucket s3://records',
+    'moldau takeover --cluster postgres://db/restored',
   ],
   'transactions list': ['moldau transactions list --hanging'],
   'transactions describe': ['moldau transactions describe payments-1'],

@@ -24,7 +24,7 @@ export const takeover = defineApi<TakeoverRequest, TakeoverResponse>({
   async handle({ logs, owner, partitions }, _context, { dryRun }) {
     if (logs.readOnly === true)
       return reject(
-        'The broker runs with --read-only. Stop it, and run "moldau takeover" with --cluster and --bucket.',
+        'The broker runs with --read-only. Stop it, and run "moldau takeover" with the same --cluster.',
       );
     if (owner.isStandby)
       return reject('The node is a standby, or is becoming one. It takes over through its mirror.');
