@@ -2,6 +2,7 @@
 // the only evidence.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { connect } from '@moldau/client';
@@ -22,6 +23,7 @@ import {
 export const PROMOTION_CASES: readonly OperationsCase[] = [
   { name: 'failover-backwards', run: failoverBackwards },
   { name: 'failover-wrong-standby', run: failoverWrongStandby },
+  { name: 'failover-lost-topic', run: failoverLostTopic },
   { name: 'point-in-time-recovery', run: pointInTimeRecovery },
   { name: 'hosted-postgres', run: hostedPostgres },
 ];
@@ -123,6 +125,42 @@ async function failoverWrongStandby(deployment: Deployment): Promise<void> {
   assert.deepEqual(await deployment.consume(survivor, 'lost'), ['new']);
 }
 
+/** The promoted standby lacks a topic that the broker has seen. Its former primary then returns. */
+async function failoverLostTopic(deployment: Deployment): Promise<void> {
+  await using primary = await PostgresServer.start(undefined, DURABLE);
+  await using standby = await primary.startStandby();
+  const url = listServers(primary, standby);
+  const { broker, get } = await startWithHttp(deployment, 'a', { url });
+  await deployment.createTopic(broker, 'kept');
+  await deployment.produce(broker, 'kept', ['first']);
+  await primary.sql(`create role app login; alter role app set default_transaction_isolation = serializable`);
+  await disconnect(primary, standby);
+  const status = await deployment.cli('cluster', 'status', '--cluster', standby.url('postgres', 'app'));
+  assert.match(status.stderr, /is a read-only standby/);
+  await deployment.createTopic(broker, 'lost');
+  const identity = join(deployment.directory, 'a', 'metadata', 'cluster.json');
+  const version = Number(await deployment.sql('select version from metadata', primary.url()));
+  await until('the data directory has the change', async () =>
+    readFileSync(identity, 'utf8').includes(`"version":${version},`),
+  );
+  await primary.kill();
+  await standby.sql('select pg_promote()');
+  await until('the broker has exited', async () => !broker.running);
+  assert.match(await deployment.log('a'), /failover has lost a change of the metadata/);
+
+  await primary.restart();
+  const started = broker.start();
+  await until('the broker waits', async () =>
+    /Several servers .* accept writes/.test(await deployment.log('a')),
+  );
+  await primary.kill();
+  await started;
+  await until('the partition is offline', async () => THE_COMMAND.test(await get('health')));
+  assert.match(await deployment.log('a'), /postgres\.commits_lost/);
+  assert.equal((await takeover(deployment, url, '--accept-data-loss')).outcome, 'accepted');
+  assert.deepEqual(await deployment.consume(broker, 'kept'), ['first']);
+}
+
 /** A server that was recovered to a point in time passes neither for the original nor for its standby. */
 async function pointInTimeRecovery(deployment: Deployment): Promise<void> {
   await using primary = await PostgresServer.start(undefined, DURABLE);
@@ -145,7 +183,9 @@ async function pointInTimeRecovery(deployment: Deployment): Promise<void> {
 
   const options = { url: recovered.url(), bucket: false, flags } as const;
   assert.match(await deployment.failedStart('b', options), /recovered from a backup.*--read-only.*takeover/s);
-  assert.equal((await takeover(deployment, options.url)).outcome, 'needs-acceptance');
+  const shown = await deployment.cli('takeover', '--cluster', options.url);
+  assert.equal(shown.status, 2);
+  assert.match(shown.stdout, /after this copy was made at about 20\S+ are lost/);
   assert.equal((await takeover(deployment, options.url, '--accept-data-loss')).outcome, 'done');
   await original.stop();
   assert.deepEqual(await deployment.consume(await deployment.startBroker('a', options), 'orders'), orders);

@@ -69,15 +69,20 @@ function toView(report: TakeoverReport): View {
       fromOffset === undefined ? 'not in this database' : '',
     ]),
   };
-  const { inDoubt, hasBucket, outcome } = report;
+  const { inDoubt, hasBucket, outcome, copiedAtMs } = report;
   const unnamed = inDoubt.length - MAX_NAMED_PARTITIONS;
   const doubts =
     'Offline, because a failover may have lost their newest records: ' +
     `${inDoubt.slice(0, MAX_NAMED_PARTITIONS).join(', ')}${unnamed > 0 ? ` and ${unnamed} more` : ''}.`;
+  const copyTime =
+    copiedAtMs === undefined ? '' : ` at about ${new Date(copiedAtMs).toISOString().slice(0, 19)}Z`;
+  const unlisted =
+    hasBucket || inDoubt.length > 0
+      ? 'The list may be incomplete, because a broker that has died cannot report what it acknowledged. '
+      : `All records that were acknowledged after this copy was made${copyTime} are lost. Without a bucket, they cannot be listed. `;
   const lossSummary = report.lossless
     ? 'The old cluster was shut down, and this database has everything that it acknowledged.'
-    : 'The list may be incomplete, because a broker that has died cannot report what it acknowledged. ' +
-      'Changes to topics, configs, users and ACLs that this database has not received are lost too.';
+    : `${unlisted}Changes to topics, configs, users and ACLs that this database has not received are lost too.`;
   const oldCluster = hasBucket
     ? `The objects that only the old cluster referenced (${formatCount(report.orphanedObjects)}) will be ` +
       'deleted after the grace period.'
@@ -86,6 +91,11 @@ function toView(report: TakeoverReport): View {
     done: `This database is now the cluster's, and leader epochs were raised. Start the brokers. ${oldCluster}`,
     accepted: 'These partitions are served again, in a new leader epoch.',
   };
-  const tables = [!report.lossless && lost, lossSummary, inDoubt.length > 0 && doubts, results[outcome]];
+  const tables = [
+    !report.lossless && (hasBucket || inDoubt.length + report.lost.length > 0) && lost,
+    lossSummary,
+    inDoubt.length > 0 && doubts,
+    results[outcome],
+  ];
   return { data: report, tables: tables.filter((table) => table !== false && table !== undefined) };
 }

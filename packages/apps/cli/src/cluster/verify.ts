@@ -67,6 +67,7 @@ function toView(report: VerifyReport): View {
       {
         fields: [
           ['partitions', formatCount(report.partitions)],
+          ['records', formatByteSize(report.recordBytes)],
           ['referenced objects', amount(report.referencedObjects, report.referencedBytes)],
           ['unreferenced objects', amount(report.unreferencedObjects, report.unreferencedBytes)],
         ],

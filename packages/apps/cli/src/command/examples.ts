@@ -137,10 +137,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'cluster repair': ['moldau cluster repair orders 3', 'moldau cluster repair orders 3 --accept-data-loss'],
   'cluster verify': ['moldau cluster verify --cluster postgres://db/restored --bucket s3://records'],
   'cluster identity': ['moldau cluster identity --cluster postgres://db/moldau'],
-  takeover: [
-    'moldau takeover --dry-run',
-    'moldau takeover --cluster postgres://db/restored',
-  ],
+  takeover: ['moldau takeover --dry-run', 'moldau takeover --cluster postgres://db/restored'],
   'transactions list': ['moldau transactions list --hanging'],
   'transactions describe': ['moldau transactions describe payments-1'],
   'transactions abort': [

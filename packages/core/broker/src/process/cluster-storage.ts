@@ -91,6 +91,7 @@ async function openClusterStorage(
       leaseMs,
       bucket: clusterOptions.bucket,
       takeover: guard.takeover,
+      coversLoss: (session) => guard.coversLoss(session),
       readOnly,
       program: clusterOptions.program,
       brokers: options.brokers,

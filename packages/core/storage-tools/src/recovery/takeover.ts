@@ -78,6 +78,11 @@ export interface TakeoverReport {
     | 'in-use';
   /** False if the cluster uses no bucket, so that the takeover cannot stop the old cluster. */
   readonly hasBucket: boolean;
+  /**
+   * About when the database was copied, in ms since the Unix epoch. Undefined unless it is a copy of a running
+   * cluster.
+   */
+  readonly copiedAtMs: number | undefined;
   /** The partitions that are offline because a failover may have lost their records, as `topic-index`. */
   readonly inDoubt: readonly string[];
   /**
@@ -124,6 +129,8 @@ export async function takeOver(
   const bucket = onlyDoubts && live.length > 0 ? undefined : requireBucket(context);
   const report = {
     hasBucket: storeId !== undefined,
+    copiedAtMs:
+      isOwner || onlyDoubts || live.length > 0 || inherited.length === 0 ? undefined : seen.lastUsedAtMs,
     inDoubt: namePartitions(seen.doubts, metadata.image),
     lossless: seen.doubts.length === 0 && (isOwner || isLossless),
     lost: (isOwner && !onlyDoubts ? [] : lost)

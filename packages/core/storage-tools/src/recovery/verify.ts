@@ -65,6 +65,8 @@ interface UnreadableRange {
 
 export interface VerifyReport {
   readonly partitions: number;
+  /** The size of the checked records, in the database and in the bucket. */
+  readonly recordBytes: number;
   readonly referencedObjects: number;
   readonly referencedBytes: number;
   /**
@@ -212,7 +214,9 @@ export async function verifyCluster(context: RecoveryContext, options: VerifyOpt
   const checkGap = (logId: number, baseOffset: number, nextOffset: number): void => {
     if (baseOffset < nextOffset) findings.push({ logId, baseOffset, nextOffset, problem: 'no-row' });
   };
+  let recordBytes = 0;
   const check = async (reference: Reference): Promise<void> => {
+    recordBytes += reference.length;
     checkGap(reference.logId, reference.nextOffset, reference.followedAt ?? 0);
     const problem = await checker.check(reference);
     if (problem !== undefined) findings.push({ ...reference, problem });
@@ -229,6 +233,7 @@ export async function verifyCluster(context: RecoveryContext, options: VerifyOpt
   for (const { id, startOffset, firstRowOffset } of partitions) checkGap(id, startOffset, firstRowOffset);
   return {
     partitions: partitions.length,
+    recordBytes,
     ...totals,
     unreadable: toRanges(findings, partitions, context.metadata.image.topicNamesById),
     problems,

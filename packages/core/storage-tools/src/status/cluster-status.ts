@@ -177,7 +177,7 @@ export async function clusterStatus(
     processes,
     storage: storage!,
     rejected: (await new IdentityTables(database).listRejected()).map(describeRejection),
-    ...(await readDurability(database)),
+    ...(await readDurability(database, metadata.image)),
   };
 }
 
@@ -193,13 +193,14 @@ export async function hasCluster(database: Database): Promise<boolean> {
   return found?.there === true;
 }
 
-async function readDurability(database: Database): Promise<Durability> {
+async function readDurability(database: Database, image: MetadataImage): Promise<Durability> {
   const { standbys, record, doubts, blocked } = await new PostgresOwnership(database).observe(false);
   // Only the brokers have the config.
   const isStorageReplicated = record?.isStorageReplicated === true;
   return {
     synchronousStandby: !lacksSynchronousStandby({ standbys, isStorageReplicated }),
-    inDoubt: doubts.length,
+    // A deleted topic stays in doubt, because it can still be restored.
+    inDoubt: doubts.filter(({ topicId }) => image.topicNamesById.has(topicId)).length,
     blocked: blocked === null ? null : explainOwnership(blocked),
   };
 }

@@ -47,6 +47,8 @@ export interface ClusterOptions {
    * directory. It skips the comparison if the saved state predates this takeover.
    */
   readonly takeover?: number;
+  /** Called with the directory's last session if that comparison fails. The process starts only on true. */
+  readonly coversLoss?: (session: string) => Promise<boolean>;
   /**
    * True if the database is a copy of another cluster's database. Despite the name, the process still writes
    * to the copy: it removes the original cluster's brokers from the metadata. It does not record the copy's

@@ -427,5 +427,7 @@ describe('a process cannot join', { skip: postgres.missing }, () => {
       code: 'COMMITS_LOST',
       message: /the last lease renewal is not in it/,
     });
+    const [{ id } = { id: '' }] = await database.query<{ id: string }>({ name: '', text: 'table sessions' });
+    await open(database, 'w', { coversLoss: async (session) => session === id });
   });
 });

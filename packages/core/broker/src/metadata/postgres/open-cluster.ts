@@ -56,7 +56,7 @@ export async function openCluster(options: ClusterOptions): Promise<ClusterMembe
       throw foreignClusterError(file, identity, database, databaseClusterId);
     const { takeover = 0, readOnly = false } = options;
     if (readOnly) await endSessions(metadata, (await classifySessions(database, options.clock)).inherited);
-    else if (takeover <= identity.takeover) await checkHistory(database, identity);
+    else if (takeover <= identity.takeover) await checkHistory(options, identity);
     const cluster = await getOrCreateClusterId(metadata, options);
     // Save nothing if the database is a copy. If the directory were later used with the original database,
     // the metadata versions seen in the copy would look like lost data.
@@ -128,12 +128,19 @@ class IdentityFile {
  * @throws ClusterError `COMMITS_LOST` if the database is older than the state that the data directory has
  *   recorded
  */
-async function checkHistory(database: Database, { seen, session }: DirectoryIdentity): Promise<void> {
-  if (!(await containsPosition(database, seen)))
-    throw lostHistoryError(database.name, `version ${seen.version} of the metadata`);
+async function checkHistory(
+  { database, coversLoss }: ClusterOptions,
+  { seen, session }: DirectoryIdentity,
+): Promise<void> {
+  const hasMetadata = await containsPosition(database, seen);
   // Check the lease renewal count too. A restored backup can lack produced records even if its metadata is
   // current.
-  if (await wasRolledBack(database, session)) throw lostHistoryError(database.name, 'the last lease renewal');
+  if (hasMetadata && !(await wasRolledBack(database, session))) return;
+  if (session !== undefined && (await coversLoss?.(session.id))) return;
+  throw lostHistoryError(
+    database.name,
+    hasMetadata ? 'the last lease renewal' : `version ${seen.version} of the metadata`,
+  );
 }
 
 function foreignClusterError(

@@ -7,7 +7,14 @@
 // (storage/cluster/ownership/). A new cluster takes all steps during the startup of its first process.
 //
 // Invariant: `isInUse` is true only once the database has won a generation in the bucket.
-import { type Clock, type ObjectStore, probeObjectStore, type Random, type Timer } from '@moldau/runtime';
+import {
+  type Clock,
+  type ObjectStore,
+  ObjectStoreError,
+  probeObjectStore,
+  type Random,
+  type Timer,
+} from '@moldau/runtime';
 import type { Logger } from '../../instrumentation/logger.ts';
 import { BucketOwnership, type RunningBroker } from '../../storage/cluster/ownership/bucket-ownership.ts';
 import { Generations } from '../../storage/cluster/ownership/generations.ts';
@@ -129,8 +136,12 @@ export class ClusterBucket {
       if (this.isInUse)
         logger.info({ event: 'cluster.bucket_added', bucket: url }, 'cluster uses the bucket');
     } catch (error) {
-      // The health probes report a service that fails. Only a bucket of another database cannot recover.
-      if (error instanceof OwnershipError) return this.#closed ? undefined : broker.onFatal(error);
+      // The health probes report a service that fails. A wrong bucket cannot recover, and the process could
+      // not read what the others now upload.
+      const isWrong =
+        error instanceof OwnershipError ||
+        (error instanceof ObjectStoreError && error.code === 'NON_RETRIABLE');
+      if (isWrong) return this.#closed ? undefined : broker.onFatal(error);
       logger.warn({ event: 'cluster.bucket_not_added', err: error }, 'adding the bucket failed, will retry');
     }
     this.#schedule(broker);

@@ -92,6 +92,8 @@ const SYNC_REP_WAIT_ROUTINE = 'SyncRepWaitForLSN';
  * the new primary.
  */
 const READ_ONLY = '25006';
+/** A standby rejects every statement while `default_transaction_isolation` is `serializable`. */
+const SERIALIZABLE_ON_STANDBY = '0A000';
 const INVALID_PASSWORD = '28P01';
 
 /** @throws DatabaseError */
@@ -239,19 +241,21 @@ async function connectTo(
   const connection = new PostgresConnection(name, client, connectionConfig, ordered);
   try {
     await client.connect();
-    const [session] = await connection.query<{ standby: boolean; instance: string }>(BEGIN_SESSION, [
-      connectionConfig.schema,
-      connectionConfig.statementMs,
-      IDLE_IN_TRANSACTION_MS,
-    ]);
-    if (session?.standby === true) {
+    const { schema, statementMs } = connectionConfig;
+    const [session] = await connection
+      .query<{ standby: boolean; instance: string }>(BEGIN_SESSION, [schema, statementMs, IDLE_IN_TRANSACTION_MS])
+      .catch((error: DatabaseError) => {
+        if (error.sqlState !== SERIALIZABLE_ON_STANDBY) throw error;
+        return [];
+      });
+    if (session?.standby !== false) {
       throw new DatabaseError(
         'UNAVAILABLE',
         `PostgreSQL ${name} is a read-only standby. Put the primary in the URL, or list all servers: ` +
           'a:5432,b:5432.',
       );
     }
-    await connectionConfig.gate?.pass(connection, session!.instance);
+    await connectionConfig.gate?.pass(connection, session.instance);
     return connection;
   } catch (error) {
     connection.close();
@@ -269,6 +273,7 @@ class PostgresConnection implements Connection {
   readonly #endCallbacks: (() => void)[] = [];
   #ended = false;
   #standbyWaitCanceled = false;
+  isDestroyed = false;
 
   constructor(
     database: string,
@@ -338,6 +343,7 @@ class PostgresConnection implements Connection {
   }
 
   destroy(): void {
+    this.isDestroyed = true;
     // A graceful close would wait for the statements in flight.
     this.#client.connection.stream.destroy();
     this.close();

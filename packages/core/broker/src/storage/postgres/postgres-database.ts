@@ -23,7 +23,7 @@ import {
 } from './database.ts';
 import type { PoolUsage, PostgresMetrics } from './postgres-metrics.ts';
 import { PrimaryFinder } from './primary-finder.ts';
-import type { ServerGate } from './server-gate.ts';
+import { INSTANCE, type ServerGate } from './server-gate.ts';
 
 const RETRY_MS = 500;
 const PING_INTERVAL_MS = 10_000;
@@ -61,6 +61,7 @@ const SCHEMA = /^[a-z][a-z0-9_]{0,62}$/;
 const MAX_ATTEMPTS = 10;
 const STATEMENT_MS = 8000;
 const BEGIN = { name: '', text: 'begin' };
+const IDENTIFY = { name: '', text: `select ${INSTANCE} as instance` };
 const ROLLBACK = { name: '', text: 'rollback' };
 
 /**
@@ -279,15 +280,17 @@ export class ConnectionPool {
 }
 
 /**
- * Checks the server's connection limit and pooler mode. Call this before `openPostgres`.
+ * Checks that the URL lists one primary, and that server's connection limit and pooler mode. Call this before
+ * `openPostgres`.
  * @throws DatabaseError
  */
 export async function checkPostgresConnections(options: PostgresOptions): Promise<ConnectionLimit> {
-  const { name, connect } = await createConnectFunction(options);
-  return checkConnections(name, connect);
+  const { name, connect, requireOnePrimary } = await createConnectFunction(options);
+  const [limit] = await Promise.all([checkConnections(name, connect), requireOnePrimary()]);
+  return limit;
 }
 
-async function createConnectFunction(options: PostgresOptions): Promise<{ name: string; connect: Connect }> {
+async function createConnectFunction(options: PostgresOptions) {
   const { url, clock, schema = 'moldau', connectMs = 3000, statementMs = STATEMENT_MS, gate } = options;
   if (!SCHEMA.test(schema)) {
     throw new DatabaseError(
@@ -315,6 +318,12 @@ async function createConnectFunction(options: PostgresOptions): Promise<{ name: 
   return {
     name: servers.map(({ name }) => name).join(','),
     connect: options.metrics?.measure(connect) ?? connect,
+    requireOnePrimary: () =>
+      primary.requireOne(async (server) => {
+        const connection = await connectPostgres(server, config, false);
+        const rows = await connection.query<{ instance: string }>(IDENTIFY).finally(() => connection.close());
+        return rows[0]!.instance;
+      }),
   };
 }
 

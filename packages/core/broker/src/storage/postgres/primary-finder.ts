@@ -6,6 +6,7 @@
 //
 // Invariants:
 // - While the last primary responds promptly, no other server is contacted.
+// - Concurrent searches share those retries, so that a slow process does not drown in handshakes.
 // - A search fails as soon as every server has failed once.
 // - Every connection but the returned one is closed.
 import type { Clock, Timer } from '@moldau/runtime';
@@ -13,9 +14,15 @@ import { DatabaseError } from './database.ts';
 
 const RETRY_MS = 500;
 
-export class PrimaryFinder<Server> {
+interface Search<Server> {
+  readonly pending: ReadonlySet<Server>;
+  attempt(server: Server): void;
+}
+
+export class PrimaryFinder<Server extends { readonly name: string }> {
   readonly #clock: Clock;
   readonly #servers: readonly Server[];
+  readonly #searches = new Set<Search<Server>>();
   #lastPrimary: Server | undefined;
 
   constructor(clock: Clock, servers: readonly Server[]) {
@@ -39,6 +46,7 @@ export class PrimaryFinder<Server> {
     const settle = (): void => {
       isSettled = true;
       timer?.cancel();
+      this.#searches.delete(search);
     };
     const attempt = (server: Server): void => {
       pending.add(server);
@@ -48,6 +56,7 @@ export class PrimaryFinder<Server> {
           settle();
           this.#lastPrimary = server;
           resolve(connection);
+          for (const other of this.#searches) if (!other.pending.has(server)) other.attempt(server);
         },
         (error: DatabaseError) => {
           if (isSettled) return;
@@ -62,15 +71,36 @@ export class PrimaryFinder<Server> {
         },
       );
     };
+    const search = { pending, attempt };
+    this.#searches.add(search);
     const retryLater = (): void => {
       timer = this.#clock.setTimer(RETRY_MS, () => {
-        for (const server of servers) if (!pending.has(server)) attempt(server);
+        for (const server of servers)
+          if (!this.#searches.values().some((each) => each.pending.has(server))) attempt(server);
         retryLater();
       });
     };
     if (this.#lastPrimary !== undefined && servers.length > 1) retryLater();
     attempt(this.#lastPrimary ?? servers[0]!);
     return promise;
+  }
+
+  /**
+   * Checks that no former primary is running beside its successor. A process that starts cannot tell which of
+   * the two the other brokers use.
+   * @param identify resolves to the instance of a primary. Several addresses can lead to the same one.
+   * @throws DatabaseError
+   */
+  async requireOne(identify: (server: Server) => Promise<string>): Promise<void> {
+    if (this.#servers.length === 1) return;
+    const instances = await Promise.all(this.#servers.map((each) => identify(each).catch(() => undefined)));
+    const primaries = this.#servers.filter((_, index) => instances[index] !== undefined);
+    if (new Set(instances.filter((instance) => instance !== undefined)).size > 1)
+      throw new DatabaseError(
+        'UNAVAILABLE',
+        `Several servers of the PostgreSQL URL accept writes: ${primaries.map(({ name }) => name).join(', ')}. ` +
+          'Stop the former primary, or make it a standby.',
+      );
   }
 }
 

@@ -7,6 +7,7 @@ function createConnection() {
   const connection = {
     isDestroyed: false,
     query: async () => [],
+    end: () => onEnded(),
     onEnded: (callback: () => void) => void (onEnded = callback),
     destroy(): void {
       connection.isDestroyed = true;
@@ -60,6 +61,25 @@ describe('ServerGate', () => {
       assert.equal(admissions, leaves ? 2 : 1);
     }
   });
+
+  for (const [ending, expected] of [
+    ['end', true],
+    ['destroy', false],
+    ['query', false],
+  ] as const)
+    it(`reports in each attempt whether the former instance has ended, after "${ending}"`, async () => {
+      const gate = new ServerGate();
+      gate.start('old', async (_, admission) => {
+        throw new Error(`ended: ${admission.leaveFormer()}`);
+      });
+      const [timedOut, former] = [createConnection(), createConnection()];
+      await gate.pass(timedOut, 'old');
+      timedOut.destroy();
+      await gate.pass(former, 'old');
+      await former[ending]();
+      for (const instance of ['new', 'new'])
+        await assert.rejects(gate.pass(createConnection(), instance), { message: `ended: ${expected}` });
+    });
 
   it('fails the statements that were waiting when the process discarded its state', async () => {
     const gate = new ServerGate();

@@ -18,8 +18,11 @@ import { DatabaseError, type Queries } from './database.ts';
 export const INSTANCE = `extract(epoch from pg_postmaster_start_time())::text`;
 
 export interface Admission {
-  /** Call it before comparing the server with what earlier servers have confirmed. */
-  leaveFormer(): void;
+  /**
+   * Call it before comparing the server with what earlier servers have confirmed.
+   * @returns true if the former instance has closed its connections. Otherwise it may still be running.
+   */
+  leaveFormer(): boolean;
   /** Call it after discarding state in memory, from which waiting statements may have been built. */
   rejectWaiting(): void;
 }
@@ -31,8 +34,9 @@ export interface Admission {
 export type Admit = (connection: Queries, admission: Admission) => Promise<void>;
 
 export interface GatedConnection extends Queries {
+  readonly isDestroyed: boolean;
   onEnded(callback: () => void): void;
-  /** Closes the connection, and fails its statements in flight. */
+  /** Closes the connection, and fails its statements in flight. A timeout does that too. */
   destroy(): void;
 }
 
@@ -43,6 +47,8 @@ export class ServerGate {
   #admit: Admit | undefined;
   #admitted: string | undefined;
   #rejections = 0;
+  /** True if a connection was destroyed since the last one passed. */
+  #hasGivenUp = false;
 
   /** Starts checking new instances. Until then, every connection passes. */
   start(admitted: string, admit: Admit): void {
@@ -62,13 +68,18 @@ export class ServerGate {
           leaveFormer: () => {
             this.#admitted = undefined;
             this.#closeAllBut(instance);
+            return !this.#hasGivenUp;
           },
           rejectWaiting: () => void (this.#rejections += 1),
         });
         this.#admitted = instance;
       }
       this.#connections.set(connection, instance);
-      connection.onEnded(() => this.#connections.delete(connection));
+      this.#hasGivenUp = false;
+      connection.onEnded(() => {
+        this.#connections.delete(connection);
+        this.#hasGivenUp ||= connection.isDestroyed;
+      });
     });
   }
 

@@ -39,6 +39,14 @@ describe('findStandbys', () => {
       assert.equal(find(names, clients), expected);
     });
 
+  it('trusts a provider to choose from a quorum, but not from the other standbys', () => {
+    const clients = ['a', 'b', 'c'].map((name) => ({ name, isLogical: false }));
+    assert.deepEqual(findStandbys({ standbyNames: 'ANY 1 (a, b)', hasLogicalSlot: false, clients }, true), {
+      synchronous: ['a', 'b'],
+      asynchronous: ['c'],
+    });
+  });
+
   it('does not rely on a wildcard that the reader of a logical slot can match', () => {
     assert.deepEqual([find('*', 'a', true), find('a', 'a', true)], ['| a', 'a |']);
   });

@@ -32,7 +32,11 @@ const ARCHIVERS: ReadonlySet<string> = new Set(['pg_receivewal', 'barman_receive
 const METHOD = /^\s*(any|first)?\s*(\d+)\s*\((.*)\)\s*$/is;
 const NAME = /"((?:[^"]|"")*)"|([^\s,"]+)/g;
 
-export function findStandbys({ standbyNames, clients, hasLogicalSlot }: ReplicationFacts): Standbys {
+/** @param isManaged true if the provider promotes only a complete member of a quorum */
+export function findStandbys(
+  { standbyNames, clients, hasLogicalSlot }: ReplicationFacts,
+  isManaged = false,
+): Standbys {
   const [, method = 'first', count = '1', list = standbyNames] = METHOD.exec(standbyNames) ?? [];
   const names = Array.from(list.matchAll(NAME), ([, quoted, plain]) =>
     (quoted?.replaceAll('""', '"') ?? plain!).toLowerCase(),
@@ -48,7 +52,9 @@ export function findStandbys({ standbyNames, clients, hasLogicalSlot }: Replicat
     candidates.every(({ isStandby }) => isStandby) && !(hasLogicalSlot && names.includes('*'));
   // Among clients of the same rank, PostgreSQL takes whichever it finds first.
   const isAwaited = (rank: number): boolean =>
-    isReliable && rank < Infinity && candidates.filter((other) => other.rank <= rank).length <= Number(count);
+    isReliable &&
+    rank < Infinity &&
+    (isManaged || candidates.filter((other) => other.rank <= rank).length <= Number(count));
   const standbys = ranked.filter(({ isStandby }) => isStandby);
   const namesOf = (isSynchronous: boolean): string[] =>
     standbys.flatMap(({ name, rank }) => (isAwaited(rank) === isSynchronous ? [name] : [])).sort();

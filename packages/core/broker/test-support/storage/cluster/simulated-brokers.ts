@@ -222,7 +222,7 @@ export class SimulatedBrokers {
         opening = connection;
         const destroy = (): void => void (connection.isDestroyed = true);
         await gate
-          .pass({ destroy, onEnded: () => {}, query: async () => [] }, instance)
+          .pass({ isDestroyed: false, destroy, onEnded: () => {}, query: async () => [] }, instance)
           .catch((cause: unknown) => {
             throw new DatabaseError('UNAVAILABLE', 'not admitted', { cause });
           });

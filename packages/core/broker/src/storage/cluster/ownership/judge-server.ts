@@ -7,7 +7,7 @@
 //   another database identity ---------------------------------------------------> a copy
 //   the same timeline ------------------------------------------------------------> complete
 //   a new timeline -+- it was no running standby (a point-in-time recovery) ------> a copy
-//                   +- it was a synchronous standby, or the storage is replicated -> complete
+//                   +- it was a synchronous standby, or the provider's own ------> complete
 //                   +- otherwise -------------------------------------------------> all partitions in doubt
 //   whatever the above says, a broker misses one of its own commits --------------> all partitions in doubt
 //
@@ -41,6 +41,11 @@ export interface Testimony {
    * server can have kept running, and have given the broker's partitions to another one.
    */
   readonly sawFormerEnd: boolean;
+  /**
+   * True if the server lacks metadata that the broker has seen, or if the broker has only its data directory
+   * to go by. It then confirms nothing, and stays a witness.
+   */
+  readonly isAhead: boolean;
 }
 
 /**
@@ -87,13 +92,12 @@ export function judgeServer(seen: Observation, testimony?: Testimony): Verdict {
     (doubt.instance === server.instance || doubt.witnesses.includes(testimony?.session ?? ''));
   const suspects = promoted ? findSuspects(record!, seen) : [];
   const isNew = (hasLostCommits && !isExpected) || (suspects?.length !== 0 && sessions.size > 0);
-  if (isNew) doubt = { instance: server.instance, witnesses: [...sessions.keys()].sort(), suspects };
+  if (isNew) {
+    const { synchronous } = record!.standbys;
+    doubt = { instance: server.instance, witnesses: [...sessions.keys()].sort(), suspects, synchronous };
+  }
   const wasOpen = isNew || isOpen(doubt);
-  doubt &&= {
-    instance: doubt.instance,
-    witnesses: doubt.witnesses.filter((session) => session !== testimony?.session),
-    suspects: hasLostCommits ? null : doubt.suspects && subtract(doubt.suspects, listAll(standbys)),
-  };
+  doubt &&= narrowDoubt(doubt, listAll(standbys), testimony, hasLostCommits);
   return {
     record: { ...createRecord(seen), ...(doubt && { doubt }) },
     // The evidence about this server says nothing about what an earlier one has lost.
@@ -115,8 +119,27 @@ export function isOpen(doubt: ServerRecord['doubt']): boolean {
   return doubt !== undefined && doubt.witnesses.length > 0 && doubt.suspects?.length !== 0;
 }
 
+/** Removes what the followers of the server and the testimony rule out. */
+function narrowDoubt(
+  doubt: NonNullable<ServerRecord['doubt']>,
+  followers: readonly string[],
+  testimony: Testimony | undefined,
+  hasLostCommits: boolean,
+): ServerRecord['doubt'] {
+  const others = doubt.witnesses.filter((session) => session !== testimony?.session);
+  const synchronous = subtract(doubt.synchronous, followers);
+  // Once the server cannot have been synchronous, a follower with a suspect's name is a rebuilt machine.
+  const isRefuted = hasLostCommits || (synchronous.length === 0 && doubt.suspects?.length !== 0);
+  return {
+    instance: doubt.instance,
+    witnesses: testimony?.isAhead ? [...others, testimony.session].sort() : others,
+    suspects: isRefuted ? null : doubt.suspects && subtract(doubt.suspects, followers),
+    synchronous,
+  };
+}
+
 function compare({ sessions }: Observation, testimony: Testimony) {
-  const { session, renewals, acknowledged, stored, sawFormerEnd } = testimony;
+  const { session, renewals, acknowledged, stored, sawFormerEnd, isAhead } = testimony;
   const confirmed: LogEnd[] = [];
   const lost: LogEnd[] = [];
   for (const end of acknowledged) {
@@ -124,10 +147,10 @@ function compare({ sessions }: Observation, testimony: Testimony) {
     const found = stored.get(partitionIdKey(end));
     if (found === undefined) continue;
     if (found.endOffset < end.endOffset) lost.push(end);
-    else if (sawFormerEnd && found.leaderEpoch === end.leaderEpoch) confirmed.push(end);
+    else if (sawFormerEnd && !isAhead && found.leaderEpoch === end.leaderEpoch) confirmed.push(end);
   }
   const hasLostRenewals = (sessions.get(session) ?? Infinity) < renewals;
-  return { confirmed, lost, hasLostCommits: lost.length > 0 || hasLostRenewals };
+  return { confirmed, lost, hasLostCommits: isAhead || lost.length > 0 || hasLostRenewals };
 }
 
 /**
@@ -135,12 +158,13 @@ function compare({ sessions }: Observation, testimony: Testimony) {
  * complete. Returns null if no standby was known to be complete.
  */
 function findSuspects(former: ServerRecord, seen: Observation): readonly string[] | null {
-  if (former.isStorageReplicated || seen.isStorageReplicated) return [];
-  if (lacksSynchronousStandby(former)) return null;
+  const { synchronous, asynchronous } = former.standbys;
+  // Replicated storage does not help a read replica that is promoted.
+  if ((former.isStorageReplicated || seen.isStorageReplicated) && asynchronous.length === 0) return [];
   // A follower with an ambiguous name may be another machine.
   const names = listAll(former.standbys);
-  const { asynchronous } = former.standbys;
   if (new Set(names).size < names.length || asynchronous.some((name) => DEFAULT_NAME.test(name))) return null;
+  if (subtract(synchronous, listAll(seen.standbys)).length === 0) return null;
   return subtract(asynchronous, listAll(seen.standbys));
 }
 

@@ -7,6 +7,7 @@ import type { BlockReason } from './ownership-tables.ts';
  * - `recovered`: the server has a new timeline, but was no running standby.
  * - `bucket-behind`: the bucket lacks an ownership object (under `owner/`) that the database has written.
  * - `superseded`: the database went through a takeover while this broker was running.
+ * - `metadata-lost`: a new server lacks metadata that this running broker has seen.
  * - `owner`: read-only mode was requested on the cluster's own database.
  * - `empty`: read-only mode was requested on a database without a cluster.
  */
@@ -15,6 +16,7 @@ export type OwnershipErrorCode =
   | 'recovered'
   | 'bucket-behind'
   | 'superseded'
+  | 'metadata-lost'
   | 'owner'
   | 'empty';
 
@@ -47,6 +49,9 @@ const CAUSES: Readonly<Record<OwnershipErrorCode, string>> = {
     'The bucket lacks the newest objects under owner/. They were deleted, or the bucket is a restored or ' +
     'incomplete copy. Run "moldau cluster verify" to look for missing records.',
   superseded: 'The database went through a takeover while this broker was running. Restart the broker.',
+  'metadata-lost':
+    'A failover has lost a change of the metadata that this broker has seen, such as a new topic. Restart the ' +
+    'broker, and run "moldau takeover --cluster URL", which first shows what is lost.',
   owner:
     "The database is the cluster's own, and --read-only is for copies. Start without --read-only, or check " +
     'that --cluster names the copy.',
@@ -60,5 +65,7 @@ const REMEDIES =
 
 /** Returns the cause of the error and the remedy, in full sentences. */
 export function explainOwnership(code: OwnershipErrorCode): string {
-  return ['superseded', 'owner', 'empty'].includes(code) ? CAUSES[code] : `${CAUSES[code]} ${REMEDIES}`;
+  return ['superseded', 'metadata-lost', 'owner', 'empty'].includes(code)
+    ? CAUSES[code]
+    : `${CAUSES[code]} ${REMEDIES}`;
 }

@@ -67,6 +67,8 @@ export interface ServerRecord extends ServerIdentity {
     readonly witnesses: readonly string[];
     /** The asynchronous standbys that the server may have been. Null if no standby can prove it complete. */
     readonly suspects: readonly string[] | null;
+    /** The synchronous standbys that it may have been. */
+    readonly synchronous: readonly string[];
   };
 }
 

@@ -3,7 +3,7 @@
 //
 // Invariant: a statement that acts on an earlier read also checks that it runs on the same server instance.
 // With several hosts in the URL, two statements of one process can reach different servers.
-import type { Queries, SqlValue, Statement } from '../../postgres/database.ts';
+import { DatabaseError, type Queries, type SqlValue, type Statement } from '../../postgres/database.ts';
 import { INSTANCE } from '../../postgres/server-gate.ts';
 import {
   findStandbys,
@@ -11,7 +11,6 @@ import {
   type ReplicationFacts,
 } from '../../postgres/synchronous-standby.ts';
 import { decodeEntries } from '../sequencer/journal.ts';
-import { AWAIT_REPLICATION } from '../sequencer/statements.ts';
 import type {
   BlockReason,
   LogEnd,
@@ -53,6 +52,12 @@ const OBSERVE: Statement = {
       select max(lease_end) as lease_end, coalesce(json_object_agg(id, renewals), '{}') as sessions from newest_sessions()
     ) s`,
 };
+
+/**
+ * A backend waits for the standby even after its client has left. The row lock makes further attempts time
+ * out, so that they cannot use up the server's connections.
+ */
+const AWAIT_REPLICATION: Statement = { name: '', text: 'update ownership set recorded_at = recorded_at' };
 
 const recordEnds = (source: string): string => `
       insert into acknowledged_ends as a (topic_id, partition, topic, leader_epoch, end_offset) ${source}
@@ -227,7 +232,7 @@ export class PostgresOwnership implements OwnershipTables {
       ...row,
       server: { database, instance },
       record: record ?? undefined,
-      standbys: findStandbys(replication),
+      standbys: findStandbys(replication, isStorageReplicated),
       isStorageReplicated: isStorageReplicated || row.isStorageReplicated,
       sessions: new Map(Object.entries(sessions)),
     };
@@ -256,7 +261,15 @@ export class PostgresOwnership implements OwnershipTables {
   }
 
   async awaitReplication(): Promise<void> {
-    await this.#database.query(AWAIT_REPLICATION);
+    try {
+      await this.#database.query(AWAIT_REPLICATION);
+    } catch (cause) {
+      if (!(cause instanceof DatabaseError) || cause.code === 'NON_RETRIABLE') throw cause;
+      const message =
+        'The promoted PostgreSQL server does not commit. Check that a standby of its synchronous_standby_names ' +
+        `follows it (${cause.message}).`;
+      throw new DatabaseError('UNAVAILABLE', message, { cause });
+    }
   }
 
   async prepare(

@@ -73,6 +73,7 @@ class Process {
   endOffset = 10;
   renewals = 5;
   hasMetadata = true;
+  sawClose = true;
   reopenings = 0;
   offline: number[] = [];
   readonly fatal: string[] = [];
@@ -120,7 +121,7 @@ class Process {
 
   async admit(tables = this.#fixture.database): Promise<void> {
     const hasMetadata = async (): Promise<boolean> => this.hasMetadata;
-    await this.guard.admit({ tables, hasMetadata, leaveFormer() {}, rejectWaiting() {} });
+    await this.guard.admit({ tables, hasMetadata, leaveFormer: () => this.sawClose, rejectWaiting() {} });
     this.#instance = tables.server.instance;
   }
 }
@@ -133,6 +134,7 @@ describe('a promoted standby', () => {
     ['one of two, and neither follows it', 'sync replica', '', [2]],
     ['one of two with the same name', 'sync replica replica', 'replica', [2]],
     ['one without a name, and a rebuilt one follows it', 'sync walreceiver', 'walreceiver', [2]],
+    ['one of two, and both names follow it', 'sync replica', 'sync replica', [2]],
     ['asynchronous', 'replica', '', [2]],
     ['one of two asynchronous ones', 'replica other', 'other', [2]],
   ];
@@ -146,12 +148,18 @@ describe('a promoted standby', () => {
       assert.deepEqual([fixture.doubts, offline, reopenings], [doubts, doubts, doubts.length]);
     });
 
-  it('is trusted if the provider replicates the storage', async () => {
-    const fixture = await Fixture.start('replica', true);
-    assert.equal(fixture.processes[0]!.guard.lacksSynchronousStandby, false);
-    await fixture.failOver();
-    await fixture.admit(0);
-    assert.deepEqual(fixture.doubts, []);
+  it('is trusted if the provider replicates the storage, unless it may be a read replica', async () => {
+    for (const [replicas, kind, doubts] of [
+      ['', 'promotion', []],
+      ['replica', 'snapshot', []],
+      ['replica', 'promotion', [1, 2]],
+    ] as const) {
+      const fixture = await Fixture.start(replicas, true);
+      assert.equal(fixture.processes[0]!.guard.lacksSynchronousStandby, false);
+      await fixture.failOver(kind);
+      await fixture.admit(0);
+      assert.deepEqual(fixture.doubts, doubts);
+    }
   });
 
   it('is trusted as soon as the asynchronous standby follows it', async () => {
@@ -162,6 +170,25 @@ describe('a promoted standby', () => {
     fixture.follow('replica');
     await fixture.admit();
     assert.deepEqual([fixture.doubts, fixture.processes[0]!.offline], [[], []]);
+  });
+
+  it('is not trusted when a rebuilt machine follows it under the name that it had', async () => {
+    const fixture = await Fixture.start('sync replica');
+    await fixture.failOver();
+    await fixture.admit(0, 1);
+    for (const standbys of ['sync', 'replica']) {
+      fixture.follow(standbys);
+      await fixture.admit();
+    }
+    assert.deepEqual(fixture.doubts, [2]);
+  });
+
+  it('does not accept the word of a leader whose connections to the former server are open', async () => {
+    const fixture = await Fixture.start('replica');
+    fixture.processes[0]!.sawClose = false;
+    await fixture.failOver();
+    await fixture.admit(0, 1);
+    assert.deepEqual(fixture.doubts, [0, 2]);
   });
 
   it('keeps only the partition offline that has lost records, if all brokers survive', async () => {
@@ -224,16 +251,31 @@ describe('a promoted standby', () => {
     assert.deepEqual([fixture.doubts, await fixture.database.acknowledgedEnds()], [[], []]);
   });
 
-  it('blocks the database if it lacks metadata', async () => {
-    const fixture = await Fixture.start('replica');
+  it('stops only a broker whose metadata it lacks, and lets that one start again', async () => {
+    const fixture = await Fixture.start('sync');
     fixture.processes[0]!.hasMetadata = false;
     await fixture.failOver();
-    await assert.rejects(fixture.admit(0), { code: 'lost' });
-    await assert.rejects(fixture.admit(1), { code: 'lost' });
+    await assert.rejects(fixture.admit(0), { code: 'metadata-lost' });
+    await fixture.admit(1, 2);
+    const { guard } = await new Process(fixture, 3).start();
     assert.deepEqual(
-      fixture.processes.flatMap(({ fatal }) => fatal),
-      ['lost', 'lost'],
+      [await guard.coversLoss('session 0'), await guard.coversLoss('session 1')],
+      [true, false],
     );
+    assert.deepEqual(
+      [fixture.processes.flatMap(({ fatal }) => fatal), fixture.doubts],
+      [['metadata-lost'], [0]],
+    );
+  });
+
+  it('is no longer trusted once a broker returns with commits that it lacks', async () => {
+    const fixture = await Fixture.start('sync replica');
+    await fixture.failOver();
+    await fixture.admit(0, 1);
+    assert.ok(await (await new Process(fixture, 3).start()).guard.coversLoss('session 2'));
+    fixture.follow('replica');
+    await fixture.admit();
+    assert.deepEqual(fixture.doubts, [2]);
   });
 
   it('is not left for the former primary', async () => {

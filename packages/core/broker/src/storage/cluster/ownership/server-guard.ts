@@ -10,7 +10,7 @@
 // Invariants:
 // - The logs know the partitions in doubt before any of their statements reaches a new instance.
 // - On a server that can lack commits of this process, the logs discard their state in memory first.
-// - If the process must stop using the database, it stores the reason in the database before it exits.
+// - If the process must stop using the database, it stores a block or a doubt before it exits.
 import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
@@ -114,7 +114,7 @@ export class ServerGuard {
   async start(): Promise<string> {
     const { tables, clock, isStorageReplicated } = this.#options;
     this.#contactMs = clock.monotonic();
-    await this.#judge(tables, await tables.observe(isStorageReplicated), false);
+    await this.#judge(tables, await tables.observe(isStorageReplicated));
     return this.#seen!.server.instance;
   }
 
@@ -158,14 +158,16 @@ export class ServerGuard {
         `A former primary of PostgreSQL ${databaseName} is running again, on timeline ${found.timeline} ` +
           `instead of ${former.timeline}. Stop it, or make it a standby.`,
       );
-    instance.leaveFormer();
-    // A server that is silent instead, or a pause of this process, shows only after a timeout.
+    const isClosed = instance.leaveFormer();
+    // A process that has paused finds its connections closed too, but does not know since when.
     this.#failedMs ??= clock.monotonic();
-    this.#sawFormerEnd = this.#failedMs - this.#contactMs < leaseMs / 2;
+    this.#sawFormerEnd = isClosed && this.#failedMs - this.#contactMs < leaseMs / 2;
     try {
       this.#throwIfSuperseded(found);
-      if (!(await instance.hasMetadata())) throw await this.#block(tables, found, 'lost');
-      const { record, renewal } = await this.#judge(tables, found, true);
+      const isAhead = !(await instance.hasMetadata());
+      const { record, renewal } = await this.#judge(tables, found, { isAhead });
+      // The image of the metadata cannot be rolled back.
+      if (isAhead) throw this.#error('metadata-lost');
       if (renewal === undefined && record.doubt?.instance !== record.instance) return;
       this.#broker?.reopenLogs();
       instance.rejectWaiting();
@@ -173,6 +175,24 @@ export class ServerGuard {
       this.#stopIfFatal(error);
       throw error;
     }
+  }
+
+  /**
+   * Call this at startup if the database lacks commits that the data directory has recorded. Resolves to true
+   * if a doubt covers them, because the directory's last session is one of its witnesses.
+   * @throws DatabaseError
+   */
+  async coversLoss(session: string): Promise<boolean> {
+    const { tables, logger, isStorageReplicated } = this.#options;
+    const testimony = { session, renewals: 0, acknowledged: [], stored: new Map(), sawFormerEnd: false };
+    for (;;) {
+      const seen = await tables.observe(isStorageReplicated);
+      if (seen.blocked !== null || !seen.record?.doubt?.witnesses.includes(session)) return false;
+      if (await tables.applyVerdict(seen, judgeServer(seen, { ...testimony, isAhead: true }))) break;
+    }
+    logger?.error?.({ event: 'postgres.commits_lost' }, 'PostgreSQL lacks commits that this broker had seen');
+    this.#seen = await tables.observe(isStorageReplicated);
+    return true;
   }
 
   /** Blocks the database. Call this when it has lost commits that no doubt covers. Never rejects. */
@@ -212,7 +232,7 @@ export class ServerGuard {
       const seen = await tables.observe(isStorageReplicated);
       this.#contactMs = startedMs;
       this.#failedMs = undefined;
-      await this.#judge(tables, seen, false);
+      await this.#judge(tables, seen);
     } catch (error) {
       // The lease renewal already logs outages.
       if (!(error instanceof DatabaseError || error instanceof OwnershipError)) throw error;
@@ -224,9 +244,14 @@ export class ServerGuard {
 
   /**
    * Judges the server, stores the verdict and tells the logs the result.
-   * @param isAdmission true for the first contact of a running process with a new instance
+   * @param admission present for the first contact of a running process with a new instance
    */
-  async #judge(tables: OwnershipTables, first: Observation, isAdmission: boolean): Promise<Verdict> {
+  async #judge(
+    tables: OwnershipTables,
+    first: Observation,
+    admission?: Pick<Testimony, 'isAhead'>,
+  ): Promise<Verdict> {
+    const isAdmission = admission !== undefined;
     const observe = (): Promise<Observation> => tables.observe(this.#options.isStorageReplicated);
     let seen = first;
     if (isPromoted(seen) && findCopy(seen) !== 'copy') {
@@ -238,7 +263,9 @@ export class ServerGuard {
       await this.#throwIfUnusable(tables, seen, isAdmission);
       const { doubt } = seen.record ?? {};
       const isWitness = isOpen(doubt) && doubt!.witnesses.includes(this.#broker?.session().id ?? '');
-      const verdict = judgeServer(seen, isAdmission || isWitness ? await this.#testify(tables) : undefined);
+      const testimony =
+        isAdmission || isWitness ? await this.#testify(tables, admission?.isAhead) : undefined;
+      const verdict = judgeServer(seen, testimony);
       // A restarted server may not accept writes, which must not keep the process from reading.
       const canWait = isAdmission && !isPromoted(seen);
       if (verdict.renewal !== undefined || !(canWait || isDeepStrictEqual(seen.record, verdict.record))) {
@@ -261,12 +288,12 @@ export class ServerGuard {
     if (reason !== undefined) throw await this.#block(tables, seen, reason);
   }
 
-  async #testify(tables: OwnershipTables): Promise<Testimony | undefined> {
+  async #testify(tables: OwnershipTables, isAhead = false): Promise<Testimony | undefined> {
     if (this.#broker === undefined) return undefined;
     const { id: session, renewals } = this.#broker.session();
     const acknowledged = this.#options.disabled?.acknowledged ? [] : this.#broker.acknowledged();
     const stored = highestEnds(await tables.logEnds(true));
-    return { session, renewals, acknowledged, stored, sawFormerEnd: this.#sawFormerEnd };
+    return { session, renewals, acknowledged, stored, sawFormerEnd: this.#sawFormerEnd, isAhead };
   }
 
   #logVerdict(seen: Observation, { record, doubtsAll, lost }: Verdict): void {
