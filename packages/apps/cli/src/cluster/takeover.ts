@@ -72,7 +72,7 @@ function toView(report: TakeoverReport): View {
   const { inDoubt, hasBucket, outcome, copiedAtMs } = report;
   const unnamed = inDoubt.length - MAX_NAMED_PARTITIONS;
   const doubts =
-    'Offline, because a failover may have lost their newest records: ' +
+    `${outcome === 'accepted' ? 'Were offline' : 'Offline'}, because a failover may have lost their newest records: ` +
     `${inDoubt.slice(0, MAX_NAMED_PARTITIONS).join(', ')}${unnamed > 0 ? ` and ${unnamed} more` : ''}.`;
   const copyTime =
     copiedAtMs === undefined ? '' : ` at about ${new Date(copiedAtMs).toISOString().slice(0, 19)}Z`;

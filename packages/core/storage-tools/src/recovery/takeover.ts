@@ -182,10 +182,14 @@ export async function takeOver(
   return { ...report, orphanedObjects, outcome: 'done' };
 }
 
+/** The user's topics come first, because the command shows only the start of the list. */
 function namePartitions(partitions: readonly PartitionKey[], { topicNamesById }: MetadataImage): string[] {
   return partitions
     .map(({ topicId, partition }) => `${topicNamesById.get(topicId) ?? topicId}-${partition}`)
-    .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+    .sort(
+      (a, b) =>
+        Number(a.startsWith('_')) - Number(b.startsWith('_')) || a.localeCompare(b, 'en', { numeric: true }),
+    );
 }
 
 /**

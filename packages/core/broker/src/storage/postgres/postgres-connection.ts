@@ -243,7 +243,11 @@ async function connectTo(
     await client.connect();
     const { schema, statementMs } = connectionConfig;
     const [session] = await connection
-      .query<{ standby: boolean; instance: string }>(BEGIN_SESSION, [schema, statementMs, IDLE_IN_TRANSACTION_MS])
+      .query<{ standby: boolean; instance: string }>(BEGIN_SESSION, [
+        schema,
+        statementMs,
+        IDLE_IN_TRANSACTION_MS,
+      ])
       .catch((error: DatabaseError) => {
         if (error.sqlState !== SERIALIZABLE_ON_STANDBY) throw error;
         return [];

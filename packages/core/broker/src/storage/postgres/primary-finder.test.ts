@@ -15,7 +15,9 @@ function createFinder(servers: Servers) {
   const finder = new PrimaryFinder(clock, SERVERS);
   const closed: string[] = [];
   /** Returns the server or the error, the duration, and the servers in the order of the attempts. */
-  const connect = async (run = (search: Promise<string>) => scheduler.run(search)): Promise<[string, number, string]> => {
+  const connect = async (
+    run = (search: Promise<string>) => scheduler.run(search),
+  ): Promise<[string, number, string]> => {
     const startMs = clock.monotonic();
     let attempts = '';
     const connecting = finder.connect(async ({ name }) => {
