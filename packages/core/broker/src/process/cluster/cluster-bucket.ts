@@ -3,7 +3,8 @@
 //
 //   no process has --bucket --> some have it, and do not use it --> all have it: the cluster registers there
 //
-// From then on, every process needs the bucket, and first checks that its database owns it
+// The last process registers when it starts. If the last one without a bucket only stops, the others wait for
+// it for five minutes. From then on, every process needs the bucket, and first checks that its database owns it
 // (storage/cluster/ownership/). A new cluster takes all steps during the startup of its first process.
 //
 // Invariant: `isInUse` is true only once the database has won a generation in the bucket.
@@ -23,6 +24,7 @@ import { PostgresOwnership } from '../../storage/cluster/ownership/postgres-owne
 import {
   checkStoreIdentity,
   checkStoreUnused,
+  listHostsWithout,
   readStoreId,
   registerStore,
 } from '../../storage/cluster/store-identity.ts';
@@ -31,6 +33,8 @@ import { waitForService } from '../wait-for-service.ts';
 
 /** How often a process checks whether the others have the bucket. */
 const POLL_MS = 1000;
+/** A process without the bucket that has stopped may only be restarting, and registering cannot be undone. */
+const RETURN_MS = 300_000;
 
 export interface ClusterBucketOptions {
   readonly database: Database;
@@ -51,6 +55,8 @@ export class ClusterBucket {
   #ownership: BucketOwnership | undefined;
   #timer: Timer | undefined;
   #closed = false;
+  /** When a process without the bucket was last seen, in monotonic time. */
+  #awaitedAtMs = -Infinity;
   /** True once the process may write records to the bucket. */
   isInUse = false;
   /** The hosts of the processes that lack the bucket, for as long as the cluster waits for them. */
@@ -112,16 +118,28 @@ export class ClusterBucket {
   }
 
   async #tryToUse(broker: RunningBroker): Promise<void> {
-    const { database, objects, url } = this.#options;
     if (this.#ownership === undefined) {
-      const isRegistered = (await readStoreId(database)) !== undefined;
-      this.awaitedHosts = isRegistered ? [] : await registerStore(database, objects, url);
-      if (this.awaitedHosts.length > 0) return;
-      await this.#checkOwnership((await readStoreId(database))!);
+      const storeId = (await readStoreId(this.#options.database)) ?? (await this.#tryToRegister());
+      if (storeId === undefined) return;
+      this.awaitedHosts = [];
+      await this.#checkOwnership(storeId);
     }
     if (this.#closed) return;
     await this.#ownership!.start(broker);
     this.isInUse = true;
+  }
+
+  /** Resolves to the store ID, or to undefined while the cluster waits for other processes. */
+  async #tryToRegister(): Promise<string | undefined> {
+    const { database, objects, url, clock } = this.#options;
+    const hosts =
+      clock.monotonic() - this.#awaitedAtMs < RETURN_MS
+        ? await listHostsWithout(database, url)
+        : await registerStore(database, objects, url);
+    if (hosts.length === 0) return await readStoreId(database);
+    this.awaitedHosts = hosts;
+    this.#awaitedAtMs = clock.monotonic();
+    return undefined;
   }
 
   #schedule(broker: RunningBroker): void {

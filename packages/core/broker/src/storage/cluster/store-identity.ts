@@ -119,6 +119,14 @@ export async function checkStoreUnused(database: Queries, objects: ObjectStore):
 }
 
 /**
+ * Returns the hosts of the processes that lack the bucket.
+ * @throws DatabaseError
+ */
+export async function listHostsWithout(queries: Queries, url: string): Promise<string[]> {
+  return (await queries.query<{ host: string }>(OTHER_HOSTS, [url])).map(({ host }) => host);
+}
+
+/**
  * Writes the marker object and saves the store ID, if all processes have the bucket. This is idempotent:
  * brokers that call it at the same time, or a broker that retries after a crash, all write the same marker.
  *
@@ -131,15 +139,13 @@ export async function registerStore(
   objects: ObjectStore,
   url: string,
 ): Promise<string[]> {
-  const listOthers = async (queries: Queries): Promise<string[]> =>
-    (await queries.query<{ host: string }>(OTHER_HOSTS, [url])).map(({ host }) => host);
-  const others = await listOthers(database);
+  const others = await listHostsWithout(database, url);
   if (others.length > 0) return others;
   const id = await checkStoreUnused(database, objects);
   await objects.put(MARKER_PREFIX + id, [Buffer.from(MARKER_TEXT)]);
   return await database.transaction(async (queries) => {
     await queries.query(LOCK_SESSIONS);
-    const joined = await listOthers(queries);
+    const joined = await listHostsWithout(queries, url);
     if (joined.length === 0) await queries.query(REGISTER, [id]);
     return joined;
   });

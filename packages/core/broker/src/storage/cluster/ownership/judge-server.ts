@@ -48,6 +48,36 @@ export interface Testimony {
   readonly isAhead: boolean;
 }
 
+/** Returns the changes for a database that `findCopy` has accepted. */
+export function judgeServer(seen: Observation, testimony?: Testimony): Verdict {
+  const { record, server, standbys, sessions } = seen;
+  const { confirmed = [], lost = [], hasLostCommits = false } = testimony ? compare(seen, testimony) : {};
+  const promoted = isPromoted(seen);
+  let doubt = promoted ? undefined : record?.doubt;
+  // A loss is no news to a doubt that still expects this broker, or that an operator has ended.
+  const isExpected =
+    doubt !== undefined &&
+    doubt.suspects?.length !== 0 &&
+    (doubt.instance === server.instance || doubt.witnesses.includes(testimony?.session ?? ''));
+  const suspects = promoted ? findSuspects(record!, seen) : [];
+  const isNew = (hasLostCommits && !isExpected) || (suspects?.length !== 0 && sessions.size > 0);
+  if (isNew) {
+    const { synchronous } = record!.standbys;
+    doubt = { instance: server.instance, witnesses: [...sessions.keys()].sort(), suspects, synchronous };
+  }
+  const wasOpen = isNew || isOpen(doubt);
+  doubt &&= narrowDoubt(doubt, listAll(standbys), testimony, hasLostCommits);
+  return {
+    record: { ...createRecord(seen), ...(doubt && { doubt }) },
+    // The evidence about this server says nothing about what an earlier one has lost.
+    finalizesDoubts: promoted || isNew,
+    doubtsAll: isNew,
+    confirmed: wasOpen && !isOpen(doubt) ? 'all' : wasOpen ? confirmed : [],
+    lost,
+    renewal: testimony && hasLostCommits ? testimony : undefined,
+  };
+}
+
 /**
  * Returns why the database is not the one that the brokers last used, or undefined if it may be.
  *
@@ -77,36 +107,6 @@ export function lacksSynchronousStandby(
   server: Pick<ServerRecord, 'standbys' | 'isStorageReplicated'>,
 ): boolean {
   return !server.isStorageReplicated && server.standbys.synchronous.length === 0;
-}
-
-/** Returns the changes for a database that `findCopy` has accepted. */
-export function judgeServer(seen: Observation, testimony?: Testimony): Verdict {
-  const { record, server, standbys, sessions } = seen;
-  const { confirmed = [], lost = [], hasLostCommits = false } = testimony ? compare(seen, testimony) : {};
-  const promoted = isPromoted(seen);
-  let doubt = promoted ? undefined : record?.doubt;
-  // A loss is no news to a doubt that still expects this broker, or that an operator has ended.
-  const isExpected =
-    doubt !== undefined &&
-    doubt.suspects?.length !== 0 &&
-    (doubt.instance === server.instance || doubt.witnesses.includes(testimony?.session ?? ''));
-  const suspects = promoted ? findSuspects(record!, seen) : [];
-  const isNew = (hasLostCommits && !isExpected) || (suspects?.length !== 0 && sessions.size > 0);
-  if (isNew) {
-    const { synchronous } = record!.standbys;
-    doubt = { instance: server.instance, witnesses: [...sessions.keys()].sort(), suspects, synchronous };
-  }
-  const wasOpen = isNew || isOpen(doubt);
-  doubt &&= narrowDoubt(doubt, listAll(standbys), testimony, hasLostCommits);
-  return {
-    record: { ...createRecord(seen), ...(doubt && { doubt }) },
-    // The evidence about this server says nothing about what an earlier one has lost.
-    finalizesDoubts: promoted || isNew,
-    doubtsAll: isNew,
-    confirmed: wasOpen && !isOpen(doubt) ? 'all' : wasOpen ? confirmed : [],
-    lost,
-    renewal: testimony && hasLostCommits ? testimony : undefined,
-  };
 }
 
 /** Returns the record of a server about which there is no doubt. */
