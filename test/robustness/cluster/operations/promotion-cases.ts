@@ -1,5 +1,5 @@
-// Cases for promoted, recovered and hosted PostgreSQL servers. The clusters have no bucket, so the database is
-// the only evidence.
+// Cases for promoted, recovered and hosted PostgreSQL servers. The clusters have no bucket, so the database
+// is the only evidence.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';

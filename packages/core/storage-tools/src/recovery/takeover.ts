@@ -79,8 +79,8 @@ export interface TakeoverReport {
   /** False if the cluster uses no bucket, so that the takeover cannot stop the old cluster. */
   readonly hasBucket: boolean;
   /**
-   * About when the database was copied, in ms since the Unix epoch. Undefined unless it is a copy of a running
-   * cluster.
+   * About when the database was copied, in ms since the Unix epoch. Undefined unless it is a copy of a
+   * running cluster.
    */
   readonly copiedAtMs: number | undefined;
   /** The partitions that are offline because a failover may have lost their records, as `topic-index`. */

@@ -1,5 +1,5 @@
-// `moldau cluster verify`: checks that every offset is stored, and that the bucket, if there is one, has every
-// object that the database references.
+// `moldau cluster verify`: checks that every offset is stored, and that the bucket, if there is one, has
+// every object that the database references.
 //
 // Two database tables reference batches. New commits go to `journal`, and are later moved to per-partition
 // rows in `batches`. The bytes of a batch are either in an object or "inline", which means in PostgreSQL

@@ -2,7 +2,8 @@
 // metadata changes.
 //
 // Replicas share their storage, so an unclean election never loses data. An unclean election is needed only
-// for a partition without a leader. It does not accept what a failover of PostgreSQL has lost (accept-loss.ts).
+// for a partition without a leader. It does not accept what a failover of PostgreSQL has lost
+// (accept-loss.ts).
 //
 // New replicas are in sync immediately. A reassignment completes as soon as it is committed, so it can never
 // be cancelled.

@@ -4,8 +4,8 @@
 //   no process has --bucket --> some have it, and do not use it --> all have it: the cluster registers there
 //
 // The last process registers when it starts. If the last one without a bucket only stops, the others wait for
-// it for five minutes. From then on, every process needs the bucket, and first checks that its database owns it
-// (storage/cluster/ownership/). A new cluster takes all steps during the startup of its first process.
+// it for five minutes. From then on, every process needs the bucket, and first checks that its database owns
+// it (storage/cluster/ownership/). A new cluster takes all steps during the startup of its first process.
 //
 // Invariant: `isInUse` is true only once the database has won a generation in the bucket.
 import {

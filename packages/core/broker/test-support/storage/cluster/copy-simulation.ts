@@ -4,7 +4,8 @@
 // The checker verifies that:
 // - the database that owns the bucket references only objects that exist;
 // - the same holds for every backup of an owner that is younger than the grace period;
-// - a dump or a recovered backup never serves, and neither does any copy while a healthy original has a bucket;
+// - a dump or a recovered backup never serves, and neither does any copy while a healthy original has a
+//   bucket;
 // - an acknowledged batch is in the final log, unless a loss was reported and the operator accepted it;
 // - a failover to a synchronous standby needs no operator;
 // - if all brokers survive a failover, only the partitions that have lost records stay offline.

@@ -22,8 +22,8 @@ import { SimulatedMaintenance, SimulatedSequencer } from './simulated-sequencer.
 let identities = 0;
 
 /**
- * `dump` is a logical copy, and the others are physical. `promotion` (of a running standby) and `recovery` (of
- * a backup to a point in time) start a new timeline.
+ * `dump` is a logical copy, and the others are physical. `promotion` (of a running standby) and `recovery`
+ * (of a backup to a point in time) start a new timeline.
  */
 export type CopyKind = 'dump' | 'snapshot' | 'promotion' | 'recovery';
 

@@ -17,7 +17,9 @@ import { ServerGuard } from './server-guard.ts';
 
 const LEASE_MS = 6000;
 
-/** A cluster of three processes. Each leads the partition with its index, and has acknowledged ten offsets. */
+/**
+ * A cluster of three processes. Each leads the partition with its index, and has acknowledged ten offsets.
+ */
 class Fixture {
   readonly scheduler = SimulatedScheduler.fromSeed(1);
   database = new SimulatedDatabase();
