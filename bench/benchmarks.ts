@@ -22,6 +22,16 @@ export const BENCHMARKS = {
     smoke: '--rate 5 --partitions 16 --seconds 1',
     run: async (...args) => (await import('./sustained/sustained-bench.ts')).sustainedBench(...args),
   },
+  bucketless: {
+    description: 'a cluster without a bucket under a steady load, with its database size and WAL',
+    smoke: '--rate 5 --partitions 16 --seconds 1',
+    run: async (...args) => (await import('./bucketless/bucketless-bench.ts')).bucketlessBench(...args),
+  },
+  replicated: {
+    description: 'the latency of a cluster without a bucket, beside three nodes of Kafka and of NATS',
+    smoke: '--systems moldau,nats --scale 0.01',
+    run: async (...args) => (await import('./bucketless/replicated-bench.ts')).replicatedBench(...args),
+  },
   paired: {
     description: 'the broker, beside another checkout',
     smoke: '--before . --rounds 1 --pairs 1 --scale 0.01',

@@ -14,7 +14,7 @@ const USAGE = `usage: npm run bench -- NAME [FLAG...]    --help lists the flags 
        npm run bench -- NAME --smoke      only checks that the benchmark works
 
 ${Object.entries(BENCHMARKS)
-  .map(([name, { description }]) => `  ${name.padEnd(9)} ${description}\n`)
+  .map(([name, { description }]) => `  ${name.padEnd(10)} ${description}\n`)
   .join('')}`;
 
 async function runBenchmark(benchmark: Benchmark, args: readonly string[]): Promise<string> {

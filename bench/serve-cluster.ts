@@ -23,6 +23,7 @@ const FLAGS = {
   dir: flag.text('the data directory (required)', 'DIR'),
   brokers: flag.integer('the number of brokers, on consecutive ports', 3),
   loopback: flag.boolean('add no latency; requests to the store are still counted'),
+  'no-bucket': flag.boolean('store all records in PostgreSQL'),
   'store-ms': flag.integer('the latency of each request to the store', 50, 0),
   'slow-one-in': flag.integer('one request in N takes 500 ms; 0 for none', 100, 0),
   seed: flag.integer('determines which requests are slow', 1, 0),
@@ -47,7 +48,7 @@ let brokers: ProgramProcess[] = [];
 process.once('exit', () => brokers.forEach((broker) => broker.signal('SIGKILL')));
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => process.exit(0));
 
-const services = await Services.start();
+const services = await Services.start({ store: !values['no-bucket'] });
 if (!values['no-warm-up']) await services.warmUpPostgres();
 const storage = await startProxies();
 mkdirSync(dir, { recursive: true });
@@ -90,8 +91,7 @@ async function startBrokers(): Promise<void> {
   for (const [index, address] of [...addresses.entries()].toReversed()) {
     const flags = [
       ['--cluster', storage.postgres],
-      ['--bucket', storage.bucket],
-      ['--s3-endpoint', storage.endpoint!],
+      values['no-bucket'] ? [] : ['--bucket', storage.bucket, '--s3-endpoint', storage.endpoint!],
       ['--listen', address],
       ['--http', `127.0.0.1:${storage.httpPorts[index]}`],
       ['--data', join(dir, `broker-${index}`)],

@@ -307,7 +307,7 @@ export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
           'records stored inline in PostgreSQL ' +
             '(`moldau.cluster.inline.max.bytes`, `moldau.cluster.inline.max.bytes.per.second`)',
           `${formatMegabytes(config.inlineMaxBytes)} per commit, ${formatMegabytes(config.inlineBytesPerSecond)} per second`,
-          'further records wait for up to 200 ms, or are written to object storage first',
+          'further records wait for up to 200 ms, or are written to object storage first; without a bucket, they wait',
         ],
         [
           'records committed to PostgreSQL but not yet materialized, also held in memory',

@@ -63,6 +63,8 @@ export function moldauThroughNpm(root: string): System {
 export interface ClusterOptions {
   /** Adds no latency to the object store and to PostgreSQL. */
   readonly loopback: boolean;
+  /** False starts the brokers without a bucket. Default: true. */
+  readonly bucket?: boolean;
   /** Another checkout that provides the brokers. */
   readonly before?: string;
   readonly warmUpPostgres: boolean;
@@ -73,12 +75,13 @@ export interface ClusterOptions {
  * CPU time and memory are not counted.
  */
 export function moldauCluster(root: string, options: ClusterOptions): System {
-  const { loopback, before, warmUpPostgres } = options;
+  const { loopback, bucket = true, before, warmUpPostgres } = options;
   const program = [
     join(root, 'tools', 'run.mjs'),
     'bench/serve-cluster.ts',
     ...(before === undefined ? [] : ['--checkout', before]),
     ...(loopback ? ['--loopback'] : []),
+    ...(bucket ? [] : ['--no-bucket']),
     ...(warmUpPostgres ? [] : ['--no-warm-up']),
   ];
   const subject = before === undefined ? 'Moldau' : 'Moldau before the change';

@@ -156,7 +156,13 @@ describe('recovery commands', { skip: server.missing }, () => {
       database: new OutageTracker('postgres', deps),
       store: new OutageTracker('object_store', deps),
     };
-    const health = new StorageHealth({ ...context, objects: readOnlyStore(bucket), readOnly: true, outages });
+    const health = new StorageHealth({
+      ...context,
+      objects: readOnlyStore(bucket),
+      readOnly: true,
+      outages,
+      writeError: () => undefined,
+    });
     assert.deepEqual(await health.check(), []);
     const key = objectKey(objectIdForRow(2));
     const bytes = await bucket.get(key);
