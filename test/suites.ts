@@ -224,7 +224,7 @@ export const SUITES: Readonly<Record<string, SuiteEntry>> = {
     ],
     runs: [
       ['ci', 200, '--kills 1 --machine-faults 1 --clients moldau --seed 1'],
-      ['nightly', 2000, '--outage'],
+      ['nightly', 2400, '--outage'],
     ],
   },
   operations: {
