@@ -506,9 +506,9 @@ export class PartitionManager {
       if (error instanceof LogError && error.code === 'FENCED') return;
       if (shared === undefined || !(error instanceof LogError) || error.code !== 'OFFLINE') throw error;
       if (!topic.offline.has(index))
-        logger.error(
+        logger.warn(
           { event: 'partition.in_doubt', topic: topic.name, partition: index, err: error },
-          'partition is offline after a failover of PostgreSQL',
+          'partition is offline until the promoted PostgreSQL server proves complete',
         );
       topic.offline.set(index, error);
       return;
