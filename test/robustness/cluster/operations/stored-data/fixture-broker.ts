@@ -36,6 +36,7 @@ const SECURITY_CONFIGS = [
   'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'super.users=User:ANONYMOUS;User:admin',
   'delegation.token.secret.key=the token key of the fixtures',
+  'password.encoder.secret=the encoder secret of the fixtures',
 ];
 
 export class FixtureBroker implements AsyncDisposable {

@@ -60,10 +60,10 @@ describe('ClusterBucket', { skip: postgres.missing }, () => {
     const { database, sql, clock, bucket } = await startBesideOther(t, 'stopped');
     await sql('delete from sessions');
     const polls = clock.timers;
-    await eventually(() => assert.ok(clock.timers > polls + 2));
+    await eventually(async () => assert.ok(clock.timers > polls + 2));
     assert.deepEqual([await hasStore(database), bucket.awaitedHosts], [false, ['host-2']]);
     clock.nowMs = 300_000;
-    await eventually(() => assert.deepEqual([bucket.isInUse, bucket.awaitedHosts], [true, []]));
+    await eventually(async () => assert.deepEqual([bucket.isInUse, bucket.awaitedHosts], [true, []]));
   });
 
   it('stops the process if the others register at another endpoint', async (t) => {

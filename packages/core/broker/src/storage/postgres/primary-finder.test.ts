@@ -59,10 +59,13 @@ it('lets one of several searches look for the promoted standby', async () => {
   await connect();
   Object.assign(servers, { a: 'silent', c: 'primary' });
   const results = await scheduler.run(Promise.all([1, 2].map(() => connect((search) => search))));
-  assert.deepEqual(results.toSorted(), [
-    ['c', 510, 'abc'],
-    ['c', 520, 'ac'],
-  ]);
+  assert.deepEqual(
+    results.toSorted((a, b) => a[1] - b[1]),
+    [
+      ['c', 510, 'abc'],
+      ['c', 520, 'ac'],
+    ],
+  );
 });
 
 it('fails with the error of each server once all have failed', async () => {
