@@ -56,7 +56,7 @@ test('rejects a Kafka log directory without changing it', async () => {
 
 test('rejects a directory that belongs to the other storage engine', async () => {
   for (const [markerPath, isCluster, message] of [
-    ['metadata/cluster.json', false, /--cluster and --bucket/],
+    ['metadata/cluster.json', false, /--cluster or MOLDAU_CLUSTER/],
     ['logs/checkpoint', true, /--standby-of/],
   ] as const) {
     const disk = new SimulatedDisk();
