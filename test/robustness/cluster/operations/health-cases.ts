@@ -14,7 +14,8 @@ async function startProxiedBroker(deployment: Deployment, name: string, flags: r
   const process = await deployment.startBroker(name, {
     url: deployment.databaseUrl(deployment.database, [postgres.port]),
     endpoint: `http://${host}:${store.port}`,
-    flags: ['--http', address, ...flags],
+    // The config ends the warning that the shared PostgreSQL has no standby.
+    flags: ['--http', address, ...configFlags(['moldau.cluster.replicated.storage=true']), ...flags],
   });
   const get = async (path: string): Promise<string> => (await fetch(`http://${address}${path}`)).text();
   return {
