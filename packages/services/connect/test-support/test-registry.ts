@@ -59,8 +59,9 @@ export async function startTestRegistry({
       return id;
     },
     async [Symbol.asyncDispose]() {
+      // A converter keeps trying to restore its schemas here, so no other test's registry may get the port.
+      server.unref().on('connection', (socket) => socket.destroy());
       server.closeAllConnections();
-      await once(server.close(), 'close');
       await broker[Symbol.asyncDispose]();
     },
   };
