@@ -390,6 +390,8 @@ class CopySimulation {
 
   async #checkLog({ partition, log }: Leadership): Promise<void> {
     const idAt = new Map<number, number>();
+    // With a low inline budget, a backlog is still being acknowledged while the log is read.
+    const expected = this.#appends.filter((append) => append.partition === partition && append.acknowledged);
     const read = async (): Promise<void> => {
       const upToOffset = log!.durableEndOffset;
       for (let offset = 0, from = -1; offset < upToOffset && offset > from;) {
@@ -409,10 +411,7 @@ class CopySimulation {
     await this.#environment.scheduler
       .run(read())
       .catch((error: unknown) => this.#problems.add(String(error)));
-    const lost = this.#appends.filter(
-      (append) =>
-        append.partition === partition && append.acknowledged && idAt.get(append.baseOffset) !== append.id,
-    );
+    const lost = expected.filter(({ baseOffset, id }) => idAt.get(baseOffset) !== id);
     if (lost.length > 0)
       this.#problems.add(`${lost.length} acknowledged batches of partition ${partition} were lost silently`);
   }
