@@ -127,7 +127,7 @@ export const SIMULATIONS = {
   'database-copies': {
     description: 'A cluster whose database is copied, restored and failed over',
     weight: 0.5,
-    seeds: [128],
+    seeds: [128, 1_072_254_173, 3_703_416_348],
     run: async (swarm) => (await (await loadStorage()).simulateCopies({ swarm })).problems,
   },
   applications: {

@@ -176,6 +176,13 @@ class CopySimulation {
     this.#strays.push(copy);
     await this.#wait(2 * EVENT_MS);
     original.reachesGenerations = true;
+    const hasWon = database.row.generation > original.database.row.generation + 1;
+    if (!copy.hasServed && hasWon && kind === 'promotion' && !isOriginalHealthy) {
+      // The documented limit below also holds for a promoted replica, whose partitions are all in doubt.
+      this.#count('copy in doubt won against a stalled original');
+      await this.#switchTo(copy, copyEnds);
+      return await this.#recover(true);
+    }
     if (!copy.hasServed) return;
     const { hasBucket } = this.#environment;
     // Such a promotion would have stopped the commits of the original.
