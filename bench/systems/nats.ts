@@ -22,7 +22,7 @@ const NODES = [0, 1, 2];
 const STREAM = { name: 'latency', subjects: ['latency'], storage: 'file', num_replicas: NODES.length };
 const START_TIMEOUT_MS = 60_000;
 const RESPONSE_TIMEOUT_MS = 300_000;
-/** JetStream does not answer a request that arrives before it has elected a leader. */
+/** JetStream does not respond to a request that arrives before it has elected a leader. */
 const CREATE_TIMEOUT_MS = 2000;
 
 interface Response {

@@ -1,4 +1,4 @@
-// Tells the load programs how to authenticate to a cluster that runs with `--secure`. They inherit two
+// The credentials of the load programs for a cluster that runs with `--secure`. They inherit two
 // environment variables, and use SCRAM as the user `admin` if those are set.
 import { readFileSync } from 'node:fs';
 import type { ConnectOptions } from '@moldau/client';

@@ -4,7 +4,7 @@ import type { TakeoverReport } from '@moldau/storage-tools/recovery';
 import type { CommandContext } from '../command/client-command.ts';
 import { CommandFailure, usageFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { formatCount } from '../output/format.ts';
+import { formatCount, formatTimestamp } from '../output/format.ts';
 import type { View } from '../output/output.ts';
 import { withClusterAndBucket, type BucketOptions } from './connection.ts';
 import { describeMissingSecrets, readIdentity, withNotice } from './identity.ts';
@@ -69,20 +69,7 @@ function toView(report: TakeoverReport): View {
       fromOffset === undefined ? 'not in this database' : '',
     ]),
   };
-  const { inDoubt, hasBucket, outcome, copiedAtMs } = report;
-  const unnamed = inDoubt.length - MAX_NAMED_PARTITIONS;
-  const doubts =
-    `${outcome === 'accepted' ? 'Were offline' : 'Offline'}, because a failover may have lost their newest records: ` +
-    `${inDoubt.slice(0, MAX_NAMED_PARTITIONS).join(', ')}${unnamed > 0 ? ` and ${unnamed} more` : ''}.`;
-  const copyTime =
-    copiedAtMs === undefined ? '' : ` at about ${new Date(copiedAtMs).toISOString().slice(0, 19)}Z`;
-  const unlisted =
-    hasBucket || inDoubt.length > 0
-      ? 'The list may be incomplete, because a broker that has died cannot report what it acknowledged. '
-      : `All records that were acknowledged after this copy was made${copyTime} are lost. Without a bucket, they cannot be listed. `;
-  const lossSummary = report.lossless
-    ? 'The old cluster was shut down, and this database has everything that it acknowledged.'
-    : `${unlisted}Changes to topics, configs, users and ACLs that this database has not received are lost too.`;
+  const { inDoubt, hasBucket, outcome } = report;
   const oldCluster = hasBucket
     ? `The objects that only the old cluster referenced (${formatCount(report.orphanedObjects)}) will be ` +
       'deleted after the grace period.'
@@ -93,9 +80,31 @@ function toView(report: TakeoverReport): View {
   };
   const tables = [
     !report.lossless && (hasBucket || inDoubt.length + report.lost.length > 0) && lost,
-    lossSummary,
-    inDoubt.length > 0 && doubts,
+    describeLoss(report),
+    inDoubt.length > 0 && describeDoubts(report),
     results[outcome],
   ];
   return { data: report, tables: tables.filter((table) => table !== false && table !== undefined) };
+}
+
+function describeLoss({ lossless, hasBucket, inDoubt, copiedAtMs }: TakeoverReport): string {
+  if (lossless)
+    return 'The old cluster was shut down, and this database has everything that it acknowledged.';
+  const metadata =
+    'Changes to topics, configs, users and ACLs that this database has not received are lost too.';
+  if (hasBucket || inDoubt.length > 0)
+    return `The list may be incomplete, because a broker that has died cannot report what it acknowledged. ${metadata}`;
+  const time = copiedAtMs === undefined ? '' : ` at about ${formatTimestamp(copiedAtMs)}`;
+  return (
+    `All records that were acknowledged after this copy was made${time} are lost. ` +
+    `Without a bucket, they cannot be listed. ${metadata}`
+  );
+}
+
+function describeDoubts({ inDoubt, outcome }: TakeoverReport): string {
+  const state = outcome === 'accepted' ? 'Were offline' : 'Offline';
+  const names = inDoubt.slice(0, MAX_NAMED_PARTITIONS).join(', ');
+  const unnamed = inDoubt.length - MAX_NAMED_PARTITIONS;
+  const more = unnamed > 0 ? ` and ${unnamed} more` : '';
+  return `${state}, because a failover may have lost their newest records: ${names}${more}.`;
 }

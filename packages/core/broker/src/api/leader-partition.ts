@@ -18,7 +18,7 @@ export type LeaderLookup =
       readonly partition: undefined;
       readonly image: PartitionImage | undefined;
       readonly topic: TopicImage | undefined;
-      /** Tells the client why the partition is not open. */
+      /** The reason why the partition is not open, for the client. */
       readonly message?: string | undefined;
     };
 

@@ -165,8 +165,8 @@ export const GENERAL_CONFIGS = {
     doc:
       'Cluster mode: true if the provider of PostgreSQL keeps every commit through a failover without a ' +
       'synchronous standby that the broker can see, as RDS Multi-AZ and Cloud SQL with high availability ' +
-      'do. The broker then trusts a promoted server, accepts fsync = off, and does not warn about a missing ' +
-      'standby. Aurora and Neon are recognized without this config.',
+      'do. The broker then trusts a promoted server unless it may be a read replica, accepts fsync = off, ' +
+      'and does not warn about a missing standby. Aurora and Neon are recognized without this config.',
   }),
   clusterPutPrice: double('moldau.cluster.price.put.per.million', '5.0', {
     valid: '[0,...]',

@@ -338,7 +338,8 @@ export function checkOldestSnapshot(snapshot: OldestSnapshot | undefined): Healt
 function checkPostgresCapacity(load: PostgresLoad | undefined): HealthProblem | undefined {
   if (load === undefined) return undefined;
   const { gigabytes, megabytesPerSecond } = ADVISED_LOAD;
-  const [size, rate] = [load.bytes / 1e9, load.bytesPerSecond / 1e6];
+  const size = load.bytes / 1e9;
+  const rate = load.bytesPerSecond / 1e6;
   if (Math.max(size / gigabytes, rate / megabytesPerSecond) < LOAD_WARNING_FRACTION) return undefined;
   return {
     id: 'postgres_capacity',

@@ -9,8 +9,14 @@
 // - Keys with equal hashes cannot slow it down. It rejects a record instead.
 import type { RecordCursor } from '@moldau/protocol/records';
 
-/** The fields of an entry. */
-const [BUFFER, KEY_AT, KEY_SIZE, VALUE_AT, VALUE_SIZE, FIELDS] = [0, 1, 2, 3, 4, 5];
+/** The positions of the fields in an entry. */
+const BUFFER = 0;
+const KEY_AT = 1;
+const KEY_SIZE = 2;
+const VALUE_AT = 3;
+const VALUE_SIZE = 4;
+/** The number of fields in an entry. */
+const FIELDS = 5;
 /** The size of a value that was deleted or returned. */
 const NONE = -1;
 /** The memory of an entry, and of a buffer besides its bytes. */

@@ -243,7 +243,7 @@ export class ServerGuard {
   }
 
   /**
-   * Judges the server, stores the verdict and tells the logs the result.
+   * Judges the server, stores the verdict and notifies the logs of the result.
    * @param admission present for the first contact of a running process with a new instance
    */
   async #judge(
