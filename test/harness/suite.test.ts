@@ -5,6 +5,7 @@ import { existsSync, mkdtempDisposableSync, readdirSync, readFileSync, writeFile
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { POSIX_ONLY } from '@moldau/runtime/test-support';
 import { flag, parseFlags } from './flags.ts';
 import type { SuiteReport } from './suite.ts';
 
@@ -78,7 +79,7 @@ for (const [name, body] of Object.entries({
     assert.deepEqual(runSuite(PASS + body).outcome, [1, '1 passed, 1 failed, 0 skipped']);
   });
 
-test('cleans up and fails after a signal', { skip: process.platform === 'win32' }, () => {
+test('cleans up and fails after a signal', POSIX_ONLY, () => {
   const { outcome, stdout, directories } = runSuite(
     `${SCRATCH} suite.cleanup.defer(() => console.log('stopped'));
      process.kill(process.pid, 'SIGHUP'); await new Promise(() => setInterval(() => {}, 1000));`,

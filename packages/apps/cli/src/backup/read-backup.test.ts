@@ -4,10 +4,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
+import { POSIX_ONLY } from '@moldau/runtime/test-support';
 import { EXIT } from '../command/exit-code.ts';
 import { MAIN_PROGRAM } from '../main-program.ts';
 
-test('stops at Ctrl-C while the store does not respond', { skip: process.platform === 'win32' }, async () => {
+test('stops at Ctrl-C while the store does not respond', POSIX_ONLY, async () => {
   await using store = createServer((socket) => socket.on('error', () => {}).resume()).listen(0, '127.0.0.1');
   await once(store, 'listening');
   const endpoint = `http://127.0.0.1:${(store.address() as AddressInfo).port}`;

@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test';
 import type { Logger } from '@moldau/broker/logger';
 import { HttpListener } from '@moldau/http';
 import { SimulatedClock } from '@moldau/runtime/simulated';
-import { waitUntil } from '@moldau/runtime/test-support';
+import { waitUntil, POSIX_ONLY } from '@moldau/runtime/test-support';
 import { ConsoleRelay, HANG_TIMEOUT_MS, IDLE_TIMEOUT_MS, RESTART_DELAY_MS } from './console-relay.ts';
 
 function isRunning(pid: number): boolean {
@@ -56,26 +56,22 @@ async function startRelay(t: TestContext) {
   return { clock, pids, errors, listener, status };
 }
 
-test(
-  'stops an idle child, and replaces one that hangs',
-  { skip: process.platform === 'win32' },
-  async (t) => {
-    const { clock, pids, errors, status } = await startRelay(t);
-    assert.equal(await status(), 200);
-    process.kill(pids[0]!, 'SIGSTOP');
-    const pending = status();
-    clock.advance(2 * HANG_TIMEOUT_MS);
-    assert.equal(await pending, 503);
-    await waitUntil(() => errors.length > 0);
-    assert.equal(await status(), 503);
-    clock.advance(RESTART_DELAY_MS);
-    assert.equal(await status(), 200);
+test('stops an idle child, and replaces one that hangs', POSIX_ONLY, async (t) => {
+  const { clock, pids, errors, status } = await startRelay(t);
+  assert.equal(await status(), 200);
+  process.kill(pids[0]!, 'SIGSTOP');
+  const pending = status();
+  clock.advance(2 * HANG_TIMEOUT_MS);
+  assert.equal(await pending, 503);
+  await waitUntil(() => errors.length > 0);
+  assert.equal(await status(), 503);
+  clock.advance(RESTART_DELAY_MS);
+  assert.equal(await status(), 200);
 
-    clock.advance(IDLE_TIMEOUT_MS);
-    await waitUntil(() => !isRunning(pids[1]!));
-    assert.deepEqual(errors, ['console.exited']);
-  },
-);
+  clock.advance(IDLE_TIMEOUT_MS);
+  await waitUntil(() => !isRunning(pids[1]!));
+  assert.deepEqual(errors, ['console.exited']);
+});
 
 test('limits what an anonymous client can make the broker hold', async (t) => {
   const { listener, status } = await startRelay(t);

@@ -14,6 +14,7 @@ import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type { Logger } from '@moldau/broker/logger';
 import { SimulatedClock } from '@moldau/runtime/simulated';
+import { POSIX_ONLY } from '@moldau/runtime/test-support';
 import type { BrokerHost } from '../brokers/broker-host.ts';
 import { createSecureMode, writeClientConfigs } from './secure-mode.ts';
 import {
@@ -36,7 +37,7 @@ function prepareDirectory(t: TestContext): SecurityDirectory {
   return directory;
 }
 
-test('makes secret files accessible only to the owner', { skip: process.platform === 'win32' }, (t) => {
+test('makes secret files accessible only to the owner', POSIX_ONLY, (t) => {
   const directory = prepareDirectory(t);
   writeClientConfigs(directory, 'localhost:9092');
   const mode = (path: string): string => (statSync(path).mode & 0o777).toString(8);

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 
+import { POSIX_ONLY } from '../../test-support/posix-only.ts';
 import { DiskError } from '../disk.ts';
 import { MAX_BUFFERS_PER_WRITE, MIN_PART_BYTES, NodeFile, splitIntoParts, type Writev } from './node-file.ts';
 
@@ -109,7 +110,7 @@ it('restores the file size when allocate runs out of space', async () => {
   assert.equal(content, 'abc');
 });
 
-it('reserves real blocks', { skip: process.platform === 'win32' }, async () => {
+it('reserves real blocks', POSIX_ONLY, async () => {
   const path = join(directory, 'allocated');
   const file = new NodeFile(path, fs.openSync(path, 'w+'), 'write');
   await file.allocate(3 << 20);

@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempDisposableSync, symlinkSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
+import { POSIX_ONLY } from '@moldau/runtime/test-support';
 import { readProject } from './read-project.ts';
 
 /** Reads one config, in a project beside the file "secret". Its own files have the same names. */
@@ -34,13 +35,9 @@ void test('a key cannot lead out of the project', () => {
   assert.deepEqual(readInputs('${file:../secret:KEY}'), [['${file:../secret:KEY}', true]]);
 });
 
-void test(
-  'follows symbolic links as the operating system does',
-  { skip: process.platform === 'win32' },
-  () => {
-    const links = { other: '../other', link: 'other/../secret', '.env': '../secret' };
-    for (const placeholder of ['${file:link}', '${env:KEY}'])
-      assert.deepEqual(readInputs(placeholder, links), [[placeholder, true]]);
-    assert.deepEqual(readInputs('${env:DOLLAR}', links), [['${env:DOLLAR}', false]]);
-  },
-);
+void test('follows symbolic links as the operating system does', POSIX_ONLY, () => {
+  const links = { other: '../other', link: 'other/../secret', '.env': '../secret' };
+  for (const placeholder of ['${file:link}', '${env:KEY}'])
+    assert.deepEqual(readInputs(placeholder, links), [[placeholder, true]]);
+  assert.deepEqual(readInputs('${env:DOLLAR}', links), [['${env:DOLLAR}', false]]);
+});

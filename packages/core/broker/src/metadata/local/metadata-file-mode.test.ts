@@ -4,9 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'node:test';
 import { NodeDisk } from '@moldau/runtime/node/files';
+import { POSIX_ONLY } from '@moldau/runtime/test-support';
 import { openLocalMetadataStore } from './local-metadata-store.ts';
 
-test('metadata files are mode 0600', { skip: process.platform === 'win32' }, async (t) => {
+test('metadata files are mode 0600', POSIX_ONLY, async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'moldau-modes-'));
   t.after(() => rmSync(directory, { recursive: true }));
   chmodSync(directory, 0o755);

@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { connect } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
+import { POSIX_ONLY } from '@moldau/runtime/test-support';
 import { startConnectors, type RunningConnectors } from '../../process/start-connectors.ts';
 
 function logFile(t: TestContext): string {
@@ -81,7 +82,7 @@ void test('skips a line that the broker rejects, and keeps the lines around it',
 
 void test(
   'reads each regular file once, despite FIFOs, link loops and links that lead elsewhere',
-  { skip: process.platform === 'win32' },
+  POSIX_ONLY,
   async (t) => {
     await using broker = await startBroker({ topics: { lines: 1 } });
     const [file, outside] = [logFile(t), logFile(t)];
