@@ -1,6 +1,7 @@
 // Tier: ci, because it needs curl, Elasticsearch and OpenSearch.
 // Applies the README's file to real search engines, and asks the user's question: the four aggregations at
-// the end of docs/guides/clicks.md must equal SQL over the topic.
+// the end of docs/guides/clicks.md must equal SQL over the topic. In Elasticsearch, the sink has only the role
+// of the guide.
 import assert from 'node:assert/strict';
 import { cpSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -31,6 +32,8 @@ interface Buckets {
 const WAIT = { timeoutMs: 240_000, intervalMs: 250 };
 const HOUR_MS = 3_600_000;
 const USER = 'admin';
+const SINK_USER = 'sink';
+const FORGET = 'moldau forget visitor-7 --topic clicks';
 const PASSWORD = 'only-for-tests';
 const BROWSER = 'Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0';
 /** The last two have 299 characters, and the 2,000 that the schema allows. */
@@ -45,12 +48,19 @@ const CHARTS_SQL = `
   union all select 'cents', epoch_ms(_time) // ${24 * HOUR_MS} || '', round(sum(revenue) * 100)::int
   from humans where revenue > 0 group by all`;
 
-test("the guide's charts equal SQL in Elasticsearch with TLS and a password, also after a refill", async () => {
+test("the guide's charts equal SQL in Elasticsearch with TLS and a password, also after a refill and an erasure", async () => {
   await using cleanup = new AsyncDisposableStack();
   const service = cleanup.adopt(await KillableService.start('elasticsearch'), (each) => each.stop());
   const engine = { url: `https://127.0.0.1:${service.port}`, caFile: service.path('ca.pem') };
   const send = createSender(engine);
   await searchContract(send);
+  const role = JSON.stringify(JSON.parse(guideBlock('connect/destinations.md', 'json', 'privileges')));
+  const grant = async (definition: string, searchStatus: number): Promise<void> => {
+    writeFileSync(service.path('config/roles.yml'), `${SINK_USER}: ${definition}\n`);
+    const search = () => createSender(engine, SINK_USER)('POST', '/clicks-none/_search');
+    await eventually(async () => assert.equal((await search()).status, searchStatus), WAIT);
+  };
+  await grant(role, 404);
   const { run, sendClicks, expectCharts, readStatus } = await startShop(engine, cleanup);
   await sendClicks(1000);
   await expectCharts();
@@ -62,6 +72,20 @@ test("the guide's charts equal SQL in Elasticsearch with TLS and a password, als
   await run(/moldau connect reset \w+/.exec(await readStatus())![0]);
   await expectCharts();
   await eventually(async () => assert.doesNotMatch(await readStatus(), /disappeared/), WAIT);
+
+  // For a user who may not read an index, a search by a wildcard finds nothing, and reports no error.
+  const query = JSON.stringify({ query: { term: { 'visitor.keyword': 'visitor-7' } } });
+  const countDocuments = async () =>
+    ((await send('POST', '/clicks/_count', query)).body as { count: number }).count;
+  const expectOutcome = (outcome: RegExp) =>
+    eventually(async () => assert.match(await run(`${FORGET} --status`), outcome), WAIT);
+  await grant(role.replace('"read",', ''), 403);
+  await run(`${FORGET} --yes`);
+  await expectOutcome(/\(clicks\) +- +waiting.*privilege "read" on clicks/s);
+  assert.notEqual(await countDocuments(), 0);
+  await grant(role, 404);
+  await expectOutcome(/\(clicks\) +- +erased/);
+  assert.equal(await countDocuments(), 0);
 });
 
 test("the guide's charts equal SQL in OpenSearch", async () => {
@@ -74,11 +98,11 @@ test("the guide's charts equal SQL in OpenSearch", async () => {
   await expectCharts();
 });
 
-function createSender({ url, caFile }: Engine) {
+function createSender({ url, caFile }: Engine, user = USER) {
   const send = agentFetch(caFile === undefined ? {} : { ca: readFileSync(caFile) });
   const headers = {
     'content-type': 'application/json',
-    authorization: `Basic ${btoa(`${USER}:${PASSWORD}`)}`,
+    authorization: `Basic ${btoa(`${user}:${PASSWORD}`)}`,
   };
   return async (method: string, path: string, body?: string) => {
     const response = await send(`${url}${path}`, { method, headers, body: body ?? null });
@@ -97,7 +121,7 @@ function writeProject(directory: string, { url, caFile }: Engine): void {
     caFile === undefined ? `connection.url: ${url}\n` : secured.slice(secured.lastIndexOf('connection.url'));
   const replacement = configs
     .replace('https://localhost:9200', url)
-    .replace('username: elastic', `username: ${USER}`);
+    .replace('username: elastic', `username: ${SINK_USER}`);
   writeFileSync(
     file,
     project.replace('connection.url: http://127.0.0.1:9200\n', () => `${replacement.trimEnd()}\n`),

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # A single Elasticsearch node from Elastic's own test distribution, secured as version 8 installs itself: with
 # HTTPS, a private CA and a password. The user is admin:only-for-tests, and the CA is $dir/ca.pem.
+# The user "sink" has the same password, and the role "sink", which a test can define in $dir/config/roles.yml.
 source "$(dirname "$0")/lib.sh"
 ELASTICSEARCH_PORT=${ELASTICSEARCH_PORT:-9200}
 ELASTICSEARCH_TRANSPORT_PORT=${ELASTICSEARCH_TRANSPORT_PORT:-9300}
@@ -33,13 +34,15 @@ unpack() {
   install "a certificate" openssl req -x509 "${key[@]}" -subj /CN=localhost \
     -CA "$dir/ca.pem" -CAkey "$dir/ca.key" -keyout "$home/config/http.key" -out "$home/config/http.pem" \
     -addext subjectAltName=DNS:localhost,IP:127.0.0.1 -addext basicConstraints=CA:false
-  echo superuser:admin >"$home/config/users_roles"
+  printf '%s\n' superuser:admin sink:sink >"$home/config/users_roles"
+  ln -sfn "$home/config" "$dir/config"
   # This is the format of `elasticsearch-users`, which would need another JVM.
   python3 - "$password" >"$home/config/users" <<'PYTHON'
 import base64, hashlib, os, sys
 salt = os.urandom(32)
 key = hashlib.pbkdf2_hmac("sha512", sys.argv[1].encode(), salt, 10000, 32)
-print("admin:{PBKDF2}10000$" + "$".join(base64.b64encode(part).decode() for part in (salt, key)))
+for user in ("admin", "sink"):
+    print(user + ":{PBKDF2}10000$" + "$".join(base64.b64encode(part).decode() for part in (salt, key)))
 PYTHON
 }
 
@@ -54,6 +57,7 @@ network.host: 127.0.0.1
 http.port: $ELASTICSEARCH_PORT
 transport.port: $ELASTICSEARCH_TRANSPORT_PORT
 cluster.routing.allocation.disk.threshold_enabled: false
+resource.reload.interval.high: 500ms
 xpack.security.enabled: true
 xpack.security.http.ssl: { enabled: true, key: http.key, certificate: http.pem }
 YAML

@@ -21,7 +21,10 @@ export async function searchContract(send: Send): Promise<void> {
     expect(`GET ${path}`, undefined, status, expected);
   const error = (name: string) => ({ error: { type: `${name}_exception` } });
   const readUuid = async () => {
-    const { contract } = await get('/contract?flat_settings&ignore_unavailable=true', 200);
+    const { contract } = (await send('GET', '/contract?flat_settings', undefined)).body as Record<
+      string,
+      unknown
+    >;
     return (contract as { settings: Record<string, string> } | undefined)?.settings['index.uuid'];
   };
   /** Returns the status and the error type of each item, and the version with which it conflicts. */
@@ -105,6 +108,8 @@ export async function searchContract(send: Send): Promise<void> {
   assert.deepEqual(await find('contrac*,absent', upTo(2)), ['c']);
   assert.deepEqual(await find('contract', upTo(3)), ['c', 'h']);
   assert.deepEqual(await find('absent', upTo(3)), []);
+  for (const request of ['POST /absent/_search', 'POST /absent/_refresh', 'GET /absent?flat_settings'])
+    await expect(request, undefined, 404, error('index_not_found'));
   assert.deepEqual(await find('contract', { must_not: [{ exists: { field: 'n' } }] }), ['u']);
   assert.deepEqual(await find('contract', { filter: [{ exists: { field: 'm' } }] }), []);
   assert.deepEqual(

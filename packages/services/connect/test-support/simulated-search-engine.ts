@@ -39,7 +39,7 @@ interface AliasAction {
 
 interface SearchRequest {
   readonly size: number;
-  readonly query: Query;
+  readonly query?: Query;
 }
 
 interface Query {
@@ -71,8 +71,10 @@ export class SimulatedSearchEngine {
     const route = `${method} /${api}`;
     const conditions = Object.fromEntries(searchParams);
     const index = this.#find(name);
-    if (route === 'POST /_refresh') return ACKNOWLEDGED;
-    if (route === 'POST /_search') return search(this.#match(name), body as SearchRequest);
+    if (searchParams.has('ignore_unavailable') || index !== undefined) {
+      if (route === 'POST /_refresh') return ACKNOWLEDGED;
+      if (route === 'POST /_search') return search(this.#match(name), body as SearchRequest);
+    }
     if (route === 'PUT /_doc') return this.#write(index ?? this.#create(name), id, body, conditions);
     if (route === 'PUT /') {
       if (index !== undefined) return failure(400, 'resource_already_exists_exception');
@@ -187,7 +189,7 @@ function failure(status: number, type: string, reason = ''): SearchResponse {
   return { status, body: { error: { type, reason } } };
 }
 
-function search(indexes: readonly Index[], { query, size }: SearchRequest): SearchResponse {
+function search(indexes: readonly Index[], { query = {}, size }: SearchRequest): SearchResponse {
   const hits = indexes.flatMap(({ name, documents, mappings: { dynamic, properties = {} } }) =>
     [...documents].flatMap(([id, { source }]) => {
       const indexed = Object.entries(source ?? {}).filter(

@@ -6,7 +6,7 @@
 //
 // It searches and then deletes by id, which needs no module of the search engine, and no task to watch.
 //
-// Invariant: an erasure ends only when a search of all shards has found no document.
+// Invariant: an erasure ends only when a permitted search of all shards has found no document.
 
 import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
 import type { Erasure, SinkRecord } from '../../api/writer-api.ts';
@@ -55,6 +55,7 @@ export async function eraseDocuments(
   { due, signal, onProgress }: Erasure,
 ): Promise<string | undefined> {
   const target = `/${encodeURIComponent(all)}`;
+  await rejectUnreadableIndexes(engine, own, signal);
   await rejectClosedIndexes(engine, own, signal);
   // A user without the privilege gets 403. The engine then refreshes by itself, and the sink checks hourly.
   await engine.send({ method: 'POST', path: `${target}/_refresh?${MISSING_INDEXES}`, signal });
@@ -133,6 +134,20 @@ async function search(
   if (result.timed_out === true || (result['_shards']?.failed ?? 0) > 0)
     throw new RetriableError(`Some shards of ${pattern} cannot be searched.`);
   return result.hits?.hits ?? [];
+}
+
+/**
+ * A wildcard and `ignore_unavailable` silently skip the indexes that the user may not read. For a plain name,
+ * the engine checks the privilege, even if no index has that name.
+ */
+async function rejectUnreadableIndexes(
+  engine: SearchEngine,
+  pattern: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const path = `/${encodeURIComponent(pattern.replaceAll('*', ''))}/_search`;
+  const { status } = await engine.send({ method: 'POST', path, body: '{"size":0}', signal });
+  if (status === 403) throw new RetriableError(`Give the sink's user the privilege "read" on ${pattern}.`);
 }
 
 /** A search would skip them silently. */

@@ -105,9 +105,16 @@ export function requireJson(response: HttpResponse, action: string): unknown {
     // The body is not JSON. Fall through to the error below, which quotes the body.
   }
   const hint = response.status === 403 ? `Check the user's privileges.` : 'Check "connection.url".';
-  throw new ConnectorFailure(
-    `Cannot ${action}: the search engine responded with ${response.status}: ${response.text.slice(0, 300)}. ${hint}`,
-  );
+  throw new ConnectorFailure(`Cannot ${action}: the search engine ${describeResponse(response)}. ${hint}`);
+}
+
+export const isMissingIndex = ({ status, text }: HttpResponse): boolean =>
+  status === 404 && text.includes('index_not_found');
+
+/** The reason of a 403 ends with the privileges that the user lacks, which a cut of the JSON would lose. */
+function describeResponse({ status, text }: HttpResponse): string {
+  const reason = status === 403 ? /"reason":"([^"]{1,1000})"/.exec(text)?.[1] : undefined;
+  return `responded with ${status}: ${reason ?? text.slice(0, 300)}`;
 }
 
 export interface CatalogOptions {
@@ -149,7 +156,7 @@ export class IndexCatalog {
     }
     const request = { method: 'GET', path: `/${encodeURIComponent(index)}/_mapping`, signal } as const;
     let response = await engine.send(request);
-    if (response.status === 404 && response.text.includes('index_not_found')) {
+    if (isMissingIndex(response)) {
       if (creates === 'nothing')
         throw new ConnectorFailure(`${index} does not exist. Create it, or check "external.resource.usage".`);
       await this.#options.onMissing?.(signal);
@@ -210,7 +217,7 @@ export class IndexCatalog {
     }
     const { status, text } = response;
     if (status < 300 || text.includes('resource_already_exists')) return;
-    const message = `Cannot create ${name}: the search engine responded with ${status}: ${text.slice(0, 300)}`;
+    const message = `Cannot create ${name}: the search engine ${describeResponse(response)}`;
     if (text.includes('invalid_index_name')) throw new RecordError(message);
     throw text.includes('shards open') ? new RetriableError(message) : new ConnectorFailure(message);
   }

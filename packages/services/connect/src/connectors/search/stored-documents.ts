@@ -3,8 +3,9 @@
 import { type Numeric, toBigInt } from '@moldau/schemas/data/exact-number';
 import { parseJson } from '@moldau/schemas/data/json';
 import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
+import type { HttpResponse } from '../../toolkit/http-client.ts';
 import { type BulkItem, formatBulk, readResponse } from './bulk-request.ts';
-import { requireJson, type SearchEngine } from './search-engine.ts';
+import { isMissingIndex, requireJson, type SearchEngine } from './search-engine.ts';
 
 export interface StoredDocument {
   readonly index: string;
@@ -53,9 +54,16 @@ export class StoredDocuments {
   /** Lists the documents that the index has at the first call. A missing index has none. */
   async *list(index: string, content: 'ids' | 'sources'): AsyncGenerator<StoredDocument[]> {
     const path = `/${encodeURIComponent(index)}`;
-    await this.#read(`${path}/_refresh?ignore_unavailable=true`);
+    // With `ignore_unavailable`, an index that the user may not read would look empty.
+    const refresh = await this.#engine.send({
+      method: 'POST',
+      path: `${path}/_refresh`,
+      signal: this.#signal,
+    });
+    if (isMissingIndex(refresh)) return;
+    parseResponse(refresh);
     const search = { size: DOCUMENTS_PER_PAGE, sort: '_doc', version: true, _source: content === 'sources' };
-    let page = await this.#read(`${path}/_search?ignore_unavailable=true&scroll=${SCROLL_TIMEOUT}`, search);
+    let page = await this.#read(`${path}/_search?scroll=${SCROLL_TIMEOUT}`, search);
     while (page.hits.hits.length > 0) {
       yield page.hits.hits.map(toDocument);
       page = await this.#read('/_search/scroll', { scroll: SCROLL_TIMEOUT, scroll_id: page['_scroll_id'] });
@@ -74,16 +82,19 @@ export class StoredDocuments {
         throw new ConnectorFailure(result.error.message, { cause: result.error });
   }
 
-  async #read(path: string, request?: object): Promise<Response> {
-    const body = request && { body: JSON.stringify(request) };
-    const response = await this.#engine.send({ method: 'POST', path, ...body, signal: this.#signal });
-    if (response.status === 404) throw new RetriableError('An index was replaced while it was being read.');
-    requireJson(response, 'read documents');
-    const result = parseJson(response.text) as Response;
-    if (result.timed_out === true || (result['_shards']?.failed ?? 0) > 0)
-      throw new RetriableError('Cannot read documents: some shards have not responded.');
-    return result;
+  async #read(path: string, request: object): Promise<Response> {
+    const body = JSON.stringify(request);
+    return parseResponse(await this.#engine.send({ method: 'POST', path, body, signal: this.#signal }));
   }
+}
+
+function parseResponse(response: HttpResponse): Response {
+  if (response.status === 404) throw new RetriableError('An index was replaced while it was being read.');
+  requireJson(response, 'read documents');
+  const result = parseJson(response.text) as Response;
+  if (result.timed_out === true || (result['_shards']?.failed ?? 0) > 0)
+    throw new RetriableError('Cannot read documents: some shards have not responded.');
+  return result;
 }
 
 function toDocument({ _index: index, _id: id, _version: version, _source: source }: Hit): StoredDocument {

@@ -17,7 +17,7 @@ import { type DataSchema, getField, isPlainObject } from '@moldau/schemas/data/s
 import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
 import type { DocumentRecord } from './bulk-request.ts';
 import { type MappingNode, toFieldMapping } from './index-mapping.ts';
-import { requireJson, type SearchEngine } from './search-engine.ts';
+import { isMissingIndex, requireJson, type SearchEngine } from './search-engine.ts';
 import { StoredDocuments } from './stored-documents.ts';
 
 export interface IndexIdentity {
@@ -105,8 +105,9 @@ export async function identifyIndex(
   name: string,
   signal: AbortSignal,
 ): Promise<IndexIdentity | undefined> {
-  const path = `/${encodeURIComponent(name)}?flat_settings&ignore_unavailable=true`;
+  const path = `/${encodeURIComponent(name)}?flat_settings`;
   const response = await engine.send({ method: 'GET', path, signal });
+  if (isMissingIndex(response)) return undefined;
   const indexes = requireJson(response, `read the index ${name}`) as Record<string, IndexDescription>;
   const index = Object.keys(indexes).sort().at(-1);
   if (index === undefined) return undefined;
