@@ -42,6 +42,17 @@ test('sorts by time, and splits the series if times repeat', () => {
   ]);
 });
 
+test('interrupts a line at a period without a row, but not between single events', () => {
+  const draw = (...times: string[]) => {
+    const result = resultOf({ at: 'time', n: 'number' }, ...times.map((time) => [time, '7']));
+    return chartData(result, chooseAxes(result, {}), 'line').series[0]!.values;
+  };
+  const months = ['2027-01-01', '2027-02-01', '2027-03-01', '2027-05-01'];
+  assert.deepEqual(draw(...months), ['7', '7', '7', null, '7']);
+  const events = ['00.120', '00.125', '09.000'].map((seconds) => `2027-01-01T00:00:${seconds}Z`);
+  assert.deepEqual(draw(...events), ['7', '7', '7']);
+});
+
 test('draws every value or counts it as omitted', () => {
   const value = fc.oneof(fc.nat(15).map(String), fc.constantFrom(null, 'NaN', 'Infinity'));
   const table = fc.array(fc.tuple(value, value, value), { maxLength: 100, size: 'max' });

@@ -24,7 +24,7 @@ export interface ChartData {
   readonly scale: 'time' | 'number' | 'category';
   /** Ascending. Categories are numbered in the order of the rows, and times are in ms since the epoch. */
   readonly positions: readonly number[];
-  /** The exact value at each position. */
+  /** The exact value at each position. It is empty where a line is interrupted. */
   readonly labels: readonly string[];
   readonly series: readonly { readonly label: string; readonly values: readonly (string | null)[] }[];
   /** The number of values that are not drawn, by reason. */
@@ -62,11 +62,12 @@ export function chartData({ columns, rows }: Result, { x, y, split }: Axes, type
       else values.set(position, value);
     }
   }
-  const positions = [...labels.keys()].sort((a, b) => a - b);
+  const sorted = [...labels.keys()].sort((a, b) => a - b);
+  const positions = type === 'line' && scale === 'time' ? markMissingPeriods(sorted) : sorted;
   return {
     scale,
     positions,
-    labels: positions.map((position) => labels.get(position)!),
+    labels: positions.map((position) => labels.get(position) ?? ''),
     series: Array.from(series.values(), ({ label, values }) => ({
       label,
       values: positions.map((position) => values.get(position) ?? null),
@@ -90,6 +91,18 @@ export function chooseAxes(
   const numbers = ofKind('number').filter((index) => index !== x && index !== split);
   const wanted = chosen.y?.filter((index) => numbers.includes(index)) ?? [];
   return { x, y: wanted.length > 0 ? wanted : numbers.filter((index) => !isPosition(index)), split };
+}
+
+/**
+ * GROUP BY returns no row for a period without records. A line across that period would invent values, so it
+ * gets a position without any. Times with fractions of a second are single events, and have no periods.
+ */
+function markMissingPeriods(times: readonly number[]): readonly number[] {
+  if (times.some((ms) => ms % 1000 !== 0)) return times;
+  const gaps = times.slice(1).map((ms, index) => ms - times[index]!);
+  // Months differ in length, and so do the days on which the clocks change.
+  const maxGap = 1.5 * gaps.reduce((least, gap) => Math.min(least, gap), Infinity);
+  return times.flatMap((ms, index) => ((gaps[index] ?? 0) > maxGap ? [ms, ms + gaps[index]! / 2] : ms));
 }
 
 /** A number under a bar is usually an ID, whose distance to the next means nothing. */
