@@ -56,9 +56,10 @@ const en = {
   },
   partitions: {
     title: 'More partitions, but never fewer',
-    text: `More partitions let more consumers of a group work at once. We ask for five instead of three, and
-      then for two. Stored records never move, so a partition cannot be removed. A key's new records can get
-      another partition, so start with enough.`,
+    text: `If you run an application several times, its group divides the partitions among them. More
+      partitions therefore let more of them work at once. We ask for five instead of three, and then for two.
+      Stored records never move, so a partition cannot be removed. A key's new records can get another
+      partition, so start with enough.`,
     grown: 'The topic has five partitions, and no record has moved.',
     rejected: 'The broker has rejected the request for two.',
   },
@@ -100,7 +101,7 @@ const en = {
       server on which the tour may create a temporary database:`,
     broker: 'broker',
     legend: '█ the consumer receives records   · it waits',
-    moved: 'Another broker has taken over the partition of the dead one.',
+    moved: 'Another broker has taken over the partition of the dead one (dead → new).',
     check: (count: number) => `The consumer has received all ${count} records, once each and in order.`,
   },
   end: {
@@ -172,8 +173,9 @@ const ko: Words = {
   },
   partitions: {
     title: '파티션은 늘릴 수 있지만 줄일 수 없습니다',
-    text: `파티션이 많으면 한 그룹에서 더 많은 컨슈머가 동시에 일할 수 있습니다. 세 개를 다섯 개로 늘린 다음, 두
-      개로 줄여 봅니다. 저장된 레코드는 옮겨지지 않으므로 파티션을 없앨 수는 없습니다. 늘린 뒤에는 키의
+    text: `애플리케이션을 여러 개 실행하면 그룹이 파티션을 나누어 줍니다. 그래서 파티션이 많으면 더 많이
+      동시에 일할 수 있습니다. 세 개를 다섯 개로 늘린 다음, 두 개로 줄여 봅니다.
+      저장된 레코드는 옮겨지지 않으므로 파티션을 없앨 수는 없습니다. 늘린 뒤에는 키의
       파티션이 달라질 수 있으니 처음부터 넉넉히 만드세요.`,
     grown: '파티션이 다섯 개가 되었고, 옮겨진 레코드는 없습니다.',
     rejected: '두 개로 줄이는 요청은 브로커가 거부했습니다.',
@@ -215,7 +217,7 @@ const ko: Words = {
       만들어도 되는 서버를 지정하세요.`,
     broker: '브로커',
     legend: '█ 컨슈머가 레코드를 받음   · 기다림',
-    moved: '다른 브로커가 멈춘 브로커의 파티션을 넘겨받았습니다.',
+    moved: '다른 브로커가 멈춘 브로커의 파티션을 넘겨받았습니다 (이전 → 이후).',
     check: (count) => `컨슈머가 레코드 ${count}개를 모두 한 번씩, 순서대로 받았습니다.`,
   },
   end: {

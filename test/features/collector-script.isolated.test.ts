@@ -131,7 +131,10 @@ test('stores an event once after a lost response, and repeats no rejected or ove
   await page.route(/sentAt/, (route) => route.fetch().then(() => route.abort()), { times: 1 });
   await page.evaluate("track('lost')");
   await settle();
-  await page.evaluate("track('invalid', { coupon: 1 })");
+  await Promise.all([
+    page.waitForEvent('console', (message) => /"reason":"schema".*coupon/.test(message.text())),
+    page.evaluate("track('invalid', { coupon: 1 })"),
+  ]);
   await page.evaluate("track('a'); track('large', { page: 'x'.repeat(70_000) }); track('b')");
   await assert.rejects(page.evaluate("track({ page: '/' })"), /needs a name/);
   const clicks = await finish();
@@ -174,6 +177,14 @@ test('keeps at most 1,000 events during an outage, and the next page sends them'
   await page.unrouteAll();
   await page.goto(`${shop}/item`);
   assert.equal(new Set((await finish()).map(({ id }) => id)).size, 1000);
+});
+
+test('shortens a long path after decoding it, and keeps the id where the guide says', async (t) => {
+  const { page, finish } = await openTab(t);
+  await page.goto(shop);
+  await page.evaluate("history.pushState(null, '', '/' + '펜'.repeat(2500))");
+  const visitor = await page.evaluate(guideBlock('forget.md', 'js', 'localStorage'));
+  assert.partialDeepStrictEqual((await finish()).at(-1), { visitor, page: `/${'펜'.repeat(1999)}` });
 });
 
 test('works in a browser that blocks the storage', async (t) => {

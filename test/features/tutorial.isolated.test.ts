@@ -198,9 +198,11 @@ test("the guide leads from the starter's page to top pages, a funnel and revenue
   await visitShop(pathToFileURL(user.path('index.html')).href, clicks.waitFor);
 
   const withoutDates = (text: string): string => text.trimEnd().replaceAll(/\d{4}-\d\d-\d\d/g, 'DAY');
-  for (const name of ['pages', 'funnel', 'revenue']) {
+  for (const name of ['pages', 'chart', 'funnel', 'revenue']) {
     writeFileSync(user.path(`${name}.sql`), next());
-    assert.equal(withoutDates(await user.run(`${moldau} sql -f ${name}.sql`)), withoutDates(next()));
+    const output = withoutDates(await user.run(`${moldau} sql -f ${name}.sql`));
+    if (name === 'chart') assert.match(output, /^MINUTE +CLICKS(?:\nDAY\S+ +\d)+$/);
+    else assert.equal(output, withoutDates(next()));
   }
   await waitForArchive(user.path(DEV_ARCHIVE), /99\.95/);
   user.edit('revenue.sql', (sql) => sql.replace('from clicks', 'from archive(clicks)'));

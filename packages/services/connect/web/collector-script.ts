@@ -194,28 +194,34 @@ function post(batch: readonly string[]): Promise<number> {
     keepalive: body.length < MAX_KEEPALIVE_CHARS,
     signal: AbortSignal.timeout?.(REQUEST_TIMEOUT_MS),
   }).then(
-    ({ status }) => status,
+    (response) => {
+      // The page's developer must learn why an event is rejected.
+      if (response.status === 400) response.text().then(console.warn, () => {});
+      return response.status;
+    },
     () => 0,
   );
 }
 
 /** The query is omitted, because it can have personal data. `#/cart` is the page of a hash router. */
 function currentPage(): string {
-  // Decoding only shortens the path, and the cut before it cannot split a character.
-  const path = (/^#!?(\/[^?]*)/.exec(location.hash)?.[1] ?? location.pathname).slice(0, MAX_URL_CHARS);
+  const path = /^#!?(\/[^?]*)/.exec(location.hash)?.[1] ?? location.pathname;
   try {
-    return decodeURI(path);
+    return cut(decodeURI(path), MAX_URL_CHARS);
   } catch {
-    return path;
+    return cut(path, MAX_URL_CHARS);
   }
+}
+
+/** Counts code points, as JSON Schema does, and so splits no character. */
+function cut(text: string, maxChars: number): string {
+  return Array.from(text).slice(0, maxChars).join('');
 }
 
 function readArrival(): Arrival {
   const query = new URLSearchParams(location.search);
   const readUtm = (name: string): string | undefined =>
-    Array.from(query.get(`utm_${name}`) ?? '')
-      .slice(0, MAX_UTM_CHARS)
-      .join('') || undefined;
+    cut(query.get(`utm_${name}`) ?? '', MAX_UTM_CHARS) || undefined;
   const from = document.referrer.split('?')[0]!.slice(0, MAX_URL_CHARS);
   const referrer = from && !from.startsWith(`${location.origin}/`) ? from : undefined;
   return { referrer, source: readUtm('source'), campaign: readUtm('campaign') };

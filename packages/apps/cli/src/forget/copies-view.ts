@@ -33,11 +33,7 @@ export function viewCopies(copies: readonly Copy[], untilMs: number): View {
     kind.replace('-', ' '),
     index === undefined ? name : `${name} (${index})`,
     records === undefined ? '-' : `${formatCount(records)}${isComplete === true ? '' : ' or more'}`,
-    outcome === 'planned'
-      ? 'will be erased'
-      : outcome === 'expires'
-        ? `expires by ${toMinutes(expiresAt!)}`
-        : outcome,
+    describeOutcome(kind, outcome, expiresAt),
   ]);
   const columns = [
     { head: 'COPY' },
@@ -49,6 +45,16 @@ export function viewCopies(copies: readonly Copy[], untilMs: number): View {
     data: { copies: entries, expiresAt: lastExpiry },
     tables: [{ columns, rows }, ...(notes.length > 0 ? [notes.join('\n')] : [])],
   };
+}
+
+function describeOutcome(
+  kind: Copy['kind'],
+  outcome: Copy['outcome'],
+  expiresAt: string | undefined,
+): string {
+  if (outcome === 'planned') return 'will be erased';
+  if (outcome === 'expires') return `expires by ${toMinutes(expiresAt!)}`;
+  return outcome === 'erased' && kind === 'archive' ? 'erased; old files stay for up to two hours' : outcome;
 }
 
 function roundUpToMinute(ms: number): number {

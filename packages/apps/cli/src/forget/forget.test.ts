@@ -60,7 +60,7 @@ test('shows the copies, asks, needs its own permission, is audited, and covers a
     await using shop = connect({ ...options, sasl: { mechanism, username: 'shop', password } });
     const denied = { code: 'TOPIC_AUTHORIZATION_FAILED' };
     await assert.rejects(shop.admin.topics.create({ topic: ERASURES_TOPIC }), denied);
-    assert.match(await forget('--yes', '--wait'), /^0\n.*archive +backup +- +erased/s);
+    assert.match(await forget('--yes', '--wait'), /^0\n.*archive +backup +- +erased; old files stay/s);
     const request = { key: 'clicks/00', value: null };
     await assert.rejects(shop.producer().send(ERASURES_TOPIC, request), denied);
     await kafka.admin.acls.create({ ...acl, resourceName: ERASURES_TOPIC, operation: 'write' });

@@ -216,3 +216,11 @@ void test('the hdfs store uses its CA for a DataNode, which gets no password', {
   assert.equal(Buffer.from((await store.read('a/b'))!).toString(), 'abc');
   assert.deepEqual(seen, ['abc', 'read as undefined']);
 });
+
+void test('suggests https if a server with TLS closes a plaintext connection', { skip }, async (t) => {
+  const port = await listen(t, https.createServer(ca!.sign('/CN=server')));
+  await assert.rejects(
+    post({ 'http.url': `http://127.0.0.1:${port}/` }),
+    /cannot be reached: .*must start with https:\/\/\.$/,
+  );
+});

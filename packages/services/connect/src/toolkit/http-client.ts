@@ -174,6 +174,9 @@ export async function readAtMost(body: AsyncIterable<Uint8Array> | null, maxByte
 /** The reason given when a Java connector's proxy configs are rejected. */
 export const PROXY_UNSUPPORTED = 'set NODE_USE_ENV_PROXY=1 and HTTPS_PROXY for the worker instead';
 
+/** A server that expects TLS closes a plaintext connection without a response. */
+const CLOSED_CODES: ReadonlySet<unknown> = new Set(['UND_ERR_SOCKET', 'ECONNRESET']);
+
 /** The endpoint has not responded within its timeout. */
 export class HttpTimeoutError extends RetriableError {}
 
@@ -188,8 +191,10 @@ export function unreachableError(
   const reason = timedOut ? `no response within ${endpoint.timeoutMs} ms` : systemReason(cause);
   const Failure = timedOut ? HttpTimeoutError : RetriableError;
   const problem = isCertificateError(cause) ? 'has a certificate that is not trusted' : 'cannot be reached';
+  const mayNeedTls = origin.startsWith('http:') && hasCode(cause, CLOSED_CODES);
+  const hint = mayNeedTls ? '. If it uses TLS, its address must start with https://.' : caHint(cause);
   return new Failure(
-    `${endpoint.displayName} at ${origin} ("${endpoint.configKey}") ${problem}: ${reason}${caHint(cause)}`,
+    `${endpoint.displayName} at ${origin} ("${endpoint.configKey}") ${problem}: ${reason}${hint}`,
     { cause },
   );
 }

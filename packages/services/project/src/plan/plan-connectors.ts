@@ -110,7 +110,9 @@ async function planConnector(
     validation.changed_configs ??
     Object.keys({ ...stored, ...config }).filter((key) => stored[key] !== config[key]);
   if (changed.length === 0) return { notes: [...notes, ...(await findFailure(name, api))] };
-  const details = changed.map(
+  // The user has not written this config, and it changes with the placeholders.
+  const shown = changed.length === 1 ? changed : changed.filter((key) => key !== MASKED_CONFIGS);
+  const details = shown.map(
     (key) => `${key in config ? (key in stored ? 'change' : 'add') : 'remove'} ${key}`,
   );
   details.push(...describeHosts(connector));

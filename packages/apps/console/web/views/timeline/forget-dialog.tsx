@@ -46,6 +46,7 @@ const t = defineMessages({
     outcome: 'Outcome',
     orMore: (count: string) => `${count} or more`,
     expires: (time: string) => `Expires by ${time}`,
+    oldFiles: 'Old files stay for up to two hours.',
     outcomes: {
       planned: 'Will be erased',
       waiting: 'Waiting',
@@ -84,6 +85,7 @@ const t = defineMessages({
     outcome: '결과',
     orMore: (count) => `${count} 이상`,
     expires: (time) => `${time}까지 만료`,
+    oldFiles: '이전 파일은 최대 두 시간 동안 남습니다.',
     outcomes: {
       planned: '삭제 예정',
       waiting: '대기 중',
@@ -191,6 +193,7 @@ function Copies({ erasure }: { readonly erasure: Erasure }) {
     },
   ];
   const explain = (copy: Copy) => {
+    if (copy.kind === 'archive' && copy.outcome === 'erased') return <Text size="xs">{t.oldFiles}</Text>;
     const text = `${copy.reason ?? ''} ${copy.remedy === undefined ? '' : t.remedy(copy)}`.trim();
     return text !== '' && <Text size="xs">{text}</Text>;
   };
