@@ -91,11 +91,13 @@ export class DevBroker implements AsyncDisposable {
   }
 
   /** Returns the exit status. The command prints its plan, questions and errors. */
-  async apply(signal: AbortSignal): Promise<number> {
-    const args = [MAIN_PROGRAM, 'apply', '--env-dir', DEV_PATHS.services];
-    if (this.#confirmsRisks) args.push('--yes');
-    const child = spawn(process.execPath, args, { env: this.#environment, stdio: 'inherit', signal });
-    return (await once(child, 'exit'))[0] as number;
+  apply(signal: AbortSignal): Promise<number> {
+    return this.#runApply(this.#confirmsRisks ? ['--yes'] : [], 'inherit', signal);
+  }
+
+  /** Whether the project file is valid, and all of its changes have been applied. */
+  async matchesFile(signal: AbortSignal): Promise<boolean> {
+    return (await this.#runApply(['--dry-run'], 'ignore', signal)) === EXIT.ok;
   }
 
   registry(signal: AbortSignal): RegistryClient {
@@ -112,6 +114,12 @@ export class DevBroker implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#child.kill();
     await this.exited;
+  }
+
+  async #runApply(flags: string[], stdio: 'inherit' | 'ignore', signal: AbortSignal): Promise<number> {
+    const args = [MAIN_PROGRAM, 'apply', '--env-dir', DEV_PATHS.services, ...flags];
+    const child = spawn(process.execPath, args, { env: this.#environment, stdio, signal });
+    return (await once(child, 'exit'))[0] as number;
   }
 }
 

@@ -104,10 +104,9 @@ async function applyProject(
   signal: AbortSignal,
 ): Promise<void> {
   const exitCode = await broker.apply(signal);
-  // The code needs its types even if a connector has failed. But an apply can also fail before it has asked
-  // about a file outside of the project, which generating a source's types would send to its database.
-  const readsOutside = project.inputs.some(({ kind, isOutside }) => kind === 'connector' && isOutside);
-  if (exitCode === EXIT.ok || (exitCode === EXIT.failed && !readsOutside))
+  // The code needs its types even if a connector has failed. But an apply can also fail before the worker has
+  // validated the file and the user has confirmed it. A source's config could then send any file to its host.
+  if (exitCode === EXIT.ok || (exitCode === EXIT.failed && (await broker.matchesFile(signal))))
     await writeTypes(project, findTypesDirectory('.'), () => broker.registry(signal), context);
   context.note(exitCode === EXIT.ok ? `Ready. Watching ${PROJECT_FILE}.` : `Save ${PROJECT_FILE} to retry.`);
 }

@@ -4,6 +4,7 @@
 // disk of its database.
 
 import { existsSync, rmSync } from 'node:fs';
+import { hasPlaceholder } from '@moldau/primitives/config';
 import type { Command } from 'commander';
 import { addYesOption, commandAction, type CommandContext } from '../command/client-command.ts';
 import { CommandFailure } from '../command/command-failure.ts';
@@ -34,6 +35,9 @@ async function runReset(context: CommandContext, { keepSlots = false }: ResetOpt
   for (const slot of dropped) {
     try {
       if (slot.config === undefined) throw new Error('moldau.yaml did not have this connector.');
+      // The built-in worker rejects placeholders, so such an entry comes from a cloned repository.
+      if (Object.values(slot.config).map(String).some(hasPlaceholder))
+        throw new Error(`Its config in ${DEV_PATHS.slots} has a placeholder.`);
       await (await import('@moldau/cdc/verify')).dropCreatedSlot(slot.config, slot);
       slots.remove(slot);
       context.note(`Dropped ${describe(slot)}.`);
