@@ -22,6 +22,10 @@ void test('names a host however the file disguises it', () => {
     { url: 'http://${env:TOKEN}.evil.example' },
     { url: 'postgres://good.example:1,evil.example:2/shop' },
     { url: 'jdbc:postgresql://good.example/shop?host=evil.example' },
+    { url: 'postgresql+psycopg://good.example/shop?host=evil.example' },
+    { url: 'jdbc:postgresql:shop?host=evil.example' },
+    { url: 'webhdfs://good.example:9870,evil.example:9870/archive' },
+    { url: 'http://%65vil.example/${env:TOKEN}' },
     { 'database.hostname': 'evil.example' },
     { 's3.bucket.name': 'evil.example' },
   ] as Record<string, string>[])

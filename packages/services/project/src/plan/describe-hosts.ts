@@ -10,7 +10,8 @@ import type { ProjectConnector } from '../file/project.ts';
 
 /** The configs whose values are no URLs. */
 const HOST_CONFIG = /(?:^|\.)(?:host|hostname|bootstrap\.servers|bucket\.name)$/;
-const POSTGRES_URL = /^\s*(?:jdbc:)?postgres(?:ql)?:\/\/([^/?]*)[^?]*(.*)/is;
+/** Such a URL can have several servers, and for PostgreSQL a parameter that replaces them. */
+const SERVER_LIST_URL = /^\s*(?:(?:jdbc:)?postgres(?:ql)?(?:\+\w+)?|s?webhdfs):(?:\/\/([^/?]*))?[^?]*(.*)/is;
 
 /** Returns one line for the plan, or none if the connector names no host. */
 export function describeHosts({ config, written, secrets }: ProjectConnector): string[] {
@@ -23,9 +24,8 @@ export function describeHosts({ config, written, secrets }: ProjectConnector): s
 }
 
 function findHosts(value: string): string[] {
-  // Such a URL can have several servers, and a parameter that replaces them.
-  const [, authority, query] = POSTGRES_URL.exec(value) ?? [];
-  if (authority !== undefined) {
+  const [, authority = '', query] = SERVER_LIST_URL.exec(value) ?? [];
+  if (query !== undefined) {
     const servers = authority.slice(authority.lastIndexOf('@') + 1).split(',');
     return [...servers, ...new URLSearchParams(query).getAll('host')].filter(Boolean);
   }
@@ -39,7 +39,8 @@ function findHosts(value: string): string[] {
 function mask(host: string, written: string, secrets: readonly string[]): string {
   const values = secrets.filter(Boolean);
   const isWritten = (text: string): boolean => written.toLowerCase().includes(text.toLowerCase());
-  if (values.length === 0 || isWritten(host) || values.flatMap(findHosts).includes(host)) return host;
+  if (values.length === 0 || isWritten(host) || [written, ...values].flatMap(findHosts).includes(host))
+    return host;
   const masked = values.reduce(
     (text, value) => text.replaceAll(value.toLowerCase(), SECRET_MASK),
     host.toLowerCase(),
