@@ -23,6 +23,10 @@ const rejects = (action: () => unknown, message: RegExp): void =>
   assert.throws(action, (error) => error instanceof InvalidSchemaError && message.test(error.message));
 
 describe('Protobuf text and descriptors', () => {
+  it('does not quote a text that is no schema, because it can be a secret', () => {
+    rejects(() => parse('sk_live_secret\n'), /^Line 1, column 1: Expected a top-level statement(?!.*secret)/);
+  });
+
   it('prints a fixed layout, which is the identity of stored schemas', () => {
     const text = proto3(`import "confluent/meta.proto"; package shop; option go_package = "x";
       enum E { X = 0; } // comment

@@ -116,7 +116,10 @@ class Parser {
       else if (file.package === '' && this.#in.accept('package')) {
         file.package = this.#in.qualifiedName();
         this.#in.expect(';');
-      } else this.#in.unexpected('a top-level statement, such as "message"');
+      } else {
+        // The text can be another kind of file, such as a key, so the message does not quote it.
+        this.#in.fail('Expected a top-level statement, such as "message".');
+      }
     }
     return { file, options: this.#options, comments: this.#comments };
   }
