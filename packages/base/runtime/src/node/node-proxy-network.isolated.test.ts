@@ -125,3 +125,12 @@ it('rejects a host name that would add a line to the request', async () => {
   const network = new NodeProxyNetwork(`http://127.0.0.1:${CLOSED_PORT}`);
   await assert.rejects(exchange(network, { ...TARGET, host: 'a\r\nb' }), /host name is invalid/);
 });
+
+it("treats tinyproxy's HTTP 401 as a wrong password", async (t) => {
+  const reject = (socket: net.Socket): void =>
+    void socket.on('error', () => {}).once('data', () => socket.end('HTTP/1.0 401 Unauthorized\r\n\r\n'));
+  const proxy = new NodeProxyNetwork(
+    `http://ada:wrong@127.0.0.1:${await listen(t, net.createServer(reject))}`,
+  );
+  await assert.rejects(exchange(proxy, TARGET), { code: 'ERR_PROXY_AUTHENTICATION' });
+});

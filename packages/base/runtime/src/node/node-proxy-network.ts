@@ -26,7 +26,8 @@ const DEFAULT_PORTS: ReadonlyMap<string, number> = new Map([
   ['socks5h:', 1080],
 ]);
 const MAX_HTTP_HEAD_BYTES = 16 * 1024;
-const PROXY_AUTHENTICATION_REQUIRED = 407;
+/** The standard has 407, but tinyproxy responds to a wrong password with 401. */
+const AUTHENTICATION_STATUSES = [401, 407];
 
 const SOCKS = { version: 5, connect: 1, succeeded: 0, passwordVersion: 1, maxFieldBytes: 255 } as const;
 const SOCKS_METHOD = { none: 0, password: 2 } as const;
@@ -141,7 +142,7 @@ async function requestHttpTunnel(socket: net.Socket, { credentials }: Proxy, tar
     head += (await read(socket, 1)).toString('latin1');
   const status = /^HTTP\/1\.[01] (\d{3})/.exec(head)?.[1];
   if (status === undefined || !head.endsWith('\r\n\r\n')) throw new Error('its response is not valid HTTP');
-  if (Number(status) === PROXY_AUTHENTICATION_REQUIRED)
+  if (AUTHENTICATION_STATUSES.includes(Number(status)))
     throw new ProxyAuthenticationError(`the proxy responded with HTTP ${status}`);
   if (!status.startsWith('2'))
     throw new Error(`it responded with HTTP ${status}. Check that it allows CONNECT to port ${target.port}`);
