@@ -13,7 +13,7 @@
 // contents are replaced. Inside the repository, everything runs from source without a build.
 //
 // Invariants:
-// - A published package makes npm install no other package of Moldau. Its peers are optional.
+// - A published package makes npm install no other package of Moldau, because those peers are optional.
 // - Test-only code is never included.
 import { spawnSync } from 'node:child_process';
 import { chmodSync, copyFileSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -68,6 +68,14 @@ const PEERS: Partial<Record<Published, readonly Published[]>> = {
   streams: ['client'],
   connect: ['client'],
   cdc: ['client', 'connect'],
+};
+
+/**
+ * The third-party packages of which a package must use the application's copy. OpenTelemetry's API silently
+ * ignores an SDK that an older copy has registered. Version 1.3 added the metrics.
+ */
+const THIRD_PARTY_PEERS: Partial<Record<Published, Readonly<Record<string, string>>>> = {
+  otel: { '@opentelemetry/api': '^1.3.0' },
 };
 
 /** In each built package, lists the directories of the bundled third-party packages. It is not packed. */
@@ -144,7 +152,10 @@ function readRepositoryUrl(): string {
 function declarePeers(name: Published, version: string): object {
   const peers = PEERS[name]?.map(toNpmName);
   return {
-    peerDependencies: peers && Object.fromEntries(peers.map((peer) => [peer, version])),
+    peerDependencies: peers && {
+      ...Object.fromEntries(peers.map((peer) => [peer, version])),
+      ...THIRD_PARTY_PEERS[name],
+    },
     peerDependenciesMeta: peers && Object.fromEntries(peers.map((peer) => [peer, { optional: true }])),
   };
 }
@@ -195,7 +206,7 @@ function emitTypes(emitted: string): void {
 
 /** Builds a library and returns the fields for its package.json. */
 async function buildLibrary(
-  name: string,
+  name: Published,
   manifest: PackageJson,
   emitted: string,
   directory: string,
@@ -219,6 +230,7 @@ async function buildLibrary(
   collectTypes(emitted, name, join(dist, 'types'), Object.keys(direct));
   writeLicenses(directory, inputs);
   const types = `./dist/types/${name}/index.d.ts`;
+  const own = Object.entries(direct).filter(([other]) => THIRD_PARTY_PEERS[name]?.[other] === undefined);
   return {
     type: 'commonjs',
     main: './dist/index.js',
@@ -227,7 +239,7 @@ async function buildLibrary(
       '.': { types, module: './dist/modules/index.js', default: './dist/index.js' },
       './package.json': './package.json',
     },
-    dependencies: allowPatchUpdates(direct),
+    dependencies: allowPatchUpdates(Object.fromEntries(own)),
     optionalDependencies: allowPatchUpdates(optional),
   };
 }

@@ -273,18 +273,13 @@ void describe('the packages', { concurrency: 4 }, () => {
   void test('each package declares all packages that its code imports, and allows their patch updates', async () => {
     for (const name of PUBLISHED) {
       const installed = join(project, 'node_modules', toNpmName(name));
-      const {
-        dependencies,
-        optionalDependencies,
-        peerDependenciesMeta: optionalPeers,
-      } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')) as Record<
-        string,
-        Readonly<Record<string, string>>
-      >;
+      const { dependencies, optionalDependencies, peerDependencies } = JSON.parse(
+        readFileSync(join(installed, 'package.json'), 'utf8'),
+      ) as Record<string, Readonly<Record<string, string>>>;
       const imported = await findImportedPackages(globSync('dist/**/*.js', { cwd: installed }), installed);
       const others = [...new Set(imported)].filter((from) => !isBuiltin(from));
       assert.deepEqual(
-        others.filter((from) => !(from in { ...dependencies, ...optionalPeers })),
+        others.filter((from) => !(from in { ...dependencies, ...peerDependencies })),
         [],
         name,
       );
@@ -293,6 +288,13 @@ void describe('the packages', { concurrency: 4 }, () => {
       if (!['otel', 'registry', 'streams', 'testcontainers'].includes(name))
         assert.ok('snappy' in optionalDependencies!, name);
     }
+  });
+
+  void test("@moldau/otel uses the application's OpenTelemetry API, even an older one", () => {
+    const manifest = readFileSync(join(project, 'node_modules/@moldau/otel/package.json'), 'utf8');
+    const { dependencies, peerDependencies } = JSON.parse(manifest) as Record<string, Record<string, string>>;
+    assert.deepEqual(dependencies, {});
+    assert.equal(peerDependencies!['@opentelemetry/api'], '^1.3.0');
   });
 
   void test('each package reports an unsupported Node version', async () => {
