@@ -41,3 +41,14 @@ void test('follows symbolic links as the operating system does', POSIX_ONLY, () 
     assert.deepEqual(readInputs(placeholder, links), [[placeholder, true]]);
   assert.deepEqual(readInputs('${env:DOLLAR}', links), [['${env:DOLLAR}', false]]);
 });
+
+void test('does not parse a key outside of the project as a schema, whose error would quote it', () => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'moldau-inputs-'));
+  mkdirSync(join(directory.path, 'project'));
+  const read = (content: string) => {
+    writeFileSync(join(directory.path, 'key.avsc'), content);
+    return readProject(join(directory.path, 'project', 'moldau.yaml'), { text: 'schemas: {a: ../key.avsc}' });
+  };
+  for (const key of ['"secret"\n', '123456']) assert.throws(() => read(key), /outside of the project/);
+  assert.equal(read('{"type":"string"}').inputs.length, 1);
+});

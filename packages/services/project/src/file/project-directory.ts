@@ -57,6 +57,11 @@ export class ProjectDirectory {
   readInput(file: string, kind: Reader['kind'], name: string): string {
     const text = this.read(file);
     const isOutside = this.#isOutside(resolve(this.path, file));
+    // A key or a password can be valid JSON, which the error of a schema's parser would quote in a dry run.
+    if (isOutside && /^\s*["\d-]\S*\s*$/.test(text))
+      throw new ProjectError([
+        `${file} is outside of the project, and has only one word. Copy it into the project.`,
+      ]);
     this.inputs.push({ kind, name, key: undefined, text: file, isOutside });
     return text;
   }

@@ -3,7 +3,13 @@ import { test } from 'node:test';
 import { readProject } from '../file/read-project.ts';
 import { describeHosts } from './describe-hosts.ts';
 
-const environment = { E: 'e', TOKEN: 'Secret', KEY: 'sec/ret', URL: 'https://ada:secret@db.example/secret' };
+const environment = {
+  E: 'e',
+  PORT: '8080',
+  TOKEN: 'Secret',
+  KEY: 'sec/ret',
+  URL: 'https://ada:secret@db.example/secret',
+};
 
 function hostsOf(config: Record<string, string>): string {
   const text = JSON.stringify({ connectors: { a: { 'connector.class': 'x', ...config } } });
@@ -26,6 +32,8 @@ void test('names a host however the file disguises it', () => {
     { url: 'jdbc:postgresql:shop?host=evil.example' },
     { url: 'webhdfs://good.example:9870,evil.example:9870/archive' },
     { url: 'http://%65vil.example/${env:TOKEN}' },
+    { url: 'http://%65vil.example:${env:PORT}' },
+    { url: 'http://${env:TOKEN}.%65vil.example' },
     { 'database.hostname': 'evil.example' },
     { 's3.bucket.name': 'evil.example' },
   ] as Record<string, string>[])

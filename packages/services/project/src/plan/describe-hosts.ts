@@ -38,9 +38,10 @@ function findHosts(value: string): string[] {
 
 function mask(host: string, written: string, secrets: readonly string[]): string {
   const values = secrets.filter(Boolean);
-  const isWritten = (text: string): boolean => written.toLowerCase().includes(text.toLowerCase());
-  if (values.length === 0 || isWritten(host) || [written, ...values].flatMap(findHosts).includes(host))
-    return host;
+  // The file can also spell a host in an encoding. A digit is valid wherever a URL has a placeholder.
+  const spelled = [written, ...findHosts(written.replaceAll(/\$\{[^}]*\}/g, '1'))].join('\n').toLowerCase();
+  const isWritten = (text: string): boolean => spelled.includes(text.toLowerCase());
+  if (values.length === 0 || isWritten(host) || values.flatMap(findHosts).includes(host)) return host;
   const masked = values.reduce(
     (text, value) => text.replaceAll(value.toLowerCase(), SECRET_MASK),
     host.toLowerCase(),
