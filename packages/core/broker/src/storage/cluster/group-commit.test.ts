@@ -27,6 +27,21 @@ test('each producer of a pair gets at least one request committed per 100 ms, on
       }
 });
 
+test('commits the requests that respond to one commit together, and does not delay a lone producer', async () => {
+  const measure = async (...intervals: number[]): Promise<number> => {
+    const producers = intervals.map((intervalMs) => ({
+      partitions: [0],
+      batchBytes: 4 * KB,
+      maxInFlight: 1,
+      intervalMs,
+    }));
+    return (await runWriteLoad({ producers, ms: 200 })).producers[0]!.p50Ms;
+  };
+  // A commit takes 3 ms. Producers that took turns would each wait for two.
+  assert.ok((await measure(0.2, 0.4, 0.6)) < 4.5);
+  assert.ok((await measure(0.2)) < 3.5);
+});
+
 test('starts at most maxUploads uploads at a time', async (t) => {
   const fixture = new ClusterFixture({
     maxUploads: 2,

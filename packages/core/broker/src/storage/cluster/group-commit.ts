@@ -29,6 +29,7 @@
 // - A commit is retried or rolled back only once it is known to have failed.
 // - Partitions take turns, so a busy partition cannot keep a large batch of another one out of every commit.
 import assert from 'node:assert';
+import { InternalLimit, sleep } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import { LogError } from '../partition-log.ts';
 import { asNotWritable, DatabaseError } from '../postgres/database.ts';
@@ -48,6 +49,15 @@ import type { InlineBudget } from './inline-budget.ts';
 import { type Backlog, type JournalState, WritePolicy } from './write-policy.ts';
 import { WriteRates } from './write-rates.ts';
 import { toRowTimestamp } from './row-time.ts';
+
+/**
+ * The pause between two commits, like PostgreSQL's `commit_delay`. A producer with a limit of requests in
+ * flight sends its next one in response to a commit. Without a pause, that request just misses the following
+ * commit, so a record waits for two and a half commits instead of one and a half.
+ */
+const COMMIT_DELAY_MS = 1;
+/** Larger commits are limited by their bytes, and a pause would only lower the throughput. */
+const SMALL_COMMIT_BYTES = new InternalLimit('cluster.small-commit-bytes', 128 * 1024, [1]);
 
 export interface GroupCommitDeps {
   readonly clock: Clock;
@@ -198,8 +208,11 @@ export class GroupCommit {
     this.#committing = true;
     try {
       await this.#commit(inline, finished);
-      metrics.recordCommit(bytes, clock.monotonic() - startMs);
+      const durationMs = clock.monotonic() - startMs;
+      metrics.recordCommit(bytes, durationMs);
       this.count += 1;
+      if (this.#pending.size > 0 && bytes <= SMALL_COMMIT_BYTES.value && durationMs >= 2 * COMMIT_DELAY_MS)
+        await sleep(clock, COMMIT_DELAY_MS);
     } catch (error) {
       if (!(error instanceof LogError)) throw error;
       this.stop();
