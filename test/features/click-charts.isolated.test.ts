@@ -1,7 +1,7 @@
 // Tier: ci, because it needs curl, Elasticsearch and OpenSearch.
 // Applies the README's file to real search engines, and asks the user's question: the four aggregations at
-// the end of docs/guides/clicks.md must equal SQL over the topic. In Elasticsearch, the sink has only the role
-// of the guide.
+// the end of docs/guides/clicks.md must equal SQL over the topic. In Elasticsearch, the sink has only the
+// role of the guide.
 import assert from 'node:assert/strict';
 import { cpSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # A single Elasticsearch node from Elastic's own test distribution, secured as version 8 installs itself: with
 # HTTPS, a private CA and a password. The user is admin:only-for-tests, and the CA is $dir/ca.pem.
-# The user "sink" has the same password, and the role "sink", which a test can define in $dir/config/roles.yml.
+# The user "sink" has the same password, and the role "sink", which a test can define in
+# $dir/config/roles.yml.
 source "$(dirname "$0")/lib.sh"
 ELASTICSEARCH_PORT=${ELASTICSEARCH_PORT:-9200}
 ELASTICSEARCH_TRANSPORT_PORT=${ELASTICSEARCH_TRANSPORT_PORT:-9300}

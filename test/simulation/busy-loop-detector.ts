@@ -9,8 +9,9 @@ const MINUTE_MS = 60_000;
 /** Several times the rate of the busiest healthy seeds that count no results. */
 export const MAX_CALLBACKS_PER_MINUTE = 300_000;
 /**
- * About two transactions, with the fetches of their readers. With shrunk limits, a cluster needs 220 callbacks
- * for each, and 1.7 transactions for a result. The results are finite, so no value hides an endless loop.
+ * About two transactions, with the fetches of their readers. With shrunk limits, a cluster needs 220
+ * callbacks for each, and 1.7 transactions for a result. The results are finite, so no value hides an endless
+ * loop.
  */
 export const CALLBACKS_PER_RESULT = 450;
 
