@@ -175,6 +175,8 @@ export const SIMULATIONS = {
       1_000_001,
       // A worker crashes, or gives up in a shutdown, before it has reconnected after a network partition.
       ...recordedWithout(['bucket'], [1_075_658_215, 3_764_190_205]),
+      // A leader confirms a renewal while the share coordinator is down, and then loses its partition.
+      1_529_840_451,
     ],
     run: async (swarm) => {
       await (await import('./jobs/queue-simulation.ts')).runQueueSimulation(swarm);

@@ -93,8 +93,9 @@ export class SharePartition implements PartitionWaiter {
   readonly #waiters = new Set<TrackedPartition<SharePartition>>();
   readonly #lockExpiryTimer: EarliestTimer;
   readonly #storeLocksTimer: EarliestTimer;
-  /** The workers that have acquired records since the locks were last stored. */
-  readonly #unstoredHolders = new Set<string>();
+  /** The workers whose locks may not be stored yet, each with the number of its latest acquisition. */
+  readonly #unstoredHolders = new Map<string, number>();
+  #acquisitions = 0;
   /** The ID of the next write. */
   #nextWriteId = 1;
   #pending = emptyWrite();
@@ -122,7 +123,10 @@ export class SharePartition implements PartitionWaiter {
       backoffEnd: this.#backoffEnd,
       storedLocksEndMs: this.#lockedUntilMs,
     });
-    this.#storeLocksTimer = new EarliestTimer(options.clock, () => this.#storeLocks());
+    this.#storeLocksTimer = new EarliestTimer(
+      options.clock,
+      () => void this.#storeLocks(new Map(this.#unstoredHolders)),
+    );
     this.#lockExpiryTimer = new EarliestTimer(options.clock, () => this.#expire());
     this.#lockExpiryTimer.setTo(this.#state.nextExpiryMs);
     this.partition.addWaiter(this);
@@ -211,8 +215,18 @@ export class SharePartition implements PartitionWaiter {
 
   /** Stores a worker's locks soon, so that the next leader gives its jobs to no other member. */
   storeLocksOf(memberId: string): void {
-    this.#unstoredHolders.add(memberId);
+    this.#unstoredHolders.set(memberId, ++this.#acquisitions);
     this.#storeLocksTimer.setTo(this.#options.clock.monotonic() + STORE_LOCKS_MS);
+  }
+
+  /**
+   * Resolves once a worker's locks are stored, or with an error. Await it before confirming a renewal or a
+   * claim, because the worker then sends nothing for longer than the next leader would wait for its claim.
+   */
+  async confirmLocksOf(memberId: string): Promise<ErrorCode> {
+    const acquisition = this.#unstoredHolders.get(memberId);
+    if (acquisition === undefined) return ErrorCode.NONE;
+    return toMemberError(await this.#storeLocks(new Map([[memberId, acquisition]])));
   }
 
   /** Returns whether the claim is granted. */
@@ -264,7 +278,8 @@ export class SharePartition implements PartitionWaiter {
     };
     const change = this.#state.acknowledge(memberId, batches, options, this.#limits);
     if ('error' in change) return change;
-    const error = await this.#store(change);
+    let error = await this.#store(change);
+    if (error === ErrorCode.NONE && hasRenewal) error = await this.confirmLocksOf(memberId);
     return error === ErrorCode.NONE
       ? undefined
       : {
@@ -377,11 +392,16 @@ export class SharePartition implements PartitionWaiter {
     if (this.#state.acquiredCount === 0) this.onUnlocked?.();
   }
 
-  #storeLocks(): void {
-    const held = this.#state.heldBy(this.#unstoredHolders);
-    this.#unstoredHolders.clear();
-    if (!this.closed)
-      void this.#persist(held.map((range) => ({ ...range, deliveryState: StoredDeliveryState.ACQUIRED })));
+  async #storeLocks(holders: ReadonlyMap<string, number>): Promise<ErrorCode> {
+    if (this.closed) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
+    const held = this.#state.heldBy(new Set(holders.keys()));
+    const error = await this.#persist(
+      held.map((range) => ({ ...range, deliveryState: StoredDeliveryState.ACQUIRED })),
+    );
+    for (const [memberId, acquisition] of holders)
+      if (error === ErrorCode.NONE && this.#unstoredHolders.get(memberId) === acquisition)
+        this.#unstoredHolders.delete(memberId);
+    return error;
   }
 
   async #store({ stored, archived }: StateChange): Promise<ErrorCode> {

@@ -1,7 +1,7 @@
 // Gives a worker the locks back that it held before a disconnection, a restart or a change of leader. The
 // worker lists them in a ShareFetch for no records, and the response lists the granted ones as acquired.
 //
-// Invariant: a claim never counts as a delivery.
+// Invariants: a claim never counts as a delivery, and a granted lock is stored before the response.
 import { forEachConcurrent } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import type { AcquiredRange } from '../../share/delivery.ts';
@@ -53,7 +53,8 @@ export async function claimRecords(
         memberId,
         acquired.map(({ firstOffset }) => firstOffset),
       );
-    results.push({ ...result, error: share.closed ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode.NONE });
+    const error = await share.confirmLocksOf(memberId);
+    results.push({ ...result, error: share.closed ? ErrorCode.NOT_LEADER_OR_FOLLOWER : error });
   });
   return results;
 }

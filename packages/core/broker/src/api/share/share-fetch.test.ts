@@ -4,6 +4,7 @@ import { ErrorCode, uuidToString } from '@moldau/protocol';
 import { checkBatch, concatRecords } from '@moldau/protocol/records';
 import { produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
 import { ConfigResourceType } from '../../config/config-resource.ts';
+import { RemoteShareStateStore } from '../../share/share-state-store.ts';
 import { recordsIn, testBatch } from '../../../test-support/batches.ts';
 import {
   createTopic,
@@ -215,6 +216,32 @@ test('returns INVALID_RECORD_STATE for a renewal when the group has disabled ren
     await first.fetchSummary();
     const response = await first.acknowledge(parseAcks('0 0 4'));
     assert.equal(response.responses[0]?.partitions[0]?.errorCode, ErrorCode.INVALID_RECORD_STATE);
+  }));
+
+test("confirms a worker's renewal or claim only if its lock is stored", (t) =>
+  withMembers(async ({ producer, first }) => {
+    await produce(producer, 'jobs', testBatch(['a']));
+    assert.equal(await first.fetchSummary([], { isWorker: true }), 'a x1');
+    const renew = async () =>
+      (await first.acknowledge(parseAcks('0 0 4'))).responses[0]?.partitions[0]?.errorCode;
+    const claim = async () => {
+      const claims = [{ offset: 0, leaderEpoch: 0, deliveryCount: 1, isFinished: false }];
+      const topics = [
+        { topicId: first.topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [], claims }] },
+      ];
+      const response = await first.fetch([], { isWorker: true, maxRecords: 0, topics });
+      return response.responses[0]?.partitions[0]?.errorCode;
+    };
+    const unavailable = ErrorCode.COORDINATOR_NOT_AVAILABLE;
+    const failWrites = () =>
+      t.mock.method(RemoteShareStateStore.prototype, 'write', async () => unavailable).mock;
+    const outage = failWrites();
+    assert.deepEqual([await renew(), await claim()], [unavailable, unavailable]);
+    outage.restore();
+    assert.equal(await claim(), ErrorCode.NONE);
+    // A job whose lock is stored survives an outage of the share coordinator.
+    failWrites();
+    assert.equal(await renew(), ErrorCode.NONE);
   }));
 
 test('rejects a negative by_duration', () =>
