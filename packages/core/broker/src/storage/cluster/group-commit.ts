@@ -29,7 +29,7 @@
 // - A commit is retried or rolled back only once it is known to have failed.
 // - Partitions take turns, so a busy partition cannot keep a large batch of another one out of every commit.
 import assert from 'node:assert';
-import { InternalLimit, sleep } from '@moldau/primitives';
+import { sleep } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import { LogError } from '../partition-log.ts';
 import { asNotWritable, DatabaseError } from '../postgres/database.ts';
@@ -56,8 +56,6 @@ import { toRowTimestamp } from './row-time.ts';
  * commit, so a record waits for two and a half commits instead of one and a half.
  */
 const COMMIT_DELAY_MS = 1;
-/** Larger commits are limited by their bytes, and a pause would only lower the throughput. */
-const SMALL_COMMIT_BYTES = new InternalLimit('cluster.small-commit-bytes', 128 * 1024, [1]);
 
 export interface GroupCommitDeps {
   readonly clock: Clock;
@@ -159,7 +157,8 @@ export class GroupCommit {
     this.#endTurns([...inline, ...smallSections]);
     const finished = uploads.takeFinished();
     const sections = [...inline, ...smallSections, ...this.#takeStuck()];
-    if (sections.length > 0 || finished.length > 0) void this.#run(sections, finished);
+    if (sections.length > 0 || finished.length > 0)
+      void this.#run(sections, finished, sections.length === smallSections.length && finished.length === 0);
     else this.#wake();
   }
 
@@ -201,7 +200,8 @@ export class GroupCommit {
     }
   }
 
-  async #run(inline: readonly Section[], finished: readonly Upload[]): Promise<void> {
+  /** @param isSmall whether it has only small writes. Others are limited by their bytes, and get no pause. */
+  async #run(inline: readonly Section[], finished: readonly Upload[], isSmall: boolean): Promise<void> {
     const { clock, metrics } = this.#deps;
     const startMs = clock.monotonic();
     const bytes = finished.reduce((sum, { length }) => sum + length, totalLength(inline));
@@ -211,7 +211,7 @@ export class GroupCommit {
       const durationMs = clock.monotonic() - startMs;
       metrics.recordCommit(bytes, durationMs);
       this.count += 1;
-      if (this.#pending.size > 0 && bytes <= SMALL_COMMIT_BYTES.value && durationMs >= 2 * COMMIT_DELAY_MS)
+      if (isSmall && this.#pending.size > 0 && durationMs >= 2 * COMMIT_DELAY_MS)
         await sleep(clock, COMMIT_DELAY_MS);
     } catch (error) {
       if (!(error instanceof LogError)) throw error;

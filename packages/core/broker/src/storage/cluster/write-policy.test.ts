@@ -110,7 +110,10 @@ describe('WritePolicy', () => {
     assertAtLeast(result.mbPerSecond, 4);
     // The budget starts with half a second's worth of bytes.
     assertAtMost(result.inlineMbPerSecond, (4 * 2.5) / 2);
-    assertAtMost(result.producers[0]!.p99Ms, UPLOAD_COMMIT_MS);
+    assert.equal(result.inlineMbPerSecond, result.mbPerSecond);
+    // A new topic counts as small at first. When it no longer does, it waits once for what it has overdrawn.
+    const steady = await runWriteLoad({ producers: [java(2)], warmUpMs: 500, ms: 2000, config });
+    assertAtMost(steady.producers[0]!.p99Ms, UPLOAD_COMMIT_MS);
   });
 
   it('pipelines the uploads of 16 producers, and hedges the slow ones', async () => {
