@@ -300,6 +300,7 @@ class JobSystem {
     const [world, ledger] = [this.#world, this.#ledger];
     const { topics } = this.#operator.admin;
     const earlier = ledger.changes.filter(({ state }) => state === 'acknowledged');
+    const inFlight = ledger.changes.filter(({ state }) => state === 'pending');
     await topics.delete(mails);
     // A broker can accept records until it learns of the deletion.
     await world.sleep(2 * SECOND);
@@ -307,6 +308,8 @@ class JobSystem {
     for (const change of ledger.changes) change.isExcused = true;
     for (const change of earlier) change.isDeleted ||= (change.dueMs ?? 0) > latestMs;
     await world.sleep(world.random.integer(40 * SECOND));
+    // A producer that has lost its response sends the record again, and the new topic cannot recognize it.
+    for (const change of inFlight) if (change.state === 'pending') delete change.stored;
     await topics.create({ topic: mails, partitions: PARTITIONS });
   }
 }
