@@ -161,7 +161,12 @@ export const SIMULATIONS = {
   jobs: {
     description: 'Scheduled delivery and share workers for months, with crashes, races and clock jumps',
     weight: 2,
-    seeds: [1, ...recordedWithout(['bucket'], [3_000_002])],
+    seeds: [
+      1,
+      ...recordedWithout(['bucket'], [3_000_002]),
+      // A job of a recreated topic has the offset of a call that still runs.
+      3_641_469_463,
+    ],
     run: async (swarm) => {
       await (await import('./jobs/job-simulation.ts')).runJobSimulation(swarm);
       return [];

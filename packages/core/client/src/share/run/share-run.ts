@@ -283,7 +283,8 @@ export class ShareRun {
     if (isRetry && !held.raw.headers.has(RETRY_TOPIC_HEADER)) return this.#source.acknowledge(held, 'accept');
     const retried = isRetry && record !== undefined ? restoreRetry(record) : undefined;
     const first = retried?.record ?? record;
-    const origin = `${first?.topic}-${first?.partition}@${first?.offset}`;
+    // In a recreated or restored topic, the offset can belong to another job.
+    const origin = `${first?.topic}-${first?.partition}@${first?.offset}/${first?.timestamp}`;
     if (this.#adopt(origin, held)) return;
     const job: ActiveJob = {
       origin,
