@@ -66,10 +66,15 @@ export const CASES: CaseTable = {
 
   async 'accepts a replica without quoted names, and without the tables that have never had a row'(f) {
     await f.sql(`create table "User" ("userId" int primary key); insert into "User" values (1);
-      create table unused (id int primary key)`);
+      create table unused (id int primary key);
+      create table truncated (id int); alter table truncated replica identity full`);
     await f.start();
+    await f.events('User', 1);
+    // A table without a key gets a truncate event, for which the sink creates no table.
+    await f.sql('truncate truncated');
+    await f.events('truncated', 1);
     const config = { ...NO_CONVERTERS, 'quote.identifiers': false, 'schema.evolution': 'basic' };
-    await f.replicate('select', ['User', 'unused'], config);
+    await f.replicate('select', ['User', 'unused', 'truncated'], config);
     const copy = `${f.name}_copy`;
     const flags = ['--replica', f.postgres.url(copy), '--sink-group', `connect-${copy}`];
     const { status, stdout, stderr } = await verify(f, {}, ...flags);

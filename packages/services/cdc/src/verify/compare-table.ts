@@ -173,8 +173,8 @@ async function scanReplica(
   const connection = cleanup.adopt(await replica.server.connect(), (opened) => opened.close());
   let done = 0;
   const names = toReplicaNames(table, form.topic, replica.table);
-  // The sink creates a table with its first row.
-  const mayBeMissing = total === 0 && topic.values.readable === 0;
+  // The sink creates a table with its first row, and not for a delete or a truncate event.
+  const mayBeMissing = total === 0 && topic.values.withRow === 0;
   for await (const rows of readReplica(connection, names, columns, { mayBeMissing })) {
     for (const tuple of rows) {
       const { row } = format.toRow(tuple);

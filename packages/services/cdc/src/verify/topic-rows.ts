@@ -38,8 +38,8 @@ interface FetchedRecord {
 export class TopicRows {
   /** The offset after the last record that has been read, by partition. */
   readonly ends = new Map<number, number>();
-  /** The numbers of values that the converter has read as events, and of those that it has not. */
-  readonly values = { readable: 0, unreadable: 0 };
+  /** The numbers of values that the converter has read as events or not, and of the events with a new row. */
+  readonly values = { readable: 0, unreadable: 0, withRow: 0 };
   readonly #options: TopicRowsOptions;
   /** A truncate event is in partition 0, which is read first. It also applies to the others. */
   #truncation = { timeMs: -Infinity, lsn: 0 };
@@ -105,6 +105,7 @@ export class TopicRows {
     if (form.isForeign(recordKey, event)) return;
     const { op, source, before, after } = event ?? {};
     if (record.value !== null) this.values[event === undefined ? 'unreadable' : 'readable']++;
+    if (after !== undefined) this.values.withRow++;
     const xid = typeof source?.txId === 'number' ? source.txId : null;
     const origin: EventOrigin = {
       place: `${partition} ${record.key?.toString('base64')}`,
