@@ -8,6 +8,7 @@ import { MINUTE, SECOND, simulate, type World } from '../world.ts';
 import { FETCH_ERRORS, FetchFaults, outlastQuietTimeout } from './fetch-faults.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<number>() });
+const prices = topic('prices', { key: string(), value: json<number>() });
 /** A key of each partition. */
 const [HIDDEN_KEY, OTHER_KEY] = [0, 1].map((partition) =>
   ['a', 'b', 'c', 'd', 'e'].find((key) => (murmur2(Buffer.from(key)) & 1) === partition),
@@ -22,6 +23,34 @@ test('windows wait for a partition whose leader does not respond to fetches', ()
   simulate({ brokers: 2 }, (world) =>
     hideClick(world, (faults, leader) => faults.stallBroker(world.brokers.addresses[leader]!)),
   ));
+
+for (const errorCode of FETCH_ERRORS)
+  test(`a join waits for a table whose fetches have just begun to fail with error ${errorCode}`, () =>
+    simulate({}, async (world) => {
+      const kafka = world.connect();
+      (
+        await kafka.admin.topics.create([clicks, prices].map((each) => ({ topic: each, partitions: 1 })))
+      ).orThrow();
+      const faults = new FetchFaults();
+      const app = new Application(faults.connect(world.spawn()), { id: 'shop' }, () => new StateDatabase());
+      const joined: (number | null)[] = [];
+      app
+        .stream(clicks)
+        .leftJoin(app.table(prices), (_, price) => price)
+        .peek((price) => joined.push(price));
+      await world.within(MINUTE, app.start());
+      await world.sleep(2 * SECOND);
+
+      const producer = kafka.producer();
+      {
+        using _fault = faults.failPartition({ topic: prices.name, partition: 0 }, errorCode);
+        await producer.send(prices, { key: 'a', value: 7 });
+        await producer.send(clicks, { key: 'a', value: 0 });
+        await world.sleep(5 * SECOND);
+      }
+      await world.until(MINUTE, () => joined.length > 0);
+      assert.deepEqual(joined, [7]);
+    }));
 
 async function hideClick(
   world: World,

@@ -369,9 +369,10 @@ class ClusterConsumer implements Consumer {
     const position = this.position(assigned);
     const endOffset = assigned.endOffset(config.isolation);
     if (position === undefined || endOffset < 0) return undefined;
-    const { topic, partition, endConfirmedAt } = assigned;
+    const { topic, partition, endConfirmedAt, isInterrupted } = assigned;
     const age = cluster.clock.monotonic() - endConfirmedAt;
-    return { topic, partition, position, endOffset, lag: Math.max(0, endOffset - position), age };
+    const lag = Math.max(0, endOffset - position);
+    return { topic, partition, position, endOffset, lag, age, isInterrupted };
   }
 
   async beginningOffsets(

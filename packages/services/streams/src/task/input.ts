@@ -19,7 +19,8 @@
 // - The times of a feedback link never pass the task's own time at the latest survey, unless the task has
 //   processed no record since.
 // - An empty input lets a record of another input pass only if it was confirmed as empty at about the time
-//   when that record was first seen. An unreachable broker therefore stops the task.
+//   when that record was first seen. An unreachable broker therefore stops the task, and a failed fetch
+//   stops it at once.
 
 import type { RawRecord } from '@moldau/client/records';
 import { Fifo, InternalLimit, invariant } from '@moldau/primitives';
@@ -82,6 +83,8 @@ export abstract class Input {
   isBehind = false;
   /** The monotonic time at which a broker last confirmed the end of the partition. */
   endConfirmedAt = Infinity;
+  /** Whether fetching has been interrupted since then, so that no pending fetch would return a new record. */
+  isInterrupted = false;
   /** The decoded parts of the first record. `timestamp` is NO_TIME until it is decoded. */
   key: unknown;
   value: unknown;
@@ -248,7 +251,8 @@ export class PlainInput extends Input {
   }
 
   earliestOrder(seenAt: number): number {
-    const isKnownToBeEmpty = !this.isBehind && seenAt <= this.endConfirmedAt + MAX_CONFIRMATION_AGE_MS;
+    const maxAgeMs = this.isInterrupted ? 0 : MAX_CONFIRMATION_AGE_MS;
+    const isKnownToBeEmpty = !this.isBehind && seenAt <= this.endConfirmedAt + maxAgeMs;
     return isKnownToBeEmpty ? Infinity : -Infinity;
   }
 
