@@ -131,7 +131,11 @@ export const SIMULATIONS = {
   'database-copies': {
     description: 'A cluster whose database is copied, restored and failed over',
     weight: 0.5,
-    seeds: [128, 1_000_001, 1_072_254_173, 3_703_416_348],
+    seeds: [
+      128, 1_000_001, 1_072_254_173, 3_703_416_348,
+      // All brokers die in a failover, with and without their data directories.
+      2_519_080_624, 2_493_457_464,
+    ],
     run: async (swarm) => (await (await loadStorage()).simulateCopies({ swarm })).problems,
   },
   applications: {
@@ -223,7 +227,8 @@ export const SIMULATIONS = {
   'streams-sql': {
     description: 'Generated stream topologies with crashes and rebalances, compared with SQL',
     weight: 1,
-    seeds: [1, 2],
+    // In the last one, a record passed a table whose fetch had just failed.
+    seeds: [1, 2, 1_960_480_044],
     async run(swarm) {
       await (await import('./streams/sql-simulation.ts')).runSqlSimulation(swarm);
       return [];

@@ -7,7 +7,7 @@
 // - a dump or a recovered backup never serves, and neither does any copy while a healthy original has a
 //   bucket;
 // - an acknowledged batch is in the final log, unless a loss was reported and the operator accepted it;
-// - a failover to a synchronous standby needs no operator;
+// - a failover to a synchronous standby needs no operator, if a broker or its data directory has survived;
 // - if all brokers survive a failover, only the partitions that have lost records stay offline.
 import { batchBaseOffset, batchLastOffset, batchPositions } from '@moldau/protocol/records';
 import { SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
@@ -118,6 +118,7 @@ class CopySimulation {
       random,
       objects,
       hasBucket,
+      keepsDirectories: swarm.limit('data-directories', false, true),
       faults: databaseFaults(),
       config: varyConfig(swarm, CONFIG),
       disabled,
@@ -227,7 +228,9 @@ class CopySimulation {
     standby.standbys = { synchronous: synchronous ? asynchronous : names, asynchronous: [] };
     await this.#wait(EVENT_MS);
     if (victims.length === 0) await this.#checkDoubts(standby);
-    await this.#recover(!synchronous);
+    // Only a witness can show that the standby was not cut off. See docs/internals/promotions.md.
+    const hasWitness = victims.length < BROKERS || this.#environment.keepsDirectories;
+    await this.#recover(!synchronous, !synchronous || !hasWitness);
   }
 
   /** All brokers survive the promotion of a standby that can lag by more than the grace period. */
@@ -293,7 +296,7 @@ class CopySimulation {
   }
 
   /** Ends the faults and waits until production serves and advances. The operator acts if it does not. */
-  async #recover(mayBeBlocked = false): Promise<void> {
+  async #recover(mayBeBlocked = false, mayBeInDoubt = mayBeBlocked): Promise<void> {
     this.#clearFaults();
     const brokers = this.#production;
     const { database } = brokers;
@@ -307,7 +310,7 @@ class CopySimulation {
     await this.#waitUntil(() => isHealthy() || isBlocked());
     if (database.doubts.size > 0 && !isBlocked()) {
       this.#count(`partitions in doubt: ${database.doubts.size}`);
-      if (!mayBeBlocked) this.#problems.add('partitions are in doubt, although nothing was lost');
+      if (!mayBeInDoubt) this.#problems.add('partitions are in doubt, although nothing was lost');
       await this.#acceptLoss(database);
       await this.#waitUntil(() => isHealthy() || isBlocked());
     }

@@ -1,5 +1,5 @@
 // The brokers of one simulated database, for copy-simulation.ts. Each runs the real log store, server guard
-// and ownership protocol, leads one partition, and is restarted with an empty data directory when it exits.
+// and ownership protocol, leads one partition, and is restarted when it exits.
 import { Mutex } from '@moldau/primitives';
 import { type ObjectStore, ObjectStoreError } from '@moldau/runtime';
 import type { SeededRandom, SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
@@ -42,6 +42,8 @@ export interface SimulatedEnvironment {
   readonly objects: SimulatedObjectStore;
   /** If false, the brokers do not use `objects`. */
   readonly hasBucket: boolean;
+  /** If false, a broker restarts with an empty data directory. */
+  readonly keepsDirectories: boolean;
   readonly faults: DatabaseFaults;
   readonly config: Partial<ClusterLogConfig>;
   readonly disabled: SimulatedGuards;
@@ -73,6 +75,8 @@ export class SimulatedBrokers {
   readonly #environment: SimulatedEnvironment;
   readonly #graceMs: number;
   readonly #processes: (SimulatedProcess | undefined)[] = [];
+  /** The session that each broker's data directory has recorded. */
+  readonly #lastSessions: (string | undefined)[] = [];
   #stopped = false;
 
   constructor(environment: SimulatedEnvironment, database: SimulatedDatabase, graceMs: number) {
@@ -123,7 +127,7 @@ export class SimulatedBrokers {
     objects: ObjectStore,
     random: SeededRandom,
   ): Promise<void> {
-    const { scheduler, config, disabled, hasBucket } = this.#environment;
+    const { scheduler, config, disabled, hasBucket, keepsDirectories } = this.#environment;
     const { clock } = scheduler;
     const gate = new ServerGate();
     const connections = this.#createPool(gate);
@@ -161,10 +165,13 @@ export class SimulatedBrokers {
           })
         : undefined;
     await ownership?.admit();
+    const lastSession = this.#lastSessions[index];
+    if (lastSession !== undefined) await guard.confirmRenewal(lastSession);
     const session = { id: `${index}/${newToken(random)}`, renewals: 0 };
     const { sessionRows } = (await connections.acquire()).database;
     for (const id of sessionRows.keys()) if (id.startsWith(`${index}/`)) sessionRows.delete(id);
     sessionRows.set(session.id, 0);
+    if (keepsDirectories) this.#lastSessions[index] = session.id;
     const store = new ClusterLogStore(
       {
         objects: hasBucket ? objects : undefined,
