@@ -14,6 +14,7 @@ const [HIDDEN_KEY, OTHER_KEY] = [0, 1].map((partition) =>
   ['a', 'b', 'c', 'd', 'e'].find((key) => (murmur2(Buffer.from(key)) & 1) === partition),
 ) as [string, string];
 const UNREADABLE = { topic: clicks.name, partition: 0 };
+const PRICES = { topic: prices.name, partition: 0 };
 
 for (const errorCode of FETCH_ERRORS)
   test(`windows wait for a partition whose fetches fail with error ${errorCode}`, () =>
@@ -26,31 +27,57 @@ test('windows wait for a partition whose leader does not respond to fetches', ()
 
 for (const errorCode of FETCH_ERRORS)
   test(`a join waits for a table whose fetches have just begun to fail with error ${errorCode}`, () =>
-    simulate({}, async (world) => {
-      const kafka = world.connect();
-      (
-        await kafka.admin.topics.create([clicks, prices].map((each) => ({ topic: each, partitions: 1 })))
-      ).orThrow();
-      const faults = new FetchFaults();
-      const app = new Application(faults.connect(world.spawn()), { id: 'shop' }, () => new StateDatabase());
-      const joined: (number | null)[] = [];
-      app
-        .stream(clicks)
-        .leftJoin(app.table(prices), (_, price) => price)
-        .peek((price) => joined.push(price));
-      await world.within(MINUTE, app.start());
-      await world.sleep(2 * SECOND);
+    simulate({ brokers: 2 }, (world) =>
+      hidePrice(world, (faults) => faults.failPartition(PRICES, errorCode)),
+    ));
 
-      const producer = kafka.producer();
-      {
-        using _fault = faults.failPartition({ topic: prices.name, partition: 0 }, errorCode);
-        await producer.send(prices, { key: 'a', value: 7 });
-        await producer.send(clicks, { key: 'a', value: 0 });
-        await world.sleep(5 * SECOND);
-      }
-      await world.until(MINUTE, () => joined.length > 0);
-      assert.deepEqual(joined, [7]);
-    }));
+test('a join waits for a table whose leader has just stopped responding to fetches', () =>
+  simulate({ brokers: 2 }, (world) =>
+    hidePrice(world, (faults, leader) => faults.stallBroker(world.brokers.addresses[leader]!)),
+  ));
+
+test('a join does not wait for the idle fetch of a table on another broker', () =>
+  simulate({ brokers: 2 }, async (world) => {
+    const { producer, joined } = await startJoin(world);
+    for (let count = 1; count <= 10; count++) {
+      await producer.send(clicks, { key: 'a', value: 0 });
+      await world.sleep(130);
+      assert.equal(joined.length, count);
+    }
+  }));
+
+/** Joins the clicks with the prices, whose partition has another leader. */
+async function startJoin(world: World) {
+  const kafka = world.connect();
+  for (const [leader, each] of [clicks, prices].entries())
+    await kafka.admin.topics.create({ topic: each, assignments: [[leader]] });
+  const faults = new FetchFaults();
+  const app = new Application(faults.connect(world.spawn()), { id: 'shop' }, () => new StateDatabase());
+  const joined: (number | null)[] = [];
+  app
+    .stream(clicks)
+    .leftJoin(app.table(prices), (_, price) => price)
+    .peek((price) => joined.push(price));
+  await world.within(MINUTE, app.start());
+  await world.sleep(2 * SECOND);
+  return { producer: kafka.producer(), faults, joined };
+}
+
+async function hidePrice(
+  world: World,
+  inject: (faults: FetchFaults, leader: number) => Disposable,
+): Promise<void> {
+  const { producer, faults, joined } = await startJoin(world);
+  {
+    using _fault = inject(faults, 1);
+    // The fetch that is already pending returns the first price.
+    for (const value of [6, 7]) await producer.send(prices, { key: 'a', value });
+    await producer.send(clicks, { key: 'a', value: 0 });
+    await world.sleep(5 * SECOND);
+  }
+  await world.until(MINUTE, () => joined.length > 0);
+  assert.deepEqual(joined, [7]);
+}
 
 async function hideClick(
   world: World,

@@ -171,8 +171,6 @@ export class AssignedPartition {
   #paused = false;
   #revoking = false;
   #endConfirmedAt = 0;
-  /** The confirmation that preceded the latest interruption, or -1. */
-  #outdatedConfirmation = -1;
   #owned: OwnedPosition;
   /** The first unprocessed offset, or -1 if unknown. */
   #processed = -1;
@@ -232,13 +230,6 @@ export class AssignedPartition {
 
   set endConfirmedAt(time: number) {
     this.#endConfirmedAt = time;
-    this.#outdatedConfirmation = -1;
-  }
-
-  /** See `PartitionLag`. A validation clears the failures, but does not confirm the end. */
-  get isInterrupted(): boolean {
-    const isFetching = this.failures === 0 && this.#state.phase === 'ready';
-    return !isFetching || this.endConfirmedAt <= this.#outdatedConfirmation;
   }
 
   /** Returns the offset up to which the consumer can read, or -1 if unknown. */
@@ -417,7 +408,6 @@ export class AssignedPartition {
   clearError(): void {
     this.failures = 0;
     this.lastError = undefined;
-    this.#outdatedConfirmation = this.endConfirmedAt;
   }
 
   /**

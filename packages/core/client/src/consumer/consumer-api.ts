@@ -48,8 +48,6 @@ export interface PartitionLag extends TopicPartition {
    * It includes the time by which the broker's response arrived after the end of the long poll.
    */
   readonly age: number;
-  /** Whether a failed fetch, a leader change or a seek has followed that confirmation. */
-  readonly isInterrupted: boolean;
 }
 
 /**

@@ -369,10 +369,9 @@ class ClusterConsumer implements Consumer {
     const position = this.position(assigned);
     const endOffset = assigned.endOffset(config.isolation);
     if (position === undefined || endOffset < 0) return undefined;
-    const { topic, partition, endConfirmedAt, isInterrupted } = assigned;
+    const { topic, partition, endConfirmedAt } = assigned;
     const age = cluster.clock.monotonic() - endConfirmedAt;
-    const lag = Math.max(0, endOffset - position);
-    return { topic, partition, position, endOffset, lag, age, isInterrupted };
+    return { topic, partition, position, endOffset, lag: Math.max(0, endOffset - position), age };
   }
 
   async beginningOffsets(

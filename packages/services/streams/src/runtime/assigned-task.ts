@@ -138,11 +138,10 @@ export class AssignedTask implements TaskToRecover {
     for (const channel of this.#channels) {
       const known = this.#consumer.lagOf(channel.place);
       if (known === undefined) continue;
-      const { position, lag, age, isInterrupted } = known;
+      const { position, lag, age } = known;
       channel.input.add([], position);
       channel.input.isBehind = lag > 0;
       channel.input.endConfirmedAt = nowMs - age;
-      channel.input.isInterrupted = isInterrupted;
       channel.input.observeLogEnd(position + lag, nowMs);
       channel.lag = lag;
     }

@@ -31,6 +31,8 @@ export class Surveyor {
   readonly #links: Links;
   readonly #signal: AbortSignal;
   readonly #partitions: readonly TopicPartition[];
+  /** The ordinary topics whose lag can hold back other tasks. */
+  readonly #pinnable: ReadonlySet<string>;
   readonly #quiet: QuietPartitions;
   /** Has the ends that the partitions whose records all have the time 0 must reach. */
   #pinned: Snapshot | undefined;
@@ -43,8 +45,10 @@ export class Surveyor {
     this.#quiet = new QuietPartitions(env.config.quietPartitionTimeout);
     const feeds = [...links.values()].flatMap((link) => link.feeds);
     const streams = env.topology.sources.filter(({ kind }) => kind === 'stream');
-    const topics = [...feeds, ...streams].map(({ topic }) => topic);
-    this.#partitions = [...new Set([...topics, ...links.keys()])].flatMap((topic) =>
+    const timed = [...feeds, ...streams].map(({ topic }) => topic);
+    this.#pinnable = new Set(timed.filter((topic) => !links.has(topic)));
+    const topics = new Set([...timed, ...links.keys(), ...env.topology.sources.map(({ topic }) => topic)]);
+    this.#partitions = [...topics].flatMap((topic) =>
       Array.from({ length: partitioning.count(topic) }, (_, partition) => ({ topic, partition })),
     );
   }
@@ -100,7 +104,7 @@ export class Surveyor {
   #pinEnds(surveyed: readonly SurveyedPartition[], takenAt: number): Snapshot {
     const pinned = this.#pinned ?? { surveyed, takenAt };
     const isTimeless = ({ offset, end, progress }: SurveyedPartition, index: number): boolean =>
-      offset < end && progress?.highest === 0 && !this.#links.has(this.#partitions[index]!.topic);
+      offset < end && progress?.highest === 0 && this.#pinnable.has(this.#partitions[index]!.topic);
     const isPending = surveyed.some(
       (each, index) => isTimeless(each, index) && each.offset < pinned.surveyed[index]!.end,
     );

@@ -31,7 +31,7 @@ import { reportMissedDeletes, recoverTask } from './recovery.ts';
 import { type Replica, Restorer } from './restorer.ts';
 import { Standby } from './standby.ts';
 import { Surveyor } from './surveyor.ts';
-import { TableEnds } from './table-ends.ts';
+import { InputEnds } from './input-ends.ts';
 
 /** An assignment, and the generation of the group for which it holds. */
 export interface Generation extends Assignment {
@@ -84,7 +84,7 @@ export class TaskManager {
   readonly #loading = new Set<Task>();
   readonly #links: Links;
   #surveyor: Surveyor | undefined;
-  #tableEnds: TableEnds | undefined;
+  #inputEnds: InputEnds | undefined;
   #pollUntimedAtMs = 0;
   #progressAtMs: number;
 
@@ -221,7 +221,7 @@ export class TaskManager {
     for (const assigned of visited) assigned.releaseInputs();
     if (this.#surveyor?.isDue(timelinesOf(visited), startedAt) === true)
       this.#surveyor.start(timelinesOf(this.#tasks), startedAt, () => this.#activate(this.#tasks));
-    this.#tableEnds?.poll(timelinesOf(visited), () => this.#env.wake());
+    this.#inputEnds?.poll(timelinesOf(visited), () => this.#env.wake());
     return hasWorked;
   }
 
@@ -291,7 +291,7 @@ export class TaskManager {
       for (let partition = 0; partition < partitioning.countTasks(subtopology); partition++)
         this.#openTask(subtopology, partition, topics, owners);
     this.#surveyor = new Surveyor(env, this.#links, partitioning, signal);
-    this.#tableEnds = new TableEnds(env, signal);
+    this.#inputEnds = new InputEnds(env, signal);
     const unassigned = [...this.#options.knownTopics].filter((topic) => !owners.has(topic));
     this.#inBackground(reportAbandonedRecords(env, this.#options, unassigned, signal));
     env.wake();

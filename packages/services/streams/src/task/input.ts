@@ -18,9 +18,8 @@
 // - Every record before `position` has been processed.
 // - The times of a feedback link never pass the task's own time at the latest survey, unless the task has
 //   processed no record since.
-// - An empty input lets a record of another input pass only if it was confirmed as empty at about the time
-//   when that record was first seen. An unreachable broker therefore stops the task, and a failed fetch
-//   stops it at once.
+// - An empty input lets a record of another input pass only if it was confirmed as empty when that record
+//   was fetched, or later. An unreachable broker therefore stops the task at once.
 
 import type { RawRecord } from '@moldau/client/records';
 import { Fifo, InternalLimit, invariant } from '@moldau/primitives';
@@ -39,6 +38,11 @@ interface LogEnd {
   readonly seenAt: number;
 }
 
+interface FetchedEnd extends LogEnd {
+  /** See `firstFetchedAt`. */
+  readonly fetchedAt: number;
+}
+
 /** Describes the records of a link's partition from the offset `end` on, as of a monotonic time. */
 interface Bound extends Outlook {
   readonly end: number;
@@ -54,11 +58,10 @@ export interface TaskMark {
 }
 
 export const BATCH_RECORDS = new InternalLimit('streams.batch-records', 1000);
-/**
- * How long before a record was first seen another input may have been confirmed as empty. An idle fetch takes
- * 500 ms, so records do not wait while the brokers respond promptly.
- */
-const MAX_CONFIRMATION_AGE_MS = 1000;
+/** The confirmations of one fetch response differ this much at most, because each needs a read of the clock. */
+const SAME_RESPONSE_MS = 0.1;
+/** A delayed response counts as of the time when it was due, but its records can be newer. */
+const MAX_RESPONSE_AGE_MS = 50;
 /** The send windows keep a buffer far below this size, unless its writers restart many times. */
 const MAX_SORT_BYTES = 256 * 1024 * 1024;
 const MAX_PENDING_BOUNDS = 16;
@@ -83,8 +86,6 @@ export abstract class Input {
   isBehind = false;
   /** The monotonic time at which a broker last confirmed the end of the partition. */
   endConfirmedAt = Infinity;
-  /** Whether fetching has been interrupted since then, so that no pending fetch would return a new record. */
-  isInterrupted = false;
   /** The decoded parts of the first record. `timestamp` is NO_TIME until it is decoded. */
   key: unknown;
   value: unknown;
@@ -98,7 +99,7 @@ export abstract class Input {
   newest: NewestTimes = [NO_TIME, NO_TIME];
   /** Whether its records can come from the transactions of another producer in a stream. */
   hasTransactions = false;
-  #latestLogEnd: LogEnd = { offset: 0, seenAt: 0 };
+  #latestLogEnd: FetchedEnd = { offset: 0, seenAt: 0, fetchedAt: 0 };
   /** Kept until its records are processed, so that newer records do not prolong their wait. */
   #earlierLogEnd = this.#latestLogEnd;
 
@@ -159,14 +160,22 @@ export abstract class Input {
 
   /** A monotonic time at which the first record was already in the partition, or Infinity if unknown. */
   get firstSeenAt(): number {
-    const { offset } = this.first!;
-    if (offset >= this.#earlierLogEnd.offset) this.#earlierLogEnd = this.#latestLogEnd;
-    return offset < this.#earlierLogEnd.offset ? this.#earlierLogEnd.seenAt : Infinity;
+    return this.#endAfterFirst()?.seenAt ?? Infinity;
+  }
+
+  /**
+   * The time of the fetch response that has revealed the first record. That response has also confirmed the
+   * other inputs of its broker, so a single broker needs no further request.
+   */
+  get firstFetchedAt(): number {
+    return this.#endAfterFirst()?.fetchedAt ?? Infinity;
   }
 
   /** Notes that the partition has every record before `offset` at the monotonic time `nowMs`. */
   observeLogEnd(offset: number, nowMs: number): void {
-    if (offset > this.#latestLogEnd.offset) this.#latestLogEnd = { offset, seenAt: nowMs };
+    if (offset <= this.#latestLogEnd.offset) return;
+    const fetchedAt = Math.min(nowMs, Math.max(this.endConfirmedAt, nowMs - MAX_RESPONSE_AGE_MS));
+    this.#latestLogEnd = { offset, seenAt: nowMs, fetchedAt };
   }
 
   /** Notes the time of the first record when it is processed. */
@@ -179,6 +188,12 @@ export abstract class Input {
     this.value = undefined;
     this.timestamp = NO_TIME;
     this.backdating = undefined;
+  }
+
+  #endAfterFirst(): FetchedEnd | undefined {
+    const { offset } = this.first!;
+    if (offset >= this.#earlierLogEnd.offset) this.#earlierLogEnd = this.#latestLogEnd;
+    return offset < this.#earlierLogEnd.offset ? this.#earlierLogEnd : undefined;
   }
 }
 
@@ -251,9 +266,8 @@ export class PlainInput extends Input {
   }
 
   earliestOrder(seenAt: number): number {
-    const maxAgeMs = this.isInterrupted ? 0 : MAX_CONFIRMATION_AGE_MS;
-    const isKnownToBeEmpty = !this.isBehind && seenAt <= this.endConfirmedAt + maxAgeMs;
-    return isKnownToBeEmpty ? Infinity : -Infinity;
+    const emptyAt = Math.max(this.endConfirmedAt + SAME_RESPONSE_MS, this.completeAt);
+    return !this.isBehind && seenAt <= emptyAt ? Infinity : -Infinity;
   }
 
   restore({ highest, cursor, hasTransactions }: InputProgress): void {

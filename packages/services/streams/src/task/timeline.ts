@@ -87,6 +87,7 @@ export class Timeline {
   readonly #options: TimelineOptions;
   readonly #inputs: readonly Input[];
   readonly #linkInputs: readonly LinkInput[];
+  readonly #plainInputs: readonly PlainInput[];
   /** The tables that other producers write, unless records are processed as they arrive. */
   readonly #tables: readonly PlainInput[];
   readonly #clocks: readonly OperatorClock[];
@@ -106,9 +107,10 @@ export class Timeline {
     this.#options = options;
     this.#inputs = inputs;
     this.#linkInputs = inputs.filter((input) => input instanceof LinkInput);
-    this.#tables = inputs
-      .filter((input) => input instanceof PlainInput)
-      .filter(({ source }) => source.kind === 'table' && options.ordering === 'time');
+    this.#plainInputs = inputs.filter((input) => input instanceof PlainInput);
+    this.#tables = this.#plainInputs.filter(
+      ({ source }) => source.kind === 'table' && options.ordering === 'time',
+    );
     const timed = [...operators.keys()].filter((node) => operators.get(node)!.clock !== undefined);
     this.#clocks = timed.map((node) => operators.get(node)!.clock!);
     this.#timedInputs = this.#upstreamOf(timed).inputs;
@@ -149,10 +151,13 @@ export class Timeline {
     return this.#linkInputs.some(({ isUnsettled }) => isUnsettled) ? 'now' : 'periodic';
   }
 
-  /** The tables whose high watermarks a record needs. See runtime/table-ends.ts. */
-  get awaitedTables(): (TopicPartition & { readonly input: PlainInput })[] {
-    return this.#tables
-      .filter((table) => table.size === 0 && this.#inputs.some((input) => canHideRows(table, input)))
+  /** The empty inputs whose high watermarks a record needs. See runtime/input-ends.ts. */
+  get awaitedInputs(): (TopicPartition & { readonly input: PlainInput })[] {
+    const isAwaitedBy = (input: PlainInput, other: Input): boolean =>
+      other.first !== undefined && this.#earliestBefore(other, input) === -Infinity;
+    return this.#plainInputs
+      .filter((input) => input.size === 0 && !input.isBehind)
+      .filter((input) => this.#inputs.some((other) => isAwaitedBy(input, other)))
       .map((input) => ({ topic: input.source.topic, partition: this.#options.partition, input }));
   }
 
@@ -200,9 +205,7 @@ export class Timeline {
     for (const input of this.#inputs) {
       if (input === next) winsTies = false;
       if (input === next || input.first !== undefined) continue;
-      const isHidden =
-        input instanceof PlainInput && canHideRows(input, next) && this.#tables.includes(input);
-      const earliest = isHidden ? -Infinity : input.earliestOrder(next.firstSeenAt);
+      const earliest = this.#earliestBefore(next, input);
       const canPrecede = earliest < order || (winsTies && earliest === order);
       if (canPrecede) this.#awaited = input;
       limit = Math.min(limit, earliest);
@@ -248,6 +251,10 @@ export class Timeline {
         task,
       });
     }
+    for (const input of this.#plainInputs)
+      input.observeHighWatermark(survey.endOf(input.source.topic, partition), survey.takenAt);
+    for (const table of this.#tables)
+      table.surveyed = { ...table.surveyed, end: survey.endOf(table.source.topic, partition) };
     // The watermark of a table that is unreachable does not show that it can have unread rows.
     const isConfirmed = this.#timedInputs.every(
       ({ confirmedAt }) => confirmedAt >= survey.takenAt - CONFIRMATION_MS,
@@ -296,6 +303,13 @@ export class Timeline {
       ...(isWriter && input instanceof PlainInput && input.hasTransactions && { hasTransactions: true }),
       ...(cursor && { cursor }),
     };
+  }
+
+  /** Returns the lowest order time that an empty input can still put before the first record of `next`. */
+  #earliestBefore(next: Input, empty: Input): number {
+    if (!(empty instanceof PlainInput)) return empty.earliestOrder(next.firstSeenAt);
+    const isHidden = canHideRows(empty, next) && this.#tables.includes(empty);
+    return isHidden ? -Infinity : empty.earliestOrder(next.firstFetchedAt);
   }
 
   /** @param slowest the input with the lowest watermark among those that move a clock */
@@ -421,5 +435,5 @@ function reasonOf(input: Input): NonNullable<TaskStatus['heldBecause']> {
 
 /** Returns whether a table can have unread rows from the transaction of a stream's first record. */
 function canHideRows(table: PlainInput, stream: Input): boolean {
-  return stream.hasTransactions && stream.first !== undefined && stream.firstSeenAt > table.completeAt;
+  return stream.hasTransactions && stream.firstSeenAt > table.completeAt;
 }

@@ -42,7 +42,7 @@ export interface InputProgress {
   readonly due?: number;
   /** Set while the processed records have yet to produce some of their immediate results. */
   readonly isBusy?: true;
-  /** Set if another producer has written to this stream in a transaction. See runtime/table-ends.ts. */
+  /** Set if another producer has written to this stream in a transaction. See runtime/input-ends.ts. */
   readonly hasTransactions?: true;
   readonly cursor?: SortCursor;
   /** For the console and the CLI. Only one input of each task has it. */
@@ -95,7 +95,7 @@ export class Survey {
   readonly #quietness = new Map<string, readonly Quietness[]>();
   readonly #outlooks = new Map<string, Outlook>();
 
-  /** @param topics the partitions of the streams, the links and their feeds */
+  /** @param topics the partitions of every input topic */
   constructor(
     links: Links,
     topics: ReadonlyMap<string, readonly SurveyedPartition[]>,

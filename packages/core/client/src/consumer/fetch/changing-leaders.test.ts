@@ -198,29 +198,6 @@ void describe('after a leader change', () => {
     },
   );
 
-  scenario(
-    'fetching counts as interrupted until the new leader has confirmed the end offset',
-    async ({ simulation, cluster, partition, client }) => {
-      partition.write('a');
-      const reader = new Reader(client);
-      assert.equal(await reader.next(1), 'a');
-      const isInterrupted = (): boolean => reader.consumer.lag[0]!.isInterrupted;
-      assert.equal(isInterrupted(), false);
-      moveLeader(partition, 2);
-      partition.write('b');
-      // The first response only starts a validation, so the record is fetched again.
-      const whileUnread = new Set<boolean>();
-      cluster.broker(2).on(FETCH, (request) => {
-        if (reader.consumer.lag[0]!.endOffset === 1) whileUnread.add(isInterrupted());
-        return cluster.fetch(2, request);
-      });
-      assert.equal(await reader.next(1), 'b');
-      await simulation.sleep(2000);
-      assert.deepEqual([...whileUnread], [true]);
-      assert.equal(isInterrupted(), false);
-    },
-  );
-
   for (const error of ['FENCED_LEADER_EPOCH', 'UNKNOWN_LEADER_EPOCH'] as const) {
     scenario(`${error} is retried until the epochs agree`, async ({ cluster, partition, client }) => {
       partition.write('a', 'b');
