@@ -186,6 +186,8 @@ export const SIMULATIONS = {
       ...recordedWithout(['bucket'], [1_075_658_215, 3_764_190_205]),
       // A leader confirms a renewal while the share coordinator is down, and then loses its partition.
       1_529_840_451,
+      // A leader stops 7 ms after an acquisition, while the worker still reconnects after a partition.
+      2_295_633_481,
     ],
     run: async (swarm) => {
       await (await import('./jobs/queue-simulation.ts')).runQueueSimulation(swarm);

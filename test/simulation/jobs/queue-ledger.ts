@@ -1,7 +1,8 @@
 // The jobs that were added to a queue, and the handler calls for them. These are the safety checks:
 //
 // - An attempt runs once, and never beside another one, unless the job's worker crashed, was cut off beyond
-//   its lock, or gave up on the call in a shutdown.
+//   its lock, or gave up on the call in a shutdown. A worker that is cut off also cannot claim a job that it
+//   has acquired in a leader's last 100 ms (docs/decisions/worker-sessions.md).
 // - Only a job's own failure uses an attempt, and only a job that has used all of them is dead.
 // - A job does not run early, as a duplicate, after it was canceled, or if it was added during the pause.
 //
@@ -16,6 +17,8 @@ export const ATTEMPTS = 3;
 const ACKNOWLEDGE_MS = 5 * SECOND;
 /** A connection attempt that has begun in a network partition fails only after this time. */
 const CONNECT_TIMEOUT_MS = 10 * SECOND;
+/** A leader has stored a lock this long after the acquisition. */
+const STORE_LOCKS_MS = 100;
 
 export interface PlannedJob {
   readonly name: string;
@@ -36,6 +39,7 @@ export interface LedgerJob extends PlannedJob {
 interface Call {
   readonly host: string;
   readonly attempt: number;
+  readonly startedMs: number;
   endedMs: number;
   mayRepeat: boolean;
 }
@@ -53,6 +57,7 @@ export class QueueLedger {
   readonly #clock: Clock;
   readonly #journal: Journal;
   readonly #outages: Outage[] = [];
+  readonly #brokerEndsMs: number[] = [];
 
   constructor(clock: Clock, journal: Journal) {
     this.#clock = clock;
@@ -71,14 +76,14 @@ export class QueueLedger {
     const now = this.#clock.now();
     const fail = (kind: string): void => this.#journal.fail(`${kind}: attempt ${attempt} of ${job.name}`);
     this.#journal.note(`${host} starts attempt ${attempt} of ${job.name}`);
-    const mayRepeat = isUnaware || job.calls.some((call) => call.mayRepeat);
+    const call = { host, attempt, startedMs: now, endedMs: Infinity, mayRepeat: isUnaware };
+    const mayRepeat = [call, ...job.calls].some((each) => each.mayRepeat || this.#couldNotClaim(each));
     if (job.state === 'duplicate' || job.state === 'canceled') fail(`${job.state} job ran`);
     if (now < dueMs(job) - 1) fail('early');
     if (job.addedMs >= (this.pausedAtMs ?? Infinity)) fail('ran in a pause');
     if (attempt > Math.min(job.failures + 1, attemptsOf(job), job.calls.length + 1)) fail('attempt was used');
     if (!mayRepeat && attempt <= job.calls.length) fail('ran twice');
-    if (job.calls.some((call) => call.endedMs > now && (!mayRepeat || call.host === host))) fail('overlap');
-    const call = { host, attempt, endedMs: Infinity, mayRepeat: isUnaware };
+    if (job.calls.some((each) => each.endedMs > now && (!mayRepeat || each.host === host))) fail('overlap');
     job.calls.push(call);
     return call;
   }
@@ -93,6 +98,22 @@ export class QueueLedger {
   /** Records a network partition that has just healed. It delays acknowledgements, but excuses no call. */
   notePartition(host: string, startMs: number): void {
     this.#outages.push({ host, startMs, endMs: this.#clock.now() + CONNECT_TIMEOUT_MS });
+  }
+
+  /** Call it when a broker stops or crashes. */
+  noteBrokerEnd(): void {
+    this.#brokerEndsMs.push(this.#clock.now());
+  }
+
+  #couldNotClaim({ host, startedMs }: Call): boolean {
+    return this.#outages.some(
+      (outage) =>
+        outage.host === host &&
+        startedMs < outage.endMs &&
+        this.#brokerEndsMs.some(
+          (atMs) => atMs > outage.startMs && atMs < Math.min(outage.endMs, startedMs + STORE_LOCKS_MS),
+        ),
+    );
   }
 
   #acknowledgedByMs(call: Call): number {

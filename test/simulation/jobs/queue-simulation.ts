@@ -224,6 +224,7 @@ class QueueSystem {
     const { random, brokers, network } = world;
     const restart = async (verb: 'stop' | 'crash'): Promise<void> => {
       const process = random.integer(brokers.hosts.length);
+      ledger.noteBrokerEnd();
       await brokers[verb](process);
       await this.#sleepUpTo(100, 5 * SECOND);
       await brokers.start(process);
