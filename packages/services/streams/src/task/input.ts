@@ -58,7 +58,7 @@ export interface TaskMark {
 }
 
 export const BATCH_RECORDS = new InternalLimit('streams.batch-records', 1000);
-/** The confirmations of one fetch response differ this much at most, because each needs a read of the clock. */
+/** The confirmations of one fetch response can differ this much, because each reads the clock. */
 const SAME_RESPONSE_MS = 0.1;
 /** A delayed response counts as of the time when it was due, but its records can be newer. */
 const MAX_RESPONSE_AGE_MS = 50;
