@@ -2,15 +2,17 @@
 // checks that a created topic exists, a deleted topic does not, and a recreated topic has no records from its
 // predecessor. It also purges the predecessor, or undeletes it and expects the records of both topics.
 import { ErrorCode } from '@moldau/protocol';
+import { produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import { testBatch } from '../batches.ts';
 import {
   alterDeleted,
+  buildProduceRequest,
   createTopic,
   deleteTopic,
   describeDeleted,
   describeTopic,
-  produce,
+  PRODUCE_BY_NAME,
   readAll,
   readUntilError,
 } from '../requests/topics.ts';
@@ -81,9 +83,17 @@ export class TopicChurn {
     const partition = this.#random.integer(PARTITIONS);
     await this.#retry(async () => {
       const leader = await this.#connections.leader(TOPIC, partition);
-      const { errorCode } = await this.#connections.use(leader, (client) =>
-        produce(client, TOPIC, testBatch([id]), { partition }),
+      const request = buildProduceRequest(TOPIC, partition, testBatch([id]));
+      const { responses, throttleTimeMs } = await this.#connections.request(
+        leader,
+        produceRequest,
+        produceResponse,
+        request,
+        PRODUCE_BY_NAME,
       );
+      // A muted connection would hold the next write beyond its timeout, and append it after a read (KIP-219).
+      if (throttleTimeMs > 0) await this.#state.cluster.sleep(throttleTimeMs);
+      const { errorCode } = responses[0]!.partitionResponses[0]!;
       if (errorCode === ErrorCode.NONE) return true;
       checkRetriable(this.#state, `Produce to ${TOPIC}`, errorCode);
       this.#connections.invalidateLeaders();
