@@ -6,6 +6,8 @@
 // Invariants:
 // - Only the address of a single node is replaced. The brokers of a cluster are equivalent, and a node that
 //   has moved still redirects to its target.
+// - An address is replaced only if the bootstrap address has just reported it. A worker runs for months, in
+//   which its node can become a cluster, and the former address that of another broker.
 // - TLS verifies the certificate for the address that the user has named.
 import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
@@ -22,7 +24,7 @@ export function stayOnLocalNode(options: ConnectOptions): ConnectOptions {
   const network = bootstrap && createNetwork(options.tls);
   if (bootstrap === undefined || network === undefined) return options;
   const toBootstrap: Dialer = { connect: (_, ...rest) => network.connect(bootstrap, ...rest) };
-  const findOwnAddress = async (): Promise<string | undefined> => {
+  const findOwnAddress = async (signal: AbortSignal | undefined): Promise<string | undefined> => {
     if (!(await isThisMachine(bootstrap.host))) return undefined;
     const [{ openCluster }, { ADMIN_CLIENT_ID }] = await Promise.all([
       import('@moldau/client/cluster'),
@@ -30,25 +32,20 @@ export function stayOnLocalNode(options: ConnectOptions): ConnectOptions {
     ]);
     // A node that has moved reports its own address only to this client id.
     const direct = { ...options, clientId: ADMIN_CLIENT_ID, runtime: { network: toBootstrap } };
-    await using cluster = openCluster(direct);
+    await using cluster = openCluster({ ...direct, signal });
     await cluster.refreshMetadata();
     const addresses = Array.from(cluster.image.brokers.values(), formatAddress);
     return addresses.length === 1 ? addresses[0] : undefined;
   };
-  let ownAddress: Promise<string | undefined> | undefined;
-  const connect: Dialer['connect'] = async (address, ...rest) => {
+  let last: { readonly ownAddress: string | undefined } | undefined;
+  const connect: Dialer['connect'] = async (address, open, signal) => {
+    const target = formatAddress(address);
     // Behind a tunnel, a loopback address with another port is another process.
     const isSamePort = isLoopback(address) && isLoopback(bootstrap) && address.port === bootstrap.port;
-    if (isSamePort || formatAddress(address) === formatAddress(bootstrap))
-      return await network.connect(address, ...rest);
-    ownAddress ??= findOwnAddress().catch((error: unknown) => {
-      ownAddress = undefined;
-      throw error;
-    });
-    return await network.connect(
-      (await ownAddress) === formatAddress(address) ? bootstrap : address,
-      ...rest,
-    );
+    if (isSamePort || target === formatAddress(bootstrap)) return await network.connect(address, open, signal);
+    // The other addresses must stay reachable when the bootstrap address is not.
+    if (last === undefined || last.ownAddress === target) last = { ownAddress: await findOwnAddress(signal) };
+    return await network.connect(last.ownAddress === target ? bootstrap : address, open, signal);
   };
   return { ...options, runtime: { network: { connect } } };
 }
