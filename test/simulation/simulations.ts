@@ -85,8 +85,8 @@ export const SIMULATIONS = {
   machines: {
     description: 'The workload of `cluster` on three machines with the cluster engine',
     weight: 1,
-    // In the last one, a quota mutes a connection for 16 s.
-    seeds: [900_019, 1_000_001, 3_355_490_521],
+    // In the last two, a quota mutes a connection for 16 s and for 153 s.
+    seeds: [900_019, 1_000_001, 3_355_490_521, 1_588_159_827],
     run: async (swarm) => (await (await loadBroker()).runMachinesSimulation(swarm)).violations,
   },
   'machines-transactions': {

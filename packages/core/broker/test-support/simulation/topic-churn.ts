@@ -84,15 +84,12 @@ export class TopicChurn {
     await this.#retry(async () => {
       const leader = await this.#connections.leader(TOPIC, partition);
       const request = buildProduceRequest(TOPIC, partition, testBatch([id]));
-      const { responses, throttleTimeMs } = await this.#connections.request(
-        leader,
-        produceRequest,
-        produceResponse,
-        request,
-        PRODUCE_BY_NAME,
-      );
-      // A muted connection would hold the next write beyond its timeout, and append it after a read (KIP-219).
-      if (throttleTimeMs > 0) await this.#state.cluster.sleep(throttleTimeMs);
+      const { responses } = await this.#connections.use(leader, async (client) => {
+        const response = await client.request(produceRequest, produceResponse, request, PRODUCE_BY_NAME);
+        // A muted connection would hold the next write for minutes, and append it after a read (KIP-219).
+        if (response.throttleTimeMs > 0) client.disconnect();
+        return response;
+      });
       const { errorCode } = responses[0]!.partitionResponses[0]!;
       if (errorCode === ErrorCode.NONE) return true;
       checkRetriable(this.#state, `Produce to ${TOPIC}`, errorCode);
