@@ -47,6 +47,12 @@ export async function failOverCluster(deployment: Deployment): Promise<void> {
   const secret = (disk: string, file: string): string => join(options.directory, disk, 'data/security', file);
   for (const file of CLUSTER_SECRETS) cpSync(secret(owner.disk, file), secret(other.disk, file));
   await deployment.startBroker(other);
+  // The clients must reach both brokers, although the new one has the address of the former single node.
+  await deployment.eventually('a partition on each broker', async () => {
+    await using kafka = deployment.connect();
+    const { partitions } = await kafka.admin.topics.describe('events');
+    assert.equal(new Set(partitions.map(({ leader }) => leader)).size, 2);
+  });
   await deliverNewEvents(deployment);
   using _ = deployment.increaseLoad();
   await deployment.runLoad();

@@ -42,7 +42,8 @@ export function stayOnLocalNode(options: ConnectOptions): ConnectOptions {
     const target = formatAddress(address);
     // Behind a tunnel, a loopback address with another port is another process.
     const isSamePort = isLoopback(address) && isLoopback(bootstrap) && address.port === bootstrap.port;
-    if (isSamePort || target === formatAddress(bootstrap)) return await network.connect(address, open, signal);
+    if (isSamePort || target === formatAddress(bootstrap))
+      return await network.connect(address, open, signal);
     // The other addresses must stay reachable when the bootstrap address is not.
     if (last === undefined || last.ownAddress === target) last = { ownAddress: await findOwnAddress(signal) };
     return await network.connect(last.ownAddress === target ? bootstrap : address, open, signal);
