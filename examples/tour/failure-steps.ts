@@ -99,6 +99,7 @@ export async function showFailover(tour: Tour): Promise<void> {
     ]),
     ['', '', `0 s${`${((endMs - startMs) / 1000).toFixed(1)} s`.padStart(CHART_COLUMNS - 3)}`],
     ['', '', words.legend],
+    ['', '', words.takeover],
   ]);
   tour.screen.check(!after.includes(victim.id), words.moved);
   tour.screen.check(isDeepStrictEqual(received, load.sent), words.check(load.sent.flat().length));

@@ -101,7 +101,8 @@ const en = {
       server on which the tour may create a temporary database:`,
     broker: 'broker',
     legend: '█ the consumer receives records   · it waits',
-    moved: 'Another broker has taken over the partition of the dead one (dead → new).',
+    takeover: '→ the partition moves to another broker',
+    moved: 'Another broker has taken over the partition of the dead one.',
     check: (count: number) => `The consumer has received all ${count} records, once each and in order.`,
   },
   end: {
@@ -217,7 +218,8 @@ const ko: Words = {
       만들어도 되는 서버를 지정하세요.`,
     broker: '브로커',
     legend: '█ 컨슈머가 레코드를 받음   · 기다림',
-    moved: '다른 브로커가 멈춘 브로커의 파티션을 넘겨받았습니다 (이전 → 이후).',
+    takeover: '→ 파티션이 다른 브로커로 옮겨짐',
+    moved: '다른 브로커가 멈춘 브로커의 파티션을 넘겨받았습니다.',
     check: (count) => `컨슈머가 레코드 ${count}개를 모두 한 번씩, 순서대로 받았습니다.`,
   },
   end: {

@@ -55,7 +55,9 @@ export async function probeSink(
   const isError = (failure: unknown): boolean => !isTransient(failure) || isCertificateError(failure);
   return {
     errors: failures.filter(isError).map(errorMessage),
-    warnings: failures.filter((failure) => !isError(failure)).map(errorMessage),
+    warnings: failures
+      .filter((failure) => !isError(failure))
+      .map((failure) => `${asSentence(errorMessage(failure))} The sink will keep trying.`),
   };
 }
 

@@ -28,6 +28,10 @@ void test('reports the placeholders that a worker resolves, and rejects one that
   assert.throws(() => readInputs('${env:DOLLAR}{file:/etc/shop:password}'), /resolve again/);
 });
 
+void test('names the .env file that can supply a missing variable', () => {
+  assert.throws(() => readInputs('${env:MISSING}'), /is not set\. Set it, or add it to .*project.\.env\./);
+});
+
 void test('a key cannot lead out of the project', () => {
   assert.throws(() => readInputs('${file:secret:a/../../secret:KEY}'), /has no property/);
   assert.throws(() => readInputs('${directory:secret:a/../..:secret}'), /must be a file name/);

@@ -91,7 +91,14 @@ export class ProjectDirectory {
 
   #readVariable(reference: string): { value: string; file: string | undefined } {
     const fromFile = existsSync(this.#envFile) ? parseEnv(this.read(this.#envFile)) : {};
-    const value = envProvider({ ...fromFile, ...this.#environment })(reference);
+    const provider = envProvider({ ...fromFile, ...this.#environment });
+    let value: string;
+    try {
+      value = provider(reference);
+    } catch (cause) {
+      const reason = `${(cause as ConfigProviderError).message}. Set it, or add it to ${this.#envFile}`;
+      throw new ConfigProviderError(reason, { cause });
+    }
     const isFromFile = this.#environment[reference.replace(/^:/, '')] === undefined;
     return { value, file: isFromFile ? this.#envFile : undefined };
   }

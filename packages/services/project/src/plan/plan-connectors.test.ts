@@ -53,7 +53,10 @@ void test('a plan tries the CA and the credentials of a changed sink', { skip },
 
   const unreachable = await planSearch({ 'connection.url': 'https://127.0.0.1:1' });
   assert.equal(unreachable.changes.length, 1);
-  assert.match(unreachable.notes.join(), /^index: The search engine .* cannot be reached/);
+  assert.match(
+    unreachable.notes.join(),
+    /^index: The search engine .* cannot be reached.*\. The sink will keep trying\.$/,
+  );
 
   const hook = { 'connector.class': 'webhook', 'http.url': url };
   assert.match((await planSink(hook)).notes.join(), /HEAD request with 401/);
