@@ -1,7 +1,7 @@
 // Lists the ends of the empty inputs for which a record waits. There are two reasons for such a wait:
 //
 // - The input has another leader than the record's partition. A pending fetch would return a new row at once,
-//   but that cannot be told from a broker that has stopped responding, and an idle fetch takes 500 ms.
+//   but it looks the same if the broker has stopped responding, and an idle fetch takes 500 ms.
 // - A transaction becomes visible in one partition after the other, so a fetch can return an outbox event
 //   before the row that was written with it. That row is already before the table's high watermark.
 //
