@@ -3,8 +3,13 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ZERO_UUID } from '@moldau/protocol';
+import { ErrorCode, ZERO_UUID } from '@moldau/protocol';
 import { newMirrorSource } from '@moldau/protocol/messages/alter-mirror';
+import {
+  heartbeatRequest,
+  heartbeatResponse,
+  newHeartbeatRequest,
+} from '@moldau/protocol/messages/heartbeat';
 import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
 import { formatAddress } from '@moldau/runtime';
 import { MetadataError } from '../../../packages/core/broker/src/metadata/metadata-store.ts';
@@ -393,3 +398,15 @@ for (const moment of ['it copies the topics', 'it follows'])
       assert.deepEqual(await source.readOffsets(), new Map([['reader orders-0', 2]]));
       assert.deepEqual(await work(), [2, 3]);
     }));
+
+test('a moved node responds to a heartbeat with NOT_COORDINATOR, instead of closing the connection', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await target.follow(source, { full: true });
+    await target.switch();
+    await source.awaitFollowing();
+    const api = { request: heartbeatRequest, response: heartbeatResponse };
+    // A new client knows only the former source.
+    const { cluster } = world.connect();
+    const { message } = await cluster.request('any', api, newHeartbeatRequest({ groupId: 'reader' }));
+    assert.equal(message.errorCode, ErrorCode.NOT_COORDINATOR);
+  }));

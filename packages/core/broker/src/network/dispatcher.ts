@@ -41,6 +41,7 @@ import type { AnyApi, ClientConnection, BrokerContext } from '../api/context.ts'
 import { type ApiMetrics, ErrorCountingWriter } from '../instrumentation/metrics/request-metrics.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import { FencedError } from '../security/fence.ts';
+import { MOVED_RESPONSES } from '../security/moved-responses.ts';
 import { LENGTH_SIZE } from './frame-reader.ts';
 import { LargeRequestLimiter } from './large-request-limiter.ts';
 import type { EncodedResponse, ReceivedFrame } from './request-pipeline.ts';
@@ -305,7 +306,11 @@ export class Dispatcher {
     const admission = fence.admit(api.request.apiKey, running);
     if (admission === 'refuse')
       return { api, version, correlationId, running, result: fence.refuse(), metrics, receivedMs };
-    if (admission === 'redirect') clock.setTimer(REDIRECTED_CONNECTION_MS, () => channel.stop());
+    if (admission === 'redirect') {
+      clock.setTimer(REDIRECTED_CONNECTION_MS, () => channel.stop());
+      const result = MOVED_RESPONSES.get(api.request.apiKey)?.(request as never);
+      if (result !== undefined) return { api, version, correlationId, running, result, metrics, receivedMs };
+    }
     running.startWork(startedMs);
     const result =
       this.#interceptor === undefined

@@ -17,6 +17,7 @@ import type { Clock, Random } from '@moldau/runtime';
 import type { Endpoint, MetadataImage } from '../metadata-image/image.ts';
 import { isFrozen } from '../metadata-image/mirrored-topic.ts';
 import { BROKER_PRINCIPAL } from './acls/access-control.ts';
+import { MOVED_RESPONSES } from './moved-responses.ts';
 import { SwitchPermit } from './switch-permit.ts';
 
 /** How long share groups get to acknowledge the records that they hold. Producers continue meanwhile. */
@@ -35,6 +36,7 @@ const HANDSHAKES: ReadonlySet<number> = new Set([
   ApiKey.GetTelemetrySubscriptions,
 ]);
 const LOOKUPS: ReadonlySet<number> = new Set([ApiKey.Metadata, ApiKey.FindCoordinator]);
+const REDIRECTED: ReadonlySet<number> = new Set([...LOOKUPS, ...MOVED_RESPONSES.keys()]);
 const READS: ReadonlySet<number> = new Set([
   ...LOOKUPS,
   // These two end the fence.
@@ -197,7 +199,7 @@ export class Fence {
     if ((!isClosed && this.#reverseMirror === undefined) || HANDSHAKES.has(apiKey)) return 'serve';
     if (isDirect(client))
       return !isClosed || READS.has(apiKey) || isBrokerOrMirror(client) ? 'serve' : 'refuse';
-    return LOOKUPS.has(apiKey) && this.findRedirect(client) !== undefined ? 'redirect' : 'refuse';
+    return REDIRECTED.has(apiKey) && this.findRedirect(client) !== undefined ? 'redirect' : 'refuse';
   }
 }
 
