@@ -357,11 +357,26 @@ export const SEARCH_CASES: CaseTable = {
   },
 };
 
-let search: Promise<KillableService> | undefined;
+let searchUrl: Promise<string> | undefined;
 
 /** Returns the URL of one OpenSearch for all cases. It stops when the process exits. */
-async function startSearch(): Promise<string> {
-  return `http://127.0.0.1:${(await (search ??= KillableService.start('opensearch'))).port}`;
+function startSearch(): Promise<string> {
+  return (searchUrl ??= KillableService.start('opensearch').then(async ({ port }) => {
+    const url = `http://127.0.0.1:${port}`;
+    await createOffsetsIndex(url);
+    return url;
+  }));
+}
+
+/**
+ * The cases share the sink's offsets index, which responds with 503 while one of them creates it. A worker
+ * retries that, but a case that calls a writer directly would fail.
+ */
+async function createOffsetsIndex(url: string): Promise<void> {
+  const config = { 'connection.url': url, topics: 'first', 'write.method': 'replica' };
+  const sink = await openSink({ 'connector.class': 'search', ...config });
+  await sink.openPartition({ topic: 'first', partition: 0 }, new AbortController().signal);
+  assert.equal((await fetch(`${url}/moldau-offsets/_count`)).status, 200);
 }
 
 async function checkIndexContract(f: Fixture, variant: Variant): Promise<void> {
