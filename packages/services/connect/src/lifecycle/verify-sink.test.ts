@@ -46,7 +46,7 @@ test('gives up on a destination that hangs, and never opens a sink without a dry
     await simulation.createTopic('clicks');
     const hang = () => new Promise<never>(() => {});
     assert.deepEqual(await verify(simulation, {}, hang), [
-      `The destination did not respond within ${VERIFY_TIMEOUT_MS} ms.`,
+      `The destination did not respond within ${VERIFY_TIMEOUT_MS} ms. Check its address and the firewall.`,
     ]);
     assert.deepEqual(await verify(simulation, {}, hang, false), []);
   }));

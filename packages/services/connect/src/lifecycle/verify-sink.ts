@@ -70,7 +70,11 @@ async function runInScope(
   const failures: unknown[] = [];
   const { promise: timedOut, reject } = Promise.withResolvers<never>();
   const timer = clock.setTimer(timeoutMs, () =>
-    reject(new RetriableError(`The destination did not respond within ${timeoutMs} ms.`)),
+    reject(
+      new RetriableError(
+        `The destination did not respond within ${timeoutMs} ms. Check its address and the firewall.`,
+      ),
+    ),
   );
   // A dry run reports its problems to the caller.
   const scope = new TaskScope(
