@@ -17,7 +17,7 @@ import { type Site, WAIT } from './site.ts';
 const INPUT = 'input';
 const STREAMS = 'kafka-streams';
 const PRODUCERS = ['java', 'librdkafka', 'kafkajs', 'franz-go', 'moldau'].map((name) => `${name}-producer`);
-const TRANSACTIONAL = ['java-transactional', 'moldau-transactional'];
+const TRANSACTIONAL = ['java', 'franz-go', 'moldau'].map((name) => `${name}-transactional`);
 const CONSUMERS = ['java-classic', 'java', 'librdkafka', 'kafkajs', 'franz-go', 'moldau'].map(
   (name) => `${name}-consumer`,
 );
@@ -41,6 +41,7 @@ const EXCEPTIONS: Readonly<Record<string, RegExp>> = {
   'kafkajs-producer': /^continues|^fails with KafkaJSNumberOfRetriesExceeded/,
   // A mirror does not copy transactional ids.
   'java-transactional': /^fails with .*InvalidPidMappingException/,
+  'franz-go-transactional': /^fails with INVALID_PRODUCER_(?:EPOCH|ID_MAPPING)/,
   // It repeats a transaction, unless the response to its commit was lost.
   'moldau-transactional': /^continues|^fails with .*the outcome of the commit is unknown/,
 };

@@ -10,8 +10,8 @@
 import { type InterceptedRequest, InvalidRequestError, type RequestInterceptor } from '@moldau/broker';
 import { checkOptions, MoldauError, sleep } from '@moldau/primitives';
 import { ApiKey, type ApiName, ErrorCode, uuidEquals, ZERO_UUID } from '@moldau/protocol';
+import { createErrorResponse, isRejectable, type RejectableApi } from '@moldau/protocol/error-responses';
 import type { Clock } from '@moldau/runtime';
-import { createErrorResponse, isRejectable, type RejectableApi } from './error-responses.ts';
 
 /** The request fields that contain topics, directly or nested. */
 const TOPIC_LIST_FIELDS = ['topicData', 'topics', 'topicNames', 'groups', 'transactions'] as const;

@@ -11,5 +11,5 @@ export type {
   Faults,
   RejectFault,
 } from './faults.ts';
-export type { RejectableApi } from './error-responses.ts';
+export type { RejectableApi } from '@moldau/protocol/error-responses';
 export type { TestConnection } from './test-security.ts';

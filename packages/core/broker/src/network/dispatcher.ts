@@ -41,7 +41,6 @@ import type { AnyApi, ClientConnection, BrokerContext } from '../api/context.ts'
 import { type ApiMetrics, ErrorCountingWriter } from '../instrumentation/metrics/request-metrics.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import { FencedError } from '../security/fence.ts';
-import { MOVED_RESPONSES } from '../security/moved-responses.ts';
 import { LENGTH_SIZE } from './frame-reader.ts';
 import { LargeRequestLimiter } from './large-request-limiter.ts';
 import type { EncodedResponse, ReceivedFrame } from './request-pipeline.ts';
@@ -152,7 +151,7 @@ export class Dispatcher {
   }
 
   #finish(handled: HandledRequest, channel: RequestChannel, respond: Respond, fail: Fail): void {
-    const { running, result, metrics, receivedMs } = handled;
+    const { api, running, result, metrics, receivedMs, isRefused = false } = handled;
     const muteThrottled = (): void => {
       if (running !== undefined && running.throttleMs > 0) channel.mute(running.throttleMs);
     };
@@ -170,7 +169,7 @@ export class Dispatcher {
       fail(error);
     };
     const finish = (response: unknown): void => {
-      if (running !== undefined && !this.#broker.fence.mayRespond(handled.api.request.apiKey, running))
+      if (running !== undefined && !isRefused && !this.#broker.fence.mayRespond(api.request.apiKey, running))
         return failed(new FencedError());
       let encoded: EncodedResponse | undefined;
       try {
@@ -304,13 +303,14 @@ export class Dispatcher {
     );
     running.permit = releasePermit;
     const admission = fence.admit(api.request.apiKey, running);
-    if (admission === 'refuse')
-      return { api, version, correlationId, running, result: fence.refuse(), metrics, receivedMs };
-    if (admission === 'redirect') {
-      clock.setTimer(REDIRECTED_CONNECTION_MS, () => channel.stop());
-      const result = MOVED_RESPONSES.get(api.request.apiKey)?.(request as never);
-      if (result !== undefined) return { api, version, correlationId, running, result, metrics, receivedMs };
+    if (admission === 'refuse') {
+      const result = fence.refuse(api.request.apiKey, request).then((response) => {
+        if (fence.hasMoved) this.#closeRedirected(channel);
+        return response;
+      });
+      return { api, version, correlationId, running, result, metrics, receivedMs, isRefused: true };
     }
+    if (admission === 'redirect') this.#closeRedirected(channel);
     running.startWork(startedMs);
     const result =
       this.#interceptor === undefined
@@ -329,6 +329,10 @@ export class Dispatcher {
     running.pauseWork();
     if (result instanceof Promise) fence.track(api.request.apiKey, result);
     return { api, version, correlationId, running, result, metrics, receivedMs };
+  }
+
+  #closeRedirected(channel: RequestChannel): void {
+    this.#broker.clock.setTimer(REDIRECTED_CONNECTION_MS, () => channel.stop());
   }
 
   #handleUnsupportedApiVersions(api: AnyApi, correlationId: number): HandledRequest {
@@ -446,6 +450,8 @@ interface HandledRequest extends Omit<ParsedHeader, 'clientId' | 'startedMs'> {
    */
   readonly running: RunningRequest | undefined;
   readonly result: unknown;
+  /** True if the fence has refused the request, so that the result is an error and acknowledges nothing. */
+  readonly isRefused?: boolean;
 }
 
 function wrapDecodeError(error: unknown, { request }: AnyApi, version: number): unknown {

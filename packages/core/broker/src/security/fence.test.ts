@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ApiKey } from '@moldau/protocol';
-import { SeededRandom, SimulatedClock } from '@moldau/runtime/simulated';
+import { ApiKey, ErrorCode } from '@moldau/protocol';
+import { SimulatedScheduler } from '@moldau/runtime/simulated';
 import type { MetadataImage } from '../metadata-image/image.ts';
 import { BROKER_PRINCIPAL } from './acls/access-control.ts';
-import { Fence } from './fence.ts';
+import { Fence, FencedError } from './fence.ts';
 
 const client = (principal: string, clientId: string) => ({
   principal,
@@ -12,16 +12,13 @@ const client = (principal: string, clientId: string) => ({
   connection: { listener: 'L' },
 });
 
+const MOVED = { state: 'following', movedTo: [{ listener: 'L', nodeId: 1, host: 'other', port: 9092 }] };
+
 function createFence() {
   const mirrors = new Map<string, object>();
-  return {
-    mirrors,
-    fence: new Fence(
-      () => ({ mirrors }) as unknown as MetadataImage,
-      new SimulatedClock(),
-      new SeededRandom(1),
-    ),
-  };
+  const scheduler = SimulatedScheduler.fromSeed(1);
+  const image = () => ({ mirrors }) as unknown as MetadataImage;
+  return { mirrors, scheduler, fence: new Fence(image, scheduler.clock, scheduler.random) };
 }
 
 test('refuses the writes of every client id and of the scheduler while the node is fenced', () => {
@@ -67,3 +64,35 @@ test('accepts a permit once, and not after its expiry', () => {
   fence.issuePermit(scope, 1000);
   assert.equal(fence.usePermit(scope, permit), undefined);
 });
+
+test('drops the response to a commit that ends after the node has moved', () => {
+  const { fence, mirrors } = createFence();
+  const consumer = client('ada', 'shop');
+  for (const apiKey of [ApiKey.OffsetCommit, ApiKey.EndTxn]) {
+    mirrors.clear();
+    assert.equal(fence.admit(apiKey, consumer), 'serve');
+    mirrors.set('m', MOVED);
+    assert.equal(fence.mayRespond(apiKey, consumer), false);
+  }
+});
+
+for (const mirror of [{ state: 'fenced' }, MOVED])
+  test(`refuses only a coordinator's requests with an error while the mirror is ${mirror.state}`, async () => {
+    const { fence, mirrors, scheduler } = createFence();
+    const member = client('ada', 'shop');
+    mirrors.set('m', mirror);
+    for (const apiKey of [ApiKey.JoinGroup, ApiKey.SyncGroup, ApiKey.Heartbeat, ApiKey.EndTxn]) {
+      assert.equal(fence.admit(apiKey, member), 'refuse');
+      const response = await scheduler.run(fence.refuse(apiKey, { memberId: '' }));
+      assert.partialDeepStrictEqual(response, { errorCode: ErrorCode.NOT_COORDINATOR });
+    }
+    assert.partialDeepStrictEqual(
+      await scheduler.run(fence.refuse(ApiKey.FindCoordinator, { coordinatorKeys: ['g'] })),
+      { coordinators: [{ key: 'g', errorCode: ErrorCode.COORDINATOR_NOT_AVAILABLE }] },
+    );
+    await assert.rejects(scheduler.run(fence.refuse(ApiKey.Produce, {})), FencedError);
+
+    // The connection has stayed open, so it must work again if the switch is cancelled.
+    mirrors.clear();
+    assert.equal(fence.admit(ApiKey.Heartbeat, member), 'serve');
+  });

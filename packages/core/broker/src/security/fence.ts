@@ -6,18 +6,20 @@
 //   application                  refused                    sent to the other node
 //
 // A refused request is never started, and its connection closes. Every client retries after that, as it does
-// after a restart. The direct clients are the services of this process, and those of `isDirectClient`.
+// after a restart. Only COORDINATOR_APIS get an error instead. The direct clients are the services of this
+// process, and those of `isDirectClient`.
 //
 // Invariants:
 // - While the node is frozen, it acknowledges no write, whatever the principal and the client id.
+// - Once it has moved, it acknowledges no write of an application, even one that it admitted earlier.
 // - A permit allows one fence, and only a request with ALTER on the cluster gets one.
 import { sleep } from '@moldau/primitives';
-import { ApiKey, isDirectClient, MIRROR_CLIENT_ID } from '@moldau/protocol';
+import { ApiKey, ErrorCode, isDirectClient, MIRROR_CLIENT_ID } from '@moldau/protocol';
+import { createErrorResponse, type RejectableApi } from '@moldau/protocol/error-responses';
 import type { Clock, Random } from '@moldau/runtime';
 import type { Endpoint, MetadataImage } from '../metadata-image/image.ts';
 import { isFrozen } from '../metadata-image/mirrored-topic.ts';
 import { BROKER_PRINCIPAL } from './acls/access-control.ts';
-import { MOVED_RESPONSES } from './moved-responses.ts';
 import { SwitchPermit } from './switch-permit.ts';
 
 /** How long share groups get to acknowledge the records that they hold. Producers continue meanwhile. */
@@ -36,7 +38,28 @@ const HANDSHAKES: ReadonlySet<number> = new Set([
   ApiKey.GetTelemetrySubscriptions,
 ]);
 const LOOKUPS: ReadonlySet<number> = new Set([ApiKey.Metadata, ApiKey.FindCoordinator]);
-const REDIRECTED: ReadonlySet<number> = new Set([...LOOKUPS, ...MOVED_RESPONSES.keys()]);
+/**
+ * The requests of a group's member and of a transaction, by API key. franz-go retries them only once after a
+ * closed connection. Its consumer then gives up its partitions, and reads its uncommitted records again.
+ */
+const COORDINATOR_APIS: ReadonlyMap<number, RejectableApi> = new Map(
+  (
+    [
+      'FindCoordinator',
+      'JoinGroup',
+      'SyncGroup',
+      'Heartbeat',
+      'ConsumerGroupHeartbeat',
+      'LeaveGroup',
+      'OffsetFetch',
+      'OffsetCommit',
+      'AddPartitionsToTxn',
+      'AddOffsetsToTxn',
+      'TxnOffsetCommit',
+      'EndTxn',
+    ] as const
+  ).map((name) => [ApiKey[name], name]),
+);
 const READS: ReadonlySet<number> = new Set([
   ...LOOKUPS,
   // These two end the fence.
@@ -100,7 +123,7 @@ export class Fence {
   admit(apiKey: number, client: Client): 'serve' | 'redirect' | 'refuse' {
     if (this.#refused.has(client.connection)) return 'refuse';
     const admission = this.#decide(apiKey, client, this.#isClosed);
-    if (admission === 'refuse') this.#refused.add(client.connection);
+    if (admission === 'refuse' && !COORDINATOR_APIS.has(apiKey)) this.#refused.add(client.connection);
     return admission;
   }
 
@@ -129,10 +152,18 @@ export class Fence {
     return this.#acquisitionPauses > 0;
   }
 
-  /** Rejects with a FencedError once the client has somewhere to go, or has waited long enough. */
-  async refuse(): Promise<never> {
+  /**
+   * Waits until the client has somewhere to go, or has waited long enough. Returns the response that makes it
+   * look for its coordinator again.
+   *
+   * @throws FencedError if the request is not one of COORDINATOR_APIS
+   */
+  async refuse(apiKey: number, request: unknown): Promise<unknown> {
     await this.#waitWhile(() => this.#isClosed && this.#reverseMirror === undefined, MAX_HOLD_MS);
-    throw new FencedError();
+    const api = COORDINATOR_APIS.get(apiKey);
+    if (api === undefined) throw new FencedError();
+    const error = api === 'FindCoordinator' ? ErrorCode.COORDINATOR_NOT_AVAILABLE : ErrorCode.NOT_COORDINATOR;
+    return createErrorResponse(api, error, request);
   }
 
   /** Refuses requests as a frozen node does, until the returned function is called. */
@@ -199,7 +230,7 @@ export class Fence {
     if ((!isClosed && this.#reverseMirror === undefined) || HANDSHAKES.has(apiKey)) return 'serve';
     if (isDirect(client))
       return !isClosed || READS.has(apiKey) || isBrokerOrMirror(client) ? 'serve' : 'refuse';
-    return REDIRECTED.has(apiKey) && this.findRedirect(client) !== undefined ? 'redirect' : 'refuse';
+    return LOOKUPS.has(apiKey) && this.findRedirect(client) !== undefined ? 'redirect' : 'refuse';
   }
 }
 

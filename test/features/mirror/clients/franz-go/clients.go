@@ -1,4 +1,4 @@
-// Runs a producer and a consumer of franz-go: `franz-go BOOTSTRAP INPUT_TOPIC`. See running-clients.ts for
+// Runs two producers and a consumer of franz-go: `franz-go BOOTSTRAP INPUT_TOPIC`. See running-clients.ts for
 // the output.
 package main
 
@@ -15,6 +15,7 @@ import (
 
 func main() {
 	go produce("franz-go-producer")
+	go transact("franz-go-transactional")
 	go consume("franz-go-consumer")
 	io.Copy(io.Discard, os.Stdin)
 }
@@ -29,9 +30,27 @@ func connect(options ...kgo.Opt) *kgo.Client {
 
 func produce(name string) {
 	client := connect(kgo.DefaultProduceTopic(name))
-	for n := 0; ; n++ {
-		record := kgo.StringRecord(strconv.Itoa(n))
+	sendNumbers(name, func(record *kgo.Record) error {
+		return client.ProduceSync(context.Background(), record).FirstErr()
+	})
+}
+
+func transact(name string) {
+	client := connect(kgo.DefaultProduceTopic(name), kgo.TransactionalID(name))
+	sendNumbers(name, func(record *kgo.Record) error {
+		if err := client.BeginTransaction(); err != nil {
+			return err
+		}
 		if err := client.ProduceSync(context.Background(), record).FirstErr(); err != nil {
+			return err
+		}
+		return client.EndTransaction(context.Background(), kgo.TryCommit)
+	})
+}
+
+func sendNumbers(name string, send func(*kgo.Record) error) {
+	for n := 0; ; n++ {
+		if err := send(kgo.StringRecord(strconv.Itoa(n))); err != nil {
 			fmt.Println(name, "failed", err)
 			return
 		}

@@ -1,118 +1,115 @@
-// Builds error responses for `faults.reject`. Each response sets the error code for every item of the request
-// and contains no other data.
-import { type ApiKey, ErrorCode } from '@moldau/protocol';
-import { newAddOffsetsToTxnResponse } from '@moldau/protocol/messages/add-offsets-to-txn';
+// Builds the response that rejects a whole request, for a broker's fence and for the injected faults of
+// @moldau/testing. Each response sets the error code for every item of the request and contains no other
+// data, because a client counts a missing item as a success.
+import { type ApiKey, ErrorCode } from './index.ts';
+import { newAddOffsetsToTxnResponse } from './generated/add-offsets-to-txn.ts';
 import {
   newAddPartitionsToTxnResponse,
   newAddPartitionsToTxnResult,
   newAddPartitionsToTxnTopicResult,
   newAddPartitionsToTxnPartitionResult,
   type AddPartitionsToTxnRequest,
-} from '@moldau/protocol/messages/add-partitions-to-txn';
-import { newApiVersionsResponse } from '@moldau/protocol/messages/api-versions';
-import { newConsumerGroupHeartbeatResponse } from '@moldau/protocol/messages/consumer-group-heartbeat';
+} from './generated/add-partitions-to-txn.ts';
+import { newApiVersionsResponse } from './generated/api-versions.ts';
+import { newConsumerGroupHeartbeatResponse } from './generated/consumer-group-heartbeat.ts';
 import {
   newCreatePartitionsResponse,
   newCreatePartitionsTopicResult,
   type CreatePartitionsRequest,
-} from '@moldau/protocol/messages/create-partitions';
+} from './generated/create-partitions.ts';
 import {
   newCreateTopicsResponse,
   newCreatableTopicResult,
   type CreateTopicsRequest,
-} from '@moldau/protocol/messages/create-topics';
+} from './generated/create-topics.ts';
 import {
   newDeleteGroupsResponse,
   newDeletableGroupResult,
   type DeleteGroupsRequest,
-} from '@moldau/protocol/messages/delete-groups';
+} from './generated/delete-groups.ts';
 import {
   newDeleteRecordsResponse,
   newDeleteRecordsTopicResult,
   newDeleteRecordsPartitionResult,
   type DeleteRecordsRequest,
-} from '@moldau/protocol/messages/delete-records';
+} from './generated/delete-records.ts';
 import {
   newDeleteTopicsResponse,
   newDeletableTopicResult,
   type DeleteTopicsRequest,
-} from '@moldau/protocol/messages/delete-topics';
-import { newDescribeClusterResponse } from '@moldau/protocol/messages/describe-cluster';
+} from './generated/delete-topics.ts';
+import { newDescribeClusterResponse } from './generated/describe-cluster.ts';
 import {
   newDescribeConfigsResponse,
   newDescribeConfigsResult,
   type DescribeConfigsRequest,
-} from '@moldau/protocol/messages/describe-configs';
+} from './generated/describe-configs.ts';
 import {
   newDescribeGroupsResponse,
   newDescribedGroup,
   type DescribeGroupsRequest,
-} from '@moldau/protocol/messages/describe-groups';
-import { newEndTxnResponse } from '@moldau/protocol/messages/end-txn';
+} from './generated/describe-groups.ts';
+import { newEndTxnResponse } from './generated/end-txn.ts';
 import {
   newFetchResponse,
   newFetchableTopicResponse,
   newPartitionData,
   type FetchRequest,
-} from '@moldau/protocol/messages/fetch';
+} from './generated/fetch.ts';
 import {
   newFindCoordinatorResponse,
   newCoordinator,
   type FindCoordinatorRequest,
-} from '@moldau/protocol/messages/find-coordinator';
-import { newHeartbeatResponse } from '@moldau/protocol/messages/heartbeat';
+} from './generated/find-coordinator.ts';
+import { newHeartbeatResponse } from './generated/heartbeat.ts';
 import {
   newIncrementalAlterConfigsResponse,
   newAlterConfigsResourceResponse,
   type IncrementalAlterConfigsRequest,
-} from '@moldau/protocol/messages/incremental-alter-configs';
-import { newInitProducerIdResponse } from '@moldau/protocol/messages/init-producer-id';
-import { newJoinGroupResponse, type JoinGroupRequest } from '@moldau/protocol/messages/join-group';
-import { newLeaveGroupResponse } from '@moldau/protocol/messages/leave-group';
-import { newListGroupsResponse } from '@moldau/protocol/messages/list-groups';
+} from './generated/incremental-alter-configs.ts';
+import { newInitProducerIdResponse } from './generated/init-producer-id.ts';
+import { newJoinGroupResponse, type JoinGroupRequest } from './generated/join-group.ts';
+import { newLeaveGroupResponse } from './generated/leave-group.ts';
+import { newListGroupsResponse } from './generated/list-groups.ts';
 import {
   newListOffsetsResponse,
   newListOffsetsTopicResponse,
   newListOffsetsPartitionResponse,
   type ListOffsetsRequest,
-} from '@moldau/protocol/messages/list-offsets';
-import {
-  newMetadataResponse,
-  newMetadataResponseTopic,
-  type MetadataRequest,
-} from '@moldau/protocol/messages/metadata';
+} from './generated/list-offsets.ts';
+import { newMetadataResponse, newMetadataResponseTopic, type MetadataRequest } from './generated/metadata.ts';
 import {
   newOffsetCommitResponse,
   newOffsetCommitResponseTopic,
   newOffsetCommitResponsePartition,
   type OffsetCommitRequest,
-} from '@moldau/protocol/messages/offset-commit';
+} from './generated/offset-commit.ts';
 import {
   newOffsetFetchResponse,
   newOffsetFetchResponseGroup,
   newOffsetFetchResponsePartition,
   newOffsetFetchResponseTopic,
   type OffsetFetchRequest,
-} from '@moldau/protocol/messages/offset-fetch';
+} from './generated/offset-fetch.ts';
 import {
   newOffsetForLeaderEpochResponse,
   newOffsetForLeaderTopicResult,
   newEpochEndOffset,
   type OffsetForLeaderEpochRequest,
-} from '@moldau/protocol/messages/offset-for-leader-epoch';
+} from './generated/offset-for-leader-epoch.ts';
 import {
   newProduceResponse,
   newTopicProduceResponse,
   newPartitionProduceResponse,
   type ProduceRequest,
-} from '@moldau/protocol/messages/produce';
-import { newSyncGroupResponse } from '@moldau/protocol/messages/sync-group';
+} from './generated/produce.ts';
+import { newSyncGroupResponse } from './generated/sync-group.ts';
 import {
   newTxnOffsetCommitResponse,
   newTxnOffsetCommitResponseTopic,
   newTxnOffsetCommitResponsePartition,
   type TxnOffsetCommitRequest,
-} from '@moldau/protocol/messages/txn-offset-commit';
+} from './generated/txn-offset-commit.ts';
 
 const NO_RECORDS = new Uint8Array(0);
 
@@ -314,7 +311,7 @@ const ERROR_RESPONSES = {
     }),
 } satisfies Partial<Record<keyof typeof ApiKey, (errorCode: number, request: never) => unknown>>;
 
-/** An API that `faults.reject` supports. */
+/** An API whose requests can be rejected with an error code. */
 export type RejectableApi = keyof typeof ERROR_RESPONSES;
 
 export function isRejectable(api: string): api is RejectableApi {

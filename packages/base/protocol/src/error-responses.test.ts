@@ -1,19 +1,14 @@
 // Every error response must be decodable and carry its error code, in every version of its API.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { APIS, type Codec, EncodeError, ErrorCode, Reader, Writer } from '@moldau/protocol';
-import {
-  newFetchPartition,
-  newFetchRequest,
-  newFetchTopic,
-  type FetchResponse,
-} from '@moldau/protocol/messages/fetch';
+import { APIS, type Codec, EncodeError, ErrorCode, Reader, Writer } from './index.ts';
+import { newFetchPartition, newFetchRequest, newFetchTopic, type FetchResponse } from './generated/fetch.ts';
 import {
   newPartitionProduceData,
   newProduceRequest,
   newTopicProduceData,
   type ProduceResponse,
-} from '@moldau/protocol/messages/produce';
+} from './generated/produce.ts';
 import { isRejectable, createErrorResponse } from './error-responses.ts';
 
 type Generated = Record<string, unknown>;
@@ -92,7 +87,7 @@ describe('the error response', () => {
     if (!isRejectable(name)) continue;
     it(`for ${name} carries the error code in every version`, async () => {
       const file = name.replaceAll(/(?<=[a-z])(?=[A-Z])/g, '-').toLowerCase();
-      const generated = (await import(`@moldau/protocol/messages/${file}`)) as Generated;
+      const generated = (await import(`./generated/${file}.ts`)) as Generated;
       const codec = generated[`${name[0]?.toLowerCase()}${name.slice(1)}Response`] as Codec<unknown>;
       const requestCodec = generated[`${name[0]?.toLowerCase()}${name.slice(1)}Request`] as Codec<unknown>;
       const create = generated[`new${name}Request`] as (init: object) => unknown;
