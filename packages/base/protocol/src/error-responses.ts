@@ -1,7 +1,8 @@
 // Builds the response that rejects a whole request, for a broker's fence and for the injected faults of
 // @moldau/testing. Each response sets the error code for every item of the request and contains no other
 // data, because a client counts a missing item as a success.
-import { type ApiKey, ErrorCode } from './index.ts';
+import type { ApiName } from './generated/apis.ts';
+import { ErrorCode } from './generated/errors.ts';
 import { newAddOffsetsToTxnResponse } from './generated/add-offsets-to-txn.ts';
 import {
   newAddPartitionsToTxnResponse,
@@ -78,12 +79,7 @@ import {
   type ListOffsetsRequest,
 } from './generated/list-offsets.ts';
 import { newMetadataResponse, newMetadataResponseTopic, type MetadataRequest } from './generated/metadata.ts';
-import {
-  newOffsetCommitResponse,
-  newOffsetCommitResponseTopic,
-  newOffsetCommitResponsePartition,
-  type OffsetCommitRequest,
-} from './generated/offset-commit.ts';
+import { newOffsetCommitResponse, type OffsetCommitRequest } from './generated/offset-commit.ts';
 import {
   newOffsetFetchResponse,
   newOffsetFetchResponseGroup,
@@ -104,12 +100,7 @@ import {
   type ProduceRequest,
 } from './generated/produce.ts';
 import { newSyncGroupResponse } from './generated/sync-group.ts';
-import {
-  newTxnOffsetCommitResponse,
-  newTxnOffsetCommitResponseTopic,
-  newTxnOffsetCommitResponsePartition,
-  type TxnOffsetCommitRequest,
-} from './generated/txn-offset-commit.ts';
+import { newTxnOffsetCommitResponse, type TxnOffsetCommitRequest } from './generated/txn-offset-commit.ts';
 
 const NO_RECORDS = new Uint8Array(0);
 
@@ -243,18 +234,8 @@ const ERROR_RESPONSES = {
         newMetadataResponseTopic({ name, topicId, errorCode }),
       ),
     }),
-  OffsetCommit: (errorCode, { topics }: OffsetCommitRequest) =>
-    newOffsetCommitResponse({
-      topics: topics.map(({ name, topicId, partitions }) =>
-        newOffsetCommitResponseTopic({
-          name,
-          topicId,
-          partitions: partitions.map(({ partitionIndex }) =>
-            newOffsetCommitResponsePartition({ partitionIndex, errorCode }),
-          ),
-        }),
-      ),
-    }),
+  OffsetCommit: (errorCode, request: OffsetCommitRequest) =>
+    newOffsetCommitResponse(rejectOffsets(errorCode, request)),
   // Requests up to version 7 have a single group, and their response has a top-level error. Before version 2,
   // the error is per partition.
   OffsetFetch: (errorCode, { groups, topics }: OffsetFetchRequest) =>
@@ -297,19 +278,9 @@ const ERROR_RESPONSES = {
           ),
         }),
   SyncGroup: (errorCode) => newSyncGroupResponse({ errorCode }),
-  TxnOffsetCommit: (errorCode, { topics }: TxnOffsetCommitRequest) =>
-    newTxnOffsetCommitResponse({
-      topics: topics.map(({ name, topicId, partitions }) =>
-        newTxnOffsetCommitResponseTopic({
-          name,
-          topicId,
-          partitions: partitions.map(({ partitionIndex }) =>
-            newTxnOffsetCommitResponsePartition({ partitionIndex, errorCode }),
-          ),
-        }),
-      ),
-    }),
-} satisfies Partial<Record<keyof typeof ApiKey, (errorCode: number, request: never) => unknown>>;
+  TxnOffsetCommit: (errorCode, request: TxnOffsetCommitRequest) =>
+    newTxnOffsetCommitResponse(rejectOffsets(errorCode, request)),
+} satisfies Partial<Record<ApiName, (errorCode: number, request: never) => unknown>>;
 
 /** An API whose requests can be rejected with an error code. */
 export type RejectableApi = keyof typeof ERROR_RESPONSES;
@@ -324,4 +295,14 @@ export function isRejectable(api: string): api is RejectableApi {
  */
 export function createErrorResponse(api: RejectableApi, errorCode: number, request: unknown): unknown {
   return (ERROR_RESPONSES[api] as (errorCode: number, request: unknown) => unknown)(errorCode, request);
+}
+
+function rejectOffsets(errorCode: number, { topics }: OffsetCommitRequest | TxnOffsetCommitRequest) {
+  return {
+    topics: topics.map(({ name, topicId, partitions }) => ({
+      name,
+      topicId,
+      partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
+    })),
+  };
 }
