@@ -117,6 +117,18 @@ export function envProvider(environment: Environment, allowed?: RegExp): ConfigP
   };
 }
 
+/** Returns a provider that appends `hint` to the message of each ConfigProviderError. */
+export function withErrorHint(provider: ConfigProvider, hint: string): ConfigProvider {
+  return (reference) => {
+    try {
+      return provider(reference);
+    } catch (error) {
+      if (!(error instanceof ConfigProviderError)) throw error;
+      return fail(`${error.message}${hint}`);
+    }
+  };
+}
+
 /**
  * Creates the provider for `${file:PATH:KEY}`.
  *

@@ -21,6 +21,7 @@ export {
   SECRET_MASK,
   SECRET_NAME,
   splitReference,
+  withErrorHint,
 } from './config-providers.ts';
 export { parseProperties } from './properties.ts';
 export { abbreviateDuration, abbreviateUnit, expandUnit, tryParseDuration, tryParseSize } from './units.ts';

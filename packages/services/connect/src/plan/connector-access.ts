@@ -20,6 +20,7 @@ import {
   fileProvider,
   isAllowedPath,
   namePattern,
+  withErrorHint,
 } from '@moldau/primitives/config';
 import { type DefaultRegistry, type RawConfig, ConfigError } from '../config/parse-config.ts';
 import type { ConfigDef, ParsedConfig } from '../config/config-def.ts';
@@ -158,14 +159,7 @@ export function builtInAccess(
 }
 
 function withFlagHint(flag: string, provider: ConfigProvider): ConfigProvider {
-  return (reference) => {
-    try {
-      return provider(reference);
-    } catch (error) {
-      if (!(error instanceof ConfigProviderError)) throw error;
-      throw new ConfigProviderError(`${error.message} (a worker can read only what is allowed with ${flag})`);
-    }
-  };
+  return withErrorHint(provider, ` (a worker can read only what is allowed with ${flag})`);
 }
 
 /** Returns an error if a sink would send the worker's credentials to an endpoint that is not allowed. */

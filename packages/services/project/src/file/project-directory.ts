@@ -18,6 +18,7 @@ import {
   findPlaceholders,
   resolvePlaceholders,
   splitReference,
+  withErrorHint,
 } from '@moldau/primitives/config';
 import { ProjectError, type ProjectInput } from './project.ts';
 
@@ -92,13 +93,7 @@ export class ProjectDirectory {
   #readVariable(reference: string): { value: string; file: string | undefined } {
     const fromFile = existsSync(this.#envFile) ? parseEnv(this.read(this.#envFile)) : {};
     const provider = envProvider({ ...fromFile, ...this.#environment });
-    let value: string;
-    try {
-      value = provider(reference);
-    } catch (cause) {
-      const reason = `${(cause as ConfigProviderError).message}. Set it, or add it to ${this.#envFile}`;
-      throw new ConfigProviderError(reason, { cause });
-    }
+    const value = withErrorHint(provider, `. Set it, or add it to ${this.#envFile}`)(reference);
     const isFromFile = this.#environment[reference.replace(/^:/, '')] === undefined;
     return { value, file: isFromFile ? this.#envFile : undefined };
   }
