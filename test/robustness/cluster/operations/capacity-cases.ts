@@ -56,7 +56,7 @@ export const CAPACITY_CASES: readonly OperationsCase[] = [
       await until('the disk is full of records', async () => {
         await writeUntilRejected(broker.port);
         const hasManyRecords = (await offsetAt('latest')) * BULK_BYTES > MIN_RECORD_BYTES;
-        return hasManyRecords && /"id":"postgres".*No space left on device/.test(await cluster.readHealth());
+        return hasManyRecords && /"id":"postgres".*free disk space/.test(await cluster.readHealth());
       });
       assert.deepEqual(await deployment.consume(broker, 'kept'), numberedValues(0, 10));
 

@@ -112,8 +112,10 @@ export class DatabaseError extends Error {
   }
 }
 
-/** The SQLSTATEs for a full disk and for a read-only transaction. */
-const NOT_WRITABLE = new Set(['53100', '25006']);
+/** The SQLSTATE for a full disk. */
+export const DISK_FULL = '53100';
+/** The second SQLSTATE is that of a read-only transaction. */
+const NOT_WRITABLE = new Set([DISK_FULL, '25006']);
 
 /** Returns the error if it says that the database is full or read-only, and otherwise undefined. */
 export function asNotWritable(error: unknown): DatabaseError | undefined {

@@ -19,6 +19,7 @@ import {
   type Connection,
   DatabaseError,
   type DatabaseErrorCode,
+  DISK_FULL,
   type SqlValue,
   type Statement,
 } from './database.ts';
@@ -160,10 +161,10 @@ export function statementError(database: string, statement: string, error: unkno
     sqlState === undefined || mayBePanic(sqlState, error) ? 'OUTCOME_UNKNOWN' : classifySqlState(sqlState);
   const subject = statement === '' ? 'a statement' : `the statement ${statement}`;
   const outcome = sqlState === undefined ? 'got no response' : 'failed';
-  return new DatabaseError(code, `${subject} ${outcome} at PostgreSQL ${database}: ${errorText(error)}`, {
-    cause: error,
-    sqlState,
-  });
+  // If half of a page still fits, PostgreSQL's message is only "wrote only 4096 of 8192 bytes".
+  const advice = sqlState === DISK_FULL ? ". Check the server's free disk space." : '';
+  const message = `${subject} ${outcome} at PostgreSQL ${database}: ${errorText(error)}${advice}`;
+  return new DatabaseError(code, message, { cause: error, sqlState });
 }
 
 /**

@@ -41,6 +41,15 @@ it('does not know the outcome of a statement if a full disk has stopped the serv
   );
 });
 
+it('names the disk space as the cause of a partial write', () => {
+  const error = Object.assign(new Error('wrote only 4096 of 8192 bytes'), { code: '53100' });
+  assert.match(
+    statementError('db', 's', error).message,
+    /8192 bytes\. Check the server's free disk space\.$/,
+  );
+  assert.doesNotMatch(statementError('db', 's', withCode('25006')).message, /disk space/);
+});
+
 it('treats only authentication failures and unknown databases as permanent connection errors', () => {
   const codes = ['ECONNREFUSED', '57P03', '53300', '28P01', '3D000'];
   assert.deepEqual(
