@@ -45,6 +45,16 @@ test(
   },
 );
 
+test('names the disk space as the cause of a partial write', { skip: testDb.missing }, async () => {
+  const url = parseConnectionUrl(testDb.url.replace('postgres@', ''));
+  const database = await PostgresDatabase.open({ url, user: 'postgres' });
+  await assert.rejects(
+    database.use((query) => query("do $$ begin raise disk_full using message = 'wrote only 4096'; end $$")),
+    (error) => error instanceof RetriableError && error.message.endsWith("server's free disk space."),
+  );
+  await database.close();
+});
+
 test('sends only the configured password, never PGPASSWORD of the process', async (t) => {
   const { PGPASSWORD: original } = process.env;
   process.env.PGPASSWORD = 'of-the-worker';

@@ -57,6 +57,7 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^3D000/, 'Check the name of the database in "connection.url".'],
   [/^42501/, 'Grant the privilege to the configured user.'],
   [/^42P10/, 'An upsert needs a primary key or unique index on exactly the key columns.'],
+  [/^53100/, "Check the server's free disk space."],
   [/^55000/, 'If the key of the table is deferrable, replace it with one that is not.'],
   [
     /^3F000|^0A000/,
@@ -265,13 +266,16 @@ export function classifyError(error: unknown, address: string, phase: 'connect' 
       `Another session holds a lock in PostgreSQL at ${address}: ${reason}. A long query or a running migration can hold it. Wait for it, or find it in pg_locks.`,
       options,
     );
-  if (RETRIABLE_STATES.test(state))
-    return new RetriableError(`PostgreSQL at ${address} is temporarily unavailable: ${reason}`, options);
   const { detail } = error as { detail?: string };
   const hint =
     DEPENDENCY_STATES.test(state) && detail !== undefined
       ? `Drop the dependent objects, and create them again after the sink has altered the table: ${detail.replaceAll('\n', ', ')}.`
       : (HINTS.find(([pattern]) => pattern.test(state))?.[1] ?? '');
+  if (RETRIABLE_STATES.test(state))
+    return new RetriableError(
+      `PostgreSQL at ${address} is temporarily unavailable: ${reason}. ${hint}`.trimEnd(),
+      options,
+    );
   return new ConnectorFailure(
     `PostgreSQL at ${address} failed with SQLSTATE ${state}: ${reason}. ${hint}`.trimEnd(),
     options,
