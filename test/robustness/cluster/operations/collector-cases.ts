@@ -76,7 +76,7 @@ async function startHost(deployment: Deployment, name: string, processes: number
   const collector = `127.0.0.1:${port + 1}`;
   const flags = [
     ['--http', http, '--collector', collector, '--listen', `127.0.0.1:${port + 2}`],
-    ['--processes', String(processes), '--lease', '6s'],
+    ['--processes', String(processes)],
     FEW_INTERNAL_PARTITIONS,
   ].flat();
   return {

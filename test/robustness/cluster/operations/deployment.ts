@@ -47,7 +47,7 @@ export interface BrokerOptions {
   readonly bucket?: false;
   /** Default: the shared object store. */
   readonly endpoint?: string;
-  /** Additional flags of `moldau serve`. They override the defaults, including `--lease 2s`. */
+  /** Additional flags of `moldau serve`. They override the defaults. */
   readonly flags?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
 }
@@ -114,13 +114,10 @@ export class Deployment {
 
   /** Creates a broker without starting it. Brokers of the same name share a data directory and a log. */
   async broker(name: string, options: BrokerOptions = {}): Promise<BrokerProcess> {
-    const flags = [
-      ...(options.bucket === false
+    const flags =
+      options.bucket === false
         ? ['--cluster', options.url ?? this.url]
-        : [...this.clusterFlags(options.url, options.endpoint), ...UPLOAD_LARGE_BATCHES]),
-      '--lease',
-      '2s',
-    ];
+        : [...this.clusterFlags(options.url, options.endpoint), ...UPLOAD_LARGE_BATCHES];
     const broker = new BrokerProcess(
       join(this.directory, name),
       await freePort(),

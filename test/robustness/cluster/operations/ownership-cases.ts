@@ -65,8 +65,8 @@ async function addBucket(deployment: Deployment): Promise<void> {
 
 /** A logical copy refuses to start, cannot do harm in read-only mode, and fences the original on takeover. */
 async function clusterDbCopy(deployment: Deployment): Promise<void> {
-  // With this lease, the copy is almost always taken and started between two revisions.
-  const original = await deployment.startBroker('original', { flags: ['--lease', '6s'] });
+  // With the default lease, the copy is almost always taken and started between two revisions.
+  const original = await deployment.startBroker('original');
   await writeOrders(deployment, original);
   const url = await restore(deployment, await dump(deployment), 'staging');
   const flags = [...FAST_GC, '--set', 'moldau.cluster.deletion.grace.ms=0'];

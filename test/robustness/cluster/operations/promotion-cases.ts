@@ -131,7 +131,7 @@ async function failoverBehindBucket(deployment: Deployment): Promise<void> {
   await using primary = await PostgresServer.start(undefined, DURABLE);
   await using standby = await primary.startStandby();
   const url = listServers(primary, standby);
-  const broker = await deployment.startBroker('a', { url, flags: ['--connect', 'off', '--lease', '6s'] });
+  const broker = await deployment.startBroker('a', { url, flags: ['--connect', 'off'] });
   const orders = numberedValues(0, 40, 100_000);
   for (const topic of ['lost', 'complete']) await deployment.createTopic(broker, topic);
   await deployment.produce(broker, 'complete', orders);
