@@ -133,9 +133,13 @@ export const CASES: CaseTable = {
     await checkRestore(f, async (start) => {
       const confirmed = await f.readSlot('confirmed_flush_lsn');
       const broker = await start();
-      await f.until(() => f.status.reason?.includes('is a drill') === true);
+      // Read the reason only once, because the source has none while it restarts.
+      let remedy: string | undefined;
+      await f.until(() => {
+        remedy = /is a drill.*?"moldau (.*?)"/.exec(f.status.reason ?? '')?.[1];
+        return remedy !== undefined;
+      });
       assert.equal(await f.readSlot('confirmed_flush_lsn'), confirmed);
-      const [, remedy] = /"moldau (.*?)"/.exec(f.status.reason!)!;
       await moldau(...remedy!.split(' '), '--yes', '-b', broker.bootstrap);
     });
   },
