@@ -179,10 +179,10 @@ export class Fixture implements AsyncDisposable {
     return this.#source!.status.connectors[0]!;
   }
 
-  /** Waits for a condition. Fails early if the source does. */
-  async until(condition: () => boolean | Promise<boolean>): Promise<void> {
+  /** Resolves to the first result other than undefined or false. Fails early if the source does. */
+  async until<T>(condition: () => T | undefined | false | Promise<T | undefined | false>): Promise<T> {
     const message = (): string => `${String(condition)}: ${JSON.stringify(this.#source?.status)}`;
-    await waitUntil(
+    return await waitUntil<T>(
       async () => {
         assert.notEqual(
           this.#source?.status.connectors[0]!.state,
@@ -190,7 +190,7 @@ export class Fixture implements AsyncDisposable {
           this.#source?.status.connectors[0]!.reason ?? '',
         );
         const result = condition();
-        if (typeof result === 'boolean') return result;
+        if (!(result instanceof Promise)) return result;
         return (await result) || (await delay(QUERY_WAIT.intervalMs, false));
       },
       { ...TIMEOUT, message },

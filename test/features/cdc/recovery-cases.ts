@@ -134,13 +134,9 @@ export const CASES: CaseTable = {
       const confirmed = await f.readSlot('confirmed_flush_lsn');
       const broker = await start();
       // Read the reason only once, because the source has none while it restarts.
-      let remedy: string | undefined;
-      await f.until(() => {
-        remedy = /is a drill.*?"moldau (.*?)"/.exec(f.status.reason ?? '')?.[1];
-        return remedy !== undefined;
-      });
+      const remedy = await f.until(() => /is a drill.*?"moldau (.*?)"/.exec(f.status.reason ?? '')?.[1]);
       assert.equal(await f.readSlot('confirmed_flush_lsn'), confirmed);
-      await moldau(...remedy!.split(' '), '--yes', '-b', broker.bootstrap);
+      await moldau(...remedy.split(' '), '--yes', '-b', broker.bootstrap);
     });
   },
 
