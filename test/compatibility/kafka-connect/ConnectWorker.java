@@ -3,6 +3,7 @@
 //   ConnectWorker WORKER.PROPERTIES
 import java.io.IOException;
 import org.apache.kafka.connect.cli.ConnectDistributed;
+import org.eclipse.jetty.util.thread.ShutdownThread;
 
 public final class ConnectWorker {
   public static void main(String[] args) {
@@ -12,6 +13,9 @@ public final class ConnectWorker {
       } catch (IOException e) {
         // Treat a read error as EOF.
       }
+      // Connect and Jetty each stop the REST server in a shutdown hook. If Jetty's hook finds the server
+      // stopping, it detaches the thread pool, and Connect's hook waits forever for that pool to stop.
+      Runtime.getRuntime().removeShutdownHook(ShutdownThread.getInstance());
       System.exit(0);
     });
     end.setDaemon(true);
