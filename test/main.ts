@@ -66,7 +66,8 @@ function selectTier(args: readonly string[]): Selection {
   const exact = steps.filter((step) => toCommand(step) === only);
   const matching = exact.length > 0 ? exact : steps.filter((step) => toCommand(step).includes(only));
   if (matching.length === 0) throw new UsageError(`--only ${only}: no step matches. --list prints them.`);
-  return { steps: matching, name: 'only', list, coverage };
+  // A run empties its directory, so runs of different steps need different ones.
+  return { steps: matching, name: `only-${tier}-${steps.indexOf(matching[0]!) + 1}`, list, coverage };
 }
 
 /** @throws UsageError */
