@@ -35,9 +35,11 @@ export async function registerExternalSchema<T>(
 /** Returns false if a user has set the level, or if the registry does not let this client change it. */
 async function turnOffDefaultLevel(registry: RegistryClient, subject: string): Promise<boolean> {
   try {
-    if (await hasOwnConfig(registry, subject)) return false;
+    const isOwn = await hasOwnConfig(registry, subject);
     const { compatibilityLevel } = await registry.getConfig(subject, { defaultToGlobal: true });
-    if (compatibilityLevel !== DEFAULT_LEVEL) return false;
+    // Another writer, or a request that timed out, can have changed the level since the rejection.
+    if (compatibilityLevel === 'NONE') return true;
+    if (isOwn || compatibilityLevel !== DEFAULT_LEVEL) return false;
     await registry.setConfig(subject, { compatibilityLevel: 'NONE' });
     return true;
   } catch (error) {

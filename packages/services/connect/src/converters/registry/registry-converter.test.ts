@@ -10,6 +10,7 @@ import { type Data, type DataSchema, TIMESTAMP } from '@moldau/schemas/data/sche
 import { type Converter, RegistryUnavailableError } from '../converter.ts';
 import { openConverter } from '../../../test-support/open-converter.ts';
 import { startTestRegistry, type TestRegistry } from '../../../test-support/test-registry.ts';
+import { registerExternalSchema } from './register-external-schema.ts';
 
 type RegistryName = 'avro' | 'protobuf' | 'json-schema';
 
@@ -212,4 +213,16 @@ void test('restores the id of a record that it has written for a registry that h
   assert.equal(Buffer.from(await write()).readInt32BE(1), 2);
   await waitUntil(async () => (await restored.client.listSubjects()).length === 1);
   assert.equal((await restored.client.getVersion('clicks-value')).id, 2);
+});
+
+void test('accepts an external schema if another writer has turned off the compatibility meanwhile', async () => {
+  await using registry = await startTestRegistry();
+  const { client } = registry;
+  const register = (schema: string) => client.register('t-value', { schema });
+  await client.setConfig(undefined, { compatibilityLevel: 'BACKWARD' });
+  await register('"int"');
+  const { id } = await registerExternalSchema(client, 't-value', () =>
+    register('"string"').finally(() => client.setConfig('t-value', { compatibilityLevel: 'NONE' })),
+  );
+  assert.equal((await client.getSchema(id)).schema, '"string"');
 });
