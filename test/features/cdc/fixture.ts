@@ -152,10 +152,14 @@ export class Fixture implements AsyncDisposable {
     this.#source.stopped.catch(() => {});
   }
 
-  /** Like `launch`, but also waits until the source is streaming. */
+  /** Like `launch`, but also waits until the source is streaming, and its initial snapshot has ended. */
   async start(overrides?: RawConfig): Promise<void> {
     await this.launch(overrides);
     await this.waitForLog('postgres.streaming');
+    // After a transient error, such as a slow registry, the initial snapshot continues beside the stream.
+    const events = new Set(this.logged.map(({ event }) => event));
+    if (events.has('postgres.creating_slot') && events.has('source.retrying'))
+      await this.until(() => this.status.tables?.every(({ state }) => !/waiting|copying/.test(state)));
   }
 
   async stop(): Promise<void> {
