@@ -16,8 +16,9 @@ import { readImportGraph } from './import-graph.ts';
 import { findFiles } from './find-files.ts';
 import { runTestFiles } from './test-runner/test-files.ts';
 
-// These limits only end a test that hangs, so they allow for a machine that is heavily overloaded.
-const FILE_TIMEOUT_MS = 15 * 60_000;
+// These limits only end a test that hangs, so they allow for a machine that is heavily overloaded. On a
+// new machine, a file's time includes the installation of its services.
+const FILE_TIMEOUT_MS = 30 * 60_000;
 const POLL_TIMEOUT_MS = 5 * 60_000;
 
 const USAGE = `usage: npm test -- [--tier quick|ci] [--long] [PATTERN...]

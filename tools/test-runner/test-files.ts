@@ -79,7 +79,10 @@ async function runQueue(
   let startedAt = 0;
   let file: string | undefined;
   let timer: NodeJS.Timeout | undefined;
-  const progress = setInterval(() => process.stderr.write(`still running: ${file}\n`), PROGRESS_INTERVAL_MS);
+  const progress = setInterval(
+    () => process.stderr.write(`still running: ${file ?? `process ${child.pid}, after its last file`}\n`),
+    PROGRESS_INTERVAL_MS,
+  );
   const next = (residentBytes = 0): void => {
     progress.refresh();
     clearTimeout(timer);
