@@ -116,6 +116,8 @@ export async function checkRecovery(kubernetes: Kubernetes, services: Services):
   const source = await install('source', { backup });
   await source.moldau('produce orders', 'one\n');
   const target = await install('target', { backup }, [`--move-from=${source.address}`]);
+  // The guide says to wait until the copy has caught up.
+  await eventually(() => target.moldau('move switch --dry-run'), RETRY);
   assert.match(await target.moldau('move switch'), /without loss/);
   await target.moldau('produce orders', 'two\n');
   // A shutdown stores a last point.

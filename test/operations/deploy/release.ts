@@ -57,6 +57,8 @@ export class Release {
   async deploy(values: object, ...flags: string[]): Promise<string> {
     const { api, nodes } = this.#kubernetes;
     const args = ['upgrade', '--install', 'moldau', CHART, '-n', this.#namespace, '--values=-', ...flags];
+    // Helm waits only five minutes for the job that applies the project file, which waits for the brokers.
+    args.push(`--timeout=${TIMEOUT_MS}ms`);
     const notes = await api
       .run('helm', args, JSON.stringify({ ...nodes.values, ...values }))
       .catch(async (error: unknown) => {
