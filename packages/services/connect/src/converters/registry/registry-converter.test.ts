@@ -222,7 +222,10 @@ void test('accepts an external schema if another writer has turned off the compa
   await client.setConfig(undefined, { compatibilityLevel: 'BACKWARD' });
   await register('"int"');
   const { id } = await registerExternalSchema(client, 't-value', () =>
-    register('"string"').finally(() => client.setConfig('t-value', { compatibilityLevel: 'NONE' })),
+    register('"string"').catch(async (error: unknown) => {
+      await client.setConfig('t-value', { compatibilityLevel: 'NONE' });
+      throw error;
+    }),
   );
   assert.equal((await client.getSchema(id)).schema, '"string"');
 });
