@@ -21,6 +21,8 @@ export const RETRY = { timeoutMs: TIMEOUT_MS, intervalMs: 1000 };
 export const PASSWORD = 'a "quoted" $(password)';
 /** A connection to the address of a deleted pod gets no response. */
 const CLICK_TIMEOUT_MS = 30_000;
+/** For the job that applies the project file. Helm must name a stuck job before its own process is killed. */
+const HELM_TIMEOUT_MS = TIMEOUT_MS - 60_000;
 
 /** A Helm release named "moldau" in its own namespace. */
 export class Release {
@@ -57,8 +59,7 @@ export class Release {
   async deploy(values: object, ...flags: string[]): Promise<string> {
     const { api, nodes } = this.#kubernetes;
     const args = ['upgrade', '--install', 'moldau', CHART, '-n', this.#namespace, '--values=-', ...flags];
-    // Helm waits only five minutes for the job that applies the project file, which waits for the brokers.
-    args.push(`--timeout=${TIMEOUT_MS}ms`);
+    args.push(`--timeout=${HELM_TIMEOUT_MS}ms`);
     const notes = await api
       .run('helm', args, JSON.stringify({ ...nodes.values, ...values }))
       .catch(async (error: unknown) => {
