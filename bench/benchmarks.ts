@@ -12,10 +12,10 @@ export interface Benchmark {
 }
 
 export const BENCHMARKS = {
-  targets: {
+  broker: {
     description: 'the broker, beside Apache Kafka',
     smoke: '--systems moldau --rows awaiting-1,java,durable,replay --rounds 1 --scale 0.02',
-    run: async (...args) => (await import('./targets/targets-bench.ts')).targetsBench(...args),
+    run: async (...args) => (await import('./broker/broker-bench.ts')).brokerBench(...args),
   },
   sustained: {
     description: 'a cluster broker under a steady load, with its merge backlog and costs',

@@ -43,7 +43,7 @@ export const METRICS = {
   serverCore: { title: 'server core', unit: '% busy', better: 'lower', digits: 0 },
   loadCore: { title: 'client core', unit: '% busy', better: 'lower', digits: 0 },
   compilerCore: { title: 'JIT compilers of the JVMs', unit: '% of a core', better: 'lower', digits: 0 },
-  // The remaining metrics are physical limits, which targets/limits.ts measures.
+  // The remaining metrics are physical limits, which broker/limits.ts measures.
   limitRecordsPerSecond: { title: 'limit', unit: 'records/s', better: 'higher', digits: 0 },
   syncMs: { title: 'write and fdatasync', unit: 'ms', better: 'lower', digits: 2 },
   postgresCommitMs: { title: 'commit through PostgreSQL', unit: 'ms', better: 'lower', digits: 1 },

@@ -1,4 +1,4 @@
-// A started server on which the rows of `npm run bench -- targets` are measured one after another.
+// A started server on which the rows of `npm run bench -- broker` are measured one after another.
 //
 // Invariants:
 // - The sessions of a run take turns. Only one has a load, and their rounds alternate.

@@ -1,4 +1,4 @@
-// `npm run bench -- targets`: measures every performance target for Moldau and for Kafka in one run.
+// `npm run bench -- broker`: measures every performance target for Moldau and for Kafka in one run.
 //
 //   for each topology:  start its systems --> for each row: warm up each, alternate the rounds --> stop
 //
@@ -28,10 +28,10 @@ import { CLUSTER_ROWS } from './cluster-rows.ts';
 import { RECORD_BYTES } from './limits.ts';
 import { type Row, Session, type Setup } from './session.ts';
 import { SINGLE_NODE_ROWS } from './single-node-rows.ts';
-import { targetsChart, targetsMarkdown } from './targets-report.ts';
+import { brokerChart, brokerReport } from './broker-report.ts';
 import { warmUp } from './warm-up.ts';
 
-const DEFAULTS = { name: 'targets', rounds: 5, systems: SYSTEMS } as const;
+const DEFAULTS = { name: 'broker', rounds: 5, systems: SYSTEMS } as const;
 const ROW_IDS = [...new Set([...SINGLE_NODE_ROWS, ...CLUSTER_ROWS].map(({ id }) => id))];
 const FLAGS = {
   rows: flag.choices('only these rows', ROW_IDS, []),
@@ -46,11 +46,11 @@ const LOAD_TIMEOUT_MS = 90_000;
 const EVENTS = 10_000;
 
 /** Runs the benchmark and returns the path of its report. */
-export async function targetsBench(args: readonly string[], dataDir: string): Promise<string> {
-  const options = applyDefaults(readOptions('npm run bench -- targets [FLAG...]', FLAGS, args), DEFAULTS);
+export async function brokerBench(args: readonly string[], dataDir: string): Promise<string> {
+  const options = applyDefaults(readOptions('npm run bench -- broker [FLAG...]', FLAGS, args), DEFAULTS);
   const note = readNote(options.note);
   const save = (result: RunResult): string =>
-    writeResult(result, options.out, targetsChart(result), (chart) => targetsMarkdown(result, note, chart));
+    writeResult(result, options.out, brokerChart(result), (chart) => brokerReport(result, note, chart));
   if (options.render !== undefined) return save(readResult(options.render));
 
   const rowsOf = ({ name }: System): Row[] => {
@@ -84,7 +84,7 @@ export async function targetsBench(args: readonly string[], dataDir: string): Pr
     throughNpm: ({ name }) => (checkouts[name] === undefined ? undefined : moldauThroughNpm(checkouts[name])),
   };
   writeFileSync(setup.eventsFile, jsonEvents(EVENTS, RECORD_BYTES).join('\n'));
-  const run = new TargetsRun(initialResult(options, systems, dataDir), setup, save);
+  const run = new BrokerRun(initialResult(options, systems, dataDir), setup, save);
   pin([process.pid], LOAD_CORE);
   try {
     await run.measure(
@@ -105,7 +105,7 @@ export async function targetsBench(args: readonly string[], dataDir: string): Pr
   return save(run.result);
 }
 
-class TargetsRun {
+class BrokerRun {
   result: RunResult;
   readonly #setup: Setup;
   readonly #save: (result: RunResult) => void;

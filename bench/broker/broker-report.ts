@@ -1,4 +1,4 @@
-// Renders the report and the chart of `npm run bench -- targets`.
+// Renders the report and the chart of `npm run bench -- broker`.
 import { drawBars } from '../chart.ts';
 import { median, type Metric, METRICS } from '../measurement.ts';
 import { describeRatio, pairedRatio } from '../paired/paired-ratio.ts';
@@ -58,13 +58,13 @@ const METHOD =
   'Values are medians, with the range of the rounds in parentheses. All server processes, including ' +
   'PostgreSQL, its standby, the object store and the proxies, are pinned to one core. The clients are pinned ' +
   'to another. Records are 1,024 bytes unless a row says otherwise, and MB, GB and TB are powers of ten. ' +
-  '[The benchmark guide](../README.md#targets) defines each row and each limit.';
+  '[The benchmark guide](../README.md#the-broker) defines each row and each limit.';
 
 const metricName = (metric: Metric): string => `${METRICS[metric].title}, ${METRICS[metric].unit}`;
 const titleOf = (id: string): string =>
   TOPOLOGIES.flatMap(({ rows }) => rows).find((row) => row.id === id)?.title ?? id;
 
-export function targetsMarkdown(result: RunResult, note: string, chartFile: string | undefined): string {
+export function brokerReport(result: RunResult, note: string, chartFile: string | undefined): string {
   return page(
     introduction(result),
     `**${tally(result)}.**`,
@@ -77,7 +77,7 @@ export function targetsMarkdown(result: RunResult, note: string, chartFile: stri
 }
 
 /** Draws each target's measurement relative to Kafka and relative to the target. */
-export function targetsChart(result: RunResult): string | undefined {
+export function brokerChart(result: RunResult): string | undefined {
   const verdicts = evaluateTargets(result.samples).filter(({ bound }) => bound !== undefined);
   if (verdicts.length === 0) return undefined;
   const toKafka = verdicts.map(({ target: { row, metric, system }, value }) => {
