@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Measurement } from '../tools/coverage/measurement.ts';
 import { flag, parseFlags, UsageError } from './harness/flags.ts';
 import { print } from './harness/suite.ts';
-import { selectAffectedSteps, selectShard, selectSteps, type Step, TIERS } from './harness/tiers.ts';
+import { selectAffectedSteps, selectShard, selectSteps, type Step, TIERS } from './tiers/tiers.ts';
 import { useReleaseInCi } from './harness/release-builds.ts';
 import { SUITES } from './suites.ts';
 
@@ -135,7 +135,7 @@ async function runSelection(args: readonly string[]): Promise<number> {
   }
   // Exiting stops the steps, which have their own process groups.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => process.exit(1));
-  const { runSteps } = await import('./harness/run-steps.ts');
+  const { runSteps } = await import('./tiers/run-steps.ts');
   const measured = selectMeasured(selected);
   const passed = await runSteps(selected.steps, {
     command: ['npm', '--silent'],

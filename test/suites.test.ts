@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { test } from 'node:test';
 import { findFiles } from '../tools/find-files.ts';
-import { selectAffectedSteps, selectSteps } from './harness/tiers.ts';
+import { selectAffectedSteps, selectSteps } from './tiers/tiers.ts';
 import { SUITES } from './suites.ts';
 
 const root = join(import.meta.dirname, '..');

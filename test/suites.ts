@@ -3,7 +3,7 @@
 // Invariants:
 // - Every suite has a short form, which runs before each merge.
 // - A nightly run is only a longer or wider run of its suite.
-import type { SuiteEntry } from './harness/tiers.ts';
+import type { SuiteEntry } from './tiers/tiers.ts';
 
 const JAVA = 'Java 17, Maven';
 const SERVICES = 'PostgreSQL, S3';

@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { print } from '../../test/harness/suite.ts';
-import { selectSteps } from '../../test/harness/tiers.ts';
+import { selectSteps } from '../../test/tiers/tiers.ts';
 import { SUITES } from '../../test/suites.ts';
 import { countCoverage, findFalls, formatCoverage, writeBaseline } from './baseline.ts';
 import { Measurement, type StepCoverage } from './measurement.ts';

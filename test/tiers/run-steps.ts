@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { signalGroup } from '@moldau/runtime/test-support';
 import type { Measurement } from '../../tools/coverage/measurement.ts';
-import { reapedSeconds } from './process-tree.ts';
+import { reapedSeconds } from '../harness/process-tree.ts';
 import type { Step } from './tiers.ts';
 
 /** Two steps leave a core idle at times. With four, their background loads run longer, which costs CPU. */
