@@ -1,8 +1,8 @@
 // `npm test [-- --tier TIER] [-- PATTERN...]`: runs the unit and simulation tests through test-files.ts.
 // Prints one line per file, then the failures.
 //
-// A file is in the quick tier unless its first line names another, as in `// Tier: ci, because it is slow.`
-// Without arguments, the quick tier runs. A pattern selects files of every tier.
+// A file is in the quick tier unless its first line names another (file-tier.ts). Without arguments, the
+// quick tier runs. A pattern selects files of every tier.
 //
 // The tests get their own TMPDIR, which is deleted at exit, also after a signal.
 import { chmodSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,14 +14,14 @@ import type { SuiteReport } from '../test/harness/suite.ts';
 import { findAffectedFiles } from './changes/affected-files.ts';
 import { readImportGraph } from './import-graph.ts';
 import { findFiles } from './find-files.ts';
+import { FILE_TIERS, fileTier, isDeterministic } from './test-runner/file-tier.ts';
 import { runTestFiles } from './test-runner/test-files.ts';
 
-// These limits only end a test that hangs, so they allow for a machine that is heavily overloaded. On a
-// new machine, a file's time includes the installation of its services.
+// These limits only end a test that hangs, so they allow for a machine that is heavily overloaded.
 const FILE_TIMEOUT_MS = 30 * 60_000;
 const POLL_TIMEOUT_MS = 5 * 60_000;
 
-const USAGE = `usage: npm test -- [--tier quick|ci] [--long] [PATTERN...]
+const USAGE = `usage: npm test -- [--tier ${FILE_TIERS.join('|')}] [--long] [PATTERN...]
        npm test -- --affected-by FILE...
 
   --tier TIER    runs the test files of exactly this tier (default: quick, or any tier with a pattern)
@@ -57,7 +57,7 @@ if (values.help === true) {
   process.exit(0);
 }
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
-const tierOf = (file: string): string => (/^\/\/ Tier: ci\b/.test(read(file)) ? 'ci' : 'quick');
+const tierOf = (file: string): string => fileTier(read(file));
 
 function selectFiles(): string[] {
   const all = findFiles(root, '{packages,tools,bench,test,examples}/**/*.test.ts');
@@ -75,7 +75,8 @@ if (values['affected-by'] === true && patterns.length === 0) exitWithUsage('--af
 const tier = values.tier ?? (patterns.length === 0 ? 'quick' : undefined);
 const files = selectFiles().filter((file) => tier === undefined || tierOf(file) === tier);
 if (files.length === 0) exitWithUsage(`No test file matches "${process.argv.slice(2).join(' ')}".`);
-if (tier === 'ci') await (await import('../test/harness/release-builds.ts')).useReleaseInCi();
+const usesTestTime = (file: string): boolean => isDeterministic(tierOf(file));
+if (!files.every(usesTestTime)) await (await import('../test/harness/release-builds.ts')).useReleaseInCi();
 
 // On macOS, the temporary directory is behind a symbolic link, and some tests compare paths.
 const scratch = mkdtempSync(join(realpathSync(tmpdir()), 'moldau-tests-'));
@@ -98,13 +99,14 @@ await runTestFiles({
   timeoutMs: FILE_TIMEOUT_MS,
   // A test that hangs also leaks its resources, and test-process.ts waits a minute for those to close.
   graceMs: 120_000,
-  usesTestTime: (file) => tierOf(file) === 'quick',
-  onReport(file, { ms, passed, skipped, failures: found }) {
+  usesTestTime,
+  onReport(file, { ms, passed, skipped, failures: found, timedOut }) {
     total.passed += passed;
     total.skipped += skipped;
     failures.push(...found);
     const status = found.length === 0 ? 'passed' : 'failed';
-    cases.push({ name: file, status, ms: Math.round(ms), replay: `npm test -- ${file}` });
+    const replay = `npm test -- ${values.long === true ? '--long ' : ''}${file}`;
+    cases.push({ name: file, status, ms: Math.round(ms), replay, ...(timedOut && { timedOut }) });
     const counts = `${passed} passed${skipped === 0 ? '' : `, ${skipped} skipped`}`;
     print(`${found.length === 0 ? 'ok    ' : 'FAILED'} ${file}: ${counts} (${(ms / 1000).toFixed(1)} s)`);
   },

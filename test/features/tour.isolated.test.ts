@@ -1,4 +1,4 @@
-// Tier: ci, because it runs the whole tour, which needs PostgreSQL.
+// Tier: wide, because it runs the whole tour, which needs PostgreSQL.
 // The tour checks its own results. These tests check that it runs every step, and leaves nothing behind.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';

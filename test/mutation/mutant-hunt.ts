@@ -9,6 +9,7 @@ import { dirname, join } from 'node:path';
 import { FIRST_SWARM_SEED } from '@moldau/broker/test-support/swarm';
 import type { Run, ScratchCheckout } from './scratch-checkout.ts';
 import type { Kind } from '../simulation/simulations.ts';
+import { fileTier } from '../../tools/test-runner/file-tier.ts';
 import type { Area } from './areas.ts';
 import type { Mutant } from './draw-mutants.ts';
 import type { Coverage, CoveringTest, ProbeRequest } from './probe.ts';
@@ -99,7 +100,7 @@ export class MutantHunt {
   }
 
   async #confirms(test: CoveringTest, mutant: Mutant): Promise<boolean> {
-    if (this.#isInCiTier(test.file) && (await this.#runTests([test], mutant)).status === 'passed')
+    if (this.#isAboveQuickTier(test.file) && (await this.#runTests([test], mutant)).status === 'passed')
       return false;
     return (await this.#runTests([test])).status === 'passed';
   }
@@ -132,9 +133,9 @@ export class MutantHunt {
     return run;
   }
 
-  #isInCiTier(file: string): boolean {
+  #isAboveQuickTier(file: string): boolean {
     if (!file.endsWith('.ts')) return false;
-    return readFileSync(join(this.#checkout.path, file), 'utf8').startsWith('// Tier: ci');
+    return fileTier(readFileSync(join(this.#checkout.path, file), 'utf8')) !== 'quick';
   }
 }
 

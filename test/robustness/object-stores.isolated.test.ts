@@ -1,4 +1,4 @@
-// Tier: ci, because it needs PostgreSQL, S3 and the emulators of Google Cloud Storage and Azure.
+// Tier: wide, because it needs PostgreSQL, S3 and the emulators of Google Cloud Storage and Azure.
 // Runs the backup, the cluster, the export and the archive on each kind of object store, with real brokers.
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';

@@ -1,4 +1,4 @@
-// Tier: ci, because it needs Java, Maven and HDFS.
+// Tier: wide, because it needs Java, Maven and HDFS.
 //
 // Apache Iceberg's own library reads and changes the tables that the `archive` sink of a real broker writes.
 

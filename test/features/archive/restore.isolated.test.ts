@@ -1,4 +1,4 @@
-// Tier: ci, because it needs OpenSearch.
+// Tier: wide, because it needs OpenSearch.
 //
 // Runs the restore and the recipe for a search index of docs/guides/connect/archive.md. It replaces only the
 // year and an address.

@@ -1,4 +1,4 @@
-// Tier: ci, because it needs nginx.
+// Tier: wide, because it needs nginx.
 //
 // Runs the nginx config of docs/guides/clicks.md in front of a collector. It replaces only the ports, the
 // paths and the rate, which an overloaded machine could not reach.

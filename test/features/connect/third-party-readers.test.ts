@@ -1,4 +1,4 @@
-// Tier: ci, because it needs tools besides Node.js.
+// Tier: wide, because it needs tools besides Node.js.
 // Reads the output of the file sinks with independent libraries (Python's pyarrow and fastavro) and compares
 // every record.
 import assert from 'node:assert/strict';

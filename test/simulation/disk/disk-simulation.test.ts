@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Verifies that the disk simulation is deterministic, and that it can detect a bug.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates minutes of brokers and schedulers.
+// Tier: slow, because it simulates minutes of brokers and schedulers.
 // Tests the schedule topics that share a long poll.
 
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates several brokers, and a crash at each step of a call.
+// Tier: slow, because it simulates several brokers, and a crash at each step of a call.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates brokers and workers.
+// Tier: slow, because it simulates brokers and workers.
 //
 // Tests a queue in the ways that applications from BullMQ use it.
 

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates minutes of a scheduler with many topics.
+// Tier: slow, because it simulates minutes of a scheduler with many topics.
 // Tests a broker that needs several timeouts to respond to one request of each scheduler task.
 
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates minutes of brokers and workers.
+// Tier: slow, because it simulates minutes of brokers and workers.
 // Tests that only a job's own failure uses an attempt, with default configs.
 
 import assert from 'node:assert/strict';

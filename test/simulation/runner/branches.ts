@@ -11,6 +11,7 @@ import type { Profiler } from 'node:inspector';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type Node, parseSync, Visitor } from 'oxc-parser';
+import { fileTier } from '../../../tools/test-runner/file-tier.ts';
 import { Services } from '../../harness/services.ts';
 import { print } from '../../harness/suite.ts';
 
@@ -43,7 +44,7 @@ export function coverageEnv(directory: string): NodeJS.ProcessEnv {
 /** Leaves out the slow files, most of which are simulations with fixed seeds. */
 async function runUnitTests(coverageDirectory: string): Promise<void> {
   const files = globSync('{storage,coordinator}/**/*.test.ts', { cwd: SOURCES })
-    .filter((file) => !/^\/\/ Tier: .* slow/.test(readFileSync(join(SOURCES, file), 'utf8')))
+    .filter((file) => fileTier(readFileSync(join(SOURCES, file), 'utf8')) !== 'slow')
     .map((file) => `broker/src/${file}`);
   await using services = await Services.start({ store: false, standby: false });
   // With CI=true, the tests would start their own services.

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates 3,000 transactions.
+// Tier: slow, because it simulates 3,000 transactions.
 // The budget of a small shop's backup. docs/decisions/continuous-backup.md says what the bytes consist of.
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';

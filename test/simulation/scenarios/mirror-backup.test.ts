@@ -1,4 +1,4 @@
-// Tier: ci, because it starts two simulated nodes.
+// Tier: slow, because it starts two simulated nodes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { planDrill } from '@moldau/broker/metadata';

@@ -1,4 +1,4 @@
-// Tier: ci, because each test starts two simulated nodes.
+// Tier: slow, because each test starts two simulated nodes.
 // Tests connectors on a full copy, and after its failover.
 
 import assert from 'node:assert/strict';

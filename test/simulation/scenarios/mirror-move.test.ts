@@ -1,4 +1,4 @@
-// Tier: ci, because each test starts a simulated node and a cluster.
+// Tier: slow, because each test starts a simulated node and a cluster.
 // Tests the cases of a move to a cluster that the `move` simulation does not generate.
 
 import assert from 'node:assert/strict';

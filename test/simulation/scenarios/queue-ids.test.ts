@@ -1,4 +1,4 @@
-// Tier: ci, because it starts several simulated clusters.
+// Tier: slow, because it starts several simulated clusters.
 // Tests the ids and priorities of `queue()` against real brokers.
 
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: ci, because it starts several simulated clusters.
+// Tier: slow, because it starts several simulated clusters.
 // Tests the redrives and the counts of `queue()`, and ids that lack a record or memory.
 
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: ci, because it starts several simulated clusters.
+// Tier: slow, because it starts several simulated clusters.
 // Tests a queue with exactly the ACLs of docs/operations/security.md, with quotas, and with hostile clients.
 
 import assert from 'node:assert/strict';

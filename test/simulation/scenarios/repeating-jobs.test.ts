@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates brokers, schedulers and clients.
+// Tier: slow, because it simulates brokers, schedulers and clients.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates hours of brokers, schedulers and clients.
+// Tier: slow, because it simulates hours of brokers, schedulers and clients.
 // Tests scheduled delivery with default configs, including the faults that users report of other brokers.
 
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates three brokers on both engines.
+// Tier: slow, because it simulates three brokers on both engines.
 //
 // Tests the controls of a whole share group: counts, pause, rate limit, purge and retention.
 

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates hours of brokers and workers.
+// Tier: slow, because it simulates hours of brokers and workers.
 // Tests `shareConsumer.run()` with default configs: retries, dead letters, locks, fairness and shutdown.
 
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: ci, because it runs each service through two outages.
+// Tier: slow, because it runs each service through two outages.
 // Tests that a process stops within Docker's ten seconds while the broker is down, and logs a stall once.
 
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: ci, because it starts many simulated clusters.
+// Tier: slow, because it starts many simulated clusters.
 // Tests what a SQL query reads while its brokers fail and its topics change.
 
 import assert from 'node:assert/strict';

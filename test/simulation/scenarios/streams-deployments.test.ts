@@ -1,4 +1,4 @@
-// Tier: ci, because each case runs several deployments.
+// Tier: slow, because each case runs several deployments.
 import assert from 'node:assert/strict';
 import { before, it } from 'node:test';
 import { json, nullable, SerdeNotReadyError, type StandardSchema, string, topic } from '@moldau/client';

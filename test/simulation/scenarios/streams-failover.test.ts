@@ -1,4 +1,4 @@
-// Tier: ci, because each case runs two clusters.
+// Tier: slow, because each case runs two clusters.
 // Tests a stream application after failovers in which the copy has each topic from another moment.
 
 import assert from 'node:assert/strict';

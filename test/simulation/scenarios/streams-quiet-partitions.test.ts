@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates minutes of many tasks.
+// Tier: slow, because it simulates minutes of many tasks.
 import assert from 'node:assert/strict';
 import { before, it } from 'node:test';
 import { json, string, topic } from '@moldau/client';

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates two minutes of 24 tasks.
+// Tier: slow, because it simulates two minutes of 24 tasks.
 // The budget of a sparse application. docs/internals/stream-processing.md says what the bytes consist of.
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates weeks on each engine.
+// Tier: slow, because it simulates weeks on each engine.
 // Compares cron jobs with a computation that uses neither the cron library nor the time zone database.
 // Brokers crash and stop around the deliveries, and new instances declare the jobs again.
 

@@ -1,4 +1,4 @@
-// Tier: ci, because it starts many simulated clusters with SCRAM.
+// Tier: slow, because it starts many simulated clusters with SCRAM.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: ci, because it starts a simulated cluster for each derived ACL.
+// Tier: slow, because it starts a simulated cluster for each derived ACL.
 // Each intent works without a warning or a denial under exactly its derived ACLs, and does not without any
 // one of them.
 

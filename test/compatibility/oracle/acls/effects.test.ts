@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Tests the ACL matrix by its effects. `test/compatibility/oracle/acls/responses.test.ts` compares the
 // responses to requests that change nothing. Here every request would change something, and the broker's
 // whole state is compared before and after it.

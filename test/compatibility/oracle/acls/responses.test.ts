@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Compares every API's responses with those recorded from Kafka under the same ACLs. Each operation is
 // granted alone and denied alone.
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Tests group membership on a simulated cluster. Members randomly join, leave, crash, lose connectivity and
 // change subscriptions, and revocation callbacks are slow. No partition may ever have two owners, and each
 // must have one at the end.

@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Tests all codecs for round trips, the size limit, and typed errors on invalid input.
 
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates many hours.
+// Tier: slow, because it simulates many hours.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import {

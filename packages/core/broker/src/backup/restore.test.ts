@@ -1,4 +1,4 @@
-// Tier: ci, because it starts many simulated brokers.
+// Tier: slow, because it starts many simulated brokers.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { ErrorCode, SCHEMA_ID_FLOOR_KEY } from '@moldau/protocol';

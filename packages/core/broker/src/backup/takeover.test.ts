@@ -1,4 +1,4 @@
-// Tier: ci, because it starts many simulated brokers.
+// Tier: slow, because it starts many simulated brokers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {

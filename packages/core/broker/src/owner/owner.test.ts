@@ -1,4 +1,4 @@
-// Tier: ci, because each test starts several simulated nodes.
+// Tier: slow, because each test starts several simulated nodes.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { SimulatedObjectStore } from '@moldau/runtime/simulated';

@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Compares a real partition with the reference model under random writes, markers, failed group commits,
 // deletions and restarts.
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow, and `ci` runs the regression seeds of this simulation.
+// Tier: slow, because it takes many seconds, and the gate runs the regression seeds of this simulation.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { runClusterSimulation } from './cluster-simulation.ts';

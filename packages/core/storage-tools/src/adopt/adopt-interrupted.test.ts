@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Adoption with interruptions and with corrupted input, on a simulated disk.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: ci, because it writes days of clicks.
+// Tier: slow, because it writes days of clicks.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DAY_MS } from '@moldau/archive-format/archive-table';

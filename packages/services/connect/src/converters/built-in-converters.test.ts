@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Round trips of every type through every converter that carries a schema.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Runs requests through a real broker, the archive and the search sink, in simulated time.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

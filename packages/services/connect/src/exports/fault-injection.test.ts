@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Injects a fault at every step of writing, closing and publishing files: each call of an encoder, the disk
 // and the object store. After every step of the recovery, the committable offset must agree with what readers
 // see.

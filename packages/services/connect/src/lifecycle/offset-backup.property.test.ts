@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 //
 // Delays each request of a worker that restores expired offsets, and resets the offsets in the meantime.
 import assert from 'node:assert/strict';

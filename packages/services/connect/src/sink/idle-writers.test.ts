@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates a broker and a sink for minutes.
+// Tier: slow, because it simulates a broker and a sink for minutes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';

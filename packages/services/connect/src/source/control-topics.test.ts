@@ -1,4 +1,4 @@
-// Tier: ci, because it starts a simulated cluster.
+// Tier: slow, because it starts a simulated cluster.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedConnect } from '../../test-support/simulated-connect.ts';

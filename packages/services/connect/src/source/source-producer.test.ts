@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates workers through many faults.
+// Tier: slow, because it simulates workers through many faults.
 // Runs an exactly-once source on simulated workers. It reads a log as PostgreSQL's source does: a restart
 // resends a whole transaction, and several changes share an LSN.
 import assert from 'node:assert/strict';

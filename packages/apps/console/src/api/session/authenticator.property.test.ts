@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Compares the sessions of a standalone console with a model, after random logins, logouts and password
 // changes.
 import assert from 'node:assert/strict';

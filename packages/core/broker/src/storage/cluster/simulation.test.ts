@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow, and `ci` runs the regression seeds of this simulation.
+// Tier: slow, because it takes many seconds, and the gate runs the regression seeds of this simulation.
 // Checks over many seeds that no acknowledged batch is lost, duplicated or moved. Also disables each safety
 // check in turn, to prove that the checker detects the result. `npm run simulate` runs more seeds.
 import assert from 'node:assert/strict';

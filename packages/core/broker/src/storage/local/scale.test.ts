@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Counts the disk operations of a store with many partitions or frames.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates millions of requests.
+// Tier: slow, because it simulates millions of requests.
 //
 // Simulates a shop's week under attack. The budget and the identification of clients are the real ones, with
 // the default configs. The brokers are a model: a topic that keeps seven days, and an archive that keeps all.

@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Runs the search sink on real workers and a real broker in simulated time, against a simulated engine.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: ci, because each scenario restores a broker several times.
+// Tier: slow, because each scenario restores a broker several times.
 // Runs the files in test-support/history-scenarios, and random sequences of their commands. In a file, the
 // output of a command follows the line `----`, up to an empty line. UPDATE_GOLDEN=1 rewrites the outputs.
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: ci, because it restores a broker for each case.
+// Tier: slow, because it restores a broker for each case.
 // Tests running sinks while the broker is restored from a copy of its data directory, in simulated time.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates several weeks.
+// Tier: slow, because it simulates several weeks.
 //
 // Searches the raw bytes of the bucket for removed records after the deadline in backup-and-restore.md.
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: ci, because it simulates minutes of heavy load. `npm run bench -- merge` runs the long form.
+// Tier: slow, because it simulates minutes of heavy load. `npm run bench -- merge` runs the long form.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 

@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Disables one guard at a time, to show that the checker of the copy simulation finds the loss.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow, and `ci` runs the regression seeds of this simulation.
+// Tier: slow, because it takes many seconds, and the gate runs the regression seeds of this simulation.
 // `npm run simulate` runs more seeds.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow, and `ci` runs the regression seeds of the compaction simulation.
+// Tier: slow, because it takes many seconds, and the gate runs its regression seeds.
 // Compacts random histories of records, tombstones and transactions, and compares the result with a model.
 // Also injects power failures and process crashes at random disk operations.
 import assert from 'node:assert/strict';

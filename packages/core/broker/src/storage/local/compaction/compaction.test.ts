@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow.
+// Tier: slow, because it takes many seconds.
 // Compaction triggers, and compaction running concurrently with other log operations.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

@@ -1,4 +1,4 @@
-// Tier: ci, because the rarest known fault needs about 80 cases, and each starts a store three times.
+// Tier: slow, because the rarest known fault needs about 80 cases, and each starts a store three times.
 // Opens a log in the states that several crashes can leave: any snapshot can be lost or missing from the
 // checkpoint, and any deleted segment or snapshot can be back. A simulation rarely combines these.
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Tier: ci, because the rarest known fault needs about 1,400 cases.
+// Tier: slow, because the rarest known fault needs about 1,400 cases.
 // Runs random operations on a few files concurrently, in a pool that is too small for them.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
