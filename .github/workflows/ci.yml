@@ -58,8 +58,8 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
           micromamba-version: 2.9.0-0
           init-shell: none
-      - run: .ci/run --tier "$TIER" --shard "$SHARD"
-        # A runner has no caches, so the steps also install their tools. A job ends after 360 minutes, and a
+      - run: .ci/run --tier "$TIER" --shard "$SHARD" --again
+        # A runner has no caches, so the run first installs its tools. A job ends after 360 minutes, and a
         # limit on this step leaves time for the uploads.
         timeout-minutes: ${{ inputs.tier == 'nightly' && 330 || 60 }}
       - name: Keep report.json and the output of each step
@@ -89,7 +89,7 @@ jobs:
           name: logs-${{ matrix.shard }}
           path: logs.tar.gz
 
-  # Reports the coverage of each directory, and fails if one has fallen. The test files run in two shards.
+  # Reports the coverage of each directory, and fails if one has fallen. The test files run in three shards.
   coverage:
     needs: ci
     runs-on: ubuntu-24.04

@@ -18,6 +18,8 @@ defaults:
 jobs:
   ci:
     uses: ./.github/workflows/ci.yml
+    with:
+      tier: wide
 
   build:
     runs-on: ubuntu-24.04

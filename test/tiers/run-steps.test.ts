@@ -1,60 +1,96 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
-import { runSteps } from './run-steps.ts';
+import { test } from 'node:test';
+import { sleep } from '@moldau/primitives';
+import { SimulatedScheduler } from '@moldau/runtime/simulated';
+import type { CaseResult } from '../harness/suite.ts';
+import { type Outcome, runSteps } from './run-steps.ts';
+import type { StepResult } from './step-process.ts';
+import type { Step, Tier } from './tiers.ts';
 
-const HANG = 'setInterval(() => {}, 1000)';
+const step = (command: string, tier: Tier, seconds = 1): Step => ({
+  suite: '',
+  tier,
+  command,
+  seconds,
+  installs: [],
+});
+const wrong = (replay: string): CaseResult => ({ name: replay, status: 'failed', ms: 0, replay });
+const timedOut = (replay: string): CaseResult => ({ ...wrong(replay), timedOut: true });
+const failing = (...cases: CaseResult[]): Partial<StepResult> => ({
+  failure: 'status 1',
+  report: { suite: '', cases },
+});
 
-/** Runs each script as a step. */
-async function run(t: TestContext, scripts: readonly string[], isIdle = false) {
-  const directory = mkdtempSync(join(tmpdir(), 'moldau-steps-'));
-  t.after(() => rmSync(directory, { recursive: true }));
-  const printed: string[] = [];
-  const passed = await runSteps(
-    scripts.map((script) => ({ suite: 'x', args: [script], seconds: 1 })),
-    {
-      command: [process.execPath, '-e'],
-      directory,
-      concurrency: 1,
-      hasIdleCpu: () => (isIdle ? Promise.resolve(true) : new Promise(() => {})),
-      timeoutMs: ({ args }) => (args[0] === HANG ? 1 : 600_000),
-      print: (text) => printed.push(text),
-    },
+/** Returns when each command ran, as "COMMAND START-END" in seconds, and the outcomes. */
+async function run(
+  steps: readonly Step[],
+  results: Record<string, Partial<StepResult>> = {},
+  install?: Step,
+) {
+  const scheduler = SimulatedScheduler.fromSeed(1);
+  const seconds = (): number => scheduler.clock.monotonic() / 1000;
+  const timeline: string[] = [];
+  const outcomes: Outcome[] = [];
+  await scheduler.run(
+    runSteps(steps, {
+      install,
+      async run({ seconds: duration }, command, yields) {
+        const index = timeline.push(`${command} ${seconds()}-`) - 1;
+        const wasLow = !yields.aborted;
+        await sleep(scheduler.clock, 1000 * duration);
+        timeline[index] += `${seconds()}${wasLow ? (yields.aborted ? ' raised' : ' low') : ''}`;
+        return { command, ms: 0, cpuMs: 0, log: '', ...results[command] };
+      },
+      onOutcome: (outcome) => outcomes.push(outcome),
+    }),
   );
-  const { steps } = JSON.parse(readFileSync(join(directory, 'report.json'), 'utf8')) as {
-    steps: { failure?: string; cpuMs: number; report?: unknown }[];
-  };
-  return { passed, steps, printed };
+  const passed = outcomes.filter(({ hasPassed }) => hasPassed).map((outcome) => outcome.step.command);
+  return { timeline, passed };
 }
 
-test("passes if every step passes, and includes each suite's report", async (t) => {
-  const { passed, steps } = await run(t, ['fs.writeFileSync(process.env.MOLDAU_SUITE_REPORT, "[1]")']);
-  assert.equal(passed, true);
-  assert.deepEqual(steps[0]!.report, [1]);
+test('installs first, runs two real-time steps at once, and fills the cores at a low priority', async () => {
+  const realTime = [step('a', 'ci', 9), step('b', 'wide', 4), step('c', 'ci', 3)];
+  const deterministic = [step('quick', 'quick', 2), step('x', 'slow', 6), step('y', 'slow', 20)];
+  const { timeline } = await run([...realTime, ...deterministic], {}, step('install', 'ci', 2));
+  assert.deepEqual(timeline, [
+    'install 0-2',
+    'x 0-6 low',
+    'a 2-11',
+    'b 2-6',
+    'y 6-26 raised',
+    'c 6-9',
+    'quick 11-13',
+  ]);
 });
 
-test("reports a step's CPU time", { skip: process.platform !== 'linux' }, async (t) => {
-  const { steps } = await run(t, ['0', 'while (process.cpuUsage().user < 200_000);']);
-  assert.ok(steps[1]!.cpuMs >= 190, `${steps[1]!.cpuMs} ms`);
+test('a deterministic step waits for the installation if it needs one', async () => {
+  const quick: Step = { ...step('quick', 'quick'), installs: ['postgres'] };
+  assert.deepEqual((await run([quick], {}, step('install', 'ci', 2))).timeline, ['install 0-2', 'quick 2-3']);
 });
 
-test('starts only one more step, and only if a core is idle', async (t) => {
-  for (const isIdle of [false, true]) {
-    const { printed } = await run(t, ['0', '0', '0'], isIdle);
-    const startsBeforeFirstEnd = printed.findIndex((text) => text.includes('==='));
-    assert.equal(startsBeforeFirstEnd, isIdle ? 2 : 1);
-  }
+test('lowers no priority if no step needs real time', async () => {
+  assert.deepEqual((await run([step('x', 'slow')])).timeline, ['x 0-1']);
 });
 
-test('runs the remaining steps after one has hung or failed, and summarizes the failure', async (t) => {
-  const fail = String.raw`console.log("FAILED seed 7\n" + "noise\n".repeat(99) + "end"); process.exitCode = 3`;
-  const { passed, steps, printed } = await run(t, [HANG, fail, '0']);
-  assert.equal(passed, false);
-  assert.deepEqual(
-    steps.map(({ failure }) => failure),
-    ['timed out after 0.001 s', 'status 3', undefined],
-  );
-  assert.match(printed.at(-1)!, /\nFAILED seed 7\n(?:noise\n){5}end$/);
+test('repeats each case that timed out once, alone, after all steps', async () => {
+  const steps = [step('a', 'ci'), step('b', 'ci'), step('c', 'ci', 5)];
+  const { timeline, passed } = await run(steps, {
+    a: failing(timedOut('a1'), timedOut('a2')),
+    b: failing(timedOut('b1')),
+    b1: failing(timedOut('b1')),
+  });
+  assert.deepEqual(timeline.slice(2), ['c 1-6', 'a1 6-7', 'a2 7-8', 'b1 8-9']);
+  assert.deepEqual(passed, ['c', 'a']);
 });
+
+for (const [failure, result] of Object.entries({
+  'a wrong result': failing(wrong('a1')),
+  'a timeout beside a wrong result': failing(timedOut('a1'), wrong('a2')),
+  'a failure without a case': failing(),
+  'a timeout in a step that then hung': { ...failing(timedOut('a1')), failure: 'no output for 1 s' },
+  'four timeouts': failing(...['a1', 'a2', 'a3', 'a4'].map(timedOut)),
+}))
+  test(`does not repeat ${failure}, and still runs the other steps`, async () => {
+    const { timeline, passed } = await run([step('a', 'slow'), step('b', 'slow')], { a: result });
+    assert.deepEqual({ commands: timeline.length, passed }, { commands: 2, passed: ['b'] });
+  });

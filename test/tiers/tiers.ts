@@ -1,18 +1,15 @@
-// Selects the steps of a tier or of a change from the table of suites, and divides them into shards.
+// Selects steps from the table of suites, and divides them into shards. See docs/decisions/test-tiers.md.
 //
-//   quick  ⊂  ci  ⊂  nightly
+//   quick  ⊂  slow  ⊂  ci  ⊂  wide  ⊂  nightly
 //
 // Invariants:
 // - A tier includes every step of the tiers below it.
 // - Each step of a tier is in exactly one shard.
-import { posix } from 'node:path';
-import { SuiteCoverage } from '../../tools/coverage/suite-coverage.ts';
+import { FILE_TIERS } from '../../tools/test-runner/file-tier.ts';
+import type { Installation } from '../installations.ts';
 
-export const TIERS = ['quick', 'ci', 'nightly'] as const;
+export const TIERS = [...FILE_TIERS, 'nightly'] as const;
 export type Tier = (typeof TIERS)[number];
-
-/** The files from which the release is built, except its pages. */
-const SHIPPED_FILE = /^(?:packages|deploy|examples\/starter)\/(?!.*(?:\.test\.ts$|\.md$|\/test-support\/))/;
 
 /** A row of the table in test/suites.ts. */
 export interface SuiteEntry {
@@ -23,65 +20,62 @@ export interface SuiteEntry {
   readonly description: string;
   /** What the suite needs in addition to Node.js. */
   readonly needs?: string;
-  /**
-   * The suite runs the product in containers or other installations, where its coverage cannot be measured.
-   * `npm run affected` therefore selects it for every change of the product.
-   */
-  readonly isolatesProduct?: true;
+  /** What is installed before a run, unless the run has its own list. */
+  readonly installs?: readonly Installation[];
+  /** The paths that are the suite's own, besides the directory of its program. Each is a prefix. */
+  readonly owns?: readonly string[];
+  /** The parts of the product that the suite never runs. Each is a prefix. */
+  readonly unaffectedBy?: readonly string[];
+  /** If the gate has no step of the suite: its test files or suites that guard the same main promise. */
+  readonly guardedBy?: readonly string[];
   /** With CI=true, the suite runs `moldau` from the release build, which starts twice as fast. */
   readonly usesRelease?: true;
-  /** The runs of the suite: the lowest tier, the approximate seconds within that tier's run, the flags. */
-  readonly runs: readonly (readonly [tier: Tier, seconds: number, flags: string])[];
+  /** The runs of the suite: the lowest tier, the approximate seconds in that tier on a good host, the flags. */
+  readonly runs: readonly Run[];
 }
+
+type Run = readonly [tier: Tier, seconds: number, flags: string, installs?: readonly Installation[]];
+
+export type Suites = Readonly<Record<string, SuiteEntry>>;
 
 export interface Step {
   readonly suite: string;
-  /** The arguments of npm. */
-  readonly args: readonly string[];
+  /** The lowest tier that has the step. */
+  readonly tier: Tier;
+  /** A shell command. It identifies the step. */
+  readonly command: string;
   /** The expected duration. */
   readonly seconds: number;
+  readonly installs: readonly Installation[];
 }
 
 /** Returns the steps of a tier, longest first, so that the last steps of a run are short. */
-export function selectSteps(suites: Readonly<Record<string, SuiteEntry>>, tier: Tier): Step[] {
+export function selectSteps(suites: Suites, tier: Tier): Step[] {
   return Object.entries(suites)
     .flatMap(([name, suite]) =>
       suite.runs
         .filter(([lowest]) => TIERS.indexOf(lowest) <= TIERS.indexOf(tier))
-        .map(([, seconds, flags]) => ({
+        .map(([lowest, seconds, flags, installs = suite.installs ?? []]) => ({
           suite: name,
-          args: npmArguments(name, suite, flags),
+          tier: lowest,
+          command: npmCommand(name, suite, flags),
           seconds,
+          installs,
         })),
     )
     .sort((a, b) => b.seconds - a.seconds);
 }
 
 /**
- * Returns the static checks, the affected test files, and the short forms of the suites that cover a change.
- * @param changed the changed files, relative to the repository root
- * @param importers the files that use changed test code
+ * Returns as many steps as fit into a duration.
+ * @param steps longest first
  */
-export function selectAffectedSteps(
-  { unit, check, ...suites }: Readonly<Record<string, SuiteEntry>>,
-  changed: readonly string[],
-  importers: ReadonlySet<string>,
-  coverage = new SuiteCoverage(),
-): Step[] {
-  if (changed.length === 0) return [];
-  const changesProduct = changed.some((file) => SHIPPED_FILE.test(file));
-  const affected = Object.entries(suites).filter(
-    ([name, { program, isolatesProduct }]) =>
-      importers.has(posix.join('test', program)) ||
-      (isolatesProduct === true && changesProduct) ||
-      changed.some((file) => coverage.affects(file, name)),
-  );
-  const tests = {
-    suite: 'unit',
-    args: ['test', '--', '--affected-by', ...changed],
-    seconds: unit!.runs[0]![1],
-  };
-  return [...selectSteps({ check: check! }, 'ci'), tests, ...selectSteps(Object.fromEntries(affected), 'ci')];
+export function selectWithin(steps: readonly Step[], seconds: number): Step[] {
+  let remaining = seconds;
+  return steps
+    .toReversed()
+    .filter((step) => (remaining -= step.seconds) >= 0)
+    .reverse();
 }
 
 /**
@@ -98,9 +92,7 @@ export function selectShard(steps: readonly Step[], shard: number, count: number
   });
 }
 
-/** Returns the arguments with which npm runs a suite. */
-function npmArguments(name: string, { script }: SuiteEntry, flags: string): string[] {
-  const words = flags.split(' ').filter((word) => word !== '');
-  if (script === undefined) return ['run', 'suite', '--', name, ...words];
-  return [...(script === 'test' ? [] : ['run']), script, ...(words.length > 0 ? ['--', ...words] : [])];
+function npmCommand(name: string, { script }: SuiteEntry, flags: string): string {
+  if (script === undefined) return `npm run suite -- ${name} ${flags}`.trimEnd();
+  return `npm ${script === 'test' ? '' : 'run '}${script}${flags === '' ? '' : ` -- ${flags}`}`;
 }

@@ -7,9 +7,9 @@
 //   broker/src/x.ts <-- testing/src/start-broker.ts <-/- streams/src/join.test.ts
 //
 // Those tests use the broker only through Kafka's protocol, which the broker's own tests and suites guard.
-// The search therefore leaves @moldau/testing only for a change in that package. `.ci/run` runs everything.
+// The search therefore leaves @moldau/testing only for a change in that package. `.ci/run` runs them all.
 import { posix } from 'node:path';
-import type { ImportGraph } from '../import-graph.ts';
+import type { Import, ImportGraph } from '../import-graph.ts';
 
 const TEST_BROKER = 'packages/apps/testing/';
 /** Every test runs with these files. */
@@ -49,16 +49,20 @@ export function findAffectedFiles(
   return affected;
 }
 
+/** Returns the files that a file imports, or names in a relative path. */
+export function listUsedFiles(file: string, text: string, imports: readonly Import[]): Set<string> {
+  const named = Array.from(text.matchAll(/'(\.\.?\/[^'\s]+\.\w+)'/g), ([, path]) =>
+    posix.join(posix.dirname(file), path!),
+  );
+  return new Set([...named, ...imports.flatMap(({ target }) => target ?? [])]);
+}
+
 /** Maps each file to those that import it or name it. */
 function findUsers(graph: ImportGraph, read: (file: string) => string): Map<string, string[]> {
   const users = new Map<string, string[]>();
-  for (const [file, imports] of graph) {
-    const named = Array.from(read(file).matchAll(/'(\.\.?\/[^'\s]+\.\w+)'/g), ([, path]) =>
-      posix.join(posix.dirname(file), path!),
-    );
-    for (const used of new Set([...named, ...imports.flatMap(({ target }) => target ?? [])]))
+  for (const [file, imports] of graph)
+    for (const used of listUsedFiles(file, read(file), imports))
       if (users.has(used)) users.get(used)!.push(file);
       else users.set(used, [file]);
-  }
   return users;
 }

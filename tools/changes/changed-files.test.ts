@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { listChangedFiles } from './changed-files.ts';
+import { listChangedFiles, listFiles } from './changed-files.ts';
 
 test('lists the committed, moved, edited and new files of a branch, but no later change of main', (t) => {
   const root = mkdtempSync(join(tmpdir(), 'moldau-changes-'));
@@ -28,4 +28,7 @@ test('lists the committed, moved, edited and new files of a branch, but no later
   assert.deepEqual(listChangedFiles(root), ['edited', 'moved', 'renamed', 'new file']);
   assert.deepEqual(listChangedFiles(root, 'HEAD'), ['edited', 'new file']);
   assert.throws(() => listChangedFiles(root, 'missing'), /no common ancestor of HEAD and missing/);
+
+  rmSync(join(root, 'upstream'));
+  assert.deepEqual(listFiles(root), ['edited', 'new file', 'renamed']);
 });

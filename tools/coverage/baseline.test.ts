@@ -12,10 +12,7 @@ function count(source: string, called: string[]) {
   using root = mkdtempDisposableSync(join(tmpdir(), 'moldau-baseline-'));
   mkdirSync(join(root.path, DIRECTORY), { recursive: true });
   for (const file of ['a.ts', 'a.test.ts']) writeFileSync(join(root.path, DIRECTORY, file), source);
-  return countCoverage(
-    [{ hasPassed: true, functions: { [`${DIRECTORY}/a.ts`]: called }, paths: [] }],
-    root.path,
-  );
+  return countCoverage([{ [`${DIRECTORY}/a.ts`]: called }], root.path);
 }
 
 function countOf(tested: number, untested: number) {

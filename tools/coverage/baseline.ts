@@ -9,7 +9,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { type Function, parseSync, type PropertyKey, Visitor } from 'oxc-parser';
 import { findFiles } from '../find-files.ts';
-import type { StepCoverage } from './measurement.ts';
+import type { CalledFunctions } from './measurement.ts';
 
 const ROOT = join(import.meta.dirname, '..', '..');
 const FILE = join(ROOT, 'test/coverage/baseline.txt');
@@ -29,11 +29,11 @@ interface DirectoryCoverage {
 type Coverage = ReadonlyMap<string, DirectoryCoverage>;
 
 /** Returns the coverage of each directory of the product that has functions. */
-export function countCoverage(steps: readonly StepCoverage[], root = ROOT): Coverage {
+export function countCoverage(steps: readonly CalledFunctions[], root = ROOT): Coverage {
   const functions = findFiles(root, 'packages/*/*/src/**/*.ts')
     .filter((file) => !/\.test\.ts$|\/generated\//.test(file))
     .flatMap((file) => {
-      const called = new Set(steps.flatMap((step) => step.functions[file] ?? []));
+      const called = new Set(steps.flatMap((step) => step[file] ?? []));
       const names = findFunctions(file, readFileSync(join(root, file), 'utf8'));
       return Array.from(names, (name) => ({ file, name, isCalled: called.has(name) }));
     });

@@ -27,8 +27,8 @@ function createCheckout(t: TestContext, files: Record<string, string>): string {
   return root;
 }
 
-function measure(root: string, suite: string, program = 'main.ts') {
-  const measurement = new Measurement({ suite, args: [] }, root);
+function measure(root: string, program = 'main.ts') {
+  const measurement = new Measurement('quick', root);
   // This process may be measured too.
   const { NODE_OPTIONS } = measurement.start();
   const env = { ...process.env, MOLDAU_COVERAGE: '', NODE_OPTIONS: NODE_OPTIONS!.split(' ').at(-1) };
@@ -38,35 +38,33 @@ function measure(root: string, suite: string, program = 'main.ts') {
     encoding: 'utf8',
   });
   assert.equal(stdout + stderr, '');
-  measurement.finish(status === 0);
-  const { functions, paths } = measurement.read()!;
-  return { status, paths, called: functions[LOG]?.toSorted() };
+  measurement.finish();
+  return { status, called: measurement.read()![LOG]?.toSorted() };
 }
 
 test('records the called functions, and keeps the exit status', (t) => {
   const root = createCheckout(t, { 'main.ts': `${IMPORT} append(); Log.size; process.exit(3);` });
-  assert.deepEqual(measure(root, 'unit'), { status: 3, paths: [], called: ['#roll', 'append', 'get size'] });
+  assert.deepEqual(measure(root), { status: 3, called: ['#roll', 'append', 'get size'] });
 });
 
 test('records nothing for a file that is only loaded', (t) => {
-  assert.equal(measure(createCheckout(t, { 'main.ts': IMPORT }), 'crash').called, undefined);
+  assert.equal(measure(createCheckout(t, { 'main.ts': IMPORT })).called, undefined);
 });
 
-test('counts a killed process for a suite, but not for the test files', (t) => {
-  assert.deepEqual(measure(createCheckout(t, { 'main.ts': KILLED }), 'crash').called, ['append']);
-  assert.equal(measure(createCheckout(t, { 'main.ts': KILLED }), 'unit').called, undefined);
+test('does not count a killed process', (t) => {
+  assert.equal(measure(createCheckout(t, { 'main.ts': KILLED })).called, undefined);
 });
 
-test('follows a thread, and a child with an empty environment', (t) => {
+test('follows a thread and a child', (t) => {
   const root = createCheckout(t, {
     'main.ts': `import { fork } from 'node:child_process';
       import { Worker } from 'node:worker_threads';
-      fork('child.ts', { env: {} });
+      fork('child.ts');
       new Worker('./thread.ts', { execArgv: [] });`,
     'child.ts': `${IMPORT} append();`,
     'thread.ts': `${IMPORT} Log.close();`,
   });
-  assert.deepEqual(measure(root, 'crash').called, ['append', 'close']);
+  assert.deepEqual(measure(root).called, ['append', 'close']);
 });
 
 test('finds the source file of a function in a bundle', (t) => {
@@ -78,26 +76,13 @@ test('finds the source file of a function in a bundle', (t) => {
     bundle: true,
     format: 'esm',
   });
-  assert.deepEqual(measure(root, 'crash', 'bundle.js').called, ['append']);
-});
-
-test("records the repository's files that a suite reads or passes to a program", (t) => {
-  const repository = join(import.meta.dirname, '..', '..');
-  const root = createCheckout(t, {
-    'main.ts': `import { spawnSync } from 'node:child_process';
-      import { readFileSync } from 'node:fs';
-      readFileSync(${JSON.stringify(join(repository, 'README.md'))});
-      spawnSync('true', [${JSON.stringify(`--chart=${join(repository, 'deploy', 'helm')}`)}]);
-      process.env.MOLDAU_COVERAGE = 'off';
-      readFileSync(${JSON.stringify(join(repository, 'LICENSE'))});`,
-  });
-  assert.deepEqual(measure(root, 'deploy').paths, ['README.md', 'deploy/helm']);
+  assert.deepEqual(measure(root, 'bundle.js').called, ['append']);
 });
 
 test('the program runs although the recorder cannot write', (t) => {
   const main = `${IMPORT} append(); (await import('node:fs')).rmSync('.cache', { recursive: true });`;
   const root = createCheckout(t, { 'main.ts': main });
-  const env = { ...process.env, ...new Measurement({ suite: 'crash', args: [] }, root).start() };
+  const env = { ...process.env, ...new Measurement('quick', root).start() };
   const { status, stderr } = spawnSync(process.execPath, ['main.ts'], { cwd: root, env, encoding: 'utf8' });
   assert.deepEqual({ status, stderr }, { status: 0, stderr: '' });
 });

@@ -1,10 +1,9 @@
-// Measures one step of CI: which of the product's functions it calls, and which other files it reads.
+// Measures which of the product's functions the test files of one tier call.
 //
 //   each process and thread --recorder.mjs--> NAME/*.jsonl --the end of the step--> NAME.json
 //
 // A function is identified by its file and its name. That also works for the release, which has no source
 // maps: it is not minified, and esbuild starts the code of each file with a comment that names it.
-import { createHash } from 'node:crypto';
 import { chmodSync, existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -12,32 +11,26 @@ import { fileURLToPath } from 'node:url';
 const ROOT = join(import.meta.dirname, '..', '..');
 const PRODUCT_FILE = /^packages\/[^/]+\/[^/]+\/src\/(?!.*\.test\.ts$)/;
 
-export interface StepCoverage {
-  readonly hasPassed: boolean;
-  /** The names of the called functions in each of the product's files. */
-  readonly functions: Readonly<Record<string, readonly string[]>>;
-  /** The files and directories that a suite has read, copied or passed to a program. */
-  readonly paths: readonly string[];
-}
+/** The tiers whose test files run before every merge, and so count for the baseline. */
+export const MEASURED_TIERS: readonly string[] = ['quick', 'slow', 'ci'];
+
+/** The names of the called functions in each of the product's files. */
+export type CalledFunctions = Readonly<Record<string, readonly string[]>>;
 
 /** A line of recorder.mjs. */
 interface Sample {
   readonly functions: Readonly<Record<string, readonly (readonly [offset: number, name: string])[]>>;
-  readonly paths: readonly string[];
   readonly hasExited: boolean;
 }
 
 export class Measurement {
   readonly #root: string;
-  readonly #isSuite: boolean;
   readonly #directory: string;
 
   /** @param root the checkout, to which all paths are relative */
-  constructor({ suite, args }: { readonly suite: string; readonly args: readonly string[] }, root = ROOT) {
-    const hash = createHash('sha256').update(args.join(' ')).digest('hex').slice(0, 8);
+  constructor(tier: string, root = ROOT) {
     this.#root = root;
-    this.#isSuite = suite !== 'unit';
-    this.#directory = join(root, '.cache', 'coverage', 'steps', `${suite}-${hash}`);
+    this.#directory = join(root, '.cache', 'coverage', 'steps', tier);
   }
 
   /** Deletes the step's previous result. Returns the variables to add to the step's environment. */
@@ -49,22 +42,19 @@ export class Measurement {
     chmodSync(this.#directory, 0o1777);
     const recorder = new URL('recorder.mjs', import.meta.url);
     recorder.searchParams.set('directory', this.#directory);
-    if (this.#isSuite) recorder.searchParams.set('suite', '');
     // A process that cannot load the recorder, as in a container or on an older Node.js, must still start.
     const loader = encodeURIComponent(`await import(${JSON.stringify(recorder.href)}).catch(() => {})`);
     return { NODE_OPTIONS: `${process.env['NODE_OPTIONS'] ?? ''} --import=data:text/javascript,${loader}` };
   }
 
   /** Merges the samples of all processes into the step's result. */
-  finish(hasPassed: boolean): void {
+  finish(): void {
     const functions = new Map<string, Set<string>>();
-    const paths = new Set<string>();
     const locators = new Map<string, Locator>();
     for (const file of globSync('*.jsonl', { cwd: this.#directory })) {
       const samples = readSamples(join(this.#directory, file));
-      // What a killed process has written depends on timing. The baseline of the test files must not.
-      if (!this.#isSuite && !samples.some(({ hasExited }) => hasExited)) continue;
-      for (const path of samples.flatMap((sample) => sample.paths)) paths.add(path);
+      // What a killed process has written depends on timing. The baseline must not.
+      if (!samples.some(({ hasExited }) => hasExited)) continue;
       for (const [url, called] of samples.flatMap((sample) => Object.entries(sample.functions))) {
         if (!locators.has(url)) locators.set(url, createLocator(this.#root, url));
         for (const [offset, name] of called) {
@@ -77,20 +67,16 @@ export class Measurement {
         }
       }
     }
-    const coverage: StepCoverage = {
-      hasPassed,
-      functions: Object.fromEntries(Array.from(functions, ([file, names]) => [file, [...names]])),
-      paths: [...paths],
-    };
+    const coverage = Object.fromEntries(Array.from(functions, ([file, names]) => [file, [...names]]));
     writeFileSync(`${this.#directory}.json`, JSON.stringify(coverage));
     // A service that outlives its step may still add a file.
     rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 });
   }
 
   /** Returns the result of the step's latest measured run in this checkout. */
-  read(): StepCoverage | undefined {
+  read(): CalledFunctions | undefined {
     const file = `${this.#directory}.json`;
-    return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as StepCoverage) : undefined;
+    return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as CalledFunctions) : undefined;
   }
 }
 
