@@ -1,7 +1,11 @@
 // Runs a command to completion.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { DEFAULT_TIMEOUT_MS } from './wait.ts';
+import { TimeoutError } from '@moldau/runtime/test-support';
+import { DeadlineError } from './wait.ts';
+
+/** A command shows no progress, so its limit is longer than that of a wait. */
+const COMMAND_TIMEOUT_MS = 300_000;
 
 export interface CommandOptions {
   /** Text to write to stdin. */
@@ -10,6 +14,8 @@ export interface CommandOptions {
   /** Added to the environment of this process. An undefined value removes a variable. */
   readonly env?: Readonly<NodeJS.ProcessEnv>;
   readonly deadlineMs?: number;
+  /** The command can wait for records. If it overruns, one may be lost, so that is no TimeoutError. */
+  readonly awaitsData?: boolean;
   /** Decides whether a status other than 0 counts as success. Default: never. */
   readonly acceptsFailure?: (status: number, stderr: string) => boolean;
 }
@@ -20,7 +26,7 @@ export function runCommand(
   args: readonly string[],
   options: CommandOptions = {},
 ): Promise<string> {
-  const deadlineMs = options.deadlineMs ?? DEFAULT_TIMEOUT_MS;
+  const deadlineMs = options.deadlineMs ?? COMMAND_TIMEOUT_MS;
   return new Promise((resolve, reject) => {
     const child = spawn(command, args, {
       cwd: options.cwd,
@@ -53,7 +59,9 @@ export function runCommand(
         ? `took longer than ${deadlineMs / 1000} s`
         : `ended with ${signal ?? `status ${code}`}`;
       const output = `${stderr}\n${text}`.trim().slice(-2000);
-      reject(new Error(`${[command, ...args].join(' ').slice(0, 300)} ${exit}: ${output}`));
+      const message = `${[command, ...args].join(' ').slice(0, 300)} ${exit}: ${output}`;
+      if (!timedOut) reject(new Error(message));
+      else reject(options.awaitsData ? new DeadlineError(message) : new TimeoutError(message));
     });
   });
 }

@@ -17,7 +17,8 @@ function runSuite(body: string, args: readonly string[] = [], ci = '') {
     program,
     `import { flag } from ${JSON.stringify(import.meta.resolve('./flags.ts'))};
      import { MissingToolError } from ${JSON.stringify(import.meta.resolve('./missing-tool.ts'))};
-     import { Suite } from ${JSON.stringify(import.meta.resolve('./suite.ts'))};
+     import { runCommand } from ${JSON.stringify(import.meta.resolve('./run-command.ts'))};
+     import { Suite, withViolations } from ${JSON.stringify(import.meta.resolve('./suite.ts'))};
      const suite = new Suite('demo', { only: flag.texts('the cases'), seed: flag.seed(7) });
      await suite.run(async () => { ${body} });`,
   );
@@ -52,6 +53,24 @@ test('fails for an error or a violation, keeps the logs, and reports how to repl
       ['throws', 'failed', String.raw`npm run suite -- demo --only 'it'\''s' --seed 7`, 'Error: boom'],
       ['violates', 'failed', 'npm run suite -- demo --seed 7', 'lost a record'],
     ],
+  );
+});
+
+test('marks a case as timed out only if its failure cannot mean wrong data', () => {
+  const { report } = runSuite(
+    `const hang = (options) =>
+       runCommand(process.execPath, ['-e', 'setInterval(() => {}, 1000)'], { deadlineMs: 1, ...options });
+     const abort = (violations) => hang().catch((error) => { throw withViolations(error, violations); });
+     await suite.setUp('a setup overruns', hang);
+     await suite.test('a command overruns', () => abort([]));
+     await suite.test('it overruns after a violation', () => abort(['lost a record']));
+     await suite.test('a consumer overruns', () => hang({ awaitsData: true }));
+     await suite.test('a command fails', () => runCommand(process.execPath, ['-e', 'process.exit(1)']));
+     await suite.test('violates', async () => ({ violations: ['lost a record'] }));`,
+  );
+  assert.deepEqual(
+    report?.cases.map(({ status, timedOut = false }) => [status, timedOut]),
+    [true, true, false, false, false, false].map((timedOut) => ['failed', timedOut]),
   );
 });
 

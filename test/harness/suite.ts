@@ -12,11 +12,13 @@
 // - The exit status is 0 only if the suite ran to its end, has a case, and has no failed case. It is 2 for
 //   invalid flags, and 1 otherwise.
 // - A missing tool skips a case, but fails it with CI=true.
+// - A failed case is `timedOut` only if it has thrown a timeout (see `isTimeout`), and has no violation.
 // - The last line on stdout is "N passed, M failed, K skipped".
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { inspect } from 'node:util';
+import { isTimeout } from '@moldau/runtime/test-support/timeout-error';
 import { describeFlags, type Flags, type FlagValues, parseFlags, splitFlags, UsageError } from './flags.ts';
 import { isSkippable } from './missing-tool.ts';
 
@@ -147,11 +149,22 @@ export class Suite<F extends Flags = Flags> {
   }
 
   /** Records and prints the result of a case that has already run. */
-  record(name: string, status: Status, options: CaseOptions & { readonly detail?: string } = {}): void {
-    const { ms = 0, quiet = false } = options;
+  record(
+    name: string,
+    status: Status,
+    options: CaseOptions & Pick<CaseResult, 'detail' | 'timedOut'> = {},
+  ): void {
+    const { ms = 0, quiet = false, timedOut } = options;
     const detail = options.detail?.slice(0, MAX_DETAIL_CHARS) ?? '';
     const replay = this.#replayCommand(options.replay);
-    this.#cases.push({ name, status, ms: Math.round(ms), replay, ...(detail !== '' && { detail }) });
+    this.#cases.push({
+      name,
+      status,
+      ms: Math.round(ms),
+      replay,
+      ...(detail !== '' && { detail }),
+      ...(timedOut && { timedOut }),
+    });
     const title = `${LABELS[status].padEnd(6)} ${(ms / 1000).toFixed(1).padStart(6)} s  ${name}`;
     const text = (detail === '' ? title : `${title}: ${detail}`).replaceAll('\n', '\n    ');
     if (status === 'failed') print(`${text}\n    replay: ${replay}`);
@@ -167,7 +180,12 @@ export class Suite<F extends Flags = Flags> {
 
   #recordError(name: string, error: unknown, options: CaseOptions = {}): void {
     if (isSkippable(error)) this.record(name, 'skipped', { ...options, detail: (error as Error).message });
-    else this.record(name, 'failed', { ...options, detail: describeError(error) });
+    else
+      this.record(name, 'failed', {
+        ...options,
+        detail: describeError(error),
+        ...(isTimeout(error) && { timedOut: true }),
+      });
   }
 
   #replayCommand(replay: Replay = {}): string {
@@ -211,13 +229,15 @@ export interface SuiteReport {
 
 type Status = keyof typeof LABELS;
 
-interface CaseResult {
+export interface CaseResult {
   readonly name: string;
   readonly status: Status;
   readonly ms: number;
   /** A shell command that repeats the case. */
   readonly replay: string;
   readonly detail?: string;
+  /** The case has failed only by a timeout, which cannot mean lost or wrong data. */
+  readonly timedOut?: true;
 }
 
 interface Verdict {
@@ -239,8 +259,14 @@ export function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
+/** Adds the violations that a case has found to the error that aborts it, so that a timeout hides none. */
+export function withViolations(error: unknown, violations: readonly string[]): unknown {
+  if (violations.length === 0) return error;
+  return new AggregateError([error, ...violations], `aborted after ${violations.length} violations`);
+}
+
 const describeError = (error: unknown): string =>
   inspect(error, { maxStringLength: 600, maxArrayLength: 10 });
 
-const quote = (text: string): string =>
+export const quote = (text: string): string =>
   /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;

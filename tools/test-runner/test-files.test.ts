@@ -53,12 +53,13 @@ async function run(files: typeof FILES, timeoutMs: number) {
     writeFileSync(path, `${imports}${body}\nglobalThis.seen = true;\n`);
     return path;
   });
-  const reports = new Map<string, { passed: number; failures: string }>();
+  const reports = new Map<string, { passed: number; failures: string; timedOut?: true }>();
   await runTestFiles({
     files: paths,
     timeoutMs,
     graceMs: HANG_MS,
-    onReport: (file, { passed, failures }) => reports.set(file, { passed, failures: failures.join('\n') }),
+    onReport: (file, { passed, failures, timedOut }) =>
+      reports.set(file, { passed, failures: failures.join('\n'), ...(timedOut && { timedOut }) }),
   });
   return paths.map((path) => reports.get(path));
 }
@@ -83,6 +84,21 @@ test('a file does not see the environment variables that an earlier file has cha
   // There are more files than processes.
   const files = Array.from({ length: availableParallelism() + 1 }, (_, n) => [`env-${n}`, body, 1] as const);
   for (const report of await run(files, HANG_MS)) assert.deepEqual(report, { passed: 1, failures: '' });
+});
+
+test('a file has timed out only if all its failures are timeouts', async () => {
+  const module = JSON.stringify(import.meta.resolve('@moldau/runtime/test-support/timeout-error'));
+  const slow = `import { TimeoutError } from ${module};
+    describe('group', () => test('slow', () => { throw new TimeoutError('not ready'); }));`;
+  const files = [
+    ['slow', slow, 0],
+    ['slow-and-wrong', `${slow} test('wrong', () => assert.equal(1, 2));`, 0],
+    ['fine', `test('one', () => {});`, 1],
+  ] as const;
+  assert.deepEqual(
+    (await run(files, HANG_MS)).map((report) => report?.timedOut),
+    [true, undefined, undefined],
+  );
 });
 
 test('a test that never ends fails at the timeout', async () => {

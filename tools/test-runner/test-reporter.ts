@@ -4,6 +4,7 @@ import { Transform } from 'node:stream';
 import type { EventData } from 'node:test';
 import type { TestEvent } from 'node:test/reporters';
 import { inspect } from 'node:util';
+import { isTimeout } from '@moldau/runtime/test-support/timeout-error';
 
 /** The nesting level of a file in the test tree. */
 const FILE_NESTING = 1;
@@ -14,12 +15,15 @@ export interface FileReport {
   readonly skipped: number;
   /** The location, name and error of each failed test. */
   readonly failures: readonly string[];
+  /** Every failure is a timeout, which cannot mean lost or wrong data. */
+  readonly timedOut?: true;
   /** The size of the process after the file. Absent if it has exited. */
   readonly residentBytes?: number;
 }
 
 let passed = 0;
 let skipped = 0;
+let timeouts = 0;
 let failures: string[] = [];
 
 function onEvent({ type, data }: TestEvent): void {
@@ -29,13 +33,21 @@ function onEvent({ type, data }: TestEvent): void {
   if ((type !== 'test:pass' && type !== 'test:fail') || data.nesting < FILE_NESTING) return;
   if (type === 'test:fail') {
     if (!failedInSubtest(data)) failures.push(formatFailure(data));
+    if (isTimeout(data.details.error)) timeouts++;
   } else if (data.skip !== undefined) skipped++;
   else if (data.details.type !== 'suite') passed++;
   if (data.nesting > FILE_NESTING) return;
   const residentBytes = process.memoryUsage.rss();
-  const report: FileReport = { ms: data.details.duration_ms, passed, skipped, failures, residentBytes };
+  const report: FileReport = {
+    ms: data.details.duration_ms,
+    passed,
+    skipped,
+    failures,
+    residentBytes,
+    ...(timeouts > 0 && timeouts === failures.length && { timedOut: true }),
+  };
   process.send?.(report);
-  [passed, skipped, failures] = [0, 0, []];
+  [passed, skipped, timeouts, failures] = [0, 0, 0, []];
 }
 
 /** node:test expects a stream of output. This one prints nothing. */

@@ -8,6 +8,7 @@ import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { createWriteStream } from 'node:fs';
 import type { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
+import { TimeoutError } from './timeout-error.ts';
 
 /** The description of an exit with status 0. */
 export const CLEAN_EXIT = 'ended with status 0';
@@ -16,7 +17,7 @@ export const CLEAN_EXIT = 'ended with status 0';
 export const READY_LINE = /^READY (\S+)/;
 
 /** Includes recovery. It is generous because a busy machine starves the process of CPU. */
-const START_TIMEOUT_MS = 120_000;
+const START_TIMEOUT_MS = 300_000;
 
 /** The running programs. A client whose brokers are gone might otherwise never exit. */
 const signalsAtExit = new Map<ProgramProcess, NodeJS.Signals>();
@@ -124,14 +125,20 @@ export class ProgramProcess {
 
   /**
    * Resolves to the first capture group of `readyPattern`, or to the whole line if it has none. Rejects if
-   * the program exits first. Kills the program if it is not ready within two minutes.
+   * the program exits first. Kills the program if it is not ready within five minutes.
+   * @throws TimeoutError in the latter case
    */
   async ready(): Promise<string> {
-    const timer = setTimeout(() => void this.kill(), START_TIMEOUT_MS);
+    let timedOut = false;
+    const timer = setTimeout(() => {
+      timedOut = true;
+      void this.kill();
+    }, START_TIMEOUT_MS);
     const result = await this.#ready.promise;
     clearTimeout(timer);
     if (result !== undefined) return result;
-    throw new Error(`${this.name} did not become ready and ${this.#exit}:\n${this.#log}`);
+    const message = `${this.name} did not become ready and ${this.#exit}:\n${this.#log}`;
+    throw timedOut ? new TimeoutError(message) : new Error(message);
   }
 
   /** Writes a line to the program's stdin. */
