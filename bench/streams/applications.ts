@@ -81,8 +81,7 @@ export class Applications {
   }
 
   async #startInJvm(job: Job, onLine: (line: string) => void): Promise<Application> {
-    const pom = join(root, 'test/features/streams/pom.xml');
-    const { java, classPath } = await installJava('bench-streams', pom, [file('KafkaApplication.java')]);
+    const { java, classPath } = await installKafkaStreams();
     const logLevel = '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn';
     const child = (this.#jvm ??= startChild(
       onLoadCore(java, logLevel, '-cp', classPath, 'KafkaApplication'),
@@ -104,3 +103,9 @@ export class Applications {
 }
 
 const file = (name: string): string => join(import.meta.dirname, name);
+
+/** @throws MissingToolError if a JDK or Maven is not installed */
+export function installKafkaStreams(): ReturnType<typeof installJava> {
+  const pom = join(root, 'test/features/streams/pom.xml');
+  return installJava('bench-streams', pom, [file('KafkaApplication.java')]);
+}

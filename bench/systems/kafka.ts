@@ -5,13 +5,13 @@ import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { poll } from '@moldau/runtime/test-support';
-import { startChild } from '../child.ts';
-import { serverPort, startServer, type System, type SystemName } from './system.ts';
+import { run } from '../child.ts';
+import { startServer, type System, type SystemName } from './system.ts';
+import { INSTALL_TIMEOUT_MS } from '../../test/harness/install-cache.ts';
+import { assertMayInstall } from '../../test/harness/missing-tool.ts';
 import { configFlags } from '../../test/harness/serve-command.ts';
 
 const KAFKA_VERSION = '4.4.0';
-/** The first start downloads about 120 jars with Maven. */
-const INSTALL_TIMEOUT_MS = 600_000;
 
 export interface KafkaHome {
   readonly services: string;
@@ -33,32 +33,18 @@ export class NotFound extends Error {
 }
 
 /** Locates Kafka, downloading its jars if necessary. */
-export async function findKafka(root: string, scratch: string): Promise<KafkaHome> {
+export async function findKafka(root: string): Promise<KafkaHome> {
   const services = join(root, 'test', 'services');
-  const script = join(services, 'kafka-foreground');
   const dist = process.env['KAFKA_DIST'] ?? join(tmpdir(), `kafka-dist-${KAFKA_VERSION}`);
-  if (!existsSync(join(dist, 'ok'))) await install(script, dist, scratch);
-  return { services, dist };
-}
-
-/** The script downloads the jars before it starts a broker, so start one and stop it once it is ready. */
-async function install(script: string, dist: string, scratch: string): Promise<void> {
-  process.stderr.write(`bench: fetching Kafka ${KAFKA_VERSION}'s jars, once ...\n`);
-  const port = await serverPort();
-  await new Promise<void>((ready, failed) => {
-    const child = startChild([script, '--port', String(port), '--dir', scratch], {
+  if (!existsSync(join(dist, 'ok'))) {
+    assertMayInstall('bench-kafka');
+    process.stderr.write(`bench: fetching Kafka ${KAFKA_VERSION}'s jars, once ...\n`);
+    await run([join(services, 'kafka-foreground'), '--install'], {
       env: { ...process.env, KAFKA_DIST: dist, KAFKA_VERSION },
-      onStdout(text) {
-        if (text.includes('READY')) child.stop().then(ready, failed);
-      },
+      timeoutMs: INSTALL_TIMEOUT_MS,
     });
-    const timer = setTimeout(() => void child.stop(0), INSTALL_TIMEOUT_MS);
-    child.exited.then(() => {
-      clearTimeout(timer);
-      if (!existsSync(join(dist, 'ok')))
-        failed(new NotFound(`Kafka's jars were not fetched:\n${child.tail()}`));
-    }, failed);
-  });
+  }
+  return { services, dist };
 }
 
 function createKafkaSystem(

@@ -32,7 +32,7 @@ interface Response {
 
 /** Returns the time in ms from each publication until its acknowledgement, excluding the warm-up. */
 export async function measureNats(dir: string, pace: Pace): Promise<number[]> {
-  const program = await install();
+  const program = await installNats();
   const firstPort = await freePorts(2 * NODES.length);
   const routePort = (node: number): number => firstPort + NODES.length + node;
   const nodes = NODES.map((node) => {
@@ -59,9 +59,10 @@ export async function measureNats(dir: string, pace: Pace): Promise<number[]> {
   }
 }
 
-async function install(): Promise<string> {
-  const directory = join(CACHE, `nats-${NATS_VERSION}`);
-  await installOnce(`nats-${NATS_VERSION}`, directory, [], () =>
+/** Builds the server if necessary, and returns its path. */
+export async function installNats(): Promise<string> {
+  const directory = join(CACHE, 'nats');
+  await installOnce('bench-nats', directory, [Buffer.from(NATS_VERSION)], () =>
     run(
       [requireCommand(['go'], 'build NATS'), 'install', `github.com/nats-io/nats-server/v2@v${NATS_VERSION}`],
       {

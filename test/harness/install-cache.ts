@@ -5,15 +5,15 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { waitUntil } from '@moldau/runtime/test-support';
-import { MissingToolError, requireCommand } from './missing-tool.ts';
+import { assertMayInstall, MissingToolError, requireCommand } from './missing-tool.ts';
 import { runCommand } from './run-command.ts';
 
 export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 export const interopDirectory: string = join(root, 'test/compatibility/interop');
 export const cacheDirectory: string = join(root, '.cache', 'interop');
 
-/** Only ends a command that hangs. On a new machine, several suites install their tools at once. */
-export const INSTALL_TIMEOUT_MS = 1_200_000;
+/** Only ends a command that hangs. */
+export const INSTALL_TIMEOUT_MS = 3_600_000;
 /**
  * The options of a test's Java programs, which end before the optimizing compiler, the parallel GC and
  * bytecode verification pay off. Unlike `-Xverify:none`, these options print no warning.
@@ -27,32 +27,39 @@ export const SHORT_LIVED_JVM: readonly string[] = [
 const JAVA_ENV = {
   JAVA_TOOL_OPTIONS: `${SHORT_LIVED_JVM.join(' ')} ${process.env['JAVA_TOOL_OPTIONS'] ?? ''}`,
 };
+/** Otherwise, two Maven processes that download the same file write to one temporary file. */
+const MAVEN_FLAGS = ['-q', '-B', '-Daether.connector.resumeDownloads=false'];
 
 /**
- * Runs `install` to populate `directory`, unless it has already run for the same `inputs` (a pom, a lock
- * file, sources).
+ * Runs `install` to populate `directory`, unless it has already run for the same `inputs`: the paths of
+ * a pom, a lock file or sources, and buffers with other text, such as a version.
  *
  * The inputs' hash is stored in a stamp file named after `name`. A failed install writes no stamp, so the
  * next run retries. If several processes call this concurrently, one installs and the others wait.
+ *
+ * @param name a name in test/installations.ts
  */
 export async function installOnce(
   name: string,
   directory: string,
-  inputs: readonly string[],
+  inputs: readonly (string | Buffer)[],
   install: () => Promise<unknown>,
 ): Promise<void> {
   const hash = createHash('sha256');
-  for (const path of inputs) hash.update(readFileSync(path));
+  for (const input of inputs) hash.update(typeof input === 'string' ? readFileSync(input) : input);
   const stamp = join(cacheDirectory, `${name}.installed`);
   const inputsHash = hash.digest('hex');
   const installed = (): boolean =>
     existsSync(directory) && existsSync(stamp) && readFileSync(stamp, 'utf8') === inputsHash;
   if (installed()) return;
+  assertMayInstall(name);
   mkdirSync(cacheDirectory, { recursive: true });
   const lock = join(cacheDirectory, `${name}.installing`);
   await waitUntil(() => tryLock(lock), { intervalMs: 100 });
   try {
     if (installed()) return;
+    // An interrupted installation must not pass for the previous one.
+    rmSync(stamp, { force: true });
     await install();
     writeFileSync(stamp, inputsHash);
   } finally {
@@ -148,11 +155,11 @@ export async function installJava(
   const maven = requireCommand(['mvn'], `fetch the jars of ${name}`);
   const target = join(cacheDirectory, name);
   const jars = join(target, '*');
-  await installOnce(name, target, [pom, ...sources], async () => {
+  await installOnce(name, target, [pom, ...sources, Buffer.from(mavenFlags.join(' '))], async () => {
     // Maven keeps the jars of an earlier version, and a class path with two versions fails in obscure ways.
     rmSync(target, { recursive: true, force: true });
     const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${target}`];
-    await runCommand(maven, ['-q', '-B', '-f', pom, ...mavenFlags, ...goal], {
+    await runCommand(maven, [...MAVEN_FLAGS, '-f', pom, ...mavenFlags, ...goal], {
       env: JAVA_ENV,
       deadlineMs: INSTALL_TIMEOUT_MS,
     });
@@ -162,6 +169,30 @@ export async function installJava(
       await runCommand(javac, compile, { env: JAVA_ENV, deadlineMs: INSTALL_TIMEOUT_MS });
   });
   return { java, classPath: [target, jars].join(delimiter) };
+}
+
+/**
+ * Installs the packages that a file lists from conda-forge, unless they are already installed. Their programs
+ * are then in `bin` of `prefix`.
+ * @throws MissingToolError if micromamba is not installed
+ */
+export function installCondaPackages(name: string, prefix: string, list: string): Promise<void> {
+  return installOnce(name, prefix, [list], () => {
+    rmSync(prefix, { recursive: true, force: true });
+    return createCondaEnvironment(name, prefix, ['--file', list]);
+  });
+}
+
+/** @throws MissingToolError if micromamba is not installed */
+export async function createCondaEnvironment(
+  name: string,
+  prefix: string,
+  packages: readonly string[],
+): Promise<void> {
+  const args = ['create', '--quiet', '--yes', '-p', prefix, '-c', 'conda-forge', ...packages];
+  await runCommand(requireCommand(['micromamba'], `install ${name}`), args, {
+    deadlineMs: INSTALL_TIMEOUT_MS,
+  });
 }
 
 /**

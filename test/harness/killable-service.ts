@@ -2,21 +2,17 @@
 // that a test can kill it.
 import { execFile, execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { chmod, mkdir, symlink } from 'node:fs/promises';
+import { chmod } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts, isFree, waitUntil } from '@moldau/runtime/test-support';
 import { SHORT_LIVED_JVM } from './install-cache.ts';
-import { freeStorePort, installStore, serviceScripts } from './services.ts';
+import { freeStorePort, installService, serviceScripts } from './services.ts';
 
 const run = promisify(execFile);
-/** Includes installation time. */
 const SCRIPT_TIMEOUT_MS = 480_000;
 const MAX_ATTEMPTS = 4;
-/** An empty value selects the scripts' default directory, and makes them check its owner. */
-const SERVICES_DIR = process.env['SERVICES_DIR'] ?? '';
-const INSTALL_DIRECTORY = SERVICES_DIR || '/tmp/services';
 
 const PORTS = {
   elasticsearch: ['ELASTICSEARCH_PORT', 'ELASTICSEARCH_TRANSPORT_PORT'],
@@ -67,11 +63,10 @@ export class KillableService {
 
   /** @throws MissingToolError if the service scripts are not available */
   static async start(name: ServiceName, options: ServiceOptions = {}): Promise<KillableService> {
+    await installService(name);
     const directory = mkdtempSync(join(tmpdir(), `moldau-${name}-`));
     // PostgreSQL runs as a different user.
     await chmod(directory, 0o755);
-    if (name === 's3') await installStore(serviceScripts(), directory);
-    else if (name !== 'postgres') await installJars(name, directory);
     const port =
       options.firstPort ??
       (name === 's3'
@@ -132,12 +127,4 @@ export class KillableService {
     execFileSync('bash', [this.#script, 'clean'], { env: this.#environment, stdio: 'ignore' });
     rmSync(this.#directory, { recursive: true, force: true });
   }
-}
-
-/** Installs the jars of a service once for all runs, and links them into the `SERVICES_DIR` of one run. */
-async function installJars(name: ServiceName, directory: string): Promise<void> {
-  const env = { ...process.env, SERVICES_DIR };
-  await run('bash', [join(serviceScripts(), `${name}.sh`), 'install'], { env });
-  await mkdir(join(directory, name));
-  await symlink(join(INSTALL_DIRECTORY, name, 'lib'), join(directory, name, 'lib'));
 }

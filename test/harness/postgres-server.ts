@@ -17,19 +17,18 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { eventually, freePort, signalGroup } from '@moldau/runtime/test-support';
 import pg from 'pg';
-import { INSTALL_TIMEOUT_MS, installOnce } from './install-cache.ts';
-import { requireCommand } from './missing-tool.ts';
-import { runCommand } from './run-command.ts';
+import { createCondaEnvironment, installOnce } from './install-cache.ts';
 
 export const POSTGRES_VERSIONS = [14, 15, 16, 17, 18] as const;
 
 /** PostgreSQL does not run as root, and another user may be unable to read the repository. */
 const OWNER = process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : undefined;
 const INSTALL_DIRECTORY = '/tmp/services';
+const INITDB_FLAGS = ['-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--locale=C.UTF-8', '-N'];
 const CONFIG = [
   'wal_level = logical',
   // The cases of the suite cdc share a server, and leave their slots.
@@ -65,8 +64,9 @@ export class PostgresServer implements AsyncDisposable {
    * @throws MissingToolError without micromamba
    */
   static async start(version = 18, config: readonly string[] = []): Promise<PostgresServer> {
-    const server = new PostgresServer(await install(version), await freePort());
-    await server.#initialize(config);
+    const server = new PostgresServer(await installPostgres(version), await freePort());
+    await promisify(execFile)('cp', ['-R', findTemplate(server.#bin), server.#data], { ...OWNER, cwd: '/' });
+    server.#configure(config);
     await server.restart();
     return server;
   }
@@ -156,11 +156,13 @@ export class PostgresServer implements AsyncDisposable {
   async upgrade(version: number): Promise<void> {
     const oldBin = this.#bin;
     const oldData = `${this.#data}-old`;
-    this.#bin = await install(version);
+    this.#bin = await installPostgres(version);
     await this.stop();
     renameSync(this.#data, oldData);
     // Both clusters must agree, and version 18 has changed the default.
-    await this.#initialize([], version >= 18 ? ['--no-data-checksums'] : []);
+    const checksums = version >= 18 ? ['--no-data-checksums'] : [];
+    await this.#runAsOwner('initdb', ['-D', this.#data, ...INITDB_FLAGS, ...checksums]);
+    this.#configure([]);
     const args = ['-b', oldBin, '-d', oldData, '-D', this.#data, '-U', 'postgres', '--link', '--no-sync'];
     await this.#runAsOwner('pg_upgrade', args);
     await this.restart();
@@ -241,18 +243,7 @@ export class PostgresServer implements AsyncDisposable {
     signalGroup(pid, 'SIGKILL');
   }
 
-  async #initialize(config: readonly string[], flags: readonly string[] = []): Promise<void> {
-    const defaults = ['-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--locale=C.UTF-8', '-N'];
-    const prefix = dirname(this.#bin);
-    const template = join(prefix, ['template', ...defaults, ...flags].join(''));
-    await installOnce(`${basename(prefix)}-template`, template, [], async () => {
-      if (existsSync(template)) return;
-      await this.#runAsOwner('initdb', ['-D', this.#data, ...defaults, ...flags]);
-      // The move may cross file systems, and another process must not see a part of the template.
-      await runCommand('mv', [this.#data, `${template}.${process.pid}`]);
-      renameSync(`${template}.${process.pid}`, template);
-    });
-    await promisify(execFile)('cp', ['-R', template, this.#data], { ...OWNER, cwd: '/' });
+  #configure(config: readonly string[]): void {
     appendFileSync(join(this.#data, 'postgresql.conf'), `${[...CONFIG, ...config].join('\n')}\n`);
   }
 
@@ -268,22 +259,34 @@ function succeeds(client: pg.Client, statement: string): Promise<boolean> {
   );
 }
 
-async function install(version: number): Promise<string> {
-  const prefix = join(INSTALL_DIRECTORY, `postgres-${version}`);
+const findTemplate = (bin: string): string => join(bin, '..', 'template');
+
+/**
+ * Installs a version if necessary, with the data directory that its servers copy. Returns its `bin` directory.
+ * @throws MissingToolError without micromamba
+ */
+export async function installPostgres(version: number): Promise<string> {
+  const name = `postgres-${version}`;
+  const prefix = join(INSTALL_DIRECTORY, name);
+  const bin = join(prefix, 'bin');
   mkdirSync(INSTALL_DIRECTORY, { recursive: true });
   if (statSync(INSTALL_DIRECTORY).uid !== process.getuid?.())
     throw new Error(`${INSTALL_DIRECTORY} is not your directory.`);
-  const marker = join(prefix, 'installed');
-  await installOnce(`postgres-${version}`, marker, [], async () => {
-    if (existsSync(marker)) return;
-    const packages = [`postgresql=${version}`, ...(version === 18 ? ['pgvector'] : [])];
+  const template = findTemplate(bin);
+  await installOnce(name, template, [], async () => {
+    // Another checkout may have installed it.
+    if (existsSync(template)) return;
     rmSync(prefix, { recursive: true, force: true });
-    const micromamba = requireCommand(['micromamba'], 'install PostgreSQL');
-    await runCommand(micromamba, ['create', '-q', '-y', '-p', prefix, '-c', 'conda-forge', ...packages], {
-      deadlineMs: INSTALL_TIMEOUT_MS,
-    });
+    await createCondaEnvironment(name, prefix, [
+      `postgresql=${version}`,
+      ...(version === 18 ? ['pgvector'] : []),
+    ]);
     chmodSync(INSTALL_DIRECTORY, 0o755);
-    writeFileSync(marker, '');
+    const partial = `${template}.partial`;
+    mkdirSync(partial);
+    if (OWNER !== undefined) chownSync(partial, OWNER.uid, OWNER.gid);
+    await promisify(execFile)(join(bin, 'initdb'), ['-D', partial, ...INITDB_FLAGS], { ...OWNER, cwd: '/' });
+    renameSync(partial, template);
   });
-  return join(prefix, 'bin');
+  return bin;
 }

@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto';
 import { globSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { cacheDirectory, installOnce, root } from './install-cache.ts';
+import { cacheDirectory, INSTALL_TIMEOUT_MS, installOnce, root } from './install-cache.ts';
 import { runCommand } from './run-command.ts';
 
 const BUILD_PROGRAM = join(import.meta.dirname, '../../tools/release/main.ts');
@@ -19,11 +19,10 @@ const SOURCES = [
 export const RELEASE_COMMIT = '0123456789abcdef0123456789abcdef01234567';
 /** A suite may still run an earlier build. */
 const KEEP_MS = 2 * 3_600_000;
-const BUILD_TIMEOUT_MS = 1_200_000;
 
 /** Returns the directory `moldau-VERSION-PLATFORM`. It is shared, so the caller must not change it. */
 export async function buildUnpackedRelease(): Promise<string> {
-  const out = await buildOnce('unpacked-release', [...PLATFORM_FLAGS, '--unpacked', '--peers']);
+  const out = await buildOnce('release', [...PLATFORM_FLAGS, '--unpacked', '--peers']);
   return globSync(join(out, 'moldau-*'))[0]!;
 }
 
@@ -55,7 +54,7 @@ async function buildOnce(name: string, flags: readonly string[]): Promise<string
     await runCommand(process.execPath, [BUILD_PROGRAM, ...args], {
       // Whichever step needs the build first runs it, so it is no part of that step's coverage.
       env: { MOLDAU_COVERAGE: 'off' },
-      deadlineMs: BUILD_TIMEOUT_MS,
+      deadlineMs: INSTALL_TIMEOUT_MS,
     });
     writeFileSync(marker, '');
   });

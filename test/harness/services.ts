@@ -5,7 +5,7 @@
 //   kill primary, promote standby         at most once per instance: the old primary must not restart
 import { execFile, execFileSync } from 'node:child_process';
 import { chownSync, existsSync, globSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { chmod, mkdir, mkdtemp, rm, symlink } from 'node:fs/promises';
+import { chmod, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -14,12 +14,12 @@ import type { StoredObject } from '@moldau/runtime';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { openBucket } from '@moldau/runtime/node/buckets';
 import { freePorts, waitUntil } from '@moldau/runtime/test-support';
-import { cacheDirectory, installOnce, root } from './install-cache.ts';
+import { INSTALL_TIMEOUT_MS, root } from './install-cache.ts';
 import { findCommand, MissingToolError } from './missing-tool.ts';
+import { runCommand } from './run-command.ts';
 
 const run = promisify(execFile);
 
-/** Includes installation time. */
 const SCRIPT_TIMEOUT_MS = 300_000;
 const KEYS = { S3_ACCESS_KEY: 'access', S3_SECRET_KEY: 'secretsecret' } as const;
 /** Makes a cluster broker upload every batch above 128 KB, which it would otherwise store in PostgreSQL. */
@@ -73,10 +73,10 @@ export class Services {
    */
   static async start({ store = true, standby = true } = {}): Promise<Services> {
     const scripts = serviceScripts();
+    await Promise.all([installService('postgres'), store && installService('s3')]);
     const directory = await mkdtemp(join(tmpdir(), 'moldau-services-'));
     // PostgreSQL runs as a different user.
     await chmod(directory, 0o755);
-    await installStore(scripts, directory);
     const services = new Services(scripts, directory, await freePorts(2), await freeStorePort(), store);
     process.once('exit', services.#stopOnExit);
     try {
@@ -271,16 +271,12 @@ export class Services {
   }
 }
 
-/** Installs the S3 store once for all runs, and links it into the `SERVICES_DIR` of one run. */
-export async function installStore(scripts: string, directory: string): Promise<void> {
-  const installed = join(cacheDirectory, 'services');
-  await installOnce('services', installed, [join(scripts, 's3.sh')], async () => {
-    const env = { ...process.env, SERVICES_DIR: installed, S3_PORT: String(await freeStorePort()) };
-    for (const command of ['start', 'clean'])
-      await run(join(scripts, 's3.sh'), [command], { env, timeout: SCRIPT_TIMEOUT_MS });
-  });
-  await mkdir(join(directory, 's3'));
-  await symlink(join(installed, 's3', 'venv'), join(directory, 's3', 'venv'));
+/**
+ * Runs the `install` command of a script in test/services, which returns at once if it has nothing to do.
+ * @throws MissingToolError if the scripts cannot run on this machine
+ */
+export async function installService(name: string): Promise<void> {
+  await runCommand(join(serviceScripts(), `${name}.sh`), ['install'], { deadlineMs: INSTALL_TIMEOUT_MS });
 }
 
 /** Debian's `psql` is a Perl script, which takes five times as long as the program that it starts. */

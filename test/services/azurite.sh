@@ -10,18 +10,14 @@ node=$here/../../node_modules/.bin/node
 # Any response will do, because this request has no credentials.
 is_ready() { curl -sS -o /dev/null --max-time 5 --cacert "$dir/cert.pem" "$url"; }
 
-cmd_install() {
-  if cmp -s "$here/azurite/package-lock.json" "$dir/lib/installed"; then return; fi
-  rm -rf "$dir/lib" && mkdir "$dir/lib" && cp "$here"/azurite/package*.json "$dir/lib"
-  install Azurite npm ci --prefix "$dir/lib" --ignore-scripts --no-audit --no-fund
-  cp "$here/azurite/package-lock.json" "$dir/lib/installed"
-}
+download() { cp "$here"/azurite/package*.json "$lib" && npm ci --prefix "$lib" --ignore-scripts --no-audit --no-fund; }
+cmd_install() { install_once "$(hash_sources)" download; }
 cmd_start() {
   if ! is_running; then
     cmd_install
     require_free_ports "$AZURITE_PORT"
     create_certificate
-    spawn AZURITE_ACCOUNTS="$account:$key" "$node" "$dir/lib/node_modules/azurite/dist/src/blob/main.js" \
+    spawn AZURITE_ACCOUNTS="$account:$key" "$node" "$lib/node_modules/azurite/dist/src/blob/main.js" \
       --blobHost 127.0.0.1 --blobPort "$AZURITE_PORT" --cert "$dir/cert.pem" --key "$dir/key.pem" --oauth basic \
       --inMemoryPersistence --skipApiVersionCheck --disableTelemetry --silent
   fi

@@ -9,7 +9,7 @@ ELASTICSEARCH_TRANSPORT_PORT=${ELASTICSEARCH_TRANSPORT_PORT:-9300}
 version=8.19.21
 password=only-for-tests
 url=https://127.0.0.1:$ELASTICSEARCH_PORT
-archive=$dir/lib/elasticsearch-$version.zip
+archive=$lib/elasticsearch-$version.zip
 home=$dir/data/elasticsearch-$version
 
 is_ready() {
@@ -17,12 +17,8 @@ is_ready() {
 }
 
 cmd_install() {
-  if [ -e "$archive" ]; then return; fi
-  MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}" install "Elasticsearch $version" \
-    mvn -q -B dependency:copy -DoutputDirectory="$dir/download" \
+  install_once "$version" maven dependency:copy -DoutputDirectory="$lib" \
     -Dartifact="org.elasticsearch.distribution.integ-test-zip:elasticsearch:$version:zip"
-  mkdir -p "$dir/lib"
-  mv "$dir/download/elasticsearch-$version.zip" "$archive"
 }
 
 unpack() {
@@ -30,9 +26,9 @@ unpack() {
   python3 -m zipfile -e "$archive" "$dir/data"
   chmod -R +x "$home/bin"
   local key=(-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 365)
-  install "a CA" openssl req -x509 "${key[@]}" -subj '/CN=Elasticsearch test CA' \
+  quietly "create a CA" openssl req -x509 "${key[@]}" -subj '/CN=Elasticsearch test CA' \
     -keyout "$dir/ca.key" -out "$dir/ca.pem"
-  install "a certificate" openssl req -x509 "${key[@]}" -subj /CN=localhost \
+  quietly "create a certificate" openssl req -x509 "${key[@]}" -subj /CN=localhost \
     -CA "$dir/ca.pem" -CAkey "$dir/ca.key" -keyout "$home/config/http.key" -out "$home/config/http.pem" \
     -addext subjectAltName=DNS:localhost,IP:127.0.0.1 -addext basicConstraints=CA:false
   printf '%s\n' superuser:admin sink:sink >"$home/config/users_roles"

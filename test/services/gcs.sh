@@ -4,7 +4,6 @@
 source "$(dirname "$0")/lib.sh"
 GCS_PORT=${GCS_PORT:-9011}
 version=v1.56.1
-program=$dir/lib/$version/fake-gcs-server
 url=https://127.0.0.1:$GCS_PORT
 
 is_ready() { http --cacert "$dir/cert.pem" "$url/storage/v1/b/test"; }
@@ -14,7 +13,7 @@ prepare_bucket() {
 
 # Without optimizations and debug information, the build takes less time.
 cmd_install() {
-  [ -x "$program" ] || GOBIN=$(dirname "$program") CGO_ENABLED=0 install "fake-gcs-server $version" \
+  install_once "$version" env GOBIN="$lib" CGO_ENABLED=0 \
     go install -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' "github.com/fsouza/fake-gcs-server@$version"
 }
 cmd_start() {
@@ -22,7 +21,7 @@ cmd_start() {
     cmd_install
     require_free_ports "$GCS_PORT"
     create_certificate
-    spawn "$program" -backend memory -scheme https -host 127.0.0.1 -port "$GCS_PORT" -log-level error \
+    spawn "$lib/fake-gcs-server" -backend memory -scheme https -host 127.0.0.1 -port "$GCS_PORT" -log-level error \
       -cert-location "$dir/cert.pem" -private-key-location "$dir/key.pem"
   fi
   wait_for 60 prepare_bucket

@@ -20,7 +20,7 @@ esac
 
 is_ready() { is_running && grep -q '^HDFS is ready' "$log"; }
 control() { curl -fsS -X POST "http://127.0.0.1:$(cat "$dir/control-port")/$1"; }
-cmd_install() { install_java; }
+cmd_install() { install_once "$(hash_sources)" build_java; }
 cmd_start() {
   if ! is_running; then
     cmd_install
@@ -34,7 +34,7 @@ cmd_start() {
     # The log of an earlier run says that HDFS is ready.
     : >"$log"
     HADOOP_USER_NAME=hdfs spawn java -Xmx512m --add-opens=java.security.jgss/sun.security.krb5=ALL-UNNAMED \
-      -cp "$dir/lib:$dir/lib/*:$dir/data" HdfsMain "$dir" "$HDFS_MODE" "${HDFS_DATANODES:-1}" "$(id -un)" "${ports[@]}"
+      -cp "$lib:$lib/*:$dir/data" HdfsMain "$dir" "$HDFS_MODE" "${HDFS_DATANODES:-1}" "$(id -un)" "${ports[@]}"
   fi
   wait_for 300 is_ready
   say "ready at $url"

@@ -6,10 +6,12 @@ KAFKA_PORT=${KAFKA_PORT:-19092}
 url=127.0.0.1:$KAFKA_PORT
 
 is_ready() { is_running && grep -q READY "$log"; }
+cmd_install() { "$here/kafka-foreground" --install 9>&-; }
 cmd_start() {
   local args=(--port "$KAFKA_PORT" --dir "$dir/data" --brokers "${KAFKA_BROKERS:-1}") config
   for config in ${KAFKA_SET:-}; do args+=(--set "$config"); done
   if ! is_running; then
+    cmd_install
     require_free_ports "$KAFKA_PORT"
     spawn "$here/kafka-foreground" "${args[@]}"
   fi

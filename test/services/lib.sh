@@ -1,42 +1,74 @@
-# Functions shared by the service scripts. Sets `name`, `here`, `dir`, `log` and `pidfile`.
+# Functions shared by the service scripts. Sets `name`, `here`, `dir`, `log` and `pidfile`, and `lib`,
+# the directory of the installation, which all values of SERVICES_DIR share.
 set -euo pipefail
 name=$(basename "$0" .sh)
 here=$(cd "$(dirname "$0")" && pwd)
 base=${SERVICES_DIR:-/tmp/services}
 dir=$base/$name log=$base/$name/log pidfile=$base/$name/pid
+lib=${here%/test/services}/.cache/interop/services/$name
 
 say() { echo "$name: $*"; }
 die() { echo "$name: $*" >&2; exit 1; }
 
 # Any user can create the default directory, and could put programs or a PID file into it.
-mkdir -p "$base"
-[[ ${SERVICES_DIR:-} || ( -O $base && ! -L $base ) ]] || die "$base is not your directory; set SERVICES_DIR"
-mkdir -p "$dir"
-
-# Only one command per service runs at a time. Child processes must close fd 9, or they would hold the lock.
-exec 9>"$dir/lock"
-flock -w 900 9 || die "timed out waiting for another $name.sh"
-
-# install WHAT COMMAND...: runs an installation step and prints its output only if it fails.
-install() {
-  local what=$1; shift
-  say "installing $what"
-  "$@" >"$dir/install.log" 2>&1 9>&- && return
-  tail -20 "$dir/install.log" >&2
-  die "could not install $what; see $dir/install.log"
+lock_directory() {
+  mkdir -p "$base"
+  [[ ${SERVICES_DIR:-} || ( -O $base && ! -L $base ) ]] || die "$base is not your directory; set SERVICES_DIR"
+  mkdir -p "$dir"
+  # Only one command per service runs at a time. Child processes must close fd 9, or they would hold the lock.
+  exec 9>"$dir/lock"
+  flock -w 3600 9 || die "timed out waiting for another $name.sh"
 }
 
-# Puts the dependencies of $name/pom.xml and the compiled $name/*.java into $dir/lib, unless those files are
-# unchanged.
-install_java() {
-  local sources=$here/$name hash
-  hash=$(cat "$sources"/* | sha256sum)
-  if [ "$hash" = "$(cat "$dir/lib/sources.sha256" 2>/dev/null)" ]; then return; fi
-  rm -rf "$dir/lib"
-  MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}" install "jars" \
-    mvn -q -B -f "$sources/pom.xml" dependency:copy-dependencies -DoutputDirectory="$dir/lib"
-  install "the main class" javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$dir/lib/*" -d "$dir/lib" "$sources"/*.java
-  echo "$hash" >"$dir/lib/sources.sha256"
+# quietly WHAT COMMAND...: runs the command, and prints its output only if it fails.
+quietly() {
+  local what=$1 output; shift
+  output=$("$@" 2>&1 8>&- 9>&-) && return
+  tail -20 <<<"$output" >&2
+  die "could not $what"
+}
+
+# The counterpart of assertMayInstall in test/harness/missing-tool.ts.
+assert_may_install() {
+  [ "${MOLDAU_INSTALLED:-}" != true ] ||
+    die "\"$name\" is not installed, or is out of date. Add it to the step's \`installs\` in test/suites.ts."
+}
+
+# install_once VERSION COMMAND...: runs the command to fill an empty $lib, unless $lib has that version.
+# `set -e` does not apply to the command.
+install_once() {
+  local version=$1; shift
+  has_version() { [ "$version" = "$(cat "$lib/installed" 2>/dev/null)" ]; }
+  if has_version; then return; fi
+  assert_may_install
+  mkdir -p "${lib%/*}"
+  exec 8>"$lib.lock"
+  flock 8
+  if ! has_version; then
+    say "installing"
+    rm -rf "$lib"
+    mkdir "$lib"
+    quietly "install" "$@"
+    echo "$version" >"$lib/installed"
+  fi
+  exec 8>&-
+}
+
+# Prints a version for install_once that changes with the files in test/services/$name.
+hash_sources() { cat "$here/$name"/* | sha256sum; }
+
+# See MAVEN_FLAGS in test/harness/install-cache.ts.
+maven() {
+  MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}" mvn -q -B -Daether.connector.resumeDownloads=false "$@"
+}
+
+# apt-get fails while another one updates the package lists, so all tests take this lock.
+apt_get() { DEBIAN_FRONTEND=noninteractive flock /var/lib/apt apt-get "$@"; }
+
+# Puts the dependencies of $name/pom.xml and the compiled $name/*.java into $lib.
+build_java() {
+  maven -f "$here/$name/pom.xml" dependency:copy-dependencies -DoutputDirectory="$lib" &&
+    javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$lib/*" -d "$lib" "$here/$name"/*.java
 }
 
 # Writes a self-signed certificate for 127.0.0.1 to $dir/cert.pem, and its key to $dir/key.pem. An argument
@@ -84,7 +116,7 @@ wait_for() {
 
 http() { curl -fsS -o /dev/null --max-time 5 "$@"; }
 
-# Default commands. A script defines cmd_start, `is_ready` and `url`, and may override the others.
+# Default commands. A script defines cmd_install, cmd_start, `is_ready` and `url`, and may override the others.
 
 # Sends SIGTERM, then SIGKILL after `stop_seconds`.
 cmd_stop() {
@@ -106,5 +138,6 @@ main() {
     echo "usage: $name.sh $(declare -F | sed -n 's/^declare -f cmd_//p' | paste -sd'|')" >&2
     exit 2
   fi
+  [ "$1" = install ] || lock_directory
   "cmd_$1"
 }

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # PostgreSQL with fsync and synchronous_commit enabled, and trust authentication on loopback.
 #
+#   install        installs Debian's package, unless the machine has it
 #   start          starts the primary on PG_PORT
 #   start-replica  starts a synchronous standby on PG_REPLICA_PORT; commits then wait for it
 #   stop-replica   stops the standby; commits no longer wait
@@ -14,14 +15,16 @@ primary=$dir/primary
 replica=$dir/replica
 
 find_bin() { bin=$(ls -d /usr/lib/postgresql/*/bin 2>/dev/null | sort -V | tail -1); [ -x "$bin/initdb" ]; }
-require_bin() {
+cmd_install() {
   if find_bin; then return; fi
+  assert_may_install
   [ "$EUID" -eq 0 ] || die "PostgreSQL is not installed; run: sudo apt-get install postgresql"
   # Prevent the Debian package from creating a cluster on port 5432.
   mkdir -p /etc/postgresql-common
   echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf
-  DEBIAN_FRONTEND=noninteractive install postgresql bash -c \
-    'apt-get update; apt-get install -y -o DPkg::Lock::Timeout=300 --no-install-recommends -o Dpkg::Options::=--force-confold postgresql'
+  say "installing"
+  apt_get update -qq || true
+  quietly "install" apt_get install -y -o DPkg::Lock::Timeout=3600 --no-install-recommends -o Dpkg::Options::=--force-confold postgresql
   find_bin || die "initdb was not found under /usr/lib/postgresql after the installation"
 }
 # PostgreSQL does not run as root. The postgres user may be unable to read the working directory.
@@ -54,7 +57,7 @@ create_primary() {
 }
 
 cmd_start() {
-  require_bin
+  cmd_install
   if [ "$EUID" -eq 0 ]; then chown postgres "$dir"; fi
   if [ ! -s "$primary/PG_VERSION" ]; then
     rm -rf "$primary"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prometheus and promtool from the distribution's package. The package is unpacked into $dir/lib instead of
+# Prometheus and promtool from the distribution's package. The package is unpacked into $lib instead of
 # being installed, so no system service is created.
 #
 #   install  only unpacks the programs
@@ -15,15 +15,15 @@ is_ready() { http "$url/-/ready"; }
 # Some releases have promtool in a separate package.
 unpack() (
   local packages=(prometheus) file
-  rm -rf "$dir/download" && mkdir -p "$dir/download" "$dir/lib" && cd "$dir/download" || exit
-  apt-cache show prometheus >/dev/null 2>&1 || apt-get update || exit
+  mkdir "$lib/download" && cd "$lib/download" || exit
+  apt-cache show prometheus >/dev/null 2>&1 || apt_get update || exit
   if apt-cache show promtool 2>/dev/null | grep -q .; then packages+=(promtool); fi
-  apt-get download "${packages[@]}" || { apt-get update && apt-get download "${packages[@]}"; } || exit
+  apt_get download "${packages[@]}" || { apt_get update && apt_get download "${packages[@]}"; } || exit
   for file in *.deb; do dpkg -x "$file" . || exit; done
-  mv usr/bin/prometheus usr/bin/promtool "$dir/lib" && rm -rf "$dir/download"
+  mv usr/bin/prometheus usr/bin/promtool "$lib" && rm -rf "$lib/download"
 )
 
-cmd_install() { [ -x "$dir/lib/promtool" ] || install prometheus unpack; }
+cmd_install() { install_once any unpack; }
 cmd_start() {
   local config=${PROMETHEUS_CONFIG:-$dir/prometheus.yml}
   if ! is_running; then
@@ -34,7 +34,7 @@ global: {scrape_interval: 1s, evaluation_interval: 1s}
 rule_files: ['$here/../../deploy/prometheus/alerts.yml']
 scrape_configs: [{job_name: moldau, static_configs: [{targets: [$SCRAPE_TARGETS]}]}]
 YAML
-    spawn "$dir/lib/prometheus" --config.file="$config" --storage.tsdb.path="$dir/data" \
+    spawn "$lib/prometheus" --config.file="$config" --storage.tsdb.path="$dir/data" \
       --web.listen-address="127.0.0.1:$PROMETHEUS_PORT"
   fi
   wait_for 60 is_ready

@@ -18,8 +18,7 @@ type Scan = [] | ['read-tag', name: string] | ['read-since', time: string];
 
 /** @throws MissingToolError if a JDK or Maven is not installed */
 export async function startIcebergOracle(hadoopConfigs: readonly string[] = []): Promise<IcebergOracle> {
-  const here = (file: string): string => join(import.meta.dirname, file);
-  const { java, classPath } = await installJava('iceberg', here('pom.xml'), [here('IcebergOracle.java')]);
+  const { java, classPath } = await installIceberg();
   const waiting: PromiseWithResolvers<string>[] = [];
   const program = new ProgramProcess({
     name: 'the Iceberg library',
@@ -41,4 +40,10 @@ export async function startIcebergOracle(hadoopConfigs: readonly string[] = []):
     change: (location, ...change) => call(location, change),
     [Symbol.asyncDispose]: () => program.kill(),
   };
+}
+
+/** @throws MissingToolError if a JDK or Maven is not installed */
+export function installIceberg(): ReturnType<typeof installJava> {
+  const here = (file: string): string => join(import.meta.dirname, file);
+  return installJava('iceberg', here('pom.xml'), [here('IcebergOracle.java')]);
 }

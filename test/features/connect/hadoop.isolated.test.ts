@@ -1,18 +1,10 @@
-// Tier: ci, because it needs HDFS, and a compiler for the package kerberos.
+// Tier: wide, because it needs HDFS, and a compiler for the package kerberos.
 //
 // Runs the store of a table, and the blocks of docs/guides/connect/hadoop.md, against a real HDFS. It
 // replaces only addresses and paths, and makes the sinks write each record at once.
 
 import assert from 'node:assert/strict';
-import {
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempDisposableSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { copyFileSync, mkdirSync, mkdtempDisposableSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir, userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
@@ -22,16 +14,15 @@ import { connect } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
 import { openStoreFromUrl } from '@moldau/connect/store';
 import { storeContract } from '@moldau/connect/test-support';
-import { KERBEROS_PACKAGE } from '@moldau/connect/test-support/internals';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { eventually, freePort, ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
 import { guideBlock } from '../../harness/guides/guide-blocks.ts';
-import { INSTALL_TIMEOUT_MS, root } from '../../harness/install-cache.ts';
 import { KillableService } from '../../harness/killable-service.ts';
-import { installDebianPackages, isSkippable } from '../../harness/missing-tool.ts';
+import { isSkippable } from '../../harness/missing-tool.ts';
 import { readArchive } from '../../harness/guides/read-archive.ts';
 import { runCommand } from '../../harness/run-command.ts';
 import { CLI } from '../../harness/serve-command.ts';
+import { installKerberos } from './install-kerberos.ts';
 
 const GUIDE = 'connect/hadoop.md';
 /** This only ends a step that hangs. */
@@ -87,7 +78,7 @@ test('with permissions and two NameNodes, writing continues after a failover and
 test('with Kerberos and HTTPS, a worker logs in with its keytab, and again when it has no ticket', async (t) => {
   await using stack = new AsyncDisposableStack();
   try {
-    await installKerberos();
+    await provideKerberos();
   } catch (error) {
     if (!isSkippable(error)) throw error;
     return t.skip((error as Error).message);
@@ -127,21 +118,14 @@ async function startHdfs(stack: AsyncDisposableStack, hdfsMode: 'ha' | 'kerberos
   return stack.adopt(await KillableService.start('hdfs', { hdfsMode }), (service) => service.stop());
 }
 
-/** Runs the command that the error for a missing package names. */
-async function installKerberos(): Promise<void> {
-  const directory = join(root, '.cache', 'kerberos');
-  if (CLI.endsWith('.js')) {
-    // In CI, the broker is the release, which must not be changed. It also finds a package above itself.
-    const link = join(CLI, '../../../../../node_modules/kerberos');
-    mkdirSync(dirname(link), { recursive: true });
-    rmSync(link, { force: true });
-    symlinkSync(join(directory, 'node_modules/kerberos'), link);
-  }
-  if (existsSync(join(directory, 'node_modules/kerberos/build/Release/kerberos.node'))) return;
-  if (!existsSync('/usr/include/gssapi/gssapi.h')) await installDebianPackages(['libkrb5-dev']);
-  await runCommand('npm', ['install', '--ignore-scripts=false', '--prefix', directory, KERBEROS_PACKAGE], {
-    deadlineMs: INSTALL_TIMEOUT_MS,
-  });
+async function provideKerberos(): Promise<void> {
+  const directory = await installKerberos();
+  if (!CLI.endsWith('.js')) return;
+  // In CI, the broker is the release, which must not be changed. It also finds a package above itself.
+  const link = join(CLI, '../../../../../node_modules/kerberos');
+  mkdirSync(dirname(link), { recursive: true });
+  rmSync(link, { force: true });
+  symlinkSync(directory, link);
 }
 
 /** @param script shell commands that end with `moldau serve` and its flags */

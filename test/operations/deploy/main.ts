@@ -10,7 +10,7 @@ import { checkChartValues } from './chart-values.ts';
 import { ControlPlane } from './control-plane.ts';
 import { Kubelet } from './kubelet.ts';
 import type { Kubernetes } from './kubernetes.ts';
-import { installPrograms } from './programs.ts';
+import { installDeployTools, installKubernetes } from './programs.ts';
 import { RealNodes } from './real-nodes.ts';
 import { checkSystemdUnit } from './systemd-unit.ts';
 
@@ -33,6 +33,7 @@ async function check(
 }
 
 async function startKubernetes(directory: string, release: Promise<string>): Promise<Kubernetes> {
+  await installKubernetes();
   const { kubeconfig, image } = flags;
   if (kubeconfig !== undefined && image !== undefined) {
     const nodes = await RealNodes.connect({ kubeconfig, image, directory, release: await release });
@@ -65,7 +66,7 @@ async function checkReleases(directory: string, release: Promise<string>): Promi
 }
 
 await suite.run(async () => {
-  await installPrograms();
+  await installDeployTools();
   const directory = suite.scratchDirectory();
   const release =
     flags.release === undefined ? buildUnpackedRelease() : Promise.resolve(resolve(flags.release));

@@ -1,13 +1,14 @@
 // Installs the programs that the suite needs, and runs commands in a sandbox that resembles a container.
 import { join } from 'node:path';
-import { cacheDirectory, installOnce } from '../../harness/install-cache.ts';
-import { findCommand, installDebianPackages, requireCommand } from '../../harness/missing-tool.ts';
+import { cacheDirectory, installCondaPackages } from '../../harness/install-cache.ts';
+import { installDebianCommands } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';
 
 /** Applies to every wait. It is generous because another suite may load the machine. */
 export const TIMEOUT_MS = 600_000;
 
-const PREFIX = join(cacheDirectory, 'kubernetes');
+const TOOLS = join(cacheDirectory, 'deploy-tools');
+const KUBERNETES = join(cacheDirectory, 'kubernetes');
 /** Maps each command to its Debian package. */
 const DEBIAN_PACKAGES = {
   curl: 'curl',
@@ -28,21 +29,25 @@ const SYSTEM_PATHS = [
   '/etc/ssl/certs',
 ];
 
-/** Returns the path of a program from conda-packages.txt. */
-export const condaProgram = (name: string): string => join(PREFIX, 'bin', name);
+/** Returns the path of a program from conda-packages.txt or kubernetes-packages.txt. */
+export const condaProgram = (name: string): string =>
+  join(name === 'helm' || name === 'bwrap' ? TOOLS : KUBERNETES, 'bin', name);
 
-/** @throws MissingToolError if a program is missing and its package manager is missing too */
-export async function installPrograms(): Promise<void> {
-  const options = { deadlineMs: 600_000 };
-  const packages = join(import.meta.dirname, 'conda-packages.txt');
-  await installOnce('kubernetes', PREFIX, [packages], () => {
-    const args = ['create', '--yes', '--quiet', '-p', PREFIX, '-c', 'conda-forge', '--file', packages];
-    return runCommand(requireCommand(['micromamba'], 'install Helm and Kubernetes'), args, options);
-  });
-  const missing = Object.entries(DEBIAN_PACKAGES).flatMap(([command, name]) =>
-    findCommand([command]) === undefined ? [name] : [],
-  );
-  if (missing.length > 0) await installDebianPackages(missing);
+/**
+ * Installs Helm, the sandbox and the clients.
+ * @throws MissingToolError if a program is missing and its package manager is missing too
+ */
+export async function installDeployTools(): Promise<void> {
+  await installCondaPackages('deploy-tools', TOOLS, join(import.meta.dirname, 'conda-packages.txt'));
+  await installDebianCommands('deploy-tools', DEBIAN_PACKAGES);
+}
+
+/**
+ * Installs the control plane and kubectl.
+ * @throws MissingToolError without micromamba
+ */
+export function installKubernetes(): Promise<void> {
+  return installCondaPackages('kubernetes', KUBERNETES, join(import.meta.dirname, 'kubernetes-packages.txt'));
 }
 
 export interface Mount {

@@ -5,13 +5,8 @@
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { cacheDirectory, installOnce, root } from '../../harness/install-cache.ts';
-import {
-  findCommand,
-  installDebianPackages,
-  MissingToolError,
-  requireCommand,
-} from '../../harness/missing-tool.ts';
+import { cacheDirectory, installCondaPackages, root } from '../../harness/install-cache.ts';
+import { findCommand, installDebianPackages, MissingToolError } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';
 
 export const IMAGE = 'localhost/moldau';
@@ -34,13 +29,9 @@ const DEBIAN_PACKAGES = {
 export async function installTools(): Promise<void> {
   if (process.getuid?.() !== 0 || findCommand(['apt-get']) === undefined)
     throw new MissingToolError('the image suite requires root on Debian or a derivative');
-  const micromamba = requireCommand(['micromamba'], 'install buildah');
-  const options = { deadlineMs: BUILD_TIMEOUT_MS };
   const missing = Object.entries(DEBIAN_PACKAGES).flatMap(([name, file]) => (existsSync(file) ? [] : name));
-  if (missing.length > 0) await installDebianPackages(missing);
-  await installOnce('containers', TOOLS, [CONDA_PACKAGES], () =>
-    runCommand(micromamba, ['create', '-y', '-p', TOOLS, '-c', 'conda-forge', '-f', CONDA_PACKAGES], options),
-  );
+  if (missing.length > 0) await installDebianPackages('containers', missing);
+  await installCondaPackages('containers', TOOLS, CONDA_PACKAGES);
 }
 
 /** Writes the tools' config files to `directory`, and returns the environment that selects them. */

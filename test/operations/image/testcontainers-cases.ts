@@ -63,9 +63,7 @@ export const TESTCONTAINERS_CASES: EngineCases = {
   },
 
   async "Java's three Kafka modules start a broker"() {
-    const { java, classPath } = await installJava('testcontainers-java', join(MODULES, 'pom.xml'), [
-      join(MODULES, 'StartKafka.java'),
-    ]);
+    const { java, classPath } = await installJavaModules();
     for (const module of ['apache', 'confluent', 'deprecated'])
       await checkProgram(java, ...SHORT_LIVED_JVM, '-cp', classPath, 'StartKafka', IMAGE, SCRIPT, module);
   },
@@ -101,14 +99,23 @@ async function tagForKraft(cleanup: AsyncDisposableStack): Promise<string> {
   return KRAFT_IMAGE;
 }
 
+/** @throws MissingToolError if a JDK or Maven is not installed */
+export function installJavaModules(): ReturnType<typeof installJava> {
+  return installJava('testcontainers-java', join(MODULES, 'pom.xml'), [join(MODULES, 'StartKafka.java')]);
+}
+
 async function loadNodeModule(): Promise<NodeModule> {
-  const name = `testcontainers-node-${NODE_MODULE_VERSION}`;
-  const directory = join(cacheDirectory, name);
+  return createRequire(join(await installNodeModule(), 'package.json'))(NODE_MODULE) as NodeModule;
+}
+
+/** Returns the directory that has the module in node_modules. */
+export async function installNodeModule(): Promise<string> {
+  const directory = join(cacheDirectory, 'testcontainers-node');
   // The module allows later versions of `testcontainers`, but with 12.2.2 it waits for no broker.
   const packages = [NODE_MODULE, 'testcontainers'].map((each) => `${each}@${NODE_MODULE_VERSION}`);
   const install = ['install', '--prefix', directory, '--ignore-scripts', ...packages];
-  await installOnce(name, directory, [], () =>
+  await installOnce('testcontainers-node', directory, [Buffer.from(NODE_MODULE_VERSION)], () =>
     runCommand('npm', install, { deadlineMs: INSTALL_TIMEOUT_MS }),
   );
-  return createRequire(join(directory, 'package.json'))(NODE_MODULE) as NodeModule;
+  return directory;
 }

@@ -1,16 +1,16 @@
 // Runs a real Prometheus with test/services/prometheus.sh, and queries it over its HTTP API.
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort } from '@moldau/runtime/test-support';
-import { cacheDirectory, installOnce, root } from '../../harness/install-cache.ts';
+import { cacheDirectory, INSTALL_TIMEOUT_MS, root } from '../../harness/install-cache.ts';
 import { requireCommand } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';
 import { type Speedup, speedUpRules } from './time-scale.ts';
 
 const SCRIPT = join(root, 'test', 'services', 'prometheus.sh');
-const INSTALL_DIRECTORY = join(cacheDirectory, 'prometheus');
-export const PROGRAMS: string = join(INSTALL_DIRECTORY, 'prometheus', 'lib');
+/** The script's `lib`. */
+export const PROGRAMS: string = join(cacheDirectory, 'services', 'prometheus');
 export const RULES_FILE: string = join(root, 'deploy', 'prometheus', 'alerts.yml');
 /** The longest scrape interval that the rules support. It is sped up with them. */
 const SCRAPE_INTERVAL_MS = 30_000;
@@ -40,7 +40,6 @@ export class Prometheus {
   ): Promise<Prometheus> {
     const home = join(directory, 'prometheus');
     mkdirSync(home);
-    symlinkSync(PROGRAMS, join(home, 'lib'));
     writeFileSync(join(home, 'alerts.yml'), speedUpRules(readFileSync(RULES_FILE, 'utf8'), speedup));
     const intervalMs = Math.round(SCRAPE_INTERVAL_MS / speedup.expressions);
     const config = {
@@ -111,9 +110,7 @@ export class Prometheus {
 /** @throws MissingToolError if the machine has no apt */
 export async function installPrometheus(): Promise<void> {
   requireCommand(['apt-get'], 'download Prometheus');
-  await installOnce('prometheus', PROGRAMS, [SCRIPT], () =>
-    runCommand(SCRIPT, ['install'], { env: { SERVICES_DIR: INSTALL_DIRECTORY }, deadlineMs: 300_000 }),
-  );
+  await runCommand(SCRIPT, ['install'], { deadlineMs: INSTALL_TIMEOUT_MS });
 }
 
 /** Rejects with promtool's output if it reports a problem. */

@@ -1,29 +1,18 @@
 // `npm run suite -- procedures`: runs the command blocks of docs/operations/ against the release archive, and
 // checks their effect. See README.md.
 import assert from 'node:assert/strict';
-import { chmodSync, existsSync, mkdirSync } from 'node:fs';
+import { chmodSync, mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { forEachConcurrent } from '@moldau/primitives';
-import { findCommand, installDebianPackages, MissingToolError } from '../../harness/missing-tool.ts';
-import { Services } from '../../harness/services.ts';
+import { installService } from '../../harness/services.ts';
 import { buildUnpackedRelease } from '../../harness/release-builds.ts';
 import { flag } from '../../harness/flags.ts';
 import { print, Suite } from '../../harness/suite.ts';
 import type { Command } from './blocks.ts';
 import { type Mode, Site } from './fixture/site.ts';
+import { installHostPrograms } from './install-host-programs.ts';
 import { PROCEDURES } from './pages/all-procedures.ts';
 import type { Procedure } from './procedure.ts';
-
-/** Maps each command that the hosts need to its Debian package. */
-const DEBIAN_PACKAGES = {
-  curl: 'curl',
-  ip: 'iproute2',
-  jq: 'jq',
-  kcat: 'kcat',
-  openssl: 'openssl',
-  sudo: 'sudo',
-  systemctl: 'systemd',
-};
 
 const suite = new Suite('procedures', {
   short: flag.boolean('runs each test only in its first mode'),
@@ -52,18 +41,6 @@ suite.cleanup.defer(
   async () => void (await Promise.allSettled([...running].map((site) => site.stop(false)))),
 );
 
-/** @throws MissingToolError if this machine cannot run the hosts */
-async function installPrograms(): Promise<void> {
-  if (process.getuid?.() !== 0 || !existsSync('/etc/debian_version'))
-    throw new MissingToolError('the procedures suite requires root on Debian or a derivative');
-  const missing = Object.entries(DEBIAN_PACKAGES).flatMap(([command, name]) =>
-    findCommand([command]) === undefined ? [name] : [],
-  );
-  if (missing.length > 0) await installDebianPackages(missing);
-  // The hosts cannot download PostgreSQL. Its first start installs it.
-  await (await Services.start({ store: false, standby: false })).stop();
-}
-
 async function runTest(procedure: Procedure, mode: Mode, release: string): Promise<void> {
   const executed = new Set<Command>();
   const site = new Site(mode, release, compileCache, executed);
@@ -83,7 +60,8 @@ async function runTest(procedure: Procedure, mode: Mode, release: string): Promi
 }
 
 await suite.run(async () => {
-  await installPrograms();
+  await installHostPrograms();
+  await Promise.all([installService('postgres'), installService('s3')]);
   const release = flags.release === undefined ? await buildUnpackedRelease() : resolve(flags.release);
   await forEachConcurrent(tests, flags.concurrency, ({ procedure, mode }) =>
     runTest(procedure, mode, release),

@@ -1,7 +1,7 @@
 // Locates the files of the release under test, and installs the third-party tools that check them.
 import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
-import { cacheDirectory, installOnce, root } from '../../harness/install-cache.ts';
+import { join } from 'node:path';
+import { cacheDirectory, INSTALL_TIMEOUT_MS, installOnce, root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
 
 /** Upper bound for any single step. It only ends a step that hangs, so it allows for a loaded machine. */
@@ -44,21 +44,20 @@ export function releaseFile(name: string): string {
 export const tarballFile = (name: string): string => releaseFile(`moldau-${name}-${VERSION}.tgz`);
 
 export async function installTools(): Promise<void> {
-  await Promise.all([
-    installManifest('tools', toolsDirectory),
-    installManifest('npm-tools', npmToolsDirectory),
-  ]);
-}
-
-async function installManifest(source: string, directory: string): Promise<void> {
+  const manifests = Object.entries({ tools: toolsDirectory, 'npm-tools': npmToolsDirectory });
   const names = ['package.json', 'package-lock.json'];
-  const inputs = names.map((name) => join(import.meta.dirname, source, name));
-  await installOnce(basename(directory), directory, inputs, async () => {
+  const inputs = manifests.flatMap(([source]) =>
+    names.map((name) => join(import.meta.dirname, source, name)),
+  );
+  const install = async (source: string, directory: string): Promise<void> => {
     mkdirSync(directory, { recursive: true });
-    for (const [index, name] of names.entries()) copyFileSync(inputs[index]!, join(directory, name));
+    for (const name of names) copyFileSync(join(import.meta.dirname, source, name), join(directory, name));
     await runCommand('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], {
       cwd: directory,
-      deadlineMs: TIMEOUT_MS,
+      deadlineMs: INSTALL_TIMEOUT_MS,
     });
-  });
+  };
+  await installOnce('release-tools', toolsDirectory, inputs, () =>
+    Promise.all(manifests.map(([source, directory]) => install(source, directory))),
+  );
 }

@@ -14,7 +14,13 @@ import { delimiter, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { CLEAN_EXIT, waitUntil } from '@moldau/runtime/test-support';
 import { startMoldau } from '../../../harness/broker-under-test.ts';
-import { cacheDirectory, installOnce, root, SHORT_LIVED_JVM } from '../../../harness/install-cache.ts';
+import {
+  cacheDirectory,
+  INSTALL_TIMEOUT_MS,
+  installOnce,
+  root,
+  SHORT_LIVED_JVM,
+} from '../../../harness/install-cache.ts';
 import { requireCommand } from '../../../harness/missing-tool.ts';
 import { runCommand } from '../../../harness/run-command.ts';
 import { CLI } from '../../../harness/serve-command.ts';
@@ -47,7 +53,7 @@ export interface AdoptSuiteResult {
 
 /** @throws MissingToolError if a JDK or Maven is not installed */
 export async function runAdoptSuite(): Promise<AdoptSuiteResult> {
-  const kafka = await installTool(await installKafka());
+  const kafka = await installAdoptTool();
   const directory = mkdtempSync(join(tmpdir(), 'moldau-adopt-'));
   const suite = new AdoptSuite(kafka, directory);
   try {
@@ -60,13 +66,17 @@ export async function runAdoptSuite(): Promise<AdoptSuiteResult> {
   return suite;
 }
 
-async function installTool(kafka: KafkaInstallation): Promise<KafkaInstallation> {
+/** Installs Kafka if necessary, and adds AdoptTool to its class path. */
+export async function installAdoptTool(): Promise<KafkaInstallation> {
+  const kafka = await installKafka();
   const source = join(import.meta.dirname, 'AdoptTool.java');
   const classes = join(cacheDirectory, 'adopt');
   const javac = requireCommand(['javac'], 'compile AdoptTool.java');
   await installOnce('adopt', classes, [source], async () => {
     mkdirSync(classes, { recursive: true });
-    await runCommand(javac, ['-encoding', 'UTF-8', '-d', classes, '-cp', kafka.classPath, source]);
+    await runCommand(javac, ['-encoding', 'UTF-8', '-d', classes, '-cp', kafka.classPath, source], {
+      deadlineMs: INSTALL_TIMEOUT_MS,
+    });
   });
   return { ...kafka, classPath: [classes, kafka.classPath].join(delimiter) };
 }

@@ -49,7 +49,7 @@ export const platformatic: ClientFactory = {
  * @throws MissingToolError if Python is not installed
  */
 export function installConfluentKafka(): Promise<string> {
-  return installPythonEnvironment('python', join(interopDirectory, 'python', 'requirements.txt'));
+  return installPythonEnvironment('confluent-kafka', join(interopDirectory, 'python', 'requirements.txt'));
 }
 
 /** confluent-kafka for Python, which wraps the current librdkafka. */

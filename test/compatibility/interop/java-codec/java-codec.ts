@@ -120,9 +120,14 @@ function encodeProbe({ subject, version, sent, seed }: Probe): Buffer {
   return Buffer.concat([head, name, tail, sent ?? Buffer.alloc(0)]);
 }
 
-async function runInJava(frames: readonly Buffer[]): Promise<Buffer[]> {
+/** @throws MissingToolError if a JDK or Maven is not installed */
+export function installJavaCodec(): ReturnType<typeof installJava> {
   const [pom, source] = [join(import.meta.dirname, 'pom.xml'), join(import.meta.dirname, 'JavaCodec.java')];
-  const { java, classPath } = await installJava('java-codec', pom, [source], []);
+  return installJava('java-codec', pom, [source], []);
+}
+
+async function runInJava(frames: readonly Buffer[]): Promise<Buffer[]> {
+  const { java, classPath } = await installJavaCodec();
   const child = spawn(java, [...SHORT_LIVED_JVM, '-Xmx256m', '-cp', classPath, 'JavaCodec'], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });

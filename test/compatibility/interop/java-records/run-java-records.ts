@@ -37,7 +37,7 @@ export interface JavaRecordsResult {
 
 /** @throws MissingToolError if a JDK or Maven is not installed */
 export async function runJavaRecords(seed: number): Promise<JavaRecordsResult> {
-  const { java, classPath } = await installJava('java-records', join(directory, 'pom.xml'), [], []);
+  const { java, classPath } = await installJavaRecords();
   const tool = [
     ...SHORT_LIVED_JVM,
     '-Dfile.encoding=UTF-8',
@@ -210,4 +210,9 @@ function randomBatches(seed: number): WrittenBatch[] {
 function expectedLine(record: NewRecord, offset: number, batch: BatchOptions): string {
   const { timestamp = -1, key = null, value = null, headers = [] } = record;
   return dumpRecord({ offset, timestamp: batch.logAppendTime ?? timestamp, key, value, headers });
+}
+
+/** @throws MissingToolError if a JDK or Maven is not installed */
+export function installJavaRecords(): ReturnType<typeof installJava> {
+  return installJava('java-records', join(directory, 'pom.xml'), [], []);
 }

@@ -57,11 +57,16 @@ export async function startDebeziumWorker(options: {
   };
 }
 
-async function javaCommand(flags: readonly string[]): Promise<string[]> {
+/** @throws MissingToolError if a JDK or Maven is not installed */
+export function installDebezium(): ReturnType<typeof installJava> {
   const sources = [
     join(import.meta.dirname, 'EmbeddedDebezium.java'),
     join(root, 'test/compatibility/kafka-connect/ConnectWorker.java'),
   ];
-  const { java, classPath } = await installJava('debezium', join(import.meta.dirname, 'pom.xml'), sources);
+  return installJava('debezium', join(import.meta.dirname, 'pom.xml'), sources);
+}
+
+async function javaCommand(flags: readonly string[]): Promise<string[]> {
+  const { java, classPath } = await installDebezium();
   return [java, ...flags, '-Duser.timezone=UTC', '-Dfile.encoding=UTF-8', '-cp', classPath];
 }

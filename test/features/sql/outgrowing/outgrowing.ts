@@ -37,7 +37,7 @@ async function checkClickHouse(cwd: string): Promise<void> {
 }
 
 async function checkFlink(cwd: string): Promise<void> {
-  const { java, classPath } = await installJava('flink-sql', here('pom.xml'), []);
+  const { java, classPath } = await installFlink();
   await using shop = await startShop();
   writeFileSync(join(cwd, 'job.sql'), shop.example('#flink-sql INSERT'));
   // The SQL client runs the job in its own process.
@@ -111,4 +111,9 @@ async function followViews(
 
 function here(name: string): string {
   return join(import.meta.dirname, name);
+}
+
+/** @throws MissingToolError if a JDK or Maven is not installed */
+export function installFlink(): ReturnType<typeof installJava> {
+  return installJava('flink-sql', here('pom.xml'), []);
 }

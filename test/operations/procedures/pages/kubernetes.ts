@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { readReadmeProject } from '../../deploy/chart-readme.ts';
-import { condaProgram, installPrograms } from '../../deploy/programs.ts';
+import { condaProgram, installDeployTools, installKubernetes } from '../../deploy/programs.ts';
 import { DATABASE_URL, type Site } from '../fixture/site.ts';
 import { defineProcedure, type Procedure } from '../procedure.ts';
 
@@ -17,11 +17,13 @@ const NO_DELAYS = '--set cluster.startupDelaySeconds=0,cluster.minReadySeconds=0
 
 /** Afterwards, host-1 has `helm`, `kubectl` and the cluster's DNS names, and is in the release archive. */
 async function startKubernetes({ host }: Site): Promise<void> {
-  await installPrograms();
+  await installDeployTools();
+  await installKubernetes();
+  const path = ['helm', 'kubectl'].map((name) => dirname(condaProgram(name))).join(':');
   const program = join(import.meta.dirname, '..', 'fixture', 'serve-kubernetes.ts');
   await host.start(`mkdir /srv/kubernetes && "${process.execPath}" "${program}" /srv/kubernetes`);
   await host.sh(`cat /etc/hosts >>/srv/kubernetes/hosts && mount --bind /srv/kubernetes/hosts /etc/hosts
-    export KUBECONFIG=/srv/kubernetes/kubeconfig PATH="$PATH:${dirname(condaProgram('helm'))}"; cd /opt/moldau`);
+    export KUBECONFIG=/srv/kubernetes/kubeconfig PATH="$PATH:${path}"; cd /opt/moldau`);
 }
 
 /** Returns a kcat command that logs in as "admin". */

@@ -1,12 +1,11 @@
 // PostgreSQL that is configured unsafely, or is reached through a pooler.
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePort } from '@moldau/runtime/test-support';
-import { installDebianPackages } from '../../../harness/missing-tool.ts';
+import { debianCommand } from '../../../harness/missing-tool.ts';
 import { type Deployment, numberedValues, type OperationsCase, until } from './deployment.ts';
 
 const PROGRAM = '/usr/sbin/pgbouncer';
@@ -22,7 +21,7 @@ async function startPgBouncer(
   deployment: Deployment,
   pools: Readonly<Record<string, string>>,
 ): Promise<PgBouncer> {
-  if (!existsSync(PROGRAM)) await installDebianPackages(['pgbouncer']);
+  await debianCommand(PROGRAM);
   const port = await freePort();
   const target = `host=127.0.0.1 port=${deployment.postgres.primaryPort} user=postgres dbname=${deployment.database}`;
   const config = join(deployment.directory, 'pgbouncer.ini');

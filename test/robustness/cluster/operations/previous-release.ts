@@ -3,14 +3,13 @@
 // the first release, the commit is null, and this checkout takes the place of the previous release.
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { cacheDirectory, installOnce, root } from '../../../harness/install-cache.ts';
+import { cacheDirectory, INSTALL_TIMEOUT_MS, installOnce, root } from '../../../harness/install-cache.ts';
 import { MissingToolError } from '../../../harness/missing-tool.ts';
 import { runCommand } from '../../../harness/run-command.ts';
 import { CLI } from '../../../harness/serve-command.ts';
 
 const RECORD = join(root, 'tools', 'release', 'previous-release.json');
 const CLI_PATH = 'packages/apps/cli/bin/moldau.mjs';
-const INSTALL_TIMEOUT_MS = 400_000;
 
 /** The command that runs the CLI of this checkout. */
 export const CURRENT_CLI: readonly string[] = [process.execPath, CLI];

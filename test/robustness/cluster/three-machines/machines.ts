@@ -196,7 +196,7 @@ export async function installRecipePackages(): Promise<void> {
     (name) => String(spawnSync('dpkg-query', ['-Wf', '${db:Status-Status}', name]).stdout) !== 'installed',
   );
   if (missing.length === 0) return;
-  await installDebianPackages(missing);
+  await installDebianPackages('three-machines', missing);
   // Debian enables and starts the services that it installs.
   const services = { 'etcd-server': 'etcd', patroni: 'patroni', 'postgresql-15': 'postgresql' };
   for (const [name, unit] of Object.entries(services))
