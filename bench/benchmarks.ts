@@ -1,4 +1,4 @@
-// The table of all benchmarks. CI runs each one with its `smoke` flags, so that none breaks unnoticed.
+// The table of all benchmarks. The suite `bench` runs each with its `smoke` flags, so none breaks unnoticed.
 
 export interface Benchmark {
   readonly description: string;
@@ -50,7 +50,7 @@ export const BENCHMARKS = {
   merge: {
     description: "the cluster engine's merging under a steady load, in simulation",
     smoke: '--rate 1 --partitions 4 --seconds 30',
-    run: async (args) => (await import('./merge-bench.ts')).mergeBench(args),
+    run: async (...args) => (await import('./merge-bench.ts')).mergeBench(...args),
   },
   client: {
     description: 'the client, beside KafkaJS and @platformatic/kafka',

@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { drawBars, formatRatio } from './chart.ts';
 
 test('the chart labels each row and shows its ratio', () => {
-  const series = [{ name: 'than Kafka', color: '#2f6fb3', values: [50] }];
-  const svg = drawBars({ title: 'Title', subtitle: 'Subtitle', labels: ['server: start'], series });
+  const bars = [{ label: 'server: start', value: 50 }];
+  const svg = drawBars({ title: 'Title', subtitle: 'Subtitle', bars });
   assert.match(svg, /^<svg /);
-  for (const text of ['server: start', '50×', 'than Kafka']) assert.ok(svg.includes(text), text);
+  for (const text of ['server: start', '50×', 'Subtitle']) assert.ok(svg.includes(text), text);
 });
 
 test('ratios are rounded for display', () => {

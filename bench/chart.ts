@@ -1,19 +1,19 @@
-// Draws a run as an SVG bar chart that shows, for each row, how many times better one system is than the
-// others.
+// Draws a run as an SVG bar chart that shows, for each row, how many times better one system is than
+// another.
 //
 // Bars start at 1 (equal) and grow to the right where the subject is better and to the left where it is
 // worse. The scale is logarithmic, so 2× and 1/2× have the same length. Each metric defines whether higher or
 // lower is better, so one chart can show throughput, CPU, latency, memory and startup time.
 import { BarChart } from 'echarts/charts';
-import { GridComponent, LegendComponent, MarkLineComponent, TitleComponent } from 'echarts/components';
+import { GridComponent, MarkLineComponent, TitleComponent } from 'echarts/components';
 import { init, use } from 'echarts/core';
 import { SVGRenderer } from 'echarts/renderers';
 
-use([BarChart, GridComponent, LegendComponent, MarkLineComponent, TitleComponent, SVGRenderer]);
+use([BarChart, GridComponent, MarkLineComponent, TitleComponent, SVGRenderer]);
 
 const WIDTH = 1_000;
 const ROW_HEIGHT = 38;
-const HEADER_HEIGHT = 120;
+const HEADER_HEIGHT = 80;
 const FOOTER_HEIGHT = 50;
 const LABEL_WIDTH = 450;
 /** Bars end at 64× and 1/64×. A ratio can be infinite, for example if a load causes no requests. */
@@ -33,20 +33,13 @@ export function formatRatio(value: number): string {
 export interface Bars {
   readonly title: string;
   readonly subtitle: string;
-  readonly labels: readonly string[];
-  readonly series: readonly {
-    readonly name: string;
-    readonly color: string;
-    /** One ratio for each label. */
-    readonly values: readonly (number | undefined)[];
-    /** Series with the same lane are drawn at the same height. At most one of them has a value per label. */
-    readonly lane?: string;
-  }[];
+  /** Each value is a ratio, and above 1 is better. */
+  readonly bars: readonly { readonly label: string; readonly value: number }[];
 }
 
-/** Returns an SVG document with one group of bars for each label. */
-export function drawBars({ title, subtitle, labels, series }: Bars): string {
-  const exponents = series.flatMap(({ values }) => values.map((value) => exponentOf(value ?? 1)));
+/** Returns an SVG document. */
+export function drawBars({ title, subtitle, bars }: Bars): string {
+  const exponents = bars.map(({ value }) => exponentOf(value));
   // Leave space for the label of the longest bar on each side.
   const left = Math.floor(Math.min(0, ...exponents) - 0.6);
   const right = Math.ceil(Math.max(0, ...exponents) + 0.6);
@@ -54,15 +47,13 @@ export function drawBars({ title, subtitle, labels, series }: Bars): string {
     renderer: 'svg',
     ssr: true,
     width: WIDTH,
-    height: HEADER_HEIGHT + labels.length * ROW_HEIGHT + FOOTER_HEIGHT,
+    height: HEADER_HEIGHT + bars.length * ROW_HEIGHT + FOOTER_HEIGHT,
   });
   chart.setOption({
     animation: false,
     backgroundColor: '#ffffff',
-    color: series.map(({ color }) => color),
+    color: ['#8fa6bf'],
     title: { text: title, subtext: subtitle, left: 16, top: 12, textStyle: { fontSize: 18 } },
-    // Without a browser, text widths are only estimated, so use a wide gap.
-    legend: { top: 76, left: LABEL_WIDTH, itemGap: 48, data: series.map(({ name }) => name) },
     grid: { left: LABEL_WIDTH, right: 60, top: HEADER_HEIGHT, bottom: FOOTER_HEIGHT },
     xAxis: {
       type: 'value',
@@ -77,39 +68,32 @@ export function drawBars({ title, subtitle, labels, series }: Bars): string {
     yAxis: {
       type: 'category',
       inverse: true,
-      data: labels,
+      data: bars.map(({ label }) => label),
       axisLine: { show: false },
       axisTick: { show: false },
       axisLabel: { width: LABEL_WIDTH - 24, overflow: 'truncate', interval: 0 },
     },
-    series: series.map(({ name, values, lane }, index) => ({
-      name,
-      stack: lane ?? name,
+    series: {
       type: 'bar',
       barMaxWidth: 12,
-      barGap: '30%',
-      data: values.map((value) => ({
-        value: value === undefined ? null : exponentOf(value),
+      data: bars.map(({ value }) => ({
+        value: exponentOf(value),
         label: {
-          show: value !== undefined,
-          position: value !== undefined && value < 1 ? 'left' : 'right',
-          formatter: value === undefined ? '' : formatRatio(value),
+          show: true,
+          position: value < 1 ? 'left' : 'right',
+          formatter: formatRatio(value),
           fontSize: 10,
           textBorderWidth: 0,
         },
       })),
-      ...(index === 0
-        ? {
-            markLine: {
-              silent: true,
-              symbol: 'none',
-              lineStyle: { color: '#333333', type: 'solid', width: 1 },
-              label: { show: false },
-              data: [{ xAxis: 0 }],
-            },
-          }
-        : {}),
-    })),
+      markLine: {
+        silent: true,
+        symbol: 'none',
+        lineStyle: { color: '#333333', type: 'solid', width: 1 },
+        label: { show: false },
+        data: [{ xAxis: 0 }],
+      },
+    },
   });
   const svg = chart.renderToSVGString();
   chart.dispose();

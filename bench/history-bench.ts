@@ -9,7 +9,7 @@ import { Services } from '../test/harness/services.ts';
 import { coresInUse, machine } from './machine.ts';
 import { median } from './measurement.ts';
 import { OUT_FLAG, readOptions } from './options.ts';
-import { type Cells, log, noiseWarning, number, page, table, today, writeReport } from './report.ts';
+import { type Cells, log, noiseWarning, number, page, table, writeReport } from './report.ts';
 
 const FLAGS = {
   short: flag.integer('the objects of the short history', 10_000),
@@ -63,11 +63,9 @@ export async function historyBench(args: readonly string[], dataDir: string): Pr
   const sizes = await histories[1]!.database.query<{ name: string; rows: number; bytes: number }>(
     TABLE_SIZES,
   );
-  const { cores, cpu } = machine(dataDir);
-  const md = page(
-    `# ${today()} history`,
-    `${number(short, 0)} and ${number(long, 0)} objects in ${partitions} partitions. Medians of ${rounds} rounds.\n` +
-      `${cores} cores of ${cpu}${noise}.\nTimes are the sum of the statements' round trips, without their commits.\n` +
+  const body = page(
+    `${number(short, 0)} and ${number(long, 0)} objects in ${partitions} partitions. Medians of ${rounds} rounds${noise}. ` +
+      "Times are the sum of the statements' round trips, without their commits. " +
       '`cpuMs` is the CPU time of PostgreSQL during them.',
     table(
       [
@@ -87,7 +85,8 @@ export async function historyBench(args: readonly string[], dataDir: string): Pr
       sizes.map(({ name, rows, bytes }) => [name, number(rows, 0), number(bytes / rows, 0)]),
     ),
   );
-  return writeReport(out, `${today()}-history`, { md, json: samples });
+  const run = { name: 'history', args, machine: machine(dataDir) };
+  return writeReport(out, run, { title: 'A long history', body, json: samples });
 }
 
 function compare(sides: readonly (readonly Costs[])[]): Cells {

@@ -64,6 +64,9 @@ export const METRICS = {
 
 export type Metric = keyof typeof METRICS;
 
+/** Returns a metric's title and unit, as a report's tables have them. */
+export const metricName = (metric: Metric): string => `${METRICS[metric].title}, ${METRICS[metric].unit}`;
+
 /** The values that one load measured. */
 export type Values = Readonly<Partial<Record<Metric, number>>>;
 

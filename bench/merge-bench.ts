@@ -2,8 +2,9 @@
 // a failover. It uses simulated time, so the results do not depend on the machine.
 import { MergeLoad } from '@moldau/broker/test-support/storage';
 import { flag } from '../test/harness/flags.ts';
+import { machine } from './machine.ts';
 import { OUT_FLAG, readOptions } from './options.ts';
-import { type Cells, log, number, page, table, today, writeReport } from './report.ts';
+import { type Cells, log, number, page, table, writeReport } from './report.ts';
 
 const FLAGS = {
   rate: flag.number('the offered load in MB/s', 100),
@@ -18,7 +19,7 @@ const FLAGS = {
 const HEADER = ['Phase', 'Seconds', 'MB/s', 'Peak unmerged rows', 'Peak inline MB', 'Rewrites', '$ per TB'];
 
 /** Runs the benchmark and returns the path of its report. */
-export async function mergeBench(args: readonly string[]): Promise<string> {
+export async function mergeBench(args: readonly string[], dataDir: string): Promise<string> {
   const { rate, partitions, batch, skew, memory, seconds, out } = readOptions(
     'npm run bench -- merge [FLAG...]',
     FLAGS,
@@ -49,11 +50,11 @@ export async function mergeBench(args: readonly string[]): Promise<string> {
   await runPhase('After the outage', seconds / 30);
   await load.startBroker();
   await runPhase('After a failover', seconds / 30);
-  const md = page(
-    `# ${today()} merge`,
+  const body = page(
     `Simulated: ${rate} MB/s in batches of ${batch} KB, ${number(partitions, 0)} partitions, skew ${skew}, ${memory} MB for merges.`,
     table(HEADER, rows),
     `The steady load left ${number(rowsPerTb, 0)} rows per TB, and rewrote no byte more than ${maxRewrites} times.`,
   );
-  return writeReport(out, `${today()}-merge`, { md });
+  const run = { name: 'merge', args, machine: machine(dataDir) };
+  return writeReport(out, run, { title: 'Merging', body });
 }

@@ -29,7 +29,6 @@ export function rejectOptions(message: string): never {
 }
 
 export const OUT_FLAG = flag.text('the directory for the report (default: bench/results)', 'DIR');
-export const NOTE_FLAG = flag.text('Markdown notes to include in the report', 'FILE');
 
 export const SYSTEMS = [
   'moldau',
@@ -43,7 +42,6 @@ export const SYSTEMS = [
 const QUICK_SCALE = 0.25;
 
 interface Defaults {
-  readonly name: string;
   readonly rounds: number;
   readonly systems: readonly (typeof SYSTEMS)[number][];
 }
@@ -55,16 +53,14 @@ export interface ComparisonOptions extends Defaults {
 }
 
 /** The flags of a benchmark that compares systems. Pass their values to `applyDefaults`. */
-export function comparisonFlags({ name, rounds, systems }: Defaults) {
+export function comparisonFlags({ rounds, systems }: Defaults) {
   return {
     systems: flag.choices('the systems', SYSTEMS, systems),
     before: flag.text('also measure the Moldau in this checkout, as moldau-before', 'DIR'),
     quick: flag.boolean('one round at a quarter of the size'),
     rounds: flag.integer(`the number of rounds, whose median is reported (default: ${rounds})`, undefined),
     scale: flag.number('multiplies the sizes and durations of the loads (default: 1)', undefined),
-    name: flag.text(`the file name after the date (default: ${name})`, 'NAME'),
     out: OUT_FLAG,
-    note: NOTE_FLAG,
     render: flag.text('only regenerate the report and the chart from these raw results', 'FILE'),
   };
 }
@@ -74,9 +70,6 @@ export function applyDefaults<V extends FlagValues<ReturnType<typeof comparisonF
   values: V,
   defaults: Defaults,
 ): V & ComparisonOptions {
-  const { quick, name = quick ? 'quick' : defaults.name } = values;
-  if (!/^[\w.-]+$/.test(name))
-    rejectOptions(`--name ${name}: use only letters, digits, dots, dashes and underscores`);
-  const { rounds = quick ? 1 : defaults.rounds, scale = quick ? QUICK_SCALE : 1 } = values;
-  return { ...values, name, rounds, scale };
+  const { quick, rounds = quick ? 1 : defaults.rounds, scale = quick ? QUICK_SCALE : 1 } = values;
+  return { ...values, rounds, scale };
 }

@@ -2,7 +2,7 @@
 //
 // As in the benchmark, the server runs on one core and the load on another. V8's .cpuprofile is saved in
 // .cache/profiles (or --out), and Chrome DevTools can open it.
-import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { flag, type FlagValues } from '../test/harness/flags.ts';
 import { root } from '../test/harness/install-cache.ts';
@@ -13,7 +13,7 @@ import { createTopic } from './load/create-topic.ts';
 import { JavaLoad } from './load/java.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
 import { readOptions } from './options.ts';
-import { number, writeReport } from './report.ts';
+import { number } from './report.ts';
 import { withNewServer } from './systems/with-server.ts';
 import { moldau } from './systems/moldau.ts';
 import type { Server } from './systems/system.ts';
@@ -36,7 +36,7 @@ export async function profile(args: readonly string[], dataDir: string): Promise
   const stamp = new Date().toISOString().replaceAll(/[:.]/g, '-');
   const profiles = resolve(out ?? join(root, '.cache', 'profiles'), `${stamp}-${load}`);
   mkdirSync(profiles, { recursive: true });
-  const java = new JavaLoad(await findKafka(root, dataDir));
+  const java = new JavaLoad(await findKafka(root));
   const librdkafka = await librdkafkaLoad();
   const system = moldau(root, ['--cpu-prof', `--cpu-prof-dir=${profiles}`]);
   const { result, cpu } = await withNewServer(system, dataDir, async (server) => {
@@ -51,7 +51,9 @@ export async function profile(args: readonly string[], dataDir: string): Promise
     `server CPU ${number(cpu, 1)} s in all threads; the main thread was busy for ${number(summary.busySeconds, 1)} s ` +
     `and idle for ${number(summary.idleSeconds, 1)} s. Self time, of the busy part:\n` +
     `${lines(summary.functions, summary.busySeconds, top)}\n${file}\n`;
-  return writeReport(profiles, 'summary', { md });
+  const summaryFile = join(profiles, 'summary.md');
+  writeFileSync(summaryFile, md);
+  return summaryFile;
 }
 
 /** Runs the load and returns its summary. The consume load produces first, and the profile includes that. */

@@ -8,6 +8,7 @@ import { renderJsonSchema } from '@moldau/project';
 import { generateTypes } from '@moldau/schemas/typescript/generate-types';
 import { buildSync } from 'esbuild';
 import { COVERAGE_SECTIONS } from '../test/operations/procedures/coverage.ts';
+import { KOREAN_README_SECTIONS, PERFORMANCE_SECTIONS, README_SECTIONS } from './benchmark-tables.ts';
 import {
   API_SECTIONS,
   CONFIG_SECTIONS,
@@ -23,6 +24,9 @@ import { replaceSection } from './replace-section.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const PAGES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
+  'README.md': README_SECTIONS,
+  'README.ko.md': KOREAN_README_SECTIONS,
+  'docs/operations/performance.md': PERFORMANCE_SECTIONS,
   'docs/reference/configuration.md': CONFIG_SECTIONS,
   'docs/reference/compatibility.md': { ...API_SECTIONS, ...CONFORMANCE_SECTIONS },
   'docs/reference/connector-configs.md': { ...CONNECTOR_SECTIONS, ...REST_SECTIONS },

@@ -1,11 +1,11 @@
-// `npm run bench -- broker`: measures every performance target for Moldau and for Kafka in one run.
+// `npm run bench -- broker`: measures the same workloads on Moldau and on Kafka in one run.
 //
 //   for each topology:  start its systems --> for each row: warm up each, alternate the rounds --> stop
 //
 // Invariants:
 // - The report is rewritten after every row, so an interrupted run keeps its results.
 // - A failed row is reported, and the run continues. A server that has exited is replaced by a new one.
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Mutex } from '@moldau/primitives';
 import { flag } from '../../test/harness/flags.ts';
@@ -19,20 +19,19 @@ import { coresInUse, machine } from '../machine.ts';
 import type { Metric } from '../measurement.ts';
 import { applyDefaults, comparisonFlags, type ComparisonOptions, readOptions, SYSTEMS } from '../options.ts';
 import { pin } from '../../test/harness/process-tree.ts';
-import { describeValue, log, readNote, readResult, type RunResult, today, writeResult } from '../report.ts';
+import { describeValue, log } from '../report.ts';
 import { findKafka } from '../systems/kafka.ts';
 import { moldauThroughNpm } from '../systems/moldau.ts';
 import { selectSystems } from '../systems/select.ts';
 import { isCluster, isKafka, isLoopback, LOAD_CORE, type System } from '../systems/system.ts';
+import { DEFAULT_ROUNDS, ROW_IDS, type RunResult, writeBrokerReport } from './broker-report.ts';
 import { CLUSTER_ROWS } from './cluster-rows.ts';
 import { RECORD_BYTES } from './limits.ts';
 import { type Row, Session, type Setup } from './session.ts';
 import { SINGLE_NODE_ROWS } from './single-node-rows.ts';
-import { brokerChart, brokerReport } from './broker-report.ts';
 import { warmUp } from './warm-up.ts';
 
-const DEFAULTS = { name: 'broker', rounds: 5, systems: SYSTEMS } as const;
-const ROW_IDS = [...new Set([...SINGLE_NODE_ROWS, ...CLUSTER_ROWS].map(({ id }) => id))];
+const DEFAULTS = { rounds: DEFAULT_ROUNDS, systems: SYSTEMS } as const;
 const FLAGS = {
   rows: flag.choices('only these rows', ROW_IDS, []),
   ...comparisonFlags(DEFAULTS),
@@ -48,9 +47,7 @@ const EVENTS = 10_000;
 /** Runs the benchmark and returns the path of its report. */
 export async function brokerBench(args: readonly string[], dataDir: string): Promise<string> {
   const options = applyDefaults(readOptions('npm run bench -- broker [FLAG...]', FLAGS, args), DEFAULTS);
-  const note = readNote(options.note);
-  const save = (result: RunResult): string =>
-    writeResult(result, options.out, brokerChart(result), (chart) => brokerReport(result, note, chart));
+  const save = (result: RunResult): string => writeBrokerReport(result, options.out);
   if (options.render !== undefined) return save(readResult(options.render));
 
   const rowsOf = ({ name }: System): Row[] => {
@@ -59,7 +56,7 @@ export async function brokerBench(args: readonly string[], dataDir: string): Pro
     const wanted = options.rows.length > 0 ? options.rows : byDefault;
     return (isCluster(name) ? CLUSTER_ROWS : SINGLE_NODE_ROWS).filter(({ id }) => wanted.includes(id));
   };
-  const home = await findKafka(root, dataDir);
+  const home = await findKafka(root);
   // Kafka comes first, because its long warm-up also warms up the load JVM.
   const systems = selectSystems(root, home, options)
     .filter((system) => rowsOf(system).length > 0)
@@ -233,8 +230,6 @@ function initialResult(
   const earlier = options.update === undefined ? undefined : readResult(options.update);
   const titles = [...(earlier?.systems ?? []), ...systems].map(({ name, title }) => [name, title] as const);
   return {
-    date: today(),
-    name: options.name,
     rounds: options.rounds,
     scale: options.scale,
     machine: machine(dataDir),
@@ -245,5 +240,7 @@ function initialResult(
     systems: [...new Map(titles)].map(([name, title]) => ({ name, title })),
   };
 }
+
+const readResult = (file: string): RunResult => JSON.parse(readFileSync(file, 'utf8')) as RunResult;
 
 const order = ({ name }: System): number => (isCluster(name) ? 2 : 0) + (isKafka(name) ? 0 : 1);

@@ -111,8 +111,8 @@ export class Session {
     return this.server.address;
   }
 
-  /** Whether the targets apply to this system. Limits are measured only for such systems. */
-  get hasTargets(): boolean {
+  /** Limits are measured beside this checkout's durable brokers only. */
+  get measuresLimits(): boolean {
     return !isKafka(this.system.name) && !/before|-os$/.test(this.system.name);
   }
 
@@ -175,11 +175,11 @@ export class Session {
   }
 
   /**
-   * Measures a limit, if the targets apply to this system.
-   * @param rounds one is enough if no target depends on the limit
+   * Measures a limit, if `measuresLimits` is true.
+   * @param rounds by default those of the run
    */
   async limit(probe: () => Promise<Values>, rounds?: number): Promise<void> {
-    if (this.hasTargets) await this.#runRounds(probe, rounds);
+    if (this.measuresLimits) await this.#runRounds(probe, rounds);
   }
 
   /** Writes all dirty pages to the device, and waits briefly for both cores to become idle. */

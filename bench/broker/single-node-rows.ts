@@ -39,7 +39,7 @@ const idleMemory: Row = {
     const bareNode = startChild([process.execPath, '-e', 'setInterval(() => {}, 1000)']);
     try {
       await withNewServer(throughNpm, session.otherDir, idle);
-      if (session.hasTargets) session.record({ bareNodeMegabytes: resident([bareNode.pid]) });
+      if (session.measuresLimits) session.record({ bareNodeMegabytes: resident([bareNode.pid]) });
     } finally {
       await bareNode.stop(0);
     }

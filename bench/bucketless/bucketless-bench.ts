@@ -13,7 +13,7 @@ import { Services } from '../../test/harness/services.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
 import { machine } from '../machine.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
-import { type Cells, log, number, page, table, today, writeReport } from '../report.ts';
+import { type Cells, log, number, page, table, writeReport } from '../report.ts';
 import { PacedProducer } from '../sustained/paced-producer.ts';
 
 const FLAGS = {
@@ -58,13 +58,10 @@ export async function bucketlessBench(args: readonly string[], dataDir: string):
   try {
     const samples = await runLoad(services, broker, options);
     const replayRate = await replay(services, broker);
-    const { cores, cpu, filesystem } = machine(dataDir);
     const [[version] = []] = await services.query('show server_version_num');
-    const md = page(
-      `# ${today()} bucketless`,
+    const body = page(
       `${options.rate} MB/s to ${options.partitions} partitions of one broker, with ${options.retention} s of retention. ` +
-        `PostgreSQL ${version!.slice(0, 2)} with data checksums and \`max_wal_size = ${options['max-wal-gb']}GB\`. ` +
-        `${cores} cores of ${cpu}, ${filesystem}.`,
+        `PostgreSQL ${version!.slice(0, 2)} with data checksums and \`max_wal_size = ${options['max-wal-gb']}GB\`.`,
       table(
         ['Result', 'Value'],
         [
@@ -79,7 +76,8 @@ export async function bucketlessBench(args: readonly string[], dataDir: string):
         intervals(samples).map((interval) => describeInterval(interval, samples[0]!)),
       ),
     );
-    return writeReport(options.out, `${today()}-bucketless`, { md, json: samples });
+    const run = { name: 'bucketless', args, machine: machine(dataDir) };
+    return writeReport(options.out, run, { title: 'A cluster without a bucket', body, json: samples });
   } finally {
     await broker.kill();
   }

@@ -9,7 +9,7 @@ import { type LibrdkafkaLoad, librdkafkaLoad, type Pace } from '../load/librdkaf
 import { coresInUse, machine } from '../machine.ts';
 import { percentile } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
-import { type Cells, log, number, page, table, today, writeReport } from '../report.ts';
+import { type Cells, log, number, page, table, writeReport } from '../report.ts';
 import { findKafka, kafkaCluster } from '../systems/kafka.ts';
 import { moldauCluster } from '../systems/moldau.ts';
 import { measureNats, NATS_VERSION } from '../systems/nats.ts';
@@ -55,14 +55,12 @@ export async function replicatedBench(args: readonly string[], dataDir: string):
       log(rows.at(-1)!.join('\t'));
     }
   }
-  const { cores, cpu, filesystem } = machine(dataDir);
-  const md = page(
-    `# ${today()} replicated`,
-    `The time until the acknowledgement, for 1,000 records of 1 KB per second over ${Math.ceil(scale * SECONDS)} s. ` +
-      `${cores} cores of ${cpu}, ${filesystem}.`,
+  const body = page(
+    `The time until the acknowledgement, for 1,000 records of 1 KB per second over ${Math.ceil(scale * SECONDS)} s.`,
     table(['System', 'p50, ms', 'p99, ms', 'Cores that other programs used before'], rows),
   );
-  return writeReport(out, `${today()}-replicated`, { md });
+  const run = { name: 'replicated', args, machine: machine(dataDir) };
+  return writeReport(out, run, { title: 'The latency of replicated writes', body });
 }
 
 async function runMoldau({ dir, scale, pace }: Run): Promise<Result[]> {
@@ -87,7 +85,7 @@ async function runMoldau({ dir, scale, pace }: Run): Promise<Result[]> {
 
 async function runKafka({ dir, pace }: Run): Promise<Result[]> {
   const load = await librdkafkaLoad();
-  const system = kafkaCluster(await findKafka(root, dir));
+  const system = kafkaCluster(await findKafka(root));
   return withNewServer(system, dir, async ({ address }) => {
     await createTopic(address, 'latency', 1);
     return [[system.title, await measureLatency(load, address, pace)]];

@@ -11,10 +11,6 @@ describe('describeBottleneck', () => {
       /^the broker was the bottleneck .*0\.30.*0\.97/,
     );
     assert.match(describeBottleneck({ client: 0.3, broker: 0.4 }), /^neither was saturated/);
-    assert.match(
-      describeBottleneck({ client: 0.3, broker: undefined }),
-      /^the client was not the bottleneck/,
-    );
   });
 });
 

@@ -12,9 +12,9 @@ import { startChild } from '../child.ts';
 import { createTopic } from '../load/create-topic.ts';
 import { JavaLoad } from '../load/java.ts';
 import { coresInUse, machine } from '../machine.ts';
-import { NOTE_FLAG, OUT_FLAG, readOptions } from '../options.ts';
+import { OUT_FLAG, readOptions } from '../options.ts';
 import { cpuSeconds } from '../../test/harness/process-tree.ts';
-import { log, noiseWarning, number, readNote, today, writeReport } from '../report.ts';
+import { log, noiseWarning, number, writeReport } from '../report.ts';
 import { withNewServer } from '../systems/with-server.ts';
 import { findKafka, kafka } from '../systems/kafka.ts';
 import { moldau } from '../systems/moldau.ts';
@@ -34,9 +34,7 @@ const FLAGS = {
   sizes: flag.choices('the record sizes in bytes', ['100', '1024', '10240']),
   rounds: flag.integer('the number of rounds; with 4, each library runs first once', 4),
   scale: flag.number('multiplies the sizes of the loads', 1),
-  name: flag.text('the file name after the date (default: clients)', 'NAME'),
   out: OUT_FLAG,
-  note: NOTE_FLAG,
 };
 const PARTITIONS = 6;
 const WORKER_TIMEOUT_MS = 240_000;
@@ -65,19 +63,15 @@ const DISCARDED_RUN_FRACTION = 0.5;
 /** Runs the benchmark and returns the path of its report. */
 export async function clientBench(args: readonly string[], dataDir: string): Promise<string> {
   const plan = readOptions('npm run bench -- client [FLAG...]', FLAGS, args);
-  const { name = 'clients', rounds, scale } = plan;
-  const note = readNote(plan.note);
+  const run = { name: 'client', args, machine: machine(dataDir) };
   const script = await prepareWorkspace(root);
-  const run: ClientRun = {
-    date: today(),
-    name,
-    rounds,
-    scale,
-    machine: machine(dataDir),
+  const result: ClientRun = {
+    rounds: plan.rounds,
+    scale: plan.scale,
     ...(await measure(plan, dataDir, script)),
   };
-  if (run.failures.length > 0) process.exitCode = 1;
-  return writeReport(plan.out, `${run.date}-${name}`, { json: run, md: clientReport(run, note) });
+  if (result.failures.length > 0) process.exitCode = 1;
+  return writeReport(plan.out, run, { title: 'Node.js clients', body: clientReport(result), json: result });
 }
 
 type Library = (typeof LIBRARIES)[number];
@@ -167,7 +161,7 @@ function formatResult(result: CellResult): string {
   const latency =
     result.p50 === undefined ? '' : `, p50 ${result.p50.toFixed(2)} p99 ${result.p99?.toFixed(2)} ms`;
   const cpu = ((result.cpuSeconds / result.records) * 1e6).toFixed(1);
-  const [clientCore, broker] = [result.cpuSeconds, result.brokerCpuSeconds ?? 0].map((used) =>
+  const [clientCore, broker] = [result.cpuSeconds, result.brokerCpuSeconds].map((used) =>
     (used / result.seconds).toFixed(2),
   );
   return (
@@ -210,7 +204,7 @@ async function measure(
   dataDir: string,
   script: string,
 ): Promise<Pick<ClientRun, 'samples' | 'failures'>> {
-  const home = await findKafka(root, dataDir);
+  const home = await findKafka(root);
   const java = new JavaLoad(home);
   const samples: ClientSample[] = [];
   const failures: string[] = [];

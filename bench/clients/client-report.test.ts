@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { clientReport, type CellResult, type ClientRun, type ClientSample } from './client-report.ts';
+import { clientReport, type CellResult, type ClientSample } from './client-report.ts';
 
 const RESULT: CellResult = {
   records: 1000,
@@ -16,17 +16,7 @@ function sample(library: string, round: number, result: Partial<CellResult>): Cl
 }
 
 function page(samples: readonly ClientSample[]): string {
-  const machine: ClientRun['machine'] = {
-    cpu: 'a processor',
-    cores: 2,
-    memoryGb: 24,
-    node: '26.10.0',
-    filesystem: 'ext4',
-  };
-  return clientReport(
-    { date: '2026-01-02', name: 'clients', rounds: 3, scale: 1, machine, samples, failures: [] },
-    'A note.',
-  );
+  return clientReport({ rounds: 3, scale: 1, samples, failures: [] });
 }
 
 describe('clientReport', () => {

@@ -2,17 +2,14 @@
 // library. Each value is the median of the rounds, with the minimum and maximum. Rows in which Moldau's
 // client is slower or uses more resources are listed again with the bottleneck.
 import { median } from '../measurement.ts';
-import { type Cells, number, page, type RunResult, table } from '../report.ts';
+import { type Cells, number, page, table } from '../report.ts';
 import type { LoadName, WorkerResult } from './worker.ts';
 
 /** A core with at least this utilization is saturated. */
 const SATURATED = 0.9;
 
-/**
- * A worker's result, with the broker's CPU seconds during the measurement. Older result files lack that
- * field.
- */
-export type CellResult = WorkerResult & { readonly brokerCpuSeconds?: number };
+/** A worker's result, with the broker's CPU seconds during the measurement. */
+export type CellResult = WorkerResult & { readonly brokerCpuSeconds: number };
 
 export interface ClientSample {
   readonly library: string;
@@ -23,7 +20,10 @@ export interface ClientSample {
   readonly result: CellResult;
 }
 
-export interface ClientRun extends Pick<RunResult, 'date' | 'name' | 'rounds' | 'scale' | 'machine'> {
+export interface ClientRun {
+  readonly rounds: number;
+  /** 1 for the full workload. */
+  readonly scale: number;
   readonly samples: readonly ClientSample[];
   readonly failures: readonly string[];
 }
@@ -88,8 +88,8 @@ const METHOD =
   'of the others. Above 1 is better for rates, and below 1 is better for everything else.\n- ' +
   'Core utilization shows the bottleneck: 1.00 means that the core was saturated.';
 
-/** Renders the whole report as Markdown, including the text in `note`. */
-export function clientReport(run: ClientRun, note: string): string {
+/** Renders the body of the report. */
+export function clientReport(run: ClientRun): string {
   // Moldau's client is always the first column.
   const libraries = [...new Set(run.samples.map(({ library }) => library))].toSorted(
     (a, b) => Number(b === SUBJECT) - Number(a === SUBJECT) || (a < b ? -1 : 1),
@@ -114,12 +114,9 @@ export function clientReport(run: ClientRun, note: string): string {
       table(['broker', 'size', 'measure', ...libraries, 'ours / best'], lines),
     );
   }
-  const { machine } = run;
   return page(
-    `# ${run.date} ${run.name}`,
-    `${run.rounds} ${run.rounds === 1 ? 'round' : 'rounds'}, amounts × ${run.scale}. ${machine.cores} cores of ${machine.cpu}, ${machine.memoryGb} GB, Node ${machine.node}.`,
+    `${run.rounds} ${run.rounds === 1 ? 'round' : 'rounds'}, amounts × ${run.scale}.`,
     `Worse than the best of the others in ${deficits.length} of ${rows} rows (bold).`,
-    note.trim(),
     ...tables,
     deficits.length === 0 ? '' : `## Where Moldau's client is worse\n\n${deficits.join('\n')}`,
     run.failures.length === 0
@@ -133,14 +130,13 @@ export function clientReport(run: ClientRun, note: string): string {
 export interface BusyCores {
   /** Utilization of the library's core. */
   readonly client: number;
-  /** Utilization of the broker's core. Undefined if it was not measured. */
-  readonly broker: number | undefined;
+  /** Utilization of the broker's core. */
+  readonly broker: number;
 }
 
 export function describeBottleneck({ client, broker }: BusyCores): string {
   const used = `client core ${client.toFixed(2)}`;
   if (client >= SATURATED) return `the client was the bottleneck (${used})`;
-  if (broker === undefined) return `the client was not the bottleneck (${used})`;
   const both = `${used}, broker core ${broker.toFixed(2)}`;
   return broker >= SATURATED
     ? `the broker was the bottleneck (${both})`
@@ -157,8 +153,8 @@ function clientCore({ cpuSeconds, seconds }: CellResult): number {
   return cpuSeconds / seconds;
 }
 
-function brokerCore({ brokerCpuSeconds, seconds }: CellResult): number | undefined {
-  return brokerCpuSeconds === undefined ? undefined : brokerCpuSeconds / seconds;
+function brokerCore({ brokerCpuSeconds, seconds }: CellResult): number {
+  return brokerCpuSeconds / seconds;
 }
 
 function title(bytes: number): string {
@@ -231,7 +227,7 @@ function explainDeficit(
   const broker = getRounds(samples, SUBJECT, brokerCore);
   const bottleneck = describeBottleneck({
     client: client === undefined ? 0 : median(client.values),
-    broker: broker === undefined ? undefined : median(broker.values),
+    broker: broker === undefined ? 0 : median(broker.values),
   });
   // Memory and CPU time do not depend on the bottleneck.
   const reason = measure.bound === 'speed' ? `: ${bottleneck}` : '';

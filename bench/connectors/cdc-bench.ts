@@ -13,9 +13,10 @@ import { PostgresServer } from '../../test/harness/postgres-server.ts';
 import { cpuSeconds, memory, pin } from '../../test/harness/process-tree.ts';
 import { run, startChild } from '../child.ts';
 import { buildReleaseCli } from '../../test/harness/release-builds.ts';
+import { machine } from '../machine.ts';
 import { median, percentile } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
-import { log, number, page, table, today, writeReport } from '../report.ts';
+import { log, number, page, table, writeReport } from '../report.ts';
 import { moldau } from '../systems/moldau.ts';
 import { LOAD_CORE, onLoadCore, SERVER_CORE } from '../systems/system.ts';
 
@@ -56,6 +57,7 @@ export async function cdcBench(args: readonly string[], dataDir: string): Promis
     out,
     'no-warm-up': isCold,
   } = readOptions('npm run bench -- cdc [FLAG...]', FLAGS, args);
+  const thisRun = { name: 'cdc', args, machine: machine(dataDir) };
   await using cleanup = new AsyncDisposableStack();
   const broker = await moldau(root).start(join(dataDir, 'broker'));
   cleanup.defer(() => broker.stop());
@@ -108,13 +110,12 @@ export async function cdcBench(args: readonly string[], dataDir: string): Promis
       ];
       return [name, number(a, 0), number(b, 0), number(name.endsWith('/s)') ? a / b : b / a, 1)];
     });
-  const md = page(
-    `# Change data capture (${today()})`,
-    `Debezium 3.7.1 on Kafka Connect delivers at least once, and Moldau exactly once. Medians of ${rounds} rounds,\n` +
+  const body = page(
+    `Debezium 3.7.1 on Kafka Connect delivers at least once, and Moldau exactly once. Medians of ${rounds} rounds, ` +
       `${isCold ? 'without' : 'after one round of'} warm-up. See [the method](../README.md#change-data-capture).`,
     table(['Load', ...workers.map(({ title }) => title), 'Times better'], lines),
   );
-  return writeReport(out, `${today()}-cdc`, { md });
+  return writeReport(out, thisRun, { title: 'Change data capture', body });
 }
 
 let databases = 0;

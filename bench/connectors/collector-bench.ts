@@ -17,7 +17,7 @@ import { coresInUse, machine } from '../machine.ts';
 import { median } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
 import { describeRatio, pairedRatio } from '../paired/paired-ratio.ts';
-import { noiseWarning, number, page, table, today, writeReport } from '../report.ts';
+import { noiseWarning, number, page, table, writeReport } from '../report.ts';
 import { onLoadCore, SERVER_CORE, startServer } from '../systems/system.ts';
 import { click, PARTITIONS, START_TIMEOUT_MS, waitForWorker, workerCommand } from './pipeline.ts';
 
@@ -74,7 +74,7 @@ const SCHEMA = {
 /** Runs the benchmark and returns the path of its report. */
 export async function collectorBench(args: readonly string[], dataDir: string): Promise<string> {
   const { requests, pairs, profile, out } = readOptions('npm run bench -- collector [FLAG...]', FLAGS, args);
-  const { cores, cpu, node } = machine(dataDir);
+  const thisRun = { name: 'collector', args, machine: machine(dataDir) };
   const noise = noiseWarning(await coresInUse());
   await using stack = new AsyncDisposableStack();
   const http = `127.0.0.1:${await freePort()}`;
@@ -103,16 +103,15 @@ export async function collectorBench(args: readonly string[], dataDir: string): 
     body: '{}',
   });
   assert.equal(invalid.status, 400, 'the collector did not use the schema');
-  const md = page(
-    `# ${today()} collector`,
+  const body = page(
     `${CONNECTIONS} connections; medians of ${pairs} bursts, and paired ratios with their 95% confidence ` +
-      `intervals. ${cores} cores of ${cpu}, Node ${node}${noise}.`,
+      `intervals${noise}.`,
     table(
       ['', '1 click per request', `${CLICKS_PER_BATCH} clicks per request`],
       Array.from(single, ([label, value]) => [label, value, batched.get(label)!]),
     ),
   );
-  return writeReport(out, `${today()}-collector`, { md });
+  return writeReport(out, thisRun, { title: 'The collector', body });
 }
 
 async function startTarget(side: Side, broker: string, profile: string | undefined): Promise<Target> {
@@ -159,12 +158,9 @@ async function compare(
       (side) => [`CPU µs per click, ${side}`, middle('cpuMicrosPerClick', side).toFixed(1)] as const,
     ),
     ...SIDES.map((side) => [`Clicks/s, ${side}`, number(middle('clicksPerSecond', side), 0)] as const),
-    [
-      'CPU time, schema / schemaless (target: at most 1.2)',
-      ratio('cpuMicrosPerClick', 'schema', 'schemaless'),
-    ],
+    ['CPU time, schema / schemaless', ratio('cpuMicrosPerClick', 'schema', 'schemaless')],
     ['Clicks per CPU second, schema / bare', ratio('cpuMicrosPerClick', 'bare', 'schema')],
-    ['Clicks/s, schema / bare (aim: 0.5)', ratio('clicksPerSecond', 'schema', 'bare')],
+    ['Clicks/s, schema / bare', ratio('clicksPerSecond', 'schema', 'bare')],
   ]);
 }
 

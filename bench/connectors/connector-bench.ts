@@ -13,11 +13,11 @@ import { installNpmPackages, root } from '../../test/harness/install-cache.ts';
 import { KillableService } from '../../test/harness/killable-service.ts';
 import { type Child, startChild } from '../child.ts';
 import { JVM_OPTIONS } from '../load/java.ts';
-import { coresInUse, type Machine, machine } from '../machine.ts';
+import { coresInUse, machine } from '../machine.ts';
 import { median } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
 import { cpuSeconds, memory, processTree } from '../../test/harness/process-tree.ts';
-import { log, noiseWarning, number, page, table, today, writeReport } from '../report.ts';
+import { log, noiseWarning, number, page, table, writeReport } from '../report.ts';
 import { withNewServer } from '../systems/with-server.ts';
 import { moldau } from '../systems/moldau.ts';
 import { onLoadCore } from '../systems/system.ts';
@@ -71,7 +71,7 @@ export async function connectorBench(args: readonly string[], dataDir: string): 
     FLAGS,
     args,
   );
-  const host = machine(dataDir);
+  const run = { name: 'connect', args, machine: machine(dataDir) };
   const usesSearch = only.some((name) => name.startsWith('search'));
   const search = usesSearch ? await KillableService.start('opensearch', { jvmFlags: '' }) : undefined;
   const checkouts = Object.entries({ now: root, ...(before !== undefined && { before: resolve(before) }) });
@@ -100,7 +100,7 @@ export async function connectorBench(args: readonly string[], dataDir: string): 
   } finally {
     await search?.stop();
   }
-  return write(found, records, rounds, host, out);
+  return writeReport(out, run, { title: 'Connectors', body: render(found, records, rounds) });
 }
 
 const COLUMNS = ['records/s', 'CPU µs per record', 'peak memory, MB', 'startup, ms'];
@@ -115,12 +115,10 @@ function line(metrics: WorkerMetrics): readonly string[] {
   ];
 }
 
-function write(
+function render(
   found: ReadonlyMap<string, readonly WorkerMetrics[]>,
   records: number,
   rounds: number,
-  { cores, cpu, memoryGb, node }: Machine,
-  out: string | undefined,
 ): string {
   const rows = [...found].map(([name, all]) => {
     const medianFor = (key: keyof WorkerMetrics): number => median(all.map((metrics) => metrics[key]));
@@ -132,13 +130,10 @@ function write(
     };
     return [name, ...line(medians)];
   });
-  const md = page(
-    `# ${today()} connectors`,
-    `${number(records, 0)} records of JSON in ${PARTITIONS} partitions of a Moldau broker; medians of ${rounds}. ` +
-      `${cores} cores of ${cpu}, ${memoryGb} GB, Node ${node}.`,
+  return page(
+    `${number(records, 0)} records of JSON in ${PARTITIONS} partitions of a Moldau broker; medians of ${rounds}.`,
     table(['', ...COLUMNS], rows),
   );
-  return writeReport(out, `${today()}-connectors`, { md });
 }
 
 interface WorkerSetup {

@@ -10,9 +10,10 @@ import { debianCommand } from '../../test/harness/missing-tool.ts';
 import { pin, processTree } from '../../test/harness/process-tree.ts';
 import { Services } from '../../test/harness/services.ts';
 import { run, startChild } from '../child.ts';
+import { machine } from '../machine.ts';
 import { median } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
-import { log, number, page, table, today, writeReport } from '../report.ts';
+import { log, number, page, table, writeReport } from '../report.ts';
 import { moldau } from '../systems/moldau.ts';
 import { onLoadCore, SERVER_CORE } from '../systems/system.ts';
 import type { DRIVERS } from './queue-drivers.ts';
@@ -86,13 +87,12 @@ export async function queuesBench(args: readonly string[], dataDir: string): Pro
     'Times the better durable peer',
     'Times BullMQ as shipped',
   ];
-  const md = page(
-    `# Job queues (${today()})`,
-    `No-op jobs of 200 bytes. Medians of ${rounds} rounds. Redis ${redis} as shipped does not sync a job to disk.\n` +
+  const body = page(
+    `No-op jobs of 200 bytes. Medians of ${rounds} rounds. Redis ${redis} as shipped does not sync a job to disk. ` +
       'See [the method](../README.md#job-queues).',
     table(header, rows),
   );
-  return writeReport(out, `${today()}-queues`, { md });
+  return writeReport(out, { name: 'queues', args, machine: machine(dataDir) }, { title: 'Job queues', body });
 }
 
 async function startRedis(dir: string, flags: readonly string[]): ReturnType<QueueSystem['start']> {

@@ -11,10 +11,11 @@ import { flag, type FlagValues } from '../../test/harness/flags.ts';
 import { root } from '../../test/harness/install-cache.ts';
 import { run } from '../child.ts';
 import { type LibrdkafkaLoad, librdkafkaLoad } from '../load/librdkafka.ts';
+import { machine } from '../machine.ts';
 import { median, type Metric, METRICS } from '../measurement.ts';
 import { OUT_FLAG, readOptions, rejectOptions } from '../options.ts';
 import { threadSeconds } from '../../test/harness/process-tree.ts';
-import { log, number, page, table, today, writeReport } from '../report.ts';
+import { log, number, page, table, writeReport } from '../report.ts';
 import { withDataDir, withServer } from '../systems/with-server.ts';
 import { moldau } from '../systems/moldau.ts';
 import type { Server } from '../systems/system.ts';
@@ -106,8 +107,12 @@ export async function pairedBench(args: readonly string[], dataDir: string): Pro
       ),
     );
   }
-  const name = `${today()}-paired`;
-  return writeReport(out, name, { md: renderReport(name, options, found) });
+  const body = renderReport(options, found);
+  return writeReport(
+    out,
+    { name: 'paired', args, machine: machine(dataDir) },
+    { title: 'Two checkouts', body },
+  );
 }
 
 async function createTopics({ address }: Server): Promise<void> {
@@ -138,7 +143,6 @@ async function runPairs(
 }
 
 function renderReport(
-  name: string,
   { rounds, pairs: count }: FlagValues<typeof FLAGS>,
   found: ReadonlyMap<Burst, readonly Both<Measured>[]>,
 ): string {
@@ -153,7 +157,6 @@ function renderReport(
     return [row, `${title}, ${unit}`, value('now'), value('before'), ratio('value'), ratio('cpu')];
   });
   return page(
-    `# ${name}`,
     `${rounds * count} pairs of bursts per row, over ${rounds} starts of both brokers. Ratios are ` +
       'medians of the pairs, with their 95% confidence interval.',
     table(['workload', 'metric', 'now', 'before', 'now / before', 'server CPU, now / before'], lines),

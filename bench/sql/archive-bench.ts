@@ -18,8 +18,9 @@ import { CLI } from '../../test/harness/serve-command.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
 import { startChild } from '../child.ts';
 import { START_TIMEOUT_MS, waitForCommit, waitForWorker, workerCommand } from '../connectors/pipeline.ts';
+import { machine } from '../machine.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
-import { page, table, today, writeReport } from '../report.ts';
+import { page, table, writeReport } from '../report.ts';
 import { startServer } from '../systems/system.ts';
 import {
   type Cost,
@@ -117,14 +118,13 @@ export async function archiveBench(args: readonly string[], dataDir: string): Pr
     '`read_parquet()`': query(`read_parquet([${paths.map((path) => `'${path}'`).join()}])`),
     '`archive()`': query(`archive(clicks, '${url}')`),
   });
-  const md = page(
-    `# An archive of ${records.toLocaleString('en')} clicks (${today()})`,
-    `Rounds: ${rounds}. Times are medians, and memory is the maximum. Both targets are at most twice the CPU ` +
-      'time of the first row. See [the method](../README.md#archive).',
+  const body = page(
+    `Rounds: ${rounds}. Times are medians, and memory is the maximum. See [the method](../README.md#archive).`,
     compare('Sink', writes),
     compare('Query', reads),
   );
-  return writeReport(out, `${today()}-archive`, { md });
+  const run = { name: 'archive', args, machine: machine(dataDir) };
+  return writeReport(out, run, { title: `An archive of ${records.toLocaleString('en')} clicks`, body });
 }
 
 /** Returns the paths of the data files. */

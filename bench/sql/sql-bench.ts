@@ -17,9 +17,10 @@ import { cpuSeconds, memory, processTree, reapedSeconds } from '../../test/harne
 import { checkErrors, createTopics, produceBatch } from '../../test/harness/requests.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
 import { startChild } from '../child.ts';
+import { machine } from '../machine.ts';
 import { median } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
-import { log, page, table, today, writeReport } from '../report.ts';
+import { log, page, table, writeReport } from '../report.ts';
 import { moldau } from '../systems/moldau.ts';
 
 export interface Cost {
@@ -82,7 +83,9 @@ export async function sqlBench(args: readonly string[], dataDir: string): Promis
       'The large topic': await lastMinute('clicks'),
       'A topic with only these clicks': await lastMinute('small'),
     });
-    return writeReport(out, `${today()}-sql`, { md: report(records, rounds, scans, recent) });
+    const title = `SQL over ${records.toLocaleString('en')} clicks`;
+    const body = report(records, rounds, scans, recent);
+    return writeReport(out, { name: 'sql', args, machine: machine(dataDir) }, { title, body });
   } finally {
     await server.stop();
   }
@@ -207,10 +210,8 @@ function report(
   const [, search] = scans.values();
   const headings = ['Time', 'CPU time', 'Peak memory'];
   return page(
-    `# SQL over ${records.toLocaleString('en')} clicks (${today()})`,
     `Rounds: ${rounds}. Times are medians, and memory is the maximum. See [the method](../README.md#sql).`,
     '## GROUP BY over the whole topic',
-    'The targets are under 400 MB, and at most half the CPU time of the search.',
     table(
       ['Program', ...headings, 'CPU time per record', 'Relative to the search'],
       Array.from(scans, ([name, cost]) => [

@@ -47,7 +47,7 @@ export async function measureLatency(setup: Setup): Promise<string> {
     const cells = [quantile(0.5), quantile(0.99), quantile(0.5) - baselineMs];
     rows.push([program, ...cells.map((ms) => number(ms, 0))]);
   }
-  const columns = ['Program', 'p50 (ms)', 'p99 (ms)', 'Added p50 (under 1,000)'];
+  const columns = ['Program', 'p50 (ms)', 'p99 (ms)', 'Added p50 (ms)'];
   return `## Latency of live input\n\n${table(columns, rows)}`;
 }
 
@@ -68,7 +68,7 @@ export async function measureSparseTopics({ kafka, dataDir }: Setup, durationMs:
     const cells = [delays[Math.floor(delays.length / 2)]!, delays.at(-1)!].map((ms) => number(ms / 1000, 1));
     return [name, `${delays.length}`, ...cells, `${warnings}`];
   });
-  const columns = ['Traffic', 'Results', 'Median delay (s)', 'Maximum (under 15)', 'Warnings'];
+  const columns = ['Traffic', 'Results', 'Median delay (s)', 'Maximum (s)', 'Warnings'];
   return `## Final windows of sparse topics\n\n${table(columns, await Promise.all(rows))}`;
 }
 

@@ -20,8 +20,8 @@ import {
   startThreadMeter,
 } from '../../test/harness/process-tree.ts';
 import { machine } from '../machine.ts';
-import { NOTE_FLAG, OUT_FLAG, readOptions } from '../options.ts';
-import { log, number, page, readNote, table, today, writeReport } from '../report.ts';
+import { OUT_FLAG, readOptions } from '../options.ts';
+import { log, number, page, table, writeReport } from '../report.ts';
 import { moldau } from '../systems/moldau.ts';
 import { SERVER_CORE } from '../systems/system.ts';
 import { Applications } from './applications.ts';
@@ -50,9 +50,8 @@ const FLAGS = {
   'daily-clicks': flag.integer('the clicks of one day in a backlog', 100_000, 10_000),
   'sparse-seconds': flag.integer('the duration of the traffic of each sparse topic', 120),
   profile: flag.text('write CPU profiles of @moldau/streams to this directory', 'DIR'),
-  'small-heap': flag.boolean('run @moldau/streams with the heap flags of its guide'),
+  'small-heap': flag.boolean('run @moldau/streams with an old generation of 160 MB'),
   out: OUT_FLAG,
-  note: NOTE_FLAG,
 };
 /** In windows. Python has no compiler to wait for. */
 const WARM_UP = { moldau: 2, kafka: 2, quix: 0 };
@@ -143,9 +142,8 @@ export async function streamsBench(args: readonly string[], dataDir: string): Pr
   if (options.only.includes('members')) sections.push(await measureMembers());
   await kafka.close();
   await server.stop();
-  return writeReport(options.out, `${today()}-streams`, {
-    md: render(results, sections, dataDir, options.note),
-  });
+  const run = { name: 'streams', args, machine: machine(dataDir) };
+  return writeReport(options.out, run, { title: 'Stream processing', body: render(results, sections) });
 }
 
 function systemsOf(workload: Job['workload'], selected: readonly SystemName[]): readonly SystemName[] {
@@ -253,12 +251,7 @@ function toRow(result: Result): string[] {
   ];
 }
 
-function render(
-  results: readonly Result[],
-  sections: readonly string[],
-  dataDir: string,
-  note: string | undefined,
-): string {
+function render(results: readonly Result[], sections: readonly string[]): string {
   const sorted = WORKLOADS.flatMap((workload) => results.filter(({ job }) => job.workload === workload));
   const ratios = sorted.flatMap((ours) => {
     const { workload, keys } = ours.job;
@@ -266,36 +259,22 @@ function render(
       results.find(({ job, system }) => system === name && job.workload === workload && job.keys === keys),
     );
     if (ours.system !== 'moldau' || kafka === undefined) return [];
-    const speed = cpuRate(ours) / cpuRate(kafka);
-    const size = ours.peakBytes / kafka.peakBytes;
-    const overQuix = quix && cpuRate(ours) / cpuRate(quix);
-    const cell = (ratio: number, isMet: boolean): string =>
-      `${number(ratio, 2)}${isMet ? '' : ' **missed**'}`;
+    const values = [
+      cpuRate(ours) / cpuRate(kafka),
+      ours.peakBytes / kafka.peakBytes,
+      quix && cpuRate(ours) / cpuRate(quix),
+    ];
     return [
-      [
-        workload,
-        number(keys, 0),
-        cell(speed, speed >= 1),
-        cell(size, size < 0.5),
-        overQuix === undefined ? '' : cell(overQuix, overQuix >= 3),
-      ],
+      [workload, number(keys, 0), ...values.map((ratio) => (ratio === undefined ? '' : number(ratio, 2)))],
     ];
   });
-  const targets = [
-    'Rate / Kafka Streams (at least 1)',
-    'Memory / Kafka Streams (under 0.5)',
-    'Rate / Quix Streams (at least 3)',
-  ];
+  const compared = ['Rate / Kafka Streams', 'Memory / Kafka Streams', 'Rate / Quix Streams'];
   const columns = ['Records/s', 'Records/CPU s', 'Peak RSS (MB)', 'CPU s', 'CPU µs/record', 'JIT CPU s'];
-  const { cpu, cores, memoryGb, node } = machine(dataDir);
   return page(
-    `# Stream processing (${today()})`,
-    `${cpu}, ${cores} cores, ${memoryGb} GB, Node.js ${node}.\n` +
-      'Exactly-once on one core, one run of each case. The ratios compare records per CPU second.\n' +
+    'Exactly-once on one core, one run of each case. The ratios compare records per CPU second. ' +
       'See [the method](../README.md#stream-processing).',
-    ratios.length > 0 ? table(['Workload', 'Keys', ...targets], ratios) : '',
+    ratios.length > 0 ? table(['Workload', 'Keys', ...compared], ratios) : '',
     sorted.length > 0 ? table(['Workload', 'Keys', 'System', ...columns], sorted.map(toRow)) : '',
     ...sections,
-    readNote(note),
   );
 }

@@ -27,7 +27,7 @@ import { WireClient } from '../../test/harness/wire-client.ts';
 import { machine } from '../machine.ts';
 import { mergeBacklog } from '../merge-backlog.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
-import { log, today, writeReport } from '../report.ts';
+import { log, writeReport } from '../report.ts';
 import { delayRequests, delayRoundTrips, storeCounts } from '../systems/latency-proxy.ts';
 import { PacedProducer } from './paced-producer.ts';
 import {
@@ -94,12 +94,17 @@ export async function sustainedBench(args: readonly string[], dataDir: string): 
   if (!isSmokeTest) await services.warmUpPostgres();
   await using cluster = await startBroker(services, dataDir);
   const samples = await runLoad(cluster, options);
-  const result = { ...options, machine: machine(dataDir), samples };
+  const result = { ...options, samples };
   if (!isSmokeTest && !isSustained(result)) {
     log(`The broker did not sustain the load. The end of its log:\n${cluster.broker.log}`);
     process.exitCode = 1;
   }
-  return writeReport(options.out, `${today()}-sustained`, { md: sustainedReport(result), json: samples });
+  const run = { name: 'sustained', args, machine: machine(dataDir) };
+  return writeReport(options.out, run, {
+    title: 'Sustained load',
+    body: sustainedReport(result),
+    json: samples,
+  });
 }
 
 type Cluster = Awaited<ReturnType<typeof startBroker>>;

@@ -1,8 +1,7 @@
 // Renders the report of `npm run bench -- sustained`.
-import type { Machine } from '../machine.ts';
 import { percentile } from '../measurement.ts';
 import { backlogGrowth, type BacklogSample, isBacklogSteady } from '../merge-backlog.ts';
-import { type Cells, number, page, table, today } from '../report.ts';
+import { type Cells, number, page, table } from '../report.ts';
 import { requestCost, type StoreCounts } from '../systems/latency-proxy.ts';
 
 const INTERVALS = 10;
@@ -50,14 +49,13 @@ interface SustainedResult {
   readonly partitions: number;
   readonly seconds: number;
   readonly retention: number;
-  readonly machine: Machine;
   readonly samples: readonly Totals[];
 }
 
 type Counter = (totals: Totals) => number;
 
 export function sustainedReport(result: SustainedResult): string {
-  const { rate, partitions, retention, machine, samples } = result;
+  const { rate, partitions, retention, samples } = result;
   const first = samples[0]!;
   const step = Math.ceil((samples.length - 1) / INTERVALS);
   const intervals: Cells[] = [];
@@ -66,9 +64,7 @@ export function sustainedReport(result: SustainedResult): string {
   const steady = samples.slice(Math.floor(samples.length / 3));
   const references = steady.map(({ referenceSecondsPerGb }) => referenceSecondsPerGb);
   return page(
-    `# ${today()} sustained`,
-    `One broker, ${rate} MB/s, ${partitions} partitions, ${retention} s of retention.\n` +
-      `${machine.cores} cores of ${machine.cpu}, ${machine.memoryGb} GB, Node ${machine.node}.`,
+    `One broker, ${rate} MB/s, ${partitions} partitions, ${retention} s of retention.`,
     `The load was **${isSustained(result) ? 'sustained' : 'not sustained'}**. ` +
       `The merge backlog grew by ${number(100 * (backlogGrowth(samples) ?? Number.NaN), 1)}% of the bytes written.`,
     table(INTERVAL_HEADER, intervals),
