@@ -1,5 +1,5 @@
-// The registry and the codecs must agree about which schemas are usable. They once had separate parsers,
-// which disagreed about most schemas in this file.
+// The registry and the codecs must agree about which schemas are usable. Separate parsers would easily
+// disagree about the schemas in this file.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { VALID_PROTOS } from '../../test-support/protobuf-samples.ts';

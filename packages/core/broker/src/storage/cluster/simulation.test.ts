@@ -12,7 +12,7 @@ const SEEDS = shortOrLong(2, 6);
 
 /**
  * Tries seeds until the checker reports a matching problem.
- * @param firstSeed for a rare problem, a seed that once found it
+ * @param firstSeed for a rare problem, a seed that is likely to find it
  */
 async function detects(
   disabledChecks: NonNullable<SimulationOptions['disabledChecks']>,

@@ -6,7 +6,7 @@ import { Swarm } from '../../../../test-support/simulation/swarm.ts';
 import { simulateCopies, type EventKind } from '../../../../test-support/storage/cluster/copy-simulation.ts';
 import type { SimulatedGuards } from '../../../../test-support/storage/cluster/simulated-brokers.ts';
 
-/** The search starts at a seed that once found the loss, because each seed takes about a second. */
+/** The search starts at a seed that is likely to find the loss, because each seed takes about a second. */
 const MUTATIONS: readonly (readonly [keyof SimulatedGuards, EventKind, RegExp, firstSeed: number])[] = [
   ['revisions', 'copy', /the owner references a deleted object/, 2],
   ['probation', 'copy', /the owner references a deleted object/, 10],
