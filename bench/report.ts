@@ -9,7 +9,7 @@ import { type Machine, NOISY_CORES } from './machine.ts';
 import { type Metric, METRICS } from './measurement.ts';
 
 /** What a reader needs to repeat a run. */
-export interface Run {
+interface Run {
   /** The benchmark's name in `npm run bench -- NAME`. */
   readonly name: string;
   readonly args: readonly string[];
