@@ -262,7 +262,7 @@ function succeeds(client: pg.Client, statement: string): Promise<boolean> {
 const findTemplate = (bin: string): string => join(bin, '..', 'template');
 
 /**
- * Installs a version if necessary, with the data directory that its servers copy. Returns its `bin` directory.
+ * Installs a version if necessary, with the data directory that its servers copy. Returns its `bin`.
  * @throws MissingToolError without micromamba
  */
 export async function installPostgres(version: number): Promise<string> {

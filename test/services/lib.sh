@@ -116,7 +116,7 @@ wait_for() {
 
 http() { curl -fsS -o /dev/null --max-time 5 "$@"; }
 
-# Default commands. A script defines cmd_install, cmd_start, `is_ready` and `url`, and may override the others.
+# Default commands, which a script may override. It defines cmd_install, cmd_start, `is_ready` and `url`.
 
 # Sends SIGTERM, then SIGKILL after `stop_seconds`.
 cmd_stop() {
