@@ -3,22 +3,22 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from '@moldau/client';
+import type { StructValue } from '@moldau/protocol/test-support';
 import { WireClient } from '../../harness/wire-client.ts';
 import { pollUntil } from '../../harness/wait.ts';
 import { JavaTools } from '../interop/java/tools.ts';
 import { requestByName } from './request-by-name.ts';
 import {
-  type Attempt,
   type Comparison,
+  type Resources,
   startKafkaServer,
   startMoldauServer,
   waitUntilIdle,
 } from './servers.ts';
+import { list } from './steps/requests.ts';
 
-/** Time for a broker to finish the work that continues after a response. */
-const PROPAGATION_MS = 1500;
+const HEARTBEAT_INTERVAL_MS = 1500;
 const TOPIC = 'orders';
 
 type Tool = 'groups' | 'shares' | 'streams';
@@ -61,21 +61,21 @@ const MORE_RESETS = [
   ['--to-current'],
 ];
 
-export async function compareGroupTools(attempt: Attempt): ReturnType<Comparison> {
-  const offsetsFile = join(attempt.scratchDirectory(), 'offsets.csv');
+export async function compareGroupTools(resources: Resources): ReturnType<Comparison> {
+  const offsetsFile = join(resources.scratchDirectory(), 'offsets.csv');
   writeFileSync(offsetsFile, `${TOPIC},0,1\n${TOPIC},1,2\n`);
-  const [kafka, moldau] = [await startKafkaServer(attempt), await startMoldauServer(attempt)];
-  const [theirs, ours] = await Promise.all([prepare(attempt, kafka), prepare(attempt, moldau)]);
-  const differences = [];
+  const [kafka, moldau] = [await startKafkaServer(resources), await startMoldauServer(resources)];
+  const [theirs, ours] = await Promise.all([prepare(resources, kafka), prepare(resources, moldau)]);
+  const violations = [];
   let count = 0;
   for (const tool of ['groups', 'shares', 'streams'] as const)
     for (const args of createCommands(tool, offsetsFile)) {
       const [expected, actual] = await Promise.all([runTool(theirs, tool, args), runTool(ours, tool, args)]);
       const name = `${tool} ${args.join(' ').replace(offsetsFile, 'FILE')}`;
-      if (expected !== actual) differences.push({ name, detail: `Kafka:\n${expected}\nMoldau:\n${actual}` });
+      if (expected !== actual) violations.push(`${name}: Kafka:\n${expected}\nMoldau:\n${actual}`);
       count++;
     }
-  return { summary: `${count} commands`, differences };
+  return { summary: `${count} commands`, violations };
 }
 
 /** Returns the commands to run. Order matters, because the last ones delete the groups. */
@@ -131,7 +131,7 @@ function createCommands(tool: Tool, offsetsFile: string): string[][] {
 }
 
 /** For each group type, creates one group with a member and one whose member has left. */
-async function createGroups({ cleanup }: Attempt, address: string): Promise<void> {
+async function createGroups({ cleanup }: Resources, address: string): Promise<void> {
   await using client = connect({ brokers: [address] });
   await client.admin.topics.create({ topic: TOPIC, partitions: 3 });
   const records = Array.from({ length: 9 }, (_, at) => ({ partition: at % 3, value: 'x' }));
@@ -148,17 +148,20 @@ async function createGroups({ cleanup }: Attempt, address: string): Promise<void
     for (const state of ['live', 'left']) {
       const { api, joinFields } = KINDS[tool];
       let memberEpoch = 0;
+      let isAssigned = false;
       const heartbeat = async (epoch = memberEpoch, more = {}): Promise<void> => {
         const fields = { groupId: `${tool}-${state}`, memberId: 'member', memberEpoch: epoch, ...more };
         const response = await requestByName(connection, api, fields);
         assert.equal(response['errorCode'], 0, `${api}: ${String(response['errorMessage'])}`);
         memberEpoch = response['memberEpoch'] as number;
+        const assignment = response['assignment'] as StructValue | null | undefined;
+        isAssigned ||= list(assignment?.['topicPartitions'] ?? response['activeTasks'] ?? []).length > 0;
       };
       await heartbeat(0, joinFields);
-      await pause(PROPAGATION_MS).then(waitUntilIdle);
-      await heartbeat();
+      await pollUntil('an assignment', heartbeat, () => isAssigned);
+      await waitUntilIdle();
       if (state === 'left') await heartbeat(-1);
-      else cleanup.use(setInterval(() => void heartbeat(), PROPAGATION_MS));
+      else cleanup.use(setInterval(() => void heartbeat(), HEARTBEAT_INTERVAL_MS));
     }
 }
 
@@ -180,7 +183,7 @@ async function runTool(tools: JavaTools, tool: Tool, args: readonly string[]): P
   }
 }
 
-async function prepare(attempt: Attempt, address: string): Promise<JavaTools> {
-  await createGroups(attempt, address);
-  return attempt.cleanup.adopt(await JavaTools.install(address), (tools) => tools.close());
+async function prepare(resources: Resources, address: string): Promise<JavaTools> {
+  await createGroups(resources, address);
+  return resources.cleanup.adopt(await JavaTools.install(address), (tools) => tools.close());
 }

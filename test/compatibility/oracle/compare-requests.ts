@@ -1,87 +1,113 @@
-// Sends the requests of steps.ts to Apache Kafka and to Moldau, and compares the responses field by field.
-import { setTimeout as sleep } from 'node:timers/promises';
-import type { StructValue } from '@moldau/protocol/test-support';
-import { DEFAULT_TIMEOUT_MS, pollUntil } from '../../harness/wait.ts';
+// Compares the responses of Moldau and Apache Kafka to the requests of steps.ts, field by field. Kafka's
+// responses are live or recorded.
+//
+// Invariants:
+// - Moldau gets the requests once. Only Kafka, whose responses can depend on the machine's speed, repeats.
+// - A recorded response is one that Kafka has given in two runs.
+import { isDeepStrictEqual } from 'node:util';
 import { print } from '../../harness/suite.ts';
-import { NamedConnections } from './named-connections.ts';
-import { requestByName } from './request-by-name.ts';
-import { differences, type Difference } from './compare.ts';
+import { type Difference, differingFields, type Fields } from './compare.ts';
 import { INTENDED, type IntendedDifference } from './intended-differences.ts';
-import { newRunState, type RunState, type Step } from './step.ts';
+import { formatFields, parseFields } from './recorded-responses.ts';
+import { Recording } from './recording.ts';
+import { sendToKafka, sendToMoldau } from './send-steps.ts';
+import type { Comparison, Resources } from './servers.ts';
+import { newRunState } from './step.ts';
 import { STEPS } from './steps.ts';
-import {
-  type Attempt,
-  type Comparison,
-  startKafkaServer,
-  startMoldauServer,
-  waitUntilIdle,
-} from './servers.ts';
+import { relativeTimes } from './steps/requests.ts';
 
-const run = String(Date.now() % 10_000_000);
+const MAX_KAFKA_RUNS = 4;
 
-export async function compareRequests(attempt: Attempt): ReturnType<Comparison> {
-  const kafka = attempt.cleanup.use(new Server(await startKafkaServer(attempt)));
-  const moldau = attempt.cleanup.use(new Server(await startMoldauServer(attempt)));
-  await Promise.all([kafka.warmUp(), moldau.warmUp()]);
-  const used = new Set<IntendedDifference>();
-  const found: { name: string; detail: string }[] = [];
-  for (const step of STEPS) {
-    const [theirs, ours] = await Promise.all([kafka.send(step), moldau.send(step)]);
-    if (step.waitMs) await sleep(step.waitMs).then(waitUntilIdle);
-    const compared = step.compared ?? ((response: StructValue): unknown => response);
-    for (const difference of differences(compared(theirs), compared(ours))) {
-      const intended = INTENDED.find(
-        ({ step: name, path }) => step.name.startsWith(name) && covers(path, difference),
-      );
-      const detail = `${difference.where}: Kafka ${difference.kafka}, Moldau ${difference.moldau}`;
-      if (intended === undefined) found.push({ name: `${step.name} (${step.api})`, detail });
-      else used.add(intended);
-    }
+const RECORDING = new Recording({
+  file: new URL('kafka-responses.txt', import.meta.url),
+  peer: 'Apache Kafka',
+  pin: [new URL('../interop/java/tools.ts', import.meta.url), /KAFKA_VERSION = '(.+?)'/],
+  command: 'npm run suite -- oracle --record',
+});
+
+export async function compareRequests(resources: Resources): ReturnType<Comparison> {
+  const ours = await sendToMoldau();
+  const first = await sendToKafka(resources);
+  let result = compareResponses(first, ours);
+  if (result.violations.length > 0) {
+    for (const violation of result.violations) print(`asking Kafka again: ${violation}`);
+    result = compareResponses(await confirmResponses(resources, first), ours);
   }
-  for (const intended of INTENDED)
-    if (!used.has(intended)) print(`no longer differs: ${intended.step} ${intended.path}`);
-  return { summary: `${STEPS.length} requests, ${used.size} intended differences`, differences: found };
+  for (const { step, path } of result.unused) print(`no longer differs: ${step} ${path}`);
+  const summary = `${STEPS.length} requests, ${INTENDED.length - result.unused.length} intended differences`;
+  return { summary, violations: result.violations };
 }
 
-/** A server, with the state saved from its earlier responses. */
-class Server {
-  readonly state: RunState = newRunState(run);
-  /** Keyed by the step's `client`. */
-  readonly #connections: NamedConnections;
+export async function recordResponses(resources: Resources): Promise<void> {
+  const responses = await confirmResponses(resources, await sendToKafka(resources));
+  RECORDING.write(describeSteps().map((input, index) => [input, formatFields(responses[index]!)]));
+}
 
-  constructor(address: string) {
-    this.#connections = new NamedConnections(address, DEFAULT_TIMEOUT_MS);
-  }
+/** Returns Kafka's recorded response to each step. */
+export function readRecordedResponses(): Fields[] {
+  return describeSteps().map((input) => parseFields(RECORDING.answer(input)));
+}
 
-  /** A new Kafka returns errors until it has a block of producer IDs and has created its internal topics. */
-  async warmUp(): Promise<void> {
-    const requests = [
-      ['InitProducerId', 5, { transactionalId: null, transactionTimeoutMs: 1000 }],
-      ['FindCoordinator', 6, { keyType: 0, coordinatorKeys: ['warm-up'] }],
-      ['FindCoordinator', 6, { keyType: 1, coordinatorKeys: ['warm-up'] }],
-      ['FindCoordinator', 6, { keyType: 2, coordinatorKeys: ['warm-up:b2Fvb2Fvb2Fvb2Fvb2FvbQ:0'] }],
-    ] as const;
-    for (const [api, version, fields] of requests)
-      await pollUntil(
-        api,
-        () => this.send({ name: 'warm-up', api, version, fields: () => fields }),
-        (response) =>
-          ((response['coordinators'] as StructValue[] | undefined)?.[0] ?? response)['errorCode'] === 0,
+/** Returns the differences that are not intended, and the intended ones that have not occurred. */
+export function compareResponses(
+  theirs: readonly Fields[],
+  ours: readonly Fields[],
+): { violations: string[]; unused: IntendedDifference[] } {
+  const violations: string[] = [];
+  const unused = new Set(INTENDED);
+  for (const [index, { name, api }] of STEPS.entries())
+    for (const difference of differingFields(theirs[index]!, ours[index]!)) {
+      const { where, kafka, moldau } = difference;
+      const intended = INTENDED.find(({ step, path }) => name.startsWith(step) && covers(path, difference));
+      if (intended === undefined)
+        violations.push(`${name} (${api}): ${where}: Kafka ${kafka}, Moldau ${moldau}`);
+      else unused.delete(intended);
+    }
+  return { violations, unused: [...unused] };
+}
+
+/** Repeats the steps on new servers, until Kafka has given the same response to each step twice. */
+async function confirmResponses(resources: Resources, first: readonly Fields[]): Promise<Fields[]> {
+  const runs = [first];
+  for (;;) {
+    runs.push(await sendToKafka(resources));
+    const confirmed = STEPS.map((_, index) =>
+      runs
+        .map((run) => run[index]!)
+        .find((response, at, all) => all.slice(at + 1).some((other) => isDeepStrictEqual(response, other))),
+    );
+    if (confirmed.every((response) => response !== undefined)) return confirmed;
+    for (const [index, { name }] of STEPS.entries()) {
+      if (confirmed[index] !== undefined) continue;
+      const changes = differingFields(first[index]!, runs.at(-1)![index]!);
+      for (const { where, kafka, moldau } of changes) print(`varies: ${name}: ${where}: ${kafka}, ${moldau}`);
+    }
+    if (runs.length === MAX_KAFKA_RUNS)
+      throw new Error(
+        "Kafka's response varies in every run. Omit the fields above with the step's `compared`.",
       );
   }
+}
 
-  /** Returns the response, or an object with the error message if there is none. */
-  send(step: Step): Promise<StructValue> {
-    return this.#connections.send(step.client ?? '', async (client) => {
-      const response = await requestByName(client, step.api, step.fields(this.state), step.version);
-      step.save?.(response, this.state);
-      return response;
-    });
-  }
-
-  [Symbol.dispose](): void {
-    this.#connections[Symbol.dispose]();
-  }
+/**
+ * Returns a unique text for each step, which changes with its request. It omits the content of record
+ * batches, which depends on the time of the run.
+ */
+function describeSteps(): string[] {
+  const counts = new Map<string, number>();
+  return STEPS.map(({ name, api, version = 'latest', fields }) => {
+    const request = JSON.stringify(
+      fields(newRunState()),
+      function (this: Record<string, unknown>, key, value) {
+        if (this[key] instanceof Uint8Array)
+          return key === 'records' ? 'batches' : Buffer.from(this[key]).toString('hex');
+        return typeof value === 'bigint' ? String(value) : value;
+      },
+    );
+    const text = `${name} (${api} ${version}) ${relativeTimes(request)}`;
+    counts.set(text, (counts.get(text) ?? 0) + 1);
+    return `${text} ${counts.get(text)}`;
+  });
 }
 
 /** Returns whether the path of an intended difference matches this field. */

@@ -11,6 +11,9 @@ import {
 } from '@moldau/protocol/records';
 import { errorName } from '@moldau/protocol';
 
+/** A response's normalized values by path. */
+export type Fields = ReadonlyMap<string, string>;
+
 /** Fields with human-readable text. */
 const TEXT_FIELDS: readonly string[] = ['errorMessage', 'batchIndexErrorMessage', 'documentation'];
 
@@ -38,7 +41,9 @@ const NORMALIZERS: Readonly<Record<string, (value: unknown) => unknown>> = {
   ...forFields(['producerId', 'memberId', 'leader'], (value) =>
     value === '' || value === -1 ? value : 'id',
   ),
-  clientInstanceId: (value) => ((value as Uint8Array).every((byte) => byte === 0) ? 0 : 'id'),
+  ...forFields(['clientInstanceId', 'replicaDirectoryId'], (value) =>
+    (value as Uint8Array).every((byte) => byte === 0) ? 0 : 'id',
+  ),
   subscriptionId: (value) => (value === 0 ? 0 : 'id'),
   sessionId: (value) => (value === 0 ? 0 : 'id'),
   // Sizes, durations and timestamps.
@@ -78,14 +83,7 @@ export function normalizedFields(response: unknown): Map<string, string> {
   return new Map(flatten(response, []));
 }
 
-export function differences(kafka: unknown, moldau: unknown): Difference[] {
-  return differingFields(normalizedFields(kafka), normalizedFields(moldau));
-}
-
-export function differingFields(
-  a: ReadonlyMap<string, string>,
-  b: ReadonlyMap<string, string>,
-): Difference[] {
+export function differingFields(a: Fields, b: Fields): Difference[] {
   const found: Difference[] = [];
   for (const where of new Set([...a.keys(), ...b.keys()])) {
     const [left, right] = [a.get(where) ?? 'missing', b.get(where) ?? 'missing'];

@@ -18,12 +18,15 @@ export class NamedConnections implements Disposable {
   async send(
     name: string,
     request: (client: WireClient) => Promise<StructValue>,
-    options: { localAddress?: string } = {},
+    {
+      timeoutMs = this.#timeoutMs,
+      ...options
+    }: { localAddress?: string; timeoutMs?: number | undefined } = {},
   ): Promise<StructValue> {
     try {
       const client = this.#clients.get(name) ?? (await WireClient.open(this.#port, options));
       this.#clients.set(name, client);
-      const timeout = delay(this.#timeoutMs, undefined, { ref: false });
+      const timeout = delay(timeoutMs, undefined, { ref: false });
       const response = await Promise.race([request(client), timeout]);
       if (response === undefined) throw new Error('timed out waiting for a response');
       return response;

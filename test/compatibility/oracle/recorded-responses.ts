@@ -11,9 +11,7 @@
 // A request that was not sent in every round names its rounds instead of "other rounds".
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { differingFields, type Difference } from './compare.ts';
-
-type Fields = ReadonlyMap<string, string>;
+import { differingFields, type Difference, type Fields } from './compare.ts';
 
 /** Response fields, keyed by request, then by round (or principal), then by field path. */
 export type RecordedResponses = Map<string, Map<string, Fields>>;
@@ -79,6 +77,29 @@ export function writeResponses(file: URL, responses: RecordedResponses): void {
   writeFileSync(file, `${lines.join('\n')}\n`);
   assert.deepEqual(readResponses(file), responses);
 }
+
+/** Returns one line for each field. A path starts with a dot if it has the same parent as the previous one. */
+export function formatFields(fields: Fields): string {
+  let parent = '';
+  const lines = Array.from(fields, ([path, value]) => {
+    const shown = parentOf(path) === parent ? path.slice(parent.length) : path;
+    parent = parentOf(path);
+    return `${shown}${VALUE_SEPARATOR}${value ?? MISSING}`;
+  });
+  return lines.join('\n');
+}
+
+export function parseFields(text: string): Fields {
+  let parent = '';
+  const lines = (text === '' ? [] : text.split('\n')).map((line) => {
+    const whole = line.startsWith('.') ? parent + line : line;
+    parent = parentOf(whole.slice(0, whole.indexOf(VALUE_SEPARATOR)));
+    return whole;
+  });
+  return applyChanges(new Map(), lines);
+}
+
+const parentOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('.')));
 
 function listChanges(previous: Fields, fields: Fields): string[] {
   return [...new Set([...fields.keys(), ...previous.keys()])]

@@ -3,7 +3,7 @@ import type { StructValue } from '@moldau/protocol/test-support';
 
 /** Server-specific values from earlier responses, such as IDs, that later requests need. */
 export interface RunState {
-  /** A suffix for topic and group names, unique to the run. */
+  /** A suffix for topic and group names. */
   readonly run: string;
   topicId: Uint8Array;
   /** ID of the topic that the share group reads. */
@@ -40,13 +40,17 @@ export interface Step {
   readonly compared?: (response: StructValue) => unknown;
   /** Name of the client that sends the request. Each client has a separate connection. */
   readonly client?: string;
-  /** Time to wait after this step, so that a metadata change reaches Kafka's broker. */
-  readonly waitMs?: number | undefined;
+  /** The next step waits for work that continues after the response, such as a metadata change. */
+  readonly propagates?: boolean;
+  /** The time that passes after this step, so that a timer of the server expires. */
+  readonly elapseMs?: number | undefined;
+  /** How long to wait for a response that Kafka is known not to send. */
+  readonly kafkaTimeoutMs?: number;
 }
 
-export function newRunState(run: string): RunState {
+export function newRunState(): RunState {
   return {
-    run,
+    run: '1',
     topicId: new Uint8Array(16),
     shareTopicId: new Uint8Array(16),
     memberEpoch: 0,

@@ -47,7 +47,7 @@ const acl = (state: RunState, init: Partial<Acl> = {}): Acl => ({
 const create = (name: string, acls: (state: RunState) => readonly Acl[]): Step => ({
   name: `acls: create ${name}`,
   api: 'CreateAcls',
-  waitMs: 300,
+  propagates: true,
   fields: (state) => ({ creations: acls(state) }),
 });
 
@@ -98,7 +98,7 @@ const describe = (name: string, init: (state: RunState) => Record<string, unknow
 const remove = (name: string, filters: (state: RunState) => readonly Record<string, unknown>[]): Step => ({
   name: `acls: delete ${name}`,
   api: 'DeleteAcls',
-  waitMs: 300,
+  propagates: true,
   fields: (state) => ({ filters: filters(state) }),
   compared: sorted,
 });
@@ -152,7 +152,7 @@ const upsertion = (state: RunState, name: string, init: Record<string, unknown> 
 const alter = (name: string, fields: (state: RunState) => Record<string, unknown>): Step => ({
   name: `users: ${name}`,
   api: 'AlterUserScramCredentials',
-  waitMs: 300,
+  propagates: true,
   fields,
   compared: sorted,
 });

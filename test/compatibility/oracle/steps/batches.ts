@@ -110,13 +110,16 @@ const recordErrors = [
   create('compacted-gzip', { 'cleanup.policy': 'compact', 'compression.type': 'gzip' }),
   produce('keyless', 'compacted-gzip', batch({ key: null })),
   create('timely', {
-    'message.timestamp.before.max.ms': '100000',
-    'message.timestamp.after.max.ms': '100000',
+    'message.timestamp.before.max.ms': String(DAY_MS / 2),
+    'message.timestamp.after.max.ms': String(DAY_MS / 2),
   }),
   produce('one too old, one too new', 'timely', batch({ times: [NOW - DAY_MS, NOW, NOW + DAY_MS] })),
   produce('one too new, gzip', 'timely', batch({ times: [NOW, NOW + DAY_MS], codec: 'gzip' })),
   produce('no timestamp', 'timely', batch({ times: [-1, -1] })),
-  create('timely-compacted', { 'message.timestamp.after.max.ms': '100000', 'cleanup.policy': 'compact' }),
+  create('timely-compacted', {
+    'message.timestamp.after.max.ms': String(DAY_MS / 2),
+    'cleanup.policy': 'compact',
+  }),
   produce('keyless and too new', 'timely-compacted', batch({ key: null, times: [NOW + DAY_MS, NOW] })),
 ];
 
@@ -190,7 +193,7 @@ export const batches: readonly Step[] = [
 function create(purpose: string, values: Readonly<Record<string, string>>, numPartitions = 1): Step {
   const configs = Object.entries(values).map(([name, value]) => ({ name, value }));
   const step = createTopic(purpose, (m) => ({ name: topicName(purpose)(m), numPartitions, configs }));
-  return { ...step, name: `batches: create ${purpose}`, version: 7, waitMs: 300 };
+  return { ...step, name: `batches: create ${purpose}`, version: 7, propagates: true };
 }
 
 function produce(name: string, purpose: string, records: Uint8Array, index = 0): Step {

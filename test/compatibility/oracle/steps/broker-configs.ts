@@ -55,6 +55,6 @@ export const brokerConfigs: Step[] = [
   changeConfig('logger, null', logger, 'root', null),
   changeConfig('logger of another broker', resourceNamed(BROKER_LOGGER, '99'), 'root', 'WARN'),
   changeConfig('logger with a non-numeric broker ID', resourceNamed(BROKER_LOGGER, 'x'), 'root', 'WARN'),
-  replaceConfigs('logger', logger, { root: 'WARN' }, 0),
-  replaceConfigs('unknown topic', resourceNamed(TOPIC, 'no-such'), { 'retention.ms': '1' }, 0),
+  replaceConfigs('logger', logger, { root: 'WARN' }),
+  replaceConfigs('unknown topic', resourceNamed(TOPIC, 'no-such'), { 'retention.ms': '1' }),
 ];

@@ -83,10 +83,9 @@ const push = (name: string, fields: (m: RunState) => Record<string, unknown>): S
   }),
 });
 
-const getSubscriptions = (name: string, waitMs = 0): Step => ({
+const getSubscriptions = (name: string): Step => ({
   name: `telemetry: get subscriptions ${name}`,
   api: 'GetTelemetrySubscriptions',
-  waitMs,
   fields: (m) => ({ clientInstanceId: m.clientInstanceId }),
   save: (response, m) => {
     if (response['errorCode'] !== 0) return;
@@ -97,7 +96,7 @@ const getSubscriptions = (name: string, waitMs = 0): Step => ({
 
 const INTERVAL_MS = 500;
 /** Makes the next step wait for one push interval. */
-const thenWait = (step: Step): Step => ({ ...step, waitMs: INTERVAL_MS + 100 });
+const thenWait = (step: Step): Step => ({ ...step, elapseMs: INTERVAL_MS + 100 });
 
 const clientSteps: Step[] = [
   {
@@ -110,7 +109,7 @@ const clientSteps: Step[] = [
   {
     name: 'replace configs: client metrics, for this client',
     api: 'AlterConfigs',
-    waitMs: 500,
+    propagates: true,
     fields: (m) => ({
       resources: [
         {

@@ -12,7 +12,7 @@ const firstVersion = (name: string, maxVersionLevel: number, allowDowngrade: boo
   name: `features: first version, ${name}`,
   api: 'UpdateFeatures',
   version: 0,
-  waitMs: 200,
+  propagates: true,
   fields: () => ({
     timeoutMs: 5000,
     featureUpdates: [{ feature: 'transaction.version', maxVersionLevel, allowDowngrade }],
@@ -87,7 +87,7 @@ function update(
   return {
     name: `features: ${name}`,
     api: 'UpdateFeatures',
-    waitMs: 200,
+    propagates: true,
     fields: () => ({
       timeoutMs: 5000,
       validateOnly,

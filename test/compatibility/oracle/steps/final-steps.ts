@@ -55,13 +55,9 @@ export const finalSteps: Step[] = [
   },
   deleteTopics('delete topics: unknown', () => [{ name: 'no-such' }]),
   deleteTopics('delete topics: unknown id', () => [{ name: null, topicId: UNKNOWN_TOPIC_ID }]),
-  deleteTopics(
-    'delete topics',
-    (m) => [
-      ...['', '-twice', '-x', '.a', '_a'].map((suffix) => ({ name: topic(m) + suffix })),
-      { name: compacted(m) },
-    ],
-    400,
-  ),
+  deleteTopics('delete topics', (m) => [
+    ...['', '-twice', '-x', '.a', '_a'].map((suffix) => ({ name: topic(m) + suffix })),
+    { name: compacted(m) },
+  ]),
   deleteTopics('delete topics: again', (m) => [{ name: null, topicId: m.topicId }]),
 ];

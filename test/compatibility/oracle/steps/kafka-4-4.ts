@@ -3,7 +3,7 @@ import type { CodecName } from '@moldau/protocol/compression';
 import { buildBatch } from '@moldau/protocol/records';
 import type { StructValue } from '@moldau/protocol/test-support';
 import type { RunState, Step } from '../step.ts';
-import { changeConfig, deleteTopics, GROUP, saveProducer, stepsNamed } from './requests.ts';
+import { changeConfig, deleteTopics, GROUP, NOW, saveProducer, stepsNamed } from './requests.ts';
 
 const name = (state: RunState): string => `oracle-44-${state.run}`;
 
@@ -29,7 +29,7 @@ const produce = (codec: CodecName, valueBytes: number): Step =>
     `produce ${valueBytes} bytes, ${codec}`,
     'Produce',
     (state) => {
-      const record = { timestamp: Date.now(), key: null, value: Buffer.alloc(valueBytes), headers: [] };
+      const record = { timestamp: NOW, key: null, value: Buffer.alloc(valueBytes), headers: [] };
       const records = buildBatch({ codec, records: [record] });
       return {
         acks: -1,
@@ -113,7 +113,7 @@ export const kafka44: Step[] = [
         },
       ],
     }),
-    { waitMs: 1000 },
+    { propagates: true },
   ),
   step('look up ids', 'Metadata', (state) => ({ topics: [{ name: name(state) }] }), {
     save: ({ clusterId, topics }, state) =>
@@ -175,7 +175,7 @@ export const kafka44: Step[] = [
     'leave',
     'ConsumerGroupHeartbeat',
     (state) => ({ groupId: name(state), memberId: 'a', memberEpoch: -1 }),
-    { waitMs: 500 },
+    { propagates: true },
   ),
   step('unregister an unknown controller', 'UnregisterController', () => ({ controllerId: 99 })),
   step('unregister the active controller', 'UnregisterController', (state) => ({
@@ -212,5 +212,5 @@ export const kafka44: Step[] = [
     resources: [{ ...resource(state), configs: [] }],
   })),
   step('delete the group', 'DeleteGroups', (state) => ({ groupsNames: [name(state)] })),
-  deleteTopics('4.4: delete the topic', (state) => [{ name: name(state) }], 300),
+  deleteTopics('4.4: delete the topic', (state) => [{ name: name(state) }]),
 ];

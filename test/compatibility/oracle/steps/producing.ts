@@ -19,7 +19,7 @@ export const producing: Step[] = [
   produce('acks 1', () => batch(['d']), { acks: 1 }),
   produce('gzip', () => batch(['e', 'f'], { codec: 'gzip', time: NOW + 100 })),
   produce('acks 5', () => batch(['x']), { acks: 5 }),
-  produce('null', () => null),
+  { ...produce('null', () => null), kafkaTimeoutMs: 2000 },
   produce('empty', () => new Uint8Array(0)),
   produce('corrupt value', () => corrupted((bytes) => bytes.length - 1)),
   produce('corrupt CRC', () => corrupted(() => BATCH_CRC_AT)),

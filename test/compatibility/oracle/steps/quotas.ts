@@ -184,7 +184,7 @@ function alter(
     name: `alter quotas: ${name}`,
     api: 'AlterClientQuotas',
     version: options.version ?? 1,
-    waitMs: 200,
+    propagates: true,
     fields: (m) => ({
       entries: entries(m).map(toFields),
       validateOnly: options.validateOnly ?? false,

@@ -17,7 +17,7 @@ const reassign = (
 ): Step => ({
   name: `reassign: ${name}`,
   api: 'AlterPartitionReassignments',
-  waitMs: 200,
+  propagates: true,
   version: options.version,
   fields: (m) => ({
     timeoutMs: 5000,

@@ -21,8 +21,16 @@ export const compacted = (m: RunState): string => `oracle-compacted-${m.run}`;
 export const group = (m: RunState): string => `oracle-group-${m.run}`;
 export const list = (value: unknown): StructValue[] => value as StructValue[];
 
+/** No step has a timestamp that is derived from `NOW` and is further from it. */
+const MAX_DISTANCE_MS = 1e9;
 /** A timestamp that both servers accept. */
 export const NOW = Date.now();
+
+/** Replaces each timestamp in a text with its distance from `NOW`, which is the same in every run. */
+export const relativeTimes = (text: string): string =>
+  text.replaceAll(/\b\d{13}\b/g, (time) =>
+    Math.abs(Number(time) - NOW) <= MAX_DISTANCE_MS ? `now + ${Number(time) - NOW}` : time,
+  );
 
 type Fields = Step['fields'];
 
@@ -61,7 +69,7 @@ export function create(name: string, getTopic: Fields, validateOnly = false): St
   return {
     name: `create: ${name}`,
     api: 'CreateTopics',
-    waitMs: 400,
+    propagates: true,
     fields: (m) => ({
       timeoutMs: 5000,
       validateOnly,
@@ -152,7 +160,7 @@ export function alter(
   validateOnly = false,
 ): Step {
   const fields: Fields = (m) => ({ validateOnly, resources: [{ ...resource(m), configs }] });
-  return step(`alter configs: ${name}`, 'IncrementalAlterConfigs', fields, { waitMs: 300 });
+  return step(`alter configs: ${name}`, 'IncrementalAlterConfigs', fields, { propagates: true });
 }
 
 /** Alters one config. */
@@ -166,15 +174,10 @@ export function changeConfig(
   return alter(name, [{ name: key, configOperation, value }], resource);
 }
 
-export function replaceConfigs(
-  name: string,
-  resource: Fields,
-  configs: Record<string, string | null>,
-  waitMs = 300,
-): Step {
+export function replaceConfigs(name: string, resource: Fields, configs: Record<string, string | null>): Step {
   const entries = Object.entries(configs).map(([key, value]) => ({ name: key, value }));
   const fields: Fields = (m) => ({ resources: [{ ...resource(m), configs: entries }] });
-  return step(`replace configs: ${name}`, 'AlterConfigs', fields, { waitMs });
+  return step(`replace configs: ${name}`, 'AlterConfigs', fields, { propagates: true });
 }
 
 export function describeConfigs(
@@ -187,12 +190,8 @@ export function describeConfigs(
   return step(`configs: ${name}`, 'DescribeConfigs', fields);
 }
 
-export function deleteTopics(
-  name: string,
-  topics: (m: RunState) => readonly object[],
-  waitMs?: number,
-): Step {
-  return step(name, 'DeleteTopics', (m) => ({ timeoutMs: 5000, topics: topics(m) }), { waitMs });
+export function deleteTopics(name: string, topics: (m: RunState) => readonly object[]): Step {
+  return step(name, 'DeleteTopics', (m) => ({ timeoutMs: 5000, topics: topics(m) }), { propagates: true });
 }
 
 export const describeGroup = (name: string, groupId: typeof group): Step =>

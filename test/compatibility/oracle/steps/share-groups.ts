@@ -11,17 +11,17 @@ import {
 } from './share-records.ts';
 import { shareStates } from './share-states.ts';
 
-/** Kafka initializes share partitions and loads their state after it has responded. */
-const INITIALIZE_MS = 1500;
+/** Longer than the interval between two assignments of a group. */
+const ASSIGNMENT_INTERVAL_MS = 1500;
 
 const heartbeat = (
   name: string,
   fields: (m: RunState) => Record<string, unknown>,
-  waitMs?: number,
+  elapseMs?: number,
 ): Step => ({
   name: `share heartbeat: ${name}`,
   api: 'ShareGroupHeartbeat',
-  waitMs,
+  elapseMs,
   fields: (m) => ({ groupId: shares(m), memberId: MEMBER_ID, memberEpoch: m.memberEpoch, ...fields(m) }),
 });
 
@@ -57,8 +57,8 @@ const memberSteps: Step[] = [
   heartbeat('an empty subscription', () => ({ memberEpoch: 0, subscribedTopicNames: [] })),
   heartbeat('invalid epoch', () => ({ memberEpoch: -2 })),
   heartbeat('a classic group', (m) => ({ ...joinFields(m), groupId: group(m) })),
-  { ...heartbeat('join', joinFields, INITIALIZE_MS), save: saveEpoch },
-  { ...heartbeat('stay', () => ({}), INITIALIZE_MS), save: saveEpoch },
+  { ...heartbeat('join', joinFields, ASSIGNMENT_INTERVAL_MS), save: saveEpoch },
+  { ...heartbeat('stay', () => ({}), ASSIGNMENT_INTERVAL_MS), save: saveEpoch },
   { ...heartbeat('stay again', () => ({})), save: saveEpoch },
   heartbeat('stay, with a future epoch', () => ({ memberEpoch: 99 })),
   heartbeat('unknown member', () => ({ memberId: OTHER_MEMBER_ID })),

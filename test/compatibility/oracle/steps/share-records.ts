@@ -110,7 +110,7 @@ const twoMembers: Step[] = [
   ]),
   acknowledge('a record that the other member accepted', 2, [[9, 9, ACCEPT]]),
   produce('for lock expiry', () => batch(['l']), { topic: shareTopic }),
-  { ...shareFetch('and let the lock expire', 3, [], ONE_RECORD), waitMs: LOCK_EXPIRY_MS },
+  { ...shareFetch('and let the lock expire', 3, [], ONE_RECORD), elapseMs: LOCK_EXPIRY_MS },
   acknowledge('too late', 4, [[11, 11, ACCEPT]]),
   ...asOtherMember([
     shareFetch('the record whose lock expired', 4, [], ONE_RECORD),

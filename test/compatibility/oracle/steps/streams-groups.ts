@@ -6,10 +6,14 @@ import { changeConfig, deleteTopics, group, GROUP, stepsNamed, topic } from './r
 const applicationId = (state: RunState): string => `${group(state)}-streams`;
 const changelog = (state: RunState): string => `${applicationId(state)}-changelog`;
 
-const heartbeat = (name: string, fields: (state: RunState) => Record<string, unknown>, waitMs = 0): Step => ({
+const heartbeat = (
+  name: string,
+  fields: (state: RunState) => Record<string, unknown>,
+  elapseMs?: number,
+): Step => ({
   name: `streams heartbeat: ${name}`,
   api: 'StreamsGroupHeartbeat',
-  waitMs,
+  elapseMs,
   fields: (state) => ({ groupId: applicationId(state), memberId: 'one', memberEpoch: 0, ...fields(state) }),
 });
 
@@ -136,5 +140,5 @@ export const streamsGroups: Step[] = [
   heartbeat('leave', () => ({ memberEpoch: -1 })),
   describe('an empty group', (state) => [applicationId(state)]),
   groupRequest('delete', 'DeleteGroups', (state) => ({ groupsNames: [applicationId(state)] })),
-  deleteTopics('streams group: delete its topic', (state) => [{ name: changelog(state) }], 300),
+  deleteTopics('streams group: delete its topic', (state) => [{ name: changelog(state) }]),
 ];

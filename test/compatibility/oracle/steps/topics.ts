@@ -147,5 +147,5 @@ function addPartitions(name: string, count: number, replicas?: number[][]): Step
     const assignments = replicas?.map((ids) => ({ brokerIds: brokerIds(m, ids) })) ?? null;
     return { timeoutMs: 5000, topics: [{ name: topic(m), count, assignments }] };
   };
-  return step(`partitions: ${name}`, 'CreatePartitions', fields, { waitMs: 400 });
+  return step(`partitions: ${name}`, 'CreatePartitions', fields, { propagates: true });
 }

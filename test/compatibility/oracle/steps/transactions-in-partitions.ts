@@ -36,7 +36,7 @@ export const transactionsInPartitions: readonly Step[] = [
       timeoutMs: 5000,
       topics: [{ name: topicName(m), numPartitions: 2, replicationFactor: 1, assignments: [], configs: [] }],
     }),
-    { version: 7, waitMs: 300 },
+    { version: 7, propagates: true },
   ),
   find('one'),
   init('one'),
@@ -195,7 +195,7 @@ function end(producer: ProducerName, committed: boolean, version: number): Step 
   const outcome = committed ? 'commit' : 'abort';
   return step(`${outcome} of ${producer}, version ${version}`, 'EndTxn', fields, {
     version,
-    waitMs: 500,
+    propagates: true,
     ...keep,
   });
 }

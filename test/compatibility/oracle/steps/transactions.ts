@@ -5,8 +5,6 @@ import type { RunState, Step } from '../step.ts';
 import { producerIdentity, saveProducer, stepsNamed } from './requests.ts';
 
 const ID_PREFIX = 'oracle-coordinated';
-/** Time to write the markers. */
-const MARKERS_MS = 500;
 
 const transactionalIdFor = (m: RunState): string => `${ID_PREFIX}-${m.run}`;
 const topicName = (m: RunState): string => `oracle-coordinated-${m.run}`;
@@ -61,7 +59,7 @@ export const transactions: readonly Step[] = [
     'a topic',
     'CreateTopics',
     (m) => ({ topics: [{ name: topicName(m), numPartitions: 2, replicationFactor: 1 }], timeoutMs: 5000 }),
-    { compared: () => null, waitMs: MARKERS_MS },
+    { compared: () => null, propagates: true },
   ),
   step(
     'the coordinator',
@@ -117,7 +115,7 @@ function init(name: string, producer: string, fields: Record<string, unknown> = 
     transactionTimeoutMs: 60_000,
     ...fields,
   });
-  return step(name, 'InitProducerId', all, { version: 5, save: saveProducer(producer), waitMs: MARKERS_MS });
+  return step(name, 'InitProducerId', all, { version: 5, save: saveProducer(producer), propagates: true });
 }
 
 function reinit(name: string, producer: string): Step {
@@ -158,5 +156,5 @@ function end(name: string, producer: string, committed: boolean, version: number
     committed,
   });
   const keep = version >= 5 ? { save: saveProducer(producer) } : {};
-  return step(name, 'EndTxn', fields, { version, waitMs: MARKERS_MS, ...keep });
+  return step(name, 'EndTxn', fields, { version, propagates: true, ...keep });
 }
