@@ -10,14 +10,14 @@ import { flag } from '../../harness/flags.ts';
 import { print, Suite } from '../../harness/suite.ts';
 import { DIFFERENCES } from './differences.ts';
 import { installJars, JUnitProcess, PORTS_PER_JVM, type JUnitOptions } from './junit-process.ts';
-import { classify, methodName, shortName, type Outcome } from './outcome.ts';
+import { classify, isRepeatable, methodName, shortName, type Outcome } from './outcome.ts';
 import { readTests, SUITES } from './suites.ts';
 import type { Target } from './test-brokers.ts';
 
 const MAX_FAILURE_CHARS = 300;
 
 const PROBLEMS: Partial<Record<Outcome, string>> = {
-  failed: 'failed on every attempt',
+  failed: 'failed',
   crashed: 'a broker exited during the test',
   stale: 'passes, so remove it from differences.ts',
 };
@@ -29,10 +29,9 @@ const suite = new Suite('conformance', {
   on: flag.choice('the brokers', ['local', 'cluster', 'kafka']),
   ...BUCKET_FLAG,
   jobs: flag.integer('JVMs that run in parallel', 3),
-  retries: flag.integer('how often a failed test is retried', 2, 0),
 });
 const bucket = usesBucket(suite);
-const { on, jobs, retries, short, only = /./ } = suite.flags;
+const { on, jobs, short, only = /./ } = suite.flags;
 
 const subset = short ? readTests('short') : undefined;
 const lists = suite.flags.suite.map((name) => ({
@@ -45,6 +44,8 @@ if (selected.length === 0) suite.rejectFlags('The flags select no test.');
 const differences = on === 'kafka' ? [] : DIFFERENCES;
 /** The last attempt of each test. */
 const attempts = new Map<string, { outcome: Outcome; ms: number; failure: string }>();
+/** The first failure of each test that is repeated. */
+const repeated = new Map<string, string>();
 const getOutcome = (test: string): Outcome => attempts.get(test)?.outcome ?? 'failed';
 
 type Environment = Pick<JUnitOptions, 'classPath' | 'target' | 'directory'>;
@@ -61,6 +62,8 @@ async function runRound(
     if (!tests.includes(result.test)) return;
     const outcome = classify(result, differences);
     const failure = result.failure.split('\n')[0]!.slice(0, MAX_FAILURE_CHARS);
+    if (outcome === 'failed' && !attempts.has(result.test) && isRepeatable(result))
+      repeated.set(result.test, failure);
     attempts.set(result.test, { outcome, ms: seconds * 1000, failure });
     print(`${outcome.padEnd(9)} ${shortName(result.test)} ${seconds.toFixed(1)} s`);
     if (outcome === 'failed') print(`          ${failure}`);
@@ -79,29 +82,25 @@ async function runRound(
   await Promise.all(workers);
 }
 
-/** Apache's tests wait at most 15 seconds for most conditions, so failed tests are retried with less load. */
+/** Runs all tests. One that has only timed out, or has lost a known race, is repeated once with less load. */
 async function runAll(environment: Environment): Promise<void> {
   const ports: number[] = [];
   while (ports.length < jobs) ports.push(await freePorts(PORTS_PER_JVM));
   await runRound(selected, ports, environment);
-  for (let retry = 1; retry <= retries; retry++) {
-    const failed = selected.filter((test) => getOutcome(test) === 'failed');
-    if (failed.length === 0) return;
-    print(`retry ${retry} of ${retries}: ${failed.length} tests`);
-    await runRound(failed, ports.slice(0, 1), {
-      ...environment,
-      directory: join(environment.directory, `retry-${retry}`),
-    });
-  }
+  if (repeated.size === 0) return;
+  print(`repeating ${repeated.size} tests`);
+  const directory = join(environment.directory, 'repeated');
+  await runRound([...repeated.keys()], ports.slice(0, 1), { ...environment, directory });
 }
 
 function report(test: string): void {
   const { outcome, ms = 0, failure = '' } = attempts.get(test) ?? {};
   const problem = outcome === undefined ? 'did not run' : PROBLEMS[outcome];
   const name = shortName(test);
-  const common = { ms, replay: { only: name.replaceAll(/[()]/g, '.') }, quiet: true };
+  const common = { ms, replay: { only: name.replaceAll(/[()]/g, '.') }, quiet: !repeated.has(test) };
+  const summary = repeated.has(test) ? `repeated after ${repeated.get(test)}` : '';
   if (outcome === 'different') suite.record(name, 'skipped', { ...common, detail: 'a known difference' });
-  else suite.check(name, { violations: problem === undefined ? [] : [problem, failure] }, common);
+  else suite.check(name, { summary, violations: problem === undefined ? [] : [problem, failure] }, common);
 }
 
 await suite.run(async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { DIFFERENCES, MAX_DIFFERENCES } from './differences.ts';
-import { classify, shortName } from './outcome.ts';
+import { classify, isRepeatable, shortName } from './outcome.ts';
 import { readTests, SUITES } from './suites.ts';
 
 test('a difference excuses only the failure that it describes', () => {
@@ -14,6 +14,22 @@ test('a difference excuses only the failure that it describes', () => {
   assert.equal(outcome('A#listed(2)', 'wrong order'), 'failed');
   assert.equal(outcome('A#listed(1)', ''), 'stale');
   assert.equal(outcome('A#other(1)', '', true), 'crashed');
+});
+
+test('only a timeout or a listed race is repeated', () => {
+  const request = 'org.apache.kafka.common.errors.TimeoutException: Timed out waiting for a node assignment.';
+  const assertion = 'org.opentest4j.AssertionFailedError';
+  const racy = 'ShareConsumerTest#testLeaderRestartWithoutLeadershipChangeImplicitAcknowledgement(1)';
+  const repeats = (failure: string, name = 'A#a(1)') => isRepeatable({ test: `kafka.${name}`, failure });
+  assert.ok(repeats(request));
+  assert.ok(repeats(`java.util.concurrent.ExecutionException: ${request}`));
+  assert.ok(repeats('java.lang.IllegalStateException: create failed: TimeoutError: the broker did not'));
+  assert.ok(repeats(`${assertion}: but was: <UnknownServerException>`, racy));
+  assert.ok(!repeats(`${assertion}: but was: <UnknownServerException>`));
+  assert.ok(!repeats(`${assertion}: expected: <2> but was: <1>`, racy));
+  assert.ok(!repeats(`${assertion}: Condition not met within timeout 15000.\nCaused by: ${request}`));
+  assert.ok(!repeats('java.util.concurrent.TimeoutException: a() timed out after 60 seconds'));
+  assert.ok(!repeats('java.lang.IllegalStateException: start failed: Error: the broker did not'));
 });
 
 test('the differences and the short subset name existing tests', () => {

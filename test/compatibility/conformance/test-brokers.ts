@@ -72,7 +72,7 @@ export class TestBrokers {
    * Resolves once the clients may reconnect. Apache's tests assume this. During its backoff, the Java share
    * consumer fails an acknowledgement with UnknownServerException, without sending it: `Errors.forException`
    * has no code for its own DisconnectException. A stalled JVM can notice its last failed connection late,
-   * and then still be in the backoff. The runner's retries cover that.
+   * and then still be in the backoff. outcome.ts lists that race.
    */
   async restart(): Promise<void> {
     await this.#start();

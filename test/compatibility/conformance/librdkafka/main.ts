@@ -1,12 +1,10 @@
 // `npm run suite -- librdkafka`: runs librdkafka's test suite against Moldau. See README.md.
 //
-// Many tests have their own timeouts and can fail on a busy machine. Failed tests are retried once, and the
-// report lists them.
+// No test is repeated, because one that times out may have waited for a lost record.
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { connect } from '@moldau/client';
 import { CLEAN_EXIT } from '@moldau/runtime/test-support';
 import { cacheDirectory } from '../../../harness/install-cache.ts';
 import { BUCKET_FLAG, startMoldau, usesBucket } from '../../../harness/broker-under-test.ts';
@@ -84,38 +82,18 @@ async function runScenario(scenario: string, tests: readonly Expectation[]): Pro
     TIMEOUT_SECONDS,
   ];
   try {
-    const run = (selected: readonly Expectation[], jobs: number, directory: string): Promise<TestResult[]> =>
-      runTests(
-        join(import.meta.dirname, 'run'),
-        [bootstrap, ...commonArgs, '--jobs', `${jobs}`, '--out', directory],
-        selected,
+    const args = [bootstrap, ...commonArgs, '--jobs', `${flags.parallel}`, '--out', out];
+    const results = await runTests(join(import.meta.dirname, 'run'), args, tests);
+    for (const expectation of tests)
+      report(
+        expectation,
+        results.find(({ test }) => test === expectation.test),
       );
-    const results = await run(tests, flags.parallel, out);
-    const failed = tests.filter((test) => mustPass(test) && !passes(test, results));
-    const shouldRetry = failed.length > 0 && moldau?.exited() === undefined;
-    if (shouldRetry) await deleteRegexTopics(bootstrap);
-    const retryResults = shouldRetry ? await run(failed, 1, join(out, 'again')) : [];
-    for (const expectation of tests) {
-      const retried = retryResults.find(({ test }) => test === expectation.test);
-      const result = retried ?? results.find(({ test }) => test === expectation.test);
-      report(expectation, result, retried !== undefined);
-    }
   } finally {
     const exit = moldau?.exited() ?? (await moldau?.stop());
     if (exit !== undefined && exit !== CLEAN_EXIT)
       suite.record(`moldau in scenario ${scenario}`, 'failed', { detail: `${exit}\n${moldau?.log()}` });
   }
-}
-
-/** Tests 0033 and 0045 subscribe to patterns that also match the topics of their first attempt. */
-async function deleteRegexTopics(bootstrap: string): Promise<void> {
-  await using kafka = connect({ brokers: bootstrap.split(',') });
-  for (const { name } of await kafka.admin.topics.list())
-    if (/^rdkafkatest_.*regex/.test(name)) await kafka.admin.topics.delete(name);
-}
-
-function passes(expectation: Expectation, results: readonly TestResult[]): boolean {
-  return results.some((result) => result.test === expectation.test && isMet(expectation, result));
 }
 
 async function runTests(run: string, args: string[], tests: readonly Expectation[]): Promise<TestResult[]> {
@@ -130,15 +108,15 @@ async function runTests(run: string, args: string[], tests: readonly Expectation
   return results;
 }
 
-function report(expectation: Expectation, result: TestResult | undefined, retried: boolean): void {
+function report(expectation: Expectation, result: TestResult | undefined): void {
   const { test, deferred } = expectation;
-  const state = `${result?.state ?? 'not run'}${retried ? ' after a retry' : ''}`;
+  const state = result?.state ?? 'not run';
   const common = { ms: (result?.seconds ?? 0) * 1000, replay: { tests: test } };
   if (!mustPass(expectation)) {
     const reason = deferred === undefined ? 'it is unreliable on Kafka' : `it needs ${deferred.needs}`;
     suite.record(test, 'skipped', { ...common, detail: `${state}; not required, because ${reason}` });
   } else if (result !== undefined && isMet(expectation, result))
-    suite.record(test, 'passed', { ...common, detail: state, quiet: !retried });
+    suite.record(test, 'passed', { ...common, detail: state, quiet: true });
   else suite.record(test, 'failed', { ...common, detail: `${state}; it passes on Kafka` });
 }
 
