@@ -16,6 +16,22 @@ const packageSources = sources.filter(({ path }) =>
   /^packages\/[^/]+\/[^/]+\/src\/(?!.*\.test\.ts)/.test(path),
 );
 
+/** The files that may use a timer to pause, each for its reason. */
+const MAY_SLEEP = [
+  // These implement the waits and `stimulusDelay`, or sample a process.
+  /^packages\/base\/runtime\/test-support\/(?:poll|program-process)\.ts/,
+  /^test\/harness\/(?:stimulus-delay|process-tree|services)\.ts/,
+  /^test\/robustness\/hostile\/control-client-process\.ts/,
+  // The timers are the subject.
+  /^tools\/test-runner\/test-time\.test\.ts/,
+  // These run outside the checkout, so they cannot import the harness. They only poll, or pace a load.
+  /\/(?:kafkajs-mirror-agent|release\/streams-program)\.ts/,
+  // These outlast a timer inside Apache Kafka or its client, which a test cannot observe.
+  /^test\/compatibility\/(?:oracle\/|conformance\/test-brokers\.ts)/,
+  /^packages\/core\/broker\/test-support\/coordinator\/\w+\/kafka-/,
+];
+const testSources = sources.filter(({ path }) => /^test\/|\/test-support\/|\.test\.ts$/.test(path));
+
 const RULES = [
   {
     name: 'no code uses the pathname of a file URL, which is percent-encoded',
@@ -56,9 +72,16 @@ const RULES = [
   },
   {
     name: 'no quick test sleeps',
-    pattern: /\bsetTimeout\b.* from 'node:timers\/promises'/,
+    pattern: /\bsetTimeout\b.* from 'node:timers\/promises'|\bstimulusDelay\(/,
     example: "import { setTimeout as sleep } from 'node:timers/promises';",
     files: quickTests,
+  },
+  {
+    name: 'no test or suite sleeps: it waits for a condition, or names the duration with stimulusDelay',
+    pattern:
+      /\b(?:setTimeout|scheduler)\b.* from 'node:timers\/promises'|\((\w+)\) =>\s+(?:void )?setTimeout\(\1,|\.waitForTimeout\(/,
+    example: 'await new Promise((resolve) => setTimeout(resolve, 100));',
+    files: testSources.filter(({ path }) => !MAY_SLEEP.some((allowed) => allowed.test(path))),
   },
 ];
 

@@ -8,7 +8,6 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
-import { setTimeout as delay } from 'node:timers/promises';
 import { connect, hours } from '@moldau/client';
 import { freePort, shortOrLong, waitUntil } from '@moldau/runtime/test-support';
 import type { Browser, Page, Request } from 'playwright-core';
@@ -17,6 +16,7 @@ import { BrokerProcess } from '../harness/broker-process.ts';
 import { guideBlock } from '../harness/guides/guide-blocks.ts';
 import { root } from '../harness/install-cache.ts';
 import { runCommand } from '../harness/run-command.ts';
+import { stimulusDelay } from '../harness/stimulus-delay.ts';
 import { launchBrowser } from './console/browser.ts';
 
 /** This only ends a step that hangs. */
@@ -201,7 +201,7 @@ test('works in a browser that blocks the storage', async (t) => {
 test('1,000 of 1,000 clicks arrive through a restart, a kill and a minute without a network', async (t) => {
   const { page, requests, settle, finish } = await openTab(t);
   /** The nightly tier waits in real time. */
-  const pass = (ms: number) => (shortOrLong(0, 1) === 0 ? page.clock.runFor(ms) : delay(ms));
+  const pass = (ms: number) => (shortOrLong(0, 1) === 0 ? page.clock.runFor(ms) : stimulusDelay(ms));
   const click = async (count: number): Promise<void> => {
     for (let each = 0; each < count; each++) await page.mouse.click(20, 20);
   };

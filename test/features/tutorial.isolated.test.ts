@@ -1,4 +1,4 @@
-// Tier: ci, because it needs npm, curl, Chromium, PostgreSQL, OpenSearch and HDFS.
+// Tier: wide, because it needs npm, curl, Chromium, PostgreSQL, OpenSearch and HDFS.
 // Follows the README, docs/getting-started.md and docs/guides/clicks.md block by block. It replaces only
 // ports, dates and the project's location.
 import assert from 'node:assert/strict';
@@ -283,7 +283,7 @@ class User implements AsyncDisposable {
   }
 
   run(line: string, cwd = this.#directory): Promise<string> {
-    return runCommand('bash', ['-c', line], { cwd, env: this.#env, deadlineMs: WAIT.timeoutMs });
+    return runCommand('bash', ['-c', line], { cwd, env: this.#env, awaitsData: true });
   }
 
   runUntil(line: string, expected: RegExp): Promise<void> {

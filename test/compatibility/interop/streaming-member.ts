@@ -1,7 +1,7 @@
 // A group member backed by a command-line tool that prints records and rebalances as lines until it is
 // stopped.
 import { ProgramProcess } from '@moldau/runtime/test-support';
-import { ChangeNotifier } from '../../harness/wait.ts';
+import { ChangeNotifier, DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 import { type Member, type ReceivedRecord, ReceivedRecords } from './client.ts';
 
 /** A parsed output line: a record, assigned or revoked partitions, or undefined for any other line. */
@@ -10,9 +10,6 @@ export type ToolEvent =
   | { readonly assigned: readonly number[] }
   | { readonly revoked: readonly number[] }
   | undefined;
-
-/** Time allowed for the tool to leave its group after SIGTERM. */
-const LEAVE_TIMEOUT_MS = 15_000;
 
 export class StreamingMember implements Member {
   readonly received = new ReceivedRecords();
@@ -33,7 +30,7 @@ export class StreamingMember implements Member {
   }
 
   async leave(): Promise<void> {
-    await this.#program.terminate(LEAVE_TIMEOUT_MS);
+    await this.#program.terminate(DEFAULT_TIMEOUT_MS);
   }
 
   kill(): Promise<void> {

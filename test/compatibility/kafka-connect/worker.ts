@@ -74,7 +74,7 @@ function workerProperties({
 }
 
 const BACKOFF_MS = 200;
-const REQUEST_TIMEOUT_MS = 30_000;
+const REQUEST_TIMEOUT_MS = 120_000;
 
 interface State {
   readonly state: string;
@@ -152,7 +152,7 @@ export class ConnectRestClient {
         timeoutMs,
         intervalMs: BACKOFF_MS,
         message: () =>
-          `${description}: timed out after ${timeoutMs / 1000} s; last error: ${String(lastError)}`,
+          `${description}: no progress for ${timeoutMs / 1000} s; last error: ${String(lastError)}`,
       },
     );
     return value;

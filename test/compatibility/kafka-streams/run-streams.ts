@@ -137,7 +137,9 @@ async function runApplication(
     // Read again after shutdown. Any record beyond the expected count is a duplicate.
     const records = await tool.read(output, streamsCase.outputCount, TIMEOUT_S);
     const violations = [...streamsCase.findViolations(records)];
-    if (tools !== undefined) violations.push(...(await checkGroupDeletion(tools, name)));
+    // A timeout of this step would hide a violation.
+    if (tools !== undefined && violations.length === 0)
+      violations.push(...(await checkGroupDeletion(tools, name)));
     if (exit !== CLEAN_EXIT) violations.push(`the program ${exit}: ${program.log}`);
     if (second !== undefined && secondExit !== CLEAN_EXIT)
       violations.push(`the second program ${secondExit}: ${second.log}`);

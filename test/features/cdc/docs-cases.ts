@@ -74,7 +74,10 @@ export const CASES: CaseTable = {
     const publish = async (line: string, programs: readonly string[]): Promise<ProgramProcess> => {
       const cdc = await startCommand(f, line, /^Following the changes/);
       for (const program of programs)
-        await runCommand(process.execPath, ['--input-type=module-typescript', '-e', program], { cwd: root });
+        await runCommand(process.execPath, ['--input-type=module-typescript', '-e', program], {
+          cwd: root,
+          awaitsData: true,
+        });
       return cdc;
     };
     const forOrders = await publish(guide('sh')[0]!, guide('ts skip').slice(0, 2));

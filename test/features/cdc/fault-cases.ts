@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { cdcConnectors } from '@moldau/cdc';
 import { connect } from '@moldau/client';
 import { startConnectors } from '@moldau/connect';
@@ -12,6 +11,7 @@ import { BrokerProcess } from '../../harness/broker-process.ts';
 import { PostgresServer } from '../../harness/postgres-server.ts';
 import { runCommand } from '../../harness/run-command.ts';
 import { CLI } from '../../harness/serve-command.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 import { startWorker } from './command-cases.ts';
 import { assertSameRows, type CaseTable, dump, type Fixture, sinkConfig, WITH_SCHEMAS } from './fixture.ts';
 
@@ -198,7 +198,7 @@ function startLoad(f: Fixture): () => Promise<unknown> {
     for (let round = 0; !stopping.signal.aborted; round++)
       await work(round)
         .catch(() => {})
-        .then(() => delay(200));
+        .then(() => stimulusDelay(200));
   };
   const pgbench = repeat(() => {
     const child = spawn(

@@ -1,6 +1,5 @@
 // A database of its own, a topic prefix and a source in this process, for one case of the cdc suite.
 import assert from 'node:assert/strict';
-import { setTimeout as delay } from 'node:timers/promises';
 import { cdcConnectors } from '@moldau/cdc';
 import { connect, type ConsumerRecord, type Kafka } from '@moldau/client';
 import {
@@ -17,7 +16,7 @@ import { BrokerProcess } from '../../harness/broker-process.ts';
 import { PostgresServer } from '../../harness/postgres-server.ts';
 import { describeBehavior } from './table-behavior.ts';
 
-/** This only ends a case that hangs. Beside other suites, the largest COPY can take minutes. */
+/** The time without progress that ends a case. Beside other suites, the largest COPY can take minutes. */
 const TIMEOUT = { timeoutMs: 300_000, intervalMs: 50 };
 /** For a condition that runs queries. Frequent ones would slow every case. */
 export const QUERY_WAIT = { ...TIMEOUT, intervalMs: 400 };
@@ -61,6 +60,8 @@ export class Fixture implements AsyncDisposable {
   postgres: PostgresServer;
   readonly #brokers: BrokerProcess[] = [];
   #source: RunningConnectors | undefined;
+  /** The number of records that `follow` has received. */
+  #followedCount = 0;
 
   private constructor({ broker, postgres }: Services, options: RunOptions) {
     this.broker = broker;
@@ -183,9 +184,14 @@ export class Fixture implements AsyncDisposable {
     return this.#source!.status.connectors[0]!;
   }
 
-  /** Resolves to the first result other than undefined or false. Fails early if the source does. */
+  /**
+   * Resolves to the first result other than undefined or false. Fails early if the source does. A change of
+   * its status and a followed record are progress.
+   */
   async until<T>(condition: () => T | undefined | false | Promise<T | undefined | false>): Promise<T> {
-    const message = (): string => `${String(condition)}: ${JSON.stringify(this.#source?.status)}`;
+    const message = (): string =>
+      `${String(condition)}, after ${this.#followedCount} records: ${JSON.stringify(this.#source?.status)}`;
+    let nextCheckMs = 0;
     return await waitUntil<T>(
       async () => {
         assert.notEqual(
@@ -193,9 +199,12 @@ export class Fixture implements AsyncDisposable {
           'failed',
           this.#source?.status.connectors[0]!.reason ?? '',
         );
+        if (performance.now() < nextCheckMs) return false;
         const result = condition();
         if (!(result instanceof Promise)) return result;
-        return (await result) || (await delay(QUERY_WAIT.intervalMs, false));
+        const value = await result;
+        nextCheckMs = performance.now() + QUERY_WAIT.intervalMs;
+        return value || false;
       },
       { ...TIMEOUT, message },
     );
@@ -224,7 +233,10 @@ export class Fixture implements AsyncDisposable {
     const records: RawRecord[] = [];
     const consumer = cleanup.use(this.kafka.consumer({ assign: [{ topic, partition }], from: 'earliest' }));
     void (async () => {
-      for await (const record of consumer) records.push(record);
+      for await (const record of consumer) {
+        records.push(record);
+        this.#followedCount++;
+      }
     })().catch(() => {});
     return records;
   }

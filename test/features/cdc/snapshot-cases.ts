@@ -2,6 +2,7 @@
 // row's events can be checked.
 import assert from 'node:assert/strict';
 import { TcpProxy } from '@moldau/runtime/test-support';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 import { brief, type CaseTable, type Fixture, type RawRecord, toEvent } from './fixture.ts';
 
 export const CASES: CaseTable = {
@@ -95,11 +96,8 @@ export const CASES: CaseTable = {
       `set synchronous_commit = on; update t set version = 1 where id = ${countRows(f)}`,
     );
     await f.until(() => records.some((record) => Buffer.from(record.value!).includes('"op":"u"')));
-    // Without the wait, the snapshot would end in this time.
-    const until = performance.now() + 8000;
-    await f.until(
-      () => performance.now() > until || f.logged.some(({ event }) => event === 'postgres.table_copied'),
-    );
+    // The commit stays invisible for so long that a snapshot that did not wait for it would end.
+    await stimulusDelay(8000);
     await server.set('synchronous_standby_names', '');
     await committed;
     await f.waitForLog('postgres.table_copied');

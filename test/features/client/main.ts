@@ -1,6 +1,7 @@
 // `npm run suite -- client` tests the client against Moldau and Apache Kafka. See README.md.
 import { globSync } from 'node:fs';
 import { forEachConcurrent } from '@moldau/primitives';
+import { TimeoutError } from '@moldau/runtime/test-support';
 import { root } from '../../harness/install-cache.ts';
 import { BUCKET_FLAG, usesBucket } from '../../harness/broker-under-test.ts';
 import { flag } from '../../harness/flags.ts';
@@ -67,13 +68,13 @@ function findFiles(pattern: string): string[] {
 async function runFiles(files: readonly string[], on: Target, cluster?: StartedCluster): Promise<void> {
   await forEachConcurrent(files, parallel, async (file) => {
     const run = async () => {
-      const { ok, passed, skipped, failureOutput } = await runFile(
+      const { ok, passed, skipped, timedOut, failureOutput } = await runFile(
         `test/features/client/${file}`,
         cluster,
         limit * 1000,
       );
       const summary = `${passed} tests passed${skipped === 0 ? '' : `, ${skipped} skipped`}`;
-      if (!ok) throw new Error(`${summary}; ${failureOutput}`);
+      if (!ok) throw new (timedOut ? TimeoutError : Error)(`${summary}; ${failureOutput}`);
       totals.files += 1;
       totals.passedTests += passed;
       return passed === 0 ? { skipped: summary } : summary;

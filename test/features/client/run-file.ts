@@ -12,6 +12,8 @@ export interface FileResult {
   readonly ok: boolean;
   readonly passed: number;
   readonly skipped: number;
+  /** Every failure is a timeout. A file that exceeds its limit has none, because it may wait for data. */
+  readonly timedOut: boolean;
   /** The exit reason and output of a failed file. Empty on success. */
   readonly failureOutput: string;
 }
@@ -27,7 +29,11 @@ export async function runFile(
 ): Promise<FileResult> {
   const clusterEnv =
     cluster === undefined ? {} : { MOLDAU_TEST_BROKERS: cluster.bootstrap, MOLDAU_TEST_KIND: cluster.kind };
-  const options = ['--import=./tools/own-imports.ts', '--test-reporter=spec'];
+  const reporters = ['spec', import.meta.resolve('./timeout-reporter.ts')];
+  const options = [
+    '--import=./tools/own-imports.ts',
+    ...reporters.flatMap((name) => [`--test-reporter=${name}`, '--test-reporter-destination=stdout']),
+  ];
   let output = '';
   const program = new ProgramProcess({
     name: file,
@@ -48,15 +54,17 @@ export async function runFile(
   const exit = await program.stop(limitMs);
   // End the processes that the test has left running.
   program.signal('SIGKILL');
-  const timedOut = performance.now() - startMs >= limitMs;
+  const hasHung = performance.now() - startMs >= limitMs;
   const passed = summaryCount(output, 'pass');
   const skipped = summaryCount(output, 'skipped');
-  const ok = exit === CLEAN_EXIT && !timedOut && passed + skipped > 0;
-  const reason = timedOut ? `timed out after ${limitMs / 1000} s` : exit;
+  const ok = exit === CLEAN_EXIT && !hasHung && passed + skipped > 0;
+  const reason = hasHung ? `did not end within ${limitMs / 1000} s` : exit;
   // A long assertion message can push the names of the failed tests out of the end of the output.
   const failedTests = new Set(output.match(/✖ .*/g));
   const lines = [reason, ...failedTests, output.trim().slice(-MAX_OUTPUT_CHARS)];
-  return { ok, passed, skipped, failureOutput: ok ? '' : lines.join('\n') };
+  const timeouts = summaryCount(output, 'timeouts');
+  const timedOut = !hasHung && timeouts > 0 && timeouts === summaryCount(output, 'errors');
+  return { ok, passed, skipped, timedOut, failureOutput: ok ? '' : lines.join('\n') };
 }
 
 /** Reads a count from the node:test summary, for example `ℹ pass 3`. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { waitUntil } from '@moldau/runtime/test-support';
+import { TimeoutError, waitUntil } from '@moldau/runtime/test-support';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { installDebianPackages } from '../../harness/missing-tool.ts';
 import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
@@ -24,8 +24,7 @@ const PHONE = { width: 390, height: 800 };
  * @throws MissingToolError
  */
 export async function launchBrowser(...args: string[]): Promise<Browser> {
-  if (findChromium() === undefined) await installDebianPackages(['chromium-headless-shell', 'fonts-nanum']);
-  const executablePath = findChromium()!;
+  const executablePath = await installChromium();
   return chromium.launch({
     executablePath,
     timeout: DEFAULT_TIMEOUT_MS,
@@ -65,6 +64,12 @@ export class ConsoleTab implements AsyncDisposable {
   private constructor(page: Page, options: TabOptions) {
     this.page = page;
     this.#options = options;
+    // Only a navigation is a mere timeout. An element that does not appear can be a wrong result.
+    const goto = page.goto.bind(page);
+    page.goto = (...args) =>
+      goto(...args).catch((cause: Error) => {
+        throw cause.name === 'TimeoutError' ? new TimeoutError(cause.message, { cause }) : cause;
+      });
     page.on('pageerror', (error) => this.problems.push(`uncaught error: ${error.message}`));
     page.on('console', (message) => {
       // Chromium logs each error response, and walks provoke those on purpose.
@@ -150,6 +155,17 @@ export class ConsoleTab implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.page.context().close();
   }
+}
+
+/**
+ * Returns the path of Chromium, after installing it if necessary.
+ *
+ * @throws MissingToolError
+ */
+export async function installChromium(): Promise<string> {
+  if (findChromium() === undefined)
+    await installDebianPackages('chromium', ['chromium-headless-shell', 'fonts-nanum']);
+  return findChromium()!;
 }
 
 function findChromium(): string | undefined {

@@ -2,8 +2,9 @@
 //
 //   web-shop ──> clicks ──> search-indexer (keeps up), archiver (falls behind)
 //   checkout ──> orders ──> billing (KIP-848) ──> payments ──> fraud-report (stopped)
-import { setInterval, setTimeout } from 'node:timers/promises';
+import { setInterval } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 
 const TICK_MS = 1000;
 const PAGES = ['/', '/search', '/cart', '/products/kettle', '/products/lamp', '/checkout'];
@@ -64,7 +65,7 @@ export async function startShopLoad(brokers: readonly string[]): Promise<AsyncDi
     ),
     consume(client('archiver'), 'archiver', 'clicks', 'classic').run({
       signal,
-      handler: () => setTimeout(TICK_MS),
+      handler: () => stimulusDelay(TICK_MS),
     }),
     consume(billing, 'billing', 'orders', 'consumer').run({
       signal,

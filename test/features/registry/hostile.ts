@@ -11,10 +11,10 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '@moldau/client';
 import { freePorts } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../harness/broker-process.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 import { ANALYZER_LIMIT, type HostileSchema, hostileSchemas, subjectOf } from './hostile-schemas.ts';
 
@@ -128,7 +128,7 @@ class BackgroundClient {
       await request();
       this.#slowestMs = Math.max(this.#slowestMs, performance.now() - startMs);
       this.count++;
-      await sleep(20);
+      await stimulusDelay(20);
     }
   }
 }

@@ -4,10 +4,10 @@
 // - In the end, every registry lists every acknowledged schema under its id.
 // - kcat, reading uncommitted, finds no id with two schemas and no version with two ids in the topic.
 import assert from 'node:assert/strict';
-import { setTimeout as delay } from 'node:timers/promises';
 import { eventually, waitUntil } from '@moldau/runtime/test-support';
 import { debianCommand } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 import { restCall, restJson, schemaWithField } from './rest-call.ts';
 
@@ -100,7 +100,7 @@ export class Registrations implements AsyncDisposable {
       const [field, path] = [`f${attempt}`, `/subjects/s${attempt % SUBJECTS}`];
       const id = await this.#post(`${this.#urls[index]}${path}/versions`, field);
       if (id === undefined) {
-        await delay(RETRY_DELAY_MS);
+        await stimulusDelay(RETRY_DELAY_MS);
         continue;
       }
       this.#ids.set(field, id);
@@ -109,7 +109,7 @@ export class Registrations implements AsyncDisposable {
       const found = await this.#post(`${other}${path}`, field, AbortSignal.timeout(LOOKUP_TIMEOUT_MS));
       assert.equal(found ?? id, id, 'another registry returned another id');
       if (this.#countByRegistry[index]! >= (this.#countsAtWait[index] ?? 0) + BURST_SCHEMAS)
-        await delay(SLOW_DELAY_MS);
+        await stimulusDelay(SLOW_DELAY_MS);
     }
   }
 

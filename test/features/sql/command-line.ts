@@ -34,7 +34,7 @@ export async function run({ directory, test }: PartContext): Promise<void> {
   };
   const shell = { cwd: directory, env };
   const bash = (script: string): Promise<string> =>
-    runCommand('bash', ['-o', 'pipefail', '-c', `exec 2>&1; ${script}`], { ...shell, deadlineMs: 240_000 });
+    runCommand('bash', ['-o', 'pipefail', '-c', `exec 2>&1; ${script}`], { ...shell, awaitsData: true });
   const expect = async (script: string, exitCode: number, output: RegExp): Promise<void> => {
     const [text, code] = (await bash(`${script}; printf '\\0%s' $?`)).split('\0');
     assert.equal(Number(code), exitCode, `${script}\n${text}`);

@@ -3,12 +3,13 @@
 // Invariant: the run passes only if the committed outputs equal a batch computation of the inputs.
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '@moldau/client';
 import { SeededRandom } from '@moldau/runtime/simulated';
-import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { poll, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { Workload } from '@moldau/streams/test-support';
 import type { KillableBroker } from '../../harness/broker-under-test.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
+import { withViolations } from '../../harness/suite.ts';
 
 export interface KillOptions {
   readonly kills: number;
@@ -18,6 +19,7 @@ export interface KillOptions {
   readonly broker?: KillableBroker | undefined;
 }
 
+/** The longest time without a new result. */
 const SETTLE_MS = 180_000;
 
 export async function runWithKills(bootstrap: string, { kills, seed, directory, broker }: KillOptions) {
@@ -38,14 +40,14 @@ export async function runWithKills(bootstrap: string, { kills, seed, directory, 
   const instances = [start(0), start(1)];
   const stopped = new AbortController();
   const sending = (async () => {
-    while (!stopped.signal.aborted) await Promise.all([workload.send(3), delay(50)]);
+    while (!stopped.signal.aborted) await Promise.all([workload.send(3), stimulusDelay(50)]);
   })();
   try {
     for (let kill = 0; kill < kills; kill++) {
       const index = random.integer(instances.length);
       // Some kills hit an instance during its start or its restoration.
       if (random.chance(0.75)) await instances[index]!.ready();
-      await delay(random.integer(2000));
+      await stimulusDelay(random.integer(2000));
       await instances[index]!.kill();
       if (kill % 4 === 1) rmSync(stateOf(index), { recursive: true, force: true });
       instances[index] = start(index);
@@ -57,13 +59,17 @@ export async function runWithKills(bootstrap: string, { kills, seed, directory, 
     stopped.abort();
     await sending;
     await workload.closeWindows();
-    const deadline = performance.now() + SETTLE_MS;
-    while (workload.findDifference() !== undefined && violations.length === 0 && performance.now() < deadline)
-      await delay(500);
+    await poll(() => workload.findDifference() === undefined || violations.length > 0, {
+      timeoutMs: SETTLE_MS,
+      intervalMs: 500,
+      progress: () => workload.resultCount,
+    });
     const difference = workload.findDifference();
     if (difference !== undefined)
       violations.push(difference, ...instances.map(({ log }) => log.slice(-1000)));
     return { summary: `${kills} kills, ${workload.resultCount} results`, violations };
+  } catch (error) {
+    throw withViolations(error, violations);
   } finally {
     stopped.abort();
     await Promise.all([sending, ...instances.map((instance) => instance.kill())]);

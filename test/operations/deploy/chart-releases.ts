@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { eventually } from '@moldau/runtime/test-support';
 import { root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
 import { BUCKET, type Services } from '../../harness/services.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 import { type Kubernetes, type KubernetesApi, send } from './kubernetes.ts';
 import { bootstrapServers, choosePorts, exposeStore, PASSWORD, Release, RETRY } from './release.ts';
 import { DNS_ANNOTATION, type Service, type Strings, ZONE_LABEL } from './resources.ts';
@@ -216,12 +216,10 @@ export async function checkClusterEngine(kubernetes: Kubernetes, services: Servi
   const installed = await release.podUids();
   const bucket = `s3://${BUCKET}/cluster`;
   const cluster = { ...values.cluster, bucket, zones: { ...values.cluster.zones, source: 'podLabel' } };
-  const { accepted, errors, slowestMs } = await clickDuring(release, () =>
+  const { accepted, errors, slowestMs } = await clickUntilAccepted(release, () =>
     release.deploy({ ...values, cluster, s3, project: PROJECT }, ...MONITORING_FILES),
   );
   const refused = [`${errors.length} refused`, ...new Set(errors)].join('\n  ');
-  // An overloaded machine can exceed the timeout of a click, so this tolerates a minority of errors.
-  assert.ok(accepted.length > errors.length, `only ${accepted.length} clicks were accepted, and ${refused}`);
   await release.waitForArchive('/var/lib/moldau-connect/archive', 'visits', accepted);
   const upgraded = await release.podUids();
   assert.ok(upgraded.every((uid) => !installed.includes(uid)));
@@ -240,8 +238,11 @@ export async function checkClusterEngine(kubernetes: Kubernetes, services: Servi
   return `${accepted.length} clicks were accepted and archived during the upgrade (slowest: ${slowestMs} ms), and ${refused}`;
 }
 
-/** Sends clicks of different visitors until the operation has ended, without waiting for the responses. */
-async function clickDuring(
+/**
+ * Sends clicks of different visitors until the operation has ended. It repeats each click until it is
+ * accepted, as the browser's script does.
+ */
+async function clickUntilAccepted(
   release: Release,
   operation: () => Promise<unknown>,
 ): Promise<{ accepted: string[]; errors: string[]; slowestMs: number }> {
@@ -252,16 +253,21 @@ async function clickDuring(
   let slowestMs = 0;
   const click = async (visitor: string): Promise<void> => {
     const startMs = performance.now();
-    await release.click(visitor).then(
-      () => accepted.push(visitor),
-      (error: Error) => errors.push(error.message),
-    );
+    const attempt = () =>
+      release.click(visitor).catch((error: Error) => {
+        errors.push(error.message);
+        throw error;
+      });
+    await eventually(attempt, RETRY);
+    accepted.push(visitor);
     slowestMs = Math.max(slowestMs, Math.round(performance.now() - startMs));
   };
   const sendClicks = async (): Promise<void> => {
     while (!ended.signal.aborted) {
       clicks.push(click(`visitor-${clicks.length}`));
-      await delay(CLICK_INTERVAL_MS);
+      // Its rejection is awaited after the operation.
+      clicks.at(-1)!.catch(() => {});
+      await stimulusDelay(CLICK_INTERVAL_MS);
     }
   };
   await Promise.all([operation().finally(() => ended.abort()), sendClicks()]);

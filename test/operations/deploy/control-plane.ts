@@ -70,7 +70,7 @@ export class ControlPlane {
       `--advertise-client-urls=${etcd}`,
       `--listen-peer-urls=http://127.0.0.1:${this.port + 2}`,
     ]);
-    await eventually(() => send(`${etcd}/health`, {}), { timeoutMs: TIMEOUT_MS });
+    await eventually(() => send(`${etcd}/health`, {}), { timeoutMs: TIMEOUT_MS, awaitsReadiness: true });
     this.#run('kube-apiserver', [
       `--etcd-servers=${etcd}`,
       `--cert-dir=${this.#directory}`,
@@ -95,7 +95,7 @@ export class ControlPlane {
       const { status, body } = await send(`${cluster.server}/readyz`, { rejectUnauthorized: false });
       assert.equal(status, 200, body);
     };
-    await eventually(isReady, { timeoutMs: TIMEOUT_MS, intervalMs: 250 });
+    await eventually(isReady, { timeoutMs: TIMEOUT_MS, intervalMs: 250, awaitsReadiness: true });
     if (this.#failure !== undefined) throw this.#failure;
     const common = [`--kubeconfig=${this.#kubeconfig}`, '--leader-elect=false', '--secure-port=0'];
     this.#run('kube-scheduler', common);

@@ -14,9 +14,9 @@ import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { CLEAN_EXIT, eventually, ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
 import { runCommand } from '../../harness/run-command.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 import type { ControlPlane } from './control-plane.ts';
 import { type KubernetesApi, type Nodes, type ServiceName, send } from './kubernetes.ts';
 import { childPid, clientMounts, type Mount, sandboxed, TIMEOUT_MS } from './programs.ts';
@@ -164,7 +164,7 @@ export class Kubelet implements Nodes {
         this.#pods.set(pod.metadata.uid, pod);
         if (isNew) this.#runPod(pod).catch((error: Error) => (this.#failure ??= error));
       }
-      await delay(POLL.intervalMs);
+      await stimulusDelay(POLL.intervalMs);
     }
   }
 
@@ -213,7 +213,7 @@ export class Kubelet implements Nodes {
 
     const isDeleted = (): boolean => this.#pods.get(uid)!.metadata.deletionTimestamp !== undefined;
     await waitUntil(() => isDeleted() || broker.exit !== undefined, POLL);
-    await delay(1000 * (container.lifecycle?.preStop.sleep.seconds ?? 0));
+    await stimulusDelay(1000 * (container.lifecycle?.preStop.sleep.seconds ?? 0));
     await assertLive();
     process.kill(await childPid(broker.child.pid), 'SIGTERM');
     assert.equal(await broker.exited, CLEAN_EXIT, broker.log);

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { eventually } from '@moldau/runtime/test-support';
 import { root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 import { click, produceAndConsume, writeReadmeProject } from './clients.ts';
 import { type CaseContext, type EngineCases, readBlock, runScript, WAIT } from './docker.ts';
 
@@ -128,7 +128,7 @@ async function sendClicks(signal: AbortSignal): Promise<{ accepted: string[]; re
         return void accepted.push(visitor);
   };
   const runSender = async (): Promise<void> => {
-    while (!signal.aborted) await Promise.all([send(sent++), delay(CLICK_INTERVAL_MS)]);
+    while (!signal.aborted) await Promise.all([send(sent++), stimulusDelay(CLICK_INTERVAL_MS)]);
   };
   await Promise.all(Array.from({ length: SENDERS }, runSender));
   return { accepted, rejected: sent - accepted.length };

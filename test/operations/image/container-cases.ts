@@ -71,7 +71,8 @@ const start = (...args: readonly string[]) => docker('run', '--detach', `--name=
 const exec = (script: string) => docker('exec', IMAGE_NAME, 'sh', '-c', script);
 const readLog = () => runScript(`docker logs ${IMAGE_NAME} 2>&1`);
 const removeContainer = () => docker('rm', '--force', '--volumes', IMAGE_NAME);
-const waitUntilReady = () => eventually(async () => assert.match(await readLog(), /^READY/m), WAIT);
+const waitUntilReady = () =>
+  eventually(async () => assert.match(await readLog(), /^READY/m), { ...WAIT, awaitsReadiness: true });
 
 function removeAfterwards(cleanup: AsyncDisposableStack): void {
   cleanup.defer(async () => {

@@ -35,7 +35,7 @@ export function hasDockerEngine(): boolean {
 /** Runs a script with bash, and resolves to its trimmed output. The first failed command ends it. */
 export async function runScript(script: string, options: CommandOptions = {}): Promise<string> {
   const env = { MOLDAU_IMAGE: IMAGE, COMPOSE_PROJECT_NAME: IMAGE_NAME, ...options.env };
-  const all = { cwd: root, deadlineMs: INSTALL_TIMEOUT_MS, ...options, env };
+  const all = { cwd: root, deadlineMs: INSTALL_TIMEOUT_MS, awaitsData: true, ...options, env };
   return (await runCommand('bash', ['-e', '-o', 'pipefail', '-c', script], all)).trim();
 }
 

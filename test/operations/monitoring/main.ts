@@ -1,9 +1,9 @@
 // `npm run suite -- monitoring`: a real Prometheus monitors loaded brokers with the shipped alert rules,
 // while faults are injected. See README.md.
 import assert from 'node:assert/strict';
-import { setTimeout as delay } from 'node:timers/promises';
 import { eventually, freePort } from '@moldau/runtime/test-support';
 import { flag } from '../../harness/flags.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 import { print, Suite } from '../../harness/suite.ts';
 import { startTestMirror } from '../../harness/test-mirror.ts';
 import { checkAccuracy } from './accuracy.ts';
@@ -100,8 +100,8 @@ async function checkFault(
         `${JSON.stringify(alert)} was not raised. Raised: ${JSON.stringify(raised)}`,
       );
   }, POLLING);
-  // Give wrong alerts with a longer pending period the time to fire.
-  if (!options.short) await delay(ruleMinutes(8));
+  // The fault lasts so long that a wrong alert with a longer pending period would fire.
+  if (!options.short) await stimulusDelay(ruleMinutes(8));
   await remove();
   // The short form does not wait for the consequences. The next fault finds them as `leftOver`.
   await waitUntilCleared(prometheus, job, options.short ? fault.fires : undefined);
@@ -116,7 +116,7 @@ async function checkDeployment(deployment: Deployment, monitors: Monitors, start
   const { prometheus } = monitors;
   const { name, brokers } = deployment;
   const workload = await Workload.start(deployment);
-  const healthyPeriod = delay(HEALTHY_MS);
+  const healthyPeriod = stimulusDelay(HEALTHY_MS);
   if (!ONLY_FAULTS && (name === 'cluster' || (name === 'local' && !options.short)))
     await suite.test(`${name}: metrics equal Kafka's tools`, () =>
       checkAccuracy(deployment, prometheus, RECORDS),

@@ -2,8 +2,9 @@
 // small and large records, transactions, a consumer group, and a share group that rejects some records.
 //
 // Invariants: the workload survives every fault. Its clients retry until the fault is removed.
-import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
+import { waitUntil } from '@moldau/runtime/test-support';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 import type { Deployment } from './deployment.ts';
 
 export const PARTITIONS = 3;
@@ -67,7 +68,7 @@ export class Workload {
       await using producer = this.kafka.producer({ transactionalId: 'checkout', transactionTimeout: 10_000 });
       for (;;) {
         await producer.transaction((tx) => tx.send('payments', { value: SMALL }));
-        await delay(2000);
+        await stimulusDelay(2000);
       }
     });
   }
@@ -80,7 +81,7 @@ export class Workload {
         from: 'earliest',
         autoCommit: { interval: 1000 },
       });
-      for await (const _ of consumer) while (this.consumerIsStuck) await delay(100);
+      for await (const _ of consumer) await waitUntil(() => !this.consumerIsStuck, { intervalMs: 100 });
     });
   }
 
@@ -98,7 +99,7 @@ export class Workload {
       await using consumer = this.kafka.shareConsumer({ group: SHARE_GROUP, topics: ['mails'] });
       for await (const record of consumer) {
         if (record.offset % 5 === 0) record.reject();
-        while (this.shareConsumerIsStuck) await delay(100);
+        await waitUntil(() => !this.shareConsumerIsStuck, { intervalMs: 100 });
       }
     });
   }
@@ -113,7 +114,7 @@ export class Workload {
     const loop = (async () => {
       while (!signal.aborted) {
         await step().catch(() => {});
-        await delay(intervalMs);
+        await stimulusDelay(intervalMs);
       }
     })();
     return () => {

@@ -33,7 +33,11 @@ export async function startNpmRegistry(directory: string): Promise<NpmRegistry> 
   const url = `http://127.0.0.1:${await freePort()}/`;
   const command = [process.execPath, tool('verdaccio/bin/verdaccio'), '--config', file, '--listen', url];
   const program = new ProgramProcess({ name: 'Verdaccio', command });
-  await eventually(() => fetch(`${url}-/ping`), { timeoutMs: TIMEOUT_MS, intervalMs: 250 });
+  await eventually(() => fetch(`${url}-/ping`), {
+    timeoutMs: TIMEOUT_MS,
+    intervalMs: 250,
+    awaitsReadiness: true,
+  });
   return { url, stop: () => program.kill() };
 }
 

@@ -8,7 +8,6 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { appendFileSync, cpSync, globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
 import { formatLogEvent } from '@moldau/client/logger';
 import { ADMIN_CLIENT_ID } from '@moldau/protocol';
@@ -20,6 +19,7 @@ import type pg from 'pg';
 import { cacheDirectory } from '../../harness/install-cache.ts';
 import { type CommandOptions, runCommand } from '../../harness/run-command.ts';
 import { CLI, OWN_IMPORTS } from '../../harness/serve-command.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 import { KINDS, Ledger } from './ledger.ts';
 import { projectFile, type ProjectPart } from './project-file.ts';
 import type { Notice, Request, Role } from './shop-program.ts';
@@ -326,7 +326,15 @@ export class Deployment implements AsyncDisposable {
     // On an overloaded machine, a broker can need more than the default to load its mirror service or worker.
     if (/^(?:mirror|move|takeover|apply|sql)\b/.test(line)) args.push('--timeout', `${timeoutMs}ms`);
     const env = { ...this.#env, ...this.#adminVariables(host) };
-    const output = await runCommand(process.execPath, args, { ...options, cwd, env, deadlineMs: timeoutMs });
+    const output = await runCommand(process.execPath, args, {
+      ...options,
+      cwd,
+      env,
+      deadlineMs: timeoutMs,
+    }).catch((error: unknown) => {
+      // A command can overrun because a process has failed, and that is no timeout.
+      throw this.#failure ?? error;
+    });
     this.log(output);
     return output;
   }
@@ -386,7 +394,7 @@ export class Deployment implements AsyncDisposable {
         );
     });
     this.#sendInputs();
-    await delay(this.options.random.integer(MAX_BURST_AGE_MS));
+    await stimulusDelay(this.options.random.integer(MAX_BURST_AGE_MS));
   }
 
   /** Sends further bursts until the result is disposed, so that some fall into a short outage. */
@@ -398,7 +406,10 @@ export class Deployment implements AsyncDisposable {
     clearInterval(this.#load);
     this.#load = undefined;
     await this.eventually('the last sends', () => {
-      for (const kind of KINDS) assert(this.ledger.list(kind, 'pending').length === 0, `${kind} are pending`);
+      for (const kind of KINDS) {
+        const { length } = this.ledger.list(kind, 'pending');
+        assert(length === 0, `${length} ${kind} are pending`);
+      }
     });
   }
 
@@ -412,7 +423,10 @@ export class Deployment implements AsyncDisposable {
       }
   }
 
-  /** Repeats `attempt` until it does not throw. Rejects at once if a process or a connector has failed. */
+  /**
+   * Repeats `attempt` until it does not throw. A new error is progress. Rejects at once if a process or a
+   * connector has failed.
+   */
   async eventually(subject: string, attempt: () => unknown, intervalMs = 500): Promise<void> {
     let lastError: unknown;
     const passes = async (): Promise<boolean> => {
@@ -426,7 +440,7 @@ export class Deployment implements AsyncDisposable {
       }
     };
     this.log(`waiting for ${subject}`);
-    const message = (): string => `timed out waiting for ${subject}: ${String(lastError)}`;
+    const message = (): string => `no progress while waiting for ${subject}: ${String(lastError)}`;
     await waitUntil(passes, { timeoutMs: this.options.timeoutMs, intervalMs, message });
   }
 

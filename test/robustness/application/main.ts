@@ -29,7 +29,7 @@ const suite = new Suite('application', {
   workers: flag.choices('the kinds of Connect worker that a seed selects from', WORKERS, WORKERS),
   events: flag.integer('the number of events in each burst of the load', 12),
   interval: flag.integer('the ms between the bursts during an operation', 1500),
-  timeout: flag.integer('the seconds after which a wait fails', 300),
+  timeout: flag.integer('the seconds without progress after which a wait fails', 300),
   rewinds: flag.boolean('also runs each sink alone across rewinds that keep the leader epoch'),
 });
 const { flags } = suite;

@@ -58,7 +58,7 @@ export class TopicReader {
     };
     const isAtEnd = (): boolean =>
       ends.every(({ partition, offset }) => (consumer.position({ topic, partition }) ?? -1) >= offset);
-    const reachingEnd = waitUntil(isAtEnd, { timeoutMs: DEFAULT_TIMEOUT_MS });
+    const reachingEnd = waitUntil(isAtEnd, { timeoutMs: DEFAULT_TIMEOUT_MS, progress: () => records.size });
     await Promise.all([consume(), reachingEnd.then(() => consumer.close())]);
     return records;
   }

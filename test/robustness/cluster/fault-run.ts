@@ -2,7 +2,6 @@
 // the history.
 //
 // Invariant: the length of an outage is only reported, because it depends on the machine's load.
-import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
 import { listOffsetsOnce } from '@moldau/client/test-support/internals';
 import { poll, waitUntil } from '@moldau/runtime/test-support';
@@ -13,6 +12,7 @@ import type { Report } from './history/report.ts';
 import { type ClientName, type InstalledClients, Load, readAll, TOPICS } from './load/load.ts';
 import { clientSecurity } from './load/client-security.ts';
 import type { Services } from '../../harness/services.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 
 const INTERVAL_MS = 500;
 const TIMEOUT_MS = 2000;
@@ -44,7 +44,7 @@ export interface FaultImpact {
 type FaultName = Pick<Fault, 'name' | 'expectsNoErrors'>;
 
 const PARTITIONS = 6;
-/** Every client must make progress within this time, both before the first fault and after each fault. */
+/** The longest time in which no further client or partition recovers, at the start and after each fault. */
 const RECOVERY_TIMEOUT_MS = 180_000;
 const POLL_MS = 100;
 
@@ -92,7 +92,7 @@ export class FaultRun {
       {
         timeoutMs: RECOVERY_TIMEOUT_MS,
         intervalMs: POLL_MS,
-        message: () => 'some clients made no progress before the first fault',
+        message: () => `${this.#clients.size} of ${expected} clients made progress before the first fault`,
       },
     );
   }
@@ -122,6 +122,12 @@ export class FaultRun {
       );
   }
 
+  /** Resolves once every partition has acknowledged another record. */
+  async awaitWrites(): Promise<void> {
+    const stuck = await this.#findStuck([this.#writes]);
+    if (stuck.length > 0) throw new Error(`no write for three minutes: ${stuck.join(', ')}`);
+  }
+
   async #sumLeaderEpochs(): Promise<number> {
     const rows = await this.#options.services?.query('select sum(leader_epoch) from partitions');
     return Number(rows?.[0]?.[0] ?? 0);
@@ -141,8 +147,12 @@ export class FaultRun {
     const { bootstrap, installed, clients, print } = this.#options;
     // A writer that fails to stop is a violation, but the history is still checked.
     await this.#load?.stopWriting().catch((error: Error) => this.violations.push(error.message));
-    const lagging = (): ClientName[] => clients.filter((client) => this.history.unseenBy(client) > 0);
-    await poll(() => lagging().length === 0, { timeoutMs: RECOVERY_TIMEOUT_MS, intervalMs: POLL_MS * 5 });
+    const unseen = (): number => clients.reduce((sum, client) => sum + this.history.unseenBy(client), 0);
+    await poll(() => unseen() === 0, {
+      timeoutMs: RECOVERY_TIMEOUT_MS,
+      intervalMs: POLL_MS * 5,
+      progress: unseen,
+    });
     await this.#load?.stop();
     await this.#offsetMonitor?.stop();
     print(
@@ -189,19 +199,24 @@ export class FaultRun {
 
   /** Waits until every partition and every client has made progress again. */
   async #recover(fault: FaultName): Promise<void> {
+    const stuck = await this.#findStuck([this.#writes, this.#reads, this.#clients]);
+    if (stuck.length > 0)
+      this.violations.push(`${fault.name}: no progress for three minutes: ${stuck.join(', ')}`);
+  }
+
+  /** Waits until each key of the trackers has made progress again. Returns those that have not. */
+  async #findStuck(trackers: readonly PauseTracker[]): Promise<string[]> {
     const since = Date.now();
-    const stuck = (): string[] =>
-      [this.#writes, this.#reads, this.#clients].flatMap((pauses) => pauses.idleSince(since));
-    const recovered = await poll(
+    const stuck = (): string[] => trackers.flatMap((pauses) => pauses.idleSince(since));
+    await poll(
       () => {
         if (stuck().length === 0) return true;
         this.#checkClients();
         return false;
       },
-      { timeoutMs: since + RECOVERY_TIMEOUT_MS - Date.now(), intervalMs: POLL_MS },
+      { timeoutMs: RECOVERY_TIMEOUT_MS, intervalMs: POLL_MS, progress: () => stuck().length },
     );
-    if (!recovered)
-      this.violations.push(`${fault.name}: no progress after three minutes: ${stuck().join(', ')}`);
+    return stuck();
   }
 
   #checkClients(): void {
@@ -254,7 +269,7 @@ export class OffsetMonitor {
   async #poll(sample: () => Promise<void>): Promise<void> {
     while (!this.#stop.signal.aborted) {
       await sample().catch(() => {});
-      await delay(INTERVAL_MS);
+      await stimulusDelay(INTERVAL_MS);
     }
   }
 

@@ -1,16 +1,16 @@
 // Defines the faults that are injected into a cluster under load.
-import { setTimeout as delay } from 'node:timers/promises';
 import type { SeededRandom } from '@moldau/runtime/simulated';
-import { poll } from '@moldau/runtime/test-support';
+import { waitUntil } from '@moldau/runtime/test-support';
 import type { BrokerProcess } from '../../harness/broker-process.ts';
 import type { Brokers } from '../../harness/brokers.ts';
 import type { Services } from '../../harness/services.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 
 /** How long an unresponsive broker keeps its partitions. Matches the cluster's default lease. */
 const LEASE_MS = 6000;
 /** Long enough for the partitions of an unavailable broker to fail over. */
 const DOWNTIME_MS = 9000;
-const STABILIZE_MS = 1000;
 const POLL_MS = 500;
 
 interface FaultContext {
@@ -19,6 +19,8 @@ interface FaultContext {
   readonly random: SeededRandom;
   /** Runs a consumer that reads all records once, from the beginning. */
   readonly catchUp: () => Promise<void>;
+  /** Resolves once every partition has acknowledged another record. */
+  readonly awaitWrites: () => Promise<void>;
 }
 
 export interface Fault {
@@ -42,11 +44,11 @@ export const FAULTS: readonly Fault[] = [
       const { brokers, services } = context;
       const broker = randomBroker(context);
       await broker.kill();
-      if (services !== undefined) {
+      if (services !== undefined && brokers.processes.length > 1) {
         const isEvicted = async (): Promise<boolean> =>
           (await services.query('select id from sessions')).length < brokers.processes.length;
-        await poll(isEvicted, { timeoutMs: DOWNTIME_MS, intervalMs: POLL_MS });
-        await delay(STABILIZE_MS);
+        await waitUntil(isEvicted, { timeoutMs: DEFAULT_TIMEOUT_MS, intervalMs: POLL_MS });
+        await context.awaitWrites();
       }
       await broker.start();
     },
@@ -57,7 +59,7 @@ export const FAULTS: readonly Fault[] = [
       const survivor = random.integer(brokers.processes.length);
       const killed = brokers.processes.filter((_, index) => index !== survivor).slice(0, 2);
       await Promise.all(killed.map((broker) => broker.kill()));
-      await delay(DOWNTIME_MS);
+      await stimulusDelay(DOWNTIME_MS);
       await Promise.all(killed.map((broker) => broker.start()));
     },
   },
@@ -67,7 +69,9 @@ export const FAULTS: readonly Fault[] = [
     async inject(context) {
       const broker = randomBroker(context);
       broker.pause();
-      await delay(context.services === undefined ? LEASE_MS : DOWNTIME_MS + context.random.integer(3000));
+      await stimulusDelay(
+        context.services === undefined ? LEASE_MS : DOWNTIME_MS + context.random.integer(3000),
+      );
       broker.resume();
     },
   },
@@ -77,20 +81,20 @@ export const FAULTS: readonly Fault[] = [
       // Pause for about one lease, so that the broker may resume just after failover has started.
       const broker = randomBroker(context);
       broker.pause();
-      await delay(LEASE_MS - 2000 + context.random.integer(3000));
+      await stimulusDelay(LEASE_MS - 2000 + context.random.integer(3000));
       broker.resume();
     },
   },
   {
     name: 'planned-stop',
     expectsNoErrors: true,
-    async inject({ brokers }) {
+    async inject({ brokers, awaitWrites }) {
       // Rolling restart: stop each broker only after the previous one is serving again.
       for (const broker of brokers.processes) {
         await broker.stop();
-        await delay(STABILIZE_MS);
+        if (brokers.processes.length > 1) await awaitWrites();
         await broker.start();
-        await delay(STABILIZE_MS);
+        await awaitWrites();
       }
     },
   },
@@ -107,7 +111,7 @@ export const FAULTS: readonly Fault[] = [
     async inject({ brokers, random }) {
       for (let attempt = 0; attempt < 10; attempt++) {
         for (const routes of brokers.proxies) routes.disconnect();
-        await delay(random.integer(1000));
+        await stimulusDelay(random.integer(1000));
       }
     },
   },
@@ -118,9 +122,9 @@ export const FAULTS: readonly Fault[] = [
       const { proxies } = context.brokers;
       const late = proxies[context.random.integer(proxies.length)];
       for (const routes of proxies) routes.injectFault('cut');
-      await delay(300);
+      await stimulusDelay(300);
       for (const routes of proxies) if (routes !== late) routes.restore();
-      await delay(2200);
+      await stimulusDelay(2200);
       late?.restore();
     },
   },
@@ -128,7 +132,7 @@ export const FAULTS: readonly Fault[] = [
     name: 'lost-answers',
     async inject({ brokers, random }) {
       for (const routes of brokers.proxies) routes.injectFault('lost responses');
-      await delay(1000 + random.integer(3000));
+      await stimulusDelay(1000 + random.integer(3000));
       for (const routes of brokers.proxies) routes.restore();
     },
   },
@@ -137,7 +141,7 @@ export const FAULTS: readonly Fault[] = [
     async inject({ brokers, random }) {
       const routes = brokers.proxies[random.integer(brokers.proxies.length)];
       routes?.injectFault(random.integer(2) === 0 ? 'black hole' : 'cut');
-      await delay(DOWNTIME_MS);
+      await stimulusDelay(DOWNTIME_MS);
       routes?.restore();
     },
   },
@@ -151,7 +155,7 @@ export const FAULTS: readonly Fault[] = [
     name: 'slow',
     async inject({ brokers }) {
       for (const routes of brokers.proxies) routes.injectFault('delay');
-      await delay(DOWNTIME_MS);
+      await stimulusDelay(DOWNTIME_MS);
       for (const routes of brokers.proxies) routes.restore();
     },
   },

@@ -57,7 +57,13 @@ async function run(): Promise<{ violations: readonly string[] }> {
   print(`cluster: ${options.on}, ${options.count} brokers at ${brokers.bootstrap}`);
   const random = new SeededRandom(seed);
   const trial = new FaultRun({ ...options, ...cluster, bootstrap: brokers.bootstrap, installed, print });
-  const context = { brokers, services, random, catchUp: () => trial.catchUp() };
+  const context = {
+    brokers,
+    services,
+    random,
+    catchUp: () => trial.catchUp(),
+    awaitWrites: () => trial.awaitWrites(),
+  };
   const storage = services && new StorageMonitor(services);
   try {
     await trial.start();

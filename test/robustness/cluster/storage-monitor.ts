@@ -1,9 +1,9 @@
 // Samples the row count and size of each table and of the bucket while the cluster is under load. Storage
 // must stay bounded unless the data grows, and unreferenced objects must be deleted.
-import { setTimeout as delay } from 'node:timers/promises';
 import type { StoredObject } from '@moldau/runtime';
 import { poll } from '@moldau/runtime/test-support';
 import type { Services } from '../../harness/services.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 
 const INTERVAL_MS = 15_000;
 /** Number of samples in the printed table. */
@@ -89,7 +89,7 @@ export class StorageMonitor {
           .map(({ key }) => key);
         return remaining.length === 0;
       },
-      { timeoutMs: GC_TIMEOUT_MS, intervalMs: GC_POLL_MS },
+      { timeoutMs: GC_TIMEOUT_MS, intervalMs: GC_POLL_MS, progress: () => remaining.length },
     );
     return remaining;
   }
@@ -110,7 +110,7 @@ export class StorageMonitor {
     while (!signal.aborted) {
       // PostgreSQL or the S3 store may be down.
       await this.#sample().catch(() => {});
-      await delay(INTERVAL_MS, undefined, { signal }).catch(() => {});
+      await stimulusDelay(INTERVAL_MS, { signal }).catch(() => {});
     }
   }
 

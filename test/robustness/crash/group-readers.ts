@@ -17,6 +17,7 @@ import {
   type KillableBroker,
   type BrokerUnderTest,
 } from '../../harness/broker-under-test.ts';
+import { withViolations } from '../../harness/suite.ts';
 import { TopicTool, type TopicRecord } from './topic-tool.ts';
 
 export const GROUP_KINDS = ['consumer', 'share'] as const;
@@ -146,7 +147,7 @@ async function read(
     for (const member of members) await member.stop();
   } catch (error) {
     for (const member of members) print(`  ${member.name}: ${member.log.slice(-1500)}`);
-    throw error;
+    throw withViolations(error, tracker.violations);
   } finally {
     await Promise.all(members.map((member) => member.kill()));
   }

@@ -45,8 +45,8 @@ export class JavaPrograms {
     return [java, ...jvm, `-Xmx${heap}`, ...log, '-cp', classPath, main, ...args];
   }
 
-  async run(main: string, args: readonly string[], input = '', deadlineMs = 120_000): Promise<string> {
+  async run(main: string, args: readonly string[], input = '', deadlineMs = 300_000): Promise<string> {
     const [java = '', ...rest] = this.command(main, args);
-    return await runCommand(java, rest, { input, deadlineMs });
+    return await runCommand(java, rest, { input, deadlineMs, awaitsData: true });
   }
 }

@@ -1,9 +1,9 @@
 // Kills a broker several times while clients are working. Kills are triggered by client progress, so their
 // position in the workload does not depend on the machine's speed.
-import { setTimeout as delay } from 'node:timers/promises';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import { ChangeNotifier, until } from '../../harness/wait.ts';
 import type { KillableBroker } from '../../harness/broker-under-test.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 
 /** The last kill happens before this fraction of the work is done. */
 const LAST_KILL_FRACTION = 0.9;
@@ -20,7 +20,7 @@ export interface KillOptions {
   readonly progress: Progress;
   readonly random: SeededRandom;
   readonly print: (line: string) => void;
-  /** Timeout for reaching the next kill threshold. */
+  /** The longest time without progress. */
   readonly timeoutMs: number;
 }
 
@@ -34,10 +34,10 @@ export async function killDuringWork(options: KillOptions): Promise<number> {
       (progress.total * LAST_KILL_FRACTION * (kill + random.integer(1000) / 1000)) / kills,
     );
     await progress.waitUntilAbove(threshold, options.timeoutMs);
-    await delay(random.integer(MAX_KILL_DELAY_MS));
+    await stimulusDelay(random.integer(MAX_KILL_DELAY_MS));
     const done = progress.done;
     await broker.kill();
-    await delay(random.integer(MAX_DOWN_MS));
+    await stimulusDelay(random.integer(MAX_DOWN_MS));
     const startedAt = performance.now();
     await broker.start();
     const startupMs = performance.now() - startedAt;
@@ -68,7 +68,7 @@ export class Progress extends ChangeNotifier {
     this.notify();
   }
 
-  /** Resolves once more than `count` items are done. Rejects after `timeoutMs`. */
+  /** Resolves once more than `count` items are done. Rejects after `timeoutMs` without progress. */
   async waitUntilAbove(count: number, timeoutMs: number): Promise<void> {
     await until(
       [this],

@@ -8,7 +8,6 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import {
   initProducerIdRequest,
@@ -44,6 +43,8 @@ import {
   findCoordinator,
   produceBatch,
 } from '../../harness/requests.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
+import { withViolations } from '../../harness/suite.ts';
 
 const MAX_IN_FLIGHT = 5;
 
@@ -99,6 +100,8 @@ export async function runKillRounds(
     await checkCommitted(client, run);
     const read = await readBack(client, run);
     return { acknowledged: countAcknowledged(run), read, restartMs, violations: run.violations };
+  } catch (error) {
+    throw withViolations(error, run.violations);
   } finally {
     await broker.kill();
     await rm(data, { recursive: true, force: true });
@@ -418,7 +421,7 @@ async function runUntilKilled(
         timeoutMs: DEFAULT_TIMEOUT_MS,
         message: () => `the committed offsets ${run.committed.join()} have not passed ${before.join()}`,
       });
-    await delay(uptimeMs);
+    await stimulusDelay(uptimeMs);
     more = false;
     if (!last) await broker.kill();
   };
@@ -426,7 +429,7 @@ async function runUntilKilled(
     ...writers.map((writer) => withConnection((client) => writer.write(client, shouldContinue))),
     withConnection(async (client) => {
       await checkCommitted(client, run);
-      for (; shouldContinue(); await delay(COMMIT_INTERVAL_MS)) await commitOnce(client, run);
+      for (; shouldContinue(); await stimulusDelay(COMMIT_INTERVAL_MS)) await commitOnce(client, run);
     }),
     endRound(),
   ]);

@@ -1,6 +1,9 @@
 // Writes and reads topics with the official Java client, through java/TopicTool.java.
 import type { JavaPrograms } from './java-programs.ts';
 
+/** Ends a tool that hangs, or whose topic grows forever. */
+const MAX_RUN_MS = 900_000;
+
 export interface TopicRecord {
   readonly partition: number;
   readonly timestamp: number;
@@ -34,15 +37,11 @@ export class TopicTool {
   }
 
   /**
-   * Waits for `count` records and returns all committed records in partition order. Rejects if they do not
-   * arrive within `seconds`, or if a transaction is still open then.
+   * Waits for `count` records and returns all committed records in partition order. Rejects if none arrives
+   * for `seconds`, or if a transaction stays open for that long.
    */
   async read(topic: string, count: number, seconds: number): Promise<ReadRecord[]> {
-    const text = await this.#run(
-      ['read', this.#bootstrap, topic, String(count), String(seconds)],
-      '',
-      seconds,
-    );
+    const text = await this.#run(['read', this.#bootstrap, topic, String(count), String(seconds)]);
     const lines = text.split('\n').filter((line) => line !== '');
     return lines.map((line) => {
       const [partition = '', offset = '', timestamp = '', key = '', value = ''] = line.split('\t');
@@ -52,10 +51,10 @@ export class TopicTool {
 
   /** Resolves once the group has committed the end offset of every partition of the topic. */
   async awaitGroup(group: string, topic: string, seconds: number): Promise<void> {
-    await this.#run(['group', this.#bootstrap, group, topic, String(seconds)], '', seconds);
+    await this.#run(['group', this.#bootstrap, group, topic, String(seconds)]);
   }
 
-  #run(args: readonly string[], input = '', seconds = 60): Promise<string> {
-    return this.#programs.run('TopicTool', args, input, (seconds + 60) * 1000);
+  #run(args: readonly string[], input = ''): Promise<string> {
+    return this.#programs.run('TopicTool', args, input, MAX_RUN_MS);
   }
 }

@@ -1,5 +1,4 @@
 // The fuzzer's attacks. Only those listed in `allAttacks` run.
-import { setTimeout as delay } from 'node:timers/promises';
 import { ApiKey, ErrorCode, Reader, responseHeaderVersion } from '@moldau/protocol';
 import { responseHeader } from '@moldau/protocol/messages/response-header';
 import {
@@ -12,6 +11,7 @@ import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 import type { RandomBelow, StructValue } from '@moldau/protocol/test-support';
 import type { Findings } from './findings.ts';
 import { mutateFrame, randomBytes } from './mutate-frame.ts';
+import { probe } from './probe.ts';
 import {
   type ApiCodecs,
   hasUnknownServerError,
@@ -19,6 +19,7 @@ import {
   type RequestGenerator,
 } from './random-request.ts';
 import { framed, RawConnection } from '../../harness/raw-connection.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 
 export interface Target {
@@ -161,7 +162,7 @@ const slowloris: Attack = {
     for (let at = 0; at < frame.length;) {
       const size = 1 + random(3);
       await connection.send(frame.subarray(at, at + size));
-      await delay(random(15));
+      await stimulusDelay(random(15));
       at += size;
     }
     target.count('slowly sent frames');
@@ -194,7 +195,7 @@ const halfOpen: Attack = {
     if (random(3) === 0) return connection.reset();
     halfOpenConnections.push(connection);
     if (halfOpenConnections.length > MAX_HALF_OPEN) halfOpenConnections.shift()?.[Symbol.dispose]();
-    await delay(5);
+    await stimulusDelay(5);
   },
 };
 
@@ -286,7 +287,8 @@ const manyConnections: Attack = {
       if (random(2) === 0) connection.reset();
       else connection[Symbol.dispose]();
     }
-    await delay(200);
+    // The broker accepts connections in order, so this one gets its response after the flood.
+    await probe(target.host, target.port, HANG_MS);
   },
 };
 

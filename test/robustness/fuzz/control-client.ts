@@ -80,6 +80,7 @@ export class ControlClient {
           [this.#consumer.changes],
           `${expected} records`,
           () => this.#consumer.received.distinct >= expected,
+          () => `${this.#consumer.received.distinct} have arrived`,
         );
         if (this.#consumer.received.distinct > expected)
           throw new Error('received more records than were produced');

@@ -4,7 +4,7 @@
 
 import { isZeroUuid } from '@moldau/protocol';
 import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
-import { pollUntil } from '../../harness/wait.ts';
+import { DEFAULT_TIMEOUT_MS, pollUntil } from '../../harness/wait.ts';
 import { WireClient } from '../../harness/wire-client.ts';
 
 export interface KnownTopic {
@@ -26,8 +26,6 @@ export const GROUP_NAMES: readonly string[] = ['fuzz-group-0', 'fuzz-group-1', '
 
 /** A Metadata version that supports both auto-creation and topic IDs. */
 const METADATA_VERSION = 12;
-/** A broker that never responds must fail the run instead of hanging it. */
-const RESPONSE_TIMEOUT_MS = 10_000;
 
 /** Creates the fuzzer's topics with a Metadata request and returns their IDs. */
 export async function createFuzzTopics(
@@ -44,7 +42,8 @@ export async function createFuzzTopics(
 
 async function fetchTopics(host: string, port: number, names: readonly string[]): Promise<KnownTopic[]> {
   using client = await WireClient.open(port, { host });
-  using _deadline = setTimeout(() => client.close(), RESPONSE_TIMEOUT_MS);
+  // A broker that never responds must fail the run instead of hanging it.
+  using _deadline = setTimeout(() => client.close(), DEFAULT_TIMEOUT_MS);
   const topics = names.map((name) => ({ name, topicId: new Uint8Array(16) }));
   const request = newMetadataRequest({ topics, allowAutoTopicCreation: true });
   const response = await client.request(metadataRequest, metadataResponse, request, METADATA_VERSION);

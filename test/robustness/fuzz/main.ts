@@ -5,6 +5,7 @@ import { randomBelow } from '@moldau/protocol/test-support';
 import { type MoldauProcess, startMoldau } from '../../harness/broker-under-test.ts';
 import { flag } from '../../harness/flags.ts';
 import { openSockets } from '../../harness/process-tree.ts';
+import { stimulusDelay } from '../../harness/stimulus-delay.ts';
 import { print, Suite } from '../../harness/suite.ts';
 import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 import { allAttacks, closeHalfOpen, type Target } from './attacks.ts';
@@ -152,7 +153,7 @@ async function attackBroker(
       }
       const sockets = moldau === undefined ? 0 : openSockets(moldau.pid);
       if (sockets > MAX_SOCKETS) findings.add('the broker keeps closed connections', `${sockets} sockets`);
-      await new Promise((resolve) => setTimeout(resolve, 250));
+      await stimulusDelay(250);
     }
   })();
   await Promise.all([attacking, probing, controlClient.run(finished.signal)]);

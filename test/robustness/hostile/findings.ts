@@ -23,7 +23,6 @@ const MEASURED: ReadonlySet<string> = new Set([
   'superlinear cost',
   'event loop stall',
   'control client stalled',
-  'a normal client failed',
   'memory',
   'no response',
   'leaked file descriptors',

@@ -6,6 +6,7 @@ import {
   newAlterMirrorRequest,
 } from '@moldau/protocol/messages/alter-mirror';
 import { randomBelow, type RandomBelow } from '@moldau/protocol/test-support';
+import { isTimeout } from '@moldau/runtime/test-support';
 import { WireClient } from '../../harness/wire-client.ts';
 import { megabytes } from '../fuzz/memory-monitor.ts';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
@@ -129,8 +130,8 @@ export class AttackHarness {
     } catch (error) {
       const label: CaseLabel = { api: 'all', where: 'the attack threw an error' };
       const detail = error instanceof Error ? error.message : String(error);
-      this.findings.add({ ...label, kind: 'no response', detail });
-      await this.checkHealth(label);
+      this.findings.add({ ...label, kind: isTimeout(error) ? 'no response' : 'the attack failed', detail });
+      await this.checkHealth(label, true);
     }
   }
 

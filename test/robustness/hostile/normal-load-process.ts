@@ -24,8 +24,8 @@ const GROUP = 'normal';
 const INTERVAL_MS = 200;
 const RECORDS_PER_INTERVAL = 10;
 const VALUE_BYTES = 1000;
-/** Timeout for reading all acknowledged records. */
-const TIMEOUT_MS = 60_000;
+/** The longest time in which no acknowledged record is read. */
+const TIMEOUT_MS = 120_000;
 
 const kafka = connect({ brokers: [`127.0.0.1:${process.argv[2]}`] });
 const producer = kafka.producer();
@@ -70,10 +70,12 @@ async function consume(): Promise<void> {
 async function countMissing(): Promise<number> {
   const remaining = new Set(acknowledged);
   const consumer = kafka.consumer({ assign: [{ topic: TOPIC, partition: 0 }], from: 'earliest' });
-  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const stalled = new AbortController();
+  const { signal } = stalled;
+  using deadline = setTimeout(() => stalled.abort(), TIMEOUT_MS);
   try {
     for await (const { value } of consumer.records({ signal })) {
-      remaining.delete(Buffer.from(value ?? []).readUInt32BE(0));
+      if (remaining.delete(Buffer.from(value ?? []).readUInt32BE(0))) deadline.refresh();
       if (remaining.size === 0) return 0;
     }
   } catch (error) {
@@ -85,7 +87,7 @@ async function countMissing(): Promise<number> {
 }
 
 async function waitForGroup(): Promise<void> {
-  await poll(() => unread.size === 0, { timeoutMs: TIMEOUT_MS, intervalMs: 50 });
+  await poll(() => unread.size === 0, { timeoutMs: TIMEOUT_MS, intervalMs: 50, progress: () => unread.size });
 }
 
 await produce();

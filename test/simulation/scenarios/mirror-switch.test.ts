@@ -1,4 +1,4 @@
-// Tier: ci, because each test starts two simulated nodes.
+// Tier: slow, because each test starts two simulated nodes.
 // Tests the cases of a switch that the `switch` simulation does not generate.
 
 import assert from 'node:assert/strict';
@@ -125,6 +125,28 @@ test('sends a new client to the target, whatever its first request', () =>
     );
     await world.within(5 * SECOND, world.connect().admin.groups.committed('first'));
     await world.within(5 * SECOND, world.connect().admin.quotas.describe({}));
+  }));
+
+test('pauses a running producer for less than ten seconds, as docs/operations/moving.md promises', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await target.follow(source, { full: true });
+    const producer = world.connect().producer();
+    const sent: string[] = [];
+    const sendNext = async (): Promise<void> => {
+      const value = String(sent.length);
+      await world.within(10 * SECOND, producer.send('orders', { value }));
+      sent.push(value);
+      await world.sleep(100);
+    };
+    await sendNext();
+    const switched = new AbortController();
+    const write = async (): Promise<void> => {
+      while (!switched.signal.aborted) await sendNext();
+      await sendNext();
+    };
+    await Promise.all([write(), target.switch().finally(() => switched.abort())]);
+    assert.equal(target.mirrorState, 'promoted');
+    assert.deepEqual(await readValues(target), sent);
   }));
 
 test('does not switch while a topic is outside the mirror', () =>

@@ -1,5 +1,5 @@
 // A running agent. Matches responses to operations and collects the consumer's events.
-import { ProgramProcess } from '@moldau/runtime/test-support';
+import { ProgramProcess, TimeoutError } from '@moldau/runtime/test-support';
 import { ChangeNotifier, DeadlineError, DEFAULT_TIMEOUT_MS, until } from '../../../harness/wait.ts';
 import { ReceivedRecords } from '../client.ts';
 import type { AgentResponse, AgentEvent, AgentOperations } from './agent-messages.ts';
@@ -39,7 +39,11 @@ export class AgentProcess {
   /** Starts the agent and resolves when it is ready. */
   static async start(command: readonly string[]): Promise<AgentProcess> {
     const agent = new AgentProcess(command);
-    await until([agent.changes], 'the agent to be ready', () => agent.version !== '');
+    await until([agent.changes], 'the agent to be ready', () => agent.version !== '').catch(
+      (cause: unknown) => {
+        throw cause instanceof DeadlineError ? new TimeoutError(cause.message, { cause }) : cause;
+      },
+    );
     return agent;
   }
 
@@ -50,7 +54,7 @@ export class AgentProcess {
     const timer = setTimeout(() => {
       this.#pending.delete(id);
       const message = `${op}: no response within ${DEFAULT_TIMEOUT_MS / 1000} s. ${this.#output}`;
-      response.reject(new DeadlineError(message.trim()));
+      response.reject(new TimeoutError(message.trim()));
     }, DEFAULT_TIMEOUT_MS);
     this.#pending.set(id, response);
     this.#program.writeLine(JSON.stringify({ id, op, ...args }));

@@ -158,7 +158,10 @@ class KcatClient implements InteropClient {
   }
 
   #run(args: readonly string[], input?: string): Promise<string> {
-    return runCommand(this.#command, ['-b', this.#bootstrap, ...args], { input });
+    return runCommand(this.#command, ['-b', this.#bootstrap, ...args], {
+      input,
+      awaitsData: args.includes('-C'),
+    });
   }
 }
 

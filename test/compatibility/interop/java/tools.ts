@@ -1,6 +1,6 @@
 // Kafka's command-line tools, downloaded by Maven into the cache directory.
 import { join } from 'node:path';
-import { ProgramProcess } from '@moldau/runtime/test-support';
+import { ProgramProcess, TimeoutError } from '@moldau/runtime/test-support';
 import { installJava, SHORT_LIVED_JVM } from '../../../harness/install-cache.ts';
 import { DeadlineError, DEFAULT_TIMEOUT_MS } from '../../../harness/wait.ts';
 import type { KafkaInstallation } from '../../../harness/kafka-process.ts';
@@ -87,6 +87,9 @@ export class JavaTools {
   }
 }
 
+/** The tools that never wait for a record. */
+const WITHOUT_CONSUMER = /(?:Command|GetOffsetShell|ConsoleProducer)$/;
+
 interface ToolResult {
   readonly status: number;
   readonly output: string;
@@ -116,9 +119,8 @@ export class ToolRunner {
     const timer = setTimeout(() => {
       // A late response would be matched to the next request, so the JVM cannot be reused.
       this.#program.signal('SIGKILL');
-      result.reject(
-        new DeadlineError(`${tool} ${args.join(' ')}: timed out after ${DEFAULT_TIMEOUT_MS / 1000} s`),
-      );
+      const message = `${tool} ${args.join(' ')}: timed out after ${DEFAULT_TIMEOUT_MS / 1000} s`;
+      result.reject(WITHOUT_CONSUMER.test(tool) ? new TimeoutError(message) : new DeadlineError(message));
     }, DEFAULT_TIMEOUT_MS);
     this.#pending.push(result);
     this.#program.writeLine(JSON.stringify({ tool, args, input }));
@@ -141,7 +143,7 @@ export class ToolRunner {
 export function installKafka(version = KAFKA_VERSION): Promise<KafkaInstallation> {
   const [pom, source] = [join(import.meta.dirname, 'pom.xml'), join(import.meta.dirname, 'ToolRunner.java')];
   return installJava(
-    `java-${version}`,
+    version === KAFKA_VERSION ? 'kafka' : `kafka-tools-${version}`,
     pom,
     [source],
     [`-Dkafka.version=${version}`, '-DincludeScope=runtime'],

@@ -146,7 +146,12 @@ function agentProbe(
           const member = await client.join({ topic, group: topic, commits: false });
           try {
             const isRead = (): boolean => member.received.distinct === RECORDS;
-            await until([member.changes], `${RECORDS} records of ${topic}`, isRead);
+            await until(
+              [member.changes],
+              `${RECORDS} records of ${topic}`,
+              isRead,
+              () => `${member.received.distinct} have arrived`,
+            );
           } finally {
             await member.kill();
           }

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { setTimeout } from 'node:timers/promises';
 import { cdcConnectors } from '@moldau/cdc';
 import { type RawConfig, startConnectors } from '@moldau/connect';
 import type { TableVerdict } from '@moldau/cdc/verify';
 import { CLI } from '../../../harness/serve-command.ts';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import { COLUMN_TYPES, PREREQUISITES, quote } from '../column-types.ts';
 import { type CaseTable, type Fixture, WITH_SCHEMAS } from '../fixture.ts';
 
@@ -226,7 +226,7 @@ async function startWrites(f: Fixture): Promise<AsyncDisposable> {
     for (let n = 0; !stop.signal.aborted; n++) {
       await client.query(`insert into t values (${301 + n}, 0); update t set v = v + 1 where id in (100, ${200 + n});
         delete from t where id = ${101 + n}`);
-      await setTimeout(f.options.short ? 150 : 50);
+      await stimulusDelay(f.options.short ? 150 : 50);
     }
   })();
   return {

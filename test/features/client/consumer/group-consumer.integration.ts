@@ -44,7 +44,7 @@ for (const protocol of ['classic', 'auto'] as const) {
     await first;
     await waitUntil(() => two.assignment.length === 4, { timeoutMs: 120_000 });
     for (let partition = 0; partition < 4; partition++) await raw.sendNumbers(name, partition, 50, 50);
-    await waitUntil(() => seen.size === 400, { timeoutMs: 120_000 });
+    await waitUntil(() => seen.size === 400, { timeoutMs: 120_000, progress: () => seen.size });
     assert.deepEqual(
       [...seen].filter(([, times]) => times !== 1),
       [],

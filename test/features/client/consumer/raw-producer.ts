@@ -12,6 +12,8 @@ import {
 } from '@moldau/protocol/messages/produce';
 import { isRetriable } from '@moldau/protocol';
 import { buildBatch, type BatchOptions, type NewRecord } from '@moldau/protocol/records';
+import { waitUntil } from '@moldau/runtime/test-support';
+import { DEFAULT_TIMEOUT_MS } from '../../../harness/wait.ts';
 
 const utf8 = new TextEncoder();
 
@@ -36,7 +38,7 @@ export class RawProducer implements AsyncDisposable {
     options: BatchOptions = {},
   ): Promise<number> {
     const batch = buildBatch({ ...options, records });
-    for (let attempt = 0; ; attempt++) {
+    const attempt = async (): Promise<number | false> => {
       const info = (await this.cluster.topics([topic])).get(topic)!;
       const partitionData = [newPartitionProduceData({ index: partition, records: batch })];
       const { message } = await this.cluster.request(
@@ -45,20 +47,19 @@ export class RawProducer implements AsyncDisposable {
         newProduceRequest({
           transactionalId: this.#transactionalId,
           acks: -1,
-          timeoutMs: 10_000,
+          timeoutMs: DEFAULT_TIMEOUT_MS,
           topicData: [newTopicProduceData({ name: topic, partitionData })],
         }),
         { maxVersion: this.#transactionalId === null ? 12 : 11 },
       );
       const response = message.responses[0]?.partitionResponses[0];
       if (response?.errorCode === 0) return response.baseOffset;
-      assert(
-        response !== undefined && isRetriable(response.errorCode) && attempt < 100,
-        `error ${response?.errorCode}`,
-      );
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      assert(response !== undefined && isRetriable(response.errorCode), `error ${response?.errorCode}`);
       await this.cluster.refreshMetadata();
-    }
+      return false;
+    };
+    const message = (): string => `${topic}-${partition} still returns retriable errors`;
+    return await waitUntil(attempt, { timeoutMs: DEFAULT_TIMEOUT_MS, intervalMs: 50, message });
   }
 
   /** Sends records whose values are consecutive numbers starting at `from`. */

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 import { connect } from '@moldau/client';
+import { requestChannel, type RequestContext } from '@moldau/client/diagnostics';
 
 import { clusterForFile } from '../cluster-under-test.ts';
 
@@ -13,7 +13,7 @@ const kafka = testCluster.use(
   connect({ brokers: testCluster.brokers, clientId: 'partition-comes-back-test' }),
 );
 
-test('ignores the response to a fetch sent before the partition was unassigned', async () => {
+test('ignores the response to a fetch sent before the partition was unassigned', async (t) => {
   const topic = testCluster.uniqueName('comes-back');
   await kafka.admin.topics.create({ topic, partitions: 1 });
   const producer = kafka.producer();
@@ -25,9 +25,15 @@ test('ignores the response to a fetch sent before the partition was unassigned',
     assign: [{ topic, partition: 0, offset: 500 }],
     fetch: { maxWait: 5_000 },
   });
+  const fetching = Promise.withResolvers<void>();
+  const onRequest = (context: unknown): void => {
+    if ((context as RequestContext).api === 'Fetch') fetching.resolve();
+  };
+  requestChannel.start.subscribe(onRequest);
+  t.after(() => requestChannel.start.unsubscribe(onRequest));
   consumer.start();
-  // The broker is now holding a fetch from offset 500.
-  await sleep(500);
+  // The broker holds this fetch from offset 500 until the next record arrives.
+  await fetching.promise;
   consumer.assign([]);
   consumer.assign([{ topic, partition: 0, offset: 480 }]);
   await producer.send(topic, { value: '500' });

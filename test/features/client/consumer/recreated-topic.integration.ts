@@ -2,13 +2,16 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 import { connect } from '@moldau/client';
 import { eventually, poll } from '@moldau/runtime/test-support';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { clusterForFile } from '../cluster-under-test.ts';
+
+/** How long the topic does not exist. */
+const ABSENT_MS = 300;
 
 const testCluster = await clusterForFile();
 const kafka = testCluster.use(connect({ brokers: testCluster.brokers, clientId: 'recreated-topic-test' }));
@@ -36,7 +39,7 @@ test('reads all records of a recreated topic, even below the old position', asyn
   });
   await until('old 9');
   await kafka.admin.topics.delete([topic]);
-  await sleep(300);
+  await stimulusDelay(ABSENT_MS);
   // With ZooKeeper, Kafka responds before the topic is actually deleted.
   await eventually(async () => void (await kafka.admin.topics.create({ topic, partitions: 1 })));
   for (let i = 0; i < 5; i++) await producer.send(topic, { value: `new ${i}` });

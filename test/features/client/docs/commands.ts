@@ -19,7 +19,7 @@ export function runCommands(script: string, shell: Shell): Promise<string> {
   const confirmed = script.replaceAll(CONFIRMED, '$& --yes ');
   return runCommand('bash', ['-eo', 'pipefail', '-c', `${PRELUDE}\n${confirmed}`], {
     cwd: shell.directory,
-    deadlineMs: 300_000,
+    awaitsData: true,
     env: toEnvironment(shell),
   });
 }

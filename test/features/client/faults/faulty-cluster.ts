@@ -11,6 +11,7 @@ import { installKafka } from '../../../compatibility/interop/java/tools.ts';
 import { KAFKA_TEST_CONFIGS, TEST_CONFIGS } from '../test-configs.ts';
 import { DEFAULT_PLAN, FlakyProxy, NO_FAULTS_PLAN, type FaultPlan } from '../../../harness/flaky-proxy.ts';
 import { configFlags } from '../../../harness/serve-command.ts';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 
 /**
  * The `consumer` protocol takes these timers from the broker. A member that could not leave keeps its
@@ -101,7 +102,7 @@ export class FaultyCluster {
   async restart(downMs: number): Promise<void> {
     this.kills += 1;
     await this.#process.kill();
-    await new Promise((resolve) => setTimeout(resolve, downMs));
+    await stimulusDelay(downMs);
     await this.#process.start();
     for (const [i, port] of this.#process.ports.entries())
       (this.#proxies[i] as FlakyProxy).setTarget({ host: '127.0.0.1', port });

@@ -8,13 +8,12 @@
 // - the records of a producer are reordered or duplicated within a partition;
 // - the producers or the group hang;
 // - memory use keeps growing.
-import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { connect } from '@moldau/client';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { poll } from '@moldau/runtime/test-support';
 import { shuffled } from '../../../harness/shuffle.ts';
-import { print } from '../../../harness/suite.ts';
+import { print, withViolations } from '../../../harness/suite.ts';
 import { DEFAULT_TIMEOUT_MS } from '../../../harness/wait.ts';
 import { FaultyCluster } from './faulty-cluster.ts';
 import { Ledger } from './ledger.ts';
@@ -40,6 +39,7 @@ const MAX_ROUND_SECONDS = 300;
 const SUSPICIOUS_MS = 5000;
 const PARTITIONS = 6;
 const POLL_MS = 100;
+const WAIT = { timeoutMs: DEFAULT_TIMEOUT_MS, intervalMs: POLL_MS };
 const SAMPLE_MS = 2000;
 const REPORT_MS = 5000;
 
@@ -88,16 +88,20 @@ export async function runFaults({ on, rounds, seed }: FaultOptions): Promise<{ v
   ];
   for (const timer of timers) cleanup.use(timer);
 
-  await injectFaults();
+  await injectFaults().catch(abort);
   cluster.disableFaults();
   recordEvent('faults stopped');
   await writers.stop();
   await waitForCatchUp();
   for (const timer of timers) clearInterval(timer);
   await readers.stop();
-  checkResults(await readBack(kafka, topic, PARTITIONS, ledger));
-  await kafka.close();
+  checkResults(await readBack(kafka, topic, PARTITIONS, ledger).catch(abort));
+  await kafka.close().catch(abort);
   return { violations };
+
+  function abort(error: unknown): never {
+    throw withViolations(error, [...violations, ...readers.violations]);
+  }
 
   /** Injects seeded faults one at a time. */
   async function injectFaults(): Promise<void> {
@@ -105,7 +109,7 @@ export async function runFaults({ on, rounds, seed }: FaultOptions): Promise<{ v
     cluster.enableFaults();
     const drawRound = () => shuffled(FAULTS, (bound) => random.integer(bound));
     for (const fault of Array.from({ length: rounds }, drawRound).flat()) {
-      await sleep(1000 + random.integer(5000));
+      await awaitAcknowledged((PRODUCERS * RATE * (1000 + random.integer(5000))) / 1000);
       if (fault === 'kill brokers') {
         const downMs = random.integer(3000);
         recordEvent(`brokers killed for ${downMs} ms`);
@@ -129,8 +133,14 @@ export async function runFaults({ on, rounds, seed }: FaultOptions): Promise<{ v
     }
   }
 
+  /** If the writers hang, it returns too, and their StallWatch reports that. */
+  async function awaitAcknowledged(count: number): Promise<void> {
+    const goal = ledger.acknowledged + count;
+    await poll(() => ledger.acknowledged >= goal, { ...WAIT, progress: () => ledger.acknowledged });
+  }
+
   async function waitForCatchUp(): Promise<void> {
-    await poll(() => ledger.missing().length === 0, { timeoutMs: DEFAULT_TIMEOUT_MS, intervalMs: POLL_MS });
+    await poll(() => ledger.missing().length === 0, { ...WAIT, progress: () => ledger.seen });
     const missing = ledger.missing();
     if (missing.length > 0)
       violations.push(

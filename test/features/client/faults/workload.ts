@@ -10,6 +10,7 @@ import {
   newReassignablePartition,
   newReassignableTopic,
 } from '@moldau/protocol/messages/alter-partition-reassignments';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import { decodeValue, encodeValue, type Ledger } from './ledger.ts';
 
 export interface WriterOptions {
@@ -91,7 +92,7 @@ export class Writers {
             inFlight -= 1;
           });
       }
-      await new Promise((resolve) => setTimeout(resolve, BURST_MS));
+      await stimulusDelay(BURST_MS);
     }
     await producer.flush().catch(() => {});
     await producer.close();
@@ -226,7 +227,7 @@ class Member {
       } catch (error) {
         if (signal.aborted) return;
         this.#readers.onError(error);
-        await new Promise((resolve) => setTimeout(resolve, RESTART_DELAY_MS));
+        await stimulusDelay(RESTART_DELAY_MS);
       }
     }
   }

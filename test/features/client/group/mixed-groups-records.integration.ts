@@ -1,15 +1,14 @@
-// Tests groups that mix our consumers with Java and librdkafka consumers while a producer writes 30,000
-// records. Members join, leave and are killed. Every record must be consumed, and only a killed member may
-// cause a duplicate.
+// Tests groups that mix our consumers with Java and librdkafka consumers while a producer writes. Members
+// join, leave and are killed. Every record must be consumed, and only a killed member may cause a duplicate.
 //
 // The `default` case uses the default assignors of each library: range and cooperative-sticky (Java), range
 // and roundrobin (librdkafka), and cooperative-sticky and range (ours).
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type ConsumerOptions, type Kafka } from '@moldau/client';
-import { CLEAN_EXIT, poll } from '@moldau/runtime/test-support';
+import { CLEAN_EXIT, poll, waitUntil } from '@moldau/runtime/test-support';
 import { isSkippable } from '../../../harness/missing-tool.ts';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import { clusterForFile } from '../cluster-under-test.ts';
 import { DisconnectingNetwork } from '../disconnecting-network.ts';
 import {
@@ -19,12 +18,11 @@ import {
   type MemberOptions,
 } from './third-party-member.ts';
 
-const RECORDS = 30_000;
 const PARTITIONS = 7;
-/** One burst every BURST_INTERVAL_MS, so producing takes 10 seconds. */
 const BURST_SIZE = 300;
 const BURST_INTERVAL_MS = 100;
-const STEP_DELAY_MS = 1_500;
+/** The number of records that are written between two changes of the group. */
+const RECORDS_PER_STEP = 4500;
 const TIMEOUT_MS = 120_000;
 
 const testCluster = await clusterForFile();
@@ -34,12 +32,14 @@ class RecordGroup {
   readonly options: MemberOptions;
   readonly #kafka: Kafka;
   /** The members that consumed each record, in order. */
-  readonly #seen: string[][] = Array.from({ length: RECORDS }, () => []);
+  readonly #seen: string[][] = [];
   readonly #readers = new Set<string>();
   readonly #killed = new Set<string>();
   readonly #ours = new Map<string, { kill(): void; leave(): Promise<void> }>();
   readonly #thirdParty = new Map<string, ThirdPartyMember>();
   readonly #failures: unknown[] = [];
+  #writing: Promise<unknown> | undefined;
+  #isWriting = false;
 
   constructor(assignor: MemberOptions['assignor']) {
     this.topic = testCluster.uniqueName('mixed-records');
@@ -55,16 +55,34 @@ class RecordGroup {
     await topics.describe(this.topic);
   }
 
-  async write(): Promise<void> {
+  /** Writes until `stopWriting`, so that every change of the group happens under load. */
+  startWriting(): void {
+    this.#isWriting = true;
+    this.#writing = this.#write().catch((error: unknown) => this.#failures.push(error));
+  }
+
+  async stopWriting(): Promise<void> {
+    this.#isWriting = false;
+    await this.#writing;
+  }
+
+  /** Waits until RECORDS_PER_STEP more records are written. */
+  async waitForWrites(): Promise<void> {
+    const goal = this.#seen.length + RECORDS_PER_STEP;
+    await waitUntil(() => this.#seen.length >= goal || this.#failures.length > 0);
+    assert.deepEqual(this.#failures, []);
+  }
+
+  async #write(): Promise<void> {
     const producer = this.#kafka.producer();
-    for (let from = 0; from < RECORDS; from += BURST_SIZE) {
-      const numbers = Array.from({ length: BURST_SIZE }, (_, at) => String(from + at));
+    while (this.#isWriting) {
+      const numbers = Array.from({ length: BURST_SIZE }, () => String(this.#seen.push([]) - 1));
       await Promise.all([
         producer.sendMany(
           this.topic,
           numbers.map((value) => ({ value, partition: Number(value) % PARTITIONS })),
         ),
-        sleep(BURST_INTERVAL_MS),
+        stimulusDelay(BURST_INTERVAL_MS),
       ]);
     }
     await producer.close();
@@ -146,6 +164,7 @@ class RecordGroup {
 
   async waitForAllRecords(): Promise<void> {
     await poll(() => this.#seen.every((members) => members.length > 0), {
+      progress: () => this.#seen.filter((members) => members.length > 0).length,
       timeoutMs: TIMEOUT_MS,
       intervalMs: 50,
     });
@@ -172,6 +191,7 @@ class RecordGroup {
   }
 
   async end(): Promise<void> {
+    await this.stopWriting();
     await Promise.all([...this.#ours.keys(), ...this.#thirdParty.keys()].map((name) => this.leave(name)));
     await this.#kafka.close();
   }
@@ -202,19 +222,20 @@ describe(
           await group.joinThirdParty('java', javaMember);
           await group.joinThirdParty('librdkafka', librdkafkaMember);
           await group.waitForThirdParty();
-          const written = group.write();
+          group.startWriting();
           group.join('ours-2');
           await group.waitForRecordsFrom('ours-1', 'ours-2', 'java', 'librdkafka');
           await group.leave('ours-1');
           group.join('ours-3');
-          await sleep(STEP_DELAY_MS);
+          await group.waitForWrites();
           await group.kill('ours-2');
-          await sleep(STEP_DELAY_MS);
+          await group.waitForWrites();
           await group.kill('librdkafka');
           group.join('ours-4');
-          await sleep(STEP_DELAY_MS);
+          await group.waitForWrites();
           await group.leave('java');
-          await written;
+          await group.waitForWrites();
+          await group.stopWriting();
           await group.waitForAllRecords();
           group.verify();
         } catch (error) {

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 import { processChannel, type ProcessContext } from '@moldau/client/diagnostics';
 import * as ours from '@moldau/kafkajs';
+import { waitUntil } from '@moldau/runtime/test-support';
 
 import { clusterForFile } from '../cluster-under-test.ts';
 import { readAll, createExampleFixture } from './example-fixture.ts';
@@ -78,10 +78,11 @@ describe('differences from KafkaJS', () => {
     // The test cannot observe when the consumer resolves the end offset of the second topic, so keep sending
     // until a message arrives.
     let next = 2;
-    while (!read.includes('early 1') || !read.some((value) => value.startsWith('late'))) {
+    const readsBoth = async (): Promise<boolean> => {
       await send(late, [`late ${next++}`]);
-      await sleep(100);
-    }
+      return read.includes('early 1') && read.some((value) => value.startsWith('late'));
+    };
+    await waitUntil(readsBoth, { intervalMs: 100 });
     await consumer.disconnect();
     assert.ok(!read.includes('late 1'), read.join(', '));
   });

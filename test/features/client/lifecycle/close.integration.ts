@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 import { connect } from '@moldau/client';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 
 import { clusterForFile, createFilledTopic, numberedValues } from '../cluster-under-test.ts';
 
@@ -34,7 +34,7 @@ test('running handlers can still send while the client closes', async () => {
     onFailure: 'skip',
     handler: async ({ offset, value }) => {
       if (offset === 20) begun.resolve();
-      await sleep(20);
+      await stimulusDelay(20);
       await producer.send(output, { value });
       copied.add(offset);
     },
@@ -59,7 +59,7 @@ test('a loop receives no more records once its consumer is closing', async () =>
   for await (const { offset } of consumer) {
     seen.push(offset);
     if (offset === 9) closing = consumer.close();
-    await sleep(5);
+    await stimulusDelay(5);
   }
   await closing;
   assert.deepEqual(seen, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);

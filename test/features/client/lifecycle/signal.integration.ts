@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 import { connect } from '@moldau/client';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 
 import { clusterUnderTest } from '../cluster-under-test.ts';
 
@@ -24,7 +24,7 @@ test('aborting the signal commits processed records and flushes pending sends', 
   const begun = Promise.withResolvers<void>();
   const running = consumer.run({
     handler: async () => {
-      await sleep(5);
+      await stimulusDelay(5);
       if (++processed === 10) begun.resolve();
     },
   });

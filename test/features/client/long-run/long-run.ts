@@ -6,21 +6,20 @@
 //
 // The idle period is longer than the timeouts of idle connections and of unused metadata.
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '@moldau/client';
-import { ProgramProcess } from '@moldau/runtime/test-support';
+import { poll, ProgramProcess } from '@moldau/runtime/test-support';
 import { startMoldau } from '../../../harness/broker-under-test.ts';
 import { KafkaProcess, SHARE_GROUP_CONFIGS } from '../../../harness/kafka-process.ts';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import { installKafka } from '../../../compatibility/interop/java/tools.ts';
 import type { Suite } from '../../../harness/suite.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../../harness/wait.ts';
 import { COPY_TOPIC, KINDS, PARTITIONS, TOPIC } from './workload.ts';
 
 const MINUTE_MS = 60_000;
 /** A longer run has larger bursts. */
 const BURST_RECORDS_PER_MINUTE = 2;
 const INTERVAL_MS = 5000;
-/** The share consumer needs two minutes for a burst of 60 records. */
-const DRAIN_MS = 6 * MINUTE_MS;
 
 export async function longRun(suite: Suite, on: 'moldau' | 'kafka', minutes: number): Promise<void> {
   await using running = suite.cleanup.use(new AsyncDisposableStack());
@@ -55,8 +54,8 @@ export async function longRun(suite: Suite, on: 'moldau' | 'kafka', minutes: num
   });
   const sent = await produce(bootstrap, minutes);
   const isComplete = ({ seen }: { readonly seen: string[] }): boolean => new Set(seen).size === sent;
-  for (let waitedMs = 0; waitedMs < DRAIN_MS && !workers.every(isComplete); waitedMs += 1000)
-    await sleep(1000);
+  const progress = (): string => workers.map(({ seen }) => new Set(seen).size).join();
+  await poll(() => workers.every(isComplete), { timeoutMs: DEFAULT_TIMEOUT_MS, intervalMs: 1000, progress });
   for (const worker of workers) {
     const { kind, seen, errors } = worker;
     const distinct = new Set(seen).size;
@@ -82,7 +81,7 @@ async function produce(bootstrap: string, minutes: number): Promise<number> {
   await burst();
   for (let elapsed = 0; elapsed < 1; elapsed = (performance.now() - startMs) / (minutes * MINUTE_MS)) {
     if (elapsed < 10 / 30 || elapsed > 22 / 30) await send();
-    await sleep(INTERVAL_MS);
+    await stimulusDelay(INTERVAL_MS);
   }
   await burst();
   return count;

@@ -1,8 +1,8 @@
 // One application of the long run: `node worker.ts BROKERS KIND`. It uses default options, except that it
 // starts at the earliest offset. It prints the value of each record that it processes.
-import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, string, topic } from '@moldau/client';
 import kafkajs from '@moldau/kafkajs';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import { COPY_TOPIC, type Kind, PARTITIONS, TOPIC } from './workload.ts';
 
 /** A burst of jobs then takes several times as long as the acquisition lock. */
@@ -37,7 +37,7 @@ const APPLICATIONS: Readonly<Record<Kind, () => Promise<unknown>>> = {
   },
   async share() {
     for await (const job of connect({ brokers }).shareConsumer({ group: kind, topics: [events] })) {
-      await sleep(JOB_MS);
+      await stimulusDelay(JOB_MS);
       handler(job);
       job.accept();
     }

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate } from 'node:timers/promises';
 
 import { connect } from '@moldau/client';
 import { NodeClock } from '@moldau/runtime/node';
@@ -10,17 +10,30 @@ import type { Timer } from '@moldau/runtime';
 
 import { clusterForFile } from '../cluster-under-test.ts';
 
-/** Fires timers of a minute or more after 50 ms. */
-class ShortenedTimerClock extends NodeClock {
+/** Fires timers of a minute or more only in `idle`. */
+class IdleClock extends NodeClock {
+  readonly #longTimers = new Set<() => void>();
+
   override setTimer(delayMs: number, callback: () => void): Timer {
-    return super.setTimer(delayMs >= 60_000 ? 50 : delayMs, callback);
+    if (delayMs < 60_000) return super.setTimer(delayMs, callback);
+    const fire = (): void => callback();
+    this.#longTimers.add(fire);
+    return { cancel: () => void this.#longTimers.delete(fire) };
+  }
+
+  /** Fires the long timers, and several times those that they start. */
+  async idle(): Promise<void> {
+    for (let round = 0; round < 6; round++) {
+      await setImmediate();
+      for (const fire of Array.from(this.#longTimers)) if (this.#longTimers.delete(fire)) fire();
+    }
   }
 }
 
 const testCluster = await clusterForFile();
 
 test('records sent after a long idle period are not mistaken for duplicates', async () => {
-  const clock = new ShortenedTimerClock({ keepAlive: true });
+  const clock = new IdleClock({ keepAlive: true });
   await using kafka = connect({
     brokers: testCluster.brokers,
     runtime: { clock },
@@ -34,7 +47,7 @@ test('records sent after a long idle period are not mistaken for duplicates', as
   const offsets: number[] = [];
   for (let i = 0; i < 4; i++) {
     offsets.push((await producer.send(topic, { value: String(i) })).offset);
-    await sleep(300);
+    await clock.idle();
   }
   assert.deepEqual(offsets, [0, 1, 2, 3]);
 });

@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { type ConsumerRecord, deadLetter, json, string, topic as topicOf } from '@moldau/client';
 import { createAdmin } from '@moldau/client/admin';
 import { openCluster } from '@moldau/client/cluster';
 import { createConsumer, createProducer } from '@moldau/client/test-support/internals';
 import { createMembership } from '@moldau/client/service';
 import { waitUntil } from '@moldau/runtime/test-support';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import { clusterForFile, topicCreator } from '../cluster-under-test.ts';
 
 const testCluster = await clusterForFile();
@@ -42,7 +42,7 @@ test('order by key: keeps each key in order, retries in place, and dead-letters 
     signal: stop.signal,
     handler: async ({ key, value: { n } }) => {
       calls.set(n, (calls.get(n) ?? 0) + 1);
-      await sleep(n % 5);
+      await stimulusDelay(n % 5);
       if (n === 42) throw new Error('poison');
       if (n === 43 && calls.get(n) === 1) throw new Error('only once');
       const previous = seen.get(key) ?? [];
@@ -143,8 +143,9 @@ test('a stuck handler keeps its assignment and membership while other partitions
   const generation = (): number | undefined => consumer.groupMetadata?.generationId;
   await waitUntil(() => handled.length >= 5, { intervalMs: 50 });
   const before = generation();
-  // Wait longer than the session timeout.
-  await sleep(7_000);
+  // The handler stays stuck for longer than the session timeout.
+  await stimulusDelay(7_000);
+  await waitUntil(() => consumer.status.state === 'stalled', { timeoutMs: 120_000 });
   assert.equal(generation(), before);
   assert.equal(consumer.assignment.length, 2);
   const { status } = consumer;

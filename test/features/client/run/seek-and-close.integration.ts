@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 import { connect, KafkaError } from '@moldau/client';
+import { fetchChannel } from '@moldau/client/diagnostics';
 import { waitUntil } from '@moldau/runtime/test-support';
 
 import { clusterForFile, createFilledTopic } from '../cluster-under-test.ts';
@@ -27,7 +27,7 @@ function text(value: Uint8Array | null): string {
   return new TextDecoder().decode(value ?? undefined);
 }
 
-test('after a backward seek during a handler, replayed records are committed only once processed', async () => {
+test('after a backward seek during a handler, replayed records are committed only once processed', async (t) => {
   const { topic, group } = await createTopicWith(['a', 'b', 'c', 'd']);
   const consumer = kafka.consumer({ topics: [topic], group, from: 'earliest', autoCommit: { interval: 50 } });
   const called: string[] = [];
@@ -49,11 +49,17 @@ test('after a backward seek during a handler, replayed records are committed onl
     },
   });
   const signal = await enteredC.promise;
+  const refetched = Promise.withResolvers<void>();
+  const onFetch = (): void => refetched.resolve();
+  fetchChannel.subscribe(onFetch);
+  t.after(() => fetchChannel.unsubscribe(onFetch));
   consumer.seek({ topic, partition: 0 }, 0);
   assert.ok(signal.reason instanceof KafkaError);
   assert.equal(signal.reason.code, 'POSITION_MOVED');
   // The replay is queued until the handler from before the seek finishes.
-  await sleep(300);
+  await refetched.promise;
+  // A round trip lets the consumer dispatch what it has fetched.
+  await consumer.committed();
   assert.deepEqual(called, ['a', 'b', 'c']);
   releaseC.resolve();
   await enteredReplay.promise;

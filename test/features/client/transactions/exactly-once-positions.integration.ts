@@ -5,6 +5,7 @@ import { test } from 'node:test';
 
 import { connect } from '@moldau/client';
 import { waitUntil } from '@moldau/runtime/test-support';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 
 import { clusterForFile, createFilledTopic } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
@@ -40,7 +41,7 @@ test('auto-commit does not overwrite offsets that transactions committed', async
     handler: (records) => {
       handled += records.length;
       // Keep running for several auto-commit intervals after this transaction.
-      if (handled === 100) setTimeout(() => stop.abort(), 1_500);
+      if (handled === 100) void stimulusDelay(1_500).then(() => stop.abort());
     },
   });
   assert.equal(handled, 100);
@@ -59,11 +60,13 @@ test('processes more data than the consumer buffer holds', async (t) => {
     bufferBytes: 2 * 1024 * 1024,
   });
   const stop = new AbortController();
+  using stallTimer = setTimeout(() => stop.abort(), 120_000);
   let handled = 0;
   await kafka.exactlyOnce(consumer, {
     transactionalId: testCluster.uniqueName('eo-positions-id'),
-    signal: AbortSignal.any([stop.signal, AbortSignal.timeout(120_000)]),
+    signal: stop.signal,
     handler: (records) => {
+      stallTimer.refresh();
       handled += records.length;
       if (handled === count) stop.abort();
     },
@@ -95,7 +98,7 @@ test('commits past the markers of trailing aborted transactions', async (t) => {
   const waitForCommit = async (end: number): Promise<void> => {
     await waitUntil(
       async () => consumer.assignment.length > 0 && (await consumer.committed())[0]?.offset === end,
-      { timeoutMs: 60_000, intervalMs: 50, message: () => `offset ${end} was not committed within a minute` },
+      { timeoutMs: 120_000, intervalMs: 50, message: () => `offset ${end} was not committed` },
     );
   };
   await waitForCommit(3);

@@ -15,6 +15,7 @@ import { createMembership } from '@moldau/client/service';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { waitUntil } from '@moldau/runtime/test-support';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import { clusterForFile } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { DisconnectingNetwork } from '../disconnecting-network.ts';
@@ -110,7 +111,7 @@ async function copied(protocol: Names['protocol']): Promise<void> {
   const copiers = [new Copier(names, random, testCluster.uniqueName('eo-tx'))];
   for (const [i, value] of values.entries()) {
     void feeder.send(names.input, { key: `k${i % 97}`, value });
-    if (i % 40 === 0) await new Promise((resolve) => setTimeout(resolve, 10));
+    if (i % 40 === 0) await stimulusDelay(10);
     if (i % 400 === 399) copiers.at(-1)!.network.disconnectAll();
     // Members join and leave, causing rebalances in the middle of transactions.
     if (i === 600) copiers.push(new Copier(names, random, testCluster.uniqueName('eo-tx')));
@@ -118,11 +119,15 @@ async function copied(protocol: Names['protocol']): Promise<void> {
     if (i === 1_500) copiers.push(new Copier(names, random, testCluster.uniqueName('eo-tx')));
   }
   await feeder.close();
-  await until(async () => {
+  let lags: unknown[] = [];
+  const isCopied = async (): Promise<boolean> => {
     for (const { failure } of copiers) if (failure !== undefined) throw failure.error;
     const lag = await admin.groups.lag(names.group, { topics: [names.input] });
-    return lag.partitions.length === PARTITIONS && lag.partitions.every((each) => each.lag === 0);
-  });
+    lags = lag.partitions.map((each) => each.lag);
+    return lags.length === PARTITIONS && lags.every((each) => each === 0);
+  };
+  const message = (): string => `not everything was copied. The lags: ${lags.join()}`;
+  await waitUntil(isCopied, { timeoutMs: 120_000, intervalMs: 200, message });
   for (const copier of copiers) copier.stop.abort();
   for (const copier of copiers) await copier.ended;
   assert.deepEqual(await readCommitted(cluster, names.output, PARTITIONS), values.sort());
@@ -134,14 +139,6 @@ async function copied(protocol: Names['protocol']): Promise<void> {
     copiers.some((copier) => copier.network.disconnects > 0),
     'no connection was broken',
   );
-}
-
-async function until(condition: () => Promise<boolean>): Promise<void> {
-  await waitUntil(condition, {
-    timeoutMs: 60_000,
-    intervalMs: 200,
-    message: () => 'not everything was copied within 60 s',
-  });
 }
 
 test('classic group: disconnects, handler errors and rebalances cause no loss or duplicates', async (t) => {

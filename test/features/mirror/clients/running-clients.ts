@@ -6,11 +6,11 @@
 //   failed     the client has stopped
 //   restored   Kafka Streams has read this many records of a changelog
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
 import { ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
 import { JavaPrograms } from '../../../robustness/crash/java-programs.ts';
 import { buildGoProgram } from '../../../harness/install-cache.ts';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import {
   installNodeClients,
   nodeClientsDirectory,
@@ -91,7 +91,7 @@ export class RunningClients implements AsyncDisposable {
       for (let n = 0; ; n++) {
         await send({ value: String(n) });
         this.events(name, 'ok').push(String(n));
-        await delay(100);
+        await stimulusDelay(100);
       }
     };
     const roles: Record<string, (name: string) => Promise<void>> = {

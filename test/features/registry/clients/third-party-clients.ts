@@ -41,7 +41,7 @@ async function exchangeRecords(clients: readonly Client[], bootstrap: string, ur
     const formats = TYPES.map((type) => formatJob(type, name, index, clients.length));
     const input = JSON.stringify({ action, bootstrap, url, formats, count: records.length } satisfies Job);
     return JSON.parse(
-      await runCommand(command[0], command.slice(1), { input, deadlineMs: 120_000 }),
+      await runCommand(command[0], command.slice(1), { input, awaitsData: true }),
     ) as ReadResult;
   };
 

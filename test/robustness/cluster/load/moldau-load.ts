@@ -2,9 +2,9 @@
 //
 //   moldau-load.ts BOOTSTRAP NAME PARTITIONS RATE    a line on stdin stops the writers; EOF stops the reader
 import { createInterface } from 'node:readline';
-import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Transaction } from '@moldau/client';
 import { SeededRandom } from '@moldau/runtime/simulated';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import { clientSecurity } from './client-security.ts';
 
 const MAX_IN_FLIGHT = 2000;
@@ -41,7 +41,7 @@ async function write(): Promise<void> {
   const writer = `${name}.0`;
   const begin = performance.now();
   let inFlight = 0;
-  for (let number = 0; !writing.signal.aborted; await delay(Math.max(BURST_MS, 1000 / rate))) {
+  for (let number = 0; !writing.signal.aborted; await stimulusDelay(Math.max(BURST_MS, 1000 / rate))) {
     const due = ((performance.now() - begin) / 1000) * rate;
     for (; number < due && inFlight < MAX_IN_FLIGHT; number++) {
       const record = createRecord(writer, number);
@@ -69,7 +69,7 @@ async function writeInTransactions(): Promise<void> {
   const begin = performance.now();
   for (let first = 0, next = 0; !writing.signal.aborted; first = next) {
     next = first + 1 + random.integer(MAX_TRANSACTION);
-    await delay(Math.max(0, begin + (next / rate) * 1000 - performance.now()));
+    await stimulusDelay(Math.max(0, begin + (next / rate) * 1000 - performance.now()));
     const abort = random.integer(100) < ABORT_PERCENT;
     let complete = false;
     const body = async (tx: Transaction): Promise<void> => {

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { CLEAN_EXIT, freePorts } from '@moldau/runtime/test-support';
 import type { BrokerProcess } from '../../../harness/broker-process.ts';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import { type Deployment, FEW_INTERNAL_PARTITIONS, type OperationsCase, until } from './deployment.ts';
 
 const PROJECT = `topics:
@@ -101,7 +101,7 @@ async function sendClicks(host: Host, signal: AbortSignal): Promise<string[]> {
     const isRetriable = status === 503 || status === 'no response';
     if (status === 204) host.accepted.push(visitor);
     else if (!isRetriable || !(wasRestarting || host.isRestarting)) failures.push(`${visitor}: ${status}`);
-    await delay(
+    await stimulusDelay(
       CLICK_INTERVAL_MS[host.isRestarting && status !== 'no response' ? 'restarting' : 'otherwise'],
     );
   }

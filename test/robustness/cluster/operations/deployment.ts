@@ -223,9 +223,18 @@ export class Deployment {
   }
 }
 
-/** Polls until the condition holds. `what` completes the sentence "timed out waiting until ...". */
-export async function until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
+/**
+ * Polls until the condition holds.
+ * @param what completes the sentence "timed out waiting until ..."
+ * @param progress a new value restarts the timeout
+ */
+export async function until(
+  what: string,
+  condition: () => boolean | Promise<boolean>,
+  progress = (): number => 0,
+): Promise<void> {
   await waitUntil(condition, {
+    progress,
     timeoutMs: WAIT_TIMEOUT_MS,
     intervalMs: POLL_MS,
     message: () => `timed out waiting until ${what}`,

@@ -6,7 +6,6 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type ConnectOptions, type Kafka } from '@moldau/client';
 import { DESCRIBE_MIRRORS } from '@moldau/mirror/admin';
 import { createMoveToken, parseMoveToken } from '@moldau/mirror/join';
@@ -27,6 +26,7 @@ import pg from 'pg';
 import { BrokerProcess } from '../../../harness/broker-process.ts';
 import { debianCommand } from '../../../harness/missing-tool.ts';
 import { runCommand } from '../../../harness/run-command.ts';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import { type Deployment, FEW_INTERNAL_PARTITIONS, type OperationsCase, until } from './deployment.ts';
 import { dump, restore } from './ownership-cases.ts';
 
@@ -205,7 +205,7 @@ async function rotateCa(deployment: Deployment): Promise<void> {
   let isRotating = true;
   const load = (async () => {
     // oxlint-disable-next-line no-unmodified-loop-condition -- the case clears it
-    while (isRotating) await writeToAllBrokers(bothTrust).then(() => delay(3000));
+    while (isRotating) await writeToAllBrokers(bothTrust).then(() => stimulusDelay(3000));
   })();
   load.catch(() => {});
   try {

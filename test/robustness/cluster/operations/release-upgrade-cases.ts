@@ -7,13 +7,13 @@
 // - Configs, SCRAM users, quotas and committed offsets are unchanged.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type Kafka, string, topic } from '@moldau/client';
 import { freePort } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../../harness/broker-process.ts';
 import { type Deployment, FEW_INTERNAL_PARTITIONS, type OperationsCase, until } from './deployment.ts';
 import { CURRENT_CLI, installPreviousRelease } from './previous-release.ts';
 import { UPLOAD_LARGE_BATCHES } from '../../../harness/services.ts';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 
 const PARTITIONS = 2;
 const input = topic('input', { value: string() });
@@ -109,7 +109,7 @@ class Load {
       const value = String(this.#rounds).padEnd(this.#rounds === this.#largeRound ? OBJECT_BYTES : 0);
       const records = Array.from({ length: PARTITIONS }, (_, partition) => ({ partition, value }));
       await producer.sendMany(input, records);
-      await sleep(ROUND_INTERVAL_MS);
+      await stimulusDelay(ROUND_INTERVAL_MS);
     }
   }
 

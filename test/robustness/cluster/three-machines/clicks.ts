@@ -2,7 +2,7 @@
 //
 // Invariant: a writer sends one click at a time, so its clicks must be stored in order. A click that fails
 // may still be stored later, so a new writer replaces its writer.
-import { setTimeout as delay } from 'node:timers/promises';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import type { Host } from '../../../operations/procedures/fixture/host.ts';
 import { SECURITY } from '../../../operations/procedures/fixture/site.ts';
 import type { Report } from '../history/report.ts';
@@ -38,7 +38,7 @@ export class Clicks {
 
   async #send(host: string): Promise<void> {
     let record = { writer: `clicks-${host}.0`, number: 0 };
-    for (let failures = 0; !this.#stop.signal.aborted; await delay(INTERVAL_MS)) {
+    for (let failures = 0; !this.#stop.signal.aborted; await stimulusDelay(INTERVAL_MS)) {
       const { writer, number } = record;
       const response = await fetch(`http://${host}:9070/collect`, {
         method: 'POST',

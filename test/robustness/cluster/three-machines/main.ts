@@ -8,13 +8,13 @@ import assert from 'node:assert/strict';
 import { mkdirSync } from 'node:fs';
 import { loadavg } from 'node:os';
 import { resolve } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { eventually } from '@moldau/runtime/test-support';
 import { markdownTable } from '../../../../tools/replace-section.ts';
 import { flag } from '../../../harness/flags.ts';
 import { buildUnpackedRelease } from '../../../harness/release-builds.ts';
 import { shuffled } from '../../../harness/shuffle.ts';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import { print, Suite } from '../../../harness/suite.ts';
 import { type Host, POLLING } from '../../../operations/procedures/fixture/host.ts';
 import { FaultRun } from '../fault-run.ts';
@@ -140,7 +140,7 @@ async function runFault(fault: Fault, machines: Machines, trial: FaultRun): Prom
   for (const host of failed) await fault.repair(host);
   await machines.waitForBrokers();
   await waitForWriters([]);
-  await delay(Math.max(0, Math.max(...resumedAt.values()) + LEASE_MS - Date.now()));
+  await stimulusDelay(Math.max(0, Math.max(...resumedAt.values()) + LEASE_MS - Date.now()));
 }
 
 function addResult(name: string, resumedAt: ReadonlyMap<string, number>, since: number): void {

@@ -6,7 +6,7 @@
 //   group BOOTSTRAP GROUP TOPIC SECONDS   waits until the group has committed the end of every partition
 //
 // `read` waits for COUNT records, then reads to the current log end offsets. A hanging transaction therefore
-// makes it time out. The exit status is 3 after a timeout.
+// makes it time out. The exit status is 3 after SECONDS without a new record or commit.
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
@@ -43,14 +43,14 @@ public final class TopicTool {
     switch (args[0]) {
       case "create" -> create(args);
       case "write" -> write(args[1], args[2]);
-      case "read" -> read(args[1], args[2], Long.parseLong(args[3]), end(args[4]));
-      case "group" -> awaitGroup(args[1], args[2], args[3], end(args[4]));
+      case "read" -> read(args[1], args[2], Long.parseLong(args[3]), nanos(args[4]));
+      case "group" -> awaitGroup(args[1], args[2], args[3], nanos(args[4]));
       default -> throw new IllegalArgumentException(args[0]);
     }
   }
 
-  private static long end(String seconds) {
-    return System.nanoTime() + Duration.ofSeconds(Long.parseLong(seconds)).toNanos();
+  private static long nanos(String seconds) {
+    return Duration.ofSeconds(Long.parseLong(seconds)).toNanos();
   }
 
   private static void create(String[] args) throws Exception {
@@ -101,7 +101,7 @@ public final class TopicTool {
     return partitions;
   }
 
-  private static void read(String bootstrap, String topic, long count, long end) throws Exception {
+  private static void read(String bootstrap, String topic, long count, long timeout) throws Exception {
     List<ConsumerRecord<String, String>> records = new ArrayList<>();
     try (var consumer = consumer(bootstrap, "read_committed");
         var uncommitted = consumer(bootstrap, "read_uncommitted")) {
@@ -110,8 +110,11 @@ public final class TopicTool {
       consumer.seekToBeginning(partitions);
       // The end offsets, including open transactions. The read_committed consumer must reach them.
       Map<TopicPartition, Long> last = null;
-      for (;;) {
-        for (var record : consumer.poll(Duration.ofMillis(PAUSE_MS))) records.add(record);
+      for (long end = System.nanoTime() + timeout; ; ) {
+        for (var record : consumer.poll(Duration.ofMillis(PAUSE_MS))) {
+          records.add(record);
+          end = System.nanoTime() + timeout;
+        }
         if (records.size() >= count && last == null) last = uncommitted.endOffsets(partitions);
         if (last != null && isAt(consumer, last)) break;
         if (System.nanoTime() > end) {
@@ -140,15 +143,16 @@ public final class TopicTool {
     return positions;
   }
 
-  private static void awaitGroup(String bootstrap, String group, String topic, long end) throws Exception {
+  private static void awaitGroup(String bootstrap, String group, String topic, long timeout) throws Exception {
     try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap));
         var consumer = consumer(bootstrap, "read_uncommitted")) {
       Map<TopicPartition, Long> last = consumer.endOffsets(partitions(consumer, topic));
       Map<TopicPartition, OffsetAndMetadata> committed = Map.of();
-      while (System.nanoTime() < end) {
+      for (long end = System.nanoTime() + timeout; System.nanoTime() < end; ) {
         try {
-          committed = admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get();
-          Map<TopicPartition, OffsetAndMetadata> now = committed;
+          var now = admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get();
+          if (!now.equals(committed)) end = System.nanoTime() + timeout;
+          committed = now;
           if (last.entrySet().stream().allMatch(entry -> {
             OffsetAndMetadata at = now.get(entry.getKey());
             return at != null ? at.offset() >= entry.getValue() : entry.getValue() == 0;

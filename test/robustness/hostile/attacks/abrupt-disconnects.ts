@@ -6,6 +6,7 @@ import { DEFAULT_TIMEOUT_MS } from '../../../harness/wait.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 import { plausibleRequest } from '../plausible-requests.ts';
 import { openFiles } from '../../../harness/process-tree.ts';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import { listArrays } from '../request-shape.ts';
 
 const CONCURRENCY = 20;
@@ -51,6 +52,6 @@ async function sendAndReset(harness: AttackHarness): Promise<void> {
   const frame = plausibleRequest(harness, { api, version, array, count: random(MAX_ELEMENTS) });
   const connection = await RawConnection.open(harness.broker.port);
   await connection.send(random(2) === 0 ? frame : frame.subarray(0, random(frame.length)));
-  if (random(2) === 0) await new Promise((resolve) => setTimeout(resolve, random(20)));
+  if (random(2) === 0) await stimulusDelay(random(20));
   connection.reset();
 }

@@ -1,6 +1,5 @@
 // Clients that request a lot of data and read it slowly or not at all. Unread responses must not accumulate
 // in the broker's memory, and a slow but well-behaved client must still receive its response.
-import { setTimeout as sleep } from 'node:timers/promises';
 import {
   fetchRequest,
   newFetchPartition,
@@ -9,6 +8,7 @@ import {
 } from '@moldau/protocol/messages/fetch';
 import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 import { RawConnection } from '../../../harness/raw-connection.ts';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import { readResponse } from '../exchange.ts';
 import { fillTopic } from '../fixture.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
@@ -22,8 +22,8 @@ const NON_READERS = 40;
 const FETCH_VERSION = 12;
 /** Requests per non-reading connection. */
 const PIPELINED = 300;
-/** Long enough for the broker to build all responses, if it buffered them. */
-const WAIT_MS = 3000;
+/** How long the clients do not read. A broker that buffers responses can build them in this time. */
+const STALL_MS = 3000;
 /** Reading 64 KB at this interval is about 6 MB/s. */
 const READ_INTERVAL_MS = 10;
 const TIMEOUT_MS = 10_000;
@@ -49,14 +49,14 @@ async function unreadFetches(harness: AttackHarness): Promise<void> {
   const nonReaders = await Promise.all(
     Array.from({ length: NON_READERS }, (_, first) => sendWithoutReading(harness, [fetchAll(first)])),
   );
-  await sleep(WAIT_MS);
+  await stimulusDelay(STALL_MS);
   const label = { api: 'Fetch', version: FETCH_VERSION, where: 'unread responses' };
   const response = await readResponse(harness, slow, TIMEOUT_MS);
   if (response.kind !== 'frame' || response.bytes.length < MB_PER_PARTITION * 1_000_000) {
     const detail = response.kind === 'frame' ? `${response.bytes.length} bytes` : response.kind;
     harness.findings.add({
       ...label,
-      kind: 'no response',
+      kind: response.kind === 'frame' ? 'invalid response' : 'no response',
       where: 'a slow reader among non-reading clients',
       detail,
     });
@@ -72,7 +72,7 @@ async function unreadPipelines(harness: AttackHarness): Promise<void> {
     return sendWithoutReading(harness, frames);
   });
   const all = await Promise.all(connections);
-  await sleep(WAIT_MS);
+  await stimulusDelay(STALL_MS);
   const names = harness.apis.length > 1 ? 'every API' : apiName(harness.apis[0] as (typeof harness.apis)[0]);
   await harness.checkHealth({ api: names, where: 'unread responses', amount: `${PIPELINED} of each` });
   for (const connection of all) connection[Symbol.dispose]();
@@ -85,7 +85,7 @@ async function sendWithoutReading(
 ): Promise<RawConnection> {
   const connection = await RawConnection.open(harness.broker.port);
   connection.stopReading();
-  await connection.send(Buffer.concat(frames), WAIT_MS);
+  await connection.send(Buffer.concat(frames), STALL_MS);
   return connection;
 }
 

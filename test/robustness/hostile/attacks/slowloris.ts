@@ -1,6 +1,7 @@
 // Slowloris: declares a large frame, sends part of it, and then sends one byte at a time. The partial frames
 // occupy the request memory that all clients share.
 import { RawConnection } from '../../../harness/raw-connection.ts';
+import { stimulusDelay } from '../../../harness/stimulus-delay.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 
 /** Within socket.request.max.bytes. */
@@ -51,7 +52,7 @@ async function sendPartialFrames(
     sending = sending.filter((_, index) => accepted[index]);
   }
   for (let times = 0; times < SLOW_BYTES; times++) {
-    await new Promise((resolve) => setTimeout(resolve, BYTE_INTERVAL_MS));
+    await stimulusDelay(BYTE_INTERVAL_MS);
     // Skip the blocked connections, whose bytes would only queue up in this process.
     for (const connection of sending) void connection.send(CHUNK.subarray(0, 1));
   }

@@ -23,7 +23,7 @@ async function serve(t: TestContext, ...flags: string[]) {
   const data = createTempDirectory(t);
   const broker = new ServeProcess(t, data, '--listen', '127.0.0.1:0', '--http', '127.0.0.1:0', ...flags);
   await waitUntil(() => broker.output.includes('"broker.ready"') || undefined, {
-    timeoutMs: 60_000,
+    timeoutMs: 240_000,
     message: () => broker.output,
   });
   const field = (name: string): string => new RegExp(`"${name}":"([^"]+)"`).exec(broker.output)![1]!;

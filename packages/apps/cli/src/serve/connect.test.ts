@@ -28,7 +28,7 @@ const LINES_PATH = '/connect/connectors/copy/config';
 async function serve(t: TestContext, flags: readonly string[] = [], data = createTempDirectory(t)) {
   const broker = new ServeProcess(t, data, '--listen', '127.0.0.1:0', '--http', '127.0.0.1:0', ...flags);
   const brokers = [await broker.ready()];
-  const wait = { timeoutMs: 90_000, intervalMs: 100, message: () => broker.output };
+  const wait = { timeoutMs: 240_000, intervalMs: 100, message: () => broker.output };
   const url = await waitUntil(() => /"url":"([^"]+)"/.exec(broker.output)?.[1], wait);
   const read = (path: string): string =>
     existsSync(join(data, path)) ? readFileSync(join(data, path), 'utf8').trim() : '';

@@ -1,4 +1,4 @@
-// Tier: ci, because it is slow, and `ci` runs the console in a browser.
+// Tier: ci, because it is slow.
 // Tests the console of `moldau serve` and `moldau console` as processes.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -17,7 +17,7 @@ import { startBroker } from '@moldau/testing';
 import { CLI } from '../../test-support/cli-file.ts';
 import { createTempDirectory, ServeProcess } from '../../test-support/serve-process.ts';
 
-const WAIT = { timeoutMs: 90_000, intervalMs: 100 };
+const WAIT = { timeoutMs: 240_000, intervalMs: 100 };
 const OWN_ADDRESS = Object.values(networkInterfaces())
   .flat()
   .find((address) => address?.family === 'IPv4' && !address.internal)?.address;

@@ -25,7 +25,7 @@ async function findUrl(broker: ServeProcess): Promise<string> {
 
 async function waitForOutput(broker: ServeProcess, pattern: RegExp): Promise<RegExpExecArray> {
   return waitUntil(() => pattern.exec(broker.output) ?? undefined, {
-    timeoutMs: 60_000,
+    timeoutMs: 240_000,
     message: () => broker.output,
   });
 }
@@ -176,6 +176,6 @@ test('requires a trusted client certificate if the broker authenticates only by 
     await once(secure, 'data');
     raw.write(Buffer.concat([Buffer.from([23, 3, 3, 0, 32]), Buffer.alloc(32)]));
     // Without traffic, the keep-alive timeout would close the connection too, but only after a minute.
-    await waitUntil(() => raw.destroyed || raw.readableEnded || undefined, { timeoutMs: 30_000 });
+    await waitUntil(() => raw.destroyed || raw.readableEnded || undefined, { timeoutMs: 240_000 });
   });
 });

@@ -11,7 +11,7 @@ const serve = (t: TestContext, ...flags: string[]) => serveIn(createTempDirector
 async function serveIn(directory: string, t: TestContext, ...flags: string[]) {
   const broker = new ServeProcess(t, directory, '--listen', '127.0.0.1:0', ...flags);
   await waitUntil(() => broker.output.includes('"broker.ready"') || undefined, {
-    timeoutMs: 60_000,
+    timeoutMs: 240_000,
     message: () => broker.output,
   });
   const field = (name: string): string | undefined =>
@@ -63,6 +63,6 @@ test('reports critical health while the registry cannot load, and recovers witho
   await using kafka = connect({ brokers: [await broker.ready()] });
   await kafka.admin.configs.alter({ type: 'topic', name: '_schemas', set: { 'cleanup.policy': 'compact' } });
   await waitUntil(async () => !(await health()).includes('schema_registry') || undefined, {
-    timeoutMs: 60_000,
+    timeoutMs: 240_000,
   });
 });

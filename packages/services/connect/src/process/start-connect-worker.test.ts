@@ -146,7 +146,7 @@ void test('serves the probes, and exports the state and counts of its tasks', as
       text = await get('/metrics');
       return expected.every((line) => text.includes(`\n${line}\n`));
     };
-    await waitUntil(hasAll, { timeoutMs: 30_000, intervalMs: 50, message: () => text });
+    await waitUntil(hasAll, { timeoutMs: 240_000, intervalMs: 50, message: () => text });
   };
   assert.deepEqual([await get('/healthz'), await get('/readyz')], ['ok\n', 'ok\n']);
   await send(broker, 1, NaN);

@@ -1,7 +1,6 @@
 // Consumer control examples: pausing, seeking, stopping, failures and instrumentation events.
 
-import { setTimeout as sleep } from 'node:timers/promises';
-
+import { stimulusDelay } from '../../../../harness/stimulus-delay.ts';
 import type { Example, ExampleFixture } from '../example-fixture.ts';
 
 async function createFilledTopic({ kafka, topic: newTopic }: ExampleFixture, count: number): Promise<string> {
@@ -34,8 +33,12 @@ export const pausing: Example = async (fixture) => {
   const states: unknown[] = [];
   const all = Promise.withResolvers<void>();
   const paused = Promise.withResolvers<void>();
+  const markerTopic = await fixture.topic();
+  const marked = Promise.withResolvers<void>();
+  await consumer.subscribe({ topics: [markerTopic], fromBeginning: true });
   await consumer.run({
-    eachMessage: async ({ partition, message, pause }) => {
+    eachMessage: async ({ topic: source, partition, message, pause }) => {
+      if (source === markerTopic) return marked.resolve();
       read.push(message.value!.toString());
       if (message.offset === '1') {
         consumer.pause([{ topic }]);
@@ -52,7 +55,12 @@ export const pausing: Example = async (fixture) => {
     },
   });
   await paused.promise;
-  await sleep(300);
+  // Without the pause, the other messages would arrive before this one.
+  const producer = fixture.kafka.producer();
+  await producer.connect();
+  await producer.send({ topic: markerTopic, messages: [{ value: 'marker' }] });
+  await producer.disconnect();
+  await marked.promise;
   states.push([...read]);
   consumer.resume([{ topic }]);
   states.push(consumer.paused());
@@ -202,7 +210,7 @@ export const events: Example = async (fixture) => {
   consumer.on(HEARTBEAT, () => observed.has(COMMIT_OFFSETS) && done.resolve());
   await consumer.connect();
   await consumer.subscribe({ topics: [topic], fromBeginning: true });
-  await consumer.run({ eachMessage: async () => sleep(120) });
+  await consumer.run({ eachMessage: async () => stimulusDelay(120) });
   await done.promise;
   remove();
   await consumer.disconnect();

@@ -395,7 +395,11 @@ export async function runStep(
       .then(() => pending.delete(name));
   }
   // A consumer would wait forever for a missing record.
-  await until('the step has ended', () => pending.size === 0).catch(() => {
+  await until(
+    'the step has ended',
+    () => pending.size === 0,
+    () => pending.size,
+  ).catch(() => {
     failures.push(`${step}() has not ended for: ${[...pending].join('; ')}`);
   });
   // The causes within an AggregateError are nested too deeply to be printed.
