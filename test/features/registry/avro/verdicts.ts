@@ -1,14 +1,23 @@
 // Compares Moldau with Apache Avro's Java library on generated pairs of schemas: which schemas are valid,
-// their canonical text, and the verdict of `SchemaCompatibility`.
+// their canonical text, and the verdict of `SchemaCompatibility`. Java's answers are live or recorded.
 
 import assert from 'node:assert/strict';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { avroLanguage } from '@moldau/schemas/avro/avro-language';
 import { InvalidSchemaError } from '@moldau/schemas/language';
+import { type Ask, Recording } from '../../../compatibility/oracle/recording.ts';
 import { JavaPrograms } from '../../../robustness/crash/java-programs.ts';
 import { generatePair } from './schema-pairs.ts';
 
 const MAX_BATCH = 40_000;
+const RECORDED_VERDICTS = 600;
+
+const RECORDING = new Recording({
+  file: new URL('java-verdicts.txt', import.meta.url),
+  peer: 'Apache Avro',
+  pin: [new URL('pom.xml', import.meta.url), /<artifactId>avro<\/artifactId>\s*<version>(.+?)</],
+  command: 'npm run suite -- registry --only avro --record',
+});
 
 /** Each of these must be Java's result for at least 1 % of the pairs. */
 const OUTCOMES = [
@@ -22,8 +31,24 @@ const OUTCOMES = [
 ];
 
 export async function run({ short }: { readonly short: boolean }): Promise<void> {
-  const wanted = short ? 3000 : 100_000;
+  console.log(await compareVerdicts(short ? 3000 : 100_000, askJava));
+}
+
+export async function record(): Promise<void> {
+  await RECORDING.record(askJava, (ask) => compareVerdicts(RECORDED_VERDICTS, ask));
+}
+
+export async function compareWithRecording(): Promise<void> {
+  await compareVerdicts(RECORDED_VERDICTS, RECORDING.replay);
+}
+
+async function askJava(inputs: readonly string[]): Promise<string[]> {
   const java = await JavaPrograms.install('avro-verdicts', import.meta.dirname);
+  return (await java.run('AvroVerdicts', [], `${inputs.join('\n')}\n`, 600_000)).split('\n').slice(0, -1);
+}
+
+/** Compares pairs until there are `wanted` verdicts. Returns the count of each outcome. */
+async function compareVerdicts(wanted: number, ask: Ask): Promise<Record<string, number>> {
   const random = new SeededRandom(1);
   const counts = new Map<string, number>();
   const count = (outcome: string): number => counts.get(outcome) ?? 0;
@@ -31,8 +56,8 @@ export async function run({ short }: { readonly short: boolean }): Promise<void>
   while (count('compatible') + count('incompatible') < wanted && differences.length === 0) {
     const pairs = Array.from({ length: Math.min(MAX_BATCH, wanted * 1.2) }, () => generatePair(random));
     // The new schema is the reader for even indexes, and the writer for odd ones.
-    const input = pairs.map((pair, index) => `${(index % 2 === 0 ? pair.toReversed() : pair).join('\t')}\n`);
-    const lines = (await java.run('AvroVerdicts', [], input.join(''), 600_000)).split('\n');
+    const input = pairs.map((pair, index) => (index % 2 === 0 ? pair.toReversed() : pair).join('\t'));
+    const lines = await ask(input);
     for (const [index, pair] of pairs.entries()) {
       try {
         for (const outcome of check(pair, index % 2 === 0, lines[index]!))
@@ -42,11 +67,11 @@ export async function run({ short }: { readonly short: boolean }): Promise<void>
       }
     }
   }
-  console.log(Object.fromEntries(counts));
   const shortest = differences.toSorted((a, b) => a.length - b.length).slice(0, 8);
   assert.ok(differences.length === 0, `${differences.length} differences:\n${shortest.join('\n')}`);
   for (const outcome of OUTCOMES) assert.ok(count(outcome) >= wanted / 100, `too few pairs with ${outcome}`);
   assert.ok(Math.min(count('compatible'), count('incompatible')) >= wanted / 4, 'one verdict is too rare');
+  return Object.fromEntries(counts);
 }
 
 function parse(text: string): ReturnType<typeof avroLanguage.parse> | undefined {

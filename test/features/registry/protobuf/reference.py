@@ -69,8 +69,16 @@ def compare(files):
             if actual != wanted:
                 first = next(pair for pair in zip(wanted + [""], actual + [""]) if pair[0] != pair[1])
                 differences.append(f"{name}, {form}: protoc has {first[0].strip()}, Moldau {first[1].strip()}")
-    descriptors = {name: base64.b64encode(file.SerializeToString()).decode() for name, file in expected.items()}
-    return {"descriptors": descriptors, "differences": differences}
+    return {"descriptors": encode(expected), "differences": differences}
+
+
+def descriptors(texts):
+    """Takes {name: text}. Returns protoc's descriptors."""
+    return encode(compile_files(texts))
+
+
+def encode(files):
+    return {name: base64.b64encode(file.SerializeToString()).decode() for name, file in files.items()}
 
 
 def normalize(file):
@@ -190,5 +198,5 @@ def read_all(writer, reader):
     return "ok"
 
 
-COMMANDS = {command.__name__: command for command in (library_files, compare, accepted, read_pairs)}
+COMMANDS = {command.__name__: command for command in (library_files, compare, descriptors, accepted, read_pairs)}
 json.dump(COMMANDS[sys.argv[1]](json.load(sys.stdin)), sys.stdout)

@@ -4,22 +4,35 @@
 //   protobuf-go and @bufbuild/protobuf load it, and protoc's descriptor has the same identity as the text.
 // - protoc rejects the invalid samples too.
 // - If Moldau calls a generated change compatible, Python reads the writer's data without loss.
+//
+// The recording has protoc's descriptors of the samples, and Python's results for generated changes. The other
+// checks give Moldau's output to those implementations, so they cannot be recorded.
 
 import assert from 'node:assert/strict';
-import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { create, createFileRegistry, fromBinary } from '@bufbuild/protobuf';
+import { create, createFileRegistry, fromBinary, toJson } from '@bufbuild/protobuf';
 import { FileDescriptorProtoSchema, FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { protobufLanguage } from '@moldau/schemas/protobuf/protobuf-language';
 import { INVALID_PROTOS, VALID_PROTOS } from '@moldau/schemas/test-support/protobuf-samples';
-import { cacheDirectory, installOnce, installPythonEnvironment } from '../../../harness/install-cache.ts';
-import { requireCommand } from '../../../harness/missing-tool.ts';
+import { type Ask, Recording } from '../../../compatibility/oracle/recording.ts';
+import { buildGoProgram, installPythonEnvironment } from '../../../harness/install-cache.ts';
 import { runCommand } from '../../../harness/run-command.ts';
 import { generatePair } from './schema-pairs.ts';
 
 const BATCH = 500;
 const DEADLINE_MS = 300_000;
+const RECORDED_PAIRS = 1000;
+
+const openRecording = (name: string, peer: string): Recording =>
+  new Recording({
+    file: new URL(name, import.meta.url),
+    peer,
+    pin: [new URL('requirements.txt', import.meta.url), new RegExp(`^${peer}==(.+)`, 'm')],
+    command: 'npm run suite -- registry --only protobuf --record',
+  });
+const DESCRIPTORS = openRecording('protoc-descriptors.txt', 'grpcio-tools');
+const READS = openRecording('python-reads.txt', 'protobuf');
 
 type Texts = Readonly<Record<string, string>>;
 
@@ -33,7 +46,53 @@ export async function run({ short }: { readonly short: boolean }): Promise<void>
     [],
     'protoc accepts these',
   );
-  await checkReadability(short ? BATCH : 10_000);
+  await compareSamples(compileSamples);
+  console.log(await checkReadability(short ? BATCH : 10_000, readPairs));
+}
+
+export async function record(): Promise<void> {
+  await DESCRIPTORS.record(compileSamples, compareSamples);
+  await READS.record(readPairs, (ask) => checkReadability(RECORDED_PAIRS, ask));
+}
+
+export const compareWithRecordedDescriptors = (): Promise<void> => compareSamples(DESCRIPTORS.replay);
+
+export async function compareWithRecordedReads(): Promise<void> {
+  await checkReadability(RECORDED_PAIRS, READS.replay);
+}
+
+/** Each input is a name and a text as a JSON array. Each answer is protoc's descriptor in base64. */
+async function compileSamples(inputs: readonly string[]): Promise<string[]> {
+  const files = inputs.map((input) => JSON.parse(input) as [name: string, text: string]);
+  const descriptors = await python<Texts>('descriptors', Object.fromEntries(files));
+  return files.map(([name]) => descriptors[name]!);
+}
+
+/** Each input is the writer's and the reader's schema as a JSON array. */
+function readPairs(inputs: readonly string[]): Promise<string[]> {
+  return python(
+    'read_pairs',
+    inputs.map((input): unknown => JSON.parse(input)),
+  );
+}
+
+async function compareSamples(ask: Ask): Promise<void> {
+  const samples = Object.entries(VALID_PROTOS);
+  const answers = await ask(samples.map((sample) => JSON.stringify(sample)));
+  const descriptors = Object.fromEntries(samples.map(([name], index) => [name, answers[index]!]));
+  for (const [name, text] of samples) {
+    const parsed = parse(text, VALID_PROTOS);
+    assert.deepEqual(decode(parsed.format('serialized')!, name), decode(descriptors[name]!, name));
+    // This also compares the custom options.
+    assert.equal(parse(descriptors[name]!, descriptors).canonical(), parsed.canonical());
+  }
+}
+
+/** Returns a descriptor as JSON, without its custom options. */
+function decode(base64: string, name: string): unknown {
+  const file = Object.assign(fromBinary(FileDescriptorProtoSchema, Buffer.from(base64, 'base64')), { name });
+  // protoc creates empty options for `rpc ... {}`.
+  return JSON.parse(JSON.stringify(toJson(FileDescriptorProtoSchema, file)).replaceAll(',"options":{}', ''));
 }
 
 async function python<T>(command: string, request: unknown): Promise<T> {
@@ -83,28 +142,21 @@ function checkBuiltIn(name: string, texts: Texts): void {
 }
 
 async function loadInGo(files: readonly { name: string; serialized: string }[]): Promise<void> {
-  const go = requireCommand(['go'], 'load descriptors with protobuf-go');
-  const sources = join(import.meta.dirname, 'go');
-  const program = join(cacheDirectory, 'protobuf-go');
-  const inputs = readdirSync(sources)
-    .sort()
-    .map((name) => join(sources, name));
-  await installOnce('protobuf-go', program, inputs, () =>
-    runCommand(go, ['build', '-o', program, '.'], { cwd: sources, deadlineMs: DEADLINE_MS }),
-  );
+  const program = await buildGoProgram('protobuf-go', join(import.meta.dirname, 'go'));
   await runCommand(program, [], {
     input: files.map(({ name, serialized }) => `${name} ${serialized}\n`).join(''),
   });
 }
 
-async function checkReadability(total: number): Promise<void> {
+/** Returns the count of each outcome. */
+async function checkReadability(total: number, ask: Ask): Promise<Record<string, number>> {
   const random = new SeededRandom(1);
   const counts = new Map<string, number>();
   for (let done = 0; done < total; done += BATCH) {
     const pairs = Array.from({ length: BATCH }, () => generatePair(random));
     // The new schema is the reader for even indexes, and the writer for odd ones.
     const request = pairs.map((pair, index) => (index % 2 === 0 ? pair : pair.toReversed()));
-    const results = await python<string[]>('read_pairs', request);
+    const results = await ask(request.map((pair) => JSON.stringify(pair)));
     for (const [index, [previous, next]] of pairs.entries()) {
       const direction = index % 2 === 0 ? 'BACKWARD' : 'FORWARD';
       const isCompatible =
@@ -115,9 +167,9 @@ async function checkReadability(total: number): Promise<void> {
       counts.set(outcome, (counts.get(outcome) ?? 0) + 1);
     }
   }
-  console.log(Object.fromEntries(counts));
   assert.ok(counts.get('compatible, ok')! > total / 4, 'too few changes are compatible');
   // Without these, the generated data could be too simple to reveal a wrong verdict.
   for (const failure of ['decode error', 'required field missing', 'value altered'])
     assert.ok(counts.has(`incompatible, ${failure}`), `no change caused: ${failure}`);
+  return Object.fromEntries(counts);
 }
