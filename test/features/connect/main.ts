@@ -10,8 +10,8 @@ import { fuzzSinks } from './fuzz/fuzz.ts';
 import { INPUTS } from './fuzz/records.ts';
 import { SINKS } from './fuzz/sinks.ts';
 import { runGuides } from './guides.ts';
-import { checkParity } from './parity/parity.ts';
-import { compareRestApis } from './rest/rest.ts';
+import { checkParity, recordParity } from './parity/parity.ts';
+import { compareRestApis, recordRestApi } from './rest/rest.ts';
 
 const suite = new Suite('connect', {
   only: flag.choices('the parts', ['parity', 'rest', 'search', 'fidelity', 'fuzz', 'guides']),
@@ -19,6 +19,7 @@ const suite = new Suite('connect', {
   sinks: flag.choices('fidelity, fuzz: the sinks', Object.keys(SINKS)),
   cases: flag.integer('parity: generated cases of each kind', 300),
   show: flag.boolean('rest: prints every response'),
+  record: flag.boolean("parity, rest: writes Kafka Connect's answers, and runs nothing else"),
   random: flag.integer('fidelity: random values for each type', 50, 0),
   update: flag.boolean('fidelity: updates the published matrix'),
   errors: flag.boolean('fidelity: prints the error of each rejected boundary value'),
@@ -55,6 +56,13 @@ const parts = {
   },
 };
 
+const recorders: Readonly<Record<string, () => Promise<void>>> = {
+  parity: recordParity,
+  rest: () => recordRestApi(suite.scratchDirectory()),
+};
+
 await suite.run(async () => {
-  for (const only of flags.only) await suite.setUp(only, parts[only], { only });
+  for (const only of flags.only)
+    if (!flags.record) await suite.setUp(only, parts[only], { only });
+    else if (only in recorders) await suite.test(`record ${only}`, recorders[only]!, { only });
 });

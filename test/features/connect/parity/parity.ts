@@ -1,13 +1,25 @@
-// Compares our converters and transforms with Kafka Connect's own classes on generated records.
+// Compares our converters and transforms with Kafka Connect's own classes on generated records. Kafka's
+// results are live or recorded.
 //
 // Invariants: the suite fails on any difference that intended.ts does not explain.
 
-import { JavaPrograms } from '../../../robustness/crash/java-programs.ts';
+import assert from 'node:assert/strict';
+import { type Ask, Recording } from '../../../compatibility/oracle/recording.ts';
 import { print, type Suite } from '../../../harness/suite.ts';
 import { type Case, generateCases } from './cases.ts';
 import { INTENDED } from './intended.ts';
 import { findDifferences } from './notation.ts';
-import { caseText, comparable, kafkaResults, ourResult, type Result } from './results.ts';
+import { askKafka, caseText, comparable, ourResult, type Result } from './results.ts';
+
+/** These keep the recording small. It has every fourth case, except those with a long input. */
+const RECORDED = { seed: 1, cases: 60, stride: 4, maxInputChars: 2000 };
+
+const RECORDING = new Recording({
+  file: new URL('kafka-results.txt', import.meta.url),
+  peer: 'Kafka Connect',
+  pin: [new URL('pom.xml', import.meta.url), /<kafka\.version>(.+?)</],
+  command: 'npm run suite -- connect --only parity --record',
+});
 
 interface Tally {
   /** The unexplained differences of each converter and transform. */
@@ -21,18 +33,37 @@ export async function checkParity(
   suite: Suite,
   { seed, cases }: { readonly seed: number; readonly cases: number },
 ): Promise<void> {
-  const programs = await JavaPrograms.install('connect-parity', import.meta.dirname);
-  const tally: Tally = {
-    failures: new Map(),
-    reasons: new Map(INTENDED.map(({ reason }) => [reason, 0])),
-    totals: { equal: 0, rejected: 0, intended: 0, failed: 0 },
-  };
-  await compareAll(programs, await compareAll(programs, generateCases(seed, cases), tally), tally);
+  const tally = await compareCases(generateCases(seed, cases), askKafka);
   for (const [reason, count] of tally.reasons) print(`${String(count).padStart(6)}  ${reason}`);
   const { equal, rejected, intended } = tally.totals;
   print(`${equal} equal, ${rejected} rejected by both, ${intended} with intended differences`);
   for (const [className, violations] of tally.failures)
     suite.check(`parity: ${className}`, { violations }, { replay: { only: 'parity' }, quiet: true });
+}
+
+export const recordParity = (): Promise<void> => RECORDING.record(askKafka, checkRecordedSample);
+
+export const compareWithRecording = (): Promise<void> => checkRecordedSample(RECORDING.replay);
+
+async function checkRecordedSample(ask: Ask): Promise<void> {
+  const { seed, cases, stride, maxInputChars } = RECORDED;
+  const sample = generateCases(seed, cases).filter(
+    (test, index) => index % stride === 0 && caseText(test).length <= maxInputChars,
+  );
+  const { failures } = await compareCases(sample, ask);
+  assert.deepEqual([...failures.values()].flat(), []);
+}
+
+async function compareCases(cases: readonly Case[], ask: Ask): Promise<Tally> {
+  const tally: Tally = {
+    failures: new Map(),
+    reasons: new Map(INTENDED.map(({ reason }) => [reason, 0])),
+    totals: { equal: 0, rejected: 0, intended: 0, failed: 0 },
+  };
+  const reads = await compareAll(ask, cases, tally);
+  // Kafka has no recorded result for bytes that we wrote wrongly, and that error would hide the difference.
+  if (tally.totals.failed === 0) await compareAll(ask, reads, tally);
+  return tally;
 }
 
 function compare(
@@ -58,10 +89,10 @@ function compare(
 }
 
 /** Returns cases in which both sides read what either side wrote. */
-async function compareAll(programs: JavaPrograms, cases: readonly Case[], tally: Tally): Promise<Case[]> {
-  const results = await kafkaResults(programs, cases);
+async function compareAll(ask: Ask, cases: readonly Case[], tally: Tally): Promise<Case[]> {
+  const results = await ask(cases.map(caseText));
   return cases.flatMap((test, index) => {
-    const [kafka, ours] = [results[index]!, ourResult(test)];
+    const [kafka, ours] = [JSON.parse(results[index]!) as Result, ourResult(test)];
     const { className, config } = test;
     if (!tally.failures.has(className)) tally.failures.set(className, []);
     tally.totals[compare(test, kafka, ours, tally)]++;

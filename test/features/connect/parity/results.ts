@@ -7,7 +7,7 @@ import { type Data, planTransforms } from '@moldau/connect/test-support/internal
 import { DataError, parseJson } from '@moldau/connect';
 import { openConverter } from '@moldau/connect/test-support';
 import { envelopeSchemaText } from '@moldau/schemas/data/json-envelope';
-import type { JavaPrograms } from '../../../robustness/crash/java-programs.ts';
+import { JavaPrograms } from '../../../robustness/crash/java-programs.ts';
 import { type Case, JSON_CONVERTER } from './cases.ts';
 import { normalize, toNotation } from './notation.ts';
 
@@ -31,11 +31,12 @@ export function caseText({ data, ...rest }: Case): string {
   return JSON.stringify({ ...rest, value, schema: parseJson(schema ?? 'null') });
 }
 
-export async function kafkaResults(programs: JavaPrograms, cases: readonly Case[]): Promise<Result[]> {
-  const output = await programs.run('KafkaParity', [], cases.map(caseText).join('\n'), 600_000);
-  const lines = output.trim().split('\n');
-  assert.equal(lines.length, cases.length);
-  return lines.map((line) => JSON.parse(line) as Result);
+/** Runs KafkaParity.java. */
+export async function askKafka(inputs: readonly string[]): Promise<string[]> {
+  const programs = await JavaPrograms.install('connect-parity', import.meta.dirname);
+  const lines = (await programs.run('KafkaParity', [], inputs.join('\n'), 600_000)).trim().split('\n');
+  assert.equal(lines.length, inputs.length);
+  return lines;
 }
 
 export function ourResult(test: Case): Result {
