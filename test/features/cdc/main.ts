@@ -46,6 +46,10 @@ const SHORT_LIMITS: Readonly<Record<string, number>> = {
   'connect.atomic-changes': 8000,
 };
 
+const loadRecorder = async (): Promise<Part> => ({
+  CASES: (await import('./debezium/recorded-events.ts')).RECORDING_CASES,
+});
+
 const suite = new Suite('cdc', {
   only: flag.choices('the parts', Object.keys(PARTS)),
   except: flag.choices('the parts to omit', Object.keys(PARTS), []),
@@ -55,10 +59,11 @@ const suite = new Suite('cdc', {
   // Most cases wait for a timer of the source.
   concurrency: flag.integer('the cases that run at once', 6),
   seed: flag.seed(),
+  record: flag.boolean("writes Debezium's events to debezium/recordings/, and runs nothing else"),
 });
 
 await suite.run(async () => {
-  const { only, except, short, seed } = suite.flags;
+  const { only, except, short, seed, record } = suite.flags;
   if (short) suite.cleanup.use(overrideLimits(({ name, usual }) => SHORT_LIMITS[name] ?? usual));
   // Autovacuum would keep visiting the databases of all finished cases.
   const postgres = suite.cleanup.use(
@@ -66,7 +71,9 @@ await suite.run(async () => {
   );
   const options: RunOptions = { short, seed, scratch: () => suite.scratchDirectory({ keepOnFailure: true }) };
   const parts = only.filter((part) => !except.includes(part));
-  const tables = await Promise.all(parts.map(async (part) => ({ part, ...(await PARTS[part]!()) })));
+  const tables = record
+    ? [{ part: 'debezium', ...(await loadRecorder()) }]
+    : await Promise.all(parts.map(async (part) => ({ part, ...(await PARTS[part]!()) })));
   const cases = tables
     .flatMap(({ part, CASES, MORE_CASES }) =>
       Object.entries({ ...CASES, ...(short ? {} : MORE_CASES) }).map(([name, run]) => ({ part, name, run })),
