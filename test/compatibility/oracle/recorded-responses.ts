@@ -78,7 +78,7 @@ export function writeResponses(file: URL, responses: RecordedResponses): void {
   assert.deepEqual(readResponses(file), responses);
 }
 
-/** Returns one line for each field. A path starts with a dot if it has the same parent as the previous one. */
+/** Returns one line for each field. A path starts with a dot if it has the previous one's parent. */
 export function formatFields(fields: Fields): string {
   let parent = '';
   const lines = Array.from(fields, ([path, value]) => {

@@ -5,8 +5,8 @@
 // - protoc rejects the invalid samples too.
 // - If Moldau calls a generated change compatible, Python reads the writer's data without loss.
 //
-// The recording has protoc's descriptors of the samples, and Python's results for generated changes. The other
-// checks give Moldau's output to those implementations, so they cannot be recorded.
+// The recording has protoc's descriptors of the samples, and Python's results for generated changes. The
+// other checks give Moldau's output to those implementations, so they cannot be recorded.
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
