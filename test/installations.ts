@@ -111,7 +111,7 @@ export const INSTALLATIONS = {
   // operations/ and mutation/
   'deploy-tools': async () => (await import('./operations/deploy/programs.ts')).installDeployTools(),
   kubernetes: async () => (await import('./operations/deploy/programs.ts')).installKubernetes(),
-  containers: async () => (await import('./operations/image/buildah.ts')).installTools(),
+  containers,
   'testcontainers-go': () => go('testcontainers-go', 'operations/image/modules/go'),
   'testcontainers-java': async () =>
     (await import('./operations/image/testcontainers-cases.ts')).installJavaModules(),
@@ -157,4 +157,13 @@ async function kafkaTools(version?: string): Promise<void> {
 async function oldKafka(version: string): Promise<void> {
   const { installRelease, kafkaRelease } = await import('./features/client/kafka-versions/release.ts');
   await installRelease(kafkaRelease(version));
+}
+
+/** The suite `image` runs other cases if the machine has a Docker engine. */
+async function containers(): Promise<void> {
+  const { hasDockerEngine } = await import('./operations/image/docker.ts');
+  if (!hasDockerEngine()) return await (await import('./operations/image/buildah.ts')).installTools();
+  await debianCommand('kcat');
+  for (const language of ['go', 'java', 'node', 'python'] as const)
+    await INSTALLATIONS[`testcontainers-${language}`]();
 }

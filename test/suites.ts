@@ -74,8 +74,6 @@ export const SUITES: Suites = {
       'postgres',
       'postgres-18',
       's3',
-      'gcs',
-      'azurite',
       'elasticsearch',
       'opensearch',
       'chromium',
@@ -98,9 +96,16 @@ export const SUITES: Suites = {
         'test/features/tutorial.isolated.test.ts',
         ['release', 'postgres-18', 'opensearch', 'hdfs', 'chromium'],
       ],
+      // These two first compile the emulator of Google Cloud Storage.
       [
         'wide',
-        40,
+        200,
+        'packages/base/runtime/src/node/buckets/contract.isolated.test.ts',
+        ['release', 's3', 'gcs', 'azurite'],
+      ],
+      [
+        'wide',
+        240,
         'test/robustness/object-stores.isolated.test.ts',
         ['release', 'postgres', 's3', 'gcs', 'azurite'],
       ],
@@ -219,7 +224,8 @@ export const SUITES: Suites = {
     unaffectedBy: OPTIONAL_SERVICES,
     guardedBy: ['interop'],
     runs: [
-      ['wide', 40, '--tests 0012,0015,0017,0031,0054,0073,0090,0099,0129'],
+      // Most of the time compiles the library.
+      ['wide', 240, '--tests 0012,0015,0017,0031,0054,0073,0090,0099,0129'],
       ['nightly', 2400, ''],
     ],
   },
@@ -230,7 +236,7 @@ export const SUITES: Suites = {
     needs: JAVA,
     installs: ['release', 'kafka', 'java-api'],
     unaffectedBy: OPTIONAL_SERVICES,
-    guardedBy: ['test/compatibility/oracle/acls/responses.test.ts'],
+    guardedBy: ['test/compatibility/oracle/compare-requests.test.ts'],
     runs: [['wide', 170, '']],
   },
   crash: {
@@ -387,7 +393,8 @@ export const SUITES: Suites = {
     ],
     guardedBy: [
       'packages/apps/cli/src/serve/registry.test.ts',
-      'test/features/connect/registry-clients.test.ts',
+      'test/features/registry/avro/verdicts.test.ts',
+      'test/features/registry/protobuf/reference.test.ts',
     ],
     runs: [
       ['wide', 300, '--short'],
@@ -444,7 +451,11 @@ export const SUITES: Suites = {
       'postgres',
       's3',
     ],
-    guardedBy: ['application', 'test/features/connect/native-types.test.ts'],
+    guardedBy: [
+      'application',
+      'test/features/connect/parity/parity.test.ts',
+      'test/features/connect/rest/rest.test.ts',
+    ],
     runs: [
       ['wide', 150, '--seed 1 --cases 50 --random 1 --seconds 0 --inputs-per-sink 1'],
       ['nightly', 1300, ''],

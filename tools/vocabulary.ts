@@ -77,7 +77,7 @@ const ALLOWED: readonly { readonly paths: RegExp; readonly text: RegExp }[] = [
 ];
 
 const CHECKED = /\.(?:[jt]sx?|mjs|md|java|py|go|c|sh|awk|ya?ml|html|css)$|(?:^|\/)(?:run|kafka-foreground)$/;
-const SKIPPED = /\/generated\/|^bench\/results\/\d|^tools\/vocabulary\./;
+const SKIPPED = /\/generated\/|^tools\/vocabulary\./;
 
 // A phrase may be split by a line break and a comment marker.
 const TERM = new RegExp(

@@ -187,7 +187,7 @@ export class PostgresServer implements AsyncDisposable {
     const child = spawn(this.program('postgres'), ['-D', this.#data, '-p', String(this.port)], options);
     child.unref();
     this.#process = { pid: child.pid!, exited: once(child, 'exit') };
-    await eventually(() => this.sql('select'), { timeoutMs: 120_000, intervalMs: 100 });
+    await eventually(() => this.sql('select'), { intervalMs: 100, awaitsReadiness: true });
   }
 
   async stop(): Promise<void> {

@@ -43,7 +43,7 @@ export interface Outcome {
 export async function runSteps(steps: readonly Step[], options: RunStepsOptions): Promise<void> {
   const { install, run, onOutcome } = options;
   const realTime = steps.filter(({ tier }) => !isDeterministic(tier));
-  // A quick test may wait for a child process, so it must not starve. It runs last, when it has the most room.
+  // A quick test may wait for a child process, so it must not starve. It therefore runs last.
   const deterministic = ['slow', 'quick'].flatMap((tier) => steps.filter((step) => step.tier === tier));
   const realTimeEnd = new AbortController();
   const timedOut: { step: Step; result: StepResult }[] = [];

@@ -33,14 +33,14 @@ export interface StepResult {
   readonly report?: SuiteReport;
 }
 
+/** @param command a shell command, whose arguments are already quoted */
 export async function runStepProcess(command: string, options: StepProcessOptions): Promise<StepResult> {
   const { path, maxSilenceMs, yields } = options;
   const [log, reportFile] = [`${path}.log`, `${path}.json`];
   const startMs = performance.now();
   // A pipe would stay open as long as the services that the step has started.
   const output = openSync(log, 'w');
-  const child = spawn(command, {
-    shell: true,
+  const child = spawn('sh', ['-c', command], {
     detached: true,
     stdio: ['ignore', output, output],
     env: { ...process.env, ...options.env, MOLDAU_SUITE_REPORT: reportFile },

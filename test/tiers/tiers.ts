@@ -30,7 +30,7 @@ export interface SuiteEntry {
   readonly guardedBy?: readonly string[];
   /** With CI=true, the suite runs `moldau` from the release build, which starts twice as fast. */
   readonly usesRelease?: true;
-  /** The runs of the suite: the lowest tier, the approximate seconds in that tier on a good host, the flags. */
+  /** For each run: the lowest tier, the approximate seconds in that tier on a good host, and the flags. */
   readonly runs: readonly Run[];
 }
 

@@ -1,4 +1,4 @@
-// Tier: ci, because it needs S3 and the emulators of Google Cloud Storage and Azure.
+// Tier: wide, because it needs S3 and the emulators of Google Cloud Storage and Azure.
 // The contract of ObjectStore, on the server of each scheme.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
