@@ -121,7 +121,7 @@ async function responds(port: number): Promise<boolean> {
 }
 
 /** Allocates the ports of up to three brokers. Kafka's controllers listen 1,000 ports above its brokers. */
-export function serverPort(): Promise<number> {
+function serverPort(): Promise<number> {
   return freePorts(3, 1_000);
 }
 

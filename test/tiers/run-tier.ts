@@ -56,21 +56,24 @@ export async function runTier(args: readonly string[]): Promise<boolean> {
   if (shard < 1 || shard > count) throw new UsageError(`--shard ${part}: expected a value such as 2/4.`);
   const record = readRecord();
   let steps = selectSteps(SUITES, tier);
+  let name: string = tier;
   if (only !== undefined) {
     const exact = steps.filter(({ command }) => command === only);
     const matching = exact.length > 0 ? exact : steps.filter(({ command }) => command.includes(only));
     if (matching.length === 0) throw new UsageError(`--only ${only}: no step matches. --list prints them.`);
     // A run empties its directory, so runs of different steps need different ones.
-    return await run(matching, `only-${tier}-${steps.indexOf(matching[0]!) + 1}`, list);
+    name = `only-${tier}-${steps.indexOf(matching[0]!) + 1}`;
+    steps = matching;
+  } else if (tier === 'ci') {
+    steps = [...steps, ...selectChangedSteps(record)].sort((a, b) => b.seconds - a.seconds);
   }
-  if (tier === 'ci') steps = [...steps, ...selectChangedSteps(record)].sort((a, b) => b.seconds - a.seconds);
   steps = selectShard(steps, shard, count);
   if (tier === 'wide' && !again) {
     const remaining = steps.filter((step) => !record.hasPassed(step.command, inputs.fingerprint(step)));
     print(`${steps.length - remaining.length} of ${steps.length} steps have passed with today's files.`);
     steps = remaining;
   }
-  return await run(steps, tier, list);
+  return await run(steps, name, list);
 }
 
 /**

@@ -111,13 +111,14 @@ export class StepInputs {
   }
 
   #text(file: string): string {
-    return this.#texts.getOrInsertComputed(file, () => this.#checkout.read(file).toString());
+    if (!this.#texts.has(file)) this.#texts.set(file, this.#checkout.read(file).toString());
+    return this.#texts.get(file)!;
   }
 
   #hashFiles(files: readonly string[]): string {
-    const lines = files.map((file) =>
-      this.#hashes.getOrInsertComputed(file, () => `${hash('sha1', this.#checkout.read(file))} ${file}`),
-    );
+    for (const file of files)
+      if (!this.#hashes.has(file)) this.#hashes.set(file, hash('sha1', this.#checkout.read(file)));
+    const lines = files.map((file) => `${this.#hashes.get(file)} ${file}`);
     return hash('sha1', lines.join('\n')).slice(0, 12);
   }
 }
