@@ -76,26 +76,21 @@ export const SUITES: Suites = {
       's3',
       'elasticsearch',
       'opensearch',
+      'hdfs',
       'chromium',
       'connect-readers',
     ],
     runs: [
       // With CI=true, four files also run on PostgreSQL.
-      ['quick', 200, '', ['postgres']],
+      ['quick', 160, '', ['postgres']],
       ['slow', 400, '--tier slow', []],
-      ['ci', 500, '--tier ci'],
+      ['ci', 600, '--tier ci'],
       ['wide', 100, 'test/features/archive/iceberg.isolated.test.ts', ['release', 'iceberg', 'hdfs']],
       ['wide', 40, 'test/features/archive/restore.isolated.test.ts', ['release', 'opensearch']],
       ['wide', 80, 'test/features/connect/hadoop.isolated.test.ts', ['release', 'hdfs', 'kerberos']],
       ['wide', 10, 'test/features/connect/nginx.test.ts', ['release', 'nginx']],
       ['wide', 10, 'test/features/connect/third-party-readers.test.ts', ['release', 'connect-readers']],
       ['wide', 40, 'test/features/tour.isolated.test.ts', ['release', 'postgres-18']],
-      [
-        'wide',
-        100,
-        'test/features/tutorial.isolated.test.ts',
-        ['release', 'postgres-18', 'opensearch', 'hdfs', 'chromium'],
-      ],
       // These two first compile the emulator of Google Cloud Storage.
       [
         'wide',
@@ -118,7 +113,7 @@ export const SUITES: Suites = {
     program: '../tools/check.ts',
     script: 'check',
     description: 'Formatting, lint, types, layers, unused code and generated files',
-    runs: [['slow', 110, '']],
+    runs: [['slow', 100, '']],
   },
   docs: {
     program: '../tools/site/main.ts',
@@ -184,7 +179,7 @@ export const SUITES: Suites = {
     runs: [
       [
         'ci',
-        80,
+        110,
         '--short --seed 1',
         [
           'release',
@@ -265,7 +260,7 @@ export const SUITES: Suites = {
     description: 'All deterministic simulations, with fresh seeds',
     needs: 'for --branches: PostgreSQL',
     runs: [
-      ['slow', 150, '--regressions'],
+      ['slow', 130, '--regressions'],
       ['nightly', 1300, '--minutes 20 --branches', ['postgres']],
     ],
   },
@@ -277,7 +272,7 @@ export const SUITES: Suites = {
     installs: ['release', 'postgres', 's3', 'cluster-load', 'confluent-kafka'],
     unaffectedBy: OPTIONAL_SERVICES,
     runs: [
-      ['ci', 60, '--short --rate 10 --seed 1 --only kill,primary-killed'],
+      ['ci', 40, '--short --rate 10 --seed 1 --only kill,primary-killed'],
       ['wide', 130, '--short --rate 10 --seed 1'],
       ['nightly', 800, '--minutes 5'],
       ['nightly', 700, '--minutes 5 --no-bucket'],

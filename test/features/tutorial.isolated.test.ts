@@ -1,4 +1,4 @@
-// Tier: wide, because it needs npm, curl, Chromium, PostgreSQL, OpenSearch and HDFS.
+// Tier: ci, because it needs npm, curl, Chromium, PostgreSQL, OpenSearch and HDFS.
 // Follows the README, docs/getting-started.md and docs/guides/clicks.md block by block. It replaces only
 // ports, dates and the project's location.
 import assert from 'node:assert/strict';

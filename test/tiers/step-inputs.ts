@@ -1,7 +1,7 @@
 // Finds a step's own files, and all the files that its result depends on.
 //
 //   own files   the directory of the suite's program and the paths that it owns, or the step's test files
-//   used files  the own files, and the code that they import or name, directly or not
+//   used files  the own files, and what they import or name, directly or through other test code
 //   inputs      the used files, and every other file unless a rule of `#ignores` excludes it
 //
 // Invariant: a file that no rule knows is an input. A step may then repeat needlessly, but it is never
@@ -28,6 +28,12 @@ export interface Fingerprint {
 
 /** The code here runs only if other code imports or names it. */
 const TEST_CODE = /^(?:test|tools|bench)\/.*\.ts$/;
+/** Only the static checks and the workflows read these. */
+const CHECK_CONFIGS = ['.github/', '.oxfmtrc.json', '.oxlintrc.json', 'knip.jsonc', 'test/coverage/'];
+/** These name pages and directories on behalf of some suites, whose own code names or imports them too. */
+const INSTALLERS = ['test/harness/install-cache.ts', 'test/harness/release-builds.ts'];
+/** Its imports reach every package, also those that a broker loads only on demand. */
+const PRODUCT = /^packages\/[^/]+\/[^/]+\/src\/(?!.*\.test\.ts$)/;
 /** Every step starts through these, or runs its test files with them. */
 const RUNNERS = ['tools/run.mjs', 'tools/test.ts'];
 
@@ -68,7 +74,7 @@ export class StepInputs {
     const used = new Set([...this.ownFiles(step), ...RUNNERS]);
     // The loop also visits the files that it adds.
     for (const file of used)
-      if (graph.has(file))
+      if (graph.has(file) && !PRODUCT.test(file))
         for (const next of listUsedFiles(file, this.#text(file), graph.get(file)!)) used.add(next);
     const ignores = this.#ignores(step, [...used]);
     return files.filter((file) => used.has(file) || !ignores(file));
@@ -81,7 +87,9 @@ export class StepInputs {
   /** Returns a test for the files that cannot affect a step, unless it uses them. */
   #ignores({ suite }: Step, used: readonly string[]): (file: string) => boolean {
     const { graph } = this.#checkout;
-    const code = used.filter((file) => graph.has(file) && /^(?:test|bench)\//.test(file));
+    const code = used.filter(
+      (file) => graph.has(file) && /^(?:test|bench)\//.test(file) && !INSTALLERS.includes(file),
+    );
     const text = code.map((file) => this.#text(file).replaceAll(/^\s*(?:\/\/|\/?\*).*/gm, '')).join('\n');
     // Java sources, lock files and fixtures are found by a computed path, so their whole directory counts.
     const directories = this.#directories.filter(
@@ -95,7 +103,7 @@ export class StepInputs {
       if (file.endsWith('.md')) return !readsPages;
       const directory = this.#suiteDirectory(file);
       if (directory !== undefined) return !directories.includes(directory);
-      return TEST_CODE.test(file) || hasPrefix(file, unaffectedBy);
+      return TEST_CODE.test(file) || hasPrefix(file, [...CHECK_CONFIGS, ...unaffectedBy]);
     };
   }
 
