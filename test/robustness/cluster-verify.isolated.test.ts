@@ -18,7 +18,7 @@ const s3 = await testBucket('verify');
 /** It is too large for PostgreSQL, so the broker uploads it. */
 const RECORD = `${randomBytes(100_000).toString('hex')}\n`;
 
-test('cluster verify passes, and then names an object that was deleted', { skip: s3.missing }, async (t) => {
+test('cluster verify passes, and fails once an object is deleted', { skip: s3.missing }, async (t) => {
   t.after(() => s3.drop());
   using directory = mkdtempDisposableSync(join(tmpdir(), 'moldau-verify-'));
   await using services = await Services.start({ store: false, standby: false });
@@ -42,6 +42,6 @@ test('cluster verify passes, and then names an object that was deleted', { skip:
   t.after(() => store.close());
   const keys = (await store.list('')).filter(({ bytes }) => bytes >= RECORD.length).map(({ key }) => key);
   assert.notEqual(keys.length, 0, 'the bucket has no object with the record');
-  await store.delete(keys);
+  await store.remove(keys);
   await assert.rejects(moldau(['cluster', 'verify', ...cluster]), /status 1[^]*events/);
 });
