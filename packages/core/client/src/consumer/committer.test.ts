@@ -1,4 +1,4 @@
-// Tests the renewal of offsets that the application's transactions may have changed.
+// Tests the renewal of offsets that the application's transactions may have changed, and the topics' ids.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -145,4 +145,32 @@ test('leaves a transaction six hours after the delivery of the first uncommitted
   // An application that keeps reading without committing must still keep its offset.
   fixture.partition.deliveredEnd = 7;
   assert.deepEqual(await fixture.run(1), [5]);
+});
+
+test('commits no processed offset of a topic that was deleted or recreated', async () => {
+  const id = (byte: number): Uint8Array => new Uint8Array(16).fill(byte);
+  const topics = new Map([
+    ['unchanged', { id: id(1) }],
+    ['recreated', { id: id(2) }],
+  ]);
+  const partitions = ['unchanged', 'recreated', 'deleted'].map((topic) => {
+    const partition = new AssignedPartition({ topic, partition: 0 } as AssignedPartitionOptions);
+    partition.topicId = id(1);
+    return Object.defineProperty(partition, 'toCommit', { value: { offset: 7, leaderEpoch: 0 } });
+  });
+  const committed: string[] = [];
+  const offsets: Pick<OffsetStore, 'commit'> = {
+    commit: async (sent) => void committed.push(...sent.map(({ topic }) => topic)),
+  };
+  const committer = new Committer({
+    cluster: { clock: new SimulatedClock(), image: { topics } } as unknown as Cluster,
+    group: { id: 'g', offsets: offsets as OffsetStore },
+    isMember: true,
+    interval: undefined,
+    partitions: new Map(partitions.map((each) => [each.key, each])),
+    reportProgress: () => {},
+    onReleased: () => {},
+  });
+  await committer.commitProcessed(undefined);
+  assert.deepEqual(committed, ['unchanged']);
 });

@@ -54,3 +54,30 @@ void test("relies on the consumer's validation once it has reached the destinati
   partition.validations++;
   await assert.doesNotReject(readTo(120));
 });
+
+void test('stores the dead letter of a rejected record before the destination moves past it', async () => {
+  const events: string[] = [];
+  const writer: PartitionWriter = {
+    position: 0,
+    put: async (records, _next, reject) => reject(records[0]!, new Error('too long')),
+    flush: async () => events.push('flush') && 1,
+    discard: async () => {},
+  };
+  const history = new DestinationHistory(parseHistory('v1 topic=0/ has=0/0/0/0 branch=0/0//0'), {
+    redrives: { select: async (records) => ({ records }) },
+    isReplica: false,
+  });
+  const deadLetters = { canSkip: () => true, handle: async () => void events.push('dead letter') };
+  const pipeline = new PartitionPipeline({
+    partition: { topic: 'clicks', partition: 0, signal: new AbortController().signal, validations: 0 },
+    startOffset: 0,
+    open: async () => ({ writer, history }),
+    conversion: {} as Conversion,
+    toRaw: (record) => record as never,
+    retryOptions: { clock: { monotonic: () => 0 } } as RetryOptions,
+    deadLetters: deadLetters as unknown as DeadLetters,
+  });
+  const record = { topic: 'clicks', partition: 0, offset: 0, key: null, value: null, headers: new Map() };
+  await pipeline.write([record as never], 1);
+  assert.deepEqual(events, ['dead letter', 'flush']);
+});

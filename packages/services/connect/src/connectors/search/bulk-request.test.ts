@@ -120,6 +120,10 @@ void test('classifies each item as stored, conflicting, rejected, retriable or f
   const outcome = (status: number, type?: string, reason = ''): string =>
     readResponse({ items: [{ index: { status, error: type && { type, reason } } }] }, [action])[0]!.outcome;
   assert.equal(outcome(201), 'stored');
+  // Only a delete's missing document has no error.
+  assert.equal(outcome(404), 'stored');
+  assert.equal(outcome(404, 'document_missing_exception'), 'rejected');
+  assert.throws(() => outcome(404, 'index_not_found_exception'), RetriableError);
   assert.equal(
     outcome(409, 'version_conflict_engine_exception', 'current version [5] is higher'),
     'conflict',
