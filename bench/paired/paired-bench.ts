@@ -94,12 +94,13 @@ export async function pairedBench(args: readonly string[], dataDir: string): Pro
   const { before: checkout, rounds, out } = options;
   if (checkout === undefined) rejectOptions('--before DIR is required');
   const load = await librdkafkaLoad();
+  const dir = join(dataDir, 'round');
   const found = new Map(BURSTS.map((burst) => [burst, [] as Both<Measured>[]]));
   for (let round = 1; round <= rounds; round++) {
     log(`round ${round}/${rounds}`);
-    await withDataDir(dataDir, () =>
-      withServer(moldau(root), join(dataDir, 'now'), (now) =>
-        withServer(moldau(resolve(checkout)), join(dataDir, 'before'), async (before) => {
+    await withDataDir(dir, () =>
+      withServer(moldau(root), join(dir, 'now'), (now) =>
+        withServer(moldau(resolve(checkout)), join(dir, 'before'), async (before) => {
           for (const server of [now, before]) await createTopics(server);
           for (const [burst, pairs] of found)
             pairs.push(...(await runPairs(burst, load, { now, before }, round, options)));
