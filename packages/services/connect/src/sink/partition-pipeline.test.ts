@@ -73,7 +73,7 @@ void test('stores the dead letter of a rejected record before the destination mo
     startOffset: 0,
     open: async () => ({ writer, history }),
     conversion: {} as Conversion,
-    toRaw: (record) => record as never,
+    toRaw: (record) => record,
     retryOptions: { clock: { monotonic: () => 0 } } as RetryOptions,
     deadLetters: deadLetters as unknown as DeadLetters,
   });
