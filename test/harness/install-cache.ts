@@ -27,6 +27,8 @@ export const SHORT_LIVED_JVM: readonly string[] = [
 const JAVA_ENV = {
   JAVA_TOOL_OPTIONS: `${SHORT_LIVED_JVM.join(' ')} ${process.env['JAVA_TOOL_OPTIONS'] ?? ''}`,
 };
+/** An edit during a run outdates these, which must not fail its remaining steps. */
+const OWN_BUILDS = ['release', 'packed-release'];
 /** Otherwise, two Maven processes that download the same file write to one temporary file. */
 const MAVEN_FLAGS = ['-q', '-B', '-Daether.connector.resumeDownloads=false'];
 
@@ -52,7 +54,7 @@ export async function installOnce(
   const installed = (): boolean =>
     existsSync(directory) && existsSync(stamp) && readFileSync(stamp, 'utf8') === inputsHash;
   if (installed()) return;
-  assertMayInstall(name);
+  if (!OWN_BUILDS.includes(name)) assertMayInstall(name);
   mkdirSync(cacheDirectory, { recursive: true });
   const lock = join(cacheDirectory, `${name}.installing`);
   await waitUntil(() => tryLock(lock), { intervalMs: 100 });

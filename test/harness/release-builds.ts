@@ -36,9 +36,11 @@ async function buildOnce(name: string, flags: readonly string[]): Promise<string
   const inputs = globSync(SOURCES, {
     cwd: root,
     withFileTypes: true,
-    exclude: (entry) => entry.name === 'node_modules' || entry.name.endsWith('.test.ts'),
+    exclude: (entry) => entry.name === 'node_modules',
   })
     .flatMap((entry) => (entry.isFile() ? [join(entry.parentPath, entry.name)] : []))
+    // Only the starter project's test is shipped.
+    .filter((path) => !path.endsWith('.test.ts') || relative(root, path).startsWith('examples'))
     .toSorted();
   const hash = createHash('sha256');
   // The coverage recorder ignores a path in a Buffer. Otherwise, every suite would depend on every page.

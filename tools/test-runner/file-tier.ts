@@ -1,4 +1,4 @@
-// Tells the tier of a test file from its first line, as in `// Tier: slow, because it simulates a week.`
+// Reads the tier of a test file from its first line, as in `// Tier: slow, because it simulates a week.`
 // See docs/decisions/test-tiers.md.
 export const FILE_TIERS = ['quick', 'slow', 'ci', 'wide'] as const;
 export type FileTier = (typeof FILE_TIERS)[number];
