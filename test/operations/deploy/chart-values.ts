@@ -70,6 +70,12 @@ export async function checkChartValues(directory: string): Promise<void> {
   assert.match(named, secured);
   assert.doesNotMatch(named, /kind: Secret|moldau-admin|moldau-certificate/);
 
+  // Kubernetes restarts the brokers only if their pod template changes.
+  const statefulSet = (partitions: number): Promise<string> =>
+    helm('template', `config.num\\.partitions=${partitions}`, '--show-only=templates/statefulset.yaml');
+  assert.equal(await statefulSet(2), await statefulSet(2), 'an upgrade without a change restarts no broker');
+  assert.notEqual(await statefulSet(2), await statefulSet(3), 'a changed config restarts the brokers');
+
   for (const revision of [1, 2]) {
     const job = await helm('template', `project.file=topics:,project.confirmRevision=${revision}`);
     assert.equal(job.includes('--yes'), revision === 1);
