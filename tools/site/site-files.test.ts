@@ -42,3 +42,8 @@ test('fails on a link to a missing file or heading', () => {
     /docs\/a\.md: gone\.md: .*\ndocs\/b\.md: a\.md#gone: /,
   );
 });
+
+test("the repository's pages give a site without a dead link", () => {
+  const { pages } = collectSiteFiles(join(import.meta.dirname, '..', '..'));
+  assert.ok(pages.some(({ source }) => source === 'CONTRIBUTING.md'));
+});
