@@ -74,6 +74,16 @@ for (const [what, file, steps] of [
 ] as const)
   test(`a change of ${what} repeats: ${steps}`, () => assert.equal(changedBy(file, 'inputs'), steps));
 
+test('a page is an input of a step whose program is a tool that reads pages', () => {
+  const suites = { docs: suite('../tools/site.ts') };
+  const inputs = new StepInputs(suites, {
+    files: ['docs/helm.md', 'tools/site.ts'],
+    graph: new Map([['tools/site.ts', []]]),
+    read: () => Buffer.from("glob('docs/*.md');"),
+  });
+  assert.ok(inputs.inputs(selectSteps(suites, 'wide')[0]!).includes('docs/helm.md'));
+});
+
 test("a step's own files are its directory, the paths that it owns, or its test file", () => {
   assert.equal(changedBy('test/crash/Copier.java', 'own'), 'crash');
   assert.equal(changedBy('test/crash/nested/new.ts', 'own'), 'nested');

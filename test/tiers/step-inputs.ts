@@ -85,11 +85,12 @@ export class StepInputs {
   }
 
   /** Returns a test for the files that cannot affect a step, unless it uses them. */
-  #ignores({ suite }: Step, used: readonly string[]): (file: string) => boolean {
+  #ignores(step: Step, used: readonly string[]): (file: string) => boolean {
     const { graph } = this.#checkout;
-    const code = used.filter(
-      (file) => graph.has(file) && /^(?:test|bench)\//.test(file) && !INSTALLERS.includes(file),
-    );
+    const own = new Set(this.ownFiles(step));
+    const code = used
+      .filter((file) => own.has(file) || /^(?:test|bench)\//.test(file))
+      .filter((file) => graph.has(file) && !INSTALLERS.includes(file));
     const text = code.map((file) => this.#text(file).replaceAll(/^\s*(?:\/\/|\/?\*).*/gm, '')).join('\n');
     // Java sources, lock files and fixtures are found by a computed path, so their whole directory counts.
     const directories = this.#directories.filter(
@@ -97,7 +98,7 @@ export class StepInputs {
     );
     const readsPages = /\.md\b|['`/]docs['`/]/.test(text);
     const runsTestFiles = text.includes('.test.ts');
-    const { unaffectedBy = [] } = this.#suites[suite]!;
+    const { unaffectedBy = [] } = this.#suites[step.suite]!;
     return (file) => {
       if (file.endsWith('.test.ts')) return !runsTestFiles;
       if (file.endsWith('.md')) return !readsPages;
