@@ -101,7 +101,8 @@ export interface FollowedLog {
   readonly change: 'none' | 'rewound' | 'recreated' | 'reverted' | 'undeleted';
 }
 
-const FORMAT = 'v1';
+export const HISTORY_FORMAT = 1;
+const FORMAT = `v${HISTORY_FORMAT}`;
 const OFFSETS_PER_BRANCH = 1_000_000_000_000_000n;
 const MAX_DELETED_TOPICS = 4;
 const NO_DELIVERIES: Deliveries = { next: 0, bounds: [], knownFrom: 0 };
@@ -260,8 +261,7 @@ export function formatHistory(history: SinkHistory): string {
 export function parseHistory(text: string | undefined): SinkHistory {
   if (text === undefined) return UNREAD;
   const subject = `The destination's stored history ${JSON.stringify(text.slice(0, 60))}`;
-  // The texts from before 0.2.0 have no format, and start with the position.
-  if (!text.startsWith(`${FORMAT} `) && /^(?:v\d+ |\d+\/)/.test(text))
+  if (!text.startsWith(`${FORMAT} `) && /^v\d+ /.test(text))
     throw new MoldauError(
       'INVALID_DATA',
       `${subject} does not have the format ${FORMAT}. Nothing was changed. Use the Moldau version that ` +

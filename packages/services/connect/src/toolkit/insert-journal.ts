@@ -100,7 +100,7 @@ export class InsertJournal {
   async add(store: JournalStore, baseVersion: bigint, inserted: readonly InsertedRow[]): Promise<void> {
     if (inserted.length === 0) return;
     const base = String(baseVersion);
-    let head = (await readPage<Head>(store, HEAD_PAGE)) ?? { ...EMPTY_HEAD, base };
+    let head = (await readHead(store)) ?? { ...EMPTY_HEAD, base };
     if (head.base !== base) head = await clear(store, head, base);
     const added = inserted.filter(([offset]) => offset >= head.endOffset);
     if (added.length === 0) return;
@@ -122,7 +122,7 @@ export class InsertJournal {
     store: JournalStore,
     { lost: { offset, baseVersion: lostBase }, baseVersion, deleteRows }: JournalUndo,
   ): Promise<UndoneInserts | undefined> {
-    const head = await readPage<Head>(store, HEAD_PAGE);
+    const head = await readHead(store);
     if (head === undefined) return undefined;
     // The journal has missed a rewind, so its offsets name other records.
     if (head.base !== String(lostBase) && head.base !== String(baseVersion))
@@ -192,6 +192,13 @@ async function clear(store: JournalStore, head: Head, base: string): Promise<Hea
 
 async function deletePages(store: JournalStore, from: number, to: number): Promise<void> {
   for (let page = from; page < to; page++) await store.delete(page);
+}
+
+async function readHead(store: JournalStore): Promise<Head | undefined> {
+  const head = await readPage<Head>(store, HEAD_PAGE);
+  if (head === undefined || head.base !== undefined) return head;
+  const { migrateJournal } = await import('@moldau/migrations/connect/migrate-journal');
+  return migrateJournal(head);
 }
 
 async function readPage<T extends Page = Page>(store: JournalStore, page: number): Promise<T | undefined> {

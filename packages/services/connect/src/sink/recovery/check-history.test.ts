@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SinkLog } from '@moldau/client/service';
-import { checkHistory, createOwnership } from './check-history.ts';
+import { checkHistory, createOwnership, loadMigration } from './check-history.ts';
 
 /** An empty log of the topic `a`. */
 const LOG: SinkLog = {
@@ -48,10 +48,19 @@ void test('a snapshot from before the topic was recreated needs a takeover', asy
   assert.equal(await check(history, 8), 'reverted');
 });
 
-void test('a history of another format fails the task, and is not claimed', async () => {
-  for (const history of ['5/a 2 left=b/0/3 epochs=7/7', '0/', 'v2 topic=5/a']) {
-    const failure = { name: 'ConnectorFailure', message: /does not have the format v1. Nothing was changed/ };
-    await assert.rejects(check(history, 8), failure);
-    assert.throws(() => createOwnership(LOG, 8).claim(history), failure);
-  }
+void test('a history of a newer format fails the task, and is not claimed', async () => {
+  const failure = { name: 'ConnectorFailure', message: /does not have the format v1. Nothing was changed/ };
+  await assert.rejects(check('v2 topic=5/a', 8), failure);
+  assert.throws(() => createOwnership(LOG, 8).claim('v2 topic=5/a'), failure);
+});
+
+void test('a history of an earlier format keeps its owner, and is claimed in the current one', async () => {
+  const history = '5/a epochs=7/7';
+  await assert.rejects(check(history, 7), /from offset 0 on.*"moldau takeover"/);
+  assert.equal(await check(history, 8), 'rewound');
+  const migrate = await loadMigration(history);
+  assert.equal(createOwnership(LOG, 8, migrate).claim(history), text('a', '8/7'));
+  assert.equal(createOwnership(LOG, 7, migrate).claim(history), undefined);
+  assert.throws(() => createOwnership(LOG, 6, migrate).claim(history), /owner epoch 7/);
+  await assert.rejects(check('5/a x', 8), { name: 'ConnectorFailure', message: /"5\/a x" is invalid/ });
 });

@@ -40,6 +40,8 @@ export interface CheckedHistory extends FollowedLog {
   readonly rereadEnd: number | undefined;
 }
 
+type Migrate = (text: string) => string;
+
 /** A new cluster has the owner epoch 0, so it claims nothing, but may continue after Apache Kafka. */
 const NO_EPOCHS = { owner: 0, writer: -1 };
 
@@ -54,7 +56,7 @@ export async function checkHistory(
   log: SinkLog,
   ownerEpoch?: number,
 ): Promise<CheckedHistory> {
-  const stored = withOwner(parseStored(text), ownerEpoch);
+  const stored = withOwner(parseStored(text, await loadMigration(text)), ownerEpoch);
   const { epochs } = stored;
   const hasTakenOver = epochs !== undefined && epochs.owner > epochs.writer;
   const mayLackRecords = epochs === undefined || hasTakenOver;
@@ -105,10 +107,12 @@ export function isAtRewind(history: SinkHistory): boolean {
   return isAtChange(history) && history.branches.at(-1)!.isRewind;
 }
 
-export function createOwnership(log: SinkLog, ownerEpoch: number | undefined): Ownership {
+/** Without `migrate`, a history of an earlier format is not claimed. */
+export function createOwnership(log: SinkLog, ownerEpoch: number | undefined, migrate?: Migrate): Ownership {
   return {
     claim(text) {
-      const stored = parseStored(text);
+      if (migrate === undefined && hasEarlierFormat(text)) return undefined;
+      const stored = parseStored(text, migrate);
       const claimed = withOwner(stored, ownerEpoch);
       return (ownerEpoch ?? 0) > (stored.epochs ?? NO_EPOCHS).owner ? formatHistory(claimed) : undefined;
     },
@@ -121,9 +125,20 @@ export function confineOwnership({ claim, verify }: Ownership, scope: TaskScope)
   return { claim, verify: (history) => scope.callRuntime(() => verify(history)) };
 }
 
-function parseStored(text: string | undefined): SinkHistory {
+/** Resolves to undefined unless an earlier release has stored the history. */
+export async function loadMigration(text: string | undefined): Promise<Migrate | undefined> {
+  if (!hasEarlierFormat(text)) return undefined;
+  return (await import('@moldau/migrations/connect/migrate-history')).migrateHistory;
+}
+
+/** Format 0 starts with an offset instead of its number. */
+function hasEarlierFormat(text = ''): boolean {
+  return /^\d/.test(text);
+}
+
+function parseStored(text: string | undefined, migrate: Migrate | undefined): SinkHistory {
   try {
-    return parseHistory(text);
+    return parseHistory(migrate !== undefined && hasEarlierFormat(text) ? migrate(text!) : text);
   } catch (error) {
     throw new ConnectorFailure(errorMessage(error));
   }

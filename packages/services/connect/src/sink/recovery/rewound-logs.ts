@@ -16,10 +16,11 @@ import {
   openLogReader,
   openSinkLog,
   type SinkHistory,
+  type SinkLog,
 } from '@moldau/client/service';
 import { rejectDrill } from '../../runtime/cluster-recovery.ts';
 import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
-import type { BufferingSinkWriter, UndoneInserts } from '../../api/writer-api.ts';
+import type { BufferingSinkWriter, Ownership, PartitionWriter, UndoneInserts } from '../../api/writer-api.ts';
 import { findAbortedTail, markAbortedTail } from './aborted-tail.ts';
 import {
   type CheckedHistory,
@@ -27,6 +28,7 @@ import {
   createOwnership,
   isAtChange,
   isAtRewind,
+  loadMigration,
   type LogRewind,
 } from './check-history.ts';
 import { DestinationHistory } from '../history/destination-history.ts';
@@ -120,11 +122,7 @@ export class RewoundLogs {
     // Even opening a writer can fence the real one, or remove its unfinished files.
     const ownerEpoch = await rejectDrill(kafka, { signal }).catch(rethrowAsSinkError);
     const log = openSinkLog(kafka.cluster, partition, signal);
-    const { claim, verify } = createOwnership(log, ownerEpoch);
-    const writer = await this.#options.writer.openPartition(partition, signal, {
-      claim,
-      verify: (history) => verify(history).catch(rethrowAsSinkError),
-    });
+    const writer = await this.#openWriter(partition, signal, log, ownerEpoch);
     try {
       const followed = await checkHistory(writer, log, ownerEpoch);
       const checked = await markAbortedTail(kafka, partition, followed, signal);
@@ -165,6 +163,29 @@ export class RewoundLogs {
       await writer.discard();
       return rethrowAsSinkError(error);
     }
+  }
+
+  async #openWriter(
+    partition: TopicPartition,
+    signal: AbortSignal,
+    log: SinkLog,
+    ownerEpoch: number | undefined,
+  ): Promise<PartitionWriter> {
+    const open = ({ claim, verify }: Ownership): Promise<PartitionWriter> =>
+      this.#options.writer.openPartition(partition, signal, {
+        claim,
+        verify: (history) => verify(history).catch(rethrowAsSinkError),
+      });
+    const writer = await open(createOwnership(log, ownerEpoch));
+    const migrate = await loadMigration(writer.history);
+    if (migrate === undefined) return writer;
+    // A claim is synchronous, so it cannot load the migration itself.
+    await writer.discard();
+    this.#options.logger.info(
+      { event: 'sink.history_migrating', topic: partition.topic, partition: partition.partition },
+      'continuing the history that an earlier release has stored',
+    );
+    return await open(createOwnership(log, ownerEpoch, migrate));
   }
 
   /**
