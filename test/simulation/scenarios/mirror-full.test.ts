@@ -351,20 +351,3 @@ for (const [name, options, knownCount] of [
       // A restore of the source would have used the seconds since 2020 as its epoch.
       assert((await target.readLog(ORDERS)).leaderEpoch > 100_000_000);
     }));
-
-test('refuses to start with a mirror or a drill of a development build', () =>
-  simulatePair({}, async ({ source, target }) => {
-    await target.follow(source);
-    const { metadata } = localCluster(target).running.brokers[0]!.context;
-    const stored = JSON.stringify(metadata.image.mirrors.get(MIRROR)).replace('"full"', '"other"');
-    const mirrors = [[MIRROR, JSON.parse(stored)]] as const;
-    await metadata.propose(() => ({ changes: [{ kind: 'mirrors-changed', mirrors }], response: 0 }));
-    await localCluster(source).running.brokers[0]!.context.metadata.propose(() => ({
-      changes: [{ kind: 'owner-changed', epoch: 0, drill: 'emptied' as 'copied' }],
-      response: 0,
-    }));
-    for (const { brokers } of [target, source]) {
-      await brokers.stop(0);
-      await assert.rejects(brokers.start(0), /format of a development build/);
-    }
-  }));

@@ -136,8 +136,8 @@ test('releases the HTTP port and the data directory if the startup fails', async
 
 test('creates no security directory in a data directory of another format', async () => {
   const options = { ...createOptions(), secure: true };
-  writeFileSync(join(options.data!, 'moldau.json'), '{"format":1}');
-  await assert.rejects(startServer(options), { code: 'STARTUP_FAILED', message: /has format 1/ });
+  writeFileSync(join(options.data!, 'moldau.json'), '{"format":99}');
+  await assert.rejects(startServer(options), { code: 'STARTUP_FAILED', message: /has format 99/ });
   assert.deepEqual(readdirSync(options.data!), ['moldau.json']);
 });
 

@@ -22,11 +22,13 @@ export async function checkDataDirectory(
 ): Promise<readonly Finding[]> {
   const { repairStore } = await import('@moldau/storage-tools/repair/local');
   const data = resolve(directory);
+  const notices: Finding[] = [];
   const { partitions, corrupt } = await repairStore({
     disk: new NodeDisk(),
     clock: new NodeClock(),
     data,
     shouldRepair: (partition) => toRepair.includes(ALL) || toRepair.includes(partition),
+    onNotice: (notice) => notices.push(warning('migration', notice, 'See docs/operations/upgrading.md.')),
   });
   const unknown = toRepair.filter((name) => name !== ALL && !partitions.includes(name));
   if (unknown.length > 0)
@@ -44,7 +46,7 @@ export async function checkDataDirectory(
         `${pluralize(intactCount, 'partition')} intact in ${data}, every batch was verified`,
       ),
     );
-  return findings;
+  return [...notices, ...findings];
 }
 
 function toPartitionFinding(corruptPartition: CorruptPartition, data: string): Finding {

@@ -25,7 +25,15 @@ test('only one process can open the directory at a time', async () => {
 });
 
 test('rejects an unsupported or unreadable format version without changing anything', async () => {
-  for (const content of ['{ "format": 2 }', '{ "format": 4 }', '{ "format": "3" }', 'no json', '', 'null']) {
+  for (const content of [
+    '{ "format": -1 }',
+    '{ "format": 1.5 }',
+    '{ "format": 4 }',
+    '{ "format": "3" }',
+    'no json',
+    '',
+    'null',
+  ]) {
     const disk = new SimulatedDisk();
     await disk.makeDirectory('/data');
     const file = await disk.open('/data/moldau.json', { mode: 'create' });

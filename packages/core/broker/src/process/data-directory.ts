@@ -1,4 +1,4 @@
-// Locks the data directory and checks its format version and storage engine.
+// Locks the data directory, checks its storage engine, and migrates it if it has an earlier format.
 //
 //   <data>/.lock        held while a broker runs
 //   <data>/moldau.json  { "format": 3 }, written on first use
@@ -12,21 +12,23 @@
 // Invariants:
 // - No data is read or written before the lock is held and the version has been checked.
 // - Other users can read neither records nor secrets, however the directory was created.
-// - A directory in another format stays as it is. It does not even get a lock file.
+// - A directory in an unknown format stays as it is. It does not even get a lock file.
 import { shellQuote } from '@moldau/primitives/shell-quote';
 import {
+  type Clock,
   type Disk,
   DiskError,
   type DiskLock,
   makeDurableDirectory,
   replaceFileAtomically,
 } from '@moldau/runtime';
+import type { Logger } from '../instrumentation/logger.ts';
 
 /**
- * The format version of the data directory. Increase it for changes that older releases cannot read, and keep
- * reading or migrate all formats from 3 on.
+ * The format version of the data directory. Increase it for changes that older releases cannot read, and add a
+ * step to @moldau/migrations. A directory has format 0 while it is being migrated.
  */
-const DATA_FORMAT = 3;
+export const DATA_FORMAT = 3;
 
 const VERSION_FILE = 'moldau.json';
 const MAX_VERSION_FILE_BYTES = 4096;
@@ -35,13 +37,22 @@ export const RESTORE_DIRECTORY = 'restoring';
 
 /** The entries that hold records or secrets. */
 const PRIVATE_ENTRY =
-  /^(?:logs|metadata|security|connect(?:-tmp)?|divergent|adopting|restoring|process-\d+|secrets\.key|.+\.point)$/;
+  /^(?:logs|metadata|security|connect(?:-tmp)?|adopting|restoring|process-\d+|secrets\.key)$/;
 
 export interface DataDirectory {
   readonly metadata: string;
   readonly logs: string;
   /** Releases the lock. */
   release(): Promise<void>;
+}
+
+/** What only a migration uses. */
+interface MigrationDeps {
+  /** Without it, the topics of a former standby skip only a fixed number of leader epochs. */
+  readonly clock?: Clock | undefined;
+  readonly logger?: Pick<Logger, 'info' | 'warn'> | undefined;
+  /** For a tool without a logger. It gets sentences for the operator. */
+  readonly onNotice?: ((notice: string) => void) | undefined;
 }
 
 /**
@@ -54,6 +65,7 @@ export async function openDataDirectory(
   disk: Disk,
   directory: string,
   isCluster = false,
+  deps: MigrationDeps = {},
 ): Promise<DataDirectory> {
   // This also syncs the parent directories. Otherwise a crash could lose the new directory, and with it all
   // acknowledged data.
@@ -63,8 +75,10 @@ export async function openDataDirectory(
   try {
     await checkNoRestore(disk, directory);
     // Another process can have used the directory between the first check and the lock.
-    if ((await checkDataFormat(disk, directory)) === 'new') await writeVersion(disk, directory);
+    const format = await checkDataFormat(disk, directory);
+    if (format === undefined) await writeVersion(disk, directory);
     await checkEngine(disk, directory, isCluster);
+    if (format !== undefined && format < DATA_FORMAT) await migrate(disk, directory, format, deps);
     await disk.removeTree(`${directory}/adopting`);
     await makeDataPrivate(disk, directory);
     return { metadata: `${directory}/metadata`, logs: `${directory}/logs`, release: () => lock.release() };
@@ -80,8 +94,14 @@ export async function openDataDirectory(
  * - `UNSUPPORTED_FORMAT`: the format version is unsupported or unreadable.
  * - `ENGINE_MISMATCH`: the directory was created by a different storage engine (local or cluster).
  * - `RESTORE_INCOMPLETE`: `moldau restore` has failed or was interrupted.
+ * - `MIGRATION_FAILED`: the directory has an earlier format, and the next start tries again to migrate it.
  */
-type DataDirectoryErrorCode = 'LOCKED' | 'UNSUPPORTED_FORMAT' | 'ENGINE_MISMATCH' | 'RESTORE_INCOMPLETE';
+type DataDirectoryErrorCode =
+  | 'LOCKED'
+  | 'UNSUPPORTED_FORMAT'
+  | 'ENGINE_MISMATCH'
+  | 'RESTORE_INCOMPLETE'
+  | 'MIGRATION_FAILED';
 
 export class DataDirectoryError extends Error {
   override readonly name = 'DataDirectoryError';
@@ -105,6 +125,38 @@ export async function makeDataPrivate(disk: Disk, directory: string): Promise<vo
     else isShared ||= kind === 'directory' && name !== 'lost+found';
   // With the dot, the operator's link to the directory is followed.
   if (!isShared) await disk.makePrivate(`${directory}/.`);
+}
+
+async function migrate(disk: Disk, directory: string, format: number, deps: MigrationDeps): Promise<void> {
+  const { clock, logger, onNotice } = deps;
+  const fields = { directory, from: format, to: DATA_FORMAT };
+  logger?.info({ event: 'storage.migrating', ...fields }, 'migrating the data directory');
+  const { migrateDataDirectory } = await import('@moldau/migrations/data-directory/migrate-data-directory');
+  try {
+    await migrateDataDirectory({
+      disk,
+      directory,
+      format,
+      nowMs: clock?.now() ?? 0,
+      notify(notice) {
+        logger?.warn({ event: 'storage.migration_notice', notice }, 'migration needs your attention');
+        onNotice?.(notice);
+      },
+      onProgress: (step, done, total) =>
+        logger?.info({ event: 'storage.migration_progress', step, done, total }, 'migration in progress'),
+    });
+  } catch (cause) {
+    const isUnchanged = format > 0 && (await checkDataFormat(disk, directory).catch(() => 0)) === format;
+    throw new DataDirectoryError(
+      'MIGRATION_FAILED',
+      `cannot migrate the data directory ${directory} to format ${DATA_FORMAT}. ` +
+        (isUnchanged ? 'The release that wrote it can still open it' : 'The next start continues') +
+        `. Cause: ${(cause as Error).message}`,
+      { cause },
+    );
+  }
+  logger?.info({ event: 'storage.migrated', ...fields }, 'data directory migrated');
+  onNotice?.(`Migrated ${directory} to format ${DATA_FORMAT}, which earlier releases cannot open.`);
 }
 
 async function acquireLock(disk: Disk, directory: string): Promise<DiskLock> {
@@ -131,11 +183,12 @@ async function checkNoRestore(disk: Disk, directory: string): Promise<void> {
 }
 
 /**
- * Also rejects a directory that another user has planted. Writes nothing, so it needs no lock.
+ * Returns the format, or undefined for a new directory. Also rejects a directory that another user has
+ * planted. Writes nothing, so it needs no lock.
  *
  * @throws DataDirectoryError `UNSUPPORTED_FORMAT`, or DiskError
  */
-export async function checkDataFormat(disk: Disk, directory: string): Promise<'new' | 'supported'> {
+export async function checkDataFormat(disk: Disk, directory: string): Promise<number | undefined> {
   await disk.checkOwner?.(directory);
   const path = `${directory}/${VERSION_FILE}`;
   if (!(await disk.exists(path))) {
@@ -147,10 +200,10 @@ export async function checkDataFormat(disk: Disk, directory: string): Promise<'n
           `--from ${shellQuote(directory)} --data <dir>", or use another directory.`,
       );
     }
-    return 'new';
+    return undefined;
   }
   const found = await readVersion(disk, path);
-  if (found === DATA_FORMAT) return 'supported';
+  if (found !== undefined && found <= DATA_FORMAT) return found;
   const detail =
     found === undefined
       ? 'cannot be read'
@@ -186,7 +239,7 @@ async function readVersion(disk: Disk, path: string): Promise<number | undefined
     const bytes = Buffer.alloc(MAX_VERSION_FILE_BYTES);
     const content: unknown = JSON.parse(bytes.toString('utf8', 0, await file.read(bytes, 0)));
     const format = (content as { format?: unknown } | null)?.format;
-    return typeof format === 'number' ? format : undefined;
+    return typeof format === 'number' && Number.isInteger(format) && format >= 0 ? format : undefined;
   } catch (error) {
     if (error instanceof SyntaxError) return undefined;
     throw error;

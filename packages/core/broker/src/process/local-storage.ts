@@ -40,7 +40,7 @@ async function openLocalStorage(options: StorageOptions, durability: 'fsync' | '
   const { disk, config, logger, onFatal } = options;
   const cleanup = new CleanupStack(logger);
   return cleanup.cleanUpOnError(async () => {
-    const directory = await openDataDirectory(disk, options.dir);
+    const directory = await openDataDirectory(disk, options.dir, false, options);
     cleanup.push(() => directory.release());
     const reserve = await SpaceReserve.open(disk, directory.logs, DEFAULT_LOCAL_LOG_CONFIG.reserveBytes);
     const metadata = await openLocalMetadataStore({

@@ -72,7 +72,6 @@ import type { openListenersTls } from './listener-tls.ts';
 import { localStorageEngine } from './local-storage.ts';
 import { collectMemoryMetrics, type MemoryUsers } from './memory-metrics.ts';
 import { type LoadedMirrors, MirrorHost } from './mirrors/mirror-host.ts';
-import { checkStoredMirrors } from './mirrors/stored-mirrors.ts';
 import { collectPartitionMetrics } from './partition-metrics.ts';
 import { ProcessHealth } from './process-health.ts';
 import { type HostedScheduler, SchedulerHost } from './scheduler-host.ts';
@@ -216,7 +215,6 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     });
     cleanup.push(() => storage.close());
     const { clock, metadata } = storage;
-    checkStoredMirrors(metadata.image);
     cleanup.push(watchDynamicConfigs(storage, config, logger));
     if (!config.authorizerEnabled && metadata.image.acls.size > 0)
       logger.warn(

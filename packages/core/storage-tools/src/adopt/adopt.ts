@@ -151,9 +151,12 @@ async function newestMetadata(
 }
 
 async function adoptInto(options: AdoptOptions, plan: AdoptionPlan): Promise<AdoptReport> {
-  const directory = await openDataDirectory(options.disk, options.data);
+  const notices: string[] = [];
+  const migration = { clock: options.clock, onNotice: (notice: string) => void notices.push(notice) };
+  const directory = await openDataDirectory(options.disk, options.data, false, migration);
   try {
-    return await new Adoption(options, plan, directory).run();
+    const report = await new Adoption(options, plan, directory).run();
+    return { ...report, notices: [...notices, ...report.notices] };
   } finally {
     await directory.release();
   }

@@ -27,6 +27,8 @@ export interface RepairOptions {
    * unreadable offsets.
    */
   readonly shouldRepair: (partition: string) => boolean;
+  /** Gets sentences for the operator if the directory has to be migrated first. */
+  readonly onNotice?: (notice: string) => void;
 }
 
 export interface CorruptPartition {
@@ -50,7 +52,7 @@ export interface StoreReport {
 export async function repairStore({ data, ...options }: RepairOptions): Promise<StoreReport> {
   if (!(await options.disk.exists(`${data}/moldau.json`)))
     throw new DataDirectoryError('UNSUPPORTED_FORMAT', `${data} is not a Moldau data directory.`);
-  const directory = await openDataDirectory(options.disk, data);
+  const directory = await openDataDirectory(options.disk, data, false, options);
   try {
     return await repairLogs({ ...options, logs: directory.logs });
   } finally {
