@@ -4,6 +4,7 @@ import { after, test } from 'node:test';
 import { migrate } from '@moldau/broker/cluster-storage';
 import { openPostgres } from '@moldau/broker/postgres';
 import { testDatabase } from '@moldau/broker/test-support/database';
+import { createLogger } from '@moldau/client/logger';
 import { NodeClock } from '@moldau/runtime/node';
 import { Server } from '../source/server/connection.ts';
 import { protectClusterDatabases } from './cluster-database.ts';
@@ -41,7 +42,8 @@ test("a sink neither uses nor creates a table in a cluster's schema", { skip }, 
   const uses: ((query: Query, table: string) => Promise<unknown>)[] = [
     readTable,
     (query, table) => requirePrivileges(query, table, ['insert'], undefined),
-    (query, table) => prepareOffsetsTable(query, table, 'sink'),
+    (query, table) =>
+      prepareOffsetsTable(query, { name: table, connector: 'sink', logger: createLogger(() => {}) }),
   ];
   for (const use of uses) {
     for (const [url, table] of [

@@ -163,10 +163,11 @@ export const debeziumPostgres = defineSink({
       ? [`"primary.key.fields" has no effect: "primary.key.mode" is ${config['primary.key.mode']}.`]
       : []),
   ],
-  async resetOffsets({ name, config, allowedPaths }, partitions, getOwnership) {
+  async resetOffsets({ name, config, allowedPaths, logger }, partitions, getOwnership) {
     const database = await openDatabase(config, allowedPaths);
     try {
-      await resetStoredOffsets(database, config['offsets.table'], name, { partitions, getOwnership });
+      const offsets = { name: config['offsets.table'], connector: name, logger };
+      await resetStoredOffsets(database, offsets, { partitions, getOwnership });
     } finally {
       await database.close();
     }

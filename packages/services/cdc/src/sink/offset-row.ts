@@ -8,8 +8,7 @@
 import type { TopicPartition } from '@moldau/client';
 import { ConnectorFailure, type Ownership, RewindError } from '@moldau/connect/toolkit';
 import type { PostgresDatabase, Query } from '../database/postgres-database.ts';
-import { ownTableExists } from '../database/trusted-owners.ts';
-import { checkOffsetColumns, prepareOffsetsTable } from './offsets-table.ts';
+import { findOffsetsTable, type OffsetsTable, prepareOffsetsTable } from './offsets-table.ts';
 import { quoteTable, tableExists } from './table-definition.ts';
 
 export interface StoredOffset {
@@ -31,16 +30,16 @@ const CHANGED_ROW = 'Another worker has written records of this partition.';
 export const WHERE_PARTITION = 'where connector = $1 and topic = $2 and "partition" = $3';
 
 export class OffsetRow {
-  readonly #name: string;
+  readonly #offsets: OffsetsTable;
   readonly #table: string;
   readonly #id: readonly [connector: string, topic: string, partition: number];
   #stored: StoredOffset = { next: 0, history: undefined };
   #ownership: Ownership | undefined;
 
-  constructor(table: string, connector: string, { topic, partition }: TopicPartition) {
-    this.#name = table;
-    this.#table = quoteTable(table);
-    this.#id = [connector, topic, partition];
+  constructor(offsets: OffsetsTable, { topic, partition }: TopicPartition) {
+    this.#offsets = offsets;
+    this.#table = quoteTable(offsets.name);
+    this.#id = [offsets.connector, topic, partition];
   }
 
   get stored(): StoredOffset {
@@ -51,7 +50,7 @@ export class OffsetRow {
   async open(query: Query, ownership?: Ownership): Promise<void> {
     const table = this.#table;
     this.#ownership = ownership;
-    await prepareOffsetsTable(query, this.#name, this.#id[0]);
+    await prepareOffsetsTable(query, this.#offsets);
     // The row stays locked, because a busy former owner would win every race for a conditional update.
     await query('begin');
     const { rows } = await query<Row>(
@@ -137,18 +136,16 @@ export class OffsetRow {
  */
 export async function resetStoredOffsets(
   database: PostgresDatabase,
-  table: string,
-  connector: string,
+  offsets: OffsetsTable,
   { partitions, getOwnership }: OffsetReset,
 ): Promise<void> {
-  const quoted = quoteTable(table);
+  const quoted = quoteTable(offsets.name);
   await database.use(async (query) => {
-    if (!(await ownTableExists(query, quoted))) return;
-    await checkOffsetColumns(query, quoted);
+    if (!(await findOffsetsTable(query, offsets))) return;
     await query('begin');
     const { rows } = await query<TopicPartition & { history: string | null }>(
       `update ${quoted} set next = 0, replica = null where connector = $1 and ($2::json is null or (topic, "partition") in (select topic, "partition" from json_populate_recordset(null::${quoted}, $2))) returning topic, "partition", history`,
-      [connector, partitions === undefined ? null : JSON.stringify(partitions)],
+      [offsets.connector, partitions === undefined ? null : JSON.stringify(partitions)],
     );
     for (const { history, ...partition } of rows) await getOwnership(partition).verify(history ?? undefined);
     await query('commit');

@@ -7,6 +7,7 @@ import { openSink, sinkRecord, writeAndFlush } from '@moldau/connect/test-suppor
 
 const testDb = await testDatabase('offsets');
 const USER = `offsets_${process.pid}`;
+const PARTITION = { topic: 't', partition: 0 };
 const USER_URL = testDb.url.replace('postgres@', `${USER}@`);
 after(() => testDb.drop());
 
@@ -24,7 +25,7 @@ async function sql(text: string): Promise<unknown[]> {
 async function start(config: object = {}): Promise<number | undefined> {
   const sink = await openSink({ 'connector.class': 'postgres', 'connection.url': testDb.url, ...config });
   try {
-    return (await sink.openPartition({ topic: 't', partition: 0 }, new AbortController().signal)).position;
+    return (await sink.openPartition(PARTITION, new AbortController().signal)).position;
   } finally {
     await sink.close?.();
   }
@@ -90,18 +91,95 @@ describe('the default offsets table', { skip: testDb.missing }, () => {
     await assert.rejects(writeAndFlush(writer, [record]), /moldau_offsets_shapes belongs to the role/);
   });
 
-  void test('is not used while the offsets are in the earlier table', async () => {
-    await start({ 'offsets.table': 'moldau_offsets' });
-    await sql('update moldau_offsets set next = 7');
-    await followAdvice({}, /are in the table moldau_offsets/);
-    assert.equal(await start(), 7);
-  });
-
   void test('is not used by sinks for different schemas', async () => {
     await sql('create schema sales');
     await start();
     const config = { 'connection.url': `${testDb.url}?currentSchema=sales` };
     await assert.rejects(start(config), /set "offsets.table" to _moldau.sales_offsets/);
     assert.equal(await start({ ...config, 'offsets.table': '_moldau.sales_offsets' }), 0);
+  });
+});
+
+describe('the offsets tables of 51f6fa967', { skip: testDb.missing }, () => {
+  const HISTORY = '3/ahkoiNy0ZgETVpzUpY3qxw/0.2.0.1cdbn11.myorypum/2.1.0.ghyq73.myoryq3a';
+  const toShape = (sentAtMs: number): string =>
+    JSON.stringify({ state: 'following', shape: { position: { previousLsn: 42449432, lsn: 0, sentAtMs } } });
+
+  before(() => sql(`create role ${USER} login`));
+  after(() => sql(`drop owned by ${USER} cascade; drop role ${USER}`));
+  beforeEach(() =>
+    sql(`drop schema if exists _moldau cascade;
+      drop table if exists moldau_offsets, moldau_offsets_inserts, moldau_offsets_shapes;
+      create table moldau_offsets (connector text, topic text, "partition" int, next bigint not null, history text, primary key (connector, topic, "partition"));
+      create table moldau_offsets_inserts (connector text, topic text, "partition" int, page bigint, content text not null, primary key (connector, topic, "partition", page));
+      create table moldau_offsets_shapes (name text primary key, content json not null);
+      insert into moldau_offsets values ('sink', 't', 0, 3, '${HISTORY}'), ('sink', 't', 1, 0, null), ('other', 't', 0, 3, '${HISTORY}');
+      insert into moldau_offsets_inserts values ('sink', 't', 0, 0, 'own'), ('other', 't', 0, 0, 'foreign');
+      insert into moldau_offsets_shapes values ('a', '${toShape(2)}'), ('b', '${toShape(2)}')`),
+  );
+
+  void test("move one connector's rows, even if its partitions start together", async () => {
+    assert.deepEqual(await Promise.all([start(), start(), start()]), [3, 3, 3]);
+    assert.deepEqual(
+      await sql('select connector, next::int, history from _moldau.moldau_offsets order by 2'),
+      [
+        ['sink', 0, null],
+        ['sink', 3, HISTORY],
+      ],
+    );
+    assert.deepEqual(await sql('select content from _moldau.moldau_offsets_inserts'), [['own']]);
+    assert.deepEqual(await sql('select name from _moldau.moldau_offsets_shapes order by 1'), [['a'], ['b']]);
+    assert.deepEqual(await sql('select distinct connector, history from moldau_offsets order by 1'), [
+      ['other', HISTORY],
+      ['sink', 'moved to "_moldau"."moldau_offsets"'],
+    ]);
+  });
+
+  void test('are moved only once', async () => {
+    await start();
+    await sql('delete from _moldau.moldau_offsets');
+    assert.equal(await start(), 0);
+  });
+
+  void test('replace neither newer offsets nor newer shapes', async () => {
+    await sql("update moldau_offsets set connector = 'later' where connector = 'sink'");
+    await start();
+    await sql("update moldau_offsets set connector = 'sink' where connector = 'later'");
+    assert.equal(await start(), 0);
+    await sql(`delete from _moldau.moldau_offsets;
+      create table _moldau.moldau_offsets_shapes (like moldau_offsets_shapes including all);
+      insert into _moldau.moldau_offsets_shapes values ('a', '${toShape(1)}'), ('b', '${toShape(3)}')`);
+    assert.equal(await start(), 3);
+    const shapes = await sql('select content::text from _moldau.moldau_offsets_shapes order by name');
+    assert.deepEqual(shapes, [[toShape(2)], [toShape(3)]]);
+  });
+
+  void test('are moved again after a failure in the middle', async () => {
+    await sql('alter table moldau_offsets_shapes rename content to other');
+    await assert.rejects(start(), /content/);
+    assert.deepEqual(await sql('select from _moldau.moldau_offsets'), []);
+    await sql(
+      'alter table moldau_offsets_shapes rename other to content; drop table _moldau.moldau_offsets_shapes',
+    );
+    assert.equal(await start(), 3);
+    assert.deepEqual(await sql('select content from _moldau.moldau_offsets_inserts'), [['own']]);
+  });
+
+  void test('are moved before a reset, and also without the column history', async () => {
+    await sql('alter table moldau_offsets drop history');
+    const sink = await openSink({ 'connector.class': 'postgres', 'connection.url': testDb.url });
+    await sink.resetOffsets([{ topic: 't', partition: 1 }]);
+    await sink.close?.();
+    assert.deepEqual(await sql('select next::int from _moldau.moldau_offsets order by 1'), [[0], [3]]);
+  });
+
+  void test('stay in place if the config names them, and name the statement for their owner', async () => {
+    await sql(`grant select, insert, update on moldau_offsets to ${USER}`);
+    const config = { 'connection.url': USER_URL, 'offsets.table': 'moldau_offsets' };
+    await followAdvice(config, /from an earlier release, and the user may not alter it/);
+    assert.equal(await start(config), 3);
+    await sql('alter table moldau_offsets drop replica');
+    assert.equal(await start({ 'offsets.table': 'moldau_offsets' }), 3);
+    assert.deepEqual(await sql('select distinct replica from moldau_offsets'), [[null]]);
   });
 });

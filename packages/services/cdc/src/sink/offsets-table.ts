@@ -1,8 +1,9 @@
 // Creates and checks the offsets table of the PostgreSQL sinks. By default it has its own schema, because
 // tools such as drizzle-kit and Prisma drop or report the tables that they do not know.
 //
-// Invariant: a connector never starts from zero while its offsets are in a table of the earlier layout.
+// Invariant: a connector never starts from zero while its offsets are in a table of an earlier version.
 
+import type { Logger } from '@moldau/client';
 import { ConnectorFailure } from '@moldau/connect/toolkit';
 import { OWN_SCHEMA } from '../database/own-schema.ts';
 import { type Query, quoteIdentifier } from '../database/postgres-database.ts';
@@ -10,7 +11,15 @@ import { checkOwnSchema, ownTableExists } from '../database/trusted-owners.ts';
 import { DEFAULT_OFFSETS_TABLE } from './common-configs.ts';
 import { quoteTable, rejectClusterSchema, requirePrivileges, runDdl } from './table-definition.ts';
 
-const EARLIER_TABLE = 'moldau_offsets';
+export interface OffsetsTable {
+  /** As the config has it. */
+  readonly name: string;
+  readonly connector: string;
+  readonly logger: Logger;
+}
+
+/** The version of the offsets table and of the tables beside it. Its columns and its place show it. */
+export const OFFSETS_TABLE_VERSION = 2;
 const COLUMNS =
   'connector text, topic text, "partition" int, next bigint not null, history text, replica text, ' +
   'primary key (connector, topic, "partition")';
@@ -18,15 +27,16 @@ const COLUMNS =
 const COMMENT = 'Offsets of the Moldau sinks for the schema ';
 
 /**
- * Creates the table and its schema if they are missing.
+ * Creates the table and its schema if they are missing, and migrates the offsets of an earlier version.
  * @throws ConnectorFailure
  */
-export async function prepareOffsetsTable(query: Query, table: string, connector: string): Promise<void> {
+export async function prepareOffsetsTable(query: Query, offsets: OffsetsTable): Promise<void> {
+  const { name: table } = offsets;
   const quoted = quoteTable(table);
-  if (!(await checkLocation(query, table, connector))) {
+  if (!(await checkLocation(query, table))) {
     await runDdl(query, `create schema ${quoteIdentifier(schemaOf(table)!)}`);
     // Another role can have been first.
-    await checkLocation(query, table, connector);
+    await checkLocation(query, table);
   }
   await rejectClusterSchema(query, table);
   if (!(await ownTableExists(query, quoted))) {
@@ -40,38 +50,63 @@ export async function prepareOffsetsTable(query: Query, table: string, connector
     );
     await ownTableExists(query, quoted);
   }
-  await checkOffsetColumns(query, quoted);
+  if ((await readVersion(query, table)) < OFFSETS_TABLE_VERSION) await migrate(query, offsets);
+}
+
+/**
+ * Returns whether the table exists. It creates the table only for the offsets of an earlier version.
+ * @throws ConnectorFailure
+ */
+export async function findOffsetsTable(query: Query, offsets: OffsetsTable): Promise<boolean> {
+  if ((await readVersion(query, offsets.name)) < OFFSETS_TABLE_VERSION)
+    await prepareOffsetsTable(query, offsets);
+  return await ownTableExists(query, quoteTable(offsets.name));
 }
 
 /**
  * Checks that the sink could use or create the table. Changes nothing.
  * @throws ConnectorFailure
  */
-export async function verifyOffsetsTable(query: Query, table: string, connector: string): Promise<void> {
-  if (!(await checkLocation(query, table, connector))) return;
-  const quoted = quoteTable(table);
-  if (await ownTableExists(query, quoted)) await checkOffsetColumns(query, quoted);
+export async function verifyOffsetsTable(query: Query, table: string): Promise<void> {
+  if (!(await checkLocation(query, table))) return;
+  await ownTableExists(query, quoteTable(table));
   await requirePrivileges(query, table, ['select', 'insert', 'update'], undefined);
 }
 
-/** @throws ConnectorFailure if the offsets table has an earlier format */
-export async function checkOffsetColumns(query: Query, quotedTable: string): Promise<void> {
-  const { rows } = await query<{ name: string }>(
-    `select name from pg_class c, unnest(array['history', 'replica']) name where oid = to_regclass($1)
-       and not exists (select from pg_attribute where attrelid = c.oid and attname = name) order by name`,
-    [quotedTable],
+/** Version 1 has no column `replica`, and its default table is in the search path. */
+async function readVersion(query: Query, table: string): Promise<number> {
+  const { rowCount } = await query(
+    `select from pg_class c where oid in (to_regclass($1), to_regclass('moldau_offsets'))
+       and case when oid = to_regclass($1)
+         then not exists (select from pg_attribute where attrelid = c.oid and attname = 'replica')
+         else relnamespace is distinct from to_regnamespace($2) end`,
+    [quoteTable(table), OWN_SCHEMA],
   );
-  if (rows.length === 0) return;
-  throw new ConnectorFailure(
-    `The offsets table ${quotedTable} has an unsupported format: it lacks the column "${rows[0]!.name}". Nothing was ` +
-      'changed. Use the Moldau version that created it, or drop it to write the topics again.',
-  );
+  return rowCount === 0 ? OFFSETS_TABLE_VERSION : 1;
+}
+
+async function migrate(query: Query, { name, connector, logger }: OffsetsTable): Promise<void> {
+  const { migrateOffsetsTable } = await import('@moldau/migrations/cdc/offsets-table/from-1');
+  const hasChanged = await migrateOffsetsTable({
+    query,
+    connector,
+    quoteTable: (suffix) => quoteTable(name + suffix),
+    async createTable(table, definition) {
+      if (await ownTableExists(query, table)) return;
+      await runDdl(query, `create table ${table} ${definition}`);
+      await ownTableExists(query, table);
+    },
+    toFailure: (message) => new ConnectorFailure(message),
+  });
+  if (hasChanged)
+    logger.info(
+      { event: 'sink.offsets_migrated', table: name },
+      'migrated the offsets of an earlier release',
+    );
 }
 
 /** Returns false if the table's schema is missing, and the user may create it. */
-async function checkLocation(query: Query, table: string, connector: string): Promise<boolean> {
-  const isDefault = table === DEFAULT_OFFSETS_TABLE;
-  if (isDefault) await rejectEarlierLayout(query, connector);
+async function checkLocation(query: Query, table: string): Promise<boolean> {
   const schema = schemaOf(table);
   if (schema === undefined) return true;
   if (schema === OWN_SCHEMA) await checkOwnSchema(query);
@@ -92,27 +127,8 @@ async function checkLocation(query: Query, table: string, connector: string): Pr
           : `GRANT ALL ON SCHEMA ${name} TO ${user}; ` +
             `GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA ${name} TO ${user};`),
     );
-  if (isDefault) await rejectOtherSearchPath(query);
+  if (table === DEFAULT_OFFSETS_TABLE) await rejectOtherSearchPath(query);
   return true;
-}
-
-async function rejectEarlierLayout(query: Query, connector: string): Promise<void> {
-  const { rowCount } = await query("select where has_table_privilege(to_regclass($1), 'select')", [
-    EARLIER_TABLE,
-  ]);
-  if (rowCount === 0) return;
-  // A search path can include the sink's own schema.
-  const stored = await query(
-    `select from ${EARLIER_TABLE} t join pg_class c on c.oid = t.tableoid
-     where connector = $1 and c.relnamespace is distinct from to_regnamespace($2) limit 1`,
-    [connector, OWN_SCHEMA],
-  );
-  if (stored.rowCount === 0) return;
-  throw new ConnectorFailure(
-    `The offsets of ${connector} are in the table ${EARLIER_TABLE}, but the sink now uses ${DEFAULT_OFFSETS_TABLE}. ` +
-      `Nothing was changed. Set "offsets.table" to ${EARLIER_TABLE}, or move each table whose name starts with ` +
-      `that: CREATE SCHEMA ${OWN_SCHEMA}; ALTER TABLE ${EARLIER_TABLE} SET SCHEMA ${OWN_SCHEMA};`,
-  );
 }
 
 /** The sinks record their tables by unqualified names, which must mean the same tables to all of them. */
@@ -127,8 +143,8 @@ async function rejectOtherSearchPath(query: Query): Promise<void> {
   const { theirs, own } = rows[0]!;
   throw new ConnectorFailure(
     `The table ${DEFAULT_OFFSETS_TABLE} belongs to the sinks for the schema ${theirs}, but this sink writes to ` +
-      `${own}. For a new sink, set "offsets.table" to ${OWN_SCHEMA}.${own}_offsets. If you have renamed the ` +
-      `schema, run: COMMENT ON TABLE ${DEFAULT_OFFSETS_TABLE} IS NULL;`,
+      `${own}. For a new or an upgraded sink, set "offsets.table" to ${OWN_SCHEMA}.${own}_offsets. If you have ` +
+      `renamed the schema, run: COMMENT ON TABLE ${DEFAULT_OFFSETS_TABLE} IS NULL;`,
   );
 }
 

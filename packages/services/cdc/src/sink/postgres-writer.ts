@@ -149,7 +149,10 @@ export class PostgresWriter implements PartitionWriter {
     const { clock, countPartitions, logger } = context;
     this.#options = options;
     this.#topic = partition.topic;
-    this.#offset = new OffsetRow(options.offsetsTable, options.connector, partition);
+    this.#offset = new OffsetRow(
+      { name: options.offsetsTable, connector: options.connector, logger },
+      partition,
+    );
     this.#inserts = new InsertsTable(options.offsetsTable, options.connector, partition);
     this.#followed = new FollowedTables({ ...options, logger });
     this.#ownTables = new Set(
@@ -322,7 +325,7 @@ export class PostgresWriter implements PartitionWriter {
     );
     await this.put(samples, 0, reject, () => Promise.resolve());
     await database.use(async (query) => {
-      await verifyOffsetsTable(query, offsetsTable, this.#options.connector);
+      await verifyOffsetsTable(query, offsetsTable);
       const { plans, rejected } = await this.#encode(query, this.#pending);
       for (const [{ record }, reason] of rejected) reject(record, reason);
       const needed = mode === 'upsert' ? ['insert', 'update'] : [mode];

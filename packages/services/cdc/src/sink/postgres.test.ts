@@ -287,21 +287,6 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
     assert.deepEqual(await rows('select n::int, next::int from claimed, claimed_offsets'), [[1, 1]]);
   });
 
-  void test('rejects an offsets table without the column history, and leaves it unchanged', async () => {
-    await rows(`create table older (n int);
-      create table older_offsets (connector text, topic text, "partition" int, next bigint not null,
-        primary key (connector, topic, "partition"));
-      insert into older_offsets values ('sink', 'clicks', 0, 4)`);
-    const readTable = () => rows('select xmin::text, t::text from older_offsets t');
-    const before = await readTable();
-    const sinkWriter = await sink('older');
-    const failure = { name: 'ConnectorFailure', message: /lacks the column "history". Nothing was changed/ };
-    await assert.rejects(open(sinkWriter), failure);
-    await assert.rejects(sinkWriter.resetOffsets(), failure);
-    await sinkWriter.close?.();
-    assert.deepEqual(await readTable(), before);
-  });
-
   void test('resets the stored offsets of some or all partitions', async () => {
     const sinkWriter = await sink('forgotten');
     await sinkWriter.resetOffsets();

@@ -163,10 +163,11 @@ export const postgres = defineSink({
       ? ['"pk.fields" has no effect: "pk.mode" is none.']
       : []),
   ],
-  async resetOffsets({ name, config, allowedPaths }, partitions, getOwnership) {
+  async resetOffsets({ name, config, allowedPaths, logger }, partitions, getOwnership) {
     const database = await openDatabase(config, allowedPaths);
     try {
-      await resetStoredOffsets(database, offsetsTable(config), name, { partitions, getOwnership });
+      const offsets = { name: offsetsTable(config), connector: name, logger };
+      await resetStoredOffsets(database, offsets, { partitions, getOwnership });
     } finally {
       await database.close();
     }

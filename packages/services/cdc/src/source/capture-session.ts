@@ -285,7 +285,7 @@ export class CaptureSession {
     // Fencing now would interrupt a source that is working.
     if (isOwned) this.#requireIdle(inspected);
     this.#transactions = await this.#context.transactions();
-    this.#states = new StoredStates(this.#transactions, this.#config.topicPrefix);
+    this.#states = await StoredStates.open(this.#transactions, this.#config.topicPrefix);
     if ((await this.#context.ownerEpoch()) !== epoch) throw new RetriableError('The cluster has taken over.');
     if (isOwned) return inspected;
     // A source without offsets was restored to before its start, or has the slot name of another by mistake.

@@ -6,7 +6,7 @@
 //
 // Invariants:
 // - A position lists the versions that the states had when it was committed.
-// - A state in another format is never returned.
+// - A state is returned only in the current format. An earlier one is converted whenever it is read.
 
 import {
   ConnectorFailure,
@@ -17,7 +17,7 @@ import {
 } from '@moldau/connect/toolkit';
 
 /** The format of all states. Each page names it. */
-const STATE_FORMAT = 1;
+export const STATE_FORMAT = 1;
 /** The order is part of the stored format. */
 const STATE_NAMES = ['snapshots', 'tables', 'repairs', 'partitions', 'excluded', 'definitions'] as const;
 /** Enough for millions of partitions. It only guards against an edited offset. */
@@ -27,16 +27,36 @@ export const MAX_PAGE_BYTES = 512 * 1024;
 
 export type StateName = (typeof STATE_NAMES)[number];
 
-export class StoredStates {
-  readonly #committed: Pick<SourceTransactions, 'get'>;
-  readonly #server: string;
+type Committed = Pick<SourceTransactions, 'get'>;
+type MigrateState = (state: StateName, page: SourceOffset) => SourceOffset;
 
-  /** @throws ConnectorFailure if a state has another format */
-  constructor(committed: Pick<SourceTransactions, 'get'>, topicPrefix: string) {
+export class StoredStates {
+  readonly #committed: Committed;
+  readonly #server: string;
+  readonly #migrate: MigrateState | undefined;
+
+  /** @throws ConnectorFailure if a state has a format that it cannot convert */
+  constructor(committed: Committed, topicPrefix: string, migrate?: MigrateState) {
     this.#committed = committed;
     this.#server = topicPrefix;
+    this.#migrate = migrate;
     // The source must fail before it changes the publication or the slot.
     for (const state of STATE_NAMES) this.get(state);
+  }
+
+  /**
+   * Loads the migration if a page has an earlier format.
+   *
+   * @throws ConnectorFailure if a state has a later format
+   */
+  static async open(committed: Committed, server: string): Promise<StoredStates> {
+    const pages = STATE_NAMES.flatMap((state) =>
+      listKeys(committed, server, state).map((key) => committed.get(key)),
+    );
+    if (pages.every((page) => page === undefined || formatOf(page) >= STATE_FORMAT))
+      return new StoredStates(committed, server);
+    const { migrateSourceState } = await import('@moldau/migrations/cdc/source-states/from-0');
+    return new StoredStates(committed, server, migrateSourceState);
   }
 
   get position(): SourceOffset | undefined {
@@ -44,7 +64,7 @@ export class StoredStates {
   }
 
   get(state: StateName): SourceOffset | undefined {
-    return this.#readPage(state, 0);
+    return this.#readPage(state, keyOf(this.#server, state, 0));
   }
 
   /** Returns the pages that exist. */
@@ -80,7 +100,7 @@ export class StoredStates {
       };
       const count = Math.max(pages.length, this.#readPages(state).length);
       for (let page = 0; page < count; page++)
-        tx.setOffset(this.#keyOf(state, page), page < pages.length ? { ...pages[page], ...fields } : null);
+        tx.setOffset(keyOf(server, state, page), page < pages.length ? { ...pages[page], ...fields } : null);
     }
   }
 
@@ -90,23 +110,19 @@ export class StoredStates {
   }
 
   #readPages(state: StateName): (SourceOffset | undefined)[] {
-    const length = Math.max(1, Math.min(Number(this.get(state)?.pages) || 1, MAX_PAGES));
-    return Array.from({ length }, (_, page) => this.#readPage(state, page));
+    return listKeys(this.#committed, this.#server, state).map((key) => this.#readPage(state, key));
   }
 
-  /** @throws ConnectorFailure if the page has another format */
-  #readPage(state: StateName, page: number): SourceOffset | undefined {
-    const stored = this.#committed.get(this.#keyOf(state, page));
+  /** @throws ConnectorFailure if the page has a format that it cannot convert */
+  #readPage(state: StateName, key: SourcePartition): SourceOffset | undefined {
+    const stored = this.#committed.get(key);
     if (stored === undefined || stored.format === STATE_FORMAT) return stored;
+    if (this.#migrate !== undefined && formatOf(stored) < STATE_FORMAT) return this.#migrate(state, stored);
     throw new ConnectorFailure(
-      `The stored state "${state}" of ${this.#server} has format ${Number(stored.format) || 0}, but this version ` +
+      `The stored state "${state}" of ${this.#server} has format ${formatOf(stored)}, but this version ` +
         `supports format ${STATE_FORMAT}. Nothing was changed. Use the Moldau version that wrote it, or reset ` +
         "the connector's offsets to copy the tables again.",
     );
-  }
-
-  #keyOf(state: StateName, page: number): SourcePartition {
-    return { server: this.#server, state, ...(page > 0 && { page }) };
   }
 }
 
@@ -124,6 +140,21 @@ export function toPages<Entry>(entries: Iterable<Entry>): Entry[][] {
     bytes += size;
   }
   return pages;
+}
+
+function listKeys(committed: Committed, server: string, state: StateName): SourcePartition[] {
+  const count = Number(committed.get(keyOf(server, state, 0))?.pages) || 1;
+  return Array.from({ length: Math.max(1, Math.min(count, MAX_PAGES)) }, (_, page) =>
+    keyOf(server, state, page),
+  );
+}
+
+function keyOf(server: string, state: StateName, page: number): SourcePartition {
+  return { server, state, ...(page > 0 && { page }) };
+}
+
+function formatOf(page: SourceOffset): number {
+  return Number(page.format) || 0;
 }
 
 function versionOf(page: SourceOffset | undefined): number {

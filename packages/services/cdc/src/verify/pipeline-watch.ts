@@ -50,13 +50,13 @@ export class PipelineWatch {
     source: InspectedSource,
     options: WatchOptions,
     topic: CompactedTopic,
-    store: SourceOffsetStore,
+    { offsets, states }: { readonly offsets: SourceOffsets; readonly states: StoredStates },
   ) {
     this.#source = source;
     this.#options = options;
     this.#topic = topic;
-    this.#offsets = store.forConnector(options.connector, (entry) => topic.write(entry));
-    this.states = new StoredStates(this.#offsets, source.config.topicPrefix);
+    this.#offsets = offsets;
+    this.states = states;
   }
 
   /** @throws KafkaError, or ConnectorFailure if the source has no offsets */
@@ -77,8 +77,9 @@ export class PipelineWatch {
       (key, value) => store.apply(key, value),
     );
     cleanup.defer(() => topic.close());
-    const watch = new PipelineWatch(source, options, topic, store);
-    if (watch.states.position !== undefined) return watch;
+    const offsets = store.forConnector(connector, (entry) => topic.write(entry));
+    const states = await StoredStates.open(offsets, source.config.topicPrefix);
+    if (states.position !== undefined) return new PipelineWatch(source, options, topic, { offsets, states });
     throw new ConnectorFailure(
       `The connector ${connector} has no offsets for ${source.config.topicPrefix} in ${offsetsTopic}. Start the source, or check --name, --connector and --offsets-topic.`,
     );
