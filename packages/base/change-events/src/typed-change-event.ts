@@ -1,5 +1,6 @@
 // A change event whose columns have their types, from its schema or from its headers.
 
+import { migrateColumnsHeader } from '@moldau/migrations/cdc/event-headers/from-0';
 import {
   bigIntToBytes,
   decimalParts,
@@ -19,7 +20,8 @@ import {
 } from '@moldau/schemas/data/schema';
 import { ChangeEvent } from './change-event.ts';
 import { readFieldTypes, restoreType } from './field-types.ts';
-import { readSourceTypes, type SourceTypes, toNumericSize } from './source-types.ts';
+import type { WithHeaders } from './headers.ts';
+import { parseSourceTypes, readSourceTypes, type SourceTypes, toNumericSize } from './source-types.ts';
 
 const DECIMAL_TEXT = /^-?(?:0|[1-9]\d*)(?:\.\d+)?$/;
 const STRING: DataSchema = { type: 'string' };
@@ -30,7 +32,7 @@ const INT64: DataSchema = { type: 'int64' };
 /** The constructor also throws a DataError if a header with types is invalid. */
 export class TypedChangeEvent extends ChangeEvent {
   readonly #types = readFieldTypes(this);
-  readonly #sourceTypes = readSourceTypes(this);
+  readonly #sourceTypes = readSourceTypes(this) ?? migrateSourceTypes(this);
   readonly #decimals = this.#sourceTypes && findDecimals(this.#sourceTypes);
 
   /** Returns whether the event's schema says that a column is never null. */
@@ -65,6 +67,12 @@ const arrayOf = memoizeBySchema((items): DataSchema => ({
   type: 'array',
   items: { ...items, optional: true },
 }));
+
+/** An event is read synchronously, so its migration cannot be loaded on demand. */
+function migrateSourceTypes({ headers }: WithHeaders): SourceTypes | undefined {
+  const text = migrateColumnsHeader(headers);
+  return text === undefined ? undefined : parseSourceTypes(text);
+}
 
 const decimalsByHeader = new WeakMap<SourceTypes, ReadonlyMap<string, DataSchema>>();
 
