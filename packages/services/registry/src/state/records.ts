@@ -179,12 +179,7 @@ export function versionRecord({ subject, version, id, schema, deleted, ts }: Sub
       version,
       id,
       guid: schema.guid,
-      // An empty value prevents a GUID that equals the fingerprint from marking the text.
-      fingerprint: schema.isForeign
-        ? schema.guid === schema.fingerprint
-          ? ''
-          : undefined
-        : schema.fingerprint,
+      fingerprint: schema.isForeign ? undefined : schema.fingerprint,
       schemaType: schema.type === 'AVRO' ? undefined : schema.type,
       references: schema.references.length === 0 ? undefined : schema.references,
       metadata: schema.metadata,
