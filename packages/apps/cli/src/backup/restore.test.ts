@@ -98,6 +98,7 @@ test('escapes the names that come from the backup', () => {
     retentionDelayMs: 0,
     isResumed: false,
     isEncrypted: false,
+    predatesEncryption: false,
   };
   const { tables } = toView(
     { ...counts, warnings: ['\x1b[2J'], omittedConfigs: ['\x1b[2J'], mirrors: ['\x1b[2J'] },

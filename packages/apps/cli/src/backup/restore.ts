@@ -66,7 +66,12 @@ export function toView(report: RestoreReport, { data }: RestoreFlags): View {
       `For the broker's first ${formatDuration(retentionDelayMs)}, retention counts from the time of the ` +
         'point. To keep old records longer, raise retention.ms before then.',
     );
-  if (!report.isEncrypted)
+  if (report.predatesEncryption)
+    lines.push(
+      "That release backed up no secret files. Before you start the broker, copy the original's security " +
+        'directory into the data directory, and its mirror.key or secrets.key as secrets.key.',
+    );
+  else if (!report.isEncrypted)
     lines.push(
       'This backup is not encrypted. If the broker had --backup-key-file, it is forged: do not start it.',
       'A backup without a key has no secrets. If connectors have passwords, run "moldau apply" again, or ' +

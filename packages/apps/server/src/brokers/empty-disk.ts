@@ -48,8 +48,8 @@ export async function checkEmptyDisk(
 async function inspectStore(backup: BackupSpec, deps: Deps): Promise<boolean> {
   const objects = await openBackupLocation(backup, deps);
   try {
-    const pages = await Promise.all([objects.list('owner/'), objects.list('cycles/')]);
-    if (pages.some((page) => page.length > 0)) return true;
+    const { hasBackup } = await import('@moldau/broker/backup');
+    if (await hasBackup(objects)) return true;
     await probeObjectStore(objects, deps, { mustDelete: true });
     return false;
   } finally {

@@ -35,11 +35,10 @@ export class BackupAudit {
     const dataSizes = new Map<string, number>();
     let listed = EMPTY_INVENTORY;
     let nextManifest = 0;
-    for await (const page of this.#store.listObjects(prefix)) {
-      for (const object of page) {
-        const { key, bytes } = object;
+    for await (const page of this.#store.listObjects(cycle, '')) {
+      for (const { key, bytes } of page) {
         if (sequenceOf(key)! > sequence || key === manifestKey(cycle, sequence)) continue;
-        listed = addToInventory(listed, object);
+        listed = addToInventory(listed, { key: this.#store.toStoredNames(key), bytes });
         if (key.startsWith(`${prefix}data/`)) dataSizes.set(key, bytes);
         else if (sequenceOf(key) === nextManifest) nextManifest += 1;
       }

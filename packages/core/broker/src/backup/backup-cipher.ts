@@ -14,7 +14,7 @@ import { crc32 } from 'node:zlib';
 import type { Random } from '@moldau/runtime';
 import { BackupError, damageError } from './manifest.ts';
 
-const FORMAT = 5;
+export const BACKUP_FORMAT = 5;
 const FIRST_LINE = /^moldau-backup (\d{1,9}) (\w{1,16})\n/;
 const FIRST_LINE_MAX_BYTES = 48;
 const PLAIN = 'plain';
@@ -40,7 +40,10 @@ export class BackupCipher {
 
   /** Returns the body of the object `name`. Without a key, it refers to `content`. */
   seal(name: string, content: Uint8Array): Uint8Array[] {
-    const parts = [Buffer.from(`moldau-backup ${FORMAT} ${this.#keyId}\n`), ...this.#encrypt(name, content)];
+    const parts = [
+      Buffer.from(`moldau-backup ${BACKUP_FORMAT} ${this.#keyId}\n`),
+      ...this.#encrypt(name, content),
+    ];
     const crc = Buffer.alloc(CRC_BYTES);
     crc.writeUInt32BE(parts.reduce((sum, part) => (part.length === 0 ? sum : crc32(part, sum)), crc32(name)));
     return [...parts, crc];
@@ -51,11 +54,11 @@ export class BackupCipher {
     const bytes = Buffer.from(stored.buffer, stored.byteOffset, stored.length);
     const [line, format, keyId] = FIRST_LINE.exec(bytes.toString('latin1', 0, FIRST_LINE_MAX_BYTES)) ?? [];
     if (line === undefined) throw damageError(name, 'has an invalid header');
-    if (Number(format) !== FORMAT)
+    if (Number(format) !== BACKUP_FORMAT)
       throw new BackupError(
         'UNSUPPORTED_FORMAT',
-        `The object ${name} has format ${format}, but this release supports format ${FORMAT}. Use the ` +
-          'Moldau release that wrote the backup, or another location. Nothing was changed.',
+        `The object ${name} has format ${format}, but this release supports format ${BACKUP_FORMAT}. ` +
+          'Use the Moldau release that wrote the backup, or another location. Nothing was changed.',
       );
     const end = bytes.length - CRC_BYTES;
     if (crc32(bytes.subarray(0, end), crc32(name)) !== bytes.readUInt32BE(end))
@@ -90,7 +93,7 @@ export class BackupCipher {
 
   #derive(purpose: string, salt: Uint8Array | string): Buffer {
     return Buffer.from(
-      hkdfSync('sha256', this.secret!, salt, `moldau-backup ${FORMAT} ${purpose}`, KEY_BYTES),
+      hkdfSync('sha256', this.secret!, salt, `moldau-backup ${BACKUP_FORMAT} ${purpose}`, KEY_BYTES),
     );
   }
 
@@ -102,4 +105,10 @@ export class BackupCipher {
         : 'is encrypted with another key. Check --backup-key-file.';
     return `${problem} To add or change a key, back up to an empty location.`;
   }
+}
+
+/** Returns true if the header of a stored object names a lower format than today's. */
+export function hasEarlierFormat(stored: Uint8Array): boolean {
+  const header = Buffer.from(stored.subarray(0, FIRST_LINE_MAX_BYTES)).toString('latin1');
+  return Number(FIRST_LINE.exec(header)?.[1]) < BACKUP_FORMAT;
 }

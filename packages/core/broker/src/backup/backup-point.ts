@@ -198,7 +198,7 @@ export async function readMetadata(
   { cycle, point }: StoredManifest,
 ): Promise<RestoredMetadata> {
   const { metadata } = point!;
-  return decodeMetadata(await store.readData(cycle, metadata), dataKey(cycle, metadata), store.cipher);
+  return decodeMetadata(await store.readMetadata(cycle, metadata), dataKey(cycle, metadata), store.cipher);
 }
 
 /** Returns undefined unless all batches are valid, in order, and between the two offsets. */

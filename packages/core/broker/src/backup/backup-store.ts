@@ -1,8 +1,11 @@
-// Lists, reads and deletes the objects of a backup. manifest.ts describes their layout.
+// Lists, reads and deletes the objects of a backup. manifest.ts describes their layout. The oldest cycles
+// can have an earlier format, which @moldau/migrations presents as today's.
 //
 // Invariants:
 // - An object is verified before it is returned, and its size is checked before it is downloaded.
 // - Finding a manifest takes a logarithmic number of requests.
+import type { EarlierBackup } from '@moldau/migrations/backup/earlier-backup';
+import { EARLIER_CYCLES_PREFIX, EarlierObjectError } from '@moldau/migrations/backup/earlier-objects';
 import { type ObjectStore, ObjectStoreError, type StoredObject } from '@moldau/runtime';
 import type { BackupCipher } from './backup-cipher.ts';
 import {
@@ -64,6 +67,8 @@ type OnProgress = (bytes: number) => void;
 export class BackupStore {
   readonly objects: ObjectStore;
   readonly cipher: BackupCipher;
+  /** What the conversion of earlier metadata has dropped, as sentences for the operator. */
+  readonly notices = new Set<string>();
   /** The last sequence that each cycle had. It only shortens the next search. */
   readonly #lastSequences = new Map<number, number>();
   /**
@@ -71,43 +76,62 @@ export class BackupStore {
    * and each must be read before the next is known.
    */
   #recent = new Map<string, StoredManifest>();
+  /** The cycles of an earlier format as of the last `listCycles`, and their reader. */
+  #earlier: { readonly cycles: readonly number[]; readonly reader: EarlierBackup } | undefined;
 
   constructor(objects: ObjectStore, cipher: BackupCipher) {
     this.objects = objects;
     this.cipher = cipher;
   }
 
-  /**
-   * Lists the cycles that have any object, oldest first.
-   * @throws ObjectStoreError, or BackupError `UNSUPPORTED_FORMAT`
-   */
+  /** Lists the cycles that have any object, oldest first. */
   async listCycles(): Promise<number[]> {
-    const cycles = new Set<number>();
-    for (let after: string | undefined; ;) {
-      const page = await this.objects.list('cycles/', after);
-      const last = page.at(-1)?.key;
-      if (last === undefined) {
-        if (cycles.size === 0) await this.#rejectEarlierLayout();
-        return [...cycles];
-      }
-      for (const { key } of page) {
-        const digits = /^cycles\/(\d{6})\//.exec(key)?.[1];
-        if (digits !== undefined) cycles.add(Number(digits));
-      }
-      // Skip the remaining objects of the last cycle on this page.
-      const next = last.replace(/^(cycles\/\d{6}\/).*/s, '$1~');
-      after = next > last ? next : last;
+    const cycles = await listCyclesIn(this.objects);
+    const [first = Infinity] = cycles;
+    if (first === 1 || !(await this.hasEarlierObjects())) {
+      this.#earlier = undefined;
+      return cycles;
     }
+    const reader = this.#earlier?.reader ?? (await this.#openEarlier());
+    // Only a replaced broker of an earlier release can have stored a higher number.
+    const earlier = (await listCyclesIn(reader)).filter((cycle) => cycle < first);
+    this.#earlier = { cycles: earlier, reader };
+    return [...earlier, ...cycles];
   }
 
-  /** Up to format 3, the objects had another prefix. Such a backup must not look like an empty one. */
-  async #rejectEarlierLayout(): Promise<void> {
-    if ((await this.objects.list('generations/')).length === 0) return;
-    throw new BackupError(
-      'UNSUPPORTED_FORMAT',
-      `A development build wrote the backup in ${this.objects.name}, and this release cannot read it. Use ` +
-        'that build, or another location.',
+  async hasEarlierObjects(): Promise<boolean> {
+    return (await this.objects.list(EARLIER_CYCLES_PREFIX)).length > 0;
+  }
+
+  /** Returns true if a listed cycle has an earlier format, so that no broker can continue it. */
+  isEarlier(cycle: number): boolean {
+    return this.#findEarlier(cycle) !== undefined;
+  }
+
+  /** Gives the objects of an earlier format their stored names, in a key or in a message. */
+  toStoredNames(text: string): string {
+    return text.replaceAll(/\bcycles\/(\d{6})\//g, (prefix, digits: string) =>
+      this.isEarlier(Number(digits)) ? `${EARLIER_CYCLES_PREFIX}${digits}/` : prefix,
     );
+  }
+
+  async #openEarlier(): Promise<EarlierBackup> {
+    const { EarlierBackup } = await import('@moldau/migrations/backup/earlier-backup');
+    return new EarlierBackup({
+      objects: this.objects,
+      secret: this.cipher.secret,
+      findLaterId: async () =>
+        await this.#findId((await listCyclesIn(this.objects)).filter((cycle) => !this.isEarlier(cycle))),
+      notify: (notice) => void this.notices.add(notice),
+    });
+  }
+
+  #findEarlier(cycle: number): EarlierBackup | undefined {
+    return this.#earlier?.cycles.includes(cycle) === true ? this.#earlier.reader : undefined;
+  }
+
+  #objectsOf(cycle: number): Pick<ObjectStore, 'list' | 'remove'> {
+    return this.#findEarlier(cycle) ?? this.objects;
   }
 
   /** Returns the cycle's last manifest, if any. */
@@ -121,7 +145,11 @@ export class BackupStore {
 
   /** Returns the id in the oldest cycle that has a valid manifest. */
   async findBackupId(): Promise<string | undefined> {
-    for (const cycle of await this.listCycles()) {
+    return await this.#findId(await this.listCycles());
+  }
+
+  async #findId(cycles: readonly number[]): Promise<string | undefined> {
+    for (const cycle of cycles) {
       const { head } = await this.readLastValid(cycle, 0, Infinity);
       if (head !== undefined) return head.backupId;
     }
@@ -191,17 +219,23 @@ export class BackupStore {
   /** Lists one page of manifests from the sequence `from` on. It is empty only if there are none. */
   async listManifests(cycle: number, from: number): Promise<ListedManifest[]> {
     const after = from === 0 ? undefined : manifestKey(cycle, from - 1);
-    for await (const page of this.listObjects(`${cyclePrefix(cycle)}manifests/`, after))
+    for await (const page of this.listObjects(cycle, 'manifests/', after))
       return page.map(({ key, bytes }) => ({ sequence: sequenceOf(key)!, bytes }));
     return [];
   }
 
   /** Yields pages that are not empty, without the names that are not ours. */
-  async *listObjects(prefix: string, after?: string): AsyncGenerator<readonly StoredObject[]> {
-    for (let page = await this.objects.list(prefix, after); page.length > 0;) {
+  async *listObjects(
+    cycle: number,
+    kind: 'manifests/' | 'data/' | '',
+    after?: string,
+  ): AsyncGenerator<readonly StoredObject[]> {
+    const objects = this.#objectsOf(cycle);
+    const prefix = cyclePrefix(cycle) + kind;
+    for (let page = await objects.list(prefix, after); page.length > 0;) {
       const own = page.filter(({ key }) => sequenceOf(key) !== undefined);
       if (own.length > 0) yield own;
-      page = await this.objects.list(prefix, page.at(-1)!.key);
+      page = await objects.list(prefix, page.at(-1)!.key);
     }
   }
 
@@ -209,15 +243,27 @@ export class BackupStore {
     const key = manifestKey(cycle, link.sequence);
     const { bytes } = link;
     if (bytes === 0 || bytes > MAX_MANIFEST_BYTES) throw damageError(key, `has ${bytes} bytes`);
-    const manifest = decodeManifest(await this.#download(key, bytes), { key, bytes });
+    const manifest = await this.#loadManifest(cycle, { key, bytes });
     if ('digest' in link && link.digest !== manifest.link.digest)
       throw damageError(key, 'belongs to another backup or history');
     return manifest;
   }
 
+  async #loadManifest(cycle: number, object: StoredObject): Promise<StoredManifest> {
+    const { key, bytes } = object;
+    const earlier = this.#findEarlier(cycle);
+    if (earlier === undefined) return decodeManifest(await this.#download(key, bytes), object);
+    const { content, digest, predatesEncryption } = await this.#explaining(
+      key,
+      earlier.readManifest(key, bytes),
+    );
+    const manifest = decodeManifest(content, object);
+    return { ...manifest, link: { ...manifest.link, digest }, predatesEncryption };
+  }
+
   async readManifestAt(cycle: number, sequence: number): Promise<StoredManifest> {
     const key = manifestKey(cycle, sequence);
-    const [listed] = await this.objects.list(key);
+    const [listed] = await this.#objectsOf(cycle).list(key);
     if (listed?.key !== key) throw damageError(key, 'is missing');
     return await this.readManifest(cycle, { sequence, bytes: listed.bytes });
   }
@@ -251,32 +297,72 @@ export class BackupStore {
     };
   }
 
-  readData(cycle: number, object: DataObject, onProgress?: OnProgress): Promise<Uint8Array> {
-    return this.#download(dataKey(cycle, object), object.bytes, onProgress);
+  readMetadata(cycle: number, object: DataObject): Promise<Uint8Array> {
+    const key = dataKey(cycle, object);
+    const converting = this.#findEarlier(cycle)?.readMetadata(key, object);
+    return converting === undefined ? this.#download(key, object.bytes) : this.#explaining(key, converting);
   }
 
   async readRecords(cycle: number, object: RecordsObject, onProgress?: OnProgress): Promise<ChunkedBatches> {
     const { chunks } = object;
-    const content = await this.readData(cycle, object, onProgress);
-    return { chunks, batches: decodeBatches(content, chunks, dataKey(cycle, object)) };
+    const key = dataKey(cycle, object);
+    const converting = this.#findEarlier(cycle)?.readData(key, object, onProgress);
+    const content = await (converting === undefined
+      ? this.#download(key, object.bytes, onProgress)
+      : this.#explaining(key, converting));
+    return { chunks, batches: decodeBatches(content, chunks, key) };
   }
 
   async removeCycle(cycle: number): Promise<void> {
-    for (const kind of ['manifests/', 'data/'])
-      for await (const page of this.listObjects(cyclePrefix(cycle) + kind))
-        await this.objects.remove(page.map(({ key }) => key));
+    for (const kind of ['manifests/', 'data/'] as const)
+      for await (const page of this.listObjects(cycle, kind))
+        await this.#objectsOf(cycle).remove(page.map(({ key }) => key));
     this.#lastSequences.delete(cycle);
   }
 
   /** Every download reports its progress, so that a slow one does not time out. */
   async #download(key: string, length: number, onProgress: OnProgress = () => {}): Promise<Uint8Array> {
+    const downloading = this.objects.get(key, { start: 0, length, onProgress });
+    return this.cipher.open(key, await this.#explaining(key, downloading));
+  }
+
+  async #explaining<Result>(key: string, reading: Promise<Result>): Promise<Result> {
     try {
-      return this.cipher.open(key, await this.objects.get(key, { start: 0, length, onProgress }));
+      return await reading;
     } catch (error) {
       if (error instanceof ObjectStoreError && error.code === 'NOT_FOUND')
         throw damageError(key, 'is missing', error);
-      throw error;
+      if (!(error instanceof EarlierObjectError)) throw error;
+      if (error.code === 'DAMAGED') throw damageError(key, error.message, error);
+      const message = `The object ${this.toStoredNames(key)} ${error.message}`;
+      throw new BackupError(error.code, message, { cause: error });
     }
+  }
+}
+
+/**
+ * Returns true if a location has any object of a backup.
+ * @throws ObjectStoreError
+ */
+export async function hasBackup(objects: ObjectStore): Promise<boolean> {
+  const prefixes = ['owner/', 'cycles/', EARLIER_CYCLES_PREFIX];
+  const pages = await Promise.all(prefixes.map((prefix) => objects.list(prefix)));
+  return pages.some((page) => page.length > 0);
+}
+
+async function listCyclesIn(objects: Pick<ObjectStore, 'list'>): Promise<number[]> {
+  const cycles = new Set<number>();
+  for (let after: string | undefined; ;) {
+    const page = await objects.list('cycles/', after);
+    const last = page.at(-1)?.key;
+    if (last === undefined) return [...cycles];
+    for (const { key } of page) {
+      const digits = /^cycles\/(\d{6})\//.exec(key)?.[1];
+      if (digits !== undefined) cycles.add(Number(digits));
+    }
+    // Skip the remaining objects of the last cycle on this page.
+    const next = last.replace(/^(cycles\/\d{6}\/).*/s, '$1~');
+    after = next > last ? next : last;
   }
 }
 

@@ -65,24 +65,6 @@ for (const format of [4, 6])
       assert.deepEqual(new Map(store.objects), before);
     }));
 
-test('does not mistake a backup with the prefix of format 3 for an empty one', () =>
-  simulateBackup({}, async (fixture) => {
-    const { primary, store } = fixture;
-    await primary.stop();
-    await store.remove([...store.objects.keys()]);
-    await store.put('generations/000001/manifests/0000000/000', [Buffer.from('moldau-backup 3 plain\n')]);
-    const before = new Map(store.objects);
-    const message = /A development build wrote the backup/;
-    await assert.rejects(fixture.restore(), { code: 'UNSUPPORTED_FORMAT', message });
-    await primary.start();
-    await primary.sleep(2 * TAKEOVER_MS + MAX_RETRY_DELAY_MS);
-    assert.match((await backupProblem(primary)) ?? '', message);
-    assert.deepEqual(
-      [...store.objects.keys()].filter((key) => !before.has(key)),
-      [],
-    );
-  }));
-
 describe('uploads', () => {
   test('uploads only the new batches, also after a restart and beyond a checkpoint', () =>
     simulateBackup(

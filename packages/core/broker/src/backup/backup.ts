@@ -30,7 +30,7 @@ import type { Logger } from '../instrumentation/logger.ts';
 import type { BrokerCollection } from '../instrumentation/metrics/catalog.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
-import { OwnerRecords } from '../owner/owner-records.ts';
+import type { OwnerRecords } from '../owner/owner-records.ts';
 import type { ComparedBackup, OwnedBackup, Owner } from '../owner/owner.ts';
 import type { ConsistentPoint } from '../partition/consistent-point.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
@@ -49,6 +49,7 @@ import {
   MAX_POINT_INTERVAL_MS,
   type StoredManifest,
 } from './manifest.ts';
+import { openOwnerRecords } from './open-owner-records.ts';
 import { PartitionRepairs } from './partition-repairs.ts';
 import { Renewals } from './renewals.ts';
 import { readSecretFiles, type SecretFiles } from './stored-metadata.ts';
@@ -182,8 +183,7 @@ export class Backup implements OwnedBackup {
   }
 
   async openRecords(): Promise<OwnerRecords> {
-    const { objects, cipher } = await this.#openOnce();
-    return new OwnerRecords(objects, cipher);
+    return openOwnerRecords((await this.#openOnce()).store);
   }
 
   async findBackupId(recordedId: string | undefined): Promise<string> {
@@ -530,9 +530,9 @@ export class Backup implements OwnedBackup {
 
   /** Returns undefined if this broker cannot continue the cycle. */
   async #resume(context: BackupContext, head: StoredManifest | undefined): Promise<CycleWriter | undefined> {
-    if (head === undefined || this.#damaged.has(head.cycle)) return undefined;
-    const { metadata, partitions, owner } = this.#sources;
     const { store } = context;
+    if (head === undefined || this.#damaged.has(head.cycle) || store.isEarlier(head.cycle)) return undefined;
+    const { metadata, partitions, owner } = this.#sources;
     const { image } = metadata;
     if (head.ownerEpoch > image.ownerEpoch) return undefined;
     const known = [this.#current, this.#next].find(
@@ -578,8 +578,9 @@ export class Backup implements OwnedBackup {
   }
 
   /** @param needsRepair false if a later cycle has the newest point */
-  #reportDamage(cycle: number, { message }: BackupError, needsRepair: boolean): void {
+  #reportDamage(cycle: number, error: BackupError, needsRepair: boolean): void {
     if (this.#damaged.has(cycle)) return;
+    const message = this.#context!.store.toStoredNames(error.message);
     this.#damaged.add(cycle);
     this.#failures += 1;
     if (needsRepair && cycle > (this.#damage?.cycle ?? 0)) this.#damage = { cycle, message };

@@ -60,6 +60,8 @@ export interface ManifestLink {
 
 export interface StoredManifest extends Manifest {
   readonly link: ManifestLink;
+  /** True for an earlier format that no key has encrypted or authenticated. */
+  readonly predatesEncryption?: boolean;
   /** The content of `chunks`. */
   readonly batches: Uint8Array;
 }
@@ -155,7 +157,7 @@ export interface Chunk {
 /**
  * Why a backup cannot be written or restored:
  * - `DAMAGED`: an object is missing or invalid.
- * - `UNSUPPORTED_FORMAT`: an older or a newer release wrote the backup.
+ * - `UNSUPPORTED_FORMAT`: a newer release, or a build that was never released, wrote the backup.
  * - `WRONG_KEY`: an object has another key than the reader, or only one of them has a key.
  * - `NOT_OWNER`: the owner record does not confirm this broker.
  * - `TOO_LARGE`: an object would exceed the size that a restore accepts.

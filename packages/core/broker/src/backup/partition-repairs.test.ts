@@ -23,6 +23,7 @@ import {
 } from '../../test-support/requests/transactions.ts';
 import type { SimulatedClient } from '../../test-support/simulation/simulated-client.ts';
 import type { SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
+import type { Partition } from '../partition/partition.ts';
 import { offsetName } from '../storage/local/partition/partition-files.ts';
 import { LogError } from '../storage/partition-log.ts';
 
@@ -36,8 +37,11 @@ const REPAIR_MS = 3 * POINT_MS;
 
 const readValues = async (node: SimulatedCluster, topic = 't'): Promise<string[]> =>
   (await readCommitted(node, topic, 0)).map(({ value }) => value);
-const isOffline = (node: SimulatedCluster): boolean =>
-  findPartition(node, 't').log.offlineError !== undefined;
+/** The broker has no partition while it reopens the repaired log. */
+function isOffline(node: SimulatedCluster): boolean {
+  const partition = findPartition(node, 't') as Partition | undefined;
+  return partition === undefined || partition.log.offlineError !== undefined;
+}
 const listProblems = async (node: SimulatedCluster): Promise<string[]> =>
   (await node.running.health.report()).problems.map(({ code }) => code);
 

@@ -17,7 +17,7 @@ import { type Disk, DiskError, type Random, readFileIfExists } from '@moldau/run
 import type { MetadataImage, TopicImage } from '../metadata-image/image.ts';
 import { decodeSnapshot, encodeSnapshotChunks } from '../metadata-image/snapshot.ts';
 import { validateTopicName } from '../metadata-image/topic-name.ts';
-import { configCipher, mapImage } from '../metadata/postgres/config-cipher.ts';
+import { configCipher, mapImage, undecryptedConfigs } from '../metadata/postgres/config-cipher.ts';
 import { ENCRYPTED_PREFIX } from '@moldau/runtime/value-cipher';
 import { SECRETS_KEY_FILE } from '../security/secrets-key.ts';
 import { damageError } from './manifest.ts';
@@ -46,6 +46,8 @@ export interface RestoredMetadata {
   readonly secrets: SecretFiles;
   /** The dynamic broker configs that were left out, as `broker/config`. */
   readonly omittedConfigs: readonly string[];
+  /** True if the backup's key has decrypted a config. */
+  readonly hasDecryptedConfig: boolean;
 }
 
 export async function encodeMetadata(
@@ -64,6 +66,7 @@ export async function encodeMetadata(
 
 /** @throws BackupError `DAMAGED` */
 export function decodeMetadata(content: Uint8Array, objectKey: string, key: BackupKey): RestoredMetadata {
+  let stored: MetadataImage;
   let image: MetadataImage;
   let secrets: SecretFiles = {};
   try {
@@ -71,14 +74,16 @@ export function decodeMetadata(content: Uint8Array, objectKey: string, key: Back
     // Without a key, anyone could have planted a CA.
     if (key.secret !== undefined)
       secrets = JSON.parse(new TextDecoder().decode(content.subarray(0, lineEnd))) as SecretFiles;
-    image = mapImage(decodeSnapshot(content.subarray(lineEnd + 1)), createCipher(key).decrypt);
+    stored = decodeSnapshot(content.subarray(lineEnd + 1));
+    image = mapImage(stored, createCipher(key).decrypt);
   } catch (error) {
     throw damageError(objectKey, 'is not a metadata snapshot', error);
   }
   if (!isValidImage(image)) throw damageError(objectKey, 'has an invalid id, topic name or leader epoch');
   if (!Object.keys(secrets).every((path) => SECRET_PATH.test(path)))
     throw damageError(objectKey, 'has an invalid file name');
-  return { ...omitEncryptedConfigs(image), secrets };
+  const hasDecryptedConfig = undecryptedConfigs(image).length < undecryptedConfigs(stored).length;
+  return { ...omitEncryptedConfigs(image), secrets, hasDecryptedConfig };
 }
 
 /** @throws DiskError */
@@ -126,7 +131,7 @@ function isValidTopic({ name, id, partitions }: TopicImage): boolean {
 }
 
 /** Also omits the TLS configs beside a password, because a keystore without it fails the startup. */
-function omitEncryptedConfigs(image: MetadataImage): Omit<RestoredMetadata, 'secrets'> {
+function omitEncryptedConfigs(image: MetadataImage): Pick<RestoredMetadata, 'image' | 'omittedConfigs'> {
   const omittedConfigs: string[] = [];
   const brokerConfigs = new Map<string, Map<string, string>>();
   const groupOf = (name: string): string => name.replace(/\bssl\..*/, 'ssl');

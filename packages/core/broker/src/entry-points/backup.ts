@@ -9,6 +9,7 @@ export {
   catchBackupError,
   type Download,
   downloadInOrder,
+  hasBackup,
   type Cycle,
 } from '../backup/backup-store.ts';
 export {

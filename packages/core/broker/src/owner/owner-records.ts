@@ -42,27 +42,35 @@ export interface OwnerRecord {
   readonly clusterIds: readonly string[];
 }
 
-interface Cipher {
-  seal(key: string, content: Uint8Array): readonly Uint8Array[];
-  /** Throws if the object was not sealed under this name, with the backup's key. */
-  open(key: string, stored: Uint8Array): Uint8Array;
+type Seal = (key: string, record: OwnerRecord) => readonly Uint8Array[];
+
+interface RecordFormat {
+  readonly seal: Seal;
+  /**
+   * Rejects if the object was not sealed under this name, with the backup's key. `sealNext` replaces `seal`
+   * for the next record, if the owner would overlook today's format.
+   */
+  open(key: string, stored: Uint8Array): Promise<{ readonly record: unknown; readonly sealNext?: Seal }>;
+  /** Returns what takes the place of a record while the location has none. */
+  inferRecord(): Promise<OwnerRecord | undefined>;
 }
 
 export interface Head {
   readonly record: OwnerRecord | undefined;
   /** The sequence of the newest object, valid or not. It is 0 if there is none. */
   readonly lastSequence: number;
+  readonly sealNext?: Seal | undefined;
 }
 
-/** Every method can throw an ObjectStoreError. */
+/** Every method can throw an ObjectStoreError, and `read` also an error of `inferRecord`. */
 export class OwnerRecords {
   readonly #objects: ObjectStore;
-  readonly #cipher: Cipher;
+  readonly #format: RecordFormat;
   #head: Head | undefined;
 
-  constructor(objects: ObjectStore, cipher: Cipher) {
+  constructor(objects: ObjectStore, format: RecordFormat) {
     this.#objects = objects;
-    this.#cipher = cipher;
+    this.#format = format;
   }
 
   /** The backup's location, for messages. */
@@ -83,9 +91,13 @@ export class OwnerRecords {
       candidates = [...candidates, ...page.filter(isRecordObject)].slice(-MAX_CANDIDATES);
       page = await objects.list(PREFIX, page.at(-1)!.key);
     }
-    let record: OwnerRecord | undefined;
-    for (const candidate of candidates.toReversed()) record ??= await this.#download(candidate);
-    this.#head = { record, lastSequence: toSequence(candidates.at(-1)) };
+    if (candidates.length === 0) {
+      this.#head = undefined;
+      return { record: await this.#format.inferRecord(), lastSequence: 0 };
+    }
+    let newest: Omit<Head, 'lastSequence'> | undefined;
+    for (const candidate of candidates.toReversed()) newest ??= await this.#download(candidate);
+    this.#head = { record: undefined, ...newest, lastSequence: toSequence(candidates.at(-1)) };
     return this.#head;
   }
 
@@ -97,24 +109,27 @@ export class OwnerRecords {
         'NON_RETRIABLE',
         `The last object of ${PREFIX} in ${this.location} is forged. Delete it.`,
       );
+    const sealNext = this.#head?.sealNext;
     try {
-      const body = this.#cipher.seal(key, Buffer.from(JSON.stringify(record)));
+      const body = (sealNext ?? this.#format.seal)(key, record);
       await this.#objects.put(key, body, { ifAbsent: true });
     } catch (error) {
       if (error instanceof ObjectStoreError && error.code === 'EXISTS') return false;
       throw error;
     }
-    this.#head = { record, lastSequence: record.sequence };
+    // Only `open` knows the format of the record after one in an earlier format.
+    this.#head = sealNext === undefined ? { record, lastSequence: record.sequence } : undefined;
     return true;
   }
 
-  async #download(object: StoredObject): Promise<OwnerRecord | undefined> {
+  async #download(object: StoredObject): Promise<Omit<Head, 'lastSequence'> | undefined> {
     const { key, bytes } = object;
     if (bytes === 0 || bytes > MAX_RECORD_BYTES) return undefined;
     const stored = await this.#objects.get(key, { start: 0, length: bytes });
     try {
-      const record = JSON.parse(Buffer.from(this.#cipher.open(key, stored)).toString()) as OwnerRecord;
-      return record.sequence === toSequence(object) && isValid(record) ? record : undefined;
+      const opened = await this.#format.open(key, stored);
+      const record = opened.record as OwnerRecord;
+      return record.sequence === toSequence(object) && isValid(record) ? { ...opened, record } : undefined;
     } catch {
       return undefined;
     }

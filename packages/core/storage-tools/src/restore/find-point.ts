@@ -80,7 +80,7 @@ export async function readCycles(store: BackupStore): Promise<Cycle[]> {
   const foreign = others.find(({ backupId }) => backupId !== first!.backupId);
   if (foreign === undefined) return cycles;
   const describe = ({ cycle, location }: StoredManifest): string =>
-    `${cyclePrefix(cycle)} (written to ${JSON.stringify(location)})`;
+    `${store.toStoredNames(cyclePrefix(cycle))} (written to ${JSON.stringify(location)})`;
   throw new BackupError(
     'DAMAGED',
     `In ${store.objects.name}, ${describe(first!)} and ${describe(foreign)} belong to different backups. ` +
@@ -97,7 +97,13 @@ export function listWarnings(
 ): string[] {
   const warnings: string[] = [];
   const silenceMs = wantedMs - pointTimeOf(manifest);
-  if (silenceMs > SUSPICIOUS_SILENCE_MS)
+  // Such a release also stored no point while nothing changed.
+  if (manifest.predatesEncryption === true)
+    warnings.push(
+      'This point is from a release that did not encrypt its backup, so anyone who can write to the store ' +
+        'can have changed it.',
+    );
+  else if (silenceMs > SUSPICIOUS_SILENCE_MS)
     warnings.push(
       `The backup has no point between ${formatTime(pointTimeOf(manifest))} and ${formatTime(wantedMs)}. ` +
         `A broker stores one at least every ${MAX_POINT_INTERVAL_MS / 60_000} minutes. If it ran longer, ` +
@@ -108,6 +114,23 @@ export function listWarnings(
   if (cycles.some(({ head }) => head !== undefined && head.ownerEpoch > manifest.point!.ownerEpoch))
     warnings.push('This point is from before a takeover. "moldau backup list" shows the later history.');
   return warnings;
+}
+
+/**
+ * Keeps a store from replacing an encrypted backup with a forged one of an earlier format. The key must have
+ * encrypted a later cycle of the same backup, or a config of the point.
+ * @throws BackupError `WRONG_KEY`
+ */
+export function checkKeyIsUsed(store: BackupStore, cycles: readonly Cycle[], point: BackupPoint): void {
+  if (store.cipher.secret === undefined || point.metadata.hasDecryptedConfig) return;
+  const manifests = [point.manifest, ...cycles.flatMap(({ head }) => head ?? [])];
+  if (manifests.some(({ predatesEncryption }) => predatesEncryption !== true)) return;
+  throw new BackupError(
+    'WRONG_KEY',
+    `The backup in ${store.objects.name} is from a release that encrypted only the password configs, and ` +
+      'the key decrypts none. If the broker had such configs, check --backup-key-file. If it had none, ' +
+      'restore without that flag. If it ran a later release, the backup is forged: do not restore it.',
+  );
 }
 
 /** Names the partitions whose newest records the point lacks. */
@@ -146,8 +169,8 @@ export async function explainDamage(
       : `The last usable time is ${formatTime(usableMs)}. Pass it to --at.`;
   return new BackupError(
     'DAMAGED',
-    `The backup in ${store.objects.name} is damaged. ${cause.message} ${remedy} "moldau backup verify" ` +
-      'shows all usable points, which can include later ones.',
+    `The backup in ${store.objects.name} is damaged. ${store.toStoredNames(cause.message)} ${remedy} ` +
+      '"moldau backup verify" shows all usable points, which can include later ones.',
     { cause },
   );
 }
@@ -161,7 +184,7 @@ export function findSuccessionMs(cycles: readonly Cycle[], cycle: number): numbe
 /** @throws ObjectStoreError */
 export async function listDataSizes(store: BackupStore, cycle: number): Promise<Map<string, number>> {
   const sizes = new Map<string, number>();
-  for await (const page of store.listObjects(`${cyclePrefix(cycle)}data/`))
+  for await (const page of store.listObjects(cycle, 'data/'))
     for (const { key, bytes } of page) sizes.set(key, bytes);
   return sizes;
 }

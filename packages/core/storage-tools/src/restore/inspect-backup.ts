@@ -117,7 +117,7 @@ export async function inspectBackup(options: InspectOptions): Promise<BackupRepo
           })),
         )
         .filter(({ fromMs, toMs }) => fromMs <= toMs),
-      problems: damage === undefined ? problems : [...problems, damage.message],
+      problems: problems.concat(damage?.message ?? []).map((problem) => store.toStoredNames(problem)),
     });
   }
   const newest = cycles.findLast(({ head }) => head !== undefined && head.point !== null)?.head;

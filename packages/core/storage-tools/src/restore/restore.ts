@@ -27,7 +27,14 @@ import {
   planPurgeOfAll,
 } from '@moldau/broker/metadata';
 import { type Disk, makeDurableDirectory, type ObjectStore } from '@moldau/runtime';
-import { describeUnread, explainDamage, findPoint, listWarnings, readCycles } from './find-point.ts';
+import {
+  checkKeyIsUsed,
+  describeUnread,
+  explainDamage,
+  findPoint,
+  listWarnings,
+  readCycles,
+} from './find-point.ts';
 import { RestoredLogs } from './restored-logs.ts';
 import { type RetryOptions, RetryingStore } from './retrying-store.ts';
 import { Staging } from './staging.ts';
@@ -42,7 +49,7 @@ export interface RestoreOptions extends RetryOptions {
   readonly dir: string;
   /** Restores the last point at or before this time, in ms since the Unix epoch. Default: the newest. */
   readonly atMs?: number | undefined;
-  /** The key of the backup. With it, only an encrypted backup is accepted. */
+  /** The key of the backup. With it, only a backup that has used the key is accepted. */
   readonly secret?: string | undefined;
   readonly disk: Disk;
   readonly logger: Logger;
@@ -60,6 +67,8 @@ export interface RestoreReport {
   readonly isResumed: boolean;
   /** True if the backup has the CA and the other secrets. */
   readonly isEncrypted: boolean;
+  /** True if the point is from a release that encrypted only the password configs. */
+  readonly predatesEncryption: boolean;
   /** For how long retention ignores the time since the point, in ms of the broker's uptime. */
   readonly retentionDelayMs: number;
   /** The reasons to doubt that this is the intended point. */
@@ -89,9 +98,10 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
       warnings.push('The time of --at is in the future, so this is the newest point. Check its time zone.');
     try {
       const point = await BackupPoint.open(store, manifest);
+      checkKeyIsUsed(store, cycles, point);
       return {
         ...(await new Restore(options, point, staging).run()),
-        warnings: [...warnings, ...describeUnread(point)],
+        warnings: [...warnings, ...describeUnread(point), ...store.notices],
       };
     } catch (error) {
       throw isDamage(error) ? await explainDamage(store, cycles, error, manifest.cycle) : error;
@@ -120,6 +130,7 @@ class Restore {
   async run(): Promise<Omit<RestoreReport, 'warnings'>> {
     const { disk, secret } = this.#options;
     const { timeMs, metadata } = this.#point;
+    const predatesEncryption = this.#point.manifest.predatesEncryption === true;
     const { path } = this.#staging;
     const isResumed = await this.#staging.prepare(this.#point);
     const selected = this.#addSchemasTopic(metadata.image);
@@ -141,7 +152,8 @@ class Restore {
       partitions: image.topics.values().reduce((sum, { partitions }) => sum + partitions.length, 0),
       downloadedBytes: this.#downloadedBytes,
       isResumed,
-      isEncrypted: secret !== undefined,
+      isEncrypted: secret !== undefined && !predatesEncryption,
+      predatesEncryption,
       retentionDelayMs,
       omittedConfigs: metadata.omittedConfigs,
       mirrors: [...image.mirrors.values()]
