@@ -10,19 +10,19 @@ import { type Deployment, numberedValues, type OperationsCase } from './deployme
 const OBJECT_BYTES = 600_000;
 
 export const UPGRADE_CASES: readonly OperationsCase[] = [
-  { name: 'older-schema', run: olderSchema },
+  { name: 'newer-schema', run: newerSchema },
   { name: 'older-data-directory', run: olderDataDirectory },
 ];
 
-async function olderSchema(deployment: Deployment): Promise<void> {
+async function newerSchema(deployment: Deployment): Promise<void> {
   const broker = await deployment.startBroker('a');
   await deployment.createTopic(broker, 't');
   await deployment.produce(broker, 't', numberedValues(0, 1, OBJECT_BYTES));
   await broker.stop();
-  await deployment.sql('delete from migrations; insert into migrations values (14, 14, 6)');
+  await deployment.sql('insert into migrations values (1000, 1000, 1000)');
   const before = await readCluster(deployment);
 
-  const message = /has version 14, but this Moldau requires at least version \d+\. Nothing was changed/;
+  const message = /has version 1000 .* this one supports only \d+\. Nothing was changed/;
   assert.match(await deployment.failedStart('a'), message);
   assert.match(await deployment.failedStart('drill', { flags: ['--read-only'] }), message);
   for (const command of [

@@ -10,7 +10,7 @@ import {
   type ClusterDatabase,
   openClusterDatabase,
 } from './cluster/cluster-database.ts';
-import { openDataDirectory } from './data-directory.ts';
+import { checkDataFormat, DATA_FORMAT, openDataDirectory } from './data-directory.ts';
 import { getControllerId } from '../api/metadata.ts';
 import { VacuumMonitor } from '../storage/postgres/vacuum-monitor.ts';
 import { checkMergeBacklog, checkOldestSnapshot } from '../instrumentation/health/health-report.ts';
@@ -44,10 +44,6 @@ import { waitForService } from './wait-for-service.ts';
 const INLINE_RETENTION_CHECK_MS = 60_000;
 
 export interface ClusterStorageOptions extends ClusterDatabaseOptions {
-  /** The bucket URL, such as `s3://name/prefix`. Without it, all records are in PostgreSQL. */
-  readonly bucket: string | undefined;
-  /** The endpoint of an S3-compatible service other than AWS. */
-  readonly endpoint: string | undefined;
   /** The software version and its commit, shown in the cluster status. */
   readonly program: string;
 }
@@ -68,9 +64,13 @@ async function openClusterStorage(
   const { random, disk, config, logger } = options;
   const cleanup = new CleanupStack(logger);
   return cleanup.cleanUpOnError(async () => {
-    const directory = await openDataDirectory(disk, options.dir, true);
+    const openDatabase = () => openClusterDatabase(clusterOptions, options, cleanup);
+    // If the cluster cannot be migrated yet, the earlier release must still be able to open the directory.
+    const format = (await checkDataFormat(disk, options.dir)) ?? DATA_FORMAT;
+    const migrated = format < DATA_FORMAT ? await openDatabase() : undefined;
+    const directory = await openDataDirectory(disk, options.dir, true, options);
     cleanup.push(() => directory.release());
-    const postgres = await openClusterDatabase(clusterOptions, options, cleanup);
+    const postgres = migrated ?? (await openDatabase());
     const { database, clock, guard } = postgres;
     const { leaseMs, readOnly = false } = clusterOptions;
     const { objects, bucket } = (await openClusterBucket(clusterOptions, options, postgres, cleanup)) ?? {};

@@ -27,7 +27,6 @@ import {
   endSessions,
   Revisions,
   type LostRange,
-  migrate,
   otherClusters,
   type PartitionKey,
   PostgresOwnership,
@@ -116,7 +115,6 @@ export async function takeOver(
   dryRun = false,
 ): Promise<TakeoverReport> {
   const { database, metadata, objects, storeId, clock, random } = context;
-  await migrate(database);
   const tables = new PostgresOwnership(database);
   if (objects !== undefined) await checkStoreIdentity(database, objects, storeId!);
   const revisions = objects && new Revisions(objects, storeId!);

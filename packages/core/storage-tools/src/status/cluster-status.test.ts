@@ -78,12 +78,8 @@ describe('clusterStatus', { skip: real.missing }, () => {
     assert.ok(databaseBytes > 1e6);
     await cluster.close();
 
-    await database.query({
-      name: '',
-      text: 'delete from migrations where version > (select min(version) from migrations)',
-    });
     await database.query({ name: '', text: 'update migrations set version = 14, needs = 6' });
-    await assert.rejects(clusterStatus(database, runtime), /has version 14, but this Moldau requires/);
+    await assert.rejects(clusterStatus(database, runtime), /has version 14, .* "moldau serve --cluster"/);
     await database.close();
   });
 });

@@ -185,7 +185,7 @@ type Durability = Pick<ClusterStatus, 'synchronousStandby' | 'inDoubt' | 'blocke
 
 /**
  * Returns true if the database has a cluster's tables.
- * @throws DatabaseError, also if the schema is too old or too new
+ * @throws DatabaseError, also if the schema is not migrated yet, or is too new
  */
 export async function hasCluster(database: Database): Promise<boolean> {
   await checkSchema(database);

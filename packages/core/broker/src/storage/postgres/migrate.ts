@@ -1,18 +1,15 @@
-// Applies the missing schema migrations in one transaction, or fails if the schema is too old or too new for
-// this version of Moldau.
+// Brings a database to this build's schema in one transaction. It creates the schema in an empty database,
+// lets its caller convert an earlier one, and rejects one that is too new.
 //
-// Each migration has a `needs` value: the lowest schema version that a process must support to run on the
-// migrated schema. Each broker process registers itself with a row in `sessions`.
+// The table `migrations` has a row for each version that the schema has had. Its column `needs` is the lowest
+// version that a process must support to run on that schema.
 //
 // Invariants: if several processes start together, one migrates and the others wait for it.
 import { DatabaseError, type Database, type Queries } from './database.ts';
-import { MIGRATIONS, type Migration } from './schema.ts';
+import { SCHEMA, SCHEMA_NEEDS, SCHEMA_VERSION } from './schema.ts';
 
-/** The highest `version` and `needs` of the applied migrations. Both are 0 for an empty database. */
-type SchemaState = Pick<Migration, 'version' | 'needs'>;
-
-/** The timeout of a migration. It is long because a migration might have to scan large tables. */
-const MIGRATION_TIMEOUT_MS = 3_600_000;
+/** The timeout of a statement of a migration, which can take time in proportion to the cluster's data. */
+export const MIGRATION_TIMEOUT_MS = 24 * 3_600_000;
 
 /** The SQLSTATE of an expired `lock_timeout`. */
 const LOCK_NOT_AVAILABLE = '55P03';
@@ -47,94 +44,86 @@ const CURRENT_VERSION = {
   name: '',
   text: 'select coalesce(max(version), 0) as version, coalesce(max(needs), 0) as needs from migrations',
 };
-/** Lists the hosts of live processes whose schema version is below $1. */
-const OLDER_HOSTS = {
-  name: '',
-  text: `select string_agg(distinct host, ', ') as hosts from sessions where schema_version < $1 and lease_end > clock_timestamp()`,
-};
 const HAS_MIGRATIONS = { name: '', text: `select where to_regclass('migrations') is not null` };
+const CREATE = { name: '', text: SCHEMA, limitMs: MIGRATION_TIMEOUT_MS };
 const RECORD_MIGRATION = {
   name: '',
   text: 'insert into migrations (version, name, needs) values ($1, $2, $3)',
 };
 
 /**
- * Applies the migrations that the database does not have yet.
+ * Does nothing if the database already has this schema, or a compatible newer one.
+ * @param convert changes a schema of the given earlier version to today's. Without it, such a schema is
+ *   rejected.
  * @throws DatabaseError `NON_RETRIABLE` if the schema is incompatible or the role lacks permission to create
- *   it
+ *   it, or the error of `convert`
  */
-export function migrate(database: Database, steps: readonly Migration[] = MIGRATIONS): Promise<void> {
+export function migrate(
+  database: Database,
+  convert?: (queries: Queries, version: number) => Promise<void>,
+): Promise<void> {
   return database.transaction(async (queries) => {
     await queries.query(LOCK);
     await queries.query(PREPARE);
-    const current = await readSupportedSchema(database, queries, steps);
-    for (const step of steps) {
-      if (step.version <= current.version) continue;
-      if (step.needs > Math.max(steps[0]!.needs, current.needs)) await throwIfOlderRunning(queries, step);
-      await applyMigration(queries, step);
-    }
+    const version = await readSupportedVersion(database, queries);
+    if (version >= SCHEMA_VERSION) return;
+    if (version === 0) await queries.query(CREATE);
+    else if (convert === undefined) throw unmigratedError(database, version);
+    else await convert(queries, version).catch(explainLockTimeout);
+    const name = version === 0 ? 'initial schema' : `migrated from version ${version}`;
+    await queries.query(RECORD_MIGRATION, [SCHEMA_VERSION, name, SCHEMA_NEEDS]);
   });
 }
 
 /**
- * Checks that this version of Moldau can use the schema, and writes nothing. An empty database passes.
+ * Returns the stored version, or 0 if the database is empty.
+ * @throws DatabaseError `NON_RETRIABLE` if the schema is too new
+ */
+export async function readSchemaVersion(database: Database): Promise<number> {
+  const hasMigrations = (await database.query(HAS_MIGRATIONS)).length > 0;
+  return hasMigrations ? readSupportedVersion(database, database) : 0;
+}
+
+/**
+ * Checks that this version of Moldau can use the schema as it is, and writes nothing.
  * @returns false if the database is empty
- * @throws DatabaseError `NON_RETRIABLE` if the schema is too old or too new
+ * @throws DatabaseError `NON_RETRIABLE` if the schema is not migrated yet, or is too new
  */
 export async function checkSchema(database: Database): Promise<boolean> {
-  const hasMigrations = (await database.query(HAS_MIGRATIONS)).length > 0;
-  if (hasMigrations) await readSupportedSchema(database, database, MIGRATIONS);
-  return hasMigrations;
+  const version = await readSchemaVersion(database);
+  if (version > 0 && version < SCHEMA_VERSION) throw unmigratedError(database, version);
+  return version > 0;
 }
 
-async function readSupportedSchema(
-  { name }: Database,
-  queries: Queries,
-  steps: readonly Migration[],
-): Promise<SchemaState> {
-  const current = (await queries.query<SchemaState>(CURRENT_VERSION))[0]!;
-  const oldest = steps[0]!.version;
-  const newest = steps.at(-1)!.version;
-  if (current.version > 0 && current.version < oldest)
+async function readSupportedVersion({ name }: Database, queries: Queries): Promise<number> {
+  const { version, needs } = (await queries.query<{ version: number; needs: number }>(CURRENT_VERSION))[0]!;
+  if (needs > SCHEMA_VERSION)
     throw new DatabaseError(
       'NON_RETRIABLE',
-      `The schema in PostgreSQL ${name} has version ${current.version}, but this Moldau requires at least ` +
-        `version ${oldest}. Nothing was changed. Use the Moldau version that wrote the schema, or an empty ` +
-        'database and an unused bucket prefix.',
-    );
-  if (current.needs > newest)
-    throw new DatabaseError(
-      'NON_RETRIABLE',
-      `The schema in PostgreSQL ${name} has version ${current.version} and requires a Moldau that supports ` +
-        `version ${current.needs}, but this one supports only ${newest}. Nothing was changed. Run the same ` +
+      `The schema in PostgreSQL ${name} has version ${version} and requires a Moldau that supports ` +
+        `version ${needs}, but this one supports only ${SCHEMA_VERSION}. Nothing was changed. Run the same ` +
         'version of Moldau as the other brokers.',
     );
-  return current;
+  return version;
 }
 
-async function throwIfOlderRunning(queries: Queries, { version, needs }: Migration): Promise<void> {
-  const [older] = await queries.query<{ hosts: string | null }>(OLDER_HOSTS, [needs]);
-  if (typeof older?.hosts !== 'string') return;
-  throw new DatabaseError(
+function unmigratedError({ name }: Database, version: number): DatabaseError {
+  return new DatabaseError(
     'NON_RETRIABLE',
-    `Schema version ${version} is incompatible with the older version of Moldau that runs on ` +
-      `${older.hosts}. Nothing was changed. Stop those processes, or first upgrade them to a Moldau ` +
-      `that supports schema version ${needs}.`,
+    `The schema in PostgreSQL ${name} has version ${version}, and this command needs version ` +
+      `${SCHEMA_VERSION}. Nothing was changed. Use the command of the Moldau that runs the cluster. To ` +
+      'upgrade, stop all of its processes, and start "moldau serve --cluster" of this version, which migrates ' +
+      'the schema. Do that also for a restored backup, before "moldau takeover".',
   );
 }
 
-async function applyMigration(queries: Queries, { version, name, needs, sql }: Migration): Promise<void> {
-  try {
-    await queries.query({ name: '', text: sql, limitMs: MIGRATION_TIMEOUT_MS });
-  } catch (error) {
-    if (!(error instanceof DatabaseError) || error.sqlState !== LOCK_NOT_AVAILABLE) throw error;
-    throw new DatabaseError(
-      error.code,
-      `The migration to schema version ${version} could not lock its tables in PostgreSQL, because another ` +
-        'transaction uses them. Nothing was changed. Wait until pg_dump or any other long transaction has ' +
-        'finished, and start the broker again.',
-      { cause: error, sqlState: error.sqlState },
-    );
-  }
-  await queries.query(RECORD_MIGRATION, [version, name, needs]);
+function explainLockTimeout(error: unknown): never {
+  if (!(error instanceof DatabaseError) || error.sqlState !== LOCK_NOT_AVAILABLE) throw error;
+  throw new DatabaseError(
+    error.code,
+    `The migration to schema version ${SCHEMA_VERSION} could not lock its tables in PostgreSQL, because ` +
+      'another transaction uses them. Nothing was changed. Wait until pg_dump or any other long transaction ' +
+      'has finished, and start the broker again.',
+    { cause: error, sqlState: error.sqlState },
+  );
 }

@@ -1,4 +1,4 @@
-// The schema of the cluster engine, as a list of migrations.
+// The schema of the cluster engine, as a new cluster creates it. @moldau/migrations converts earlier ones.
 //
 //   metadata, changes ...    the metadata log and its snapshot
 //   sessions, broker_ids     broker processes, their leases and their IDs
@@ -6,19 +6,18 @@
 //   batches, objects ...     the records
 //   writers, journal ...     fencing tokens, and recent commits (journal-schema.ts)
 //
-// During a rolling upgrade, old and new versions share the schema. The first upgraded process applies the
-// missing migrations while older processes are still running. Each migration therefore declares `needs`, the
-// minimum schema version that a process must support afterwards.
+// During a rolling upgrade, old and new versions share the schema. The first upgraded process migrates it
+// while older processes are still running. The database therefore records SCHEMA_NEEDS with the version.
 //
-// - Adding a table, an index, or a nullable or defaulted column keeps the previous `needs`.
-// - Removing or changing something that version N uses raises `needs` above N. The migration runs only when
+// - Adding a table, an index, or a nullable or defaulted column keeps SCHEMA_NEEDS.
+// - Removing or changing something that version N uses raises it above N. The migration must then wait until
 //   no process of version N is left, and no such process can start afterwards.
 //
 // A breaking change thus takes two releases. The first release adds the new form and writes both forms. A
 // later release removes the old form.
 //
 // Invariants:
-// - A released migration is never changed.
+// - A migrated schema equals this one, apart from the order of columns (process/cluster/cluster-schema.ts).
 // - Statements list their columns, because a newer version may have added some.
 // - Every table has a primary key. An application's publication FOR ALL TABLES would otherwise make
 //   PostgreSQL reject its updates and deletes.
@@ -26,15 +25,10 @@
 //   order. The lock on a partition also covers its row in `partition_ends`.
 import { JOURNAL_SCHEMA, USE_INDEX } from './journal-schema.ts';
 
-export interface Migration {
-  /** The schema version after this migration. Versions are contiguous. */
-  readonly version: number;
-  readonly name: string;
-  /** The minimum schema version that a process must support after this migration. Never decreases. */
-  readonly needs: number;
-  /** One or more statements, run in one transaction. */
-  readonly sql: string;
-}
+/** The newest schema version that this build supports. Every change of the schema raises it. */
+export const SCHEMA_VERSION = 20;
+/** The lowest version that a process must support to run on this schema. It never decreases. */
+export const SCHEMA_NEEDS = 19;
 
 const RECORDS_SCHEMA = `
   create table partitions (
@@ -292,7 +286,9 @@ const METADATA_SCHEMA = `
     -- The URL of the process's bucket. The cluster starts to use a bucket once all processes have it.
     bucket              text,
     -- The CA of the process's certificate, and the CAs that the process trusts.
-    loaded_cas          jsonb
+    loaded_cas          jsonb,
+    -- In bytes per second, at the last lease renewal.
+    inline_demand       integer not null default 0
   ) with (fillfactor = 50);
 
   -- Maps broker IDs to data directories, including those without a running process.
@@ -463,29 +459,11 @@ const NEWEST_VERSIONS = `
   end $$;
 `;
 
-/** The first migration creates the whole schema. A database with a lower version than that is rejected. */
-export const MIGRATIONS: readonly Migration[] = [
-  {
-    version: 19,
-    name: 'initial schema',
-    needs: 19,
-    sql:
-      RECORDS_SCHEMA +
-      GARBAGE_SCHEMA +
-      ERASURE_SCHEMA +
-      METADATA_SCHEMA +
-      JOURNAL_SCHEMA +
-      OWNERSHIP_SCHEMA +
-      NEWEST_VERSIONS,
-  },
-  {
-    version: 20,
-    name: 'demand for inline writes',
-    needs: 19,
-    // In bytes per second, at the last lease renewal.
-    sql: 'alter table sessions add inline_demand integer not null default 0',
-  },
-];
-
-/** The newest schema version that this build supports. */
-export const SCHEMA_VERSION = MIGRATIONS.at(-1)!.version;
+export const SCHEMA =
+  RECORDS_SCHEMA +
+  GARBAGE_SCHEMA +
+  ERASURE_SCHEMA +
+  METADATA_SCHEMA +
+  JOURNAL_SCHEMA +
+  OWNERSHIP_SCHEMA +
+  NEWEST_VERSIONS;

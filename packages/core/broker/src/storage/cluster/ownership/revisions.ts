@@ -133,7 +133,10 @@ export class Revisions {
     const bytes = await this.#objects.get(key);
     let cause: unknown;
     try {
-      const found = JSON.parse(gunzipSync(bytes).toString()) as Revision & { storeId: string };
+      let stored = JSON.parse(gunzipSync(bytes).toString()) as object;
+      if (!('revision' in stored))
+        stored = (await import('@moldau/migrations/cluster/migrate-revision')).migrateRevision(stored);
+      const found = stored as Revision & { storeId: string };
       const expected = Number(key.slice(this.#prefix.length));
       if (found.storeId === this.#storeId && found.revision === expected) return found;
     } catch (error) {
