@@ -11,7 +11,7 @@ const OBJECT_BYTES = 600_000;
 
 export const UPGRADE_CASES: readonly OperationsCase[] = [
   { name: 'newer-schema', run: newerSchema },
-  { name: 'older-data-directory', run: olderDataDirectory },
+  { name: 'newer-data-directory', run: newerDataDirectory },
 ];
 
 async function newerSchema(deployment: Deployment): Promise<void> {
@@ -36,7 +36,7 @@ async function newerSchema(deployment: Deployment): Promise<void> {
   assert.deepEqual(await readCluster(deployment), before);
 }
 
-async function olderDataDirectory(deployment: Deployment): Promise<void> {
+async function newerDataDirectory(deployment: Deployment): Promise<void> {
   const data = join(deployment.directory, 'single');
   const broker = new BrokerProcess(data, await freePort(), []);
   try {
@@ -45,10 +45,10 @@ async function olderDataDirectory(deployment: Deployment): Promise<void> {
     await deployment.produce(broker, 't', numberedValues(0, 3));
     // The crash leaves a write-ahead log, which a recovery would replay.
     await broker.kill();
-    await writeFile(join(data, 'moldau.json'), '{"format":1}\n');
+    await writeFile(join(data, 'moldau.json'), '{"format":99}\n');
     const before = await readTree(data);
 
-    const message = /has format 1, but this release supports format \d+\. Nothing was changed/;
+    const message = /has format 99, but this release supports format \d+\. Nothing was changed/;
     await assert.rejects(broker.start(), message);
     const repair = await deployment.cli('doctor', '--data', data, '--repair', 'all', '--accept-data-loss');
     assert.match((repair.stdout + repair.stderr).replaceAll(/\s+/g, ' '), message);

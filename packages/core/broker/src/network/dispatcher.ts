@@ -75,7 +75,7 @@ export type RequestInterceptor = (request: InterceptedRequest, handle: () => unk
 const FIXED_HEADER_SIZE = 8;
 /** A request up to this size is decoded even if the time slice is used up. */
 const MAX_UNSCHEDULED_BYTES = 8 * 1024;
-/** A client that has been sent to the primary would otherwise keep asking this node for metadata. */
+/** A client that has been redirected would otherwise keep asking this node for metadata. */
 const REDIRECTED_CONNECTION_MS = 1000;
 
 type Respond = (encoded: EncodedResponse | undefined) => void;
