@@ -74,6 +74,8 @@ const ALLOWED: readonly { readonly paths: RegExp; readonly text: RegExp }[] = [
   { paths: /\/broker\/src\/(?:owner\/|.*\/(?:health-report|connect-access)\.ts$)/, text: /collectors/gi },
   // The stored names in a cluster of schema version 17 or lower.
   { paths: /\/migrations\/src\/cluster\//, text: /folder|generation/g },
+  // The stored name in the cluster.json of a data directory of format 1.
+  { paths: /\/migrations\/src\/data-directory\//, text: /folder/g },
   // The xxHash test vector.
   { paths: /lz4-frame\.test\.ts$/, text: /Nobody inspects/g },
 ];

@@ -1,7 +1,7 @@
 // Scaffolding for the tests of other packages and for the suites in test/.
 
 export { Dispatcher } from '../src/network/dispatcher.ts';
-export { BackupFixture } from './backup/backup-fixture.ts';
+export { BackupFixture, readCommitted } from './backup/backup-fixture.ts';
 export { runBackupSimulation } from './backup/backup-simulation.ts';
 export { Bank } from './backup/bank.ts';
 export { runMachinesSimulation, runMachinesTransactions } from './machines/machines-simulation.ts';

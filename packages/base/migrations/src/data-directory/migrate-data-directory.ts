@@ -2,8 +2,8 @@
 // plan. The digit in moldau.json says which release may open the directory:
 //
 //   format   who opens it          what happens
-//   1 or 2   the earlier release   new files are written beside the old ones, and then the plan, migration.json
-//   0        only this migration   the new files replace the old ones, and then entries are renamed and removed
+//   1 or 2   the earlier release   new files and the plan, migration.json, are written beside the old files
+//   0        only this migration   the new files replace the old ones, and entries are renamed and removed
 //   3        today's release       the plan is removed
 //
 // Invariants:

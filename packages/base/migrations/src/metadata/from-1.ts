@@ -2,7 +2,7 @@
 //
 //                     version 1                                  version 2
 //   snapshot          lacks the fields of later features         has every field
-//   feature levels    can lack the newer group protocols         has them, unless an operator has removed them
+//   feature levels    can lack the newer group protocols         has them, unless they were turned off
 //   credential        can lack `createdVersion`                  has it
 //   drill             the broker config `moldau.drill`           the change `owner-changed`
 import type { Change, Credential, Notify, Snapshot } from './stored-metadata.ts';

@@ -25,7 +25,8 @@ const EPOCH_MARGIN = 10_000;
 const MAX_LOST_SECONDS = 2 ** 27;
 const MAX_EPOCH = 2 ** 31 - 1;
 
-export function convertSnapshot({ standbys: _, ...snapshot }: Snapshot, notify: Notify): Snapshot {
+export function convertSnapshot(stored: Snapshot, notify: Notify): Snapshot {
+  const { standbys: _, ...snapshot } = stored;
   const broker = Object.entries(snapshot.configs.broker)
     .map(([id, configs]) => [id, dropConfigs(configs, notify)] as const)
     .filter(([, configs]) => Object.keys(configs).length > 0);
@@ -104,7 +105,8 @@ function planFailover(summary: Summary, standby: Mirror, nowMs: number): Change[
   ];
 }
 
-function convertMirror({ primary, failbackBrokers: _, pointMs: __, ...mirror }: Mirror): Mirror {
+function convertMirror(stored: Mirror): Mirror {
+  const { primary, failbackBrokers: _, pointMs: __, ...mirror } = stored;
   const { standby = false, ...definition } = mirror.definition;
   return {
     ...mirror,

@@ -1,5 +1,5 @@
-// Converts the broker's metadata, as parsed JSON, wherever it is stored: in a data directory, in PostgreSQL or
-// in a backup. The versions are those of the data directory. Today's is 3.
+// Converts the broker's metadata, as parsed JSON, wherever it is stored: in a data directory, in PostgreSQL
+// or in a backup. The versions are those of the data directory. Today's is 3.
 //
 //   snapshot, changes ...   --migrateSnapshot, migrateChanges-->   snapshot, changes ...
 //            +--------------planFinalChanges------------------->                         final changes

@@ -25,8 +25,8 @@ import {
 import type { Logger } from '../instrumentation/logger.ts';
 
 /**
- * The format version of the data directory. Increase it for changes that older releases cannot read, and add a
- * step to @moldau/migrations. A directory has format 0 while it is being migrated.
+ * The format version of the data directory. Increase it for changes that older releases cannot read, and add
+ * a step to @moldau/migrations. A directory has format 0 while it is being migrated.
  */
 export const DATA_FORMAT = 3;
 
@@ -94,7 +94,7 @@ export async function openDataDirectory(
  * - `UNSUPPORTED_FORMAT`: the format version is unsupported or unreadable.
  * - `ENGINE_MISMATCH`: the directory was created by a different storage engine (local or cluster).
  * - `RESTORE_INCOMPLETE`: `moldau restore` has failed or was interrupted.
- * - `MIGRATION_FAILED`: the directory has an earlier format, and the next start tries again to migrate it.
+ * - `MIGRATION_FAILED`: the directory has an earlier format, and the next start retries its migration.
  */
 type DataDirectoryErrorCode =
   | 'LOCKED'
