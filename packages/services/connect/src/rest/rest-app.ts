@@ -8,7 +8,7 @@
 
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { Authenticator, HttpApp, HttpEnv } from '@moldau/http';
-import { Mutex, sleep } from '@moldau/primitives';
+import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import { Hono, type HonoRequest } from 'hono';
 import { basicAuthHeader } from '../toolkit/http-client.ts';
@@ -80,7 +80,6 @@ function toRoutePath(url: string): string {
 class RestDispatcher {
   readonly #worker: ConnectWorker;
   readonly #options: RestAppOptions | undefined;
-  readonly #changeMutex = new Mutex();
 
   constructor(worker: ConnectWorker, options: RestAppOptions | undefined) {
     this.#worker = worker;
@@ -103,7 +102,7 @@ class RestDispatcher {
         body: text === '' ? undefined : parseBody(text),
         signal: request.raw.signal,
       });
-    return route.leaderOnly === true ? this.#changeMutex.run(respond) : respond();
+    return route.leaderOnly === true ? this.#worker.changeMutex.run(respond) : respond();
   }
 
   /**

@@ -95,7 +95,7 @@ export class ConfigSecrets {
 }
 
 /** Returns the names of the configs whose values are encrypted. */
-function listEncrypted(config: RawConfig): string[] {
+export function listEncrypted(config: RawConfig): string[] {
   return Object.entries(config).flatMap(([name, value]) =>
     toConfigString(value)?.startsWith(ENCRYPTED_PREFIX) === true ? [name] : [],
   );

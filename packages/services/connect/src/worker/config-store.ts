@@ -2,7 +2,7 @@
 // values have Kafka Connect's format, so a Moldau worker can resume from the state that Kafka Connect's
 // workers stored:
 //
-//     connector-NAME           { properties, revision }      null deletes the connector
+//     connector-NAME           { properties, revision, format }, or null to delete the connector
 //     target-state-NAME        { state, "state.v2" }         STARTED if absent
 //     commit-NAME              { tasks: 2, slots: [0, 3] }   task count, and each task's slot (Moldau only)
 //     restart-connector-NAME   a restart request to all running workers, ignored on replay
@@ -43,9 +43,12 @@ export interface RestartRequest {
   readonly task?: number;
 }
 
+/** A record without a format has format 0, like those of Kafka Connect. */
+export const CONFIG_FORMAT = 1;
+
 export const configRecord = (name: string, config: ConnectorConfig | null, revision?: number): TopicEntry => [
   `connector-${name}`,
-  config === null ? null : { properties: config, revision },
+  config === null ? null : { properties: config, revision, format: CONFIG_FORMAT },
 ];
 
 /**
@@ -83,6 +86,7 @@ export interface WorkerRequests {
 interface ConnectorRecords {
   readonly config?: ConnectorConfig | undefined;
   readonly revision?: number | undefined;
+  readonly format?: number | undefined;
   readonly target?: TargetState | undefined;
   readonly slots?: readonly Slot[] | undefined;
 }
@@ -130,6 +134,7 @@ export class StoredConnectors {
       this.#update(name, {
         config: config && this.#decrypt(name, config),
         revision: typeof fields?.revision === 'number' ? fields.revision : undefined,
+        format: typeof fields?.format === 'number' ? fields.format : undefined,
       });
     else if (kind === 'target-state')
       this.#update(name, { target: parseTargetState(fields?.['state.v2'] ?? fields?.state) });
@@ -143,6 +148,15 @@ export class StoredConnectors {
         ...(typeof fields.task === 'number' ? { task: fields.task } : {}),
       });
     else if (kind === 'logger-cluster') this.#requests.setLogLevel(name, textOr(fields.level, 'INFO'));
+  }
+
+  findFormat(name: string): number {
+    return this.#records.get(name)?.format ?? 0;
+  }
+
+  /** Changes the config only in this worker, until the connector's next record. */
+  replaceConfig(name: string, config: ConnectorConfig): void {
+    this.#update(name, { config });
   }
 
   /** Call it after the key has changed. */

@@ -14,6 +14,7 @@
 import type { Kafka, Logger, Producer, Status } from '@moldau/client';
 import { waitAtMost } from '@moldau/client/cluster';
 import { withFields } from '@moldau/client/logger';
+import { Mutex } from '@moldau/primitives';
 import { resolvePlaceholders } from '@moldau/primitives/config';
 import type { Timer } from '@moldau/runtime';
 import { type RawConfig, toConfigString } from '../config/parse-config.ts';
@@ -35,6 +36,7 @@ import {
   type RecordHandler,
   type TopicEntry,
 } from '../runtime/compacted-topic.ts';
+import { ConfigMigration } from './config-migration.ts';
 import { ConfigSecrets, rejectEncrypted } from './config-secrets.ts';
 import { type StoredConnector, StoredConnectors } from './config-store.ts';
 import { OffsetBackup, type SinkGroup } from '../lifecycle/offset-backup.ts';
@@ -104,6 +106,9 @@ export class ConnectWorker {
   readonly ended: Promise<never>;
   readonly collectors: CollectorListener;
   readonly stalls: StallMonitor = new StallMonitor(this);
+  /** Whoever changes a connector holds it, so that the changes apply one at a time. */
+  readonly changeMutex = new Mutex();
+  readonly #migration: ConfigMigration = new ConfigMigration(this);
   readonly #fail: (error: Error) => void;
   readonly #producer: Producer;
   readonly #tasks: WorkerTasks;
@@ -378,6 +383,7 @@ export class ConnectWorker {
       );
     this.#topics = { configs, offsets, states };
     await this.secrets.loadKey(this.connectors);
+    await this.#migration.convert();
   }
 
   #createGroup(): WorkerGroup {
@@ -436,6 +442,7 @@ export class ConnectWorker {
   #schedulePeriodicReconcile(): void {
     this.#timer = this.clock.setTimer(RECONCILE_INTERVAL_MS, () => {
       this.secrets.retry(this.connectors);
+      if (this.#group.running && this.#group.isLeader) void this.#migration.store();
       this.#reconcile();
       this.stalls.check();
       this.#schedulePeriodicReconcile();
