@@ -2,15 +2,15 @@
 //
 // Format 0 has no number. The earliest builds wrote only its first two parts.
 //
-//     POSITION  OFFSET ...                      the offset at which each generation after the first begins
-//     left=TOPIC_ID/GENERATION/OFFSET[/HAS] ... the deleted topics of the same name
-//     moved=FROM/TO/START/END/SHIFT ...         the generations FROM to TO are now at START up to END
-//     lost=GENERATION/STORED_END/EPOCH[/END/CRC] ...
-//     twice=START/END  reset=GENERATION  has=HAS  epochs=OWNER/WRITER
+//     POSITION  OFFSET ...                      the offset at which each branch after the first begins
+//     left=TOPIC_ID/BRANCH/OFFSET[/HAS] ...     the deleted topics of the same name
+//     moved=FROM/TO/START/END/SHIFT ...         the branches FROM to TO are now at START up to END
+//     lost=BRANCH/STORED_END/EPOCH[/END/CRC] ...
+//     twice=START/END  reset=BRANCH  has=HAS  epochs=OWNER/WRITER
 //
 //     HAS = KNOWN_FROM/GAPLESS_FROM/BOUND...    each bound is the difference from the one before
 //
-// Format 1 calls a generation a branch, and gives it its offsets. POSITION is the same in both.
+// Format 1 gives each branch its offsets. POSITION is the same in both.
 //
 //     v1 epochs=OWNER/WRITER repeated=START/END
 //     topic=POSITION has=NEXT/KNOWN_FROM/BOUND... branch=NUMBER/START/END/SHIFT rewind=... for each topic
@@ -36,8 +36,8 @@ interface Move extends Range {
 interface Topic {
   readonly position: string;
   readonly offset: number;
-  /** The last generation that has read the topic. */
-  readonly generation: number;
+  /** The last branch that has read the topic. */
+  readonly lastBranch: number;
   /** Undefined if the destination stores no offset. */
   readonly has: readonly number[] | undefined;
 }
@@ -47,10 +47,10 @@ interface History {
   /** The last one is the current topic. */
   readonly topics: readonly Topic[];
   readonly moves: readonly Move[];
-  /** The end of the records that the newest generation has replaced. */
+  /** The end of the records that the newest branch has replaced. */
   readonly lostEnd: number;
   readonly twice: readonly Range[];
-  readonly resetGeneration: number;
+  readonly resetBranch: number;
   readonly epochs: readonly string[];
 }
 
@@ -114,17 +114,17 @@ function parse(text: string): History {
   const listNumbers = (name: string): number[][] => listFields(name).map((fields) => fields.map(Number));
 
   const starts = words.filter((word) => !word.includes('=')).map(Number);
-  const deleted = listFields('left').map(([topicId, generation, offset, ...has]) => ({
+  const deleted = listFields('left').map(([topicId, branch, offset, ...has]) => ({
     position: `${offset}/${topicId}`,
     offset: Number(offset),
-    generation: Number(generation),
+    lastBranch: Number(branch),
     has: has.length === 0 ? undefined : has.map(Number),
   }));
   const offset = Number.parseInt(position);
-  const loss = listNumbers('lost').findLast(([generation]) => generation === starts.length - 1);
+  const loss = listNumbers('lost').findLast(([branch]) => branch === starts.length - 1);
   return {
     starts,
-    topics: [...deleted, { position, offset, generation: starts.length, has: listNumbers('has').at(-1) }],
+    topics: [...deleted, { position, offset, lastBranch: starts.length, has: listNumbers('has').at(-1) }],
     moves: listNumbers('moved').map(([from = 0, to = 0, start = 0, end = 0, shift = 0]) => ({
       from,
       to,
@@ -134,7 +134,7 @@ function parse(text: string): History {
     })),
     lostEnd: loss?.[1] || (loss?.[3] ?? 0),
     twice: listNumbers('twice').map(([start = 0, end = 0]) => ({ start, end })),
-    resetGeneration: listNumbers('reset').at(-1)?.[0] ?? 0,
+    resetBranch: listNumbers('reset').at(-1)?.[0] ?? 0,
     epochs: words.filter((word) => word.startsWith('epochs=')).slice(-1),
   };
 }
@@ -144,13 +144,14 @@ function parse(text: string): History {
  * put ahead of it, and the lost records that an operator has produced again after a failover.
  */
 function findPendingRepeats(history: History): Range[] {
-  const { starts, topics, lostEnd, resetGeneration } = history;
+  const { starts, topics, lostEnd, resetBranch } = history;
   const current = topics.at(-1)!;
   const next = current.has === undefined ? current.offset : findNext(current.has);
   const moved = listMoves(history, topics.length - 1)
-    .filter(({ to }) => to >= resetGeneration)
+    // A destination without an offset counted as reset in every branch, and relied on the ids instead.
+    .filter(({ to }) => current.has === undefined || to >= resetBranch)
     .map(({ start, end }) => ({ start: Math.max(start, next), end }));
-  const isRecovering = isRewind(history, current.generation) && next < lostEnd;
+  const isRecovering = isRewind(history, current.lastBranch) && next < lostEnd;
   return isRecovering ? [...moved, { start: starts.at(-1)!, end: lostEnd }] : moved;
 }
 
@@ -162,9 +163,9 @@ function findNext([knownFrom = 0, , ...differences]: readonly number[]): number 
   );
 }
 
-function formatDeliveries({ topics, resetGeneration }: History, topic: Topic): string {
+function formatDeliveries({ topics, resetBranch }: History, topic: Topic): string {
   const current = topics.at(-1)!;
-  if (current.has === undefined || topic.generation < resetGeneration) return '0/0';
+  if (current.has === undefined || topic.lastBranch < resetBranch) return '0/0';
   if (topic.has === undefined) return `${topic.offset}/${topic.offset}`;
   const [knownFrom, , ...differences] = topic.has;
   return [topic === current ? findNext(topic.has) : topic.offset, knownFrom, ...differences].join('/');
@@ -173,7 +174,7 @@ function formatDeliveries({ topics, resetGeneration }: History, topic: Topic): s
 /** The first branch that contains an offset gives the id, so the moved ones come first. */
 function listBranches(history: History, topicIndex: number): Branch[] {
   const { starts, topics, moves } = history;
-  const { offset, generation } = topics[topicIndex]!;
+  const { offset, lastBranch } = topics[topicIndex]!;
   const moved = listMoves(history, topicIndex).flatMap((move) =>
     splitLog(starts.slice(0, move.to), moves.slice(0, moves.indexOf(move))).map(({ number, start, end }) => ({
       number,
@@ -183,8 +184,8 @@ function listBranches(history: History, topicIndex: number): Branch[] {
     })),
   );
   const unmoved = splitLog(
-    starts.slice(0, generation),
-    moves.filter(({ to }) => to < generation),
+    starts.slice(0, lastBranch),
+    moves.filter(({ to }) => to < lastBranch),
   );
   const newest = unmoved.pop()!;
   // In format 1, a branch ahead of the position must be a part of an undeletion that the broker still knows.
@@ -193,11 +194,11 @@ function listBranches(history: History, topicIndex: number): Branch[] {
 }
 
 function listMoves({ topics, moves }: History, topicIndex: number): Move[] {
-  const first = (topics[topicIndex - 1]?.generation ?? -1) + 1;
-  return moves.filter(({ from }) => first <= from && from <= topics[topicIndex]!.generation);
+  const first = (topics[topicIndex - 1]?.lastBranch ?? -1) + 1;
+  return moves.filter(({ from }) => first <= from && from <= topics[topicIndex]!.lastBranch);
 }
 
-/** An offset belongs to the last generation that begins at or before it, and that has not been moved. */
+/** An offset belongs to the last branch that begins at or before it, and that has not been moved. */
 function splitLog(starts: readonly number[], moves: readonly Move[]): Branch[] {
   const branches: Branch[] = [];
   let end = Infinity;
@@ -211,13 +212,13 @@ function splitLog(starts: readonly number[], moves: readonly Move[]): Branch[] {
   return branches;
 }
 
-/** Whether the generation began because the topic had lost records, and was not recreated or undeleted. */
-function isRewind({ topics, moves }: History, generation: number): boolean {
-  const previous = generation - 1;
+/** Whether the branch began because the topic had lost records, and was not recreated or undeleted. */
+function isRewind({ topics, moves }: History, branch: number): boolean {
+  const previous = branch - 1;
   return (
-    generation > 0 &&
-    !topics.some((topic) => topic.generation === previous) &&
-    !moves.some(({ from, to }) => from <= to && (to === previous || from === generation))
+    branch > 0 &&
+    !topics.some((topic) => topic.lastBranch === previous) &&
+    !moves.some(({ from, to }) => from <= to && (to === previous || from === branch))
   );
 }
 

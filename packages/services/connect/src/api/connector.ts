@@ -80,6 +80,8 @@ export interface SinkContext<S extends ConfigDef> extends ConnectorContext<S> {
    * @throws RetriableError
    */
   readonly hasCommittedOffsets?: (() => Promise<boolean>) | undefined;
+  /** @internal Like `hasCommittedOffsets`, but returns the partitions of those records. */
+  readonly listDeliveredPartitions?: (() => Promise<readonly TopicPartition[]>) | undefined;
   /** Present if the sink is opened only to validate its config. See `SinkDefinition.supportsDryRun`. */
   readonly dryRun?: DryRun | undefined;
 }

@@ -147,6 +147,16 @@ async function openSink(
   const converters = conversion(clock, kafka.cluster.credentials(), { kafka, scope });
   const batchSize = definition.batchSize?.(config) ?? 1000;
   const retryPolicy = definition.retryPolicy?.(config);
+  const listDeliveredPartitions = async () => {
+    const group = sinkGroupId(name, common['group.id']);
+    try {
+      const commits = await scope.callRuntime(() => kafka.admin.groups.committed(group));
+      // An offset of an operator or of Kafka Connect has no position.
+      return commits.filter((commit) => (committedPosition(commit)?.marks.length ?? 0) > 0);
+    } catch (cause) {
+      throw new RetriableError(`Cannot read the offsets of ${group}: ${errorMessage(cause)}`, { cause });
+    }
+  };
   const opened = await openInScope(scope, () =>
     definition.open({
       name,
@@ -174,16 +184,8 @@ async function openSink(
           throw new RetriableError(`${message}: ${errorMessage(cause)}`, { cause });
         }
       },
-      async hasCommittedOffsets() {
-        const group = sinkGroupId(name, common['group.id']);
-        try {
-          const commits = await scope.callRuntime(() => kafka.admin.groups.committed(group));
-          // An offset of an operator or of Kafka Connect has no position.
-          return commits.some((commit) => (committedPosition(commit)?.marks.length ?? 0) > 0);
-        } catch (cause) {
-          throw new RetriableError(`Cannot read the offsets of ${group}: ${errorMessage(cause)}`, { cause });
-        }
-      },
+      hasCommittedOffsets: async () => (await listDeliveredPartitions()).length > 0,
+      listDeliveredPartitions,
       async produce(topic, record) {
         try {
           await scope.callRuntime(() => producer().send(topic, { key: null, ...record }));

@@ -4,13 +4,16 @@
 // The history index has one document for each connector, which names the current index of each topic with
 // its UUID. All workers therefore see a loss, also after a restart. A reset of the offsets clears it.
 //
-// The document is stored before the first record. If it is missing later, all indexes have disappeared.
+// The document is stored before the first record. If it is missing later, all indexes have disappeared,
+// unless the histories have format 0. The releases of that format did not store it, and used keys as ids.
 //
 // Invariant: the deletion of an index of an earlier day or month, or of one before a rollover, is no loss.
 
+import type { TopicPartition } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
 import { RecordError } from '../../api/connector.ts';
 import type { HistoryStore, SinkRecord } from '../../api/writer-api.ts';
+import { hasEarlierFormat } from '../../sink/recovery/check-history.ts';
 import type { IndexIdentity } from './widen-index.ts';
 
 export interface CurrentIndexesOptions {
@@ -19,8 +22,8 @@ export interface CurrentIndexesOptions {
   readonly histories: HistoryStore;
   /** @throws RecordError if the name is invalid */
   readonly indexOf: (record: Pick<SinkRecord, 'topic' | 'timestamp'>) => string;
-  /** Whether the sink has stored records before. */
-  readonly hasCommittedOffsets: () => Promise<boolean>;
+  /** Returns the partitions of which the sink has stored records before. */
+  readonly listDeliveredPartitions: () => Promise<readonly TopicPartition[]>;
   readonly identify: (name: string, signal: AbortSignal) => Promise<IndexIdentity | undefined>;
 }
 
@@ -35,6 +38,7 @@ interface CurrentIndex extends IndexIdentity {
 interface State {
   readonly indexes: readonly CurrentIndex[];
   readonly loss?: { readonly name: string; readonly timeMs: number } | undefined;
+  readonly usesKeys?: true | undefined;
 }
 
 /** In the id of the document that describes a whole connector. */
@@ -49,14 +53,20 @@ export class CurrentIndexes {
   readonly #options: CurrentIndexesOptions;
   /** As it was last read or stored. */
   #state = EMPTY;
-  /** The topic of a partition that this task has acquired. */
-  #topic: string | undefined;
+  /** A partition that this task has acquired. */
+  #partition: TopicPartition | undefined;
+  #hasStarted = false;
   #nextCheckMs = -Infinity;
   /** By original topic, the day of the newest record that this task has noted. */
   readonly #notedDays = new Map<string, number>();
 
   constructor(options: CurrentIndexesOptions) {
     this.#options = options;
+  }
+
+  /** Whether the documents have their keys as ids, unless "key.ignore" is set. Call `start` first. */
+  get usesKeys(): boolean {
+    return this.#state.usesKeys === true;
   }
 
   /** Also starts a check from time to time, because an idle sink sends no request that would show a loss. */
@@ -78,15 +88,10 @@ export class CurrentIndexes {
   }
 
   /** Call it before the sink writes a partition. */
-  async start(topic: string, signal: AbortSignal): Promise<void> {
-    const isFirst = this.#topic === undefined;
-    this.#topic = topic;
-    try {
-      if (isFirst) await this.check(signal);
-    } catch (error) {
-      this.#topic = undefined;
-      throw error;
-    }
+  async start({ topic, partition }: TopicPartition, signal: AbortSignal): Promise<void> {
+    this.#partition = { topic, partition };
+    if (!this.#hasStarted) await this.check(signal);
+    this.#hasStarted = true;
   }
 
   /** Call it after the sink has stored a record. */
@@ -102,9 +107,9 @@ export class CurrentIndexes {
     await this.check(signal);
     const identity = await identify(name, signal);
     if (identity !== undefined)
-      await this.#update(({ indexes, loss }) => {
-        const others = indexes.filter((each) => each.originalTopic !== originalTopic);
-        return { indexes: [...others, { ...identity, originalTopic, topic, name }], loss };
+      await this.#update((state) => {
+        const others = state.indexes.filter((each) => each.originalTopic !== originalTopic);
+        return { ...state, indexes: [...others, { ...identity, originalTopic, topic, name }] };
       }, signal);
     // A record from the future has not created today's index.
     if (identity !== undefined || day <= today) this.#notedDays.set(originalTopic, Math.min(day, today));
@@ -115,7 +120,7 @@ export class CurrentIndexes {
     const { histories, identify, clock } = this.#options;
     const stored = await histories.read(ALL_TOPICS, signal);
     if (stored !== undefined) this.#state = parseState(stored);
-    else if (this.#topic !== undefined) await this.#create(this.#topic, signal);
+    else if (this.#partition !== undefined) await this.#create(this.#partition, signal);
     for (const noted of this.#state.indexes) {
       const { originalTopic, topic, name } = noted;
       if (name !== this.#findCurrentName(topic)) continue;
@@ -129,6 +134,7 @@ export class CurrentIndexes {
         );
         if (others.length === state.indexes.length) return state;
         return {
+          ...state,
           indexes: found === undefined ? others : [...others, { ...noted, ...found }],
           loss: isRollover ? state.loss : { name, timeMs: clock.now() },
         };
@@ -142,22 +148,36 @@ export class CurrentIndexes {
 
   /** Forgets the indexes and their loss, because the sink will write its topics again. */
   clear(signal: AbortSignal): Promise<void> {
-    return this.#update(() => EMPTY, signal);
+    return this.#update(({ usesKeys }) => ({ ...EMPTY, usesKeys }), signal);
   }
 
-  async #create(topic: string, signal: AbortSignal): Promise<void> {
-    const { histories, hasCommittedOffsets, clock } = this.#options;
-    const hasWritten = this.#state.indexes.length > 0 || (await hasCommittedOffsets());
+  async #create(acquired: TopicPartition, signal: AbortSignal): Promise<void> {
+    const { histories, listDeliveredPartitions, clock } = this.#options;
+    const { topic } = acquired;
+    const delivered = await listDeliveredPartitions();
+    const isEarlier = hasEarlierFormat(await this.#findHistory([acquired, ...delivered], signal));
+    const hasWritten = !isEarlier && (this.#state.indexes.length > 0 || delivered.length > 0);
     const loss = hasWritten
       ? { name: this.#findCurrentName(topic) ?? topic, timeMs: clock.now() }
       : undefined;
-    let text = JSON.stringify({ ...EMPTY, loss });
+    let text = JSON.stringify({ ...EMPTY, loss, usesKeys: isEarlier || undefined });
     const createText = (stored: string | undefined): string | undefined => {
       text = stored ?? text;
       return stored === undefined ? text : undefined;
     };
     await histories.update(ALL_TOPICS, createText, signal);
     this.#state = parseState(text);
+  }
+
+  async #findHistory(
+    partitions: readonly TopicPartition[],
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    for (const partition of partitions) {
+      const history = await this.#options.histories.read(partition, signal);
+      if (history !== undefined) return history;
+    }
+    return undefined;
   }
 
   #findCurrentName(topic: string): string | undefined {

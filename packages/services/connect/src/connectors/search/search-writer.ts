@@ -127,12 +127,12 @@ export class SearchWriter implements SinkWriter {
 
   async acquire(partition: TopicPartition, signal: AbortSignal): Promise<void> {
     const { findBulkOptions, acquireFence, lateEvents } = this.#options;
+    await this.#options.currentIndexes?.start(partition, signal);
     const bulk = await findBulkOptions(partition.topic);
     // Any other id belongs to one record, so the order of the requests does not matter.
     const hasKeyIds = bulk.idSource('') === 'key' && !bulk.usesDataStreams;
     const fence = hasKeyIds ? await acquireFence?.(partition, signal) : undefined;
     this.#assignments.set(signal, { bulk, fence });
-    await this.#options.currentIndexes?.start(partition.topic, signal);
     await lateEvents?.refresh(partition.topic, signal);
   }
 

@@ -151,6 +151,31 @@ for (const policy of ['delete', 'compact'])
           assert.match((await sink.watch()).warning!, REFILL);
         }));
 
+test('keeps the keys as ids in the index of an earlier release, and reports no loss', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { engine, send, start, reset } = await setUp(simulation, 'delete');
+    await send('ada', { n: 1 });
+    let sink = await start();
+    await sink.watch();
+    await sink.close();
+    // That release has the same commits, but no document for the whole connector.
+    const { partition } = (await simulation.kafka.admin.groups.committed('connect-index')).find(
+      ({ offset }) => offset === 1,
+    )!;
+    for (const index of ['clicks', 'moldau-offsets']) engine.handle('DELETE', `/${index}`);
+    const history = '3/p1VeJWbzNCGt4drC2XiJPw/0.1.0.heylzg.my1ieu3s/1.1.0.1nzpv37.my1ieuvk epochs=0/0';
+    engine.handle('PUT', '/moldau-offsets', '{}');
+    engine.handle('PUT', `/moldau-offsets/_doc/index%2Bclicks%2B${partition}`, JSON.stringify({ history }));
+    for (const n of [2, 3, 4]) {
+      if (n === 4) await reset();
+      await send('ada', { n });
+      sink = await start();
+      assert.doesNotMatch((await sink.watch()).warning ?? '', /disappeared/);
+      await sink.close();
+      assert.deepEqual(engine.documents('clicks'), { ada: { n } });
+    }
+  }));
+
 test("reports the deletion of today's index for a week, but not that of an earlier day", () =>
   SimulatedConnect.run(async (simulation) => {
     const { engine, send, start } = await setUp(simulation, 'delete', { index: '{topic}-{day}' });

@@ -28,7 +28,7 @@ import type { SinkConfig } from '../../sink/sink-config.ts';
 import { PROXY_UNSUPPORTED, translateTlsConfigs } from '../../toolkit/http-client.ts';
 import { RETRY_CONFIG_DEF, retryPolicy } from '../../toolkit/retry-config.ts';
 import { type BulkOptions, indexName } from './bulk-request.ts';
-import { CurrentIndexes } from './current-indexes.ts';
+import { CurrentIndexes, type CurrentIndexesOptions } from './current-indexes.ts';
 import { findIndexPatterns } from './erase-documents.ts';
 import { EventIndex } from './event-index.ts';
 import { HistoryIndex } from './history-index.ts';
@@ -280,7 +280,7 @@ export const search = defineSink({
       limitsDynamicFields && creates === 'index'
         ? ({ _meta: { moldau_mapping: 'created' } } as const)
         : undefined;
-    const currentIndexes = watchIndexes(context, engine, context.hasCommittedOffsets);
+    const currentIndexes = watchIndexes(context, engine, context.listDeliveredPartitions);
     const onMissing = currentIndexes && ((signal: AbortSignal) => currentIndexes.check(signal));
     const catalog = new IndexCatalog({
       connector: name,
@@ -306,10 +306,12 @@ export const search = defineSink({
             return new InsertedDocuments({ engine, histories, bulk, journal, partition, fence, signal });
           }
         : undefined,
-      findBulkOptions: async (topic) =>
-        followsTopic(config) && (await isCompacted(topic, context))
-          ? { ...bulkOptions(config, true), connector: name }
-          : bulk,
+      async findBulkOptions(topic) {
+        if (!followsTopic(config)) return bulk;
+        if (await isCompacted(topic, context)) return { ...bulkOptions(config, true), connector: name };
+        if (currentIndexes?.usesKeys !== true) return bulk;
+        return { ...bulkOptions({ ...config, 'key.ignore': false }), connector: name };
+      },
       currentIndexes,
       keywordLength: hasOwnClass(config) ? MAX_KEYWORD_LENGTH : DYNAMIC_KEYWORD_LENGTH,
       replica:
@@ -370,14 +372,14 @@ function createEngine({
 function watchIndexes(
   { name: connector, config, clock }: ConnectorContext<typeof CONFIG_DEF>,
   engine: SearchEngine,
-  hasCommittedOffsets = async () => false,
+  listDeliveredPartitions: CurrentIndexesOptions['listDeliveredPartitions'] = async () => [],
 ): CurrentIndexes | undefined {
   const bulk = { ...bulkOptions(config), connector };
   if (bulk.idSource('') === 'generated' || bulk.method === 'replica') return undefined;
   return new CurrentIndexes({
     connector,
     clock,
-    hasCommittedOffsets,
+    listDeliveredPartitions,
     histories: new HistoryIndex({ engine, index: config['offsets.index'], connector }),
     indexOf: (record) => indexName(record, bulk),
     identify: (index, signal) => identifyIndex(engine, index, signal),

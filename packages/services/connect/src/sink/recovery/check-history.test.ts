@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { SinkLog } from '@moldau/client/service';
-import { checkHistory, createOwnership, loadMigration } from './check-history.ts';
+import { findRecordId, listUndelivered, type SinkLog } from '@moldau/client/service';
+import { checkHistory, createOwnership, loadMigration, readHistory } from './check-history.ts';
 
 /** An empty log of the topic `a`. */
 const LOG: SinkLog = {
@@ -63,4 +63,35 @@ void test('a history of an earlier format keeps its owner, and is claimed in the
   assert.equal(createOwnership(LOG, 7, migrate).claim(history), undefined);
   assert.throws(() => createOwnership(LOG, 6, migrate).claim(history), /owner epoch 7/);
   await assert.rejects(check('5/a x', 8), { name: 'ConnectorFailure', message: /"5\/a x" is invalid/ });
+});
+
+void test('records keep the ids that an earlier release has given them', async () => {
+  const undeleted = await readHistory(
+    '13/a 0 9 moved=1/1/10/12/10 lost=0/0/0/9/2368735889 reset=2 epochs=0/0',
+  );
+  assert.deepEqual(
+    [7, 9, 10, 11, 12].map((offset) => String(findRecordId(undeleted, offset))),
+    ['7', '2000000000000009', '1000000000000000', '1000000000000001', '2000000000000012'],
+  );
+});
+
+void test('follows the undeletion of a topic that an earlier release has left', async () => {
+  const history = '2/b 0 left=a/0/9/0/9/0/9 lost=0/9/0/9/2368735889 has=0/0/0/2 epochs=0/0';
+  const merge = {
+    partition: 0,
+    topicId: 'a',
+    successorId: 'b',
+    recordsEnd: 10,
+    start: 10,
+    end: 12,
+    shift: 10,
+  };
+  const describe = async () => ({ ...(await LOG.describe()), endOffset: 13 });
+  const log = { ...LOG, describe, listMerges: async () => [merge] };
+  const checked = await checkHistory({ position: 2, history }, log, 0);
+  assert.equal(checked.history.repeated, undefined);
+  assert.deepEqual(listUndelivered(checked.history, { start: 0, end: 13 }), [
+    { start: 9, end: 10 },
+    { start: 12, end: 13 },
+  ]);
 });

@@ -56,7 +56,7 @@ export async function checkHistory(
   log: SinkLog,
   ownerEpoch?: number,
 ): Promise<CheckedHistory> {
-  const stored = withOwner(parseStored(text, await loadMigration(text)), ownerEpoch);
+  const stored = withOwner(await readHistory(text), ownerEpoch);
   const { epochs } = stored;
   const hasTakenOver = epochs !== undefined && epochs.owner > epochs.writer;
   const mayLackRecords = epochs === undefined || hasTakenOver;
@@ -125,6 +125,11 @@ export function confineOwnership({ claim, verify }: Ownership, scope: TaskScope)
   return { claim, verify: (history) => scope.callRuntime(() => verify(history)) };
 }
 
+/** @throws ConnectorFailure if the stored text is invalid */
+export async function readHistory(text: string | undefined): Promise<SinkHistory> {
+  return parseStored(text, await loadMigration(text));
+}
+
 /** Resolves to undefined unless an earlier release has stored the history. */
 export async function loadMigration(text: string | undefined): Promise<Migrate | undefined> {
   if (!hasEarlierFormat(text)) return undefined;
@@ -132,7 +137,7 @@ export async function loadMigration(text: string | undefined): Promise<Migrate |
 }
 
 /** Format 0 starts with an offset instead of its number. */
-function hasEarlierFormat(text = ''): boolean {
+export function hasEarlierFormat(text = ''): boolean {
   return /^\d/.test(text);
 }
 
