@@ -11,6 +11,7 @@ export {
   valueArbitrary,
 } from '@moldau/schemas/test-support/data-samples';
 export { startDisconnectingProxy } from './disconnecting-proxy.ts';
+export { readEarlierExport } from './earlier-exports.ts';
 export { openConverter } from './open-converter.ts';
 export { openSink, sinkRecord, type TestSink, writeAndFlush } from './open-sink.ts';
 export { type LoggedEvent, recordInto } from './recorded-log.ts';

@@ -3,12 +3,13 @@
 import assert from 'node:assert/strict';
 import { globSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, sep } from 'node:path';
+import { dirname, join, sep } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { connect, json, string, topic } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { parquetReadObjects } from 'hyparquet';
 import { waitUntil } from '@moldau/runtime/test-support';
+import { readEarlierExport } from '../../test-support/earlier-exports.ts';
 import { openSink } from '../../test-support/open-sink.ts';
 import { deliverAcrossRewinds, DELIVERED_ACROSS_REWINDS } from '../../test-support/rewound-log.ts';
 import { startConnectors, type RunningConnectors } from '../process/start-connectors.ts';
@@ -105,16 +106,39 @@ void test('continues in the same directory after the log was rewound or recreate
   });
 });
 
-void test('rejects an export in another format, and leaves it unchanged', async (t) => {
+for (const build of ['51f6fa967', 'ab9632bdd'] as const)
+  void test(`continues an export of ${build}, whose last file is still a draft`, async (t) => {
+    await using broker = await startBroker({
+      topics: { clicks: { partitions: 1, configs: { 'retention.ms': -1 } } },
+    });
+    await using kafka = connect({ brokers: broker.brokers });
+    const directory = createTempDirectory(t);
+    for (const [path, content] of readEarlierExport(`${build} first`, 'draft')) {
+      mkdirSync(dirname(join(directory, path)), { recursive: true });
+      writeFileSync(join(directory, path), content);
+    }
+    // The first four batches equal those that the export has read.
+    const producer = kafka.producer();
+    for (const n of [1, 2, 3, 4, 5]) await producer.send('clicks', { value: `{"n":${n}}`, timestamp: 1 });
+    const running = await startExport(broker, directory);
+    await Promise.race([waitUntil(() => running.status.connectors[0]!.records >= 5), running.stopped]);
+    await running.close();
+    assert.equal(running.status.connectors[0]!.warning, undefined);
+    assert.deepEqual(read(directory).numbers, [1, 2, 3, 4, 5]);
+    const link = readFileSync(join(directory, '_moldau/clicks/0/00000000000000000004.json'), 'utf8');
+    assert.match(link, /^\{"format":3,"next":5,"version":"5","history":"v1 .*"valueConverter":"json"/);
+  });
+
+void test('rejects an export in a newer format, and leaves it unchanged', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   const directory = createTempDirectory(t);
   mkdirSync(join(directory, '_moldau/clicks/0'), { recursive: true });
   const path = join(directory, '_moldau/clicks/0/00000000000000000000.json');
-  const link = JSON.stringify({ next: 3, by: 'old', files: [] });
+  const link = JSON.stringify({ format: 4, next: 3, by: 'new', files: [] });
   writeFileSync(path, link);
   await send(broker, 0, 5);
   const running = await startExport(broker, directory);
-  await assert.rejects(running.stopped, /has format 0, but this version supports format 3/);
+  await assert.rejects(running.stopped, /has format 4, but this version supports format 3/);
   await running.close();
   const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((each) =>
     each.isFile(),

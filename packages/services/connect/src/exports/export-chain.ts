@@ -97,6 +97,7 @@ export class ExportChain {
       format: LINK_FORMAT,
       ...end,
       lost: this.#end.lost,
+      contents: this.#end.contents,
       by: id,
       directory: this.#directory,
       files,
@@ -123,7 +124,7 @@ export class ExportChain {
     if (content === undefined) throw new RetriableError(`The commit file ${path} is missing.`);
     const text = Buffer.from(content).toString();
     try {
-      return parseLink(text, this.#directory, name);
+      return await parseLink(text, this.#directory, name);
     } catch (cause) {
       throw new ConnectorFailure((cause as Error).message, { cause });
     }

@@ -29,6 +29,8 @@ export interface ExportEnd {
   readonly claims?: number | undefined;
   /** One range that covers all offsets that had expired when a writer found their files to be lost. */
   readonly lost?: { readonly start: number; readonly end: number; readonly foundAtMs: number } | undefined;
+  /** How an earlier release has written its files. It is opaque, and kept for an import into an archive. */
+  readonly contents?: unknown;
 }
 
 export interface Link extends ExportEnd {
@@ -77,11 +79,15 @@ export function selectLinks(names: readonly string[]): string[] {
 }
 
 /** @throws MoldauError if the text is not a valid link of the directory */
-export function parseLink(text: string, directory: string, name: string): Link {
+export async function parseLink(text: string, directory: string, name: string): Promise<Link> {
   const path = `${directory}/${name}`;
   let link: Link;
   try {
     link = JSON.parse(text) as Link;
+    if ((link.format ?? 0) < LINK_FORMAT) {
+      const { migrateLink } = await import('@moldau/migrations/connect/migrate-link');
+      link = migrateLink({ ...link }) as Link;
+    }
     if (link.format === LINK_FORMAT && !isValid(link, link.directory ?? directory))
       throw new Error('The commit file has an invalid offset, or a path outside the export.');
   } catch (cause) {
@@ -98,7 +104,7 @@ export function parseLink(text: string, directory: string, name: string): Link {
   if (link.format === LINK_FORMAT) return link;
   throw new MoldauError(
     'INVALID_DATA',
-    `The export's commit file ${path} has format ${Number.isInteger(link.format) ? link.format : 0}, but this version supports ` +
+    `The export's commit file ${path} has format ${JSON.stringify(link.format).slice(0, 20)}, but this version supports ` +
       `format ${LINK_FORMAT}. Nothing was changed. Use the Moldau version that wrote it, or another directory.`,
   );
 }
