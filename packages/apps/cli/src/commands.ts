@@ -369,11 +369,15 @@ export const COMMANDS: CommandTable = {
     },
   },
   archive: {
-    summary: 'bring records back from the archive of a topic',
+    summary: 'restore records from the archive of a topic, or import files',
     commands: {
       restore: {
         summary: 'copy a period of an archive into a new topic',
         add: async (parent) => (await import('./archive/restore.ts')).addArchiveRestore(parent),
+      },
+      import: {
+        summary: 'add the records of exported files to an archive',
+        add: async (parent) => (await import('./archive/import.ts')).addArchiveImport(parent),
       },
     },
   },

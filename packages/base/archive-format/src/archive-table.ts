@@ -14,6 +14,7 @@
 //     moldau.last-sequence     that of Moldau's last snapshot, which another tool can expire
 //     moldau.oldest-sequence   see table-commit.ts
 //     moldau.erased            for which forgotten keys the files were checked, and up to which commit
+//     moldau.imported          identifies the last commit of an import
 //     moldau.retention         the connector that has first maintained the table, and its retention.ms
 //     moldau.retained-since    the time before which the retention has removed records
 //
@@ -108,6 +109,7 @@ export const PROPERTY = {
   lastSequence: 'moldau.last-sequence',
   oldestSequence: 'moldau.oldest-sequence',
   erased: 'moldau.erased',
+  imported: 'moldau.imported',
   retention: 'moldau.retention',
   retainedSince: 'moldau.retained-since',
 } as const;

@@ -58,6 +58,7 @@ export interface TableChange {
   readonly removed?: readonly DataFile[];
   readonly positions?: ReadonlyMap<number, Position>;
   readonly erased?: ErasureMark;
+  readonly imported?: string;
   readonly retention?: Retention;
   readonly retainedSinceMs?: number;
 }
@@ -163,6 +164,7 @@ export async function commitChange(
   for (const [partition, position] of positions)
     properties[PROPERTY.position + partition] = JSON.stringify(position);
   if (erased !== undefined) properties[PROPERTY.erased] = JSON.stringify(erased);
+  if (change.imported !== undefined) properties[PROPERTY.imported] = change.imported;
   if (retention !== undefined) properties[PROPERTY.retention] = JSON.stringify(retention);
   if (retainedSinceMs !== undefined) properties[PROPERTY.retainedSince] = String(retainedSinceMs);
   metadata = { ...metadata, location, properties, 'last-updated-ms': nowMs, 'metadata-log': [] };

@@ -1,6 +1,5 @@
 // `moldau archive restore`: copies a period of a topic's archive into a new topic.
 
-import type { RowFilter } from '@moldau/archive-format/erase-rows';
 import { MoldauError } from '@moldau/primitives';
 import { RESTORED_PREFIX } from '@moldau/protocol/reserved-names';
 import { type RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
@@ -52,19 +51,22 @@ export async function restoreArchive(
       `--into must start with "${RESTORED_PREFIX}", so that no sink stores the records again.`,
     );
   if (from >= until) throw usageFailure('--from must be before --until.');
-  const [{ ArchiveTable }, { readInOrder }, { openArchive }, { restorePeriod }] = await Promise.all([
-    import('@moldau/archive-format/archive-table'),
-    import('@moldau/archive-format/read-in-order'),
-    import('./open-archive.ts'),
-    import('./restore-period.ts'),
-  ]);
+  const [{ ArchiveTable }, { readInOrder }, { findErasedKeys, openArchive }, { restorePeriod }] =
+    await Promise.all([
+      import('@moldau/archive-format/archive-table'),
+      import('@moldau/archive-format/read-in-order'),
+      import('./open-archive.ts'),
+      import('./restore-period.ts'),
+    ]);
   await using opened = await openArchive(context, options, topic, options.url);
   const table = await ArchiveTable.load(opened.store, topic);
   if (table === undefined)
     throw new CommandFailure(
       EXIT.notFound,
       `${options.url ?? 'The connector'} has no archive of the topic ${topic}.` +
-        (options.url === undefined ? '' : ' --url is the directory above the table.'),
+        (options.url === undefined
+          ? ''
+          : ' --url is the directory above the table. For plain files, first run "moldau archive import".'),
     );
   let progress: Progress | undefined;
   try {
@@ -108,14 +110,6 @@ export async function restoreArchive(
   } finally {
     progress?.clear();
   }
-}
-
-/** An old copy of the archive still has the records of the keys that `moldau forget` has erased since. */
-async function findErasedKeys(context: CommandContext, topic: string): Promise<RowFilter | undefined> {
-  const { ErasureLog } = await import('@moldau/connect/erasure');
-  const log = new ErasureLog(await context.kafka(), context.signal);
-  await log.refresh();
-  return log.requests.findKeys(topic);
 }
 
 /** Sinks and SQL take the types of the records from the subjects of their topic. */

@@ -74,6 +74,7 @@ export {
   parseHistory,
   type SinkHistory,
   type SinkLog,
+  splitVersion,
 } from '../service/sink-history.ts';
 
 // Group membership without a consumer, to divide work.

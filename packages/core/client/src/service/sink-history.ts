@@ -209,6 +209,11 @@ export function findRecordId({ branches }: SinkHistory, offset: number): bigint 
   return BigInt(number) * OFFSETS_PER_BRANCH + BigInt(offset - shift);
 }
 
+/** Returns the parts of an id or a version. */
+export function splitVersion(version: bigint): { readonly branch: number; readonly offset: number } {
+  return { branch: Number(version / OFFSETS_PER_BRANCH), offset: Number(version % OFFSETS_PER_BRANCH) };
+}
+
 /** Returns the version of offset 0. It is above all versions from before the last change of the log. */
 export function findBaseVersion({ branches }: SinkHistory): bigint {
   return BigInt(branches.at(-1)!.number) * OFFSETS_PER_BRANCH;

@@ -2,3 +2,5 @@
 // API.
 
 export { type OpenedStore, openStoreFromUrl } from '../stores/open-store.ts';
+
+export const loadImport = () => import('../archive/import/import-export.ts');

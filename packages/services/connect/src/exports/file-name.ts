@@ -14,7 +14,7 @@ export interface FileName {
   readonly last: bigint | undefined;
 }
 
-const AFTER_TOPIC = /^(\D+)(\d+)\1(\d+)/;
+const AFTER_TOPIC = /^(\D+)(\d+)\1(\d+)(?:\1(\d+))?/;
 
 /** Returns a name without its extension. */
 export function formatFileName(name: FileName, offsetDigits: number): string {
@@ -28,7 +28,9 @@ export function formatFileName(name: FileName, offsetDigits: number): string {
 export function parseFileName(
   name: string,
   topic: string,
-): Pick<FileName, 'partition' | 'first'> | undefined {
+): Pick<FileName, 'partition' | 'first' | 'last'> | undefined {
   const match = name.startsWith(topic) ? AFTER_TOPIC.exec(name.slice(topic.length)) : null;
-  return match === null ? undefined : { partition: Number(match[2]), first: BigInt(match[3]!) };
+  if (match === null) return undefined;
+  const last = match[4] === undefined ? undefined : BigInt(match[4]);
+  return { partition: Number(match[2]), first: BigInt(match[3]!), last };
 }

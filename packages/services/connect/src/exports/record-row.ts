@@ -11,6 +11,7 @@
 
 import { parseJson } from '@moldau/schemas/data/json';
 import { quoteJson, stringifyJson } from '@moldau/schemas/data/payload';
+import { isPlainObject } from '@moldau/schemas/data/schema';
 
 interface RecordRow {
   readonly key: string | null;
@@ -37,6 +38,17 @@ export function formatRow({ key, time, value }: RecordRow): string {
   return fields === '{}' ? `{${end}` : `${fields.slice(0, -1)},${end}`;
 }
 
+/** The inverse of formatRow(), for a parsed row. Returns undefined if the row is of another kind. */
+export function splitRow(row: unknown): (Omit<RecordRow, 'value'> & { readonly value: unknown }) | undefined {
+  if (!isPlainObject(row)) return undefined;
+  const { [KEY_FIELD]: key, [TIME_FIELD]: time, ...fields } = row;
+  if (!isNullableText(key) || !isNullableText(time)) return undefined;
+  if (Object.keys(fields).join() === VALUE_FIELD) return { key, time, value: fields[VALUE_FIELD] };
+  const unescape = (name: string): string => (RESERVED_NAME.test(name) ? name.replace(/^__/, '_') : name);
+  const entries = Object.entries(fields).map(([name, item]) => [unescape(name), item]);
+  return { key, time, value: Object.fromEntries(entries) };
+}
+
 /** Returns the name that a field of the value has in a row. */
 export function escapeField(name: string): string {
   return RESERVED_NAME.test(name) ? `_${name}` : name;
@@ -44,6 +56,10 @@ export function escapeField(name: string): string {
 
 export function escapeFields(value: object): object {
   return Object.fromEntries(Object.entries(value).map(([name, item]) => [escapeField(name), item]));
+}
+
+function isNullableText(value: unknown): value is string | null {
+  return value === null || typeof value === 'string';
 }
 
 function quote(text: string | null): string {

@@ -28,7 +28,7 @@ import {
 } from '../toolkit/http-client.ts';
 import { asSentence } from '../toolkit/retry.ts';
 import { BucketStore, PROBE_DIRECTORY } from './bucket-store.ts';
-import { classify, DirectoryStore, requireWritable } from './file-store.ts';
+import { classify, DirectoryStore, type FileStore, requireWritable } from './file-store.ts';
 import {
   DEFAULT_HDFS_TIMEOUT_MS,
   findKeytabEndpoints,
@@ -37,7 +37,7 @@ import {
 import { WebHdfsStore } from './web-hdfs-store.ts';
 
 export interface OpenedStore {
-  readonly store: TableStore;
+  readonly store: TableStore & Pick<FileStore, 'listTree'>;
   /** Returns the URL that readers such as Spark use, without a trailing slash. */
   location(): Promise<string>;
   /** Throws unless the store can be written. It leaves nothing behind. */
@@ -170,6 +170,9 @@ function openDirectory({ config, allowedPaths }: StoreContext): OpenedStore {
   return {
     store: {
       list: (path) => files.list(path).catch(fail),
+      async *listTree(path) {
+        yield* await listAll(files, path).catch(fail);
+      },
       read: (path) => files.read(path).catch(fail),
       write: (path, content) => files.write(path, content).catch(fail),
       claim: (path, content) => files.claim(path, content).catch(fail),
@@ -271,6 +274,9 @@ function openLazyBucket({ config, clock, random, allowedPaths }: StoreContext): 
   return {
     store: {
       list: async (path) => (await read((files) => files.list(path))) ?? [],
+      async *listTree(path) {
+        yield* (await read((files) => listAll(files, path))) ?? [];
+      },
       read: (path) => read((files) => files.read(path)),
       write: (path, content) => write((files) => files.write(path, content)),
       claim: (path, content) => write((files) => files.claim(path, content)),
@@ -285,6 +291,12 @@ function openLazyBucket({ config, clock, random, allowedPaths }: StoreContext): 
       for (const bucket of [reader, writer]) (await bucket?.catch(() => undefined))?.close();
     },
   };
+}
+
+async function listAll(files: FileStore, directory: string): Promise<string[]> {
+  const paths: string[] = [];
+  for await (const path of files.listTree(directory)) paths.push(path);
+  return paths;
 }
 
 function rethrowWithHint(cause: unknown, hint: string): never {

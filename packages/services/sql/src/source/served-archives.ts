@@ -84,7 +84,8 @@ export class ServedArchives {
       throw new Error(
         url === undefined
           ? 'Its connector has not created it yet.'
-          : `${url} has no table ${topic}. Give the "url" of its connector, which is the directory above the table.`,
+          : `${url} has no table ${topic}. Give the "url" of its connector, which is the directory above the table. ` +
+              'For the files of a files, s3 or hdfs sink, first run "moldau archive import".',
       );
     const summary = {
       schema: table.schema,
