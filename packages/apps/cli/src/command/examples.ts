@@ -129,6 +129,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'connect pause': ['moldau connect pause archive'],
   'connect resume': ['moldau connect resume archive'],
   'archive restore': ['moldau archive restore clicks --from 2026-11-01 --until 2026-12-01'],
+  'archive import': ['moldau archive import clicks --files ./export --url ./archive'],
   forget: ['moldau forget visitor-42 --topic clicks', 'moldau forget visitor-42 --topic clicks --status'],
   'connect stop': ['moldau connect stop archive'],
   'connect reset': ['moldau connect reset warehouse'],
