@@ -21,6 +21,10 @@ export async function storeContract(opened: OpenedStore): Promise<void> {
   for (const text of ['longer', 'short']) await store.write('data/hint', Buffer.from(text));
   assert.equal(await readText('data/hint'), 'short');
   assert.deepEqual(await list('data'), ['empty', 'hint'], 'a listing has no directories or their files');
+  const tree: string[] = [];
+  for (const directory of ['data', 'missing'])
+    for await (const path of store.listTree(directory)) tree.push(path);
+  assert.deepEqual(tree.sort(), ['data/day=1/a b+ü.parquet', 'data/empty', 'data/hint']);
 
   const claims = await Promise.all(
     ['0', '1', '2', '3'].map((text) => store.claim('metadata/v1', Buffer.from(text))),

@@ -106,7 +106,7 @@ export class ConnectWorker {
   readonly ended: Promise<never>;
   readonly collectors: CollectorListener;
   readonly stalls: StallMonitor = new StallMonitor(this);
-  /** Whoever changes a connector holds it, so that the changes apply one at a time. */
+  /** A request or the migration holds it to change a connector, so that changes apply one at a time. */
   readonly changeMutex = new Mutex();
   readonly #migration: ConfigMigration = new ConfigMigration(this);
   readonly #fail: (error: Error) => void;
