@@ -66,16 +66,12 @@ const ALLOWED: readonly { readonly paths: RegExp; readonly text: RegExp }[] = [
   { paths: /./, text: /(?:young|old)[ _-]?generation|observedGeneration|metadata(?:\.|: \{ )generation/gi },
   // A parameter of Google Cloud Storage.
   { paths: /gcs-driver\.ts$/, text: /ifGenerationMatch/g },
-  // The stored names in a backup of format 1 or 3.
-  { paths: /\/migrations\/src\/backup\//, text: /generation/g },
+  // The stored names in the formats of earlier releases.
+  { paths: /\/migrations\/src\//, text: /folder|generation/g },
   // The HTTP collector, except in the packages that do not know it, and OpenTelemetry's product.
   { paths: /^(?!packages\/(?:core|base\/metrics)\/)/, text: /(?<!garbage ?|metrics? ?)collector/gi },
   { paths: /./, text: /OpenTelemetry Collector|\(garbage collector\)/g },
   { paths: /\/broker\/src\/(?:owner\/|.*\/(?:health-report|connect-access)\.ts$)/, text: /collectors/gi },
-  // The stored names in a cluster of schema version 17 or lower.
-  { paths: /\/migrations\/src\/cluster\//, text: /folder|generation/g },
-  // The stored name in the cluster.json of a data directory of format 1.
-  { paths: /\/migrations\/src\/data-directory\//, text: /folder/g },
   // The xxHash test vector.
   { paths: /lz4-frame\.test\.ts$/, text: /Nobody inspects/g },
 ];

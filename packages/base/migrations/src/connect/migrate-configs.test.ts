@@ -5,7 +5,7 @@ import { migrateConfigs } from './migrate-configs.ts';
 const COLLECTOR = { 'connector.class': 'http', topic: 'clicks', 'key.field': 'visitor' };
 
 const migrate = (configs: Record<string, Record<string, string>>) =>
-  Object.fromEntries(migrateConfigs(new Map(Object.entries(configs))));
+  Object.fromEntries(migrateConfigs(Object.entries(configs).map(([name, config]) => ({ name, config }))));
 
 test("removes a collector's own address and limits, and says what replaces them", () => {
   const earlier = { port: '8081', host: '0.0.0.0', 'max.rate': '5', 'address.header': 'x-real-ip' };
@@ -48,4 +48,15 @@ test('changes no valid config, and omits those of Kafka Connect', () => {
     collect: { config: collect, changes: [] },
     sink: { config: sink, changes: [] },
   });
+});
+
+test('states the former defaults of a PostgreSQL sink only if it has no revision', () => {
+  const config = { 'connector.class': 'postgres', topics: 'audit.events' };
+  const migrated = migrateConfigs([
+    { name: 'older', config },
+    { name: 'newer', config, revision: 1 },
+  ]);
+  assert.equal(migrated.get('older')!.config['topics.to.tables.mapping'], 'audit.events:audit.events');
+  assert.match(migrated.get('older')!.changes.join(), /topics.to.tables.mapping.*project file/);
+  assert.deepEqual(migrated.get('newer'), { config, changes: [] });
 });

@@ -4,13 +4,20 @@
 //     format 1    connector-NAME   { properties, revision?, format: 1 }
 //
 // In format 0, a collector can have had its own port and limits, and secrets can be in plain text. The worker
-// encrypts those when it stores the result.
+// encrypts those when it stores the result. A PostgreSQL sink without a revision had other defaults.
 //
 // Invariants:
-// - A config that is valid in format 1 stays as it is.
+// - A config that means the same in format 1 stays as it is.
 // - No collector gets the events that were meant for another one.
+import { migratePostgresSinkConfig } from '../cdc/sink-configs/from-0.ts';
 
 type Config = Readonly<Record<string, string>>;
+
+interface StoredConnector {
+  readonly name: string;
+  readonly config: Config;
+  readonly revision?: number | undefined;
+}
 
 export interface MigratedConfig {
   readonly config: Config;
@@ -24,18 +31,27 @@ const MAX_BODY_BYTES = 8 * 1024 * 1024;
 /**
  * Omits a connector with a Java class name, because a worker of Kafka Connect can still need its record.
  *
- * @param configs all connectors in format 0, by name
+ * @param connectors all connectors in format 0
  */
-export function migrateConfigs(configs: ReadonlyMap<string, Config>): Map<string, MigratedConfig> {
-  const own = [...configs].filter(([, config]) => !/^[\w.]*Connector$/.test(config['connector.class'] ?? ''));
-  const paths = own.flatMap(([, config]) => (isCollector(config) ? findPath(config) : []));
+export function migrateConfigs(connectors: readonly StoredConnector[]): Map<string, MigratedConfig> {
+  const own = connectors.filter(({ config }) => !/^[\w.]*Connector$/.test(config['connector.class'] ?? ''));
+  const paths = own.flatMap(({ config }) => (isCollector(config) ? findPath(config) : []));
   return new Map(
-    own.map(([name, config]) => {
-      if (!isCollector(config)) return [name, { config, changes: [] }];
+    own.map(({ name, config, revision }) => {
+      if (!isCollector(config))
+        return [name, revision === undefined ? stateDefaults(config) : { config, changes: [] }];
       const isPathTaken = paths.filter((path) => path === findPath(config)).length > 1;
       return [name, migrateCollector(name, config, isPathTaken)];
     }),
   );
+}
+
+function stateDefaults(earlier: Config): MigratedConfig {
+  const config = migratePostgresSinkConfig(earlier);
+  const changes = Object.entries(config)
+    .filter(([name, value]) => earlier[name] !== value)
+    .map(([name, value]) => `"${name}" is now ${value}, its former default. Add it to your project file.`);
+  return { config, changes };
 }
 
 function isCollector(config: Config): boolean {

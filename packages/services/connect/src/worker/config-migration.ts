@@ -32,7 +32,7 @@ export class ConfigMigration {
       connectors.all.filter(({ name }) => connectors.findFormat(name) < CONFIG_FORMAT);
     if (listEarlier().length === 0) return;
     const { migrateConfigs } = await import('@moldau/migrations/connect/migrate-configs');
-    this.#unstored = migrateConfigs(new Map(listEarlier().map(({ name, config }) => [name, config])));
+    this.#unstored = migrateConfigs(listEarlier());
     for (const [name, { config }] of this.#unstored) connectors.replaceConfig(name, config);
   }
 
