@@ -17,6 +17,8 @@ services: { api: { produces: [orders] } }
 `;
 /** The highest acceptable result of `systemd-analyze security`, from 0 to 100. */
 const MAX_EXPOSURE = 15;
+/** How long a graceful shutdown may take. */
+const SHUTDOWN_SECONDS = 20;
 
 const directive = (name: string, unit = UNIT): string[] =>
   [...unit.matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map((match) => match[1]!);
@@ -30,6 +32,13 @@ export async function checkSystemdUnit(directory: string, release: string): Prom
   // An unknown directive causes only a warning, so the output must be empty too.
   assert.equal(await runCommand('sh', ['-c', 'systemd-analyze verify "$0" "$1" 2>&1', unit, applyUnit]), '');
   await runCommand('systemd-analyze', ['security', '--offline=true', `--threshold=${MAX_EXPOSURE}`, unit]);
+
+  // The promises of docs/operations/systemd.md. The suite procedures shows them on a real systemd.
+  assert.deepEqual(directive('Restart'), ['on-failure']);
+  assert.deepEqual(directive('RestartPreventExitStatus'), ['2']);
+  assert.deepEqual(directive('StartLimitIntervalSec'), ['0']);
+  assert.deepEqual(directive('WantedBy'), ['multi-user.target']);
+  assert.ok(Number(directive('TimeoutStopSec')[0]) > SHUTDOWN_SECONDS);
 
   const trace = await traceBroker(directory, release);
   const allowed = await allowedSystemCalls();

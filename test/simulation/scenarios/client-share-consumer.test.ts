@@ -191,3 +191,18 @@ test('a worker that closes before the response to its join does not stay in the 
     const group = await world.connect().admin.groups.describe('workers');
     assert.deepEqual(group.members, []);
   }));
+
+test('a worker that closes right after it has accepted a job does not leave it to the next one', () =>
+  simulate({}, async (world) => {
+    const send = await createQueue(world);
+    await send(0, 2, 'one batch');
+    const first = world.connect().shareConsumer({ group: 'workers', topics: ['jobs'] });
+    for await (const record of first) {
+      record.accept();
+      break;
+    }
+    await first.close();
+    const second = startWorker(world, () => 0);
+    await world.sleep(2 * MINUTE);
+    assert.deepEqual(second.started, [1]);
+  }));

@@ -14,7 +14,7 @@ const schema: DataSchema = {
   ],
 };
 
-function sizeAfter(config: Readonly<Record<string, string>>): unknown {
+function sizeAfter(config: Readonly<Record<string, string>>, size: number | null = null): unknown {
   const errors: string[] = [];
   const transform = planTransforms(
     { transforms: ['a'], predicates: [] },
@@ -24,7 +24,7 @@ function sizeAfter(config: Readonly<Record<string, string>>): unknown {
   );
   assert.deepEqual(errors, []);
   const key = { schema: undefined, value: null };
-  const value = { schema, value: { id: 1, size: null } };
+  const value = { schema, value: { id: 1, size } };
   const result = transform!({ topic: 't', partition: 0, offset: 0, timestamp: 0, key, value, headers: [] });
   return (result!.value.value as { readonly size: unknown }).size;
 }
@@ -36,4 +36,5 @@ for (const config of [
   void test(`${config.type} replaces a null field with its default unless that is disabled`, () => {
     assert.equal(sizeAfter(config), 5);
     assert.equal(sizeAfter({ ...config, 'replace.null.with.default': 'false' }), null);
+    assert.equal(sizeAfter(config, 0), 0);
   });
