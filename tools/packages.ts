@@ -6,6 +6,9 @@ import { readdirSync } from 'node:fs';
 /** The groups of packages, top first. A package may import its own group and those after it. */
 export const GROUPS = ['apps', 'services', 'core', 'base'] as const;
 
+/** Matches the path of a package's source file that is not a test. */
+export const PRODUCT_FILE = /^packages\/[^/]+\/[^/]+\/src\/(?!.*\.test\.ts$)/;
+
 /** Maps a package's name, such as "client", to its directory relative to the repository root. */
 export const PACKAGES: ReadonlyMap<string, string> = new Map(
   GROUPS.flatMap((group) =>

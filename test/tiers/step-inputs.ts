@@ -10,6 +10,7 @@ import { hash } from 'node:crypto';
 import { posix } from 'node:path';
 import { listUsedFiles } from '../../tools/changes/affected-files.ts';
 import type { ImportGraph } from '../../tools/import-graph.ts';
+import { PRODUCT_FILE } from '../../tools/packages.ts';
 import { fileTier, isDeterministic } from '../../tools/test-runner/file-tier.ts';
 import type { Step, Suites } from './tiers.ts';
 
@@ -32,8 +33,6 @@ const TEST_CODE = /^(?:test|tools|bench)\/.*\.ts$/;
 const CHECK_CONFIGS = ['.github/', '.oxfmtrc.json', '.oxlintrc.json', 'knip.jsonc', 'test/coverage/'];
 /** These name pages and directories on behalf of some suites, whose own code names or imports them too. */
 const INSTALLERS = ['test/harness/install-cache.ts', 'test/harness/release-builds.ts'];
-/** Its imports reach every package, also those that a broker loads only on demand. */
-const PRODUCT = /^packages\/[^/]+\/[^/]+\/src\/(?!.*\.test\.ts$)/;
 /** Every step starts through these, or runs its test files with them. */
 const RUNNERS = ['tools/run.mjs', 'tools/test.ts'];
 
@@ -72,9 +71,10 @@ export class StepInputs {
     // The static checks and some tests scan the whole repository.
     if (isDeterministic(step.tier)) return files;
     const used = new Set([...this.ownFiles(step), ...RUNNERS]);
-    // The loop also visits the files that it adds.
+    // The loop also visits the files that it adds. The product's imports reach every package, also those that a
+    // broker loads only on demand.
     for (const file of used)
-      if (graph.has(file) && !PRODUCT.test(file))
+      if (graph.has(file) && !PRODUCT_FILE.test(file))
         for (const next of listUsedFiles(file, this.#text(file), graph.get(file)!)) used.add(next);
     const ignores = this.#ignores(step, [...used]);
     return files.filter((file) => used.has(file) || !ignores(file));

@@ -7,9 +7,9 @@
 import { chmodSync, existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { PRODUCT_FILE } from '../packages.ts';
 
 const ROOT = join(import.meta.dirname, '..', '..');
-const PRODUCT_FILE = /^packages\/[^/]+\/[^/]+\/src\/(?!.*\.test\.ts$)/;
 
 /** The tiers whose test files run before every merge, and so count for the baseline. */
 export const MEASURED_TIERS: readonly string[] = ['quick', 'slow', 'ci'];
