@@ -46,7 +46,7 @@ export interface Header extends Digest, Progress {
 /** No store key has this text. */
 export const HEADER_KEY = '!';
 /** A changelog in another format is not restored, even if the application's description is lost. */
-const HEADER_FORMAT = 1;
+export const HEADER_FORMAT = 1;
 
 export function changelogTopic(applicationId: string, store: string): string {
   return `${applicationPrefix(applicationId)}${store}-changelog`;

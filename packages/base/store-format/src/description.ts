@@ -53,6 +53,9 @@ export const DESCRIPTION_PARTITION = 0;
 export const DESCRIPTION_KEY = 'topology';
 export const PROCESSOR_STORE_KIND = "a processor's entries";
 
+/** Formats 1 and 2 have their description in this topic. It remains after their migration. */
+export const earlierMetadataTopic = (id: string): string => `${id}.streams.internal`;
+
 /** Returns undefined if the text is not a description in a format that this version knows. */
 export function parseDescription(text: string): Description | undefined {
   const areStrings = (list: readonly unknown[]): boolean => list.every((each) => typeof each === 'string');

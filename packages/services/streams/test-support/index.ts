@@ -9,3 +9,8 @@ export { defineWorkload, USERS, Workload } from './workload.ts';
 export { CHANGE_HISTORIES } from './change-histories.ts';
 export { ARRIVALS, SqlCase, sqlTopic } from './sql-cases.ts';
 export { SPARSE_TRAFFIC, SparseTopic } from './sparse-topic.ts';
+
+/** Call it before a simulation, because the first import of a module takes real time. */
+export async function loadMigration(): Promise<void> {
+  await import('../src/runtime/migration.ts');
+}

@@ -132,10 +132,8 @@ export function reportSubtopology(topology: Topology, { sources, stores }: Subto
   };
 }
 
-/** An older leader assigns no warm-ups. */
 export function parseAssignment(userData: Uint8Array | null): Assignment {
-  const assignment = JSON.parse(Buffer.from(userData ?? []).toString()) as Assignment;
-  return { ...assignment, warmUps: assignment.warmUps ?? [] };
+  return JSON.parse(Buffer.from(userData ?? []).toString()) as Assignment;
 }
 
 /** Returns undefined for a member that is not an instance of a version that this one understands. */

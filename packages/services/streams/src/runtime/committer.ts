@@ -117,10 +117,9 @@ export class Committer {
     try {
       ends = await this.#producer.transaction((tx) => this.#send(tx, parts, group), { retries: 0, signal });
     } catch (error) {
-      const { retriable, fatal } = error as { retriable?: boolean; fatal?: boolean };
       if (REJECTED.has(codeOf(error))) throw outputRejected(parts, error);
-      if (retriable !== true && !RECOVERABLE.has(codeOf(error))) throw error;
-      if (fatal === true) this.#replaceProducer();
+      if (!isRecoverable(error)) throw error;
+      if ((error as { fatal?: boolean }).fatal === true) this.#replaceProducer();
       return { ok: false, error };
     }
     for (const { onCommitted } of parts) onCommitted();
@@ -211,22 +210,33 @@ export class Committer {
   }
 
   #createProducer(): TransactionalProducer {
-    const { kafka, config } = this.#env;
     this.#storeIdentity(this.#identity);
-    const maxRequestSize = Math.max(1024 * 1024, config.maxRecordBytes + RECORD_OVERHEAD_BYTES);
-    return kafka.producer({
-      transactionalId: this.#identity.transactionalId,
-      transactionTimeout: TRANSACTION_TIMEOUT_MS,
-      compression: config.compression,
-      maxRequestSize,
-      bufferMemory: Math.max(BUFFER_BYTES, 2 * maxRequestSize),
-    });
+    return createProducer(this.#env, this.#identity.transactionalId);
   }
 
   #storeIdentity(identity: Identity): void {
     this.#identity = identity;
     this.#env.state.database.identity = JSON.stringify(identity);
   }
+}
+
+export function createProducer(
+  { kafka, config }: Environment,
+  transactionalId: string,
+): TransactionalProducer {
+  const maxRequestSize = Math.max(1024 * 1024, config.maxRecordBytes + RECORD_OVERHEAD_BYTES);
+  return kafka.producer({
+    transactionalId,
+    transactionTimeout: TRANSACTION_TIMEOUT_MS,
+    compression: config.compression,
+    maxRequestSize,
+    bufferMemory: Math.max(BUFFER_BYTES, 2 * maxRequestSize),
+  });
+}
+
+/** Whether a later transaction can succeed after this error. */
+export function isRecoverable(error: unknown): boolean {
+  return (error as { retriable?: boolean }).retriable === true || RECOVERABLE.has(codeOf(error));
 }
 
 /** The copies of an offset serve only a recovery, which needs no report. */

@@ -130,10 +130,7 @@ function findMissed(
   commit: CommittedInput | undefined,
 ): Map<string, number> {
   if (commit === undefined) return new Map();
-  const { offset, progress, stores } = commit;
-  // An older commit names only the stores of its own task.
-  const isRemoved = (store: string): boolean => !env.topology.stores.some(({ name }) => name === store);
-  const { fed = Object.keys(stores).filter(isRemoved) } = commit;
+  const { offset, progress, fed = [] } = commit;
   const end = Math.max(offset, progress?.cursor?.end ?? 0);
   const missed = new Map(commit.missed);
   for (const store of dependents.stores) {

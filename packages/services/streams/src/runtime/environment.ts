@@ -73,6 +73,13 @@ export async function listEnds(
   return results.orThrow().map(({ offset }) => offset);
 }
 
+/** Returns no offsets if the application's group does not exist. */
+export function readGroupOffsets({ kafka, topology }: Environment, signal: AbortSignal) {
+  return kafka.admin.groups
+    .committed(topology.id, { signal })
+    .catch((error: unknown) => (codeOf(error) === 'GROUP_ID_NOT_FOUND' ? [] : Promise.reject(error)));
+}
+
 /** Omits the topics that do not exist. */
 export async function describeTopics(
   kafka: Kafka,

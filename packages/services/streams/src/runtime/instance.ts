@@ -193,7 +193,12 @@ export class Instance {
       if (!env.problems.has(timer))
         report('the brokers have not described or created the topics yet. Check their address');
     });
-    function report(reason: string): void {
+    function report(reason: string | undefined): void {
+      if (reason === undefined) {
+        timer.cancel();
+        env.problems.delete(timer);
+        return;
+      }
       if (env.problems.get(timer) === reason) return;
       env.problems.set(timer, reason);
       env.logger.warn({ event: 'streams.stalled', reason }, 'application makes no progress');
@@ -201,8 +206,7 @@ export class Instance {
     try {
       return await prepareTopics(env, this.#metadata, this.#closing.signal, report);
     } finally {
-      timer.cancel();
-      env.problems.delete(timer);
+      report(undefined);
     }
   }
 

@@ -1,20 +1,27 @@
 // Checks an application's topics at startup, creates its internal topics, and publishes its description.
 //
 // Invariants:
-// - Nothing is created for a topology that this module rejects, apart from the metadata topic.
+// - Nothing is created for a topology that this module rejects, apart from the metadata topic and what a
+//   migration copies.
 // - An internal topic that has existed is never created again, because its records would be missing.
 
 import { days, hours } from '@moldau/client';
 import { describeCleanup } from '@moldau/client/service';
 import { sleep } from '@moldau/primitives';
 import { changelogTopic } from '@moldau/store-format/changelog';
-import type { Description } from '@moldau/store-format/description';
+import { type Description, earlierMetadataTopic } from '@moldau/store-format/description';
 import { StreamsError } from '../streams-error.ts';
 import { toRecordLimits } from '../task/record-limits.ts';
 import { describeTopology } from '../topology/description.ts';
 import { isInternalTopic, type PartitionCounts, type Topology } from '../topology/topology.ts';
 import { rejectAbandonedRecords } from './abandoned-records.ts';
-import { describeTopics, type Environment, reportDeniedConfigs, type TopicInfo } from './environment.ts';
+import {
+  describeTopics,
+  type Environment,
+  readGroupOffsets,
+  reportDeniedConfigs,
+  type TopicInfo,
+} from './environment.ts';
 import { METADATA_PARTITIONS, type MetadataTopic } from './metadata-topic.ts';
 
 interface NewTopic {
@@ -46,13 +53,14 @@ export const RECORD_OVERHEAD_BYTES = 48 * 1024;
 /**
  * Waits for a missing CDC topic, because its source creates it, with the configs that keep every row.
  *
+ * @param onWaiting receives undefined when a migration makes progress
  * @throws StreamsError INVALID_TOPICS, INCOMPATIBLE_CHANGE or DATA_LOST, or a KafkaError
  */
 export async function prepareTopics(
   env: Environment,
   metadata: MetadataTopic,
   signal: AbortSignal,
-  onWaiting: (reason: string) => void,
+  onWaiting: (reason: string | undefined) => void,
 ): Promise<Description> {
   const { kafka, topology } = env;
   const { internalTopics } = topology;
@@ -84,7 +92,23 @@ export async function prepareTopics(
     signal,
   );
 
-  const previous = await metadata.readDescription(signal);
+  let previous = await metadata.readDescription(signal);
+  if (previous === undefined && (await mayHaveEarlierState(env, metadata, signal))) {
+    const { migrate } = await import('./migration.ts');
+    const createTopics = (topics: readonly Omit<NewTopic, 'configs'>[]): Promise<void> =>
+      ensureTopics(
+        env,
+        topics.map((each) => ({
+          ...each,
+          configs: each.topic.endsWith('-changelog') ? COMPACTED : REPARTITION,
+        })),
+        existing,
+        signal,
+      );
+    await migrate(env, { signal, createTopics, reportWaiting: onWaiting });
+    previous = await metadata.readDescription(signal);
+    existing = await describeTopics(kafka, names, signal);
+  }
   const counts = topology.countPartitions(toCounts(existing));
   const description = describeTopology(env, counts, previous);
   const internal: NewTopic[] = [
@@ -156,6 +180,20 @@ export function adviseUndelete(topic: string): string {
 export function dataLost(id: string, problem: string): StreamsError {
   const advice = `To start from scratch, stop every instance and run "moldau streams reset ${id}".`;
   return new StreamsError('DATA_LOST', `${problem} ${advice}`);
+}
+
+/** For an application without a description. It sends no request that the ACLs of a new one would deny. */
+async function mayHaveEarlierState(
+  env: Environment,
+  metadata: MetadataTopic,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const earlier = earlierMetadataTopic(env.topology.id);
+  if ((await env.kafka.admin.topics.list({ signal })).some(({ name }) => name === earlier)) return true;
+  // The ACLs can hide that topic. A task has then committed, although no instance has written a description.
+  const offsets = await readGroupOffsets(env, signal);
+  const hasCommitted = offsets.some((offset) => offset.metadata.includes('"stores":{'));
+  return hasCommitted && (await metadata.readDescription(signal)) === undefined;
 }
 
 async function ensureTopics(

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { it } from 'node:test';
-import { StateDatabase } from './state-database.ts';
+import { FORMAT_VERSION, StateDatabase } from './state-database.ts';
 
 /** This file also runs on Node.js 22, which lacks `mkdtempDisposableSync`. */
 function createDirectory() {
@@ -25,15 +25,33 @@ it('gives each instance in one directory its own file', () => {
   assert.deepEqual(readdirSync(directory.path), ['state-0.db', 'state-1.db']);
 });
 
-it('rejects a file in another format, and leaves it unchanged', () => {
+it('empties a file of format 1, whose stores the changelogs restore', () => {
+  using directory = createDirectory();
+  const earlier = new DatabaseSync(join(directory.path, 'state-0.db'));
+  earlier.exec(`
+    CREATE TABLE stores (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT UNIQUE, checkpoint TEXT);
+    CREATE TABLE entries (store INTEGER, key TEXT, value, timestamp INTEGER, PRIMARY KEY (store, key)) WITHOUT ROWID;
+    CREATE TABLE instance (id INTEGER PRIMARY KEY, identity TEXT);
+    INSERT INTO stores (name) VALUES ('visits/0');
+    INSERT INTO entries VALUES (1, 'o["/","bo"]', 2, 1000027000);
+    INSERT INTO instance VALUES (1, '{"transactionalId":"shop.3f1c2a9be07d514c68"}');
+    PRAGMA user_version = 1;`);
+  earlier.close();
+  const database = StateDatabase.open(directory.path);
+  assert.deepEqual([database.listStores(), database.identity], [[], undefined]);
+  assert.deepEqual(database.scan(database.createStore('visits/0'), '', 'z', 1), []);
+  database.close();
+});
+
+it('rejects a file in a newer format, and leaves it unchanged', () => {
   using directory = createDirectory();
   const path = join(directory.path, 'state-0.db');
   StateDatabase.open(directory.path).close();
-  const older = new DatabaseSync(path);
-  older.exec('PRAGMA user_version = 1');
-  older.close();
+  const newer = new DatabaseSync(path);
+  newer.exec(`PRAGMA user_version = ${FORMAT_VERSION + 1}`);
+  newer.close();
   const before = readFileSync(path);
-  assert.throws(() => StateDatabase.open(directory.path), /has format 1, but this version supports format 2/);
+  assert.throws(() => StateDatabase.open(directory.path), /has format 3, but this version supports format 2/);
   assert.deepEqual([readdirSync(directory.path), readFileSync(path)], [['state-0.db'], before]);
 });
 

@@ -23,7 +23,8 @@ export type Row = readonly [key: string, entry: Entry];
 
 type StoredRow = [key: string, value: Encoded, timestamp: number];
 
-const FORMAT_VERSION = 2;
+/** A file of a lower version is emptied, and its stores are restored from the changelogs. */
+export const FORMAT_VERSION = 2;
 const COLUMNS_PER_ENTRY = 4;
 const MAX_INSTANCES_PER_DIRECTORY = 256;
 const PAGE_CACHE_KIB = 16 * 1024;
@@ -58,11 +59,12 @@ export class StateDatabase {
   constructor(database = new DatabaseSync(':memory:'), path = ':memory:') {
     this.#database = database;
     this.#path = path;
-    const version = database.prepare('PRAGMA user_version').get()!['user_version'];
-    if (version !== 0 && version !== FORMAT_VERSION)
+    const version = Number(database.prepare('PRAGMA user_version').get()!['user_version']);
+    if (version > FORMAT_VERSION)
       throw new Error(
-        `the file has format ${String(version)}, but this version supports format ${FORMAT_VERSION}; delete it to restore the state`,
+        `the file has format ${version}, but this version supports format ${FORMAT_VERSION}; delete it to restore the state`,
       );
+    if (version < FORMAT_VERSION) dropTables(database);
     database.exec(SCHEMA);
   }
 
@@ -240,6 +242,13 @@ export const sizeOfRow = ([key, { value }]: Row): number => key.length + sizeOfV
 /** Node.js 22.15 lacks `setReturnArrays`, and returns each row as an object. */
 function toColumns(row: object): unknown[] {
   return Array.isArray(row) ? row : Object.values(row);
+}
+
+function dropTables(database: DatabaseSync): void {
+  const tables = database.prepare(
+    "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%'",
+  );
+  for (const { name } of tables.all()) database.exec(`DROP TABLE "${String(name).replaceAll('"', '""')}"`);
 }
 
 function openOrReplaceFile(path: string): StateDatabase {

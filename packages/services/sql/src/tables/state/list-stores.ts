@@ -10,6 +10,7 @@ import {
   DESCRIPTION_KEY,
   DESCRIPTION_PARTITION,
   describeUnsupported,
+  earlierMetadataTopic,
   parseDescription,
 } from '@moldau/store-format/description';
 import { createStoreFormat, type StoreFormat } from '@moldau/store-format/store-rows';
@@ -48,6 +49,7 @@ export async function listStores(source: TopicSource): Promise<StoreName[]> {
 export async function findStore(source: TopicSource, { application, name }: StoreName): Promise<StoreFormat> {
   const stores = await readStores(source, application).catch(async (cause: unknown) => {
     if (!(cause instanceof QueryError && cause.code === 'TABLE_NOT_FOUND')) throw cause;
+    await requireMigrated(source, application);
     const known = (await listApplications(source)).join(', ') || 'none';
     throw new QueryError(
       'TABLE_NOT_FOUND',
@@ -65,6 +67,16 @@ export async function findStore(source: TopicSource, { application, name }: Stor
       ? `The application "${application}" has no store "${name}". ${known} For a global table, query latest() of its topic.`
       : `The store "${name}" is internal: it holds ${store.kind}. Query the operator's input or output. ${known}`,
   );
+}
+
+/** For an application without a description. */
+async function requireMigrated(source: TopicSource, application: string): Promise<void> {
+  if ((await source.listTopics()).includes(earlierMetadataTopic(application)))
+    throw new QueryError(
+      'INVALID_QUERY',
+      `An earlier version of @moldau/streams has run the application "${application}". Start it once with ` +
+        'this version, which migrates its stores.',
+    );
 }
 
 async function listApplications(source: TopicSource): Promise<string[]> {
@@ -99,7 +111,10 @@ async function readStores(source: TopicSource, application: string): Promise<Des
   for await (const records of topic.readHistory({ partitions: [DESCRIPTION_PARTITION] }))
     for (const { key, value } of records)
       if (key !== null && TEXT.decode(key) === DESCRIPTION_KEY) text = value && TEXT.decode(value);
-  if (text === null) return [];
+  if (text === null) {
+    await requireMigrated(source, application);
+    return [];
+  }
   const description = parseDescription(text);
   if (description !== undefined) return description.stores;
   throw new QueryError(

@@ -129,6 +129,13 @@ test('store()', async (t) => {
     await assert.rejects(read('sums', 'shoe'), /Applications: shop/);
   });
 
+  await t.test('says to start an application that an earlier version has run', async () => {
+    for (const name of ['till.streams.internal', '_streams.till.metadata']) {
+      await kafka.admin.topics.create({ topic: name, partitions: 2 });
+      await assert.rejects(read('sums', 'till'), /Start it once with this version/);
+    }
+  });
+
   await t.test('runs the queries of the guide', async () => {
     await producer.sendMany(
       users,
