@@ -4,6 +4,7 @@
 // - Every suite has a short form, which runs in the wide tier or below.
 // - A suite without a step in the gate names the gate's tests that guard its main promise.
 // - A nightly run is only a longer or wider run of its suite.
+import { caseName, FIXTURE_INDEX } from './robustness/cluster/operations/stored-data/fixture-index.ts';
 import type { Suites } from './tiers/tiers.ts';
 
 const JAVA = 'Java 17, Maven';
@@ -33,14 +34,8 @@ const OPERATIONS_OF_OTHER_SUITES = [
   'upgrade-cluster', // procedures
   'upgrade-single-process', // procedures
 ].join();
-const STORED_DATA = [
-  'current-version',
-  '0-2-0-directory',
-  '0-2-0-cluster',
-  '0-2-0-backup',
-  '0-2-0-plain-backup',
-]
-  .map((name) => `stored-${name}`)
+const STORED_DATA = FIXTURE_INDEX.fixtures
+  .flatMap((fixture) => fixture.parts.map((part) => caseName(fixture, part)))
   .join();
 const CDC_IN_GATE = 'stream,snapshots,faults';
 const CDC_WITH_OWN_PROCESSES = 'debezium,recovery,search,replicas,servers,urls,commands,safety';
@@ -308,7 +303,7 @@ export const SUITES: Suites = {
       'previous-release',
     ],
     runs: [
-      ['ci', 30, `--only ${STORED_DATA}`, ['release', 'postgres', 's3', 'postgres-18']],
+      ['ci', 110, `--only ${STORED_DATA}`, ['release', 'postgres', 's3', 'postgres-18', 'kcat']],
       ['wide', 220, `--except ${OPERATIONS_OF_OTHER_SUITES},${STORED_DATA}`],
       ['nightly', 600, ''],
     ],

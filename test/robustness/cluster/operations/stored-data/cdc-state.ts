@@ -92,8 +92,12 @@ export async function checkCdc(broker: FixtureBroker): Promise<void> {
   }
 
   await waitForReplica(broker, server, `select from customers c, products where c.id = 4 and title = 'tea'`);
-  assert.deepEqual(await server.sql('select * from products', 'replica'), [{ id: 1, title: 'tea' }]);
-  const customers = await server.sql('select c::text from customers c order by id', 'replica');
+  const products = await server.sql('select to_json(p) as row from products p', 'replica');
+  assert.deepEqual(products, [{ row: { id: 1, title: 'tea' } }]);
+  const customers = await server.sql(
+    'select (id, name, balance, born)::text as c from customers order by id',
+    'replica',
+  );
   assert.deepEqual(
     customers.map(({ c }) => c),
     ['(1,"not written again",,)', '(3,pending,12.34,1815-12-10)', '(4,new,,)'],

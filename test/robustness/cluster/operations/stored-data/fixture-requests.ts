@@ -79,8 +79,9 @@ export async function callConnect(
   return text === '' ? undefined : JSON.parse(text);
 }
 
-/** Runs `moldau`, and fails unless it succeeds. */
-export async function runCli(deployment: Deployment, ...args: readonly string[]): Promise<void> {
+/** Runs `moldau`, and fails unless it succeeds. Resolves to its output. */
+export async function runCli(deployment: Deployment, ...args: readonly string[]): Promise<string> {
   const { status, stdout, stderr } = await deployment.cli(...args);
   assert.equal(status, 0, stdout + stderr);
+  return stdout;
 }

@@ -10,6 +10,8 @@ import { callConnect, runCli, send } from './fixture-requests.ts';
 
 const SECRET = 'the-secret-of-the-project';
 const REMOVED_SERVICE = '  mailer: { works: [mails] }\n';
+/** The only change that a plan may have. A worker of 51f6fa967 did not need this permission. */
+const NEW_GRANT = ['~ update service mailer', '    grant describe-configs topic dlq.mails'];
 const PROJECT = `name: store
 topics:
   visits: { partitions: 1, configs: { segment.ms: 1d } }
@@ -27,14 +29,17 @@ export async function writeProject(broker: FixtureBroker): Promise<void> {
   writeFileSync(projectPath(broker, 'moldau.yaml'), PROJECT);
   writeFileSync(projectPath(broker, 'secret'), SECRET);
   writeFileSync(projectPath(broker, 'admin.password'), ADMIN.password);
-  await apply(broker);
+  await runCli(broker.deployment, ...applyCommand(broker));
 }
 
 export async function checkProject(broker: FixtureBroker): Promise<void> {
   const config = JSON.stringify(await callConnect(broker, 'GET', '/alerts/config'));
   assert(!config.includes(SECRET), config);
-  // This fails if the plan has any change.
-  await apply(broker, '--dry-run');
+  const { status, stdout, stderr } = await broker.deployment.cli(...applyCommand(broker), '--dry-run');
+  if (status !== 0) {
+    const changes = stdout.split('\n').filter((line) => /^[-+~ ]/.test(line));
+    assert.deepEqual(changes, NEW_GRANT, stdout + stderr);
+  }
 
   const file = projectPath(broker, 'moldau.yaml');
   const envFile = projectPath(broker, '.moldau/services/api.env');
@@ -42,7 +47,7 @@ export async function checkProject(broker: FixtureBroker): Promise<void> {
   const password = readPassword();
   rmSync(envFile);
   writeFileSync(file, readFileSync(file, 'utf8').replace(REMOVED_SERVICE, ''));
-  await apply(broker, '--yes');
+  await runCli(broker.deployment, ...applyCommand(broker), '--yes');
   // A project revokes only the ACLs in its stored record.
   assert.deepEqual(await broker.kafka.admin.acls.list({ principal: 'User:mailer' }), []);
   assert.equal(readPassword(), password);
@@ -55,9 +60,8 @@ function projectPath({ files }: FixtureBroker, name = ''): string {
   return join(files, 'project', name);
 }
 
-async function apply(broker: FixtureBroker, ...flags: readonly string[]): Promise<void> {
-  await runCli(
-    broker.deployment,
+function applyCommand(broker: FixtureBroker): string[] {
+  return [
     'apply',
     `--file=${projectPath(broker, 'moldau.yaml')}`,
     `--brokers=${broker.saslAddress}`,
@@ -67,6 +71,5 @@ async function apply(broker: FixtureBroker, ...flags: readonly string[]): Promis
     `--registry=${broker.httpUrl}/schema-registry`,
     '--registry-auth=kafka',
     '--wait=3m',
-    ...flags,
-  );
+  ];
 }

@@ -48,7 +48,7 @@ export async function checkSecureNode(broker: FixtureBroker): Promise<void> {
   const issuer = new X509Certificate(ca);
   assert(certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey), 'The node has another CA.');
   assert.equal(certificate.checkIP(NEW_HOST), NEW_HOST);
-  // Only the stored certificate has the host name from store-fixtures.ts.
+  // Only the stored certificate has the host name from write-fixture.ts.
   assert.equal(certificate.checkHost('broker', { subject: 'never' }), 'broker');
 
   for (const login of [admin, { ...token, delegationToken: true }]) {

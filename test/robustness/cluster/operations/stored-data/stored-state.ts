@@ -1,4 +1,4 @@
-// Each kind of state in the fixtures: how a version writes it, and what all later versions must find.
+// Each kind of state in the fixtures: how a build writes it, and what all later builds must find.
 //
 // Invariants:
 // - An entry keeps its name, its `onlyIn` and its expected values, because the stored fixtures never change.
@@ -18,21 +18,32 @@ import { checkArchive, writeArchive } from './archive-state.ts';
 import { checkCdc, writeCdc } from './cdc-state.ts';
 import { ADMIN, type FixtureBroker } from './fixture-broker.ts';
 import { CALL, callConnect, format, type Isolation, readUntil, send } from './fixture-requests.ts';
+import {
+  KILLED_ARCHIVE,
+  KILLED_EXPORT,
+  KILLED_POSTGRES_SINK,
+  KILLED_STREAM_APPLICATION,
+} from './killed-state.ts';
 import { checkMirror, writeMirror } from './mirror-state.ts';
 import { checkProject, writeProject } from './project-state.ts';
+import { checkSecret, writeSecret } from './secret-state.ts';
 import { checkSecureNode, writeSecureNode } from './secure-state.ts';
 
-type Storage = 'directory' | 'cluster' | 'backup';
+export type Storage = 'directory' | 'cluster' | 'backup';
 
-interface StoredState {
+export interface StoredState {
   /** Default: all fixtures have the state. */
   readonly onlyIn?: readonly Storage[];
   /** Runs before a clean restart, which writes a checkpoint. */
   write(broker: FixtureBroker): Promise<void>;
   /** Runs after that restart and before SIGKILL, so its records are in the WAL or in the journal. */
   writeLast?(broker: FixtureBroker): Promise<void>;
+  /** Runs directly before SIGKILL, after the last point that a backup is sure to have. */
+  interrupt?(broker: FixtureBroker): Promise<void>;
+  /** Runs after SIGKILL. It copies the state of another server into `broker.external`. */
+  save?(broker: FixtureBroker): Promise<void>;
   /** Checks that the state is there, and that writing continues from it. */
-  check(broker: FixtureBroker): Promise<void>;
+  check(broker: FixtureBroker, storage: Storage): Promise<void>;
 }
 
 /** The value of a record that a single node has only in its WAL. */
@@ -370,7 +381,13 @@ export const STORED_STATE: Readonly<Record<string, StoredState>> = {
     },
   },
 
+  "a connector's secret": { write: writeSecret, check: checkSecret },
   'an archive': { write: writeArchive, check: checkArchive },
+
+  'a killed export': KILLED_EXPORT,
+  'a killed archive': KILLED_ARCHIVE,
+  'a killed PostgreSQL sink': KILLED_POSTGRES_SINK,
+  'a killed stream application': KILLED_STREAM_APPLICATION,
 
   'a mirror': { onlyIn: ['directory', 'cluster'], write: writeMirror, check: checkMirror },
 
@@ -380,17 +397,21 @@ export const STORED_STATE: Readonly<Record<string, StoredState>> = {
   'a secure node': { onlyIn: ['directory'], write: writeSecureNode, check: checkSecureNode },
 };
 
-/** Runs one step of these kinds of state concurrently. An error names the kinds that have failed. */
+/**
+ * Runs one step concurrently, for those of the kinds of state that this storage has. An error names the kinds
+ * that have failed.
+ */
 export async function runStep(
-  step: 'write' | 'writeLast' | 'check',
+  step: Exclude<keyof StoredState, 'onlyIn'>,
   broker: FixtureBroker,
+  storage: Storage,
   names: readonly string[],
 ): Promise<void> {
-  const pending = new Set(names);
+  const pending = new Set(names.filter((name) => STORED_STATE[name]?.onlyIn?.includes(storage) ?? true));
   const failures: string[] = [];
-  for (const name of names) {
+  for (const name of pending) {
     assert(name in STORED_STATE, `A fixture has "${name}", but STORED_STATE has no such entry.`);
-    void Promise.resolve(STORED_STATE[name]![step]?.(broker))
+    void Promise.resolve(STORED_STATE[name]![step]?.(broker, storage))
       .catch((cause: unknown) => failures.push(`${step}() of "${name}" has failed: ${inspect(cause)}`))
       .then(() => pending.delete(name));
   }
@@ -404,11 +425,6 @@ export async function runStep(
   });
   // The causes within an AggregateError are nested too deeply to be printed.
   if (failures.length > 0) throw new Error(failures.join('\n'));
-}
-
-/** Returns those of the names whose state this storage has. */
-export function selectState(names: readonly string[], storage: Storage): string[] {
-  return names.filter((name) => STORED_STATE[name]?.onlyIn?.includes(storage) ?? true);
 }
 
 function textTopic(name: string) {
@@ -448,7 +464,8 @@ async function consumeOneInEachGroup(kafka: Kafka): Promise<string[]> {
 
 /** Waits for the registry to load, because its client does not retry. */
 async function openRegistry(httpUrl: string): Promise<SchemaRegistry> {
-  const registry = new SchemaRegistry({ url: `${httpUrl}/schema-registry`, auth: ADMIN });
+  const url = `${httpUrl}/schema-registry`;
+  const registry = new SchemaRegistry({ url, auth: ADMIN, requestTimeout: CALL.timeout });
   await until('the registry responds', () => registry.listSubjects().then(Array.isArray, () => false));
   return registry;
 }
