@@ -83,6 +83,12 @@ export const SUITES: Suites = {
       ['wide', 100, 'test/features/archive/iceberg.isolated.test.ts', ['release', 'iceberg', 'hdfs']],
       ['wide', 40, 'test/features/archive/restore.isolated.test.ts', ['release', 'opensearch']],
       ['wide', 80, 'test/features/connect/hadoop.isolated.test.ts', ['release', 'hdfs', 'kerberos']],
+      [
+        'wide',
+        70,
+        'test/compatibility/released-projects.isolated.test.ts',
+        ['release', 'opensearch', 'hdfs'],
+      ],
       ['wide', 10, 'test/features/connect/nginx.test.ts', ['release', 'nginx']],
       ['wide', 10, 'test/features/connect/third-party-readers.test.ts', ['release', 'connect-readers']],
       ['wide', 40, 'test/features/tour.isolated.test.ts', ['release', 'postgres-18']],

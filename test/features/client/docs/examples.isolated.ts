@@ -1,4 +1,5 @@
 // Runs every example in docs/ and the READMEs against its own broker, and compares the output with the page.
+// That includes the examples of earlier releases that today's pages no longer have.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,8 +10,9 @@ import { promisify } from 'node:util';
 
 import { startBroker } from '@moldau/testing';
 
+import { extractReleasedDocs, RELEASED_DOCS } from '../../../harness/guides/released-docs.ts';
 import { OWN_IMPORTS } from '../../../harness/serve-command.ts';
-import { extractExamples } from './examples.ts';
+import { type Example, extractExamples } from './examples.ts';
 
 const root = join(import.meta.dirname, '../../../..');
 /** The directory is inside the repository, so that the examples can import the packages by name. */
@@ -25,9 +27,19 @@ const EXPECTED_WARNINGS = ['handler_failed', 'record_skipped', 'record_dead_lett
 after(() => rmSync(directory, { recursive: true, force: true }));
 mkdirSync(directory, { recursive: true });
 
+const pages = readPages(root);
+for (const commit of RELEASED_DOCS) {
+  const known = new Set(pages.values().flatMap((examples) => examples.map(identify)));
+  await extractReleasedDocs(commit, join(directory, commit));
+  for (const [page, examples] of readPages(join(directory, commit)))
+    pages.set(
+      `${commit}/${page}`,
+      examples.filter((example) => !known.has(identify(example))),
+    );
+}
+
 const files: string[] = [];
-for (const page of globSync(['README.md', 'docs/**/*.md', 'packages/*/*/README.md'], { cwd: root }).sort()) {
-  const examples = extractExamples(readFileSync(join(root, page), 'utf8'));
+for (const [page, examples] of pages) {
   if (examples.length === 0) continue;
   describe(page, () => {
     const programs = examples.map((example) => {
@@ -75,3 +87,12 @@ it('all examples type-check', async () => {
     assert.fail(error.stdout),
   );
 });
+
+function readPages(cwd: string): Map<string, Example[]> {
+  const paths = globSync(['README.md', 'docs/**/*.md', 'packages/*/*/README.md'], { cwd }).sort();
+  return new Map(paths.map((page) => [page, extractExamples(readFileSync(join(cwd, page), 'utf8'))]));
+}
+
+function identify({ program, expectedOutput }: Example): string {
+  return JSON.stringify([program, expectedOutput]);
+}
