@@ -32,8 +32,10 @@ const isPrerelease = (version: string): boolean => version.includes('-');
 const current = parseVersion(read('package.json'));
 
 function setVersion(version: string): void {
-  if (version === current) throw new Error(`The version is already ${version}.`);
-  if (!isPrerelease(current) && parseVersion(read(PREVIOUS_RELEASE_FILE)) !== current)
+  // The current version gets its date only when it is about to be tagged.
+  if (read('CHANGELOG.md').includes(`\n## ${version} `))
+    throw new Error(`The changelog already has ${version}.`);
+  if (version !== current && !isPrerelease(current) && parseVersion(read(PREVIOUS_RELEASE_FILE)) !== current)
     throw new Error(
       `${current} is not recorded as the previous release. Run: npm run release:version -- --record v${current}`,
     );
