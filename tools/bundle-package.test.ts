@@ -62,6 +62,17 @@ test('a local broker loads no cluster-only dependencies', () => {
   assert.ok(files < 70, `startup loads ${files} files, and each one adds latency`);
 });
 
+test('the migrations are bundled, but a broker starts without them', () => {
+  const code = readdirSync(directory)
+    .filter((file) => file.endsWith('.js'))
+    .map(read)
+    .join('');
+  // esbuild precedes each bundled module with a comment that contains its path.
+  const migration = /^\/\/ packages\/base\/migrations\/.*/gm;
+  assert.match(code, migration);
+  assert.equal(traceImports('serve-', /addServe/).code.match(migration), null);
+});
+
 test('the cron library is only imported dynamically', () => {
   const code = readdirSync(directory)
     .filter((file) => file.endsWith('.js'))
