@@ -9,14 +9,24 @@
 //     dist/modules/*.js                  ES modules for bundlers, which cannot tree-shake CommonJS
 //     dist/types/PACKAGE/*.d.ts          see collect-types.ts
 //
-// The CLI and the server have only ES modules, directly in dist/. DIR defaults to .cache/packages, and its
-// contents are replaced. Inside the repository, everything runs from source without a build.
+// The CLI and the server have only ES modules, directly in dist/. The CLI's package also exports the client,
+// from a copy in client/. DIR defaults to .cache/packages, and its contents are replaced. Inside the
+// repository, everything runs from source without a build.
 //
 // Invariants:
 // - A published package makes npm install no other package of Moldau, because those peers are optional.
 // - Test-only code is never included.
 import { spawnSync } from 'node:child_process';
-import { chmodSync, copyFileSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  copyFileSync,
+  cpSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
@@ -81,6 +91,16 @@ const THIRD_PARTY_PEERS: Partial<Record<Published, Readonly<Record<string, strin
 /** In each built package, lists the directories of the bundled third-party packages. It is not packed. */
 export const BUNDLED_PACKAGES_FILE = 'bundled-packages.json';
 
+/** The entry points of `import ... from 'moldau'`, in the CLI's package. */
+export const CLIENT_OF_CLI = {
+  types: './client/types/client/index.d.ts',
+  module: './client/modules/index.js',
+  default: './client/index.js',
+} as const;
+
+/** Where a CLI that is not from a registry has the tarballs for `moldau init`, relative to its package. */
+export const TARBALL_DIRECTORY = 'packages';
+
 const SHEBANG = '#!/usr/bin/env node\n';
 
 interface PackageJson {
@@ -93,6 +113,7 @@ interface PackageJson {
 
 /**
  * Builds each package into `target`/NAME.
+ * @param names if it has the CLI, the client must precede it
  * @param commit recorded as `gitHead` in each package.json, where `moldau --version` reads it
  */
 export async function buildPackages(
@@ -112,7 +133,7 @@ export async function buildPackages(
     const manifest = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8')) as PackageJson;
     const fields =
       name === 'cli'
-        ? await buildCli(directory)
+        ? await buildCli(directory, join(target, 'client'))
         : await (name === 'server' ? buildServer : buildLibrary)(name, manifest, emitted, directory);
     const { name: fullName, version, license, engines } = manifest;
     const common = {
@@ -128,7 +149,7 @@ export async function buildPackages(
     };
     writeFileSync(
       join(directory, 'package.json'),
-      json({ ...common, ...fields, files: ['dist', '*.txt', '*.schema.json'] }),
+      json({ ...common, ...fields, files: ['dist', 'client', '*.txt', '*.schema.json'] }),
     );
     copyFileSync(join(root, 'LICENSE'), join(directory, 'LICENSE'));
     const readme = `${findPackage(name)}/README.md`;
@@ -287,8 +308,11 @@ const BUNDLED_INTO_SERVER: ReadonlySet<string> = new Set([
   'saxes',
 ]);
 
-/** Builds the CLI and returns the fields for its package.json. */
-async function buildCli(directory: string): Promise<object> {
+/**
+ * Builds the CLI and returns the fields for its package.json.
+ * @param client the directory of the built client
+ */
+async function buildCli(directory: string, client: string): Promise<object> {
   const fields = await bundleWithServer('cli', 'main', directory);
   const file = join(directory, 'dist', 'main.js');
   const code = readFileSync(file, 'utf8');
@@ -296,7 +320,15 @@ async function buildCli(directory: string): Promise<object> {
   chmodSync(file, 0o755);
   writeFileSync(join(directory, 'dist', STARTER_FILE), json(readStarter(root)));
   copyFileSync(join(root, 'packages/apps/cli/moldau.schema.json'), join(directory, 'moldau.schema.json'));
-  return { ...fields, exports: { './package.json': './package.json' }, bin: { moldau: './dist/main.js' } };
+  cpSync(join(client, 'dist'), join(directory, 'client'), { recursive: true });
+  writeFileSync(join(directory, 'client', 'package.json'), json({ type: 'commonjs' }));
+  return {
+    ...fields,
+    main: CLIENT_OF_CLI.default,
+    types: CLIENT_OF_CLI.types,
+    exports: { '.': CLIENT_OF_CLI, './package.json': './package.json' },
+    bin: { moldau: './dist/main.js' },
+  };
 }
 
 /** Builds the server and returns the fields for its package.json. */
@@ -320,14 +352,8 @@ async function buildServer(
 /** Bundles a package that contains the server, with its child processes and the console's page. */
 async function bundleWithServer(name: string, entry: string, directory: string): Promise<object> {
   const dist = join(directory, 'dist');
-  const { direct, inherited, optional } = findThirdPartyDependencies(root, name);
   const webInputs = await buildWeb(join(dist, 'console-web'));
-  const browserLibraries = findPackageDirectories(webInputs);
-  const dependencies = Object.fromEntries(
-    Object.entries({ ...direct, ...inherited }).filter(
-      ([name]) => !BUNDLED_INTO_SERVER.has(name) && !browserLibraries.includes(`node_modules/${name}`),
-    ),
-  );
+  const { dependencies, optional } = findServerDependencies(name, webInputs);
   const peers = { ...findDuckDbPackages(root), ...findCloudLibraries(root), kerberos: '*' };
   const external = Object.keys({ ...dependencies, ...optional, ...peers });
   writeLicenses(directory, [...(await bundlePackage(root, name, entry, dist, external)), ...webInputs]);
@@ -339,6 +365,22 @@ async function bundleWithServer(name: string, entry: string, directory: string):
     peerDependencies: Object.fromEntries(Object.keys(peers).map((name) => [name, '*'])),
     peerDependenciesMeta: Object.fromEntries(Object.keys(peers).map((name) => [name, { optional: true }])),
   };
+}
+
+/**
+ * Returns the pinned versions of what npm must install for a package that contains the server.
+ * @param webInputs the source files of the console's page, whose libraries are bundled
+ */
+export function findServerDependencies(
+  name: string,
+  webInputs: readonly string[],
+): Record<'dependencies' | 'optional', Readonly<Record<string, string>>> {
+  const { direct, inherited, optional } = findThirdPartyDependencies(root, name);
+  const browserLibraries = findPackageDirectories(webInputs);
+  const external = Object.entries({ ...direct, ...inherited }).filter(
+    ([name]) => !BUNDLED_INTO_SERVER.has(name) && !browserLibraries.includes(`node_modules/${name}`),
+  );
+  return { dependencies: Object.fromEntries(external), optional };
 }
 
 /** Packs each DIR/NAME into DIR/NAME.tgz and returns the paths. */

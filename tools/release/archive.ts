@@ -30,7 +30,7 @@ import {
 import { basename, dirname, join, relative, sep } from 'node:path';
 import { createSync as createTar } from 'tar';
 import { STARTER_PACKAGES } from '../../packages/apps/cli/src/init/starter.ts';
-import { BUNDLED_PACKAGES_FILE } from '../build-packages.ts';
+import { BUNDLED_PACKAGES_FILE, TARBALL_DIRECTORY } from '../build-packages.ts';
 import { runNpm } from '../run-npm.ts';
 import { collectLicenses, findCloudLibraries } from '../third-party.ts';
 import { createSbom, type PackageManifest } from './sbom.ts';
@@ -73,9 +73,6 @@ const WINDOWS_LAUNCHER =
 const ENTRY_TIME = new Date('1985-10-26T08:15:00Z');
 
 export const SBOM_FILE = 'sbom.cdx.json';
-
-/** The directory of the tarballs for `moldau init`, relative to lib/. */
-export const TARBALL_DIRECTORY = 'packages';
 
 interface Manifest extends PackageManifest {
   readonly dependencies: Readonly<Record<string, string>>;

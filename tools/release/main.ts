@@ -9,15 +9,14 @@ import { copyFileSync, existsSync, globSync, readFileSync, renameSync, rmSync, w
 import { basename, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { STARTER_PACKAGES } from '../../packages/apps/cli/src/init/starter.ts';
-import { buildPackages, packPackages, PUBLISHED, setTarballDirectory } from '../build-packages.ts';
 import {
-  assembleArchive,
-  packArchive,
-  PLATFORMS,
-  SBOM_FILE,
+  buildPackages,
+  packPackages,
+  PUBLISHED,
+  setTarballDirectory,
   TARBALL_DIRECTORY,
-  type Platform,
-} from './archive.ts';
+} from '../build-packages.ts';
+import { assembleArchive, packArchive, PLATFORMS, SBOM_FILE, type Platform } from './archive.ts';
 import { buildImage, checkNamespace, listOciFiles, OCI_DIRECTORY, packageChart } from './oci.ts';
 import { verifyNode } from './verify-node.ts';
 

@@ -1,5 +1,5 @@
-// Rewrites the pages for a Moldau that npm has. Until then, they install from a clone, because anyone could
-// register an unpublished name. The functions here do no I/O.
+// Rewrites the pages for a Moldau that npm has. Until then, they install from a clone or a git URL, because
+// anyone could register an unpublished name. The functions here do no I/O.
 //
 // Invariant: no installation command in the repository names an npm package before the first release.
 import { posix } from 'node:path';
@@ -38,6 +38,10 @@ const REPLACEMENTS: Readonly<Record<string, readonly Replacement[]>> = {
       'Create a project, and run it. If another broker is running, stop it first.',
     ],
     [CREATE_FROM_CLONE, CREATE_PROJECT],
+    [
+      "Without a clone, create the project [from the repository's git URL](operations/installing.md#with-npm).  ",
+      '',
+    ],
     ["The new project links to the clone's packages and to its Node.js 26, so keep the clone. `", '`'],
   ],
   'docs/getting-started.ko.md': [
@@ -47,6 +51,7 @@ const REPLACEMENTS: Readonly<Record<string, readonly Replacement[]>> = {
       '프로젝트를 만들고 실행합니다. 다른 브로커가 실행 중이라면',
     ],
     [CREATE_FROM_CLONE, CREATE_PROJECT],
+    ['클론이 없다면 [저장소의 git URL](operations/installing.md#with-npm)로 프로젝트를 만드세요.  ', ''],
     ['새 프로젝트는 클론의 패키지와 Node.js 26을 링크해서 쓰므로 클론을 지우지 마세요. `', '`'],
   ],
   'docs/guides/client/README.md': [

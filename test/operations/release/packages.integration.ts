@@ -412,7 +412,7 @@ for (const name of PUBLISHED)
     ) as TypesChecker;
     const tarball = new Uint8Array(readFileSync(tarballFile(name)));
     const { types, problems = [] } = await attw.checkPackage(attw.createPackageFromTarballData(tarball));
-    assert.deepEqual(types, name === 'cli' ? false : { kind: 'included' });
+    assert.deepEqual(types, { kind: 'included' });
     // The server has only ES modules.
     const ignored = name === 'server' ? ['node10', 'node16-cjs'] : [];
     assert.deepEqual(

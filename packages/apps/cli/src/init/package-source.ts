@@ -1,8 +1,9 @@
 // Decides where a project gets Moldau's packages from. That depends on how this CLI was installed:
 //
-//   from a registry                        the registry, at the CLI's version
-//   an archive, an image, a local build    copies of its tarballs, in the project's vendor/
-//   a checkout                             links to its sources, or else tarballs that it builds first
+//   from a registry                   the registry, at the CLI's version
+//   a git URL, an archive, an image   copies of its tarballs, in the project's vendor/
+//   or a local build
+//   a checkout                        links to its sources, or else tarballs that it builds first
 //
 // Invariant: only a CLI that was built for a registry refers to one. Any other version may be unpublished,
 // and a package of that name could be anyone's.
@@ -66,7 +67,7 @@ export function findPackageSource(directory: string, { mayLink }: { mayLink: boo
   if (![tarballs, join(directory, VENDOR)].some((path) => existsSync(path)))
     throw usageFailure(
       `This copy of moldau is not from a registry, and its packages are not in ${tarballs}.`,
-      'Run "moldau init" from a clone, a release archive or the image.',
+      'Run "moldau init" from the repository\'s git URL, a clone, a release archive or the image.',
     );
   return copyTarballs(tarballs, directory);
 }
@@ -81,7 +82,8 @@ const readJson = (...path: string[]): unknown => JSON.parse(readFileSync(join(..
 
 function mapPackages(specify: (name: string) => string): Specifiers {
   const entries = STARTER_PACKAGES.map((name) => [name, specify(name)]);
-  return Object.fromEntries(entries) as Record<(typeof STARTER_PACKAGES)[number], string>;
+  const own = Object.fromEntries(entries) as Record<(typeof STARTER_PACKAGES)[number], string>;
+  return { ...own, duckDb: loadStarter().duckDb };
 }
 
 function copyTarballs(tarballs: string, directory: string): PackageSource {
@@ -119,15 +121,16 @@ function linkCheckout(checkout: string, directory: string): PackageSource {
   const { packages } = readJson(checkout, 'package-lock.json') as { packages: object };
   const findSources = (name: string): string =>
     Object.keys(packages).find((path) => /^packages(?:\/[^/]+){2}$/.test(path) && basename(path) === name)!;
-  const root = readJson(checkout, 'package.json') as { optionalDependencies: object };
+  const toolchain = readJson(checkout, 'tools/toolchain/package.json') as { optionalDependencies: object };
   // The system's Node.js can be too old for the sources. The checkout's is known to work if it runs this
   // command.
-  const node = Object.keys(root.optionalDependencies).find((name) =>
+  const node = Object.keys(toolchain.optionalDependencies).find((name) =>
     process.execPath.startsWith(join(checkout, 'node_modules', name, sep)),
   );
   return {
     specifiers: {
       ...mapPackages((name) => link(findSources(name))),
+      duckDb: undefined,
       ...(node !== undefined && { node: { [node]: link(`node_modules/${node}`) } }),
     },
     files: LINKED_FILES,

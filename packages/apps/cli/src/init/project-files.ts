@@ -10,6 +10,8 @@ type Entries = Readonly<Record<string, string>>;
 export interface Specifiers extends Readonly<Record<(typeof STARTER_PACKAGES)[number], string>> {
   /** An optional dependency that has the Node.js for the project's scripts. */
   readonly node?: Entries;
+  /** The engine of `moldau sql`. Linked packages use that of their checkout. */
+  readonly duckDb?: string | undefined;
 }
 
 export interface ExtendedManifest {
@@ -61,6 +63,7 @@ export function createProjectFiles(starter: Starter, directoryName: string, spec
       '@moldau/streams': specifiers.streams,
     },
     devDependencies: {
+      '@duckdb/node-api': specifiers.duckDb,
       '@moldau/testing': specifiers.testing,
       '@types/node': starter.nodeTypes,
       moldau: specifiers.cli,

@@ -8,6 +8,8 @@ export interface Starter {
   readonly files: Readonly<Record<string, string>>;
   /** The version of @types/node. */
   readonly nodeTypes: string;
+  /** The version of @duckdb/node-api. */
+  readonly duckDb: string;
 }
 
 /** The name of the JSON file that has the `Starter`, next to the CLI's bundle. */
@@ -28,11 +30,14 @@ const FILES = [
 
 export function readStarter(checkout: string): Starter {
   const read = (...path: string[]): string => readFileSync(join(checkout, ...path), 'utf8');
-  const root = JSON.parse(read('package.json')) as { devDependencies: { '@types/node': string } };
+  const root = JSON.parse(read('package.json')) as {
+    devDependencies: Record<'@types/node' | '@duckdb/node-api', string>;
+  };
   return {
     files: Object.fromEntries(
       FILES.map((name) => [name, read('examples/starter', name).replace(/^\/\/ Tier: .*\r?\n/, '')]),
     ),
     nodeTypes: root.devDependencies['@types/node'],
+    duckDb: root.devDependencies['@duckdb/node-api'],
   };
 }
