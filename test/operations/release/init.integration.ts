@@ -1,26 +1,16 @@
 // Publishes the release to a local npm registry, and follows a user from `moldau init` to a click in the
 // archive. The short form runs the first combination only.
 import assert from 'node:assert/strict';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
-import { after, before, describe, test, type TestContext } from 'node:test';
-import { eventually, freePort } from '@moldau/runtime/test-support';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
 import { root } from '../../harness/install-cache.ts';
-import { readArchive } from '../../harness/guides/read-archive.ts';
 import { type NpmRegistry, startNpmRegistry, UserMachine } from './npm-registry.ts';
-import {
-  IS_SHORT,
-  NODE_VERSIONS,
-  OLDEST_NODE,
-  PLATFORM,
-  releaseFile,
-  TIMEOUT_MS,
-  VERSION,
-} from './release-files.ts';
+import { IS_SHORT, NODE_VERSIONS, OLDEST_NODE, PLATFORM, releaseFile, VERSION } from './release-files.ts';
+import { archiveClick, assertOnlyTarballs, start, writeFiles } from './user-steps.ts';
 
 const longTest = IS_SHORT ? () => {} : test;
-const WAIT = { timeoutMs: TIMEOUT_MS, intervalMs: 250 };
 const directory = realpathSync(mkdtempSync(join(tmpdir(), 'moldau-init-')));
 let registry: NpmRegistry;
 
@@ -70,7 +60,7 @@ const EXISTING_PROJECTS = [
 void describe('other projects and sources', { concurrency: 4 }, () => {
   for (const { name, manager, lockFile, yarn } of EXISTING_PROJECTS)
     void longTest(`a CommonJS project in a workspace of ${name} gets Moldau from npx`, async (t) => {
-      const user = new UserMachine(directory, registry, OLDEST_NODE, yarn);
+      const user = new UserMachine(directory, registry, OLDEST_NODE, { yarn });
       writeFiles(join(user.home, 'company'), {
         'package.json': WORKSPACE,
         ...(manager === 'pnpm' && { 'pnpm-workspace.yaml': 'packages: [apps/*]\n' }),
@@ -135,39 +125,6 @@ void describe('other projects and sources', { concurrency: 4 }, () => {
   });
 });
 
-function writeFiles(parent: string, files: Readonly<Record<string, string>>): void {
-  for (const [name, text] of Object.entries(files)) {
-    mkdirSync(dirname(join(parent, name)), { recursive: true });
-    writeFileSync(join(parent, name), text);
-  }
-}
-
-async function start(t: TestContext, user: UserMachine, script: string, ready: RegExp): Promise<void> {
-  const program = user.start(script, ready);
-  t.after(() => program.kill());
-  await program.ready();
-}
-
-/** Resolves to the address of the broker, which runs until the test ends. */
-async function archiveClick(
-  t: TestContext,
-  user: UserMachine,
-  project: string,
-  dev: string,
-): Promise<string> {
-  const [listen, http, collector] = [await freePort(), await freePort(), await freePort()].map(
-    (port) => `127.0.0.1:${port}`,
-  );
-  const flags = `${dev.startsWith('npm') ? '-- ' : ''}--listen ${listen} --http ${http} --collector ${collector}`;
-  await start(t, user, `cd ${project}; ${dev} ${flags}`, /^Ready\./);
-  assert.match(await (await fetch(`http://${collector}/collect`)).text(), /pageview/);
-  const body = '{"visitor":"ada","page":"/checkout"}';
-  assert.equal((await fetch(`http://${collector}/collect`, { method: 'POST', body })).status, 204);
-  const archive = join(user.home, project, '.moldau/dev/files/archive');
-  await eventually(async () => assert.match((await readArchive(archive, 'clicks')).join(), /checkout/), WAIT);
-  return listen!;
-}
-
 async function assertClientWorks(user: UserMachine, project: string, node: string): Promise<void> {
   writeFiles(join(user.home, project), {
     'check.js': `require('@moldau/testing').startBroker().then(async (broker) => {
@@ -178,13 +135,4 @@ async function assertClientWorks(user: UserMachine, project: string, node: strin
     });`,
   });
   assert.match(await user.run(`cd ${project}; ${node} check.js`), /^offset 0$/m);
-}
-
-function assertOnlyTarballs(project: string): void {
-  const { packages } = JSON.parse(readFileSync(join(project, 'package-lock.json'), 'utf8')) as {
-    packages: Record<string, { resolved: string }>;
-  };
-  const own = Object.entries(packages).filter(([path]) => path.includes('moldau'));
-  assert.ok(own.length >= 3);
-  for (const [, { resolved }] of own) assert.match(resolved, /^file:vendor\//);
 }

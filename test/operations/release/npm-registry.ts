@@ -46,10 +46,21 @@ export class UserMachine {
   readonly home: string;
   readonly #env: Readonly<Record<string, string>>;
 
-  constructor(parent: string, registry: NpmRegistry, node: string, yarn = '@yarnpkg/cli-dist') {
+  /** @param options `yarn` is the package that has Yarn. Without `hasNewestNpm`, npm is this machine's. */
+  constructor(
+    parent: string,
+    registry: NpmRegistry,
+    node: string,
+    {
+      yarn = '@yarnpkg/cli-dist',
+      hasNewestNpm = false,
+    }: { yarn?: string | undefined; hasNewestNpm?: boolean } = {},
+  ) {
     this.home = mkdtempSync(join(parent, 'home-'));
     const bin = join(this.home, 'bin');
-    const npm = realpathSync(execFileSync('sh', ['-c', 'command -v npm'], { encoding: 'utf8' }).trim());
+    const npm = hasNewestNpm
+      ? tool('npm/bin/npm-cli.js')
+      : realpathSync(execFileSync('sh', ['-c', 'command -v npm'], { encoding: 'utf8' }).trim());
     const programs = {
       node,
       npm,
