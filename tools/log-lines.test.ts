@@ -30,7 +30,7 @@ function findLogCalls(source: string): { level: string; text: string; event?: st
 }
 
 const PACKAGES =
-  'broker,storage-tools,server,cli,client,connect,cdc,registry,scheduler,mirror,streams,metrics';
+  'broker,storage-tools,server,cli,client,connect,cdc,registry,scheduler,mirror,streams,metrics,migrations';
 const calls = findFiles(root, `packages/*/{${PACKAGES}}/src/**/*.ts`)
   .filter((file) => !file.endsWith('.test.ts'))
   .flatMap((file) => findLogCalls(readFileSync(join(root, file), 'utf8')).map((call) => ({ file, ...call })));

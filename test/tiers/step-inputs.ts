@@ -71,8 +71,8 @@ export class StepInputs {
     // The static checks and some tests scan the whole repository.
     if (isDeterministic(step.tier)) return files;
     const used = new Set([...this.ownFiles(step), ...RUNNERS]);
-    // The loop also visits the files that it adds. The product's imports reach every package, also those that a
-    // broker loads only on demand.
+    // The loop also visits the files that it adds. The product's imports reach every package, also those
+    // that a broker loads only on demand.
     for (const file of used)
       if (graph.has(file) && !PRODUCT_FILE.test(file))
         for (const next of listUsedFiles(file, this.#text(file), graph.get(file)!)) used.add(next);

@@ -22,7 +22,6 @@ export interface Input {
   readonly timestamp: number;
 }
 
-export const INPUT_TOPICS = ['clicks', 'payments', 'plans', 'db.documents'];
 export const STEPS = 90;
 const USERS = ['ada', 'bo', 'cy', 'di', 'ed'];
 const PAGES = ['/', '/cart', '/pay'];

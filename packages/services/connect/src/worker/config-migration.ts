@@ -3,19 +3,31 @@
 //
 // Invariant: a config that a request has stored meanwhile is never overwritten.
 
+import type { Logger } from '@moldau/client';
 import type { MigratedConfig } from '@moldau/migrations/connect/migrate-configs';
+import type { Mutex } from '@moldau/primitives';
 import { ConnectorFailure } from '../api/connector.ts';
+import type { TopicEntry } from '../runtime/compacted-topic.ts';
 import { errorMessage } from '../toolkit/retry.ts';
-import { listEncrypted } from './config-secrets.ts';
-import { CONFIG_FORMAT, configRecord } from './config-store.ts';
-import type { ConnectWorker } from './worker.ts';
+import { type ConfigSecrets, listEncrypted } from './config-secrets.ts';
+import { CONFIG_FORMAT, configRecord, type StoredConnectors } from './config-store.ts';
+
+/** What the migration needs from a ConnectWorker. */
+interface Worker {
+  readonly options: { readonly logger: Logger; readonly topics: { readonly configs: string } };
+  readonly connectors: StoredConnectors;
+  readonly secrets: ConfigSecrets;
+  readonly changeMutex: Mutex;
+  refreshConfigs(): Promise<void>;
+  writeConfigs(...records: readonly TopicEntry[]): Promise<void>;
+}
 
 export class ConfigMigration {
-  readonly #worker: ConnectWorker;
+  readonly #worker: Worker;
   #unstored = new Map<string, MigratedConfig>();
   #isStoring = false;
 
-  constructor(worker: ConnectWorker) {
+  constructor(worker: Worker) {
     this.#worker = worker;
   }
 

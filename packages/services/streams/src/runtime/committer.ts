@@ -15,35 +15,13 @@ import { toChangelogRecords } from '../state/changelog.ts';
 import { StreamsError } from '../streams-error.ts';
 import type { TaskCommit } from './assigned-task.ts';
 import { codeOf, type Environment, retry } from './environment.ts';
-import { RECORD_OVERHEAD_BYTES } from './internal-topics.ts';
 import { type CommittedInput, formatOffsetMetadata, type MetadataTopic } from './metadata-topic.ts';
+import { createProducer, isRecoverable } from './producer.ts';
 import { setPosition } from './restorer.ts';
 
-/** After a crash, the open transaction blocks its partitions for this long. */
-const TRANSACTION_TIMEOUT_MS = seconds(15);
 const PURGE_INTERVAL_MS = seconds(30);
 /** Short, so that the client does not retry the request on the next primary. */
 const PURGE_TIMEOUT_MS = seconds(2);
-const BUFFER_BYTES = 16 * 1024 * 1024;
-
-/** The errors that a rebalance, a timeout or another process causes. */
-const RECOVERABLE: ReadonlySet<string | undefined> = new Set([
-  'ILLEGAL_GENERATION',
-  'UNKNOWN_MEMBER_ID',
-  'REBALANCE_IN_PROGRESS',
-  'GROUP_ID_NOT_FOUND',
-  'STALE_MEMBER_EPOCH',
-  'PRODUCER_FENCED',
-  'INVALID_PRODUCER_EPOCH',
-  'INVALID_PRODUCER_ID_MAPPING',
-  'UNKNOWN_PRODUCER_ID',
-  'TRANSACTION_ABORTABLE',
-  'INVALID_TXN_STATE',
-  'OUT_OF_ORDER_SEQUENCE_NUMBER',
-  'ABORTED',
-  'TIMED_OUT',
-  'BUFFER_FULL',
-]);
 
 const REJECTED: ReadonlySet<string | undefined> = new Set([
   'INVALID_RECORD',
@@ -218,25 +196,6 @@ export class Committer {
     this.#identity = identity;
     this.#env.state.database.identity = JSON.stringify(identity);
   }
-}
-
-export function createProducer(
-  { kafka, config }: Environment,
-  transactionalId: string,
-): TransactionalProducer {
-  const maxRequestSize = Math.max(1024 * 1024, config.maxRecordBytes + RECORD_OVERHEAD_BYTES);
-  return kafka.producer({
-    transactionalId,
-    transactionTimeout: TRANSACTION_TIMEOUT_MS,
-    compression: config.compression,
-    maxRequestSize,
-    bufferMemory: Math.max(BUFFER_BYTES, 2 * maxRequestSize),
-  });
-}
-
-/** Whether a later transaction can succeed after this error. */
-export function isRecoverable(error: unknown): boolean {
-  return (error as { retriable?: boolean }).retriable === true || RECOVERABLE.has(codeOf(error));
 }
 
 /** The copies of an offset serve only a recovery, which needs no report. */

@@ -23,6 +23,7 @@ import {
   type TopicInfo,
 } from './environment.ts';
 import { METADATA_PARTITIONS, type MetadataTopic } from './metadata-topic.ts';
+import { RECORD_OVERHEAD_BYTES } from './producer.ts';
 
 interface NewTopic {
   readonly topic: string;
@@ -47,8 +48,6 @@ const CDC_CLEANUP = { compacts: true, expires: false, compactionLagMs: days(7) }
 /** Without a lag, every live record would count. A broker hardly compacts a record this soon. */
 const MIN_COMPACTION_LAG_MS = 60_000;
 const CDC_TOPIC_POLL_MS = 500;
-/** The space that a batch needs beyond `maxRecordBytes`. */
-export const RECORD_OVERHEAD_BYTES = 48 * 1024;
 
 /**
  * Waits for a missing CDC topic, because its source creates it, with the configs that keep every row.

@@ -14,9 +14,9 @@ import { applicationPrefix } from '@moldau/protocol/reserved-names';
 import { decodeKey, encodeRowKey } from '@moldau/store-format/encoding';
 import { decodeAsStored } from '@moldau/store-format/value-marks';
 import { StreamsError } from '../streams-error.ts';
-import { createProducer, isRecoverable } from './committer.ts';
 import { codeOf, describeTopics, type Environment, listEnds, readGroupOffsets } from './environment.ts';
 import { formatOffsetMetadata, type OffsetMetadata } from './metadata-topic.ts';
+import { createProducer, isRecoverable } from './producer.ts';
 
 type Hooks = Pick<StoredApplication, 'signal' | 'createTopics' | 'reportWaiting'>;
 

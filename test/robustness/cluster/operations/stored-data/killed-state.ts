@@ -23,7 +23,7 @@ import { until } from '../deployment.ts';
 import { dumpDatabase, restoreDatabase } from './fixture-archive.ts';
 import type { FixtureBroker } from './fixture-broker.ts';
 import { callConnect } from './fixture-requests.ts';
-import type { Storage, StoredState } from './stored-state.ts';
+import type { Storage, StoredState } from './state-steps.ts';
 
 type Step = 'write' | 'writeLast' | 'interrupt' | 'check';
 type ReadIds = () => number[] | Promise<number[]>;

@@ -7,7 +7,8 @@ import { extractArchive, listFiles, restoreDatabase, uploadObjects } from './fix
 import { FixtureBroker } from './fixture-broker.ts';
 import { caseName, type Fixture, FIXTURE_INDEX, NEWEST_FIXTURE, type Part } from './fixture-index.ts';
 import { runCli } from './fixture-requests.ts';
-import { runStep, type Storage, STORED_STATE } from './stored-state.ts';
+import type { Storage } from './state-steps.ts';
+import { runStep, STORED_STATE } from './stored-state.ts';
 
 /** A backup without a key omits secrets. Its other content has the same format as with a key. */
 const CHECKED_IN_PLAIN_BACKUP = ['records', 'transactions', 'configs, quotas and ACLs'];

@@ -15,7 +15,8 @@ import { Deployment, until } from '../deployment.ts';
 import { CONTENTS_FILE, downloadObjects, dumpDatabase, listFiles } from './fixture-archive.ts';
 import { FixtureBroker } from './fixture-broker.ts';
 import { send } from './fixture-requests.ts';
-import { LAST_VALUE, runStep, type Storage, STORED_STATE } from './stored-state.ts';
+import type { Storage } from './state-steps.ts';
+import { LAST_VALUE, runStep, STORED_STATE } from './stored-state.ts';
 
 const NAMES = Object.keys(STORED_STATE);
 const BACKUP_KEY = hash('sha256', 'the backup key of the fixtures, which is no secret');
