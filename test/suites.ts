@@ -560,10 +560,10 @@ export const SUITES: Suites = {
     program: 'operations/release/main.ts',
     description:
       'The release archive, the npm packages (on each supported Node.js), the checksums and the SBOM',
-    needs: 'tar, shasum, openssl',
+    needs: 'git, tar, shasum, openssl',
     installs: ['packed-release', 'release-tools'],
-    owns: ['tools/release/', 'tools/build-packages.ts'],
-    guardedBy: ['tools/bundle-package.test.ts', 'application'],
+    owns: ['tools/release/', 'tools/install/', 'tools/build-packages.ts'],
+    guardedBy: ['tools/bundle-package.test.ts', 'tools/install/root-package.test.ts', 'application'],
     runs: [
       ['wide', 160, '--short'],
       ['nightly', 900, ''],

@@ -18,7 +18,7 @@ const REPLACEMENTS: Readonly<Record<string, readonly Replacement[]>> = {
       `With Node.js 22.15 or later, create a project and run it:\n\n${CREATE_PROJECT}\n\n` +
         'The rest of this page uses a clone of this repository:',
     ],
-    ['Nothing is published yet, so everything starts from a clone. From', 'From'],
+    ['Nothing is on npm yet. Every', 'Every'],
   ],
   'README.ko.md': [
     [
@@ -26,7 +26,7 @@ const REPLACEMENTS: Readonly<Record<string, readonly Replacement[]>> = {
       `Node.js 22.15 이상에서 프로젝트를 만들고 실행합니다.\n\n${CREATE_PROJECT}\n\n` +
         '이 문서의 나머지는 저장소를 클론한 디렉터리에서 실행합니다.',
     ],
-    ['아직 배포된 것이 없으므로 모든 작업은 클론에서 시작합니다. 0.2.0', '0.2.0'],
+    ['아직 npm에는 배포하지 않았습니다. `main`', '`main`'],
   ],
   'docs/getting-started.md': [
     [
