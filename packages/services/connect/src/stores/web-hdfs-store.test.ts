@@ -181,3 +181,21 @@ void test('reads only the start of an endless error, and does not retry a perman
   await assert.rejects(store.read('denied'), /^ConnectorFailure: .* failed: Permission denied$/);
   await assert.rejects(store.read('endless'), /^RetriableError: .* failed: status 403: /);
 });
+
+void test('advises a recursive chown only if another user owns the content of the directory', async (t) => {
+  let inode = '/topics/clicks';
+  const server = createServer((_, response) => {
+    const message = `Permission denied: user=root, access=WRITE, inode="${inode}":dr.who:supergroup:drwxr-xr-x`;
+    const RemoteException = { exception: 'AccessControlException', message };
+    response.writeHead(403).end(JSON.stringify({ RemoteException }));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close().closeAllConnections());
+  const store = createStore(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  await assert.rejects(
+    store.remove(['a']),
+    /selects the owner, dr\.who\..*: hdfs dfs -chown -R root \/topics$/,
+  );
+  inode = '/';
+  await assert.rejects(store.remove(['a']), /-mkdir -p \/topics && hdfs dfs -chown root \/topics$/);
+});

@@ -207,10 +207,14 @@ export class WebHdfsStore implements FileStore {
       // Only the NameNode knows the user that a Kerberos principal or a token stands for.
       const user = /\buser=([\w.@-]+)/.exec(message)?.[1] ?? 'USER';
       const quoted = /^[\w./=-]+$/.test(directory) ? directory : `'${directory.replaceAll("'", "'\\''")}'`;
+      // Another user has written to the directory before, so its content needs the new owner too.
+      const [, inode = '', owner] = /\binode="(.*)":([\w.@-]+):/.exec(message) ?? [];
+      const [other, command] = inode.startsWith(`${directory}/`)
+        ? [`the owner, ${owner}`, `hdfs dfs -chown -R ${user} ${quoted}`]
+        : ['another user', `hdfs dfs -mkdir -p ${quoted} && hdfs dfs -chown ${user} ${quoted}`];
       return new ConnectorFailure(
         `HDFS denies writing to ${directory} ("${directoryConfig}"): ${asSentence(message)} Without ` +
-          'Kerberos, "hadoop.user" selects another user. Otherwise, run this as the HDFS superuser: ' +
-          `hdfs dfs -mkdir -p ${quoted} && hdfs dfs -chown ${user} ${quoted}`,
+          `Kerberos, "hadoop.user" selects ${other}. Otherwise, run this as the HDFS superuser: ${command}`,
       );
     }
     const Failure = PERMANENT_EXCEPTIONS.test(exception) ? ConnectorFailure : RetriableError;

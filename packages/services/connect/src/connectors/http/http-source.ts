@@ -19,8 +19,8 @@ import { REASONS, Rejections } from './rejections.ts';
 import { RejectedEvents } from './rejected-events.ts';
 
 const ADDRESS_REASON =
-  'all collectors share port 9070. Remove this config. For another address, start the broker or the worker ' +
-  'with --collector HOST:PORT';
+  'all collectors share one port, 9070 by default. Remove this config. For another address, start the ' +
+  'broker or the worker with --collector HOST:PORT';
 /** Counting attempts instead of time gives a slow registry longer than one that is down. */
 const SCHEMA_ATTEMPTS = 3;
 const SCHEMA_RETRY_MS = 1000;
