@@ -34,7 +34,7 @@ export async function installPreviousRelease(): Promise<readonly string[]> {
     rmSync(directory, { recursive: true, force: true });
     mkdirSync(directory, { recursive: true });
     const archive = join(directory, 'sources.tar');
-    await run(root, 'git', 'archive', '-o', archive, commit, 'packages', 'package.json', 'package-lock.json');
+    await run(root, 'git', 'archive', '-o', archive, commit);
     await run(directory, 'tar', '-xf', archive);
     rmSync(archive);
     const quiet = ['--prefer-offline', '--no-audit', '--no-fund'];

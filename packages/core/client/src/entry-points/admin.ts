@@ -12,6 +12,7 @@ export { executeOnBrokers, executeOne, fetchBrokerIds } from '../admin/core/exec
 export type { CallOptions } from '../admin/core/call-options.ts';
 export type { GroupDescription } from '../admin/groups/describe-groups.ts';
 export type { GroupLag } from '../admin/groups/group-lag.ts';
+export type { CommittedOffset } from '../admin/groups/group-offsets.ts';
 export type { SeekTarget } from '../admin/groups/seek-group.ts';
 export type { ShareBacklog, SharePurge } from '../admin/groups/share-backlog.ts';
 export type { ShareGroupOffset } from '../admin/groups/share-groups.ts';

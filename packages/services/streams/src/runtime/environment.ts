@@ -1,6 +1,7 @@
 // What all parts of a running instance share, and how they retry.
 
 import type { Kafka, Logger } from '@moldau/client';
+import type { CommittedOffset } from '@moldau/client/admin';
 import { SupervisedLoop } from '@moldau/client/service';
 import type { Clock } from '@moldau/runtime';
 import type { Config } from '../config.ts';
@@ -74,7 +75,10 @@ export async function listEnds(
 }
 
 /** Returns no offsets if the application's group does not exist. */
-export function readGroupOffsets({ kafka, topology }: Environment, signal: AbortSignal) {
+export function readGroupOffsets(
+  { kafka, topology }: Environment,
+  signal: AbortSignal,
+): Promise<readonly CommittedOffset[]> {
   return kafka.admin.groups
     .committed(topology.id, { signal })
     .catch((error: unknown) => (codeOf(error) === 'GROUP_ID_NOT_FOUND' ? [] : Promise.reject(error)));
