@@ -7,6 +7,7 @@ import { SimulatedClock } from '@moldau/runtime/simulated';
 import { applyChanges, emptyImage } from '../metadata-image/apply-change.ts';
 import type { MetadataChange } from '../metadata-image/change.ts';
 import { getTopicConfig } from '../config/topic-config.ts';
+import type { DeletedTopicImage } from '../metadata-image/deleted-topic.ts';
 import type { TopicImage } from '../metadata-image/image.ts';
 import { LogError, type PartitionLog, type SharedLogStore } from '../storage/partition-log.ts';
 import type { MetadataListener, MetadataStore } from '../metadata/metadata-store.ts';
@@ -41,6 +42,7 @@ const logs = {
     return { durableEndOffset: 0, recordAborted: () => {} } as unknown as PartitionLog;
   },
   release: async ({ partition }: { partition: number }) => void calls.push(`release ${partition}`),
+  retain: async () => {},
   remove: async ({ partition }: { partition: number }) => {
     calls.push(`remove ${partition}`);
     if (failures.length > 0) throw failures.shift();
@@ -242,4 +244,11 @@ test('closes a follower partition after ten idle seconds, and reopens it for the
     }
   }
   assert.deepEqual(calls, ['open', 'close', 'open']);
+});
+
+test('opens the log of a deleted topic without retention or compaction', async (t) => {
+  const open = t.mock.method(logs, 'open');
+  const deleted = { name: TOPIC, id: ID, leaderEpochs: [1] } as unknown as DeletedTopicImage;
+  await partitions.withDeleted(deleted, [0], async () => {});
+  assert.partialDeepStrictEqual(open.mock.calls[0]!.arguments[1], { deletes: false, compacts: false });
 });

@@ -251,6 +251,23 @@ describe('a replica', { skip: testDb.missing }, () => {
     assert.equal(await describeColumn('required'), 'smallint {1,2,3}');
   });
 
+  void test('leaves an optional column nullable although it has no null', async (t) => {
+    const types = (first: string) => ({
+      [COLUMNS_HEADER]: JSON.stringify({ id: 'int4!', first, v: 'int2' }),
+    });
+    await follow(
+      'optional',
+      at(1, 'c', { id: 1, first: 1, v: 1 }, types('int2')),
+      at(2, 'c', { id: 2, first: 2, v: 2 }, types('int2!')),
+    );
+    const { sink } = await startReplica('optional');
+    t.after(() => sink.close?.());
+    const afterPass =
+      "select from pg_attribute where attrelid = 'optional'::regclass and attname = 'first' and attnotnull";
+    await eventually(async () => assert.equal((await sql(afterPass)).length, 1));
+    assert.equal(await describeColumn('optional'), 'smallint {1,2}');
+  });
+
   void test('follows NOT NULL once the last null is deleted by its former key', async (t) => {
     const types = (id: string, v: string) => ({ [COLUMNS_HEADER]: JSON.stringify({ id, first: v, v }) });
     await follow(
@@ -260,7 +277,8 @@ describe('a replica', { skip: testDb.missing }, () => {
     );
     const { sink, writer } = await startReplica('stale');
     t.after(() => sink.close?.());
-    const afterFirstPass = "select from pg_attribute where attname = 'first' and attnotnull";
+    const afterFirstPass =
+      "select from pg_attribute where attrelid = 'stale'::regclass and attname = 'first' and attnotnull";
     await eventually(async () => assert.equal((await sql(afterFirstPass)).length, 1));
     await write(writer, [at(3, 'd', { id: 1 }, { [FORMER_KEY_HEADER]: 'reencoded' })]);
     await eventually(async () => assert.equal(await describeColumn('stale'), 'smallint not null {2}'));
