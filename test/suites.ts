@@ -309,7 +309,7 @@ export const SUITES: Suites = {
       'previous-release',
     ],
     runs: [
-      ['ci', 110, `--only ${STORED_DATA}`, ['release', 'postgres', 's3', 'postgres-18', 'kcat']],
+      ['ci', 170, `--only ${STORED_DATA}`, ['release', 'postgres', 's3', 'postgres-18', 'kcat']],
       ['wide', 220, `--except ${OPERATIONS_OF_OTHER_SUITES},${STORED_DATA}`],
       ['nightly', 600, ''],
     ],
