@@ -30,7 +30,7 @@ const LIST_FLAG = flag.boolean('prints the steps instead of running them');
 const TIER_FLAGS = {
   tier: flag.choice('the tier', TIERS),
   shard: flag.text('the part of the tier to run', 'INDEX/COUNT'),
-  only: flag.text('runs the step with this command, or else those whose command contains this text'),
+  only: flag.texts('runs the step with this command, or else those whose command contains this text'),
   again: flag.boolean('also runs the steps of the wide tier that have passed'),
   list: LIST_FLAG,
 };
@@ -57,10 +57,9 @@ export async function runTier(args: readonly string[]): Promise<boolean> {
   const record = readRecord();
   let steps = selectSteps(SUITES, tier);
   let name: string = tier;
-  if (only !== undefined) {
-    const exact = steps.filter(({ command }) => command === only);
-    const matching = exact.length > 0 ? exact : steps.filter(({ command }) => command.includes(only));
-    if (matching.length === 0) throw new UsageError(`--only ${only}: no step matches. --list prints them.`);
+  if (only.length > 0) {
+    const named = only.flatMap((text) => findSteps(steps, text));
+    const matching = steps.filter((step) => named.includes(step));
     // A run empties its directory, so runs of different steps need different ones.
     name = `only-${tier}-${steps.indexOf(matching[0]!) + 1}`;
     steps = matching;
@@ -174,4 +173,11 @@ function writeRecord(record: StepRecord): void {
   const draft = join(root, '.cache', `record-${process.pid}.txt`);
   writeFileSync(draft, record.toString());
   renameSync(draft, join(root, RECORD_FILE));
+}
+
+function findSteps(steps: readonly Step[], text: string): Step[] {
+  const exact = steps.filter(({ command }) => command === text);
+  const matching = exact.length > 0 ? exact : steps.filter(({ command }) => command.includes(text));
+  if (matching.length === 0) throw new UsageError(`--only ${text}: no step matches. --list prints them.`);
+  return matching;
 }
