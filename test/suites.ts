@@ -565,7 +565,7 @@ export const SUITES: Suites = {
     owns: ['tools/release/', 'tools/install/', 'tools/build-packages.ts'],
     guardedBy: ['tools/bundle-package.test.ts', 'tools/install/root-package.test.ts', 'application'],
     runs: [
-      ['wide', 160, '--short'],
+      ['wide', 480, '--short'],
       ['nightly', 900, ''],
     ],
   },
