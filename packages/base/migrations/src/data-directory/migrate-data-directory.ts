@@ -11,7 +11,7 @@
 // - A migration that finds format 1 or 2 plans again, because the earlier release can have run meanwhile.
 // - Applying a plan again changes nothing.
 // - One byte of moldau.json is overwritten in place. That is atomic, and keeps the file's identity, by which
-//   the broker tells its directory from a copy.
+//   the broker distinguishes its directory from a copy.
 import { forEachConcurrent } from '@moldau/primitives';
 import { type Disk, readFileIfExists } from '@moldau/runtime';
 import { planFrom1 } from './from-1.ts';

@@ -69,10 +69,15 @@ export class PartitionPlaces {
 
   private constructor(histories: Histories) {
     const { exported, archived, logStart } = histories;
-    const [a, b] = [exported, archived].map(({ position }) => position.topicId);
+    const exportedId = exported.position.topicId;
+    const archivedId = archived.position.topicId;
     this.#histories = histories;
-    // Only the ids can tell if there is no log to follow.
-    this.#isSameTopic = logStart < Infinity || a === undefined || b === undefined || a === b;
+    // Without a log to follow, only the ids show it.
+    this.#isSameTopic =
+      logStart < Infinity ||
+      exportedId === undefined ||
+      archivedId === undefined ||
+      exportedId === archivedId;
   }
 
   /** Whether the topic has records, which are for the archive's sink to store. */

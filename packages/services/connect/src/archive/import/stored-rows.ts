@@ -1,6 +1,6 @@
 // Finds out which records of an export an archive has already, from its sink or from an earlier import.
 //
-// A record's version answers that. But a file names only its first and last version, so those of its rows
+// A record's version shows that. But a file names only its first and last version, so those of its rows
 // are unknown if it has gaps, as transactions leave them. Such rows are compared by their values and times.
 //
 // Invariant: a row counts as stored only if the archive has its version, or an equal row in the same range
