@@ -129,12 +129,11 @@ export const STORED_STATE: Readonly<Record<string, StoredState>> = {
       );
       // A later timestamp rolls the segment. The active one is never compacted.
       await producer.send('compacted', { key: 'c', value: 'active' });
-      await until(
-        'the topic is compacted',
-        async () => (await readUntil(kafka, 'compacted', 'kept')).length === 2,
-      );
+      await untilCompacted(kafka);
     },
-    async check({ kafka }) {
+    async check({ kafka }, storage) {
+      // A backup keeps the batches that it had copied before the compaction, so the restored node repeats it.
+      if (storage === 'backup') await untilCompacted(kafka);
       await using producer = kafka.producer();
       await producer.send('compacted', { key: 'd', value: 'new' });
       const records = await readUntil(kafka, 'compacted', 'new');
@@ -413,6 +412,13 @@ export async function runStep(
 
 function textTopic(name: string) {
   return topic(name, { value: string() });
+}
+
+async function untilCompacted(kafka: Kafka): Promise<void> {
+  await until(
+    'the topic is compacted',
+    async () => (await readUntil(kafka, 'compacted', 'kept')).length === 2,
+  );
 }
 
 async function commitAndAbort(kafka: Kafka, name: string): Promise<void> {
