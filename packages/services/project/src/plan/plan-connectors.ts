@@ -15,6 +15,7 @@ import { BUILT_IN_CONNECT } from '@moldau/protocol';
 import { hideSecrets, type Project, type ProjectConnector } from '../file/project.ts';
 import { type ConnectApi, mergePlans, type SectionPlan, type Target } from './change.ts';
 import { describeHosts } from './describe-hosts.ts';
+import { findOmittedConfigs } from './omitted-configs.ts';
 
 type Config = ProjectConnector['config'];
 
@@ -89,6 +90,8 @@ async function planConnector(
       message: hideSecrets(message, connector),
     })),
   );
+  for (const message of findOmittedConfigs(config, stored ?? {}))
+    problems.push({ path: ['connectors', name], message });
   if (problems.length > 0) return { problems };
 
   const notes = (validation.warnings ?? []).map((warning) => `${name}: ${hideSecrets(warning, connector)}`);

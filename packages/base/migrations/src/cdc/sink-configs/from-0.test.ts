@@ -13,7 +13,7 @@ const EVENTS = { 'connector.class': 'postgres', topics: 'audit.events, clicks' }
 test('a replica keeps its table names, and deletes only what it did before', () => {
   const migrated = migratePostgresSinkConfig(REPLICA);
   assert.deepEqual(migrated, { ...REPLICA, 'truncate.enabled': 'false', 'quote.identifiers': 'false' });
-  assert.equal(migratePostgresSinkConfig(migrated), migrated);
+  assert.deepEqual(migratePostgresSinkConfig(migrated), migrated);
 });
 
 test('a topic with a dot keeps its schema and its table', () => {
@@ -36,5 +36,5 @@ test('leaves a config whose meaning has not changed', () => {
     { ...EVENTS, 'topics.to.tables.mapping': 'audit.events:log' },
     { 'connector.class': 'postgres', 'topics.regex': 'clicks.*' },
   ])
-    assert.equal(migratePostgresSinkConfig(config), config);
+    assert.deepEqual(migratePostgresSinkConfig(config), config);
 });

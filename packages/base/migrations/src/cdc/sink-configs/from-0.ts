@@ -20,15 +20,13 @@ const REPLICA_DEFAULTS = {
   'quote.identifiers': 'false',
 };
 
-/** Returns the same object for a config that needs no change, such as that of another connector. */
 export function migratePostgresSinkConfig(config: Config): Config {
   if (config['connector.class'] === 'postgres') return withTableNames(config);
   const isReplica =
     config['connector.class'] === 'debezium-postgres' &&
     config['insert.mode']?.toLowerCase() === 'upsert' &&
     config['replica.mode']?.toLowerCase() !== 'false';
-  const isComplete = Object.keys(REPLICA_DEFAULTS).every((name) => name in config);
-  return isReplica && !isComplete ? { ...REPLICA_DEFAULTS, ...config } : config;
+  return isReplica ? { ...REPLICA_DEFAULTS, ...config } : config;
 }
 
 function withTableNames(config: Config): Config {
