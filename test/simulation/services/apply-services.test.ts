@@ -47,6 +47,22 @@ test('revokes only what it has granted, and names the running service', () =>
     assert.equal(project.files.size, 0);
   }));
 
+test("keeps an application's earlier prefix while the topics of an earlier release exist", () =>
+  simulateProject(async (project) => {
+    const { admin } = project.kafka;
+    await admin.topics.create({ topic: 'stats.streams.internal', partitions: 2 });
+    // An earlier release has derived this prefix.
+    await project.apply(file('stats: { produces: ["stats.*", b] }'));
+    const upgraded = file('stats: { processes: { from: [a] } }');
+    await project.apply(upgraded);
+    assert.deepEqual((await project.plan(upgraded)).changes, []);
+    const listResources = async () => new Set((await describe(project)).resources);
+    assert.deepEqual(await listResources(), new Set(['_streams.stats.', 'a', 'stats', 'stats.']));
+    await admin.topics.delete('stats.streams.internal');
+    await project.apply(upgraded);
+    assert.deepEqual(await listResources(), new Set(['_streams.stats.', 'a', 'stats']));
+  }));
+
 test('shows no drift on another machine or for an export, but for a deleted ACL', () =>
   simulateProject(async (project) => {
     const text = file('api: { produces: [a], works: [q], consumes: { topics: [b], retries: true } }, idle');

@@ -10,10 +10,12 @@
 // - Local files are not part of the plan, so a fresh checkout shows no drift.
 
 import { hasQueueExtensions } from '@moldau/client/queue-admin';
+import { earlierMetadataTopic } from '@moldau/store-format/description';
 import { topicPrefixOf } from '../file/captured-topics.ts';
 import type { Problem, Project } from '../file/project.ts';
 import type { Change, Planner, SectionPlan, Target } from '../plan/change.ts';
 import {
+  applicationsOf,
   declaredTopics,
   deriveAccess,
   type Grant,
@@ -114,14 +116,17 @@ class ServicePlanner {
   async #planService(service: Service): Promise<void> {
     const { name, password, ...intents } = service;
     const { kafka, call, services } = this.#target;
-    const { acls, records } = this.#state;
+    const { acls, records, topics } = this.#state;
     const before = records.get(name);
     const conflict = this.#findConflict(name);
     if (conflict !== undefined)
       return void this.#problems.push({ path: ['services', name], message: conflict });
     const recorded = before?.grants ?? [];
     const existing = this.#existingGrants(name);
-    const wanted = acls === undefined ? recorded : this.#deriveGrants(service);
+    const wanted =
+      acls === undefined
+        ? recorded
+        : [...new Set([...this.#deriveGrants(service), ...keepUntilMigrated(service, recorded, topics)])];
     const granted = acls === undefined ? [] : wanted.filter((each) => !existing.has(each));
     const revoked = recorded.filter((each) => existing.has(each) && !wanted.includes(each));
     const unowned = [...existing].filter((each) => !recorded.includes(each) && !wanted.includes(each));
@@ -332,6 +337,13 @@ class ServicePlanner {
   #generatePassword(): string {
     return Buffer.from(this.#target.kafka.cluster.random.bytes(PASSWORD_BYTES)).toString('hex');
   }
+}
+
+/** An application that cannot see the topics of an earlier release would start without their state. */
+function keepUntilMigrated(service: Service, recorded: readonly Grant[], topics: readonly string[]): Grant[] {
+  return applicationsOf(service)
+    .filter(({ id }) => topics.includes(earlierMetadataTopic(id)))
+    .flatMap(({ id }) => recorded.filter((grant) => grant.endsWith(` ${id}.*`)));
 }
 
 /** Returns lines such as `grant read,write topic a, b`. */
