@@ -234,3 +234,31 @@ test('a write that the log rejects gets a retriable error, and changes nothing',
   fixture.log.appendError = undefined;
   assert.equal(await fixture.read(), 'epoch 1 from 0');
 });
+
+test('a former leader stays fenced after a snapshot and after a reset of the offset', async () => {
+  const fixture = new Fixture({ updatesPerSnapshot: 0 });
+  await fixture.restart();
+  await fixture.initialize();
+  await fixture.read(3);
+  assert.equal(await fixture.write({ leaderEpoch: 2 }), 'FENCED_LEADER_EPOCH');
+  await fixture.initialize(2, 40);
+  assert.equal(await fixture.write({ leaderEpoch: 2, stateEpoch: 2 }), 'FENCED_LEADER_EPOCH');
+});
+
+test('a reset of the offset forgets which records were accepted', async () => {
+  const fixture = new Fixture();
+  await fixture.restart();
+  await fixture.initialize();
+  await fixture.write({ batches: [[5, 9, 2, 1]] });
+  await fixture.initialize(2, 0);
+  assert.equal(await fixture.read(), 'epoch 2 from 0');
+});
+
+for (const updatesPerSnapshot of [0, 500])
+  test(`writing start offset -1 keeps the stored one (updatesPerSnapshot=${updatesPerSnapshot})`, async () => {
+    const fixture = new Fixture({ updatesPerSnapshot });
+    await fixture.restart();
+    await fixture.initialize(1, 5);
+    await fixture.write({ startOffset: -1 });
+    assert.equal(await fixture.read(), 'epoch 1 from 5');
+  });

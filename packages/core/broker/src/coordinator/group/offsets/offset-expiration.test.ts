@@ -6,8 +6,9 @@ import { type ClassicGroup, emptyGroup } from '../classic/classic-group.ts';
 import { PackedNames } from '../classic/packed-names.ts';
 import { DEFAULT_GROUP_COORDINATOR_CONFIG } from '../group-coordinator-config.ts';
 import { GroupMetadataManager } from '../group-metadata-manager.ts';
-import { offsetRecord, readGroupRecord } from '../group-records.ts';
+import { groupTombstone, offsetRecord, readGroupRecord } from '../group-records.ts';
 import { expireOffsets } from './offset-expiration.ts';
+import type { OffsetGroup } from './offset-group.ts';
 
 const RETENTION_MS = DEFAULT_GROUP_COORDINATOR_CONFIG.offsetsRetentionMs;
 const COMMITTED = 1_000;
@@ -117,4 +118,46 @@ void test('the expiration check runs periodically', () => {
     state.nextDeadline(),
     checkMs + DEFAULT_GROUP_COORDINATOR_CONFIG.offsetsRetentionCheckIntervalMs,
   );
+});
+
+function withCommittedOffset(): GroupMetadataManager {
+  const state = new GroupMetadataManager(DEFAULT_GROUP_COORDINATOR_CONFIG, new UndoLog());
+  const offset = { offset: 1, leaderEpoch: -1, metadata: '', expireTimestampMs: -1, topicId: undefined };
+  state.apply(offsetRecord('g', 'orders', 0, { ...offset, commitTimestampMs: COMMITTED }), 0);
+  return state;
+}
+
+void test('a consumer or streams group keeps subscribed offsets, and is deleted only if empty', () => {
+  const { config, topics, offsets, pendingOffsets } = withCommittedOffset();
+  const findExpiredKinds = (afterMs: number, isEmpty: boolean, isSubscribed: boolean): string[] => {
+    const group: OffsetGroup = {
+      groupId: 'g',
+      isEmpty,
+      isSubscribedTo: () => isSubscribed,
+      member: () => undefined,
+      tombstones: () => [groupTombstone('g')],
+    };
+    const state = {
+      config,
+      topics,
+      offsets,
+      pendingOffsets,
+      classicGroups: () => [],
+      offsetGroups: () => [group],
+    };
+    return expireOffsets(state, COMMITTED + afterMs).map((record) => readGroupRecord(record).kind);
+  };
+  assert.deepEqual(findExpiredKinds(RETENTION_MS, false, true), []);
+  assert.deepEqual(findExpiredKinds(RETENTION_MS, false, false), ['offset']);
+  assert.deepEqual(findExpiredKinds(RETENTION_MS - 1, true, false), []);
+  assert.deepEqual(findExpiredKinds(RETENTION_MS, true, false), ['offset', 'group']);
+});
+
+void test('a forward jump of the clock expires no offset', () => {
+  const state = withCommittedOffset();
+  const context = { nowMs: COMMITTED, monotonicMs: 0, random: new SeededRandom(1), reply: 1 };
+  for (const change of state.onLoaded(context).changes) state.applyChange(change);
+  const due = { ...context, nowMs: COMMITTED + RETENTION_MS, monotonicMs: state.nextDeadline()! };
+  assert.equal(state.expire({ ...due, expiryLagMs: RETENTION_MS }).records.length, 0);
+  assert.equal(state.expire(due).records.length, 2);
 });
