@@ -3,8 +3,16 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { newFetchPartition, newFetchRequest, newFetchTopic } from '@moldau/protocol/messages/fetch';
+import { produceRequest } from '@moldau/protocol/messages/produce';
 import { testBatch, concatRecords } from '../../test-support/batches.ts';
-import { createTopic, fetch, produce, sendFetch } from '../../test-support/requests/topics.ts';
+import {
+  buildProduceRequest,
+  createTopic,
+  fetch,
+  produce,
+  PRODUCE_BY_NAME,
+  sendFetch,
+} from '../../test-support/requests/topics.ts';
 import type { SimulatedClient } from '../../test-support/simulation/simulated-client.ts';
 import { simulate, type SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
 import { MIN_WINDOW_BYTES } from './unsent-responses.ts';
@@ -146,4 +154,16 @@ test('a large fetch does not wait for memory held by other connections', () =>
     assert.ok(concatRecords(long.responses[0]!.partitions[0]!.records).length > 900_000);
     assert.ok(cluster.running.brokers[0]!.context.clock.monotonic() - startMs < 200);
     for (const client of nonReading) client.disconnect();
+  }));
+
+test('stops reading from producers while the storage is behind, but not from other clients', () =>
+  simulate({}, async (cluster) => {
+    const [producer, consumer] = (await connections(cluster, 2)) as [SimulatedClient, SimulatedClient];
+    await createTopic(consumer, 'topic');
+    const { logs } = cluster.running.brokers[0]!.context;
+    Object.defineProperty(logs, 'pressure', { value: true });
+    await produce(producer, 'topic', testBatch(['read']));
+    producer.send(produceRequest, buildProduceRequest('topic', 0, testBatch(['unread']), 0), PRODUCE_BY_NAME);
+    await cluster.sleep(1000);
+    assert.equal((await fetch(consumer, 'topic', 0)).highWatermark, 1);
   }));

@@ -475,3 +475,35 @@ test('read_committed does not return records that are deleted during the read', 
     const response = await sendFetch(consumer, { ...buildFetchRequest('topic', 0), isolationLevel: 1 });
     assert.deepEqual(values(response), { 0: [] });
   }));
+
+test("the broker's fetch.max.bytes limits a response, and also the bytes that it waits for", () =>
+  withTopic(
+    async ({ cluster, consumer, producer }) => {
+      for (let i = 0; i < 3; i++) await produce(producer, 'topic', testBatch(['x'.repeat(800)]));
+      const started = cluster.now();
+      const { records } = await fetch(consumer, 'topic', 0, { minBytes: 10_000, maxWaitMs: 30_000 });
+      assert.equal(recordsIn(records).length, 2);
+      assert.ok(cluster.now() - started < 1000);
+    },
+    { config: ['fetch.max.bytes=2000'] },
+  ));
+
+test('reports where the log diverges from the last epoch that the consumer has fetched', () =>
+  withTopic(async ({ cluster, consumer, producer }) => {
+    await produce(producer, 'topic', testBatch(['a', 'b']));
+    await cluster.running.brokers[0]!.context.metadata.propose((image) => {
+      const state = { ...image.topics.get('topic')!.partitions[0]!, leaderEpoch: 5 };
+      return {
+        changes: [{ kind: 'partition-changed', topic: 'topic', partition: 0, state }],
+        response: undefined,
+      };
+    });
+    await produce(producer, 'topic', testBatch(['c', 'd']));
+    const fetchAfter = async (lastFetchedEpoch: number, offset: number) => {
+      const { divergingEpoch, records } = await fetch(consumer, 'topic', offset, { lastFetchedEpoch });
+      return [divergingEpoch.epoch, divergingEpoch.endOffset, recordsIn(records).length];
+    };
+    assert.deepEqual(await fetchAfter(0, 2), [-1, -1, 2]);
+    assert.deepEqual(await fetchAfter(0, 3), [0, 2, 0], 'the end of the epoch was lost');
+    assert.deepEqual(await fetchAfter(3, 2), [0, 2, 0], 'the whole epoch was lost');
+  }));

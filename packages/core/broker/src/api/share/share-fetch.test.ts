@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode, uuidToString } from '@moldau/protocol';
-import { checkBatch, concatRecords } from '@moldau/protocol/records';
+import { buildBatch, checkBatch, concatRecords } from '@moldau/protocol/records';
 import { produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
 import { ConfigResourceType } from '../../config/config-resource.ts';
 import { RemoteShareStateStore } from '../../share/share-state-store.ts';
@@ -13,6 +13,7 @@ import {
   buildProduceRequest,
 } from '../../../test-support/requests/topics.ts';
 import { setConfig } from '../../../test-support/requests/configs.ts';
+import { sendForErrorCodes } from '../../../test-support/requests/send-request.ts';
 import { summarizeShareFetch, parseAcks, ShareMember } from '../../../test-support/requests/share.ts';
 import type { SimulatedClient } from '../../../test-support/simulation/simulated-client.ts';
 import { simulate, type SimulatedCluster } from '../../../test-support/simulation/simulated-cluster.ts';
@@ -23,6 +24,7 @@ import {
   transactional,
   connectToTxnCoordinator,
 } from '../../../test-support/requests/transactions.ts';
+import { isAborted } from './acquire-records.ts';
 
 interface Fixture {
   readonly cluster: SimulatedCluster;
@@ -286,3 +288,81 @@ test('a session does not visit a partition whose records are finished, until the
     await first.acknowledge(parseAcks('1 1 2'));
     assert.equal(await second.fetchSummary(), 'b x2');
   }));
+
+test('rejects overlapping acknowledgements, and any in the request that opens a session', () =>
+  withMembers(async ({ producer, first }) => {
+    await produce(producer, 'jobs', testBatch(['a', 'b']));
+    await first.fetch();
+    const { responses } = await first.acknowledge(parseAcks('0 1 1', '1 1 2'));
+    assert.equal(responses[0]?.partitions[0]?.errorCode, ErrorCode.INVALID_REQUEST);
+    first.epoch = 0;
+    assert.equal((await first.fetch(parseAcks('0 1 1'))).errorCode, ErrorCode.INVALID_REQUEST);
+  }));
+
+test('an acknowledgement that is not stored fails, and its record is delivered again', (t) =>
+  withMembers(async ({ producer, first, second }) => {
+    await produce(producer, 'jobs', testBatch(['a']));
+    await first.fetch();
+    const unavailable = ErrorCode.COORDINATOR_NOT_AVAILABLE;
+    t.mock.method(RemoteShareStateStore.prototype, 'write', async () => unavailable, { times: 1 });
+    const { responses } = await first.acknowledge(parseAcks('0 0 1'));
+    assert.equal(responses[0]?.partitions[0]?.errorCode, unavailable);
+    assert.equal(await second.fetchSummary([], { maxWaitMs: 60_000 }), 'a x2');
+  }));
+
+test('a leader whose write is fenced by a reset continues from the new start offset', () =>
+  withMembers(async ({ producer, first, second }) => {
+    for (const value of ['a', 'b', 'c']) await produce(producer, 'jobs', testBatch([value]));
+    assert.equal(await first.fetchSummary([], { maxRecords: 1 }), 'a x1');
+    await second.initializeState(2, 2);
+    const { responses } = await first.acknowledge(parseAcks('0 0 1'));
+    assert.equal(responses[0]?.partitions[0]?.errorCode, ErrorCode.FENCED_STATE_EPOCH);
+    assert.equal(await first.fetchSummary(), 'c x1');
+  }));
+
+test('skips the records that were deleted before their delivery, and warns', () =>
+  withMembers(async ({ cluster, producer, first }) => {
+    for (const value of ['a', 'b']) await produce(producer, 'jobs', testBatch([value]));
+    const topics = [{ name: 'jobs', partitions: [{ partitionIndex: 0, offset: 1 }] }];
+    await sendForErrorCodes(producer, 'DeleteRecords', { topics });
+    assert.equal(await first.fetchSummary(), 'b x1');
+    assert.match(cluster.logged.join(), /deleted before a share group had finished them/);
+  }));
+
+for (const [reset, expected] of [
+  ['by_duration:PT1M', ''],
+  ['by_duration:PT31M', '30 x1'],
+  ['by_duration:PT1H31M', '90 x1, 30 x1'],
+  ['by_duration:P1D', '600 x1, 90 x1, 30 x1'],
+] as const)
+  test(`share.auto.offset.reset=${reset} starts at the first record of that period`, () =>
+    withMembers(async ({ cluster, producer }) => {
+      for (const minutes of [2000, 600, 90, 30]) {
+        const timestamp = cluster.now() - minutes * 60_000;
+        await produce(
+          producer,
+          'jobs',
+          buildBatch({ records: [{ timestamp, key: null, value: Buffer.from(`${minutes}`) }] }),
+        );
+      }
+      const member = await ShareMember.create(producer, 'jobs', 3, 'new');
+      const group = { resourceType: ConfigResourceType.GROUP, resourceName: 'new' };
+      await setConfig(producer, group, 'share.auto.offset.reset', reset);
+      await member.initializeState(-1);
+      assert.equal(await member.fetchSummary(), expected);
+    }));
+
+test('an abort hides only the batches of its own producer and transaction', () => {
+  const aborted = [{ producerId: 1, firstOffset: 5, lastOffset: 8, lastStableOffset: 9 }];
+  const isHidden = (producerId: number, offset: number): boolean =>
+    isAborted(
+      transactional(['a'], { transactionalId: 'x', producerId, producerEpoch: 0 }),
+      0,
+      offset,
+      aborted,
+    );
+  assert.deepEqual(
+    [isHidden(1, 4), isHidden(1, 5), isHidden(2, 6), isHidden(1, 9)],
+    [false, true, false, false],
+  );
+});
