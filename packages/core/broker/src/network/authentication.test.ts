@@ -204,3 +204,14 @@ test('reauthentication gets the full authentication timeout on an old connection
     await cluster.sleep(2 * AUTHENTICATION_TIMEOUT_MS);
     assert.equal(client.isClosed, true);
   }));
+
+test("no password gives the built-in worker's principal, which bypasses ACLs", () => {
+  const jaas =
+    'listener.name.in.plain.sasl.jaas.config=PlainLoginModule required user___moldau_connect="secret";';
+  return simulate({ config: [...CONFIG, jaas] }, async (cluster) => {
+    const client = await connectToSaslListener(cluster);
+    await handshake(client, 'PLAIN');
+    const { errorCode } = await authenticate(client, '\0__moldau_connect\0secret');
+    assert.equal(errorName(errorCode), 'SASL_AUTHENTICATION_FAILED');
+  });
+});

@@ -1,6 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AclOperation, CLUSTER_NAME, ResourceType } from '@moldau/protocol/acls';
+import { ERASURES_TOPIC } from '@moldau/protocol';
+import {
+  type AclBinding,
+  AclOperation,
+  CLUSTER_NAME,
+  PatternType,
+  ResourceType,
+} from '@moldau/protocol/acls';
 import { testAcl } from '@moldau/protocol/test-support';
 import { AccessControl } from './access-control.ts';
 
@@ -39,4 +46,25 @@ test('only an administrator joins the group of the built-in worker', () => {
   assert.deepEqual(ask(READ, GROUP, 'moldau-connect'), [false, false, true]);
   assert.deepEqual(ask(DESCRIBE, GROUP, 'moldau-connect'), [true, true, true]);
   assert(app.isAllowed({ ...ALICE, principal: '__moldau_connect' }, READ, GROUP, 'moldau-connect'));
+});
+
+test('only an administrator or an ACL with the exact name allows a change of the erasure requests', () => {
+  for (const operation of [WRITE, DELETE, ALTER_CONFIGS])
+    assert.deepEqual(ask(operation, TOPIC, ERASURES_TOPIC), [false, false, true]);
+  assert.deepEqual(ask(READ, TOPIC, ERASURES_TOPIC), [true, true, true]);
+  assert.deepEqual(ask(WRITE, TOPIC, `_schedules.${ERASURES_TOPIC}`), [false, false, false]);
+  const mayWrite = (...bindings: AclBinding[]): boolean => {
+    const acls = new Map(bindings.map((each, index) => [String(index), each]));
+    const config = {
+      authorizerEnabled: true,
+      superUsers: new Set<string>(),
+      allowEveryoneIfNoAclFound: true,
+    };
+    return new AccessControl(config, () => acls).isAllowed(ALICE, WRITE, TOPIC, ERASURES_TOPIC);
+  };
+  const noAdministrator = testAcl({ resourceType: CLUSTER, resourceName: CLUSTER_NAME, operation: DESCRIBE });
+  const writer = testAcl({ resourceName: ERASURES_TOPIC, operation: WRITE });
+  assert.equal(mayWrite(noAdministrator, writer), true);
+  assert.equal(mayWrite(noAdministrator, { ...writer, patternType: PatternType.PREFIXED }), false);
+  assert.equal(mayWrite(noAdministrator), false);
 });

@@ -1,6 +1,8 @@
 // Tests that brokers authenticate to each other and are not subject to client ACLs.
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { BUILT_IN_CONNECT } from '@moldau/protocol';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import { createAclsRequest, createAclsResponse, newAclCreation } from '@moldau/protocol/messages/create-acls';
 import {
   AclOperation,
@@ -21,6 +23,8 @@ import {
   transactionState,
 } from '../../../test-support/requests/transactions.ts';
 import { SimulatedMachines } from '../../../test-support/machines/simulated-machines.ts';
+import { BROKER_PRINCIPAL } from '../acls/access-control.ts';
+import { computePeerProof, peerExchange, toWorkerCredentials } from './peer-authentication.ts';
 
 const TOPIC = 'orders';
 
@@ -90,3 +94,35 @@ for (const [description, config] of [
     );
   });
 }
+
+const PROCESS = { id: 'one', secret: 'secret' };
+const BINDING = Buffer.from('this connection');
+
+/** Sends an ID and then a proof to a responder that knows PROCESS. Returns the principal, if it accepts. */
+async function authenticateAs(
+  { id, secret }: typeof PROCESS,
+  role: 'asks' | 'asked' = 'asks',
+  binding = BINDING,
+): Promise<string | undefined> {
+  const findSecret = async (wanted: string) => (wanted === PROCESS.id ? PROCESS.secret : undefined);
+  const exchange = peerExchange({ findSecret }, new SeededRandom(1), () => BINDING);
+  const nonce = 'n'.repeat(32);
+  const challenge = await exchange.next(Buffer.from(`${id} ${nonce}`));
+  assert(challenge.kind === 'challenge');
+  const nonces = [nonce, Buffer.from(challenge.response).toString().split(' ')[0]!] as const;
+  const step = await exchange.next(Buffer.from(computePeerProof(role, secret, { nonces, binding })));
+  return step.kind === 'accepted' ? step.user : undefined;
+}
+
+test('the responder accepts only a proof of the right secret, role and TLS connection', async () => {
+  assert.equal(await authenticateAs(PROCESS), BROKER_PRINCIPAL);
+  assert.equal(await authenticateAs({ ...PROCESS, secret: 'another' }), undefined);
+  assert.equal(await authenticateAs(PROCESS, 'asked'), undefined);
+  assert.equal(await authenticateAs(PROCESS, 'asks', Buffer.from('another connection')), undefined);
+});
+
+test("a Connect worker's secret gives the worker's principal, and never the brokers'", async () => {
+  const worker = toWorkerCredentials(PROCESS);
+  assert.equal(await authenticateAs(worker), BUILT_IN_CONNECT.user);
+  assert.equal(await authenticateAs({ ...worker, id: PROCESS.id }), undefined);
+});

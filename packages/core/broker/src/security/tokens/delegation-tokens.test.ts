@@ -9,6 +9,7 @@ import {
   expireToken,
   MAX_RENEWERS,
   MAX_SLOTS_PER_REQUESTER,
+  removeTokensOfUsers,
   renewToken,
   type TokenProposal,
 } from './delegation-tokens.ts';
@@ -106,4 +107,12 @@ test('an HMAC yields its token ID only with the right key', () => {
   assert.equal(verifyTokenHmac(secret, 'another key'), undefined);
   assert.equal(verifyTokenHmac(secret.subarray(0, 63), 'key'), undefined);
   assert.equal(verifyTokenHmac(Buffer.concat([Buffer.alloc(16), secret.subarray(16)]), 'key'), undefined);
+});
+
+test('the removal of a user removes the tokens that it owns or has requested', () => {
+  const request = { ...tokenRequest('t'), requester: 'cy' };
+  const [image] = applyDecision(emptyImage(), createToken(emptyImage(), request, 0, LIFETIMES, 0));
+  const countTokensWithout = (user: string): number =>
+    applyChanges(image, removeTokensOfUsers(image, new Set([user]))).delegationTokens.size;
+  assert.deepEqual(['al', 'cy', 'bo'].map(countTokensWithout), [0, 0, 1]);
 });
