@@ -21,6 +21,7 @@ import {
 } from '@moldau/protocol/messages/produce';
 
 import type { OpenCluster } from '../../cluster/open-cluster.ts';
+import { KafkaError } from '../../errors/kafka-error.ts';
 import { forEachSeed, type Simulation } from '../../../test-support/scripted/scripted-broker.ts';
 import {
   INIT_PRODUCER_ID,
@@ -28,7 +29,11 @@ import {
   ScriptedCluster,
   type ScriptedPartition,
 } from '../../../test-support/scripted/scripted-cluster.ts';
-import { createTransactionalProducer, type TransactionalProducer } from './transactional-producer.ts';
+import {
+  createTransactionalProducer,
+  type Transaction,
+  type TransactionalProducer,
+} from './transactional-producer.ts';
 
 const ADD = { request: addPartitionsToTxnRequest, response: addPartitionsToTxnResponse };
 const END = { request: endTxnRequest, response: endTxnResponse };
@@ -246,6 +251,30 @@ void describe('a commit', () => {
   );
 });
 
+void describe('an open transaction', () => {
+  scenario('waits for an unawaited call before it commits', async ({ simulation, partition, producer }) => {
+    async function* slowly(): AsyncGenerator<{ value: string }> {
+      await simulation.sleep(1_000);
+      yield { value: 'slow' };
+    }
+    await producer.transaction((tx) => void tx.sendMany('t', slowly()));
+    assert.deepEqual(partition.values, ['slow']);
+  });
+
+  scenario(
+    'admits neither a second transaction nor a record of the previous one',
+    async ({ coordinator, partition, producer }) => {
+      const previous: Transaction = await producer.transaction((tx) => tx);
+      await producer.transaction(async (tx) => {
+        await assert.rejects(transact(producer, 'second'), { message: /already has an open transaction/ });
+        await assert.rejects(previous.send('t', { value: 'late' }), { code: 'INVALID_STATE' });
+        await tx.send('t', { value: 'a' });
+      });
+      assert.deepEqual([partition.values, coordinator.decisions], [['a'], ['commit']]);
+    },
+  );
+});
+
 void describe('a fenced producer', () => {
   scenario('commits nothing and never runs another callback', async ({ coordinator, producer }) => {
     await transact(producer, 'a');
@@ -325,6 +354,52 @@ void describe('a failed transaction', () => {
       assert.deepEqual(coordinator.decisions, ['abort', 'commit']);
     },
   );
+
+  scenario('is aborted even if its callback catches the error', async ({ coordinator, producer }) => {
+    const ended = producer.transaction(async (tx) => {
+      await tx.send('t', { value: 'a' });
+      await tx.send('t', { value: 7 as never }).catch(() => {});
+    });
+    await assert.rejects(ended, { code: 'SERIALIZATION_FAILED' });
+    assert.deepEqual(coordinator.decisions, ['abort']);
+  });
+
+  scenario('is aborted by its signal, and does not start after that', async ({ coordinator, producer }) => {
+    const controller = new AbortController();
+    const { signal } = controller;
+    const body = async (tx: Transaction): Promise<void> => {
+      await tx.send('t', { value: 'a' });
+      controller.abort();
+    };
+    await assert.rejects(producer.transaction(body, { signal }), { code: 'ABORTED' });
+    await assert.rejects(producer.transaction(body, { signal }), { code: 'ABORTED' });
+    assert.deepEqual(coordinator.decisions, ['abort']);
+  });
+
+  scenario('does not wait for a record whose topic is missing', async ({ simulation, producer }) => {
+    const ended = producer.transaction((tx) => {
+      void tx.send('missing', { value: 'a' });
+      throw new Error('no money');
+    });
+    await assert.rejects(Promise.race([ended, simulation.sleep(1_000)]), /no money/);
+  });
+
+  scenario('runs again `retries` times, and only after a transient error', async ({ producer }) => {
+    const transient = new KafkaError('TIMED_OUT', { retriable: true });
+    for (const [error, options, expected] of [
+      [transient, {}, 4],
+      [transient, { retries: 0 }, 1],
+      [new Error('no money'), {}, 1],
+    ] as const) {
+      let calls = 0;
+      const body = (): never => {
+        calls++;
+        throw error;
+      };
+      await assert.rejects(producer.transaction(body, options), error);
+      assert.equal(calls, expected);
+    }
+  });
 
   scenario(
     'is retried after a transient AddPartitionsToTxn error',
