@@ -5,7 +5,11 @@ import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { newHeartbeatRequest, newHeartbeatResponse } from '@moldau/protocol/messages/heartbeat';
-import { newMetadataResponse, newMetadataResponseBroker } from '@moldau/protocol/messages/metadata';
+import {
+  newMetadataRequest,
+  newMetadataResponse,
+  newMetadataResponseBroker,
+} from '@moldau/protocol/messages/metadata';
 import { newApiVersionsResponse } from '@moldau/protocol/messages/api-versions';
 import {
   newSaslAuthenticateResponse,
@@ -327,6 +331,30 @@ describe('a cluster', () => {
     assert.equal(await response, 'CLOSED');
     await context.simulation.sleep(20_000);
     assert.equal(context.simulation.scheduler.clock.pending, 0);
+  });
+
+  scenario('warns once if the brokers belong to another cluster', async (context) => {
+    const events: unknown[] = [];
+    const log = ({ event }: { event?: unknown }): void => void events.push(event);
+    const cluster = context.open({ logger: { info: () => {}, warn: log, error: log } });
+    await cluster.refreshMetadata();
+    for (const broker of context.brokers)
+      broker.on(METADATA, () => newMetadataResponse({ brokers: context.advertised, clusterId: 'other' }));
+    await cluster.refreshMetadata();
+    await cluster.refreshMetadata();
+    assert.deepEqual(events, ['client.cluster_changed']);
+  });
+
+  scenario('applies connectionIdle and maxResponseBytes to its connections', async (context) => {
+    const cluster = context.open({ connectionIdle: 10_000, maxResponseBytes: 500 });
+    await sendHeartbeat(cluster, 2);
+    await context.simulation.sleep(10_100);
+    assert.equal(context.broker(2).connections.size, 0);
+    context.topic('t'.repeat(500), [[1, 0]]);
+    await assert.rejects(
+      cluster.request(2, METADATA, newMetadataRequest({ topics: null })),
+      /maxResponseBytes/,
+    );
   });
 
   scenario('closes when its signal is aborted', async (context) => {

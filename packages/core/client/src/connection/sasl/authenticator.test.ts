@@ -206,6 +206,35 @@ describe('authentication', () => {
     },
   );
 
+  scenario('does not reuse a token that the broker has rejected', async ({ simulation, broker, open }) => {
+    let requested = 0;
+    const expiresAt = simulation.scheduler.clock.now() + 3_600_000;
+    const sasl: SaslOptions = {
+      mechanism: 'OAUTHBEARER',
+      token: () => ({ value: `t${++requested}`, expiresAt }),
+    };
+    broker.on(AUTHENTICATE, () =>
+      newSaslAuthenticateResponse({ errorCode: requested === 1 ? ErrorCode.SASL_AUTHENTICATION_FAILED : 0 }),
+    );
+    await assert.rejects(open(sasl), { code: 'SASL_AUTHENTICATION_FAILED' });
+    await open(sasl);
+  });
+
+  scenario(
+    'sends no token or extension that would add a field to the message',
+    async ({ payloads, open }) => {
+      for (const token of [
+        { value: 'a\u0001role=admin' },
+        { value: 'a', extensions: { cluster: 'c\u0001role=admin' } },
+        { value: 'a', extensions: { auth: 'Bearer b' } },
+      ])
+        await assert.rejects(open({ mechanism: 'OAUTHBEARER', token: () => token }), {
+          code: 'INVALID_ARGUMENT',
+        });
+      assert.deepEqual(payloads, []);
+    },
+  );
+
   scenario(
     'a rejected token is retriable only if it has expired during the authentication',
     async ({ simulation, broker, open }) => {
