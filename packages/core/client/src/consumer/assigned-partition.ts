@@ -462,6 +462,18 @@ export class AssignedPartition {
     return next;
   }
 
+  /**
+   * Like `skip()`, for a record that nobody will pass to `done()`. Like a transaction marker, it counts as
+   * processed once the records before it are. Returns false if `error` is not the buffer's current failure.
+   */
+  discard(error: KafkaError): boolean {
+    const next = this.buffer.skip(error);
+    if (next === undefined) return false;
+    this.#onDelivered(next);
+    if (!this.hasUnprocessed) this.done(next);
+    return true;
+  }
+
   /** Marks the records before `nextOffset` as processed. */
   done(nextOffset: number): void {
     if (this.closed || nextOffset <= this.#processed) return;

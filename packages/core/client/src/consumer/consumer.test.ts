@@ -123,6 +123,26 @@ void describe('a record that cannot be deserialized', () => {
     await consumer.close();
     assert.deepEqual(commits, [1]);
   });
+
+  scenario(
+    'is skipped on request, and committed only after the record before it',
+    async ({ simulation, partition, client, commits }) => {
+      partition.write('1', '{');
+      const consumer = createConsumer(client, {
+        group: 'g',
+        assign,
+        from: 'earliest',
+        autoCommit: { interval: 100 },
+        onDeserializationError: () => 'skip',
+      });
+      const run = consumer.run({ handler: () => simulation.sleep(1_000) });
+      await simulation.sleep(900);
+      assert.deepEqual(commits, [0]);
+      await simulation.sleep(900);
+      assert.deepEqual(commits, [0, 2]);
+      await run.close();
+    },
+  );
 });
 
 void describe('a fetch', () => {

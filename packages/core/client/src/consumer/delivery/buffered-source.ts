@@ -257,14 +257,12 @@ export class BufferedSource implements RecordSource {
       try {
         read = partition.poll(maxRecords);
       } catch (error) {
-        if (error instanceof DeserializationError && this.#hooks.shouldSkip(error)) {
-          const hadUnprocessed = partition.hasUnprocessed;
-          const next = partition.skip(error);
-          // If earlier records are still being processed, the skipped record cannot be marked as processed
-          // yet. A later `done()` call covers it.
-          if (next !== undefined && !hadUnprocessed) partition.done(next);
-          if (next !== undefined) continue;
-        }
+        if (
+          error instanceof DeserializationError &&
+          this.#hooks.shouldSkip(error) &&
+          partition.discard(error)
+        )
+          continue;
         this.offer(partition);
         throw error;
       }
