@@ -423,7 +423,7 @@ export class AssignedPartition {
         if (read === undefined) return undefined;
         const position = this.buffer.position;
         if (read.records.length > 0) {
-          this.#recordEpochStart(read.records[0]!.offset, read.leaderEpoch);
+          this.#recordEpochStarts(read);
           this.#delivered = position;
           this.#onDelivered(read.records.at(-1)!.offset + 1);
           return read;
@@ -550,8 +550,14 @@ export class AssignedPartition {
     this.#owned.hasDelivered = true;
   }
 
-  #recordEpochStart(from: number, epoch: number): void {
-    if (this.#epochs.at(-1)?.epoch !== epoch) this.#epochs.push({ from, epoch });
+  /** One read can span several leader epochs, and can repeat records that were put back. */
+  #recordEpochStarts({ records }: ReadRecords): void {
+    if (this.#epochs.at(-1)?.epoch === records.at(-1)!.leaderEpoch) return;
+    for (const { offset: from, leaderEpoch: epoch } of records) {
+      const last = this.#epochs.at(-1);
+      if (last === undefined || (from > last.from && epoch !== last.epoch))
+        this.#epochs.push({ from, epoch });
+    }
   }
 }
 

@@ -5,6 +5,7 @@ import { describe } from 'node:test';
 
 import { ErrorCode } from '@moldau/protocol';
 import type { FetchRequest } from '@moldau/protocol/messages/fetch';
+import type { OffsetCommitRequest } from '@moldau/protocol/messages/offset-commit';
 import { buildBatch } from '@moldau/protocol/records';
 
 import { consume, PARTITION_0, scenario } from '../../test-support/consumer/consumer-scenario.ts';
@@ -53,6 +54,26 @@ void describe('a commit', () => {
       await read(consumer, 2);
       await consumer.close();
       assert.deepEqual(commits, [1]);
+    },
+  );
+
+  scenario(
+    'includes the record of processed(), and its leader epoch',
+    async ({ cluster, partition, client }) => {
+      partition.write('a', 'b');
+      partition.epoch = 4;
+      partition.write('c');
+      const consumer = consume(client);
+      for await (const record of consumer) {
+        consumer.processed(record);
+        await consumer.commit();
+        if (record.offset === 2) break;
+      }
+      const sent = cluster
+        .requests('OffsetCommit')
+        .map(({ message }) => (message as OffsetCommitRequest).topics[0]!.partitions[0]!)
+        .map(({ committedOffset, committedLeaderEpoch }) => `${committedOffset} in ${committedLeaderEpoch}`);
+      assert.deepEqual(sent, ['1 in 3', '2 in 3', '3 in 4']);
     },
   );
 
