@@ -13,6 +13,7 @@ import { FETCH } from '../../test-support/scripted/scripted-cluster.ts';
 import { json } from '../serde/json.ts';
 import { topic } from '../topic.ts';
 import { createConsumer } from './consumer.ts';
+import { createOffsetStore } from './group/offset-store.ts';
 
 /** Returns the offsets of `count` records. The last record stays unprocessed. */
 async function read(records: AsyncIterable<{ readonly offset: number }>, count: number): Promise<number[]> {
@@ -78,9 +79,9 @@ void describe('a commit', () => {
   );
 
   scenario('that is retried does not overwrite a later one', async ({ client, commits, commitErrors }) => {
-    const consumer = consume(client);
+    const store = createOffsetStore(client, 'g');
     commitErrors.push(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS);
-    await Promise.all([1, 2].map((offset) => consumer.commit([{ ...PARTITION_0, offset }])));
+    await Promise.all([1, 2].map((offset) => store.commit([{ ...PARTITION_0, offset, leaderEpoch: -1 }])));
     assert.deepEqual(commits, [1, 2]);
   });
 

@@ -48,14 +48,21 @@ function rejectNext(partition: ScriptedPartition, ...errorCodes: number[]): void
 }
 
 void describe('the partition of a record', () => {
-  scenario('follows from its key, even an empty one, unless the record names one', async ({ client }) => {
-    const producer = createProducer(client);
-    for (const key of ['', '', '', 'a', 'b', 'c']) {
-      const { partition } = await producer.send('wide', { key, value: '' });
-      assert.equal(partition, partitionForKey(Buffer.from(key), 3));
-      assert.equal((await producer.send('wide', { key, value: '', partition: 0 })).partition, 0);
-    }
-  });
+  scenario(
+    'follows from its key, even an empty one, unless the record names one',
+    async ({ cluster, client }) => {
+      cluster.topic(
+        'keyed',
+        Array.from({ length: 50 }, () => LEADER),
+      );
+      const producer = createProducer(client);
+      for (const key of ['', 'a', 'b']) {
+        const { partition } = await producer.send('keyed', { key, value: '' });
+        assert.equal(partition, partitionForKey(Buffer.from(key), 50));
+        assert.equal((await producer.send('keyed', { key, value: '', partition: 0 })).partition, 0);
+      }
+    },
+  );
 
   scenario('stays the same for a key while it has no leader', async ({ simulation, client, wide }) => {
     const target = wide[partitionForKey(Buffer.from('a'), 3)]!;
@@ -100,9 +107,9 @@ void describe('a record that waits', () => {
   const large = 'large'.padEnd(700);
 
   scenario('for memory is not overtaken by a smaller one', async ({ client, partition }) => {
-    const producer = createProducer(client, { bufferMemory: 1024 });
+    const producer = createProducer(client, { bufferMemory: 4096 });
     await producer.partitionsFor('t');
-    const values = [large, large, 'small'];
+    const values = ['a'.repeat(1500), 'b'.repeat(3000), 'c'];
     await Promise.all(values.map((value) => producer.send('t', { value })));
     assert.deepEqual(partition.values, values);
   });
