@@ -463,7 +463,7 @@ export class AssignedPartition {
   }
 
   /**
-   * Like `skip()`, for a record that nobody will pass to `done()`. Like a transaction marker, it counts as
+   * Like `skip()`, for a record that no reader passes to `done()`. Like a transaction marker, it counts as
    * processed once the records before it are. Returns false if `error` is not the buffer's current failure.
    */
   discard(error: KafkaError): boolean {
