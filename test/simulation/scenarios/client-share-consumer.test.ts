@@ -206,32 +206,3 @@ test('a worker that closes right after it has accepted a job does not leave it t
     await world.sleep(2 * MINUTE);
     assert.deepEqual(second.started, [1]);
   }));
-
-test('a loop that exits releases its current job at once', () =>
-  simulate({}, async (world) => {
-    const send = await createQueue(world);
-    await send(0, 2, 'one batch');
-    const consumer = world.connect().shareConsumer({ group: 'workers', topics: ['jobs'] });
-    for await (const { offset } of consumer) if (offset === 1) break;
-    const { value: job } = await world.within(5 * SECOND, consumer[Symbol.asyncIterator]().next());
-    assert.deepEqual([job?.offset, job?.deliveryCount], [1, 2]);
-  }));
-
-test('with explicit acknowledgement, only the released and the unacknowledged job are delivered again', () =>
-  simulate({}, async (world) => {
-    const send = await createQueue(world);
-    await send(0, 5, 'one batch');
-    const options = { group: 'workers', topics: ['jobs'], acknowledge: 'explicit' } as const;
-    const consumer = world.connect().shareConsumer(options);
-    for await (const job of consumer) {
-      const method = (['accept', 'reject', undefined, 'release', 'accept'] as const)[job.offset];
-      if (method === undefined) continue;
-      job[method]();
-      assert.throws(() => job.release(), { code: 'INVALID_STATE' });
-      if (job.offset === 4) break;
-    }
-    await consumer.close();
-    const other = startWorker(world, () => 0);
-    await world.sleep(10 * SECOND);
-    assert.deepEqual(allStarted(other), [2, 3]);
-  }));

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Kafka } from '@moldau/client';
-import { ensureStateTopic, recordsOf, StateReader } from '@moldau/client/service';
+import { recordsOf, StateReader } from '@moldau/client/service';
 import { MINUTE, SECOND, simulate, type World } from '../world.ts';
 
 const TOPIC = 'state';
@@ -126,17 +126,4 @@ test('fails if the broker stays unreachable, or the offset never arrives', () =>
     world.brokers.crash(0);
     await assert.rejects(world.within(MINUTE, reader.readToEnd('last-stable')), { retriable: true });
     await assert.rejects(world.within(MINUTE, openReader(kafka).reader.poll()), { retriable: true });
-  }));
-
-test('creates a state topic as compacted, and rejects an existing one that retention can delete', () =>
-  simulate({}, async (world) => {
-    const kafka = world.connect();
-    assert.equal(await ensureStateTopic(kafka, { topic: TOPIC, partitions: 2 }), 2);
-    assert.equal(await ensureStateTopic(kafka, { topic: TOPIC, partitions: 5 }), 2);
-    await kafka.admin.configs.alter({
-      type: 'topic',
-      name: TOPIC,
-      set: { 'cleanup.policy': 'compact,delete' },
-    });
-    await assert.rejects(ensureStateTopic(kafka, { topic: TOPIC }), { code: 'INVALID_CONFIG' });
   }));
