@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { errorName } from '@moldau/protocol';
 import type { MirroredTopic } from '@moldau/protocol/mirror';
 import { type BatchOptions, buildBatch } from '@moldau/protocol/records';
-import { LocalLogFixture, TOPIC_ID } from '../../test-support/storage/local-log-fixture.ts';
+import { LocalLogFixture, OTHER_TOPIC_ID, TOPIC_ID } from '../../test-support/storage/local-log-fixture.ts';
 import { parseBrokerConfig } from '../config/broker-config.ts';
 import { getTopicConfig } from '../config/topic-config.ts';
 import { emptyImage } from '../metadata-image/apply-change.ts';
@@ -56,7 +56,7 @@ async function openCopy() {
         }),
       ),
     );
-  return { fixture, partition, log, state, mirrored, batch, produce };
+  return { fixture, partition, log, image, state, mirrored, batch, produce };
 }
 
 test('covers a gap with the epoch of the batch before it, and keeps the bytes of a batch', async () => {
@@ -129,4 +129,32 @@ test("recognizes a retry of the source's producer, but not another batch of a pr
   assert.equal(await produce(batch(IDEMPOTENT), { isIdShared: true }), 'OUT_OF_ORDER_SEQUENCE_NUMBER -1');
   assert.equal(await produce(batch({}), { leaderEpoch: 0 }), 'NOT_LEADER_OR_FOLLOWER -1');
   assert.equal(log.endOffset, 8);
+});
+
+test('rejects a batch once the topic is no longer mirrored, or has been replaced', async () => {
+  const { log, image, batch } = await openCopy();
+  const topic = image.topics.get('topic')!;
+  topic.id = OTHER_TOPIC_ID;
+  assert.throws(() => log.append(batch({})), /leader of the copy has changed/);
+  topic.id = TOPIC_ID;
+  image.mirroredTopics.clear();
+  assert.throws(() => log.append(batch({})), /leader of the copy has changed/);
+});
+
+test('deletes no records after its leader epoch has ended', async () => {
+  const { fixture, log, state, batch } = await openCopy();
+  log.append(batch({}));
+  await fixture.run(log.flush());
+  state.leaderEpoch += 1;
+  await assert.rejects(fixture.run(log.deleteBefore(1)), /leader of the copy has changed/);
+  assert.equal(log.startOffset, 0);
+});
+
+test('does not skip expired records if the markers of its open transactions would not fit', async () => {
+  const { log, batch } = await openCopy();
+  for (const baseOffset of [0, 1])
+    log.append(batch({ ...TRANSACTIONAL, producerId: baseOffset, baseOffset }));
+  assert.throws(() => log.skipTo(3), /a transaction may have ended/);
+  log.skipTo(4);
+  assert.equal(log.endOffset, 4);
 });

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { beforeEach, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { CooperativeScheduler } from '@moldau/primitives';
+import { CooperativeScheduler, minutes } from '@moldau/primitives';
+import { buildBatch } from '@moldau/protocol/records';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { applyChanges, emptyImage } from '../metadata-image/apply-change.ts';
 import type { MetadataChange } from '../metadata-image/change.ts';
@@ -39,7 +40,7 @@ const logs = {
     const failure = failures.shift();
     if (failure !== undefined) throw failure;
     await slowOpens.get(partition);
-    return { durableEndOffset: 0, recordAborted: () => {} } as unknown as PartitionLog;
+    return { durableEndOffset: 0, recordAborted: () => {}, configure: () => {} } as unknown as PartitionLog;
   },
   release: async ({ partition }: { partition: number }) => void calls.push(`release ${partition}`),
   retain: async () => {},
@@ -108,6 +109,24 @@ const leaderChanged = (leader: number, leaderEpoch: number): MetadataChange => (
   partition: 0,
   state: state(leader, leaderEpoch),
 });
+
+const configured = (resource: 'topic' | 'broker', configs: Record<string, string>): MetadataChange => ({
+  kind: 'configs-changed',
+  resource,
+  name: resource === 'topic' ? TOPIC : '',
+  configs,
+});
+
+/** Gives partition 0 a producer that has just written. */
+function addProducer(): void {
+  const batch = buildBatch({
+    producerId: 7,
+    producerEpoch: 0,
+    baseSequence: 0,
+    records: [{ timestamp: clock.now(), value: null }],
+  });
+  partitions.get(ID, 0)!.replay(batch, 0);
+}
 
 test('opens only the partitions that this process leads', async () => {
   await change([created(LOCAL, REMOTE, LOCAL)]);
@@ -251,4 +270,63 @@ test('opens the log of a deleted topic without retention or compaction', async (
   const deleted = { name: TOPIC, id: ID, leaderEpochs: [1] } as unknown as DeletedTopicImage;
   await partitions.withDeleted(deleted, [0], async () => {});
   assert.partialDeepStrictEqual(open.mock.calls[0]!.arguments[1], { deletes: false, compacts: false });
+});
+
+test('applies a config that changes while the log is being opened', async () => {
+  const opening = Promise.withResolvers<void>();
+  slowOpens.set(0, opening.promise);
+  const changes = [change([created(LOCAL)])];
+  await setImmediate();
+  changes.push(change([configured('topic', { 'retention.ms': '-1' })]));
+  opening.resolve();
+  await Promise.all(changes);
+  assert.equal(partitions.get(ID, 0)!.config.log.retentionMs, -1);
+});
+
+test("applies a new default of the brokers to a topic's open partitions", async () => {
+  await change([created(LOCAL)]);
+  await change([configured('broker', { 'log.retention.ms': '-1' })]);
+  assert.equal(partitions.get(ID, 0)!.config.log.retentionMs, -1);
+});
+
+test('keeps expiring producers, after a producer.id.expiration.ms that is set at runtime', async () => {
+  await change([created(LOCAL), configured('broker', { 'producer.id.expiration.ms': `${minutes(15)}` })]);
+  addProducer();
+  for (const expected of [1, 0]) {
+    clock.advance(minutes(10));
+    await setImmediate();
+    assert.equal(partitions.get(ID, 0)!.producers.size, expected);
+  }
+});
+
+for (const [event, next] of [
+  ['has moved', leaderChanged(REMOTE, 1)],
+  ['is deleted', { kind: 'topic-deleted', name: TOPIC, id: ID }],
+] as const)
+  test(`frees the memory of the producers of a partition that ${event}`, async () => {
+    await change([created(LOCAL)]);
+    addProducer();
+    assert.notEqual(partitions.producerBytes, 0);
+    await change([next]);
+    assert.equal(partitions.producerBytes, 0);
+  });
+
+test('serves a follower partition only once it has caught up, and until it cannot follow', async () => {
+  const log = { durableEndOffset: 0 } as PartitionLog;
+  const outage = () => Promise.reject(new Error('PostgreSQL is unavailable'));
+  const polls = [outage, async () => [], outage, async () => [log]];
+  const followers = new FollowerPartitions({
+    logs: { open: async () => log, catchUp: () => polls.shift()!(), close: () => {} },
+    clock,
+    logger: recordingLogger([]),
+    getConfig: (topic) => getTopicConfig(image, parseBrokerConfig('', []).config, topic),
+  });
+  const get = () => followers.get({ id: ID, name: TOPIC } as TopicImage, 0);
+  get();
+  await setImmediate();
+  for (const isServed of [false, true, true, false]) {
+    clock.advance(1000);
+    await setImmediate();
+    assert.equal(get() !== undefined, isServed);
+  }
 });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
+import { SCHEMA_REGISTRY_PRODUCER_ID } from '@moldau/protocol/records';
 import fc from 'fast-check';
 import { decodeProducerSnapshot, encodeProducerSnapshot } from './producer-snapshot.ts';
 import { ProducerStateManager } from './producer-state-manager.ts';
@@ -203,4 +204,38 @@ test('later batches of an unknown producer cannot overtake a discarded or reject
   assert.equal(expectError(state, batch(4)), ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER);
   appendAll(state, [batch(3), batch(4), batch(5)]);
   assert.equal(state.check(batch(7, 1, 0, 8)).kind, 'next', 'other producers may start at any sequence');
+});
+
+test('a batch with the first sequence of a stored one is no duplicate if it has more records', () => {
+  const state = new ProducerStateManager();
+  appendAll(state, [batch(0, 2)]);
+  assert.equal(expectError(state, batch(0, 3)), ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER);
+});
+
+test('a batch of a new epoch is no duplicate of a batch of the epoch before', () => {
+  appendAll(new ProducerStateManager(), [batch(0), batch(1), batch(0, 1, 1), batch(1, 1, 1)]);
+});
+
+test("never expires the schema registry's producer, whose sequence fences a paused registry", () => {
+  const state = new ProducerStateManager();
+  state.onDurable(appendAll(state, [batch(0, 1, 0, SCHEMA_REGISTRY_PRODUCER_ID), batch(0)]));
+  state.expire(Infinity);
+  assert.deepEqual([...new Map(state.entries()).keys()], [SCHEMA_REGISTRY_PRODUCER_ID]);
+});
+
+test('a former coordinator cannot end the next transaction of a producer', () => {
+  const state = new ProducerStateManager();
+  const marker = { producerId: 7, producerEpoch: 0, committed: true, transactionVersion: 0 };
+  state.appendMarker({ ...marker, coordinatorEpoch: 5 }, 0, 0, 0);
+  appendAll(state, [{ ...batch(0), transactional: true }], 1);
+  assert.equal(
+    state.checkMarker({ ...marker, coordinatorEpoch: 4 })?.error,
+    ErrorCode.TRANSACTION_COORDINATOR_FENCED,
+  );
+});
+
+test('an open transaction spares only its own epoch the verification by the coordinator', () => {
+  const state = new ProducerStateManager();
+  appendAll(state, [{ ...batch(0), transactional: true }]);
+  assert.deepEqual([state.isInTransaction(7, 0), state.isInTransaction(7, 1)], [true, false]);
 });
