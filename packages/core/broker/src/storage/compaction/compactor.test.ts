@@ -132,3 +132,50 @@ it('checks each of many due logs only a few times', async () => {
   assert.deepEqual([...compacted], [...logs.keys()]);
   assert(checks < 60 * logs.length, `${checks} checks`);
 });
+
+it('revisits a clean log after a start and when a tombstone expires, if it has a maximum lag', async () => {
+  const scheduler = SimulatedScheduler.fromSeed(1);
+  const startMs = scheduler.clock.now();
+  const rounds: number[] = [];
+  // The first visit finds a tombstone, and the second one removes it.
+  const horizons = [startMs + 30 * BACKOFF_MS, Infinity];
+  const log: CompactableLog = {
+    name: 'a-0',
+    config: { ...COMPACTED, maxCompactionLagMs: 8 * BACKOFF_MS },
+    closed: false,
+    dirtiness: async () => ({ isDue: false, ratio: 0 }),
+    async compact(nowMs, revisits) {
+      if (revisits) rounds.push(Math.round((nowMs - startMs) / BACKOFF_MS));
+      return { compacted: true, deleteHorizonMs: horizons.shift() } as never;
+    },
+  };
+  const cleaner = (): never => ({ enabled: true, backoffMs: BACKOFF_MS }) as never;
+  const compactor = new Compactor({ clock: scheduler.clock, logger: undefined, logs: () => [log], cleaner });
+  await scheduler.runFor(60 * BACKOFF_MS);
+  await scheduler.run(compactor.stop());
+  assert.deepEqual(rounds, [10, 31]);
+});
+
+it('ranks and compacts by the time before a jump of the clock, so that no tombstone expires early', async () => {
+  const scheduler = SimulatedScheduler.fromSeed(1);
+  const clock = Object.assign(scheduler.clock, { expiryLagMs: () => 5000 });
+  const lags: number[] = [];
+  const log: CompactableLog = {
+    name: 'a-0',
+    config: COMPACTED,
+    closed: false,
+    async dirtiness(nowMs) {
+      lags.push(clock.now() - nowMs);
+      return { isDue: true, ratio: 1 };
+    },
+    async compact(nowMs) {
+      lags.push(clock.now() - nowMs);
+      return { compacted: false } as never;
+    },
+  };
+  const cleaner = (): never => ({ enabled: true, backoffMs: BACKOFF_MS }) as never;
+  const compactor = new Compactor({ clock, logger: undefined, logs: () => [log], cleaner });
+  await scheduler.runFor(1.5 * BACKOFF_MS);
+  await scheduler.run(compactor.stop());
+  assert.deepEqual(lags, [5000, 5000]);
+});

@@ -19,7 +19,7 @@ import {
   ClusterFixture,
   type ClusterProcess,
 } from '../../../../test-support/storage/cluster/cluster-fixture.ts';
-import { type CompactableRows, type CompactionDeps, findCleanableRows } from './compact-rows.ts';
+import { type CompactableRows, type CompactionDeps, findCleanableRows, mayBeDue } from './compact-rows.ts';
 
 const SEEDS = 15;
 const CONFIG = { ...COMPACTED, deleteRetentionMs: 4000 };
@@ -189,4 +189,21 @@ describe('the cleanable rows', () => {
     it(`are ${isDue ? 'due' : 'not due'} if they are ${name}`, async () => {
       assert.equal((await find(config, minBytes)).isDue, isDue);
     });
+
+  it('are searched again only if time, the config or the log has changed enough to make them due', async () => {
+    const { check } = await find({ minCompactionLagMs: 8000 }, 0, 30);
+    const { check: withDeadline } = await find({ minCleanableDirtyRatio: 1, maxCompactionLagMs: 8000 });
+    const { check: partial } = await find({}, 0, 20);
+    const searches = (last: typeof check, changes: object, nowMs = NOW_MS): boolean => {
+      const log = { config: last.config, startOffset: 0, compactableEnd: last.checkedEnd, sizeInBytes: 400 };
+      const deps = { config: { compactMinBytes: 0 } } as CompactionDeps;
+      return mayBeDue(deps, { ...log, ...changes } as never, last, nowMs);
+    };
+    for (const last of [check, withDeadline, partial]) assert(!searches(last, {}));
+    assert(searches(check, {}, NOW_MS + 1000), 'min.compaction.lag.ms has passed');
+    assert(searches(withDeadline, {}, NOW_MS + 1), 'max.compaction.lag.ms has passed');
+    assert(searches(partial, { config: COMPACTED }), 'the config has changed');
+    assert(searches(partial, { startOffset: 10 }), 'the clean row is deleted');
+    assert(searches(partial, { compactableEnd: 40 }), 'a transaction has ended');
+  });
 });

@@ -16,6 +16,8 @@ import { GarbageCollection } from './garbage-collection.ts';
 
 const HOUR_MS = 3_600_000;
 const GRACE_MS = 24 * HOUR_MS;
+/** An object that another copy of the database still needs. */
+const SHARED_ID = 'shared';
 const OTHER_KEYS = ['cluster/a', 'owner/a/1', 'probe/1-a/health'];
 
 it('keeps objects for the grace period when the database clock jumps, and deletes only record objects', async () => {
@@ -83,14 +85,15 @@ function startCollection(count: number) {
     objects: Object.assign(new SimulatedObjectStore(), { remove }),
     deletion: {
       graceMs: () => 0,
-      authorize: (ids) => sleep(clock, 500).then(() => (state.isAuthorized ? ids : [])),
+      authorize: (ids) =>
+        sleep(clock, 500).then(() => (state.isAuthorized ? ids.filter((id) => id !== SHARED_ID) : [])),
     },
     isResponsible: () => state.isResponsible,
     logger: undefined,
     metrics: new StorageMetrics(),
     config: { ...DEFAULT_CLUSTER_LOG_CONFIG, gcIntervalMs: 4000 },
   });
-  return { scheduler, collection, state };
+  return { scheduler, database, collection, state };
 }
 
 it('deletes 1,500 objects per second, without a pause between unfinished runs', async () => {
@@ -111,3 +114,13 @@ for (const cause of ['isAuthorized', 'isStoreUp', 'isResponsible'] as const) {
     assert.deepEqual([state.removed, collection.backlogMs], [1, 0]);
   });
 }
+
+it('keeps an object that is not authorized, or whose grace period restarts during the authorization', async () => {
+  const { scheduler, database, collection, state } = startCollection(2);
+  database.objects.set(SHARED_ID, { state: 'doomed', sinceMs: -Infinity });
+  const running = collection.run();
+  await scheduler.runFor(100);
+  database.objects.set('0', { state: 'doomed', sinceMs: scheduler.clock.now() });
+  await scheduler.run(running);
+  assert.equal(state.removed, 1);
+});
