@@ -297,6 +297,22 @@ describe('cycles', () => {
       await assert.rejects(fixture.restore({ atMs: primary.now() - 6 * HOUR_MS }), /Its earliest point is/);
     }));
 
+  test('deletes no point because the clock has jumped forward', () =>
+    simulateBackup({ retentionMs: 2 * HOUR_MS, limits: { intervalMs: 60_000 } }, async (fixture, client) => {
+      const { primary, scheduler } = fixture;
+      await createTopic(client, 't');
+      for (const value of ['a', 'b']) {
+        await primary.sleep(120_000);
+        await put(primary, 't', value);
+        await primary.sleep(120_000);
+        scheduler.clock.jump(3 * HOUR_MS);
+      }
+      await primary.stop();
+      await primary.start();
+      await primary.sleep(120_000);
+      assert.equal(listCycles(fixture)[0], 1);
+    }));
+
   test('keeps the only full copy of an idle broker, however old it is', () =>
     simulateBackup({ retentionMs: HOUR_MS, limits: { intervalMs: 60_000 } }, async (fixture, client) => {
       await createTopic(client, 't');

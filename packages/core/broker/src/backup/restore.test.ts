@@ -14,7 +14,7 @@ import {
   readCommitted,
   simulateBackup,
 } from '../../test-support/backup/backup-fixture.ts';
-import { batchOffsetsIn } from '../../test-support/batches.ts';
+import { batchOffsetsIn, testBatch } from '../../test-support/batches.ts';
 import {
   createTopic,
   deleteTopic,
@@ -78,6 +78,15 @@ describe('contents', () => {
       const last = await BackupPoint.findLast(store, first!.backupId, ({ topics }) => topics.has('t'));
       assert.deepEqual([...last!.image.topics.keys()].sort(), ['other', 't']);
       assert.equal((await readCommitted(node, 't', 0)).length, 2);
+    }));
+
+  test('does not bring back the records that were deleted from a batch', () =>
+    simulateBackup({}, async (fixture, client) => {
+      await createTopic(client, 't');
+      await produce(client, 't', testBatch(['deleted', 'kept']));
+      await findPartition(fixture.primary, 't').log.deleteBefore(1);
+      await fixture.primary.sleep(POINT_MS);
+      assert.deepEqual(await fixture.restoreValues('t'), ['kept']);
     }));
 
   test('the result is a drill', () =>
