@@ -1,6 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decide, isElsewhere, type NodeFacts, RESPONSE_MS } from './decide.ts';
+import {
+  decide,
+  type Decision,
+  isElsewhere,
+  type NodeFacts,
+  RESPONSE_MS,
+  type StoreFacts,
+} from './decide.ts';
 import type { Place } from './owner-file.ts';
 
 const PLACE: Place = { path: '/data', inode: '1', birthTime: '1', machine: 'a', device: '1', mount: 'a' };
@@ -59,3 +66,47 @@ test('a node that has asked claims after silence, and yields to any newer record
   assert.equal(decideOn('claim', 7), 'copied');
   assert.equal(decideOn('question', 7), 'copied');
 });
+
+const CLAIM = { epoch: 7, backupId: 'b', clusterIds: ['c'], sequence: 5 };
+const RECORD = { ...CLAIM, kind: 'claim', token: 'earlier', address: '' } as const;
+/** The node has restarted after its claim `RECORD`. */
+const RESTARTED: NodeFacts = {
+  ...CLAIM,
+  drill: null,
+  token: 'own',
+  tokens: ['earlier'],
+  hasClaimed: false,
+  predecessor: { state: 'ended' },
+  nowMs: RESPONSE_MS,
+};
+const CASES: Record<string, [node: Partial<NodeFacts>, store: Partial<StoreFacts>, expected: Decision]> = {
+  'only the points show a takeover': [{}, { record: undefined, pointEpoch: 8 }, 'replaced'],
+  'the original still has time to respond': [
+    { predecessor: { state: 'asked', sequence: 5, atMs: 1 } },
+    {},
+    'wait',
+  ],
+  'the token of an earlier process returns after its own claim': [{ hasClaimed: true }, {}, 'copied'],
+  'a snapshot has taken its silence for a failure': [
+    { hasClaimed: true },
+    { record: { ...RECORD, sequence: 7, token: 'snapshot', silentToken: 'own' } },
+    'claim',
+  ],
+  'it would ask, but the backup has more': [
+    { predecessor: { state: 'unknown' } },
+    { isAhead: true },
+    'behind',
+  ],
+  'it has moved, and the backup has more but no record': [
+    { drill: 'moved' },
+    { record: undefined, isAhead: true },
+    'behind',
+  ],
+  'it is a drill that was behind': [{ drill: 'behind' }, {}, 'wait'],
+  'it is a drill that was replaced': [{ drill: 'replaced' }, {}, 'wait'],
+};
+
+for (const [condition, [node, store, expected]] of Object.entries(CASES))
+  test(`a node decides "${expected}" if ${condition}`, () => {
+    assert.equal(decide({ ...RESTARTED, ...node }, { record: RECORD, ...store }), expected);
+  });

@@ -1,10 +1,17 @@
-// Undeletes a purged topic from a point of the backup in which a transaction is open. The point never learns
-// how that transaction ends, and its coordinator need not send the loaded partition a marker.
+// Undeletes a purged topic from a point of the backup. If a transaction is open there, the point never learns
+// how it ends, and its coordinator need not send the loaded partition a marker.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ErrorCode, ZERO_UUID } from '@moldau/protocol';
 import { txnOffsetCommitRequest, txnOffsetCommitResponse } from '@moldau/protocol/messages/txn-offset-commit';
-import { POINT_MS, put, readCommitted, simulateBackup } from '../../test-support/backup/backup-fixture.ts';
+import {
+  findPartition,
+  POINT_MS,
+  put,
+  readCommitted,
+  simulateBackup,
+} from '../../test-support/backup/backup-fixture.ts';
+import { testBatch } from '../../test-support/batches.ts';
 import { commitOffset, committedOffset, findCoordinator } from '../../test-support/requests/groups.ts';
 import { errorCodesIn, sendRequest } from '../../test-support/requests/send-request.ts';
 import { alterDeleted, createTopic, produce, purgeTopic } from '../../test-support/requests/topics.ts';
@@ -74,6 +81,18 @@ test('does not restore an offset whose transaction is open in the backup', () =>
     assert.equal(await alterDeleted(client, 'undelete', TOPIC, ZERO_UUID), ErrorCode.NONE);
     await primary.sleep(UNDELETE_MS);
     assert.equal((await committedOffset(client, GROUP, TOPIC, 0)).offset, 1);
+  }));
+
+test('does not bring back the records that were deleted from a batch', () =>
+  simulateBackup({ config }, async ({ primary }, client) => {
+    await createTopic(client, TOPIC, 2);
+    await produce(client, TOPIC, testBatch(['deleted', 'kept']));
+    await findPartition(primary, TOPIC).log.deleteBefore(1);
+    await primary.sleep(POINT_MS);
+    await purgeTopic(client, TOPIC);
+    assert.equal(await alterDeleted(client, 'undelete', TOPIC, ZERO_UUID), ErrorCode.NONE);
+    await primary.sleep(UNDELETE_MS);
+    assert.deepEqual(await readValues(primary), ['kept']);
   }));
 
 /** Starts a transaction with one record. */

@@ -4,7 +4,7 @@ import { mock, test } from 'node:test';
 import { BUILT_IN_CONNECT, ErrorCode, ZERO_UUID } from '@moldau/protocol';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/protocol/acls';
 import { AUTHORIZER_CONFIG, connectAsAlice } from '../../test-support/authorized-cluster.ts';
-import { POINT_MS, put, simulateBackup } from '../../test-support/backup/backup-fixture.ts';
+import { HOUR_MS, POINT_MS, put, simulateBackup } from '../../test-support/backup/backup-fixture.ts';
 import { testBatch } from '../../test-support/batches.ts';
 import { commitOffset, committedOffset, findCoordinator } from '../../test-support/requests/groups.ts';
 import {
@@ -136,6 +136,16 @@ test('purges a deleted topic when the disk fills up', () =>
     while (cluster.running.brokers[0]!.context.metadata.image.deletedTopics.size > 0) await write('orders');
     await cluster.sleep(3000);
     assert.equal(await write('orders'), ErrorCode.NONE);
+  }));
+
+test('does not purge a deleted topic because the clock has jumped forward', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    await createTopic(client, TOPIC);
+    await deleteTopic(client, TOPIC);
+    cluster.scheduler.clock.jump(48 * HOUR_MS);
+    await cluster.sleep(30_000);
+    assert.equal((await describeDeleted(await cluster.connect())).deleted.length, 1);
   }));
 
 test('reads a purged topic and its groups from the backup, and backs it up again', () =>
