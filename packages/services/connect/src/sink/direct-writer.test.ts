@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sinkRecord } from '../../test-support/open-sink.ts';
-import { RetriableError } from '../api/connector.ts';
+import { sinkRecord, writeAndFlush } from '../../test-support/open-sink.ts';
+import { RecordError, RetriableError } from '../api/connector.ts';
 import { toBufferingWriter } from './direct-writer.ts';
 import { OverloadError } from '../toolkit/request-limit.ts';
 
@@ -68,4 +68,31 @@ void test('writes no further batch after another cluster has claimed the history
     async () => {},
   );
   await assert.rejects(former.flush(true), { name: 'RewindError' });
+});
+
+void test('verifies the owner before it fences, and stores the history and the journal before a record', async () => {
+  const steps: string[] = [];
+  const step = (name: string) => async () => void steps.push(name);
+  const record = sinkRecord(0, null, 1);
+  const writer = await toBufferingWriter({
+    acquire: step('fence'),
+    write: step('record'),
+    histories: { read: async () => undefined, update: step('history') },
+    trackInserts: () => ({ add: step('journal'), undo: async () => undefined }),
+  }).openPartition(record, new AbortController().signal, { claim: () => undefined, verify: step('verify') });
+  writer.start!({ position: 0, baseVersion: 0n, history: () => 'history' });
+  await writeAndFlush(writer, [record]);
+  assert.deepEqual(steps, ['history', 'verify', 'fence', 'history', 'journal', 'record']);
+});
+
+void test('ignores the rejections of a request that has failed as a whole', async () => {
+  const records = [0, 1].map((offset) => sinkRecord(offset, null, 1));
+  const writer = await toBufferingWriter({
+    async write(part, { reject }) {
+      if (part.length === 1) return;
+      reject(part[0]!, new RecordError('rolled back'));
+      throw new RecordError('too large');
+    },
+  }).openPartition(records[0]!, new AbortController().signal);
+  assert.deepEqual(await writeAndFlush(writer, records), []);
 });

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { connect, type Kafka } from '@moldau/client';
 import { startBroker } from '@moldau/testing';
 import { waitUntil } from '@moldau/runtime/test-support';
+import { SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import { defineSink, RewindError, RecordError, RetriableError } from '../api/connector.ts';
 import type { BufferingSinkWriter, PartitionWriter, SinkWriter } from '../api/writer-api.ts';
 import { startConnectors, type RunningConnectors } from '../process/start-connectors.ts';
@@ -182,3 +183,40 @@ void test('the dead-letter topic is created although automatic creation is off',
   );
   assert.equal(running.status.connectors[0]!.state, 'running');
 });
+
+void test('writes as many partitions at once as max.in.flight.requests allows', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { kafka } = simulation;
+    await kafka.admin.topics.create({ topic: 'clicks', partitions: 4 });
+    for (const partition of [0, 1, 2, 3]) await kafka.producer().send('clicks', { partition, value: 'a' });
+    const concurrency: number[] = [];
+    let writing = 0;
+    const write = async (): Promise<void> => {
+      concurrency.push(++writing);
+      await simulation.sleep(1000);
+      writing--;
+    };
+    await using _ = await run(kafka, { write }, { 'max.in.flight.requests': 2 });
+    await simulation.sleep(10_000);
+    assert.deepEqual([concurrency.length, Math.max(...concurrency)], [4, 2]);
+  }));
+
+void test('flushes and commits a buffered partition before another task gets it', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { kafka } = simulation;
+    await kafka.admin.topics.create({ topic: 'clicks', partitions: 2 });
+    for (const partition of [0, 1]) await kafka.producer().send('clicks', { partition, value: 'a' });
+    let batches = 0;
+    const openPartition = async (): Promise<PartitionWriter> => ({
+      position: 0,
+      put: async () => void batches++,
+      flush: async (force) => Number(force),
+      discard: async () => {},
+    });
+    await using _first = await run(simulation.connect('first'), { openPartition });
+    await simulation.sleep(10_000);
+    assert.deepEqual([batches, await committed(kafka)], [2, undefined]);
+    await using _second = await run(simulation.connect('second'), { openPartition });
+    await simulation.sleep(20_000);
+    assert.deepEqual([batches, await committed(kafka)], [2, 1]);
+  }));
