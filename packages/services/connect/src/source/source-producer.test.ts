@@ -232,6 +232,25 @@ for (const end of ['commit', 'abort'])
     });
   });
 
+test('an aborted transaction changes no offset, and a new session ends the previous one', async () => {
+  await SimulatedConnect.run(async (simulation) => {
+    const context = await startManualSource(simulation);
+    const first = await context.transactions();
+    await first.run((tx) => tx.setOffset({}, { n: 1 }));
+    const aborted = first.run(async (tx) => {
+      tx.setOffset({}, { n: 2 });
+      await tx.send([{ value: 'from the future', timestamp: 1e13 }]);
+    });
+    await assert.rejects(aborted, { code: 'INVALID_TIMESTAMP' });
+    assert.deepEqual(first.get({}), { n: 1 });
+    assert.deepEqual((await context.transactions()).get({}), { n: 1 });
+    await assert.rejects(
+      first.run((tx) => tx.setOffset({}, { n: 3 })),
+      /Call transactions\(\) again/,
+    );
+  });
+});
+
 /** Starts a source on the host `a`, and leaves its transactions to the caller. */
 async function startManualSource(simulation: SimulatedConnect): Promise<SourceContext<ConfigDef>> {
   let context!: SourceContext<ConfigDef>;
