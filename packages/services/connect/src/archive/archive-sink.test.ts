@@ -12,6 +12,8 @@ import {
   put,
   startWriter,
 } from '../../test-support/simulated-archive.ts';
+import { digestKey, ErasedKeys } from '../toolkit/erased-keys.ts';
+import type { ArchiveSink } from './archive-sink.ts';
 
 function simulate(name: string, body: (f: MemoryTable) => Promise<void>): void {
   void test(name, async () => {
@@ -142,4 +144,66 @@ simulate('rejects only the record whose timestamp is in nanoseconds', async (f) 
     "0: The record's timestamp 1800000000000000000 is not a date in milliseconds.",
   ]);
   assert.deepEqual(await f.listOffsets(), [1]);
+});
+
+simulate("another partition's commit does not pass a record whose dead letter is pending", async (f) => {
+  const sink = openArchiveSink(f);
+  const [waiting, other] = [await startWriter(sink, 0), await startWriter(sink, 1)];
+  const commitOther = async (): Promise<void> => {
+    await put(other, [clickRecord(1, 0, 5)]);
+    await other.flush(true);
+  };
+  await waiting.put([clickRecord(0, 0, 1.8e18)], 1, () => {}, commitOther);
+  assert.deepEqual([waiting.position, other.position], [0, 1]);
+});
+
+simulate('a former owner cannot commit after a claim, although the new one has no record', async (f) => {
+  const former = await startWriter(openArchiveSink(f));
+  const ownership = { claim: () => 'claimed', verify: async () => {} };
+  await openArchiveSink(f).openPartition({ topic: 'clicks', partition: 0 }, AbortSignal.any([]), ownership);
+  await put(former, [clickRecord(0, 0, 5)]);
+  await assert.rejects(former.flush(true), { name: 'RewindError' });
+  assert.deepEqual(await f.listOffsets(), []);
+});
+
+simulate('no commit stores the rows of a discarded writer', async (f) => {
+  const sink = openArchiveSink(f);
+  const [discarded, other] = [await startWriter(sink, 0), await startWriter(sink, 1)];
+  await put(discarded, [clickRecord(0, 7, 5)]);
+  await discarded.discard();
+  await writeAndFlush(other, [clickRecord(1, 0, 5)]);
+  assert.deepEqual(await f.listOffsets(), [0]);
+});
+
+/** Erases the records of the keys up to the time 5. */
+function erase(sink: ArchiveSink, ...names: string[]): Promise<undefined> {
+  const due = new Map(names.map((name) => [digestKey('clicks', Buffer.from(name)), 5]));
+  const progress = { signal: AbortSignal.any([]), onProgress() {} };
+  return sink.erase({
+    topic: 'clicks',
+    routedTopic: '',
+    keys: new ErasedKeys('clicks', due),
+    due,
+    ...progress,
+  });
+}
+
+simulate('erases a row of a later commit, and checks the earlier files again for a new key', async (f) => {
+  const sink = openArchiveSink(f);
+  const writer = await startWriter(sink);
+  const store = (offset: number, key: string) =>
+    writeAndFlush(writer, [{ ...clickRecord(0, offset, 5), bytes: { key: Buffer.from(key), value: null } }]);
+  await store(0, 'bob');
+  await store(1, 'eve');
+  await erase(sink, 'ada');
+  await store(2, 'ada');
+  await erase(sink, 'ada');
+  assert.deepEqual(await f.listOffsets(), [0, 1]);
+  await erase(sink, 'ada', 'bob');
+  assert.deepEqual(await f.listOffsets(), [1]);
+});
+
+simulate('an erasure creates no table', async (f) => {
+  await erase(openArchiveSink(f), 'ada');
+  assert.equal(f.store.files().size, 0);
 });
