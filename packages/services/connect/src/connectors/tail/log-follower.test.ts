@@ -222,3 +222,24 @@ void test('starts existing files at the end if configured, and later files at th
   await fixture.write('/logs/b.log', 'first');
   assert.deepEqual(await fixture.pollAll(), ['new', 'first']);
 });
+
+void test('sends no fragment of the line that is being written when it starts at the end', async () => {
+  const fixture = new LogFixture();
+  await fixture.writeText(LOG, 'old\nhal');
+  fixture.restart(true);
+  await fixture.pollAll();
+  await fixture.write(LOG, 'f', 'new');
+  assert.deepEqual(await fixture.pollAll(), ['new']);
+});
+
+void test('skips nothing after a restart with start.at=end, even if the log was rotated meanwhile', async () => {
+  const fixture = new LogFixture();
+  await fixture.write(LOG, 'old');
+  fixture.restart(true);
+  await fixture.pollAll();
+  await fixture.write(LOG, 'one');
+  await fixture.disk.rename(LOG, `${LOG}.1`);
+  await fixture.write(LOG, 'two');
+  fixture.restart(true);
+  assert.deepEqual(await fixture.pollAll(), ['one', 'two']);
+});

@@ -263,3 +263,53 @@ void test('delivers every record in order when the connection breaks at any step
   });
   assert.equal(steps, 4);
 });
+
+void test('signs the id, the time and the body that it sends', async (t) => {
+  const { url, received } = await receiver(t, () => 204);
+  await post(url, { 'signature.secret': SECRET });
+  const { body, headers } = received[0]!;
+  const sentAtMs = Number(headers['webhook-timestamp']) * 1000;
+  assert.partialDeepStrictEqual(
+    headers,
+    signatureHeaders(signingKey(SECRET)!, String(headers['webhook-id']), body, sentAtMs),
+  );
+});
+
+void test('batches only records with the same URL and method, up to batch.max.size', async (t) => {
+  const { url, received } = await receiver(t, () => 200);
+  const records = ['a1', 'a2', 'a3', 'b4', 'b', 'b5'].map((text, offset) =>
+    sinkRecord(offset, text[0], text[1] ?? null),
+  );
+  await deliver(`${url}/\${key}`, { 'batch.max.size': 2, 'behavior.on.null.values': 'delete' }, records);
+  assert.deepEqual(
+    received.map(({ line, body }) => `${line} ${body}`),
+    ['POST /a 1,2', 'POST /a 3', 'POST /b 4', 'DELETE /b ', 'POST /b 5'],
+  );
+});
+
+void test('takes a 404 for the success of a repeated DELETE', async (t) => {
+  const { url } = await receiver(t, () => 404);
+  const config = { 'behavior.on.null.values': 'delete' };
+  assert.deepEqual((await deliver(url, config, numbered(null, 'a'))).rejected, [1]);
+});
+
+void test('retries a temporary status without a limit, also that of the token endpoint', async (t) => {
+  const statuses = [408, 425, 429, ...Array<number>(10).fill(500)];
+  const tokenStatuses = [408, 429, 500];
+  const { url } = await receiver(t, () => statuses.shift() ?? 200);
+  const tokens = await receiver(t, () => tokenStatuses.shift() ?? 200);
+  const oauth = { 'oauth2.token.url': tokens.url, 'oauth2.client.id': 'a', 'oauth2.client.secret': 'b' };
+  const { rejected } = await deliver(url, { 'auth.type': 'oauth2', ...oauth }, numbered('x'));
+  assert.deepEqual([rejected, statuses], [[], []]);
+});
+
+void test('does not follow a redirect of the token endpoint with the client secret', async (t) => {
+  const { url, received } = await receiver(t, () => 307);
+  const oauth = { 'oauth2.token.url': url, 'oauth2.client.id': 'a', 'oauth2.client.secret': 'b' };
+  const config = { ...oauth, 'oauth2.client.auth.mode': 'url', 'oauth2.client.scope': 'shop' };
+  await assert.rejects(post(url, { 'auth.type': 'oauth2', ...config }), ConnectorFailure);
+  assert.deepEqual(
+    received.map(({ body }) => body),
+    ['grant_type=client_credentials&scope=shop&client_id=a&client_secret=b'],
+  );
+});
