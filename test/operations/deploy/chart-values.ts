@@ -48,7 +48,7 @@ const REJECTED: readonly (readonly [string, string])[] = [
   ['monitoring.rules=alerts.yml', '--set-file'],
 ];
 
-function helm(command: string, values: string, ...flags: string[]): Promise<string> {
+export function helm(command: string, values: string, ...flags: string[]): Promise<string> {
   const args = [command, CHART, '--set', `image.repository=moldau,${values}`, ...flags];
   return runCommand(condaProgram('helm'), args, { deadlineMs: TIMEOUT_MS });
 }

@@ -5,6 +5,7 @@ import { buildUnpackedRelease } from '../../harness/release-builds.ts';
 import { flag } from '../../harness/flags.ts';
 import { Suite } from '../../harness/suite.ts';
 import { checkClusterEngine, checkLocalEngine, checkRecovery } from './chart-releases.ts';
+import { MANIFEST_CASES } from './chart-manifests.ts';
 import { checkReadmeProject } from './chart-readme.ts';
 import { checkChartValues } from './chart-values.ts';
 import { ControlPlane } from './control-plane.ts';
@@ -74,6 +75,7 @@ await suite.run(async () => {
     release,
     checkReleases(directory, release),
     check('values', 'the chart rejects invalid values', () => checkChartValues(directory)),
+    ...Object.entries(MANIFEST_CASES).map(([name, run]) => check('values', name, run)),
     check('systemd', 'the unit is valid and allows what a broker does', async () =>
       checkSystemdUnit(directory, await release),
     ),

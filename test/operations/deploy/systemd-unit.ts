@@ -8,6 +8,7 @@ import { CLEAN_EXIT, eventually, freePort, ProgramProcess, READY_LINE } from '@m
 import { root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
 import { childPid, type Mount, sandboxed, TIMEOUT_MS } from './programs.ts';
+import { SHUTDOWN_SECONDS } from './serve-setup.ts';
 
 const UNIT = readFileSync(join(root, 'deploy', 'systemd', 'moldau.service'), 'utf8');
 const APPLY_UNIT = readFileSync(join(root, 'deploy', 'systemd', 'moldau-apply.service'), 'utf8');
@@ -17,8 +18,6 @@ services: { api: { produces: [orders] } }
 `;
 /** The highest acceptable result of `systemd-analyze security`, from 0 to 100. */
 const MAX_EXPOSURE = 15;
-/** How long a graceful shutdown may take. */
-const SHUTDOWN_SECONDS = 20;
 
 const directive = (name: string, unit = UNIT): string[] =>
   [...unit.matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map((match) => match[1]!);
