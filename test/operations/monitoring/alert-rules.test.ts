@@ -4,6 +4,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { parse } from 'yaml';
+import { HEALTH_CHECKS } from '../../../packages/core/broker/src/instrumentation/health/health-checks.ts';
 import { root } from '../../harness/install-cache.ts';
 import { FAULTS } from './faults.ts';
 
@@ -69,4 +71,44 @@ test('the rules, the runbook and the monitoring guide name only metrics of the c
     names.filter((name) => !isListed(name)),
     [],
   );
+});
+
+const { groups } = parse(read('deploy/prometheus/alerts.yml')) as {
+  groups: { rules: { alert: string; expr: string; labels: { severity: string } }[] }[];
+};
+const ALERTS = groups.flatMap(({ rules }) => rules);
+/** The labels of each metric that the broker or a service exports. */
+const CATALOG = new Map(
+  Array.from(
+    read('docs/reference/metrics.md').matchAll(/^\| `(\w+)` \| \w+ \|([^|]*)\|/gm),
+    ([, name, labels]) => [name!, Array.from(labels!.match(/\w+/g) ?? [])],
+  ),
+);
+
+test('each alert selects and groups by labels that its metrics have, and by health checks that exist', () => {
+  for (const { alert, expr } of ALERTS.filter((rule) => !rule.expr.includes('moldau_streams_'))) {
+    const labelsOf = (name: string): string[] => CATALOG.get(name.replace(/_bucket$/, '')) ?? [];
+    for (const [, name, label] of expr.matchAll(/(\w+)\{(\w+)/g))
+      assert.ok(labelsOf(name!).includes(label!), `${alert}: ${name} has no label ${label}`);
+    const known = ['namespace', 'job', ...expr.match(/\w+/g)!.flatMap(labelsOf)];
+    for (const [, list] of expr.matchAll(/\b(?:by|on|ignoring) \(([^)]*)\)/g))
+      for (const label of list!.split(', ')) assert.ok(known.includes(label), `${alert}: no label ${label}`);
+    for (const [, check] of expr.matchAll(/check="(\w+)"/g))
+      assert.ok((HEALTH_CHECKS as readonly string[]).includes(check!), `${alert}: no check ${check}`);
+  }
+});
+
+test('each alert has the severity and the health check with which its unit test fires it', () => {
+  const { tests } = parse(read('deploy/prometheus/alerts.test.yml'), { maxAliasCount: -1 }) as {
+    tests: object[];
+  };
+  const texts = tests.map((each) => JSON.stringify(each).replaceAll('\\', ''));
+  for (const { alert, expr, labels } of ALERTS) {
+    const firing = texts.filter((text) =>
+      text.includes(`alertname="${alert}",severity="${labels.severity}"`),
+    );
+    assert.notDeepEqual(firing, [], `no test fires ${alert} as ${labels.severity}`);
+    const [check = ''] = /check="\w+"/.exec(expr) ?? [];
+    assert.ok(firing.join().includes(check), `no test fires ${alert} with ${check}`);
+  }
 });
