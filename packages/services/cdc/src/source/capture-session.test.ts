@@ -248,6 +248,57 @@ test('the first snapshot of an outbox has small transactions while its events ar
   }
 });
 
+test('the slot follows the committed position, but only as far as the backup has it', async () => {
+  for (const point of [undefined, { timeMs: undefined }]) {
+    const source = new SimulatedSource(ONE_PARTITION);
+    const { model, kafka, writers } = source;
+    const orders = model.createTable('orders', 'keyed');
+    const connect = kafka.connect.bind(kafka);
+    kafka.connect = (process) => ({ ...connect(process), findRecoveryPoint: async () => point });
+    await source.run(async () => {
+      await copy(source);
+      writers.fill(orders, 2);
+      await source.settle();
+      // This WAL has no event, as that of another database.
+      model.transact(() => {});
+      await source.runFor(15_000);
+    });
+    assert.equal(model.slot!.confirmedLsn, point === undefined ? model.endLsn : model.slot!.createdLsn);
+  }
+});
+
+test('a source skips nothing if its slot is replaced between its check and the start of the stream', async () => {
+  const source = new SimulatedSource(ONE_PARTITION);
+  const { model, kafka, writers } = source;
+  const orders = model.createTable('orders', 'keyed');
+  await source.run(async () => {
+    await copy(source);
+    source.onStep = (name) => {
+      if (name !== 'commit') return undefined;
+      source.onStep = () => undefined;
+      writers.fill(orders, 2);
+      model.slot = { createdLsn: model.endLsn, confirmedLsn: model.endLsn, isInvalidated: false };
+      return undefined;
+    };
+    source.start();
+    await source.runFor(15_000);
+  });
+  assert.match((await source.findProblem())!, /is ahead of the stored offset/);
+  assert(Number(kafka.get({ server: 'shop' })!['lsn_commit']) < model.slot!.confirmedLsn);
+});
+
+test('a source fails if its slot has outlived its publication, and creates no other', async () => {
+  const source = new SimulatedSource(ONE_PARTITION);
+  source.model.createTable('orders', 'keyed');
+  const restart = async (): Promise<void> => {
+    await copy(source);
+    source.model.hasPublication = false;
+    await copy(source);
+  };
+  await assert.rejects(source.run(restart), /because the publication moldau_shop does not exist/);
+  assert.equal(source.model.hasPublication, false);
+});
+
 /** Returns the names of the steps. */
 async function run(
   { prepare = copy, act, interfere, splits = false, routedTopic }: Scenario,

@@ -50,3 +50,19 @@ test('a malformed offset is rejected', () => {
   for (const offset of [{}, { lsn: '5' }, { lsn: -1 }, { lsn: 5, txId: 0.5 }])
     assert.throws(() => parseOffset(offset), ConnectorFailure);
 });
+
+test('a restart skips no change of another transaction, even at the LSNs that it has published', () => {
+  const position = new StreamPosition(8, { xid: 700, lsn: 9, count: 1 }, HISTORY);
+  position.begin(701);
+  assert(position.admit(7));
+});
+
+test('an offset no longer names a split transaction that had no further change', () => {
+  const position = new StreamPosition(8, { xid: 700, lsn: 9, count: 1 }, HISTORY);
+  position.begin(700);
+  assert(!position.admit(9));
+  position.commit(13);
+  position.begin(701);
+  position.admit(14);
+  assert.deepEqual(parseOffset(position.toOffset()).partial, { xid: 701, lsn: 14, count: 1 });
+});
