@@ -25,9 +25,9 @@ test('a wall-clock time gets the offset of its own day, the earlier of two, and 
   assert.throws(() => encode('timestamptz', '2027-03-28T02:30:00'), /does not exist/);
 });
 
-test('a fixed time zone keeps its sign and its minutes', () => {
+test('a fixed time zone keeps its sign and its minutes, and is at most 18 hours from UTC', () => {
   assert.equal(parseTimeZone('GMT-03:30')!(0n), -12_600n * 10n ** 9n);
-  for (const name of ['', 'Mars/Olympus']) assert.equal(parseTimeZone(name), undefined);
+  for (const name of ['', '+19', '-23:00', 'Mars/Olympus']) assert.equal(parseTimeZone(name), undefined);
 });
 
 test('a value keeps its offset, its bits and its quotes', () => {

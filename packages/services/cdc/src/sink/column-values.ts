@@ -73,6 +73,8 @@ const ISO_INTERVAL = /^P(-?\d+)Y(-?\d+)M(-?\d+)DT(-?\d+)H(-?\d+)M(-?[\d.]+)S$/;
 export function parseTimeZone(name: string): TimeZone | undefined {
   const fixed = name === 'Z' ? 0n : parseOffset(name);
   if (fixed !== undefined) return name === '' ? undefined : () => fixed;
+  // Intl also accepts the offsets beyond 18 hours, which parseOffset() rejects.
+  if (OFFSET.test(name)) return undefined;
   let format: Intl.DateTimeFormat;
   try {
     format = new Intl.DateTimeFormat('en-US', { timeZone: name, timeZoneName: 'longOffset' });
