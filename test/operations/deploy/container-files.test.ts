@@ -171,7 +171,7 @@ for (const file of ['single-node.yml', 'cluster.yml']) {
   test(`${file} applies the mounted project through a broker, and confirms no deletion`, () => {
     const { services, brokers } = readCompose(file);
     const apply = services['apply']!;
-    const args = [...apply.entrypoint!.slice(1), ...apply.command!];
+    const args = apply.entrypoint!.slice(1).concat(apply.command!);
     assert.equal(validateCommandLine(program, args), undefined);
     assert.ok(!args.includes('--yes'));
     assert.ok(listMounts(apply).some(({ target }) => target === apply.working_dir));

@@ -18,7 +18,7 @@ const OWN_SECRETS: Readonly<Record<string, Strings>> = {
   'own-s3': { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'secret' },
 };
 
-export interface Resource<Spec = unknown> {
+interface Resource<Spec = unknown> {
   readonly kind: string;
   readonly metadata: { readonly name: string; readonly labels: Strings; readonly annotations?: Strings };
   readonly data?: Strings;
@@ -29,7 +29,7 @@ interface ChartContainer extends Container {
   readonly securityContext: object;
 }
 
-export interface PodTemplate {
+interface PodTemplate {
   readonly metadata: { readonly labels: Strings };
   readonly spec: {
     readonly initContainers?: readonly ChartContainer[];

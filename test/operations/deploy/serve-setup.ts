@@ -29,7 +29,7 @@ export interface Launch {
   readonly files: Strings;
 }
 
-export interface ServeSetup {
+interface ServeSetup {
   readonly options: ServerOptions;
   readonly config: BrokerConfig;
   readonly data: string;

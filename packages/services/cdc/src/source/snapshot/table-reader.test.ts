@@ -17,11 +17,9 @@ function createReader(fitting: number): TableReader {
 }
 
 test('continues after a chunk whose large rows have made it short', async () => {
-  const chunks = await Array.fromAsync(createReader(3).readAll(table()));
-  assert.deepEqual(
-    chunks.flatMap(({ rows }) => rows),
-    ROWS,
-  );
+  const rows = [];
+  for await (const chunk of createReader(3).readAll(table())) rows.push(...chunk.rows);
+  assert.deepEqual(rows, ROWS);
 });
 
 test('starts again at the first row if the key has changed since the stored cursor', async () => {
