@@ -74,6 +74,7 @@ export const SUITES: Suites = {
       'hdfs',
       'chromium',
       'connect-readers',
+      'prometheus',
     ],
     runs: [
       // With CI=true, four files also run on PostgreSQL.
@@ -359,6 +360,7 @@ export const SUITES: Suites = {
     owns: ['deploy/prometheus/', 'deploy/grafana/'],
     guardedBy: [
       'test/operations/monitoring/alert-rules.test.ts',
+      'test/operations/monitoring/alert-evaluation.test.ts',
       'packages/core/broker/src/monitoring/state-metrics.test.ts',
     ],
     runs: [

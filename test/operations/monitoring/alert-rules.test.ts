@@ -1,5 +1,5 @@
-// Checks that the alert rules, their unit tests, the faults and the runbook agree. The suite runs the unit
-// tests themselves, because they need promtool.
+// Checks that the alert rules, their unit tests, the faults and the runbook agree. The unit tests
+// themselves need promtool, so alert-evaluation.test.ts runs them.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

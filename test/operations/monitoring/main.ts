@@ -12,7 +12,7 @@ import { checkDashboard } from './dashboard.ts';
 import { Deployment, type DeploymentName } from './deployment.ts';
 import type { Fault, Monitors } from './fault.ts';
 import { FAULTS } from './faults.ts';
-import { installPrometheus, Prometheus, promtool, RULES_FILE, type Sample } from './prometheus.ts';
+import { installPrometheus, Prometheus, promtool, type Sample } from './prometheus.ts';
 import { serveStreamsMetrics } from './streams-faults.ts';
 import { Workload } from './workload.ts';
 
@@ -27,7 +27,7 @@ const suite = new Suite('monitoring', {
 });
 const options = suite.flags;
 
-/** Without `--only`, the suite also checks the rules, the healthy run, the accuracy and the dashboard. */
+/** Without `--only`, the suite also checks the healthy run, the accuracy and the dashboard. */
 const ONLY_FAULTS = options.only.length > 0;
 const DEPLOYMENTS = (['cluster', 'local', 'small-disk', 'low-limits'] as const).filter(
   (name) => selectFaults(name).length > 0,
@@ -157,14 +157,7 @@ async function checkDeployment(deployment: Deployment, monitors: Monitors, start
 await suite.run(async () => {
   await installPrometheus();
   const directory = suite.scratchDirectory({ keepOnFailure: true });
-  const [deployments] = await Promise.all([
-    Promise.all(DEPLOYMENTS.map((name) => Deployment.start(name, directory))),
-    ONLY_FAULTS ||
-      suite.test('promtool check rules and test rules', async () => {
-        await promtool(['check', 'rules', '--lint-fatal', RULES_FILE]);
-        await promtool(['test', 'rules', RULES_FILE.replace(/yml$/, 'test.yml')]);
-      }),
-  ]);
+  const deployments = await Promise.all(DEPLOYMENTS.map((name) => Deployment.start(name, directory)));
   const worker = `127.0.0.1:${await freePort()}`;
   const local = deployments.find(({ name }) => name === 'local');
   const collector = `127.0.0.1:${await freePort()}`;

@@ -18,7 +18,7 @@ import { DEFAULT_OFFSETS_TABLE } from './common-configs.ts';
 
 type Row = Readonly<Record<string, unknown>>;
 type Event = readonly [
-  op: 'c' | 'r' | 'u' | 'd',
+  op: 'c' | 'r' | 'u' | 'd' | 't',
   row: Row,
   headers?: Readonly<Record<string, string>>,
   source?: Row,
@@ -45,14 +45,15 @@ async function grant(t: TestContext): Promise<void> {
   t.after(() => sql(`revoke set on parameter session_replication_role from ${USER}`, 'postgres'));
 }
 
-function openReplica(table: string, config: RawConfig) {
-  return openSink({
+function openReplica(table: string, config: RawConfig, partitionCount = 1) {
+  const replica = {
     'connector.class': 'debezium-postgres',
     'connection.url': testDb.url.replace('postgres@', `${USER}@`),
     'collection.name.format': table,
     'insert.mode': 'upsert',
     ...config,
-  });
+  };
+  return openSink(replica, undefined, undefined, partitionCount);
 }
 
 /** Opens a sink whose cluster owns the destination. */
@@ -773,5 +774,26 @@ describe('a replica', { skip: testDb.missing }, () => {
     const row = { id: 0, m: ["it's \\"] };
     await assert.rejects(follow('moods', at(1, 'c', row)), { name: 'RetriableError' });
     assert.deepEqual(await follow('moods', at(1, 'c', row)), [row]);
+  });
+
+  void test('applies a truncate only from a topic with one partition', async () => {
+    await sql('create table emptied (id int primary key); insert into emptied values (1)');
+    const truncate = async (partitionCount: number) => {
+      const sink = await openReplica(
+        'emptied',
+        { 'replica.mode': 'false', 'truncate.enabled': 'true' },
+        partitionCount,
+      );
+      try {
+        const partition = { topic: 'emptied', partition: 0 };
+        await write(await sink.openPartition(partition, new AbortController().signal), [['t', {}]]);
+      } finally {
+        await sink.close?.();
+      }
+    };
+    await assert.rejects(truncate(2), /has several partitions/);
+    assert.deepEqual(await sql('table emptied'), [[1]]);
+    await truncate(1);
+    assert.deepEqual(await sql('table emptied'), []);
   });
 });
