@@ -8,7 +8,7 @@ const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
 if (major < 24 && !(major === 22 && minor >= 15)) {
   process.stderr.write(
     `moldau: Node.js 22.15 or newer is required, except 23, but ${process.execPath} is version ` +
-      `${process.versions.node}.\n`,
+      `${process.versions.node}. Install a newer one from https://nodejs.org.\n`,
   );
   process.exit(2);
 }

@@ -223,7 +223,8 @@ function readKey(event: object, field: string): unknown {
   if (UNPRINTABLE.test(text) || /^\s*\{\s*"/.test(text))
     throw new InvalidEvent(
       'reserved',
-      `The key "${field}" has an unprintable character, or looks like JSON.`,
+      `The value of "${field}" is the record's key, so it may have no control character, such as a tab, ` +
+        'and may not be the text of a JSON object.',
     );
   return key;
 }
