@@ -91,9 +91,9 @@ class MemberDriver {
     return this.feed({ type: 'synced', attempt: this.attempt, sentAt: this.now, response });
   }
 
-  heartbeatResponse(errorCode = 0): this {
+  heartbeatResponse(errorCode = 0, sentAt = this.now): this {
     const { request } = this.#heartbeat!;
-    return this.feed({ type: 'heartbeat response', request, sentAt: this.now, errorCode });
+    return this.feed({ type: 'heartbeat response', request, sentAt, errorCode });
   }
 
   /** Returns the transcript lines since the last call. */
@@ -445,4 +445,127 @@ test('sends LeaveGroup with a reason unless it is static or notify is false', ()
     ['1000 is left'],
   );
   assert.deepEqual(runningMember().feed({ type: 'leave', notify: false }).drainLines(), ['1000 is left']);
+});
+
+/** Returns a member that owns two partitions of generation 1, and has sent a JoinGroup at 4000. */
+const rejoiningMember = (): MemberDriver => {
+  const driver = runningMember().tick().heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS);
+  driver.drainLines();
+  return driver;
+};
+
+test('ignores the results of an earlier attempt', () => {
+  const driver = rejoiningMember();
+  driver.attempt--;
+  driver.joined({ generationId: 2 });
+  driver.feed({ type: 'failed', attempt: driver.attempt, error: clientError('PROTOCOL_ERROR', 'late') });
+  assert.deepEqual(driver.drainLines(), []);
+  driver.attempt++;
+  driver.joined({ generationId: 2 }).tick().heartbeatResponse().drainLines();
+  driver.attempt--;
+  assert.deepEqual(driver.synced(at(7)).drainLines(), []);
+});
+
+test('does not apply a heartbeat response of an earlier generation, and then sends the next at once', () => {
+  const driver = runningMember().tick().feed({ type: 'rebalance' });
+  driver
+    .joined({ generationId: 2 })
+    .tick()
+    .synced(at(0, 1, 2))
+    .heartbeatResponse()
+    .tick();
+  assert.deepEqual(driver.drainLines(), [
+    '4000 -> Heartbeat 1',
+    "4000 -> Join 'm' has [apples-0 apples-1] of 1: the assignor has requested a rebalance",
+    '4000 is rebalancing',
+    '4000 -> Sync 2',
+    '4000 -> Heartbeat 2',
+  ]);
+});
+
+test('extends its session only by a heartbeat, from the time at which that was sent', () => {
+  const driver = runningMember().tick();
+  driver.now = 6000;
+  driver.heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS, 4000).joined({ generationId: 2 });
+  while (driver.now < 14_000) driver.tick();
+  assert.ok(driver.drainLines().includes('14000 lost apples-0 apples-1'));
+});
+
+test('cooperative: revokes a topic that it has unsubscribed from, and loses it at the deadline', () => {
+  const driver = runningMember({ rebalanceTimeout: 2000 }).feed({ type: 'subscribe', topics: ['pears'] });
+  driver.feed({ type: 'revoked', revocation: 2 }).tick();
+  assert.deepEqual(driver.drainLines(), [
+    '1000 revoke#3 until 3000 apples-0 apples-1',
+    '1000 is rebalancing',
+    '3000 lost apples-0 apples-1',
+    "3000 -> Join 'm' has [] of 1: the subscription has changed",
+  ]);
+});
+
+test('reacts to a rejected commit only if it is of the current generation', () => {
+  const reaction = (errorCode: number, generation: number): string | undefined =>
+    runningMember().feed({ type: 'commit rejected', errorCode, memberId: 'm', generation }).drainLines()[0];
+  assert.equal(reaction(ErrorCode.ILLEGAL_GENERATION, 0), undefined);
+  assert.equal(reaction(ErrorCode.ILLEGAL_GENERATION, 1), '1000 lost apples-0 apples-1');
+  assert.equal(
+    reaction(ErrorCode.REBALANCE_IN_PROGRESS, 1),
+    "1000 -> Join 'm' has [apples-0 apples-1] of 1: the group is rebalancing",
+  );
+});
+
+for (const [code, ...expected] of [
+  ['UNKNOWN_MEMBER_ID', '4000 lost apples-0 apples-1', "4100 -> Join '' has [] of -1"],
+  ['ILLEGAL_GENERATION', '4000 lost apples-0 apples-1', "4100 -> Join 'm' has [] of -1"],
+  ['NOT_COORDINATOR', '4000 coordinator moved', "4100 -> Join 'm' has [apples-0 apples-1] of 1"],
+  ['UNSUPPORTED_VERSION', "4100 -> Join 'm' has [apples-0 apples-1] of 1"],
+] as const)
+  test(`rejoins after a backoff when JoinGroup returns ${code}`, () => {
+    const lines = rejoiningMember().joined({ errorCode: ErrorCode[code] }).tick().drainLines();
+    assert.deepEqual(
+      lines.map((line) => line.split(':')[0]),
+      expected,
+    );
+  });
+
+test('loses its partitions at once if it is unknown to the coordinator while it joins', () => {
+  assert.deepEqual(rejoiningMember().heartbeatResponse(ErrorCode.UNKNOWN_MEMBER_ID).drainLines(), [
+    '4000 lost apples-0 apples-1',
+  ]);
+});
+
+test('rejoins if the SyncGroup response is missing one second after the next rebalance has started', () => {
+  const driver = rejoiningMember().joined({ generationId: 2 }).tick();
+  assert.equal(
+    driver.heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS).tick().drainLines().at(-1),
+    "5000 -> Join 'm' has [apples-0 apples-1] of 2: the group is rebalancing",
+  );
+});
+
+test('fails if a heartbeat fails permanently', () => {
+  const error = clientError('PROTOCOL_ERROR', 'not Kafka');
+  assert.deepEqual(runningMember().feed({ type: 'heartbeat failed', error }).drainLines(), [
+    '1000 lost apples-0 apples-1',
+    '1000 is failed PROTOCOL_ERROR',
+  ]);
+});
+
+test('as a static leader, assigns nothing if told so, and still rejoins when a topic is deleted (KIP-814)', () => {
+  const driver = new MemberDriver({ groupInstanceId: 'i' }).feed({ type: 'start', topics: ['apples'] });
+  const members = [newJoinGroupResponseMember({ memberId: 'm', metadata: APPLES })];
+  driver.joined({ generationId: 1, leader: 'm', members, skipAssignment: true }).drainLines();
+  driver.feed({ type: 'topics', attempt: driver.attempt, topics: new Map([['apples', [[]]]]) });
+  assert.deepEqual(driver.drainLines(), ['1000 -> Sync 1']);
+  driver.tick().heartbeatResponse().synced(at(0)).drainLines();
+  driver.feed({ type: 'topics', attempt: driver.attempt, topics: new Map() });
+  assert.match(driver.drainLines().join(), /the partitions of the topics have changed/);
+});
+
+test('gives a partition a new assignment id when it gets it back', () => {
+  const driver = runningMember();
+  const assignmentId = (): number | undefined => driver.member.ownership.assignmentId(at(0)[0]!);
+  const first = assignmentId();
+  driver.tick().heartbeatResponse(ErrorCode.ILLEGAL_GENERATION);
+  assert.equal(assignmentId(), undefined);
+  driver.joined({ generationId: 2 }).tick().heartbeatResponse().synced(at(0));
+  assert.ok(assignmentId()! > first!);
 });

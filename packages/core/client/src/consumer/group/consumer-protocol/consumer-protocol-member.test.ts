@@ -295,3 +295,70 @@ test('leaves with epoch -1, or -2 as a static member', () => {
     joinedMember().lines.at(-1),
   );
 });
+
+test('sends a new subscription at once, or right after the heartbeat in flight', () => {
+  const driver = steadyMember()
+    .feed({ type: 'subscribe', topics: ['pears'] })
+    .tick();
+  driver.feed({ type: 'subscribe', topics: ['plums'] }).tick();
+  assert.deepEqual(driver.lines.splice(0), ['7300 -> epoch 1 wants pears']);
+  assert.deepEqual(driver.respond({ memberEpoch: 1 }).tick().lines, ['7300 -> epoch 1 wants plums']);
+});
+
+test('rejoins after a rejected commit only if that proves it fenced', () => {
+  const reaction = (errorCode: number, generation: number): string | undefined =>
+    steadyMember().feed({ type: 'commit rejected', errorCode, memberId: 'm', generation }).tick().lines[0];
+  assert.equal(reaction(ErrorCode.UNKNOWN_MEMBER_ID, 1), '7300 lost apples-0 apples-1');
+  assert.equal(reaction(ErrorCode.UNKNOWN_MEMBER_ID, 0), '7300 -> epoch 1');
+  assert.equal(reaction(ErrorCode.STALE_MEMBER_EPOCH, 1), '7300 -> epoch 1');
+});
+
+test('ignores the response to a heartbeat that it sent before it was fenced', () => {
+  const driver = steadyMember().tick();
+  driver.feed({
+    type: 'commit rejected',
+    errorCode: ErrorCode.UNKNOWN_MEMBER_ID,
+    memberId: 'm',
+    generation: 1,
+  });
+  driver.lines.length = 0;
+  driver.respond({ memberEpoch: 1 }, { 1: [0, 1] }).tick();
+  assert.deepEqual(driver.lines, ['12300 -> epoch 0 wants apples,pears has []']);
+});
+
+test('measures its session from the time at which a heartbeat was sent', () => {
+  const driver = steadyMember().tick();
+  driver.now = 20_000;
+  const response = newConsumerGroupHeartbeatResponse({ memberEpoch: 1, heartbeatIntervalMs: 5_000 });
+  driver.feed({ type: 'response', attempt: driver.attempt, sentAt: 12_300, response }).tick().tick();
+  assert.ok(driver.lines.includes('57300 lost apples-0 apples-1'), String(driver.lines));
+});
+
+for (const [code, ...expected] of [
+  ['NOT_COORDINATOR', '12300 coordinator moved'],
+  ['TOPIC_AUTHORIZATION_FAILED', '12300 is stalled'],
+  ['GROUP_ID_NOT_FOUND', '12300 lost apples-0 apples-1', '12300 is rebalancing'],
+  ['FENCED_INSTANCE_ID', '12300 lost apples-0 apples-1', '12300 is failed'],
+] as const)
+  test(`after ${code}, a member with partitions reports: ${expected.at(-1)!.slice(6)}`, () => {
+    assert.deepEqual(steadyMember().tick().respond({ errorCode: ErrorCode[code] }).lines.slice(1), expected);
+  });
+
+test('is stalled from the third failed heartbeat in a row until one succeeds', () => {
+  const driver = steadyMember();
+  const states = [true, true, true, false, true].map((fails) => {
+    const errorCode = fails ? ErrorCode.COORDINATOR_LOAD_IN_PROGRESS : ErrorCode.NONE;
+    return driver.tick().respond({ errorCode, memberEpoch: 1 }).member.state.state;
+  });
+  assert.deepEqual(states, ['running', 'running', 'stalled', 'running', 'running']);
+});
+
+test('joins with its configs, and adopts a member id that the coordinator assigns', () => {
+  const driver = new MemberDriver({ groupInstanceId: 'i', rack: 'east', remoteAssignor: 'range' });
+  const [effect] = driver.member.handle({ type: 'start', topics: ['apples'] }, driver.now);
+  assert.ok(effect?.type === 'heartbeat');
+  const { instanceId, rackId, serverAssignor, rebalanceTimeoutMs } = effect.request;
+  assert.deepEqual([instanceId, rackId, serverAssignor, rebalanceTimeoutMs], ['i', 'east', 'range', 60_000]);
+  driver.attempt = effect.attempt;
+  assert.equal(driver.respond({ memberId: 'assigned', memberEpoch: 1 }).member.metadata.memberId, 'assigned');
+});
