@@ -187,3 +187,26 @@ describe('topics', () => {
     [],
   );
 });
+
+scenario('a request for the controller waits until one is elected', async (fixture) => {
+  fixture.controller = -1;
+  const cluster = fixture.open();
+  const response = sendHeartbeat(cluster, 'controller');
+  await fixture.simulation.sleep(1_000);
+  fixture.controller = 3;
+  assert.equal(await response, 3);
+  await cluster.close();
+});
+
+scenario('the lookup of a coordinator ends when its request has timed out', async (fixture) => {
+  const errorCode = ErrorCode.COORDINATOR_NOT_AVAILABLE;
+  const coordinators = [newCoordinator({ key: 'g', errorCode })];
+  for (const broker of fixture.brokers) broker.on(FIND, () => newFindCoordinatorResponse({ coordinators }));
+  const cluster = fixture.open();
+  await sendHeartbeat(cluster, group('g'), 500);
+  await fixture.simulation.sleep(3_000);
+  const lookups = fixture.requestCount('FindCoordinator');
+  await fixture.simulation.sleep(10_000);
+  assert.equal(fixture.requestCount('FindCoordinator'), lookups);
+  await cluster.close();
+});

@@ -7,6 +7,7 @@ import { ErrorCode } from '@moldau/protocol';
 import type { MetadataRequest } from '@moldau/protocol/messages/metadata';
 
 import type { ClusterImage } from './cluster.ts';
+import { scenario } from '../../test-support/scripted/cluster-fixture.ts';
 import { forEachSeed } from '../../test-support/scripted/scripted-broker.ts';
 import { METADATA, ScriptedCluster } from '../../test-support/scripted/scripted-cluster.ts';
 
@@ -148,4 +149,56 @@ void describe('topics', () => {
       // The test runner fails the test on an unhandled rejection.
       await simulation.sleep(1);
     }));
+});
+
+void describe('a refresh', () => {
+  scenario('does not use a request that was already in flight', async (fixture) => {
+    const cluster = fixture.open();
+    fixture.topic('t', [[1, 1]]);
+    await cluster.topics(['t']);
+    const before = fixture.requestCount('Metadata');
+    const first = cluster.refreshMetadata();
+    // Yield until the first request has been written.
+    for (let turn = 0; turn < 10; turn++) await Promise.resolve();
+    await Promise.all([first, cluster.refreshMetadata()]);
+    assert.equal(fixture.requestCount('Metadata') - before, 2);
+    await cluster.close();
+  });
+
+  scenario('is retried while the response lists no brokers', async (fixture) => {
+    const { advertised } = fixture;
+    fixture.advertised = [];
+    const cluster = fixture.open();
+    const refreshed = cluster.refreshMetadata();
+    await fixture.simulation.sleep(500);
+    fixture.advertised = advertised;
+    assert.equal((await refreshed).brokers.size, 3);
+    await cluster.close();
+  });
+
+  scenario('allows auto-creation only for the topics that were requested with it', async (fixture) => {
+    const cluster = fixture.open();
+    await Promise.all([
+      cluster.topics(['written'], { allowMissing: true, autoCreate: true }),
+      cluster.topics(['read'], { allowMissing: true }),
+    ]);
+    const created = fixture.brokers
+      .flatMap(({ received }) => received.filter(({ api }) => api === 'Metadata'))
+      .map(({ message }) => message as MetadataRequest)
+      .flatMap(({ topics, allowAutoTopicCreation }) => (allowAutoTopicCreation ? topics! : []));
+    assert.deepEqual(
+      created.map(({ name }) => name),
+      ['written'],
+    );
+    await cluster.close();
+  });
+
+  scenario('backs off while a caller repeats it', async (fixture) => {
+    const cluster = fixture.open();
+    const { clock } = fixture.simulation.scheduler;
+    const startedAt = clock.monotonic();
+    for (let round = 0; round < 8; round++) await cluster.refreshMetadata();
+    assert.ok(clock.monotonic() - startedAt > 2_000);
+    await cluster.close();
+  });
 });

@@ -223,6 +223,40 @@ describe('a connection', () => {
     assert.deepEqual([connection.open, connection.closedByClient, broker.connections.size], [false, true, 0]);
   });
 
+  scenario(
+    'never sends a queued request that has timed out, and fails the queued ones on close',
+    async ({ simulation, broker, open }) => {
+      const withheld = withholdResponses(broker);
+      const connection = await open({ maxInFlight: 1 });
+      const responses = [1, 2, 3, 4].map((id) =>
+        sendHeartbeat(simulation, connection, id, id === 2 ? 100 : 1_000),
+      );
+      await simulation.sleep(200);
+      withheld.shift()!();
+      await simulation.sleep(100);
+      simulation.network.resetConnections('client', 'broker');
+      assert.deepEqual(await Promise.all(responses), [
+        1,
+        'TIMED_OUT',
+        'CONNECTION_FAILED',
+        'CONNECTION_FAILED',
+      ]);
+      assert.equal((broker.received.at(-1)!.message as HeartbeatRequest).generationId, 3);
+    },
+  );
+
+  scenario(
+    'sends the queued requests after a response that it cannot decode',
+    async ({ simulation, broker, open }) => {
+      broker.on(HEARTBEAT, ({ generationId }, _, reply) => {
+        reply(newHeartbeatResponse({ errorCode: generationId }), generationId === 1 ? 0 : undefined);
+      });
+      const connection = await open({ maxInFlight: 1 });
+      const responses = [1, 2].map((id) => sendHeartbeat(simulation, connection, id));
+      assert.deepEqual(await Promise.all(responses), ['PROTOCOL_ERROR', 2]);
+    },
+  );
+
   scenario('closes on an unexpected correlation id', async ({ simulation, broker, open }) => {
     broker.on<HeartbeatRequest, HeartbeatResponse>(HEARTBEAT, (_, __, ___, connection) => {
       connection.write([Uint8Array.of(0, 0, 0, 4, 0, 0, 77, 77)]);

@@ -2,6 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import fc from 'fast-check';
+import {
+  newFetchableTopicResponse,
+  newFetchResponse,
+  newPartitionData,
+} from '@moldau/protocol/messages/fetch';
 
 import { FetchSessionHandler, type SessionRequest, type PartitionToFetch } from './fetch-session.ts';
 
@@ -176,4 +181,24 @@ test('property: skipping idle partitions yields the same requests as passing all
       }
     }),
   );
+});
+
+for (const change of [{ maxBytes: 200 }, { leaderEpoch: 1 }])
+  test(`sends a partition again at the same offset with ${JSON.stringify(change)}`, () => {
+    const session = new FetchSessionHandler();
+    const [key, partition] = toFetch('t', 0, 9);
+    next(session, new Map([[key, partition]]), true);
+    session.handleResponse(7);
+    const request = next(session, new Map([[key, { ...partition, ...change }]]), true);
+    assert.deepEqual(summarize(request), { at: '7/1', fetch: ['t-0@9'], forget: [] });
+  });
+
+test('does not match the data of a deleted topic to the topic that has its name now', () => {
+  const session = new FetchSessionHandler();
+  const responses = [newFetchableTopicResponse({ topicId: ID_A, partitions: [newPartitionData()] })];
+  const matches = [ID_A, ID_B].map((topicId) => {
+    next(session, new Map([toFetch('t', 0, 0, topicId)]), true);
+    return session.match(newFetchResponse({ responses })).size;
+  });
+  assert.deepEqual(matches, [1, 0]);
 });
