@@ -3,7 +3,8 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { buildBatch } from '@moldau/protocol/records';
 import { KafkaError } from '../errors/kafka-error.ts';
-import { readAcquiredRecords } from './held-records.ts';
+import { heldRecord } from '../../test-support/consumer/held-record.ts';
+import { type HeldRecord, HeldRecords, readAcquiredRecords } from './held-records.ts';
 
 /** A batch with records at these offsets. */
 function batch(offsets: readonly number[]): Uint8Array {
@@ -83,3 +84,52 @@ test('rejects a huge acquired range without iterating over it', () => {
     (error) => error instanceof KafkaError && error.code === 'PROTOCOL_ERROR',
   );
 });
+
+/** Holds records that were acquired at time 0 with a lock of 1000 ms, of which the client trusts 950. */
+function hold(...records: readonly HeldRecord[]): HeldRecords {
+  const held = new HeldRecords();
+  held.add(records, 0, 1000);
+  return held;
+}
+
+test('skips a first delivery shortly before its lock expires, but not a later delivery', () => {
+  const polledAt = (now: number): number | undefined =>
+    hold(heldRecord(1), heldRecord(2, 2)).poll(now)?.raw.offset;
+  assert.deepEqual([polledAt(949), polledAt(950)], [1, 2]);
+});
+
+test('delivers a record that is acquired again only once, and ends its earlier lock', (t) => {
+  const [first, second] = [heldRecord(1), heldRecord(1, 2)];
+  const onLost = (first.onLost = t.mock.fn(() => {}));
+  const held = hold(first);
+  held.add([second], 10, 1000);
+  assert.deepEqual([held.poll(10), held.poll(10), onLost.mock.callCount()], [second, undefined, 1]);
+});
+
+test('does not redeliver a record that is acknowledged after it was acquired again', () => {
+  const held = hold(heldRecord(1));
+  const first = held.poll(0)!;
+  held.add([heldRecord(1, 2)], 10, 1000);
+  held.remove(first);
+  assert.deepEqual([held.poll(10), held.size], [undefined, 0]);
+});
+
+// Record 1 is being processed. Record 2 is a buffered first delivery, and record 3 a later one.
+for (const [condition, now, limits, expected] of [
+  ['early in the lock', 449, {}, 'renew [], release []'],
+  ['after half of the lock', 450, {}, 'renew [1,3], release [2]'],
+  ['after maxBufferedTime', 100, { maxBufferedTime: 100 }, 'renew [], release [2]'],
+  ['after maxProcessingTime', 450, { maxProcessingTime: 450 }, 'renew [], release [2]'],
+  ['after the lock has expired', 950, {}, 'renew [], release []'],
+] as const)
+  test(`${condition}: ${expected}`, () => {
+    const held = hold(heldRecord(1), heldRecord(2), heldRecord(3, 2));
+    held.poll(0);
+    const { renew, release } = held.expiring(
+      now,
+      { maxProcessingTime: Infinity, maxBufferedTime: Infinity, ...limits },
+      false,
+    );
+    const list = (records: readonly HeldRecord[]): string => records.map(({ raw }) => raw.offset).join();
+    assert.equal(`renew [${list(renew)}], release [${list(release)}]`, expected);
+  });

@@ -29,7 +29,7 @@ function setUp(t: TestContext, { handler = () => {}, retry = BACKOFF, onFailure,
   const events: string[] = [];
   const note = (event: string): void => void events.push(`${clock.monotonic()} ${event}`);
   const buffered: AcquiredJob[] = [];
-  const state = { demand: -1, sendErrors: [] as KafkaError[] };
+  const state = { demand: -1, sendErrors: [] as KafkaError[], hasWorkerSessions: false };
   const send = async (topic: string, { delay }: { delay?: number }): Promise<void> => {
     if (state.sendErrors.length > 0) throw state.sendErrors.shift()!;
     note(delay === undefined ? topic : `${topic} in ${delay}`);
@@ -56,7 +56,7 @@ function setUp(t: TestContext, { handler = () => {}, retry = BACKOFF, onFailure,
       take: () => buffered.shift(),
       demand: (count) => (state.demand = count),
       finished: () => {},
-      hasWorkerSessions: () => false,
+      hasWorkerSessions: () => state.hasWorkerSessions,
       shed: () => {},
       flush: async () => {},
       acknowledge: ({ raw }, type) => note(`${type} ${raw.offset}`),
@@ -79,10 +79,10 @@ function setUp(t: TestContext, { handler = () => {}, retry = BACKOFF, onFailure,
   );
   const acquire = (
     offset: number,
-    { deliveryCount = 1, topic = 'a', headers = [] as ReturnType<typeof retryHeaders> } = {},
+    { deliveryCount = 1, timestamp = 0, topic = 'a', headers = [] as ReturnType<typeof retryHeaders> } = {},
   ): HeldRecord => {
     const lazy = LazyHeaders.of(headers.map(([name, text]) => [name, Buffer.from(text as string)]));
-    const raw = { offset, deliveryCount, timestamp: 0, key: null, value: null, headers: lazy };
+    const raw = { offset, deliveryCount, timestamp, key: null, value: null, headers: lazy };
     const held = { topic, partition: { partition: 0 }, raw } as unknown as HeldRecord;
     buffered.push({ held, record: { ...raw, topic, partition: 0 } } as unknown as AcquiredJob);
     run.startJobs();
@@ -295,4 +295,56 @@ test('lets the event loop turn between handlers that block it', async (t) => {
     turns.shift()?.();
   }
   assert.equal(order.join(', '), 'job 1, turn, job 2, turn, job 3, turn');
+});
+
+for (const [condition, hasWorkerSessions, readsSignal, expected] of [
+  ['is accepted in a worker session', true, false, '50 accept 1'],
+  ['is not acknowledged without a worker session', false, false, ''],
+  ['is not accepted if its handler has seen the abort', true, true, ''],
+] as const)
+  test(`a job that returns after its lock was lost ${condition}`, async (t) => {
+    const { state, acquire, observe } = setUp(t, {
+      handler: (_offset, call, wait) => wait(50).then(() => readsSignal && call.signal.aborted),
+    });
+    state.hasWorkerSessions = hasWorkerSessions;
+    const held = acquire(1);
+    await observe(10);
+    held.onLost!();
+    assert.equal(await observe(1000), expected);
+  });
+
+test('does not call the handler for a job that loses its lock before its turn', async (t) => {
+  const { acquire, observe } = setUp(t, {});
+  acquire(1).onLost!();
+  assert.equal(await observe(1000), '');
+});
+
+test('runs another record at the offset of a lost job, as after a restore', async (t) => {
+  const { acquire, observe } = setUp(t, { concurrency: 2, handler: (_offset, _call, wait) => wait(50) });
+  const held = acquire(1);
+  await observe(10);
+  held.onLost!();
+  acquire(1, { timestamp: 5 });
+  assert.equal(await observe(1000), '10 call 1.1, 60 accept 1');
+});
+
+test('is stalled at twice `concurrency` calls that have timed out and not ended', async (t) => {
+  const { run, acquire, observe } = setUp(t, {
+    timeout: 50,
+    retry: { ...BACKOFF, attempts: 1 },
+    onFailure: 'skip',
+    handler: (_offset, _call, wait) => wait(5000),
+  });
+  for (const offset of [1, 2, 3]) acquire(offset);
+  assert.deepEqual((await observe(1000)).match(/call \d/g), ['call 1', 'call 2']);
+  assert.match(run.stallReason!, /^2 handler calls have timed out/);
+});
+
+test('a suspect job waits for the running jobs, and the next job waits for it', async (t) => {
+  const { acquire, observe } = setUp(t, { concurrency: 3, handler: (_offset, _call, wait) => wait(10) });
+  for (const offset of [1, 2, 3]) acquire(offset, { deliveryCount: offset === 2 ? 3 : 1 });
+  assert.equal(
+    await observe(1000),
+    '0 call 1.1, 10 accept 1, 10 call 2.1, 20 accept 2, 20 call 3.1, 30 accept 3',
+  );
 });
