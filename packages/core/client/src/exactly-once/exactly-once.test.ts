@@ -3,6 +3,7 @@ import { describe, test } from 'node:test';
 import { setImmediate as settled } from 'node:timers/promises';
 
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
+import type { Transaction } from '../producer/transaction/transactional-producer.ts';
 import { ExactlyOnceFixture, FakePartition } from '../../test-support/consumer/exactly-once-fixture.ts';
 
 describe('exactlyOnce', () => {
@@ -166,5 +167,81 @@ describe('exactlyOnce', () => {
     await b.push(p, 4);
     await b.advance(10);
     assert.deepEqual(b.log.slice(2), ['offsets 0:5', 'commit']);
+  });
+});
+
+describe('the transactions of exactlyOnce', () => {
+  test('start without waiting once they have maxRecords', async () => {
+    const b = new ExactlyOnceFixture().start({ maxRecords: 2 });
+    await b.push(new FakePartition(0), 4, 5);
+    assert.deepEqual(b.log, ['offsets 0:6', 'commit']);
+  });
+
+  test('commit nothing for a partition that was lost while the batch was collected', async () => {
+    const b = new ExactlyOnceFixture().start();
+    const [p, q] = [new FakePartition(0), new FakePartition(1)];
+    await b.push(p, 4);
+    await b.push(q, 7);
+    p.controller.abort();
+    await b.advance(10);
+    assert.deepEqual(b.log, ['abort', 'rewind 1 7']);
+  });
+
+  test('omit the records of a partition that was lost before they were polled', async () => {
+    const b = new ExactlyOnceFixture().start();
+    const [p, q] = [new FakePartition(0), new FakePartition(1)];
+    b.handler = (records) => b.log.push(`handle ${records.map(({ offset }) => offset).join()}`);
+    await b.push(p, 4);
+    q.controller.abort();
+    await b.push(q, 7);
+    await b.advance(10);
+    assert.deepEqual(b.log, ['handle 4', 'offsets 0:5', 'commit']);
+  });
+
+  test('abort at once for a revocation whose deadline has passed, but not for that of another partition', async () => {
+    const b = new ExactlyOnceFixture().start();
+    b.handler = () => new Promise<void>(() => {});
+    await b.push(new FakePartition(0), 4);
+    await b.advance(10);
+    for (const [partition, expected] of [
+      [1, []],
+      [0, ['abort']],
+    ] as const) {
+      void b.revoke!([new FakePartition(partition)], AbortSignal.abort());
+      await settled();
+      assert.deepEqual(b.log, expected);
+    }
+  });
+
+  test('each get all attempts, whatever has failed before the last commit', async () => {
+    const b = new ExactlyOnceFixture().start();
+    const p = new FakePartition(0);
+    let calls = 0;
+    b.handler = () => assert.ok(++calls % 2 === 0);
+    for (const offset of [4, 4, 5, 5]) {
+      await b.push(p, offset);
+      await b.advance(10);
+      await b.advance(100);
+    }
+    assert.deepEqual(b.committed, ['0:5', '0:6']);
+  });
+
+  test("have the leader epoch and the topic id in their offsets, and none of the producer's retries", async () => {
+    const sent: unknown[] = [];
+    const tx = {
+      sendOffsets: (_: unknown, offsets: unknown) => sent.push(offsets),
+    } as unknown as Transaction;
+    const b = new ExactlyOnceFixture().start({
+      maxRecords: 1,
+      producer: {
+        async transaction(body, options) {
+          sent.push(options?.retries);
+          return await body(tx);
+        },
+      },
+    });
+    const topicId = new Uint8Array(16).fill(1);
+    await b.push(Object.assign(new FakePartition(0), { topicId }), 4);
+    assert.deepEqual(sent, [0, [{ topic: 'in', partition: 0, offset: 5, leaderEpoch: 0, topicId }]]);
   });
 });

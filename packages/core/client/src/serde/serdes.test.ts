@@ -98,6 +98,10 @@ describe('invalid input', () => {
     assertThrows(() => double().serialize('1' as never), /expected a number, got string/);
     assertThrows(() => int().deserialize(unhex('0001')), /int requires 4 bytes, got 2/);
     assertThrows(() => boolean().deserialize(unhex('02')), /0 or 1/);
+    assertThrows(() => boolean().deserialize(unhex('0100')), /one byte/);
+    assertThrows(() => int().deserialize(unhex('0000000000000001')), /int requires 4 bytes, got 8/);
+    assertThrows(() => short().serialize(32_768), /short cannot represent/);
+    assertThrows(() => long().deserialize(unhex('ffe0000000000000')), /not a safe integer/);
   });
 
   test('rejects null for a non-nullable serde', () => {

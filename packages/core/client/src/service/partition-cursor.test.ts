@@ -98,3 +98,16 @@ test('returns the batches before a corrupt one, and then fails', () => {
   assert.deepEqual(respond([batch(0), corrupt], 4), [0, 1]);
   assert.throws(() => respond([corrupt], 4), { code: 'CORRUPT_MESSAGE', retriable: false });
 });
+
+test('rejects a batch that compaction has thinned out if the reader was behind for too long', () => {
+  const { time, respond } = setUp();
+  time.wallMs += MAX_LAG_MS + 1;
+  const thinned = buildBatch({ baseOffset: 0, records: [{ offset: 0 }, { offset: 2 }] });
+  assert.throws(() => respond([thinned], 3), { code: 'READER_TOO_SLOW' });
+});
+
+test('a reader with a start offset never restarts at the start of the log', () => {
+  const clock = { now: () => 0, monotonic: () => 0 } as Clock;
+  const cursor = new PartitionCursor({ topic: 'state', partition: 0 }, clock, { startOffset: 0 });
+  assert.throws(() => cursor.onOutOfRange(cursor.nextFetch(0)), { code: 'OFFSET_REMOVED' });
+});
