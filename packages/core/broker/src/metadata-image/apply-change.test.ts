@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { applyChange, applyChanges, emptyImage } from './apply-change.ts';
 import type { MetadataChange } from './change.ts';
+import type { DeletedTopicImage } from './deleted-topic.ts';
 import type { PartitionImage } from './image.ts';
 
 const ledBy = (leader: number, leaderEpoch = 0): PartitionImage => ({
@@ -18,6 +19,11 @@ const topic = (name: string, partitions = 2, configs: Record<string, string> = {
   internal: false,
   partitions: Array.from({ length: partitions }, () => ledBy(0)),
   configs,
+});
+
+const deleted = (fields: Partial<DeletedTopicImage>): MetadataChange => ({
+  kind: 'deleted-topic-added',
+  topic: { name: 'a', ...fields } as DeletedTopicImage,
 });
 
 describe('applying a metadata change', () => {
@@ -115,6 +121,18 @@ describe('applying a metadata change', () => {
     assert.equal(removed.brokerConfigs.size, 0);
   });
 
+  it("records a producer's first outcome, and only in the topics that were deleted after it got its id", () => {
+    const image = applyChanges(emptyImage(), [
+      ...[5, 6].map((nextProducerId) => deleted({ id: `${nextProducerId}`, nextProducerId, outcomes: {} })),
+      { kind: 'transaction-ended', name: 'a', producerId: 5, committed: false },
+      { kind: 'transaction-ended', name: 'a', producerId: 5, committed: true },
+    ]);
+    assert.deepEqual(
+      image.deletedTopics.get('a')!.map(({ outcomes }) => outcomes),
+      [{}, { 5: false }],
+    );
+  });
+
   const invalidChanges: readonly [string, MetadataChange][] = [
     ['a topic that already exists', topic('a')],
     [
@@ -135,6 +153,8 @@ describe('applying a metadata change', () => {
     ],
     ['configs for an unknown topic', { kind: 'configs-changed', resource: 'topic', name: 'c', configs: {} }],
     ['allocating producer ids twice', { kind: 'producer-ids-allocated', next: 1000 }],
+    ['a decreasing owner epoch', { kind: 'owner-changed', epoch: -1, drill: null }],
+    ['a deleted topic with the id of a live one', deleted({ id: 'id-of-a' })],
     ['a second cluster', { kind: 'cluster-created', clusterId: 'y' }],
     [
       'two brokers with the same id',

@@ -5,6 +5,7 @@ import { SeededRandom, SimulatedDisk } from '@moldau/runtime/simulated';
 import { shortOrLong } from '@moldau/runtime/test-support';
 import {
   createTopic,
+  createTopicOnce,
   describeMetadataStore,
   topicNames,
 } from '../../../test-support/metadata-store-contract.ts';
@@ -113,6 +114,28 @@ describe('the local metadata store on a failing disk', () => {
     disk.faults.fail({ operation: 'sync', code: 'NO_SPACE' });
     await assert.rejects(createTopic(store, 'a'), isUnavailable);
     await assert.rejects(createTopic(store, 'b'), isUnavailable);
+  });
+
+  it('does not report a topic as existing if the write that creates it fails', async () => {
+    const disk = await newDisk();
+    const store = await open(disk);
+    disk.faults.fail({ operation: 'write', code: 'NO_SPACE' });
+    const attempts = [createTopicOnce(store, 'a'), createTopicOnce(store, 'a')];
+    await Promise.all(attempts.map((attempt) => assert.rejects(attempt, isUnavailable)));
+  });
+
+  it('stops writing to the old file if a restart could find the new one', async (t) => {
+    const disk = await newDisk();
+    const store = await open(disk, { snapshotAfterBytes: 500 });
+    const failNext = () => {
+      disk.faults.fail({ operation: 'open', code: 'NO_SPACE' });
+      return Promise.resolve();
+    };
+    // The directory is synced after the rename, and the new file is then opened.
+    t.mock.method(disk, 'syncDirectory', failNext, { times: 1 });
+    await createTopic(store, 'large', 100);
+    await assert.rejects(createTopic(store, 'next'), isUnavailable);
+    assert.deepEqual(topicNames(await open(disk)), ['large']);
   });
 
   it('keeps using the old file if there is no space for a snapshot', async () => {
