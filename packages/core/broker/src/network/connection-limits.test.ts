@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseBrokerConfig } from '../config/broker-config.ts';
+import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import { ConnectionLimits } from './connection-limits.ts';
 
 const LISTENERS = [
@@ -89,4 +90,20 @@ test('connections above the creation rate are delayed in order', () => {
 test('max.connections.per.ip.overrides accepts any spelling of an IPv6 address', () => {
   const { config } = parseBrokerConfig('', ['max.connections.per.ip.overrides=0:0:0:0:0:0:0:1:5,[::2]:6']);
   assert.deepEqual(Object.fromEntries(config.maxConnectionsPerIpOverrides), { '::1': 5, '::2': 6 });
+});
+
+test('the limit on open files also applies to the inter-broker listener', () => {
+  const { config } = parseBrokerConfig('', LISTENERS);
+  const exceeded = openAll(new ConnectionLimits(() => config, 1), [
+    ['a', 'CLIENTS'],
+    ['b', 'BROKERS'],
+  ]);
+  assert.deepEqual(exceeded, [undefined, '1 connections, derived from the limit on open files (ulimit -n)']);
+});
+
+test('moldau.max.connections.per.user does not limit anonymous clients or brokers', () => {
+  const limits = createLimits('moldau.max.connections.per.user=1');
+  const admitsTwo = (user: string): boolean =>
+    (limits.addUserConnection(user) ?? limits.addUserConnection(user)) === undefined;
+  assert.deepEqual(['alice', 'ANONYMOUS', BROKER_PRINCIPAL].map(admitsTwo), [false, true, true]);
 });

@@ -64,4 +64,14 @@ describe('MutationQuotas', () => {
     assert.equal(quota?.take(1), undefined);
     assert.equal(quota?.take(1)?.errorCode, ErrorCode.THROTTLING_QUOTA_EXCEEDED);
   });
+
+  it('stops limiting a client whose quota is removed', () => {
+    const change = { kind: 'client-quotas-changed', entity: { 'client-id': 'c' } } as const;
+    let image = applyChange(emptyImage(), { ...change, values: { controller_mutation_rate: 2 } });
+    const clock = { monotonic: () => 0 } as Clock;
+    const quotas = new MutationQuotas(() => image, { count: 11, sizeMs: 1000 }, clock, 1e6);
+    assert.ok(quotas.forRequest(CLIENT, true));
+    image = applyChange(image, { ...change, values: { controller_mutation_rate: null } });
+    assert.equal(quotas.forRequest(CLIENT, true), undefined);
+  });
 });

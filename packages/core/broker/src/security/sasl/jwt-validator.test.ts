@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { exportJWK, generateKeyPair, SignJWT, type JWTPayload } from 'jose';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
@@ -27,16 +28,17 @@ async function newKey(kid: string): Promise<Key> {
   return { kid, privateKey, published: { ...(await exportJWK(publicKey)), kid, alg: 'ES256' } };
 }
 
-async function setUp() {
+async function setUp(config = CONFIG) {
   const clock = new SimulatedClock();
   const logged: string[] = [];
   const endpoint = { keys: [] as Key[], reads: 0, down: false };
   const readUrl = async (): Promise<string> => {
     endpoint.reads += 1;
+    await setImmediate();
     if (endpoint.down) throw new Error('endpoint unavailable');
     return JSON.stringify({ keys: endpoint.keys.map(({ published }) => published) });
   };
-  const validator = new JwtValidator(CONFIG, { clock, readUrl, logger: recordingLogger(logged) });
+  const validator = new JwtValidator(config, { clock, readUrl, logger: recordingLogger(logged) });
   const seconds = () => Math.floor(clock.now() / 1000);
   const sign = (key: Key, claims: JWTPayload = {}): Promise<string> =>
     new SignJWT({ sub: 'al', iss: 'https://issuer', aud: 'kafka', exp: seconds() + 60, ...claims })
@@ -89,6 +91,18 @@ test('refetches the JWKS for a new key, rate-limits unknown key IDs, and keeps t
   clock.advance(CONFIG.refreshMs);
   assert.ok(await validator.validate(await sign(second)));
   assert.equal(endpoint.reads, 3);
+});
+
+test('takes the user from the configured claim, also for logins that wait for the first JWKS', async () => {
+  const { endpoint, validator, sign } = await setUp({ ...CONFIG, userClaim: 'email' });
+  const key = await newKey('1');
+  endpoint.keys = [key];
+  const tokens = await Promise.all([{ email: 'bo' }, { email: 'cy' }, {}].map((claims) => sign(key, claims)));
+  const results = await Promise.all(tokens.map(validator.validate));
+  assert.deepEqual(
+    results.map((result) => result?.user),
+    ['bo', 'cy', undefined],
+  );
 });
 
 test('the OAUTHBEARER exchange follows RFC 7628 and reports invalid tokens as Kafka does', async () => {

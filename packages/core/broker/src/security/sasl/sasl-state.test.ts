@@ -104,3 +104,15 @@ test('each state allows only its own APIs', () => {
     'an expired session allows only SaslHandshake',
   );
 });
+
+test('a credential that has just expired gives an expired session, and not an unlimited one', () => {
+  const time = { monotonicMs: 0, nowMs: 1000 };
+  const exchange = transition(
+    { phase: 'handshake' },
+    { kind: 'handshake', mechanism: 'A', framed: true },
+    enabled,
+    time,
+  );
+  const { state } = transition(exchange.state, { kind: 'step', step: accepted('al', 990) }, enabled, time);
+  assert.equal(isApiAllowed(state, ApiKey.Produce, 0), false);
+});

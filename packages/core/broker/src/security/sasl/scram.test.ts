@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash, createHmac, pbkdf2Sync } from 'node:crypto';
 import { test } from 'node:test';
+import type { SaslStep } from './exchange.ts';
 import { scramExchange, type ScramUsers } from './scram.ts';
 
 // RFC 7677, section 3: user "user", password "pencil".
@@ -45,15 +46,55 @@ test('matches the example in RFC 7677', async () => {
   ]);
 });
 
-test('accepts the repeated client nonce of old librdkafka versions', async () => {
-  const withoutProof = `c=biws,r=rOprNGfwEbeRWgbNEkqOrOprNGfwEbeRWgbNEkqO${NONCE}`;
+/** Runs an exchange in which the client knows the password, and signs whatever it sends. */
+async function prove(
+  first: string,
+  { nonce = `x${NONCE}`, binding = 'biws', known = users } = {},
+): Promise<SaslStep> {
+  const exchange = scramExchange('sha256', known, NONCE);
+  const challenge = await exchange.next(Buffer.from(first));
+  assert(challenge.kind === 'challenge');
+  const withoutProof = `c=${binding},r=${nonce}`;
   const salted = pbkdf2Sync('pencil', Buffer.from('W22ZaJ0SNY7soEsUEjb6gQ==', 'base64'), 4096, 32, 'sha256');
   const hmac = (key: Buffer, text: string): Buffer => createHmac('sha256', key).update(text).digest();
   const clientKey = hmac(salted, 'Client Key');
   const storedKey = createHash('sha256').update(clientKey).digest();
-  const signature = hmac(storedKey, `${FIRST.slice(3)},${CHALLENGE},${withoutProof}`);
+  const bare = first.slice(first.indexOf('n='));
+  const signature = hmac(storedKey, `${bare},${Buffer.from(challenge.response).toString()},${withoutProof}`);
   const proof = Buffer.from(clientKey.map((byte, i) => byte ^ signature[i]!)).toString('base64');
-  assert.match((await runExchange(FIRST, `${withoutProof},p=${proof}`))[1]!, /^v=/);
+  return exchange.next(Buffer.from(`${withoutProof},p=${proof}`));
+}
+
+test('accepts the repeated client nonce of old librdkafka versions', async () => {
+  assert.equal((await prove('n,,n=user,r=x', { nonce: `xx${NONCE}` })).kind, 'accepted');
+});
+
+test('rejects a valid proof with another nonce, a channel binding or another authorization id', async () => {
+  assert.equal((await prove('n,a=user,n=user,r=x')).kind, 'accepted');
+  assert.equal((await prove('n,a=admin,n=user,r=x')).kind, 'rejected');
+  assert.equal((await prove('n,,n=user,r=x', { nonce: `y${NONCE}` })).kind, 'rejected');
+  assert.equal((await prove('n,,n=user,r=x', { binding: 'eSws' })).kind, 'rejected');
+});
+
+test("a token gives its owner's principal until it expires, and is not interchangeable with a user", async () => {
+  const token = {
+    id: 'id',
+    owner: 'owner',
+    requester: 'admin',
+    renewers: [],
+    issuedMs: 0,
+    expiresMs: 5,
+    maxMs: 9,
+  };
+  const credential = users.findCredential('user')!;
+  const known = {
+    ...users,
+    findToken: async (id: string) => (id === 'id' ? { token, credential } : undefined),
+  };
+  const step = await prove('n,,n=id,r=x,tokenauth=true', { known });
+  assert.partialDeepStrictEqual(step, { user: 'owner', expiresAtMs: 5, usesDelegationToken: true });
+  for (const first of ['n,,n=id,r=x,tokenauth=false', 'n,,n=user,r=x,tokenauth=true'])
+    assert.equal((await prove(first, { known })).kind, 'rejected', first);
 });
 
 test('rejects a modified, truncated or replayed proof', async () => {

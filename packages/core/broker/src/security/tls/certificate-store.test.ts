@@ -139,6 +139,12 @@ describe('keystores and truststores', { skip: !hasOpenssl3 && 'needs OpenSSL 3' 
     assert.equal(await handshake(lines, undefined, obsolete), undefined);
   });
 
+  it('rejects TLS 1.2 if only TLS 1.3 is enabled', async () => {
+    const lines = ['ssl.enabled.protocols=TLSv1.3'];
+    assert.ok(await handshake(lines));
+    assert.equal(await handshake(lines, undefined, { maxVersion: 'TLSv1.2' }), undefined);
+  });
+
   it('offers only the listed cipher suites, given by their Java names', async () => {
     for (const suite of ['AES_256_GCM_SHA384', 'CHACHA20_POLY1305_SHA256', 'AES_128_CBC_SHA256']) {
       const lines = [`ssl.cipher.suites=TLS_ECDHE_ECDSA_WITH_${suite}`];
