@@ -8,7 +8,7 @@ import { validUntilMs } from '../security/revocation.ts';
 import { findCredentials } from '../security/scram-credentials.ts';
 import { ensureUser } from './first-user.ts';
 
-test("a reset revokes the user's connections and tokens, but only if it changes the password", async () => {
+function setUp() {
   const metadata = {
     image: emptyImage(),
     async propose(decide: (image: MetadataImage) => { changes: MetadataChange[]; response: unknown }) {
@@ -17,8 +17,14 @@ test("a reset revokes the user's connections and tokens, but only if it changes 
       return response;
     },
   };
-  const reset = (password: string) =>
-    ensureUser({ context: { metadata, logger: recordingLogger([]) } } as never, 'admin', password, true);
+  const ensure = (password: string, replace?: boolean | 'unless-overridden') =>
+    ensureUser({ context: { metadata, logger: recordingLogger([]) } } as never, 'admin', password, replace);
+  return { metadata, ensure };
+}
+
+test("a reset revokes the user's connections and tokens, but only if it changes the password", async () => {
+  const { metadata, ensure } = setUp();
+  const reset = (password: string) => ensure(password, true);
   assert.equal(await reset('leaked'), 'created');
   const token = { renewers: [], issuedMs: 0, expiresMs: 1000, maxMs: 1000 };
   const tokens = [
@@ -36,4 +42,18 @@ test("a reset revokes the user's connections and tokens, but only if it changes 
   assert.deepEqual(areValid(), [true, true, true, true, true]);
   assert.equal(await reset('new'), 'reset');
   assert.deepEqual(areValid(), [false, false, false, false, true]);
+});
+
+test('of two processes that create the user at the same time, the second keeps the first password', async () => {
+  const { ensure } = setUp();
+  assert.deepEqual((await Promise.all([ensure('one'), ensure('two')])).sort(), ['created', 'exists']);
+});
+
+test('does not restore the configured password of a user that an administrator has changed', async () => {
+  const { metadata, ensure } = setUp();
+  await ensure('changed');
+  metadata.image = applyChanges(metadata.image, [
+    { kind: 'static-passwords-overridden', overrides: [['admin', 'changed']] },
+  ]);
+  assert.equal(await ensure('configured', 'unless-overridden'), 'exists');
 });
