@@ -83,3 +83,23 @@ test('detects a flipped bit in an index that compaction has written', async () =
   await fixture.overwrite(INDEX, 9, Uint8Array.of(5));
   assert.deepEqual(await find(), expected);
 });
+
+test('finds the aborted transactions on both sides of a block boundary of a large index', async () => {
+  const { fixture, writer } = await createCompactedLog({ ...COMPACTED, segmentBytes: 1e6, rollBytes: 1e6 });
+  for (let i = 0; i < 520; i++) {
+    writer.write({ records: [['key', 'aborted']], producerId: 1, transactional: true });
+    writer.end(1, 'abort');
+  }
+  await fixture.runFor(50);
+  await fixture.reopen();
+  const reopened = await fixture.open(0, COMPACTED);
+  // A block has 512 entries, and each transaction has two offsets.
+  for (const from of [1022, 1024, 1026]) {
+    const found = await fixture.run(Promise.resolve(reopened.abortedTransactions(from, from + 4)));
+    assert.deepEqual(
+      found.map(({ firstOffset }) => firstOffset),
+      [from, from + 2],
+    );
+  }
+  assert.deepEqual(fixture.warnings, []);
+});
