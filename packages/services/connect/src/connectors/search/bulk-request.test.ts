@@ -154,3 +154,18 @@ void test('never overwrites a field with the placeholder of an unchanged TOAST v
   assert.throws(() => valueOf({}), RecordError);
   assert.deepEqual(valueOf({ idSource: () => 'offset' }), record.value);
 });
+
+void test('deletes no document for a tombstone if null values are ignored', () => {
+  assert.deepEqual(lines(sinkRecord(8, 'book', null), { nulls: 'ignore' }), []);
+});
+
+void test('counts a document of a data stream as stored if an earlier attempt has created it', () => {
+  const response = { items: [{ create: { status: 409, error: { type: 'version_conflict' } } }] };
+  assert.deepEqual(readResponse(response, [{ type: 'create', version: undefined }]), [{ outcome: 'stored' }]);
+});
+
+void test("a replica's document gets a higher version after a rewind, despite its lower offset", () => {
+  const version = (record: SinkRecord) => toAction(record, { ...OPTIONS, method: 'replica' })!.version!;
+  const rewound = { ...sinkRecord(1, 'k', {}), version: 10n ** 15n + 1n };
+  assert.ok(version(rewound) > version(sinkRecord(900, 'k', {})));
+});

@@ -24,3 +24,24 @@ test('an index that the user may not read is an error, which names the privilege
     /403: action .*\[read,all\]\. Check the user's privileges\.$/,
   );
 });
+
+function respondingWith(body: object): StoredDocuments {
+  const send = async () => ({ status: 200, text: JSON.stringify(body) });
+  return new StoredDocuments({ send } as unknown as SearchEngine, new AbortController().signal);
+}
+
+for (const failure of [{ timed_out: true }, { _shards: { failed: 1 } }])
+  test(`does not take a response with ${JSON.stringify(failure)} for an empty index`, async () => {
+    const documents = respondingWith({ ...failure, hits: { hits: [] } });
+    await assert.rejects(documents.list('orders', 'ids').next(), /^RetriableError/);
+  });
+
+test('does not take a document of a failed shard for a missing one', async () => {
+  await assert.rejects(respondingWith({ docs: [{ error: {} }] }).get('orders', ['a']), /^RetriableError/);
+});
+
+test('fails if the search engine rejects a document', async () => {
+  const item = { type: 'index', index: 'orders', id: 'a', version: 1n, source: '{}' } as const;
+  const documents = respondingWith({ items: [{ index: { status: 400 } }] });
+  await assert.rejects(documents.write([item]), /^ConnectorFailure: .*rejected the document/);
+});
