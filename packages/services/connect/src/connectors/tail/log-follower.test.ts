@@ -19,6 +19,8 @@ class LogFixture {
   lines: string[] = [];
   /** If true, storing lines fails. */
   down = false;
+  /** Opening this path fails. */
+  unreadable: string | undefined;
   #follower: LogFollower;
 
   constructor(patterns: readonly string[] = [LOG]) {
@@ -42,8 +44,10 @@ class LogFixture {
         list: (path: string) => disk.list(path),
         exists: (path: string) => disk.exists(path.replace(/\/$/, '')),
         realPath: (path: string) => Promise.resolve(path),
-        open: async (path: string) =>
-          (await disk.exists(path)) ? disk.open(path, { mode: 'read' }) : undefined,
+        open: async (path: string) => {
+          if (path === this.unreadable) throw new Error('permission denied');
+          return (await disk.exists(path)) ? disk.open(path, { mode: 'read' }) : undefined;
+        },
       },
       now: () => this.clock.monotonic(),
       buffer: new Uint8Array(64),
@@ -242,4 +246,58 @@ void test('skips nothing after a restart with start.at=end, even if the log was 
   await fixture.write(LOG, 'two');
   fixture.restart(true);
   assert.deepEqual(await fixture.pollAll(), ['one', 'two']);
+});
+
+void test('keeps following a rotated file for 30 seconds after its last line', async () => {
+  const fixture = new LogFixture();
+  await fixture.write(LOG, 'one');
+  await fixture.pollAll();
+  await fixture.disk.rename(LOG, `${LOG}.1`);
+  await fixture.pollAll();
+  for (const line of ['two', 'three']) {
+    fixture.clock.advance(29_999);
+    await fixture.pollAll();
+    await fixture.write(`${LOG}.1`, line);
+    assert.deepEqual(await fixture.pollAll(), [line]);
+  }
+});
+
+void test('keeps following a log that was quiet for long before its rotation', async () => {
+  const fixture = new LogFixture();
+  await fixture.write(LOG, 'one');
+  await fixture.pollAll();
+  fixture.clock.advance(60_000);
+  await fixture.disk.rename(LOG, `${LOG}.1`);
+  await fixture.pollAll();
+  await fixture.write(`${LOG}.1`, 'late');
+  assert.deepEqual(await fixture.pollAll(), ['late']);
+});
+
+void test('reads a new file from its beginning after a rotation, also with start.at=end', async () => {
+  const fixture = new LogFixture();
+  await fixture.write(LOG, 'old');
+  fixture.restart(true);
+  await fixture.pollAll();
+  await fixture.disk.rename(LOG, `${LOG}.1`);
+  await fixture.write(LOG, 'new');
+  assert.deepEqual(await fixture.pollAll(), ['new']);
+});
+
+void test('does not take the file of another log for a rotated copy, although it starts alike', async () => {
+  const fixture = new LogFixture();
+  await fixture.write(LOG, 'header');
+  await fixture.pollAll();
+  await fixture.write('/logs/audit.log', 'header', 'private');
+  await fixture.truncate(LOG);
+  assert.deepEqual(await fixture.pollAll(), []);
+});
+
+void test('logs an unreadable file once, follows the others, and reads it when it can', async () => {
+  const fixture = new LogFixture(['/logs/*.log']);
+  await fixture.write(LOG, 'one');
+  await fixture.write('/logs/b.log', 'other');
+  fixture.unreadable = LOG;
+  assert.deepEqual([await fixture.pollAll(), fixture.logged.length], [['other'], 1]);
+  fixture.unreadable = undefined;
+  assert.deepEqual(await fixture.pollAll(), ['one']);
 });
