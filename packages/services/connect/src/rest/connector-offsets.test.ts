@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import { defineSink } from '../api/connector.ts';
 import { configRecord, targetRecord, tasksRecord } from '../worker/config-store.ts';
+import type { ConnectWorker } from '../worker/worker.ts';
 import { ConnectorOffsets } from './connector-offsets.ts';
 import { ConnectorViews } from './connector-views.ts';
 
@@ -61,3 +62,34 @@ test('refuses to move the offsets of a sink back unless its destination follows'
     assert.deepEqual(resets, ['database']);
     await worker.close();
   }));
+
+/** Returns the offsets of a source whose open transaction commits before the source is fenced. */
+function setUpSource(connector: object) {
+  const stored = new Map<unknown, unknown>();
+  const partition = { file: 'a' };
+  const worker = {
+    fenceSource: async () => stored.set(partition, { line: 9 }),
+    offsets: {
+      all: () => Array.from(stored.keys(), (each) => ({ partition: each })),
+      entry: (_: string, ...entry: unknown[]) => entry,
+    },
+    writeOffsets: async (...entries: [unknown, unknown][]) => entries.forEach((each) => stored.set(...each)),
+  };
+  const views = { requireConnector: () => connector, type: () => 'source' };
+  const rest = new ConnectorOffsets(worker as unknown as ConnectWorker, views as unknown as ConnectorViews);
+  return { rest, stored, partition };
+}
+
+test("a source's last commit does not undo an altered offset", async () => {
+  const { rest, stored, partition } = setUpSource({ targetState: 'STOPPED', slots: [] });
+  await rest.alter('shop', { offsets: [{ partition, offset: { line: 1 } }] });
+  assert.deepEqual(stored.get(partition), { line: 1 });
+});
+
+for (const connector of [
+  { targetState: 'PAUSED', slots: [] },
+  { targetState: 'STOPPED', slots: [0] },
+])
+  test(`changes no offset of a ${connector.targetState} connector with ${connector.slots.length} tasks`, async () => {
+    await assert.rejects(setUpSource(connector).rest.reset('shop'), /must be in the STOPPED state/);
+  });

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Kafka } from '@moldau/client';
 import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import { defineSink } from '../api/connector.ts';
 import { nonEmptyString, secret } from '../config/config-def.ts';
+import { ConfigSecrets } from './config-secrets.ts';
 import { configRecord } from './config-store.ts';
 import type { ConnectWorker } from './worker.ts';
 
@@ -65,3 +67,20 @@ test('rejects a planted encrypted value, which it would decrypt for a destinatio
     for (const word of [[stolen], stolen])
       await assert.rejects(worker.plan('shop', { ...CONFIG, word }), /shop: "word" cannot be decrypted/);
   }));
+
+/** `response` is that of a Moldau broker. Without it, the broker lacks the API, like Apache Kafka. */
+function encryptWith(response?: object): Promise<object> {
+  const cluster = { version: async () => response && 0, request: async () => ({ message: response }) };
+  return new ConfigSecrets({ cluster } as unknown as Kafka, 'configs', PLUGINS).encrypt('shop', CONFIG);
+}
+
+test('fails instead of storing a secret in plain text if the brokers provide no key', async () => {
+  await assert.rejects(
+    encryptWith({ keys: [], errorMessage: 'denied' }),
+    /^RetriableError: .*"word".*denied/,
+  );
+});
+
+test('leaves the config unchanged for Apache Kafka, which has no keys', async () => {
+  assert.deepEqual(await encryptWith(), CONFIG);
+});

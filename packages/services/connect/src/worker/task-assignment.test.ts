@@ -1,6 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type SlotLoad, assignSlots, slotForTask } from './task-assignment.ts';
+import { configRecord, leaderRecord, type Slot, StoredConnectors, tasksRecord } from './config-store.ts';
+import { offsetsKey, resetKey, StoredStates, taskKey, topicRecord } from './status-store.ts';
+import {
+  assignSlots,
+  type Leader,
+  missingConfigRecords,
+  missingStatusRecords,
+  type SlotLoad,
+  slotForTask,
+} from './task-assignment.ts';
 
 /** Returns the number of tasks that each worker is assigned. */
 function tasks(workers: readonly string[], loads: readonly SlotLoad[]): Record<string, number> {
@@ -51,5 +60,39 @@ void test('puts a new task in an empty slot of the least loaded worker', () => {
       [1, 1],
       [4, 1],
     ],
+  );
+});
+
+const LEADER: Leader = {
+  worker: 'a',
+  assignment: new Map([['a', [0, 1, 2]]]),
+  findDemand: () => ({ kind: 'count', count: 2 }),
+};
+
+function storedShop(taskSlots: readonly Slot[]): StoredConnectors {
+  const connectors = new StoredConnectors({ restart() {}, setLogLevel() {} });
+  for (const [key, value] of [leaderRecord('a'), configRecord('shop', {}), tasksRecord('shop', taskSlots)])
+    connectors.apply(key, value, true);
+  return connectors;
+}
+
+void test('removes the surplus tasks when tasks.max is lowered, and keeps the others in their slots', () => {
+  assert.deepEqual(missingConfigRecords(storedShop([2, 0, 1]), LEADER), [tasksRecord('shop', [2, 0])]);
+});
+
+void test('deletes only the status records of removed connectors and tasks', () => {
+  const keys = (name: string) => [
+    offsetsKey(name),
+    resetKey(name),
+    taskKey(name, 0),
+    topicRecord('clicks', name, 0, 0)[0],
+  ];
+  const obsolete = [...keys('deleted'), taskKey('shop', 1)];
+  const states = new StoredStates();
+  for (const key of [...keys('shop'), ...obsolete]) states.apply(key, {});
+  const records = missingStatusRecords(storedShop([0]), states, LEADER);
+  assert.deepEqual(
+    records.flatMap(([key, value]) => (value === null ? key : [])),
+    obsolete,
   );
 });
