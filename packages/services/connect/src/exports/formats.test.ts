@@ -14,7 +14,7 @@ import { sinkRecord } from '../../test-support/open-sink.ts';
 import { avro } from './avro-format.ts';
 import { parseColumns, type Table } from './columns.ts';
 import type { FileFormat } from './file-format.ts';
-import { csv, jsonLines } from './line-format.ts';
+import { byteLines, csv, jsonLines, textLines } from './line-format.ts';
 import { parquet } from './parquet-format.ts';
 
 const AT = Date.UTC(2026, 11, 20, 9);
@@ -208,4 +208,21 @@ void test('a timestamp column uses the unit of a typed field', () => {
 void test('reports invalid columns', () => {
   assert.match(parseColumns(['amount:number']) as string, /"amount:number" is not a column/);
   assert.match(parseColumns(['a.b', 'a_b']) as string, /two columns have the name "a_b"/);
+});
+
+for (const [name, format, value] of [
+  ['CSV rejects a row that would be an empty line, which readers skip', toCsv(table('page')), {}],
+  ['text rejects a string that UTF-8 cannot represent', textLines({ extension: '' }), '\ud800'],
+] as const)
+  void test(name, () => assert.throws(() => encodeFile(format, [value]), DataError));
+
+void test('writes each value of bytes once, followed by the separator', () => {
+  const bytes = encodeFile(byteLines({ extension: '' }, '|'), [Buffer.from('a'), Buffer.from('b')]);
+  assert.equal(Buffer.from(bytes).toString(), 'a|b|');
+});
+
+void test('a column prefers a field with its exact name to a nested field', () => {
+  assert.deepEqual(table('a.b').row(sinkRecord(0, null, { 'a.b': 'exact', a: { b: 'nested' } })), {
+    a_b: 'exact',
+  });
 });

@@ -17,10 +17,11 @@ import { WebHdfsStore } from './web-hdfs-store.ts';
  * Starts a fake WebHDFS server, and returns its files by absolute path.
  *
  * @param crashesAfterRename closes the connection instead of responding to a RENAME that has taken effect
+ * @param maxBytes the length to which the DataNode cuts each file
  */
 async function startFakeHadoop(
   t: TestContext,
-  { files = new Map<string, Buffer>(), crashesAfterRename = false } = {},
+  { files = new Map<string, Buffer>(), crashesAfterRename = false, maxBytes = Infinity } = {},
 ): Promise<{ readonly url: string; readonly files: Map<string, Buffer> }> {
   const server = createServer((request, response) => {
     const { pathname, searchParams } = new URL(request.url!, 'http://x');
@@ -66,7 +67,7 @@ async function startFakeHadoop(
         // A DataNode sends 100 Continue even if the request does not ask for it.
         response.writeContinue();
         void buffer(request).then((content) => {
-          files.set(path.replace('/data', ''), content);
+          files.set(path.replace('/data', ''), content.subarray(0, maxBytes));
           response.writeHead(201).end();
         });
     }
@@ -198,4 +199,23 @@ void test('advises a recursive chown only if another user owns the content of th
   );
   inode = '/';
   await assert.rejects(store.remove(['a']), /-mkdir -p \/topics && hdfs dfs -chown root \/topics$/);
+});
+
+void test('fails if HDFS has stored only a part of a file', async (t) => {
+  const store = createStore((await startFakeHadoop(t, { maxBytes: 2 })).url);
+  await assert.rejects(store.write('a', Buffer.from('one')), /has 2 bytes instead of 3/);
+});
+
+void test('fails if another file has the name to which it moves a file', async (t) => {
+  const store = createStore((await startFakeHadoop(t)).url);
+  for (const name of ['draft', 'foreign']) await store.write(name, Buffer.from(name));
+  await assert.rejects(store.move('draft', 'foreign'), /^ConnectorFailure: HDFS already has/);
+});
+
+void test('a claim fails if the winner has deleted its draft as a leftover', async (t) => {
+  const { url, files } = await startFakeHadoop(t);
+  const store = createStore(url);
+  files.set('/topics/v1', Buffer.from('one'));
+  t.mock.method(store, 'write', async () => {});
+  assert.equal(await store.claim('v1', Buffer.from('two')), false);
 });
