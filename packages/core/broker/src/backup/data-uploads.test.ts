@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { buildBatch } from '@moldau/protocol/records';
-import { POINT_MS, simulateBackup, toRecord } from '../../test-support/backup/backup-fixture.ts';
+import { ObjectStoreError } from '@moldau/runtime';
+import { POINT_MS, put, simulateBackup, toRecord } from '../../test-support/backup/backup-fixture.ts';
 import { createTopic, produce } from '../../test-support/requests/topics.ts';
 import { sumBytes } from './manifest.ts';
 
@@ -42,3 +43,23 @@ for (const { load, batchesPerRound, isCompressed } of [
         assert((await fixture.restoreValues('t')).join() === values.join(), 'the restored values differ');
       },
     ));
+
+test('stores no point that lists an object whose upload has failed', () =>
+  simulateBackup({}, async (fixture, client) => {
+    const { primary } = fixture;
+    await createTopic(client, 't');
+    await primary.sleep(POINT_MS);
+    let uploads = 0;
+    fixture.interceptPuts(primary, (key) =>
+      key.includes('/data/') && uploads++ === 0
+        ? Promise.reject(new ObjectStoreError('UNAVAILABLE', 'try again'))
+        : undefined,
+    );
+    // A smaller round would be a part of its manifest.
+    const value = 'large'.repeat(100_000);
+    await put(primary, 't', value);
+    await primary.sleep(3 * POINT_MS);
+
+    assert(uploads > 1, 'the upload was not repeated');
+    assert((await fixture.restoreValues('t')).join() === value, 'the restored values differ');
+  }));
