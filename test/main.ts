@@ -45,7 +45,7 @@ if (name === undefined || (name.startsWith('--') && process.argv.includes('--hel
   process.argv.splice(1, 2, program);
   if (SUITES[name]!.usesRelease) await useReleaseInCi();
   await import(`./${SUITES[name]!.program}`);
-  // Node.js 26 once spun forever in Environment::CleanupHandles after a suite had finished. process.exit()
+  // Node.js 26 can spin forever in Environment::CleanupHandles after a suite has finished. process.exit()
   // skips that teardown. The listener is added once the event loop is empty, so it runs after all others.
   process.once('beforeExit', () => process.once('exit', (code) => process.exit(code)));
 } else {
