@@ -72,6 +72,8 @@ function selectFiles(): string[] {
 }
 
 if (values['affected-by'] === true && patterns.length === 0) exitWithUsage('--affected-by needs a file.');
+if (values.tier !== undefined && !FILE_TIERS.some((each) => each === values.tier))
+  exitWithUsage(`"${values.tier}" is no tier of test files.`);
 const tier = values.tier ?? (patterns.length === 0 ? 'quick' : undefined);
 const files = selectFiles().filter((file) => tier === undefined || tierOf(file) === tier);
 if (files.length === 0) exitWithUsage(`No test file matches "${process.argv.slice(2).join(' ')}".`);

@@ -101,8 +101,9 @@ function selectChangedSteps(record: StepRecord): Step[] {
     (step) => step.tier === 'wide' && !record.hasPassedOwnFiles(step.command, inputs.fingerprint(step)),
   );
   const selected = selectWithin(changed, CHANGED_STEPS_SECONDS);
-  const left = changed.length - selected.length;
-  if (left > 0) print(`${left} more steps have changed files. Run them with: .ci/run --tier wide`);
+  const left = new Set(changed.filter((step) => !selected.includes(step)).map(({ suite }) => suite));
+  if (left.size > 0)
+    print(`Also changed: ${[...left].join(', ')}. Run these suites with: .ci/run --tier wide`);
   return selected;
 }
 

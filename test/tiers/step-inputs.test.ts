@@ -71,6 +71,7 @@ for (const [what, file, steps] of [
   ['a suite', 'test/deploy/main.ts', 'quick deploy'],
   ['a file beside the code that another suite imports', 'test/crash/Copier.java', 'quick crash nested'],
   ['a program that the harness starts', 'test/harness/agent.ts', 'quick crash'],
+  ['the runner of test files', 'tools/test-runner/test-process.ts', 'quick hdfs crash nested deploy'],
 ] as const)
   test(`a change of ${what} repeats: ${steps}`, () => assert.equal(changedBy(file, 'inputs'), steps));
 

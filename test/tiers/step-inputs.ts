@@ -35,6 +35,8 @@ const CHECK_CONFIGS = ['.github/', '.oxfmtrc.json', '.oxlintrc.json', 'knip.json
 const INSTALLERS = ['test/harness/install-cache.ts', 'test/harness/release-builds.ts'];
 /** Every step starts through these, or runs its test files with them. */
 const RUNNERS = ['tools/run.mjs', 'tools/test.ts'];
+/** These are inputs of every step too. No import leads to them from a step. */
+const STARTERS = /^(?:test\/main|tools\/test-runner\/[\w-]+)\.ts$/;
 
 export class StepInputs {
   readonly #suites: Suites;
@@ -77,7 +79,7 @@ export class StepInputs {
       if (graph.has(file) && !PRODUCT_FILE.test(file))
         for (const next of listUsedFiles(file, this.#text(file), graph.get(file)!)) used.add(next);
     const ignores = this.#ignores(step, [...used]);
-    return files.filter((file) => used.has(file) || !ignores(file));
+    return files.filter((file) => used.has(file) || STARTERS.test(file) || !ignores(file));
   }
 
   fingerprint(step: Step): Fingerprint {

@@ -3,11 +3,16 @@
 export const FILE_TIERS = ['quick', 'slow', 'ci', 'wide'] as const;
 export type FileTier = (typeof FILE_TIERS)[number];
 
-/** @throws if the line names an unknown tier, because no run would then select the file */
+/** @throws if the line is misspelled, misplaced or names an unknown tier */
 export function fileTier(text: string): FileTier {
-  const name = /^\/\/ Tier: (\w*)/.exec(text)?.[1] ?? 'quick';
+  const line = /^\/\/\s*tier\s*:.*/im.exec(text)?.[0];
+  if (line === undefined) return 'quick';
+  const name = /^\/\/ Tier: (\w*)/.exec(text)?.[1];
   const tier = FILE_TIERS.find((each) => each === name);
-  if (tier === undefined) throw new Error(`"// Tier: ${name}" must name one of ${FILE_TIERS.join(', ')}.`);
+  if (tier === undefined)
+    throw new Error(
+      `A test file has "${line}". Its first line must be "// Tier: " and one of ${FILE_TIERS.join(', ')}.`,
+    );
   return tier;
 }
 
