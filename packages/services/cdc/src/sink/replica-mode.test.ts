@@ -781,7 +781,7 @@ describe('a replica', { skip: testDb.missing }, () => {
     const truncate = async (partitionCount: number) => {
       const sink = await openReplica(
         'emptied',
-        { 'replica.mode': 'false', 'truncate.enabled': 'true' },
+        { 'replica.mode': 'false', 'primary.key.mode': 'record_key', 'truncate.enabled': 'true' },
         partitionCount,
       );
       try {
