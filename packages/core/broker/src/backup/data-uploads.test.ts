@@ -52,7 +52,7 @@ test('stores no point that lists an object whose upload has failed', () =>
     let uploads = 0;
     fixture.interceptPuts(primary, (key) =>
       key.includes('/data/') && uploads++ === 0
-        ? Promise.reject(new ObjectStoreError('UNAVAILABLE', 'try again'))
+        ? Promise.reject(new ObjectStoreError('UNAVAILABLE', 'the store is down'))
         : undefined,
     );
     // A smaller round would be a part of its manifest.
