@@ -549,7 +549,7 @@ test('fails if a heartbeat fails permanently', () => {
   ]);
 });
 
-test('as a static leader, assigns nothing if told so, and still rejoins when a topic is deleted (KIP-814)', () => {
+test('as a static leader, can skip the assignment, and still rejoins when a topic is deleted (KIP-814)', () => {
   const driver = new MemberDriver({ groupInstanceId: 'i' }).feed({ type: 'start', topics: ['apples'] });
   const members = [newJoinGroupResponseMember({ memberId: 'm', metadata: APPLES })];
   driver.joined({ generationId: 1, leader: 'm', members, skipAssignment: true }).drainLines();
