@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { describeMirrors } from '@moldau/mirror/admin';
 import { type Deployment, type OperationsCase, until } from '../deployment.ts';
 import { extractArchive, listFiles, restoreDatabase, uploadObjects } from './fixture-archive.ts';
 import { FixtureBroker } from './fixture-broker.ts';
 import { caseName, type Fixture, FIXTURE_INDEX, NEWEST_FIXTURE, type Part } from './fixture-index.ts';
-import { runCli } from './fixture-requests.ts';
+import { CALL, runCli } from './fixture-requests.ts';
 import type { Storage } from './state-steps.ts';
 import { runStep, STORED_STATE } from './stored-state.ts';
 
@@ -95,6 +96,10 @@ async function openStandby(deployment: Deployment, { commit }: Fixture): Promise
     FixtureBroker.start(deployment, join(deployment.directory, 'standby', role), flags);
   {
     await using standby = await start('standby', []);
+    // The migration only begins the failover. The node is a full copy until the mirror has ended it.
+    await until('the standby has failed over', async () =>
+      (await describeMirrors(standby.kafka.cluster, CALL)).every(({ state }) => state === 'failed-over'),
+    );
     const preview = await runCli(deployment, 'takeover', '--dry-run', '-o', 'json', '-b', standby.address);
     assert.equal(typeof (JSON.parse(preview) as { drillReason: unknown }).drillReason, 'string', preview);
     await takeOver(standby);
