@@ -83,7 +83,7 @@ test('starts reading at the position, even inside a batch', () => {
     [2, 3, 4],
   );
   assert.equal(first.nextOffset, 5);
-  assert.equal(first.leaderEpoch, 4);
+  assert.equal(first.records.at(-1)?.leaderEpoch, 4);
   assert.deepEqual(fixture.drain(), [5]);
   assert.equal(fixture.buffer.position, 6);
 });

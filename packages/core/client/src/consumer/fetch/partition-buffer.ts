@@ -77,8 +77,6 @@ export interface ReadRecords {
   readonly records: FetchedRecord[];
   readonly nextOffset: number;
   readonly highWatermark: number;
-  /** Leader epoch of the last record. */
-  readonly leaderEpoch: number;
 }
 
 export class PartitionBuffer {
@@ -217,13 +215,11 @@ export class PartitionBuffer {
     const records: FetchedRecord[] = [];
     let highWatermark =
       this.#chunks[Math.min(this.#readingIndex, this.#chunks.length - 1)]?.highWatermark ?? -1;
-    let leaderEpoch = this.#cursorEpoch;
     let bytesLeft = MAX_READ_BYTES;
     const isFull = (): boolean => records.length >= max || bytesLeft <= 0;
     try {
       while (this.#cursor !== undefined || this.#open(!isFull())) {
         if (isFull() || this.#serdeLoad !== undefined) break;
-        leaderEpoch = this.#cursorEpoch;
         highWatermark = this.#chunks[this.#readingIndex]?.highWatermark ?? highWatermark;
         bytesLeft = this.#fill(this.#cursor!, records, max, bytesLeft);
       }
@@ -232,7 +228,7 @@ export class PartitionBuffer {
       if (records.length === 0) throw this.#failure;
     }
     if (records.length === 0 && this.#position === from) return undefined;
-    return { records, nextOffset: this.#position, highWatermark, leaderEpoch };
+    return { records, nextOffset: this.#position, highWatermark };
   }
 
   /**
