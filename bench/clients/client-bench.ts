@@ -25,14 +25,16 @@ import { runOrder } from './run-order.ts';
 import type { LoadName, WorkerResult } from './worker.ts';
 import { prepareWorkspace } from './workspace.ts';
 
-const LIBRARIES = ['moldau', 'kafkajs', 'platformatic', 'confluent'] as const;
+/** Confluent's client has native code, so the benchmark does not install it. */
+const OPTIONAL_LIBRARIES = process.env['BENCH_CONFLUENT'] === undefined ? [] : (['confluent'] as const);
+const LIBRARIES = ['moldau', 'kafkajs', 'platformatic', ...OPTIONAL_LIBRARIES] as const;
 const LOADS: readonly LoadName[] = ['batches', 'pipelined', 'awaited', 'consume'];
 const FLAGS = {
   libraries: flag.choices('the libraries', LIBRARIES),
   systems: flag.choices('the brokers', ['kafka', 'moldau']),
   loads: flag.choices('the loads', LOADS),
   sizes: flag.choices('the record sizes in bytes', ['100', '1024', '10240']),
-  rounds: flag.integer('the number of rounds; with 4, each library runs first once', 4),
+  rounds: flag.integer('the number of rounds; by default, each library runs first once', LIBRARIES.length),
   scale: flag.number('multiplies the sizes of the loads', 1),
   out: OUT_FLAG,
 };
