@@ -7,7 +7,7 @@
 import type { OrderedPeriod } from '@moldau/archive-format/read-in-order';
 import type { ArchivedRecord } from '@moldau/archive-format/table-row';
 import type { Kafka } from '@moldau/client';
-import { createTopicIfMissing } from '@moldau/client/service';
+import { createTopicIfMissing, openExpiryCheck } from '@moldau/client/service';
 import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 
@@ -42,15 +42,19 @@ export async function restorePeriod(
   target: RestoreTarget,
 ): Promise<number> {
   const { topic, partitions, signal, onProgress } = target;
-  await createTopicIfMissing(kafka, { topic, partitions, configs: TOPIC_CONFIGS });
+  const isNew = await createTopicIfMissing(kafka, { topic, partitions, configs: TOPIC_CONFIGS });
   const ends = await listEnds(kafka, target);
   // The archive can have got another partition since the first run.
   if (period.counts.keys().some((partition) => partition >= ends.length)) throw hasOtherRecords(topic);
   await checkLastRecords(kafka, period, ends, target);
+  // A topic that existed before has its own retention.
+  const checkExpiry = isNew ? undefined : await openExpiryCheck(kafka, topic, signal);
   await using producer = kafka.producer({ maxRequestSize: MAX_RECORD_BYTES, compression: 'zstd' });
   let done = 0;
   for await (const { records, partition, start } of numberRecords(period)) {
     const missing = records.slice(Math.max(0, ends[partition]! - start));
+    const expired = records.map(({ timestamp }) => checkExpiry?.({ timestamp })).find(Boolean);
+    if (expired !== undefined) throw new CommandFailure(EXIT.failed, expired.problem, expired.remedy);
     const toSend = ({ key, value, headers, timestamp }: ArchivedRecord) =>
       ({ key, value, partition, headers: [...headers], ...(timestamp >= 0 && { timestamp }) }) as const;
     if (missing.length > 0) await producer.sendMany(topic, missing.map(toSend), { signal });

@@ -78,7 +78,7 @@ export function addProduce(parent: Command): void {
         .choices(['all', '1', '0'])
         .default('all'),
     )
-    .option('--skip-bad-lines', 'skip lines that cannot be parsed or do not match the schema')
+    .option('--skip-bad-lines', 'skip lines that cannot be parsed, do not match the schema or have expired')
     .option('-v, --verbose', 'print the partition and offset of each record')
     .option('-q, --quiet', 'do not print the summary')
     .addHelpText(

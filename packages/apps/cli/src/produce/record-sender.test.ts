@@ -3,8 +3,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import type { Producer } from '@moldau/client';
+import { connect, days, type Producer } from '@moldau/client';
+import { startBroker } from '@moldau/testing';
 import type { CommandContext } from '../command/client-command.ts';
+import type { CommandFailure } from '../command/command-failure.ts';
 import { RecordSender } from './record-sender.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'moldau-sending-'));
@@ -36,4 +38,31 @@ test('on interrupt with an unresponsive broker, waits only for the producer to c
     failure: { error: closeError, where: undefined },
   });
   assert.ok(rejecters.length < 50_000);
+});
+
+test('refuses a record that the default retention of a new topic has already expired', async () => {
+  await using broker = await startBroker();
+  await using kafka = connect(broker.connection);
+  const file = join(directory, 'import');
+  const lines = [1, 30, 2].map((age) => JSON.stringify({ value: age, timestamp: Date.now() - days(age) }));
+  writeFileSync(file, lines.join('\n'));
+  const reported: unknown[] = [];
+  const context = {
+    signal: new AbortController().signal,
+    terminal: { errorInteractive: false },
+    connection: { timeout: 30_000 },
+    kafka: async () => kafka,
+    reportError: (error: unknown) => reported.push(error),
+  } as unknown as CommandContext;
+  const send = (skipBadLines: boolean) =>
+    new RecordSender(context, { format: 'json', skipBadLines }, kafka.producer(), [file]).run('orders');
+
+  const { stored, failure } = await send(false);
+  const { message, hint } = failure!.error as CommandFailure;
+  assert.equal(stored, 1);
+  assert.match(message, /line 2: .* retention\.ms=7d of orders/);
+  assert.match(hint!, /moldau topics alter orders -c retention\.ms/);
+  assert.deepEqual([(await send(true)).stored, reported.length], [2, 1]);
+  await kafka.admin.configs.alter({ type: 'topic', name: 'orders', set: { 'retention.ms': days(31) } });
+  assert.equal((await send(false)).stored, 3);
 });

@@ -5,12 +5,14 @@
 //
 // Invariants:
 // - Sending stops at the first failure, on Ctrl-C or after `count` records.
+// - No record is sent that the topic's retention would delete at once.
 // - run() returns only after every sent record has been acknowledged or has failed.
 // - After Ctrl-C, the wait is bounded by the producer's close timeout, and unsent records are reported.
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Producer, ScheduleOptions, StoredRecord } from '@moldau/client';
 import { encodeUtf8, type HeaderBytes, LineError, type RecordInput } from '@moldau/client/record-lines';
+import type { ExpiryCheck } from '@moldau/client/service';
 import { waitOrAbort } from '../command/abort.ts';
 import type { CommandContext } from '../command/client-command.ts';
 import { CommandFailure, usageFailure } from '../command/command-failure.ts';
@@ -61,6 +63,8 @@ export class RecordSender {
   /** Total size of the input files. Undefined if it is unknown. */
   readonly #totalInputBytes: number | undefined;
   readonly #stopSignal: AbortSignal;
+  /** By topic. A topic's retention is read only when one of its records has a timestamp. */
+  readonly #expiryChecks = new Map<string, ExpiryCheck>();
   #stored = 0;
   #sent = 0;
   #sentBytes = 0;
@@ -137,9 +141,20 @@ export class RecordSender {
       for (const line of lines) {
         const record = this.#source.parseRecord(line, ++lineNumber);
         if (record === undefined) continue;
+        const target = topic ?? record.topic;
+        if (target === undefined)
+          throw usageFailure(
+            `${this.#source.describeLine(lineNumber)} names no topic.`,
+            'Pass a topic on the command line, or include "topic" in every line.',
+          );
+        const outgoing = this.#toOutgoing(record);
+        if (outgoing.timestamp !== undefined) {
+          const check = this.#expiryChecks.get(target) ?? (await this.#openExpiryCheck(target));
+          if (this.#skipsExpired(check(outgoing), lineNumber)) continue;
+        }
         const wait = this.#rateLimiter?.reserveNext(performance.now()) ?? 0;
         if (wait > 0) await pause(wait, undefined, { signal: stopSignal }).catch(() => undefined);
-        const backpressure = this.#send(topic ?? record.topic, record, lineNumber);
+        const backpressure = this.#send(target, outgoing, lineNumber);
         if (backpressure !== undefined) await waitOrAbort(backpressure, stopSignal);
         // The stop signal can fire only during an await, so check it only if this iteration awaited
         // something.
@@ -153,24 +168,38 @@ export class RecordSender {
     }
   }
 
+  async #openExpiryCheck(topic: string): Promise<ExpiryCheck> {
+    const { signal, connection } = this.#context;
+    const [kafka, { openExpiryCheck }] = await Promise.all([
+      this.#context.kafka(),
+      import('@moldau/client/service'),
+    ]);
+    // The record would create a missing topic, which then has the broker's default retention.
+    await kafka.cluster.topics([topic], { autoCreate: true, signal, timeout: connection.timeout });
+    const check = await openExpiryCheck(kafka, topic, signal);
+    this.#expiryChecks.set(topic, check);
+    return check;
+  }
+
+  /** @throws CommandFailure for an expired record, unless bad lines are skipped */
+  #skipsExpired(expired: ReturnType<ExpiryCheck>, lineNumber: number): boolean {
+    if (expired === undefined) return false;
+    const where = this.#source.describeLine(lineNumber);
+    const failure = new CommandFailure(EXIT.failed, `${where}: ${expired.problem}`, expired.remedy);
+    if (this.#options.skipBadLines !== true) throw failure;
+    this.#context.reportError(failure);
+    return true;
+  }
+
   /** Sends one record. If this method returns a promise, await it before sending the next record. */
-  #send(topic: string | undefined, record: RecordInput, lineNumber: number): Promise<void> | undefined {
-    if (topic === undefined)
-      throw usageFailure(
-        `${this.#source.describeLine(lineNumber)} names no topic.`,
-        'Pass a topic on the command line, or include "topic" in every line.',
-      );
+  #send(topic: string, record: OutgoingRecord, lineNumber: number): Promise<void> | undefined {
     if (this.#options.scheduleId !== undefined && this.#sent > 0)
       throw usageFailure(
         `${this.#source.describeLine(lineNumber)} is a second record, and would replace the first.`,
         'Use --schedule-id with one record at a time.',
       );
     const size = (record.key?.length ?? 0) + (record.value?.length ?? 0);
-    const backpressure = this.#window.add(
-      this.#producer.send(topic, this.#toOutgoing(record)),
-      size,
-      lineNumber,
-    );
+    const backpressure = this.#window.add(this.#producer.send(topic, record), size, lineNumber);
     this.#sentBytes += size;
     this.#progress.update(++this.#sent, this.#progressDetail);
     return backpressure;

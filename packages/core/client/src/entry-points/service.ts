@@ -14,9 +14,12 @@ export { SupervisedLoop } from '../service/supervised-loop.ts';
 export { createTopicIfMissing, ensureStateTopic } from '../service/ensure-state-topic.ts';
 export { PartitionCursor, recordsOf, StaleStateError, type StateBatch } from '../service/partition-cursor.ts';
 export { SharedPoll } from '../service/shared-poll.ts';
-export { canMissTombstones, describeCleanup } from '../service/topic-cleanup.ts';
 export { StateReader } from '../service/state-reader.ts';
 export { type Leader, StateTopic } from '../service/state-topic.ts';
+
+// What retention and compaction remove from a topic.
+export { type ExpiryCheck, openExpiryCheck } from '../service/expiry-check.ts';
+export { canMissTombstones, describeCleanup } from '../service/topic-cleanup.ts';
 
 // Failed records: retries, the retry topic of a group, and dead letters.
 export {

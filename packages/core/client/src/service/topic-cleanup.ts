@@ -13,6 +13,8 @@ interface TopicCleanup {
   readonly deleteRetentionMs: number;
   /** The age before which retention deletes no record. It is 0 unless a time is the only limit. */
   readonly minRetentionMs: number;
+  /** Retention deletes a record whose producer gave it an older timestamp than this. It can be Infinity. */
+  readonly maxTimestampAgeMs: number;
 }
 
 interface ReaderTimes {
@@ -40,10 +42,13 @@ export async function describeCleanup(
     if (error !== undefined) throw error;
     const policy = value.get('cleanup.policy')?.value ?? '';
     const read = (name: string): number => Number(value.get(name)?.value);
+    const keepsTimestamps = value.get('message.timestamp.type')?.value !== 'LogAppendTime';
+    const expiresByAge = policy.includes('delete') && read('retention.ms') >= 0;
     found.set(item.name, {
       compacts: policy.includes('compact'),
       expires: policy.includes('delete') && (read('retention.ms') >= 0 || read('retention.bytes') >= 0),
       minRetentionMs: read('retention.bytes') < 0 ? Math.max(0, read('retention.ms')) : 0,
+      maxTimestampAgeMs: keepsTimestamps && expiresByAge ? read('retention.ms') : Infinity,
       compactionLagMs: read('min.compaction.lag.ms'),
       deleteRetentionMs: read('delete.retention.ms'),
     });

@@ -42,6 +42,16 @@ test('stores bytes, nulls and duplicate headers exactly, and durably', async () 
   }
 });
 
+test('sends nothing if a record has already expired, until the retention is raised', async () => {
+  await using api = await startTestConsole({ topics: { orders: {} } });
+  const records = [{ value: 'new' }, { value: 'old', timestamp: 0 }];
+  const { status, body } = await api.request('POST', '/topics/orders/records', { records });
+  assert.deepEqual([status, body.code, await readAll(api, 'orders')], [400, 'INVALID_TIMESTAMP', []]);
+  assert.match(body.message, /^Record 1 .*retention\.ms=7d of orders.*moldau topics alter orders/);
+  await api.kafka.admin.configs.alter({ type: 'topic', name: 'orders', set: { 'retention.ms': -1 } });
+  assert.equal((await api.request('POST', '/topics/orders/records', { records })).status, 200);
+});
+
 test('keeps the digits of a JSON value', async () => {
   await using api = await startTestConsole({ topics: { orders: {} } });
   const body = '{"records":[{"value":{"id":9223372036854775807}}]}';

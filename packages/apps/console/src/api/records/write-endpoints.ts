@@ -13,7 +13,7 @@ import {
   type RecordBytes,
   type RecordInput,
 } from '@moldau/client/record-lines';
-import { redrive } from '@moldau/client/service';
+import { openExpiryCheck, redrive } from '@moldau/client/service';
 import { ApiError, toApiError } from '../api-error.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
 import type { ReadLimiter } from './read-limiter.ts';
@@ -50,6 +50,7 @@ export function writeEndpoints(limiter: ReadLimiter): Endpoints {
         const { deliverAt, delay, scheduleId } = validated[index]!;
         return { ...record, deliverAt, delay, scheduleId };
       });
+      await rejectExpired(c.var.kafka, topic, records, c.req.raw.signal);
       return c.json(await send(c.var, topic, partitionCount, records), 200);
     },
   );
@@ -120,6 +121,22 @@ function parseRecords(body: string): RecordInput[] {
     if (!(error instanceof LineError || error instanceof RangeError || error instanceof SyntaxError))
       throw error;
     throw new ApiError(400, 'INVALID_REQUEST', `A record is invalid: ${error.message}.`);
+  }
+}
+
+async function rejectExpired(
+  kafka: Kafka,
+  topic: string,
+  records: readonly (RecordInput & ScheduleOptions)[],
+  signal: AbortSignal,
+): Promise<void> {
+  if (records.every(({ timestamp }) => timestamp === undefined)) return;
+  const check = await openExpiryCheck(kafka, topic, signal);
+  for (const [index, record] of records.entries()) {
+    const expired = check(record);
+    if (expired === undefined) continue;
+    const message = `Record ${index} has expired, so nothing was sent. ${expired.problem} ${expired.remedy}`;
+    throw new ApiError(400, 'INVALID_TIMESTAMP', message);
   }
 }
 
