@@ -149,6 +149,11 @@ export const SERVE_FLAGS = {
     help: 'after a lockout: give "admin" the password of --secure or --admin-password-file, even if it was removed',
     requires: ['secure'],
   },
+  resetSecurity: {
+    usage: '--reset-security',
+    kind: 'switch',
+    help: 'pass once to give up the TLS, authentication or ACLs that the data has had and this start lacks',
+  },
 
   cluster: {
     usage: '--cluster <url>',

@@ -32,6 +32,11 @@ export interface ServerOptions {
   readonly secure?: boolean | undefined;
   /** With `secure`, gives "admin" the password in the security directory, even if the user was removed. */
   readonly resetAdmin?: boolean | undefined;
+  /**
+   * Lets the server start without the TLS, the authentication or the ACLs that its data has had. Such a start
+   * otherwise fails. Pass it once, because the data then forgets them.
+   */
+  readonly resetSecurity?: boolean | undefined;
   /** SCRAM users to create before the server is ready. */
   readonly users?: readonly StartupUser[] | undefined;
 

@@ -91,6 +91,7 @@ export async function planServer(options: ServerOptions, deps: PlanDeps): Promis
     ...location,
     moveFrom,
     securityDirectory: secureMode?.directory,
+    resetSecurity: options.resetSecurity,
     startupUsers: [...(secureMode?.users ?? []), ...(options.users ?? []).map(({ name }) => name)],
     brokers: options.brokers ?? SERVE_FLAGS.brokers.default,
     durability: options.durability ?? SERVE_FLAGS.durability.default,

@@ -35,9 +35,6 @@ export const MASKED_CONFIGS = 'masked.configs';
 export const SECRET_NAME =
   /password|secret|token|credential|jaas|user\.info|key$|request\.(?:sensitive\.)?headers$/i;
 
-/** Matches a URL with user info, or with a password parameter. */
-export const CONTAINS_CREDENTIALS = /:\/\/[^/]*@|password=/i;
-
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /**

@@ -6,7 +6,6 @@ export {
   type ConfigProvider,
   ConfigProviderError,
   type ConfigProviders,
-  CONTAINS_CREDENTIALS,
   directoryProvider,
   type Environment,
   envProvider,

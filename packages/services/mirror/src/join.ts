@@ -6,7 +6,7 @@
 // - The target trusts only the CAs in the token, and sends nothing before it has verified the source.
 // - No message contains the token.
 import { X509Certificate } from 'node:crypto';
-import type { ConnectOptions } from '@moldau/client';
+import { type ConnectOptions, KafkaError } from '@moldau/client';
 import { type CallOptions, createAdmin } from '@moldau/client/admin';
 import type { OpenCluster } from '@moldau/client/cluster';
 import { MIRROR_CLIENT_ID } from '@moldau/protocol';
@@ -22,6 +22,7 @@ const LIFETIME_MS = 3_600_000;
 
 export interface Admission {
   readonly clusterId: string;
+  readonly enforcesAcls: boolean;
   /** Undefined without a token. */
   readonly secrets: Pick<AlterMirrorResponse, 'user' | 'password' | 'files'> | undefined;
 }
@@ -37,15 +38,26 @@ export async function join(connection: ConnectOptions, call: CallOptions): Promi
     if (connection.sasl !== undefined && 'delegationToken' in connection.sasl)
       return {
         clusterId,
+        enforcesAcls: true,
         secrets: await alterMirror(site.cluster, { name: MOVE_MIRROR, operation: 'join' }, call),
       };
     const described = await site.describeMoldau({ includeUsers: false }, call);
     if (described === undefined) throw invalidRequest('It is not a Moldau broker.');
     if (described.mirrors.some(({ definition, tookOverAtMs }) => definition.full && tookOverAtMs < 0))
       throw invalidRequest('It is a full copy itself. Move from the node that serves the clients.');
-    return { clusterId, secrets: undefined };
+    return { clusterId, enforcesAcls: await hasAuthorizer(site, call), secrets: undefined };
   } finally {
     await site.close();
+  }
+}
+
+async function hasAuthorizer({ admin }: Site, call: CallOptions): Promise<boolean> {
+  try {
+    await admin.acls.list({ resourceType: 'cluster' }, call);
+    return true;
+  } catch (error) {
+    if (error instanceof KafkaError && error.code === 'SECURITY_DISABLED') return false;
+    throw error;
   }
 }
 

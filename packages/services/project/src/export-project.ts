@@ -15,12 +15,12 @@ import {
 import {
   abbreviateDuration,
   abbreviateUnit,
-  CONTAINS_CREDENTIALS,
   hasPlaceholder,
   maskedConfigNames,
   SECRET_MASK,
   SECRET_NAME,
 } from '@moldau/primitives/config';
+import { hasUrlSecret } from '@moldau/primitives/url-secrets';
 import type { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { Document, visit } from 'yaml';
 import type { ConnectApi, Target } from './plan/change.ts';
@@ -156,7 +156,7 @@ async function exportConnectors(api: ConnectApi): Promise<Map<string, object>> {
     const masked = maskedConfigNames(config);
     const entries = Object.entries(config).map(([key, value]) => {
       // A Moldau worker knows its secrets, and has masked them.
-      const looksSecret = masked.includes(key) || SECRET_NAME.test(key) || CONTAINS_CREDENTIALS.test(value);
+      const looksSecret = masked.includes(key) || SECRET_NAME.test(key) || hasUrlSecret(key, value);
       if (commit !== 'moldau' && looksSecret) return [key, SECRET_MASK] as const;
       const needsEscape = hasPlaceholder(value) || value.includes('$${');
       return [key, needsEscape ? value.split('${').join('$${') : value] as const;

@@ -203,8 +203,14 @@ class AdoptSuite implements AdoptSuiteResult {
     expected: readonly string[],
     afterwards: (bootstrap: string) => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
-    // Disable compaction, which would change the data during the comparison.
-    const moldau = await startMoldau(['--data', data, '--set', 'log.cleaner.enable=false']);
+    // Disable compaction, which would change the data during the comparison. The reader has no ACLs.
+    const moldau = await startMoldau([
+      '--data',
+      data,
+      '--reset-security',
+      '--set',
+      'log.cleaner.enable=false',
+    ]);
     try {
       const found = await this.#tool(tools, 'read', moldau.bootstrap);
       this.lines += found.length;

@@ -362,7 +362,8 @@ async function secretsKey(deployment: Deployment): Promise<void> {
     'connector.class': 'webhook',
     topics: 'orders',
     'value.converter': 'org.apache.kafka.connect.storage.StringConverter',
-    'http.url': `http://127.0.0.1:${(hook.address() as AddressInfo).port}/visible-path`,
+    'http.headers.content.type': 'text/visible-type',
+    'http.url': `http://127.0.0.1:${(hook.address() as AddressInfo).port}/planted-path`,
     'http.headers.authorization': password,
   };
   const put = {
@@ -386,20 +387,25 @@ async function secretsKey(deployment: Deployment): Promise<void> {
   const sql = await runCommand('pg_restore', ['--file=-', file]);
   const isInDump = (value: string | Buffer): boolean =>
     sql.includes(value.toString()) || sql.includes(Buffer.from(value).toString('hex'));
-  assert.ok(isInDump('visible-path'), "the dump has the connector's config");
-  assert.deepEqual([password, key, Buffer.from(key, 'base64'), a.read('encoder.key')].filter(isInDump), []);
+  assert.ok(isInDump('visible-type'), "the dump has the connector's config");
+  assert.deepEqual(
+    [password, 'planted-path', key, Buffer.from(key, 'base64'), a.read('encoder.key')].filter(isInDump),
+    [],
+  );
   assert.match((await identity('--reset=secrets-key')).stderr, /Stop all brokers/);
   await secured.stop();
 
   const url = await restore(deployment, file, 'drill');
-  const drill = await deployment.startBroker('drill', { url, flags: ['--read-only'] });
+  assert.match(await deployment.failedStart('drill', { url, flags: ['--read-only'] }), /data is secured/);
+  const drill = await deployment.startBroker('drill', { url, flags: ['--read-only', '--reset-security'] });
   assert.deepEqual(await deployment.consume(drill, 'orders'), ['unsecured', 'with-tls']);
   await drill.stop();
 
   for (const part of ['ca', 'token-key']) await succeeds(identity('--reset', part));
   assert.match(await deployment.failedStart('a', { flags: unsecured }), /without password\.encoder\.secret/);
   const flags = [...unsecured, '--set', `password.encoder.secret=${a.read('encoder.key')}`];
-  const byHand = await deployment.startBroker('a', { flags });
+  assert.match(await deployment.failedStart('a', { flags }), /data is secured/);
+  const byHand = await deployment.startBroker('a', { flags: [...flags, '--reset-security'] });
   await checkDelivery({ brokers: [byHand.bootstrap] }, 'by-hand');
   await byHand.stop();
 

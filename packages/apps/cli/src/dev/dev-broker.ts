@@ -23,6 +23,7 @@ import { DEV_PATHS } from './dev-directory.ts';
 
 export interface DevOptions {
   readonly secure?: boolean;
+  readonly resetSecurity?: boolean;
   readonly yes?: boolean;
   readonly listen?: string;
   readonly http?: string;
@@ -127,13 +128,15 @@ function failWithoutRegistry(): never {
   throw new CommandFailure(EXIT.usage, '"moldau dev" needs the HTTP listener and the schema registry.');
 }
 
-function toServeArguments({ secure, listen, http, collector, connectDir, set = [] }: DevOptions): string[] {
+function toServeArguments(options: DevOptions): string[] {
+  const { secure, resetSecurity, listen, http, collector, connectDir, set = [] } = options;
   const flags = Object.entries({ data: DEV_PATHS.data, 'connect-dir': connectDir, listen, http, collector });
   return [
     ...flags.flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, value])),
     // A service has one instance here, so its group need not wait for others.
     ...['group.initial.rebalance.delay.ms=0', ...set].flatMap((config) => ['--set', config]),
     ...(secure === true ? ['--secure'] : []),
+    ...(resetSecurity === true ? ['--reset-security'] : []),
   ];
 }
 

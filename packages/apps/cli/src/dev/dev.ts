@@ -41,6 +41,7 @@ export function addDev(parent: Command): void {
         `generate types in ${DEV_PATHS.types}. The data is in ${DEV_PATHS.root}.`,
     )
     .option('--secure', "enable TLS and authentication, and enforce the services' permissions")
+    .option('--reset-security', 'pass once to go on without --secure')
     .option('--listen <host:port>', 'address of the broker (default: localhost:9092)')
     .option('--http <host:port>', 'address of the console (default: localhost:9080, or a free port)')
     .option(

@@ -72,6 +72,22 @@ test('fails with advice if listeners is also set', { timeout: 120_000 }, async (
   assert.match(failing.output, /Remove the config listeners and use --listen/);
 });
 
+test('stays secured until a start with --reset-security', { timeout: 240_000 }, async (t) => {
+  const data = createTempDirectory(t);
+  const run = async (...flags: string[]): Promise<string> => {
+    const broker = new ServeProcess(t, data, '--listen', '127.0.0.1:0', ...flags);
+    await broker.ready();
+    await broker.terminate();
+    return broker.output;
+  };
+  await run('--secure');
+  const refused = new ServeProcess(t, data, '--listen', '127.0.0.1:0');
+  assert.equal(await refused.exited, 'ended with status 1');
+  assert.match(refused.output, /without authentication, TLS and ACLs\. Start it with --secure/);
+  assert.match(await run('--reset-security'), /security\.reset/);
+  assert.doesNotMatch(await run(), /security\.reset/);
+});
+
 test('a removed admin stays removed until a start with --reset-admin', { timeout: 240_000 }, async (t) => {
   const data = createTempDirectory(t);
   const read = (name: string): string => readFileSync(join(data, 'security', name), 'utf8').trim();
@@ -84,6 +100,15 @@ test('a removed admin stays removed until a start with --reset-admin', { timeout
   const first = new ServeProcess(t, data, ...ARGS);
   {
     await using kafka = await connectAsAdmin(first);
+    await assert.rejects(kafka.admin.users.delete({ user: 'admin' }), /last administrator/);
+    await kafka.admin.users.set({ user: 'ada', password: 'secret' });
+    const cluster = { resourceType: 'cluster', resourceName: 'kafka-cluster' } as const;
+    await kafka.admin.acls.create({
+      ...cluster,
+      principal: 'User:ada',
+      operation: 'alter',
+      permission: 'allow',
+    });
     // The last deletion closes the connection that requested it.
     await kafka.admin.users.delete({ user: 'admin' }).catch(() => {});
   }

@@ -42,6 +42,7 @@ export interface BrokerSpec {
   readonly moveFrom?: JoinedSource | 'stored' | undefined;
   /** Undefined without --secure. */
   readonly securityDirectory?: string | undefined;
+  readonly resetSecurity?: boolean | undefined;
   /** If set, strangers can reach the broker. A change that would give them rights later gets this message. */
   readonly exposureLockReason?: string | undefined;
   /** The users that the server creates with `ensureUser` once the brokers run. */

@@ -54,7 +54,12 @@ export async function joinSource(
         'a cluster has one process until its switch. Add --processes after "moldau move switch".',
       );
     await checkDataFormat(new NodeDisk(), data);
-    const { clusterId, secrets } = await awaitAdmission(options, config, deps);
+    const { clusterId, enforcesAcls, secrets } = await awaitAdmission(options, config, deps);
+    if (enforcesAcls && options.secure !== true && !config.authorizerEnabled)
+      throw new Error(
+        'the source enforces ACLs, but this node would serve its data without them. Set ' +
+          'authorizer.class.name and super.users as on the source.',
+      );
     if ((config.clusterId ?? clusterId) !== clusterId)
       throw new Error(
         `moldau.cluster.id (CLUSTER_ID) is ${config.clusterId}, but the source has ${clusterId}. Remove it.`,
@@ -83,6 +88,8 @@ export async function joinSource(
     };
     return { clusterId, source, sharedUsers: sasl === undefined ? [] : [ADMIN] };
   }
+  if (options.secure !== true)
+    throw new Error('this node has joined a secured source, so start it with --secure.');
   const tls = newMirrorTls({ ca: readFileSync(directory.file('ca.pem')) });
   const sasl = newMirrorSasl({ mechanism: 'SCRAM-SHA-512', ...login });
   return { clusterId, source: { brokers, tls, sasl }, sharedUsers: [ADMIN] };

@@ -5,6 +5,7 @@ import type { MetadataImage } from '../metadata-image/image.ts';
 import { MetadataError } from '../metadata/metadata-store.ts';
 import { errorOutcome, type Outcome } from '../config/outcome.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
+import { LAST_ADMINISTRATOR, removesLastAdministrator } from '../security/acls/last-administrator.ts';
 import type { BrokerContext, RequestContext } from './context.ts';
 
 export type ProposalResult<Result> =
@@ -54,4 +55,26 @@ export function proposeUnlessMoved<Result>(
   if (!broker.fence.hasMoved || principal === BROKER_PRINCIPAL) return propose(broker, decide);
   const message = 'This node has moved. Send the request to the source in "moldau mirror status".';
   return Promise.resolve({ result: undefined, failure: errorOutcome(ErrorCode.POLICY_VIOLATION, message) });
+}
+
+/**
+ * Like `proposeUnlessMoved`, for a change of users or ACLs, which must leave an administrator. A mirror is
+ * exempt, because its copy must equal the source.
+ *
+ * @param isLocal true if the change concerns only this node, even after a move
+ */
+export async function proposeAccessChange<Result>(
+  broker: BrokerContext,
+  context: RequestContext,
+  decide: Parameters<typeof propose<Result>>[1],
+  isLocal = false,
+): Promise<ProposalResult<Result>> {
+  const guarded: Parameters<typeof propose<ProposalResult<Result>>>[1] = (image) => {
+    const { changes, response } = decide(image);
+    return context.principal !== BROKER_PRINCIPAL && removesLastAdministrator(broker.config, image, changes)
+      ? { changes: [], response: { result: undefined, failure: LAST_ADMINISTRATOR } }
+      : { changes, response: { result: response, failure: undefined } };
+  };
+  const proposal = await (isLocal ? propose(broker, guarded) : proposeUnlessMoved(broker, context, guarded));
+  return proposal.failure === undefined ? proposal.result : proposal;
 }

@@ -83,6 +83,7 @@ export class ImageDraft {
   readonly #clientQuotas: DraftMap<string, EntityQuotas>;
   readonly #acls: DraftMap<string, AclBinding>;
   readonly #scramCredentials: DraftMap<string, ScramCredential>;
+  #protections: MetadataImage['protections'];
   #startupUsers: ReadonlySet<string>;
   readonly #staticOverrides: DraftMap<string, StaticOverride>;
   readonly #delegationTokens: DraftMap<string, DelegationToken>;
@@ -122,6 +123,7 @@ export class ImageDraft {
     this.#clientQuotas = new DraftMap(image.clientQuotas);
     this.#acls = new DraftMap(image.acls);
     this.#scramCredentials = new DraftMap(image.scramCredentials);
+    this.#protections = image.protections;
     this.#startupUsers = image.startupUsers;
     this.#staticOverrides = new DraftMap(image.staticOverrides);
     this.#delegationTokens = new DraftMap(image.delegationTokens);
@@ -218,6 +220,7 @@ export class ImageDraft {
       case 'acls-changed':
         for (const acl of change.removed) this.#acls.writable().delete(aclKey(acl));
         for (const acl of change.added) this.#acls.writable().set(aclKey(acl), acl);
+        this.#protections = change.protections ?? this.#protections;
         break;
       case 'scram-credentials-changed':
         for (const key of change.removed) this.#scramCredentials.writable().delete(key);
@@ -321,6 +324,7 @@ export class ImageDraft {
       runs: this.#runs,
       clientQuotas: this.#clientQuotas.current,
       acls: this.#acls.current,
+      protections: this.#protections,
       scramCredentials: this.#scramCredentials.current,
       startupUsers: this.#startupUsers,
       staticOverrides: this.#staticOverrides.current,
@@ -508,6 +512,7 @@ export function emptyImage(): MetadataImage {
     runs: 0,
     clientQuotas: new Map(),
     acls: new Map(),
+    protections: [],
     scramCredentials: new Map(),
     startupUsers: new Set(),
     staticOverrides: new Map(),

@@ -7,6 +7,7 @@ import type { QuotaEntity } from './client-quota-entity.ts';
 import type { DelegationToken, Logouts, ScramCredential, StaticOverride } from './credentials.ts';
 import type { BrokerImage, DrillKind, PartitionImage } from './image.ts';
 import type { DeletedTopicImage, Undeletion } from './deleted-topic.ts';
+import type { Protection } from './protections.ts';
 
 export type ConfigResource = 'topic' | 'broker' | 'group' | 'client-metrics';
 
@@ -66,6 +67,8 @@ export type MetadataChange =
       readonly kind: 'acls-changed';
       readonly added: readonly AclBinding[];
       readonly removed: readonly AclBinding[];
+      /** Replaces the image's `protections`. The earlier brokers of a rolling upgrade ignore this field. */
+      readonly protections?: readonly Protection[];
     }
   /** Adds or replaces SCRAM credentials. `removed` lists the credentials to delete, by `scramKey`. */
   | {

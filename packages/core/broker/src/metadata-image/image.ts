@@ -9,6 +9,7 @@ import type { MirrorImage } from '@moldau/protocol/mirror';
 import type { QuotaEntity } from './client-quota-entity.ts';
 import type { DelegationToken, Logouts, ScramCredential, StaticOverride } from './credentials.ts';
 import type { DeletionsImage } from './deleted-topic.ts';
+import type { Protection } from './protections.ts';
 
 export interface BrokerImage {
   readonly id: number;
@@ -95,6 +96,8 @@ export interface MetadataImage extends MirrorImage, DeletionsImage {
   readonly clientQuotas: ReadonlyMap<string, EntityQuotas>;
   /** The ACL bindings, keyed by `aclKey`. */
   readonly acls: ReadonlyMap<string, AclBinding>;
+  /** What every broker must enforce (remembered-security.ts). Null if an earlier release wrote the data. */
+  readonly protections: readonly Protection[] | null;
   /** The SCRAM credentials, keyed by `scramKey`. */
   readonly scramCredentials: ReadonlyMap<string, ScramCredential>;
   /**

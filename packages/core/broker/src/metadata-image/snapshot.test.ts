@@ -19,6 +19,7 @@ const CHANGES = [
   { kind: 'cluster-created', clusterId: 'c' },
   { kind: 'brokers-set', brokers: [{ id: 2, host: 'h', port: 1, rack: 'r' }] },
   { kind: 'producer-ids-allocated', next: 1000 },
+  { kind: 'acls-changed', added: [], removed: [], protections: ['tls'] },
   { kind: 'owner-changed', epoch: 5, drill: 'replaced' },
   { ...TOPIC, name: 'a.b', id: 'live' },
   { ...TOPIC, name: '__consumer_offsets', id: 'internal', internal: true },

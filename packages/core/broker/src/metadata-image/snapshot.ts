@@ -72,6 +72,7 @@ interface SnapshotDocument {
   readonly runs: number;
   readonly clientQuotas: readonly QuotaRow[];
   readonly acls: readonly AclBinding[];
+  readonly protections?: MetadataImage['protections'];
   readonly scramCredentials: readonly ScramCredential[];
   readonly startupUsers: readonly string[];
   readonly staticOverrides: readonly (readonly [user: string, override: StaticOverride])[];
@@ -130,6 +131,7 @@ function encodeDocument(image: MetadataImage): JsonFragments {
     runs: jsonValue(image.runs),
     features: jsonValue(Object.fromEntries(image.features)),
     acls: jsonArray(image.acls.values()),
+    protections: jsonValue(image.protections),
     scramCredentials: jsonArray(image.scramCredentials.values()),
     startupUsers: jsonArray(image.startupUsers.values()),
     staticOverrides: jsonArray(image.staticOverrides.entries()),
@@ -189,6 +191,7 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
         credential,
       ]),
     ),
+    protections: document.protections ?? null,
     startupUsers: new Set(document.startupUsers),
     staticOverrides: new Map(document.staticOverrides),
     delegationTokens: new Map(document.delegationTokens.map((token) => [token.id, token])),

@@ -26,6 +26,7 @@ import {
 import { isEncryptedKey, type KeyEncoder } from '../metadata/postgres/key-encoder.ts';
 import { MetadataError } from '../metadata/metadata-store.ts';
 import type { IdentityProblem } from '../instrumentation/health/health-report.ts';
+import { authenticates } from '../security/remembered-security.ts';
 import { getCommonName, SHARED_FILES } from '../security/tls/certificate-authority.ts';
 import type { Certificates } from '../security/tls/certificate-store.ts';
 import { DatabaseError } from '../storage/postgres/database.ts';
@@ -172,10 +173,8 @@ export class IdentityGuard implements IdentityCheck {
 
   #exposesSecrets(identity: ClusterIdentity): boolean {
     const { encoder, readOnly } = this.#options;
-    const authenticates = this.#sources
-      .config()
-      .listeners.some(({ sasl, tls }) => sasl !== undefined || tls?.clientAuth === 'required');
-    return authenticates && !readOnly && !encoder.hasSecret && hasUnencryptedKey(identity);
+    const hasLogins = this.#sources.config().listeners.some(authenticates);
+    return hasLogins && !readOnly && !encoder.hasSecret && hasUnencryptedKey(identity);
   }
 
   #findMismatch(identity: ClusterIdentity): string | undefined {
@@ -193,7 +192,7 @@ export class IdentityGuard implements IdentityCheck {
       return this.#options.readOnly
         ? undefined
         : `The cluster uses --secure with the CA "${name}", but this broker runs without --secure. Add the ` +
-            `flag. To stop using it in the whole cluster, run ${reset}.`;
+            `flag. To stop using it in the whole cluster, run ${reset}, and start with --reset-security.`;
     const certificates = this.#managedCertificates();
     if (certificates === undefined) return undefined;
     const isIssued = inUse.some(({ publicKey }) => certificates.own?.verify(publicKey));

@@ -53,6 +53,7 @@ import {
 import { maxWorkerThreads, WorkerPool } from '../resources/worker-pool.ts';
 import { QUOTA_TYPE_COUNT } from '../security/quotas/client-quotas.ts';
 import { Fence } from '../security/fence.ts';
+import { RememberedSecurity } from '../security/remembered-security.ts';
 import { JobStores } from '../share/jobs/job-stores.ts';
 import { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
 import { BufferPool } from '../storage/buffer-pool.ts';
@@ -104,6 +105,8 @@ export interface StartOptions {
   readonly dir: string;
   /** The security directory, if the process runs with `--secure`. */
   readonly securityDirectory?: string | undefined;
+  /** If true, the process may lack protections that the data has had, and the data then forgets them. */
+  readonly resetSecurity?: boolean | undefined;
   /** The storage engine. Default: the local engine. */
   readonly storage?: OpenStorage | undefined;
   /**
@@ -216,11 +219,6 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     cleanup.push(() => storage.close());
     const { clock, metadata } = storage;
     cleanup.push(watchDynamicConfigs(storage, config, logger));
-    if (!config.authorizerEnabled && metadata.image.acls.size > 0)
-      logger.warn(
-        { event: 'acl.not_enforced', acls: metadata.image.acls.size },
-        'stored ACLs are not enforced, use --secure or set authorizer.class.name',
-      );
     const memoryBudget = createMemoryBudget(config);
     const workers = createBatchWorkers(options, clock);
     cleanup.push(async () => workers?.close());
@@ -259,6 +257,8 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       certificates: peerCertificates,
     });
     cleanup.push(async () => identity?.close());
+    const { readOnly } = storage.logs;
+    const security = await RememberedSecurity.check({ ...options.runtime, ...options, metadata, readOnly });
     const network = createNetworkContext(
       options,
       storage,
@@ -289,6 +289,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
         ? [...shared.boundBrokers.values()]
         : buildBrokerRegistrations(config, brokers, listeners, options.precedingBrokers),
     );
+    await security.record();
     await partitions.start();
     if (storage.shared === undefined) await shared.owner.start(backup);
     const placement = new CoordinatorPlacement(brokers, metadata, partitions, clock, logger);

@@ -83,8 +83,9 @@ describe('adopting ACLs, SCRAM users and quotas', () => {
     const disk = await writeKafka(log, snapshot);
     const report = await runAdopt(disk);
     assert.deepEqual(report.security, { acls: 1, users: 1, quotas: 1 });
-    assert.match(report.notices.join('\n'), /NOT ENFORCED .* authorizer\.class\.name=/);
-    const { acls, scramCredentials, clientQuotas } = await readAdoptedImage(disk);
+    assert.match(report.notices.join('\n'), /needs an authorizer .* authorizer\.class\.name=/);
+    const { acls, protections, scramCredentials, clientQuotas } = await readAdoptedImage(disk);
+    assert.deepEqual(protections, ['acls']);
     assert.deepEqual([...acls.values()], [READ_ORDERS]);
     assert.deepEqual(
       [...scramCredentials.values()].map((it) => [it.mechanism, it.salt, it.storedKey, it.serverKey]),

@@ -3,6 +3,7 @@
 //
 // Invariants:
 // - ACLs are adopted completely or not at all, because a missing ACL can grant access that Kafka denied.
+// - No broker serves adopted ACLs without enforcing them, unless it has --reset-security.
 // - The credentials and quotas that the data directory already has are unchanged.
 import {
   type AclBinding,
@@ -125,12 +126,20 @@ function planAcls(kafka: KafkaSecurity, image: MetadataImage): SecurityPart {
   }
   if (acls.length > 0) {
     notices.push(
-      'The adopted ACLs are NOT ENFORCED unless the broker has an authorizer. Start it with --secure, or ' +
+      'The broker needs an authorizer for the adopted ACLs. Start it with --secure, or ' +
         'set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer. Also copy ' +
         "super.users and allow.everyone.if.no.acl.found from Kafka's server.properties.",
     );
   }
-  return { changes, count: new Set(acls.map(aclKey)).size, notices };
+  const count = new Set(acls.map(aclKey)).size;
+  // Without recorded protections, the broker infers this one from the ACLs.
+  if (count === 0 || image.protections === null) return { changes, count, notices };
+  const protections = [...new Set([...image.protections, 'acls' as const])];
+  return {
+    changes: [...changes, { kind: 'acls-changed', added: [], removed: [], protections }],
+    count,
+    notices,
+  };
 }
 
 const describeAcl = ({ principal, resourceName, host }: AclBinding): string =>

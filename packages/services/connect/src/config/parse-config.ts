@@ -11,12 +11,12 @@
 import { closestName, MoldauError } from '@moldau/primitives';
 import {
   type ConfigProviders,
-  CONTAINS_CREDENTIALS,
   maskedConfigNames,
   resolvePlaceholders,
   SECRET_MASK,
   SECRET_NAME,
 } from '@moldau/primitives/config';
+import { hasUrlSecret } from '@moldau/primitives/url-secrets';
 import type { ConfigDef, ConfigKey, ParsedConfig } from './config-def.ts';
 
 /**
@@ -135,7 +135,7 @@ function parseValue(
   }
   const parsed = definition.parse(text);
   if (parsed === undefined) {
-    const hidden = definition.secret || text !== rawText || CONTAINS_CREDENTIALS.test(text);
+    const hidden = definition.secret || text !== rawText || hasUrlSecret(name, text);
     const description = hidden ? 'is invalid' : `is ${JSON.stringify(text)}`;
     addError(`"${name}" ${description}. It must be ${definition.kind}.`);
   }
@@ -164,7 +164,7 @@ export function maskSecrets(configDef: ConfigDef, raw: RawConfig): Record<string
       // A config without a definition might still be a secret, so decide from its name.
       const isSecret = configDef[name]?.secret ?? SECRET_NAME.test(name);
       const text = toConfigString(value) ?? '';
-      return [name, isSecret || listed.has(name) || CONTAINS_CREDENTIALS.test(text) ? SECRET_MASK : text];
+      return [name, isSecret || listed.has(name) || hasUrlSecret(name, text) ? SECRET_MASK : text];
     }),
   );
 }

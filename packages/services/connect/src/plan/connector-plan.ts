@@ -15,6 +15,7 @@ import {
   SECRET_MASK,
   SECRET_NAME,
 } from '@moldau/primitives/config';
+import { listUrlSecrets } from '@moldau/primitives/url-secrets';
 import {
   boolean,
   type ConfigDef,
@@ -266,7 +267,9 @@ function listSecrets(configDef: ConfigDef, config: RawConfig): string[] {
       .flat()
       .flatMap((item) => (item instanceof URL ? item.href : (toConfigString(item) ?? [])));
     const isSecret = configDef[name]?.secret ?? (name.includes('.converter.') && SECRET_NAME.test(name));
-    return isSecret ? texts : texts.flatMap(findUrlPasswords);
+    return isSecret
+      ? texts
+      : texts.flatMap((text) => [...findUrlPasswords(text), ...listUrlSecrets(name, text)]);
   });
 }
 

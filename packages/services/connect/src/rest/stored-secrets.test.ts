@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MASKED_CONFIGS, SECRET_MASK } from '@moldau/primitives/config';
+import { maskConnectorConfig } from '../plan/secrets.ts';
 import { withStoredSecrets } from './stored-secrets.ts';
 
 const REGISTRY_SECRET = 'value.converter.basic.auth.user.info';
@@ -20,3 +21,13 @@ for (const [secret, name, value] of [
     assert.deepEqual(withStoredSecrets(request, STORED), STORED);
     assert.throws(() => withStoredSecrets({ ...request, [name]: value }, STORED), { status: 400 });
   });
+
+test("hides the token in a webhook's URL, and keeps it if the shown config is sent back", () => {
+  for (const url of ['https://crm.example/hook?token=T0KEN', 'https://crm.example/T0KEN']) {
+    const stored = { 'connector.class': 'webhook', topics: 'orders', 'http.url': url };
+    const shown = maskConnectorConfig(stored, []);
+    assert.deepEqual(shown, { ...stored, 'http.url': SECRET_MASK });
+    assert.deepEqual(withStoredSecrets({ ...shown, topics: 'all' }, stored), { ...stored, topics: 'all' });
+    assert.throws(() => withStoredSecrets({ ...shown, 'http.proxy.host': 'other' }, stored), { status: 400 });
+  }
+});

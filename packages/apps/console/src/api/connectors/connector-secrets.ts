@@ -1,8 +1,9 @@
 // Masks the secrets of a connector. A Moldau worker does this itself, but Apache Kafka Connect returns every
-// config as it was submitted. The page also uses this module, so it imports only types.
+// config as it was submitted. The page also uses this module, so it imports nothing of Node.js.
 //
 // Invariant: the console never puts a stored secret back into a config. If it did, a user could change the
 // destination's URL and have the worker send the secret there.
+import { hasUrlSecret, listUrlSecrets } from '@moldau/primitives/url-secrets';
 import type { ConfigDefinition } from './connector-contract.ts';
 
 type Config = Readonly<Record<string, string>>;
@@ -12,7 +13,6 @@ const MASK = '********';
 
 /** Plugins often declare a secret as a plain string, and converters' configs are not declared at all. */
 const SECRET_NAME = /passw(?:or)?d|passphrase|secret|token|credential|jaas|user\.info|key$|keyfile|headers$/i;
-const CONTAINS_CREDENTIALS = /:\/\/[^/]*@|(?:password|pwd|secret|token)=/i;
 /** A config provider's reference says where a secret is, and reveals nothing. */
 const REFERENCE = /^\$\{[^{}]+\}$/;
 /** Values that cannot be secrets, although their names match, as in `drop.invalid.key=true`. */
@@ -29,7 +29,7 @@ export function maskConfig(config: Config, definitions: readonly ConfigDefinitio
   const isSecret = (name: string, value: string): boolean =>
     !REFERENCE.test(value) &&
     !TRIVIAL.test(value) &&
-    (passwords.has(name) || SECRET_NAME.test(name) || CONTAINS_CREDENTIALS.test(value));
+    (passwords.has(name) || SECRET_NAME.test(name) || hasUrlSecret(name, value));
   return Object.fromEntries(
     Object.entries(config).map(([name, value]) => [name, isSecret(name, value) ? MASK : value]),
   );
@@ -40,11 +40,11 @@ export function maskText(text: string, config: Config, definitions: readonly Con
   const masked = maskConfig(config, definitions);
   const isDescription = (name: string, value: string): boolean =>
     DESCRIPTIVE_NAME.test(name) &&
-    !CONTAINS_CREDENTIALS.test(value) &&
+    !/:\/\/[^/]*@|=/.test(value) &&
     !definitions.some((each) => each.name === name && each.type === 'PASSWORD');
   return Object.entries(config)
     .filter(([name, value]) => masked[name] !== value && !isDescription(name, value))
-    .flatMap(([, value]) => [value, ...(value.match(URL_PASSWORD) ?? [])])
+    .flatMap(([name, value]) => [value, ...(value.match(URL_PASSWORD) ?? []), ...listUrlSecrets(name, value)])
     .sort((a, b) => b.length - a.length)
     .reduce((result, secret) => result.replaceAll(toPattern(secret), MASK), text);
 }

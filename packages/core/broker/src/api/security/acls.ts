@@ -50,7 +50,7 @@ import {
 } from '../../security/acls/alter-acls.ts';
 import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIED_MESSAGE } from '../guard.ts';
-import { proposeUnlessMoved } from '../propose.ts';
+import { proposeAccessChange } from '../propose.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 
 const TOO_MANY_CREATIONS = errorOutcome(
@@ -87,7 +87,7 @@ export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
     }));
     const denied = checkAlterAcls(broker, context);
     if (denied !== undefined) return toCreationResponse(bindings.map(() => denied));
-    const { result, failure } = await proposeUnlessMoved(broker, context, (image) =>
+    const { result, failure } = await proposeAccessChange(broker, context, (image) =>
       decideCreateAcls(image, bindings),
     );
     return toCreationResponse(result ?? bindings.map(() => failure));
@@ -129,7 +129,7 @@ export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
       });
     const denied = checkAlterAcls(broker, context);
     if (denied !== undefined) return toResponse(filters.map(() => ({ ...denied, deleted: [] })));
-    const { result, failure } = await proposeUnlessMoved(broker, context, (image) =>
+    const { result, failure } = await proposeAccessChange(broker, context, (image) =>
       decideDeleteAcls(image, filters, broker.access.indexOf(image.acls)),
     );
     return toResponse(result ?? filters.map(() => ({ ...failure, deleted: [] })));

@@ -36,7 +36,7 @@ import type { BrokerContext, RequestContext } from '../context.ts';
 import { checkArrayLengths, defineApi, listNames, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
-import { propose, proposeUnlessMoved } from '../propose.ts';
+import { proposeAccessChange } from '../propose.ts';
 
 const TOO_MANY_ALTERATIONS = errorOutcome(
   ErrorCode.POLICY_VIOLATION,
@@ -93,9 +93,7 @@ export const alterUserScramCredentials = defineApi<
     const isLocal = [...deletions, ...upsertions].every(({ name }) =>
       broker.metadata.image.startupUsers.has(name),
     );
-    const { result, failure } = await (isLocal
-      ? propose(broker, decide)
-      : proposeUnlessMoved(broker, context, decide));
+    const { result, failure } = await proposeAccessChange(broker, context, decide, isLocal);
     if (result === undefined) return rejectAll(broker, context, request, failure);
     const { staticOverrides } = broker.metadata.image;
     const results = result.map((each) => ({
