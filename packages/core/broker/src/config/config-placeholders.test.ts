@@ -147,3 +147,15 @@ test('a dynamic JAAS config applies after a restart, and stops startup if it no 
     await assert.rejects(cluster.start(), /dynamic broker config cannot be applied.*ENOENT/);
   });
 });
+
+test('a URL is described only if it has no query and no user info', async () => {
+  const name = 'moldau.metrics.otlp.endpoint';
+  for (const [url, isShown] of [
+    ['http://otel:4318/v1/metrics', true],
+    ['http://otel:4318/v1/metrics?api-key=planted', false],
+    ['http://ada:planted@otel:4318/v1/metrics', false],
+  ] as const)
+    await simulate({ config: ['node.id=1', `${name}=${url}`] }, async (cluster) => {
+      assert.equal((await getConfig(await cluster.connect(), broker('1'), name))?.[0], isShown ? url : null);
+    });
+});

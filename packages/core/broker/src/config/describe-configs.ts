@@ -209,7 +209,7 @@ function describeBroker(layers: readonly BrokerConfigLayer[]): DescribedConfig[]
 
 /**
  * Hides the values of dynamic configs that contain a config provider placeholder. Otherwise a client could
- * use placeholders to read the broker's files and environment.
+ * use placeholders to read the broker's files and environment. Also hides a URL with user info or a query.
  */
 function redactResolved(
   configs: readonly DescribedConfig[],
@@ -218,12 +218,12 @@ function redactResolved(
 ): DescribedConfig[] {
   const usesPlaceholder = ({ name }: { readonly name: string }): boolean =>
     ['', String(brokerId)].some((broker) => hasPlaceholder(brokerConfigs.get(broker)?.get(name) ?? ''));
+  const isHidden = (config: Pick<DescribedConfig, 'name' | 'value'>): boolean =>
+    usesPlaceholder(config) || /^https?:\/\/(?:[^/]*@|.*\?)/is.test(config.value ?? '');
   return configs.map((config) => ({
     ...config,
-    ...(usesPlaceholder(config) ? { value: null, isSensitive: true } : {}),
-    synonyms: config.synonyms.map((synonym) =>
-      usesPlaceholder(synonym) ? { ...synonym, value: null } : synonym,
-    ),
+    ...(isHidden(config) ? { value: null, isSensitive: true } : {}),
+    synonyms: config.synonyms.map((synonym) => (isHidden(synonym) ? { ...synonym, value: null } : synonym)),
   }));
 }
 

@@ -39,3 +39,13 @@ test("hides the value of a placeholder in a running connector's errors", async (
   const [planned] = await plan(webhook('${env:HOOK}'), access);
   assert.doesNotMatch(planned!.maskValues('http://hook.example/hunter2 has failed'), /hunter2/);
 });
+
+test("hides the token in a webhook's URL if an error quotes it, and if the URL is invalid", async () => {
+  const access = builtInAccess(undefined, undefined);
+  const [planned] = await plan(webhook('http://hook.example/orders/hunter22?k=T0KEN'), access);
+  assert.equal(
+    planned!.hideSecrets('orders: Cannot POST /orders/hunter22?k=T0KEN. Unknown key hunter22.'),
+    'orders: Cannot POST ********. Unknown key ********.',
+  );
+  await assert.rejects(plan(webhook('hook.example/hunter22'), access), /"http\.url" is invalid\./);
+});

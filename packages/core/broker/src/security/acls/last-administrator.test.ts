@@ -120,7 +120,8 @@ test('of two concurrent removals, the second fails, and only a mirror may remove
     };
     await submit('admin', BOTH, add(acl('ada')));
     const { image } = broker.metadata;
-    const removeAdmin = { ...remove(), removed: [1, 2].map((each) => scramKey('admin', each)) };
+    const removed = [1, 2].map((each) => scramKey('admin', each));
+    const removeAdmin = { kind: 'scram-credentials-changed', added: [], removed } as const;
     const results = await Promise.all([submit('ada', removeAdmin), submit('admin', revoke(acl('ada')))]);
     assert.deepEqual(results, [undefined, ErrorCode.POLICY_VIOLATION]);
     assert.deepEqual(broker.metadata.image.acls, image.acls);

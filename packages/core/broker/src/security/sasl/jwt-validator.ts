@@ -78,8 +78,10 @@ export class JwtValidator {
         this.#keys = createLocalJWKSet(JSON.parse(text) as JSONWebKeySet);
       })
       .catch((error: unknown) => {
-        const reason = (error as Error).message;
-        logger.warn({ event: 'auth.jwks_fetch_failed', url: keysUrl, reason }, 'failed to fetch the JWKS');
+        // The user info and the query can hold a secret.
+        const url = keysUrl.replace(/(?<=\/\/)[^/]*@|\?.*/gs, '');
+        const reason = (error as Error).message.replaceAll(keysUrl, url);
+        logger.warn({ event: 'auth.jwks_fetch_failed', url, reason }, 'failed to fetch the JWKS');
       })
       .finally(() => (this.#fetching = undefined));
     return this.#fetching;
