@@ -9,6 +9,7 @@ import { DAY, MINUTE, SECOND, simulate } from '../world.ts';
 const PARTITION = { topic: 'refunds', partition: 0 } as const;
 const SUBSCRIBED = { group: 'billing', topics: ['refunds'] } as const;
 const OFFSET_COMMIT_KEY = 8;
+const ONE_WEEK = { config: ['offsets.retention.minutes=10080'] };
 
 type Application = (kafka: Kafka, onRecord: (offset: number) => void) => Promise<void>;
 
@@ -37,7 +38,7 @@ const APPLICATIONS: Record<string, Application> = {
 
 for (const [name, application] of Object.entries(APPLICATIONS)) {
   test(`a consumer with ${name} keeps the offset of a quiet partition through restarts`, () =>
-    simulate({}, async (world) => {
+    simulate(ONE_WEEK, async (world) => {
       const kafka = world.connect();
       const producer = kafka.producer();
       await kafka.admin.topics.create({ topic: 'refunds', partitions: 1 });
@@ -66,7 +67,7 @@ for (const [name, application] of Object.entries(APPLICATIONS)) {
 }
 
 test('a consumer keeps its offset while it has delivered a record without committing it', () =>
-  simulate({}, async (world) => {
+  simulate(ONE_WEEK, async (world) => {
     const kafka = world.connect();
     await kafka.admin.topics.create({ topic: 'refunds', partitions: 1 });
     await kafka.producer().sendMany('refunds', [{ value: 'a' }, { value: 'b' }]);
@@ -85,7 +86,7 @@ test('a consumer keeps its offset while it has delivered a record without commit
   }));
 
 test('a consumer that runs for a moment every few days keeps its offset', () =>
-  simulate({}, async (world) => {
+  simulate(ONE_WEEK, async (world) => {
     const { admin } = world.connect();
     await admin.topics.create({ topic: 'refunds', partitions: 1 });
     await world
@@ -103,7 +104,7 @@ test('a consumer that runs for a moment every few days keeps its offset', () =>
   }));
 
 test('a renewal keeps the metadata, and never overwrites the offset of a transaction', () =>
-  simulate({}, async (world) => {
+  simulate(ONE_WEEK, async (world) => {
     const kafka = world.connect();
     await kafka.admin.topics.create({ topic: 'refunds', partitions: 1 });
     const consumer = kafka.consumer({ ...SUBSCRIBED, autoCommit: false, from: 'earliest' });
@@ -134,7 +135,7 @@ test('a renewal keeps the metadata, and never overwrites the offset of a transac
   }));
 
 test('a member that reads without committing keeps its offset through short runs', () =>
-  simulate({}, async (world) => {
+  simulate(ONE_WEEK, async (world) => {
     const kafka = world.connect();
     await kafka.admin.topics.create({ topic: 'refunds', partitions: 1, configs: { 'retention.ms': '-1' } });
     await kafka.producer().sendMany('refunds', [{ value: 'a' }, { value: 'b' }]);
@@ -148,7 +149,7 @@ test('a member that reads without committing keeps its offset through short runs
   }));
 
 test("a member with `from: 'error'` fails and leaves if its offset is out of range", () =>
-  simulate({}, async (world) => {
+  simulate(ONE_WEEK, async (world) => {
     const kafka = world.connect();
     await kafka.admin.topics.create({ topic: 'refunds', partitions: 1 });
     await kafka.consumer({ group: 'billing', assign: [PARTITION] }).commit([{ ...PARTITION, offset: 1 }]);
@@ -173,7 +174,7 @@ async function startWithSlowCommits(process: ApplicationProcess): Promise<Consum
 
 for (const owner of ['another client', 'another process']) {
   test(`a slow renewal does not overwrite the offset of a transaction of ${owner}`, () =>
-    simulate({}, async (world) => {
+    simulate(ONE_WEEK, async (world) => {
       const process = world.spawn();
       const consumer = await startWithSlowCommits(process);
       // A producer of the same process may even commit an offset that was not delivered.
@@ -188,7 +189,7 @@ for (const owner of ['another client', 'another process']) {
 }
 
 test('a consumer is stalled while a slow renewal holds back its records', () =>
-  simulate({}, async (world) => {
+  simulate(ONE_WEEK, async (world) => {
     const consumer = await startWithSlowCommits(world.spawn());
     const next = consumer.records().next();
     assert.ok(await world.until(3 * SECOND, () => consumer.status.state === 'stalled'));
@@ -197,7 +198,7 @@ test('a consumer is stalled while a slow renewal holds back its records', () =>
   }));
 
 test('offsets that wait for a renewal do not join the next transaction if theirs is aborted', () =>
-  simulate({}, async (world) => {
+  simulate(ONE_WEEK, async (world) => {
     const process = world.spawn();
     const producer = process.connect().producer({ transactionalId: 'billing' });
     await producer.transaction(() => {});
@@ -214,7 +215,7 @@ test('offsets that wait for a renewal do not join the next transaction if theirs
   }));
 
 test('exactlyOnce() commits the start position of a quiet partition while another one is busy', () =>
-  simulate({}, async (world) => {
+  simulate(ONE_WEEK, async (world) => {
     const kafka = world.connect();
     await kafka.admin.topics.create({ topic: 'refunds', partitions: 2 });
     const producer = kafka.producer();
@@ -227,3 +228,17 @@ test('exactlyOnce() commits the start position of a quiet partition while anothe
     await world.sleep(7 * SECOND);
     assert.equal((await kafka.admin.groups.committed('billing')).length, 2);
   }));
+
+for (const [name, options, kept] of [
+  ['the default', {}, 1],
+  ['a chosen', ONE_WEEK, 0],
+] as const) {
+  test(`with ${name} retention, a group that is stopped for eight days has ${kept} offsets`, () =>
+    simulate(options, async (world) => {
+      const { admin } = world.connect();
+      await admin.topics.create({ topic: 'refunds', partitions: 1 });
+      await admin.groups.alterOffsets('billing', [{ ...PARTITION, offset: 0 }]);
+      await world.skip(8 * DAY, 4 * DAY);
+      assert.equal((await admin.groups.committed('billing')).length, kept);
+    }));
+}

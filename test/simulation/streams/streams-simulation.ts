@@ -30,7 +30,9 @@ export async function runStreamsSimulation(swarm: Swarm): Promise<void> {
   const engine = swarm.limit<'local' | 'cluster'>('engine', 'local', 'cluster');
   const brokers = (engine === 'local' ? 1 : 2) + Number(swarm.enables('more-brokers', 0.3));
   const bucketFromMs = chooseBucketFromMs(swarm, 20_000);
-  await runWithJournal(swarm, { seed: swarm.seed, engine, brokers, bucketFromMs }, (world, journal) =>
+  // As on Apache Kafka, a long downtime loses the group's offsets.
+  const config = ['offsets.retention.minutes=10080'];
+  await runWithJournal(swarm, { seed: swarm.seed, engine, brokers, bucketFromMs, config }, (world, journal) =>
     new StreamsSystem(world, swarm, journal).run(),
   );
 }

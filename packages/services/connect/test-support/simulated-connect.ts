@@ -15,6 +15,8 @@ export const DAY = 24 * 60 * MINUTE;
 const BROKER_CONFIG = [
   // The broker would otherwise treat a skipped day as a clock error, and delay every expiry.
   'moldau.clock.jump.delay.ms=0',
+  // As on Apache Kafka, an idle group loses its offsets after a week.
+  'offsets.retention.minutes=10080',
   `offsets.retention.check.interval.ms=${MINUTE}`,
 ];
 

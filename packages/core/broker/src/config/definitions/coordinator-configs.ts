@@ -45,7 +45,9 @@ export const COORDINATOR_CONFIGS = {
   }),
   offsetsRetentionMs: int('offsets.retention.minutes', 10_080, {
     valid: '[1,...]',
-    doc: 'The time after which the committed offsets of an empty group expire, in minutes.',
+    doc:
+      'The time after which the committed offsets of an empty group expire, in minutes. Unless you set it, ' +
+      'they expire only if the coordinator is short of memory.',
   }).map((minutes) => minutes * 60_000),
   offsetsRetentionCheckIntervalMs: long('offsets.retention.check.interval.ms', 600_000, {
     valid: '[1,...]',

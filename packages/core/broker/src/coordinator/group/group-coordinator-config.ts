@@ -59,6 +59,8 @@ export interface GroupCoordinatorConfig {
   readonly offsetMetadataMaxBytes: number;
   /** `offsets.retention.minutes`, in milliseconds. */
   readonly offsetsRetentionMs: number;
+  /** True if nobody has set `offsets.retention.minutes`. Offsets then expire only to free memory. */
+  readonly keepsIdleOffsets?: boolean;
   /** `offsets.retention.check.interval.ms` */
   readonly offsetsRetentionCheckIntervalMs: number;
   /** How long a new member may wait for the join phase to complete before it is removed. */
@@ -146,6 +148,7 @@ export function createGroupCoordinatorConfig(
     maxGroupSize: config.groupMaxSize,
     offsetMetadataMaxBytes: config.offsetMetadataMaxBytes,
     offsetsRetentionMs: config.offsetsRetentionMs,
+    keepsIdleOffsets: !config.originals.has('offsets.retention.minutes'),
     offsetsRetentionCheckIntervalMs: config.offsetsRetentionCheckIntervalMs,
     maxMembersBytes: memory.groups,
     maxStoredBytes: coordinatorStateLimits().offsets,

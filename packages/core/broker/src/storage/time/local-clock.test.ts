@@ -21,6 +21,7 @@ const DELAY_MS = 60_000;
 const CONFIG = [
   `moldau.clock.jump.delay.ms=${DELAY_MS}`,
   'log.retention.check.interval.ms=5000',
+  'offsets.retention.minutes=10080',
   'offsets.retention.check.interval.ms=5000',
   'producer.id.expiration.check.interval.ms=5000',
   'transaction.remove.expired.transaction.cleanup.interval.ms=5000',

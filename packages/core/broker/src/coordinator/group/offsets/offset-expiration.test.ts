@@ -142,6 +142,8 @@ void test('a consumer or streams group keeps subscribed offsets, and is deleted 
       topics,
       offsets,
       pendingOffsets,
+      groupCount: 1,
+      availableStoredBytes: config.maxStoredBytes,
       classicGroups: () => [],
       offsetGroups: () => [group],
     };
@@ -161,3 +163,29 @@ void test('a forward jump of the clock expires no offset', () => {
   assert.equal(state.expire({ ...due, expiryLagMs: RETENTION_MS }).records.length, 0);
   assert.equal(state.expire(due).records.length, 2);
 });
+
+/** Returns the groups whose offsets expire by default. Each group is named after its idle weeks. */
+function findEvicted(limits: { maxStoredBytes?: number; maxGroupsPerPartition?: number }, weeks: number[]) {
+  const config = { ...DEFAULT_GROUP_COORDINATOR_CONFIG, keepsIdleOffsets: true, ...limits };
+  const state = new GroupMetadataManager(config, new UndoLog());
+  const nowMs = 100 * RETENTION_MS;
+  for (const [at, idle] of weeks.entries()) {
+    const commitTimestampMs = nowMs - idle * RETENTION_MS;
+    const offset = { offset: 1, leaderEpoch: -1, metadata: '', expireTimestampMs: -1, topicId: undefined };
+    state.apply(offsetRecord(String(idle), 'orders', 0, { ...offset, commitTimestampMs }), at);
+  }
+  return expireOffsets(state, nowMs)
+    .map((record) => readGroupRecord(record))
+    .flatMap((read) => (read.kind === 'offset' ? [Number(read.groupId)] : []));
+}
+
+void test('without a chosen retention, offsets stay while the coordinator has room', () => {
+  assert.deepEqual(findEvicted({}, [0, 1, 60]), []);
+});
+
+for (const limits of [{ maxStoredBytes: 1_000 }, { maxGroupsPerPartition: 3 }])
+  void test(`near ${Object.keys(limits).join()}, the longest-idle offsets expire first`, () => {
+    assert.deepEqual(findEvicted(limits, [0, 1, 60]), [60]);
+    assert.deepEqual(findEvicted(limits, [0, 1]), [1]);
+    assert.deepEqual(findEvicted(limits, [0, 0.9]), []);
+  });

@@ -7,6 +7,10 @@
 //   consumer or streams group         the commit time, for unsubscribed topics only
 //   any other                         offsets do not expire
 //
+// Unless the operator has chosen that retention, offsets are kept: a stopped group that had read everything
+// can still get records later. They then expire only while the coordinator is more than half full, and the
+// longest-idle ones expire first.
+//
 // An offset does not expire while a transaction has a pending offset for its partition. In a classic group,
 // an explicit expiry time (from clients before 2.1) replaces the retention period. An empty group is deleted
 // with its last offset, unless it has pending offsets.
@@ -19,7 +23,16 @@ import { type CommittedOffsets, isRetainedName, type OffsetAndMetadata } from '.
 import type { OffsetGroup } from './offset-group.ts';
 import type { TransactionalOffsets } from './transactional-offsets.ts';
 
+/** The part of the memory limit, or of the limit on groups, above which idle offsets expire by default. */
+const PRESSURE_THRESHOLD = 0.5;
+/** The multiples of the retention that are tried under pressure, until one frees enough. */
+const IDLE_PERIODS = [52, 26, 13, 4, 2];
+/** Enough is one tombstone for this many groups. */
+const GROUPS_PER_TOMBSTONE = 10;
+
 export interface ExpirableOffsets {
+  readonly groupCount: number;
+  readonly availableStoredBytes: number;
   readonly config: GroupCoordinatorConfig;
   readonly topics: TopicCatalog;
   readonly offsets: CommittedOffsets;
@@ -33,30 +46,35 @@ export interface ExpirableOffsets {
  * written atomically.
  */
 export function expireOffsets(state: ExpirableOffsets, nowMs: number): CoordinatorRecord[] {
+  const { keepsIdleOffsets, offsetsRetentionMs, maxStoredBytes, maxGroupsPerPartition } = state.config;
+  if (keepsIdleOffsets !== true) return expireAfter(state, nowMs, offsetsRetentionMs);
+  const isUnderPressure =
+    maxStoredBytes - state.availableStoredBytes > maxStoredBytes * PRESSURE_THRESHOLD ||
+    state.groupCount > maxGroupsPerPartition * PRESSURE_THRESHOLD;
+  if (!isUnderPressure) return expireAfter(state, nowMs, Infinity);
+  for (const periods of IDLE_PERIODS) {
+    const records = expireAfter(state, nowMs, periods * offsetsRetentionMs);
+    if (records.length * GROUPS_PER_TOMBSTONE >= state.groupCount) return records;
+  }
+  return expireAfter(state, nowMs, offsetsRetentionMs);
+}
+
+function expireAfter(state: ExpirableOffsets, nowMs: number, retentionMs: number): CoordinatorRecord[] {
   const records: CoordinatorRecord[] = [];
   for (const group of state.classicGroups()) {
-    const allExpired = expireClassicGroupOffsets(state, group, nowMs, records);
+    const expires = (topic: string, offset: OffsetAndMetadata): boolean =>
+      !isSubscribedTo(group, topic) && isExpired(group, offset, nowMs, retentionMs);
+    const allExpired = expireGroupOffsets(state, group.groupId, expires, records);
     if (allExpired && group.state === 'Empty' && group.pendingJoin.size === 0)
       records.push(groupTombstone(group.groupId));
   }
   for (const group of state.offsetGroups()) {
     const expires = (topic: string, { commitTimestampMs }: OffsetAndMetadata): boolean =>
-      nowMs - commitTimestampMs >= state.config.offsetsRetentionMs && !group.isSubscribedTo(topic);
+      nowMs - commitTimestampMs >= retentionMs && !group.isSubscribedTo(topic);
     const allExpired = expireGroupOffsets(state, group.groupId, expires, records);
     if (allExpired && group.isEmpty) records.push(...group.tombstones());
   }
   return records;
-}
-
-function expireClassicGroupOffsets(
-  state: ExpirableOffsets,
-  group: ClassicGroup,
-  nowMs: number,
-  records: CoordinatorRecord[],
-): boolean {
-  const expires = (topic: string, offset: OffsetAndMetadata): boolean =>
-    !isSubscribedTo(group, topic) && isExpired(group, offset, nowMs, state.config.offsetsRetentionMs);
-  return expireGroupOffsets(state, group.groupId, expires, records);
 }
 
 /**
