@@ -60,7 +60,8 @@ test('accepts timestamps as ms or a Date, defaults to now and rejects invalid on
   assert.equal(resolveTimestamp('t', undefined, 5), 5);
   assert.equal(resolveTimestamp('t', 7, 5), 7);
   assert.equal(resolveTimestamp('t', new Date(9), 5), 9);
-  for (const bad of [-1, 0.5, Number.NaN, 2 ** 53, new Date(Number.NaN)])
+  assert.equal(resolveTimestamp('t', -1, 5), -1);
+  for (const bad of [-2, new Date(-1), 0.5, Number.NaN, 2 ** 53, new Date(Number.NaN)])
     assert.throws(() => resolveTimestamp('t', bad, 5), { code: 'INVALID_ARGUMENT' });
 });
 

@@ -182,7 +182,8 @@ export function serializeHeaders(
 }
 
 /**
- * Validates a timestamp, which defaults to `now`.
+ * Validates a timestamp, which defaults to `now`. -1 is Kafka's value for a record without a timestamp, which
+ * an application passes on when it forwards such a record.
  *
  * @throws KafkaError INVALID_ARGUMENT
  */
@@ -192,6 +193,7 @@ export function resolveTimestamp(
   now: number,
 ): number {
   if (timestamp === undefined) return now;
+  if (timestamp === -1) return timestamp;
   const ms = typeof timestamp === 'number' ? timestamp : isDate(timestamp) ? timestamp.getTime() : NaN;
   if (!Number.isSafeInteger(ms) || ms < 0 || ms > MAX_TIMESTAMP)
     throw clientError('INVALID_ARGUMENT', `invalid record timestamp ${String(timestamp)}`, {
