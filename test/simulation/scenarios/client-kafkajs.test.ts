@@ -1,4 +1,5 @@
-// Tests that a KafkaJS consumer restarts after a crash, unless the application has stopped it.
+// Tests that a KafkaJS consumer restarts after a crash, unless the application has stopped it,
+// and that the API keeps the behavior of KafkaJS where our own client differs.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -69,4 +70,46 @@ test('a consumer that the application runs again in a CRASH listener is not star
     await run();
     await world.sleep(20 * SECOND);
     assert.equal((await world.connect().admin.groups.describe('g')).members.length, 1);
+  }));
+
+function connectKafkaJs(world: World): Kafka {
+  const { connectOptions, runtime } = world.spawn();
+  return new Kafka({ brokers: [...connectOptions.brokers], runtime, logLevel: logLevel.NOTHING });
+}
+
+test('a consumer without fromBeginning starts at the end of each partition that has no offset', () =>
+  simulate({}, async (world) => {
+    const client = world.connect();
+    await client.admin.topics.create({ topic: 'orders', partitions: 2 });
+    await client.admin.groups.alterOffsets('g', [{ topic: 'orders', partition: 0, offset: 0 }]);
+    await client.producer().send('orders', { partition: 1, value: 'old' });
+    const consumer = connectKafkaJs(world).consumer({ groupId: 'g' });
+    await consumer.subscribe({ topic: 'orders' });
+    const values: string[] = [];
+    await consumer.run({ eachMessage: async ({ message }) => void values.push(String(message.value)) });
+    await world.sleep(10 * SECOND);
+    await client.producer().send('orders', { partition: 1, value: 'new' });
+    await world.sleep(2 * SECOND);
+    assert.deepEqual(values, ['new']);
+  }));
+
+test("a producer stores the timestamp '-1', also beside other timestamps", () =>
+  simulate({}, async (world) => {
+    await world.connect().admin.topics.create({ topic: 'orders', partitions: 1 });
+    const kafka = connectKafkaJs(world);
+    const producer = kafka.producer();
+    await producer.connect();
+    const now = String(world.clock.now());
+    const sent = [['-1'], ['-1', now, '-1'], [now, '-1']];
+    for (const timestamps of sent)
+      await producer.send({
+        topic: 'orders',
+        messages: timestamps.map((timestamp) => ({ value: 'a', timestamp })),
+      });
+    const consumer = kafka.consumer({ groupId: 'g' });
+    await consumer.subscribe({ topic: 'orders', fromBeginning: true });
+    const received: string[] = [];
+    await consumer.run({ eachMessage: async ({ message }) => void received.push(message.timestamp) });
+    await world.sleep(10 * SECOND);
+    assert.deepEqual(received, sent.flat());
   }));

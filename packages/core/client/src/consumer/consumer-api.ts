@@ -77,6 +77,9 @@ interface TopicPartitionStream<R extends ConsumerRecord> extends TopicPartition,
  * records are committed. If the loop exits with `break` or `throw`, its last record is redelivered to the
  * next loop or the partition's next owner. To prevent that, call `processed(record)` before exiting the loop.
  *
+ * A stream reads ahead, so `pipeline()` and `Readable.from()` fail with INVALID_STATE if the consumer has a
+ * group.
+ *
  * Only one reader can be active at a time. A reader is a loop over records, batches or `partitionStreams()`,
  * or a `run()` call. Individual partition streams can stay open after the loop over `partitionStreams()` has
  * ended. Starting a new reader ends those streams, and the records that they were processing are redelivered.

@@ -21,6 +21,7 @@ import { Delivery } from './delivery/delivery.ts';
 import { ByteBudget } from './fetch/byte-budget.ts';
 import { Fetcher } from './fetch/fetcher.ts';
 import type { GroupOptions, Membership, MembershipState } from './membership.ts';
+import { GroupStart } from './position/group-start.ts';
 import { OffsetFetcher } from './position/offset-fetcher.ts';
 import { reportOffsetReset } from './position/offset-reset.ts';
 import type { Subscription } from './subscription.ts';
@@ -124,6 +125,8 @@ export class ConsumerCore {
         committed:
           offsetStore &&
           ((topicPartitions, signal) => offsetStore.tryFetchCommitted(topicPartitions, signal)),
+        groupStart: this.#createGroupStart(),
+        neverSkips: config.neverSkips,
       },
       partitions,
       {
@@ -364,6 +367,20 @@ export class ConsumerCore {
   #onAssigned(partitions: readonly TopicPartition[]): void {
     this.assignments.add(partitions);
     this.#wake();
+  }
+
+  #createGroupStart(): GroupStart | undefined {
+    const { cluster, config, membership } = this;
+    if (config.group === undefined || config.from !== 'latest' || !config.neverSkips) return undefined;
+    return new GroupStart({
+      cluster,
+      groupId: config.group.groupId,
+      isolation: config.isolation,
+      membership,
+      commits: membership !== undefined || config.commitInterval !== undefined,
+      topics: () => this.topicWatcher.topics,
+      from: (partition) => this.topicWatcher.chooseStart(partition, 'latest'),
+    });
   }
 
   #createSubscriptionState(budget: ByteBudget, subscription: Subscription): SubscriptionState {

@@ -61,8 +61,10 @@ export interface CommonConsumerOptions {
    */
   readonly group?: string;
   /**
-   * Where to start if a partition has no committed offset (`auto.offset.reset`). Default: `latest`, as in
-   * Kafka.
+   * Where to start if a partition has no committed offset (`auto.offset.reset`). Default: `latest`.
+   *
+   * `latest` applies only to a group that has no offset at all, and the group commits that start at once,
+   * even without `autoCommit`. From then on, a partition without an offset starts at its first record.
    *
    * With `error`, the consumer fails with NO_COMMITTED_OFFSET if there is no committed offset, or with
    * OFFSET_OUT_OF_RANGE if the position is outside the log. The consuming guide describes how out-of-range
@@ -166,6 +168,8 @@ export type ConsumerOptions<T extends Subscribable = Subscribable> = CommonConsu
 
 export interface ConsumerConfig {
   readonly from: StartPoint | 'error';
+  /** Whether the consumer has a group, which `latest` never moves after its start. */
+  readonly neverSkips: boolean;
   readonly isolation: 'read_committed' | 'read_uncommitted';
   /** The auto-commit interval in ms, or undefined if auto-commit is disabled. */
   readonly commitInterval: number | undefined;
@@ -182,6 +186,14 @@ export interface ConsumerConfig {
 }
 
 const MIB = 1024 * 1024;
+
+const RESETS_EACH_PARTITION = Symbol.for('moldau.consumer.resetsEachPartition');
+
+/**
+ * Spread this into a consumer's options to apply `latest` to each partition without a valid offset, as
+ * Kafka's clients do. It is for the APIs that promise the behavior of another client.
+ */
+export const KAFKA_OFFSET_RESET: object = { [RESETS_EACH_PARTITION]: true };
 
 export const ASSIGNMENT_RULES: OptionRules<Assignment> = {
   ...POSITION_FIELDS,
@@ -234,6 +246,7 @@ export function resolveConsumerConfig(options: CommonConsumerOptions): ConsumerC
   const interval = typeof autoCommit === 'object' ? autoCommit.interval : autoCommit ? 5000 : undefined;
   return {
     from: toStartPoint(options.from ?? 'latest'),
+    neverSkips: options.group !== undefined && !(RESETS_EACH_PARTITION in options),
     isolation: oneOf('isolation', options.isolation ?? 'read_committed', [
       'read_committed',
       'read_uncommitted',

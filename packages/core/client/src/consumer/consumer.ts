@@ -34,6 +34,7 @@ import {
 } from './consumer-options.ts';
 import { BatchLoop, type LoopOptions, type RecordBatch, RecordLoop } from './delivery/loops.ts';
 import { PartitionStreams } from './delivery/partition-streams.ts';
+import { rejectPipe } from './delivery/pipe-guard.ts';
 import { createMembership } from './group/group-membership.ts';
 import { isInHandler } from './handler-scope.ts';
 import type { GroupMetadata } from './membership.ts';
@@ -130,6 +131,7 @@ class ClusterConsumer implements Consumer {
   }
 
   [Symbol.asyncIterator](): AsyncIterableIterator<ConsumerRecord, undefined> {
+    if (this.#core.config.group !== undefined) rejectPipe(this);
     return this.records();
   }
 

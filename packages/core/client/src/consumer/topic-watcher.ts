@@ -85,6 +85,11 @@ export class TopicWatcher {
     void this.#poll();
   }
 
+  /** The topics to consume, with the patterns resolved. */
+  get topics(): readonly string[] {
+    return this.#topics ?? [];
+  }
+
   /**
    * Returns where to start in a partition that has no committed offset. If the partition is newer than this
    * consumer, `latest` would skip the records that were produced before the consumer noticed the partition.

@@ -14,4 +14,5 @@ export {
   isSessionError,
   type PartitionToFetch,
 } from '../consumer/fetch/fetch-session.ts';
+export { KAFKA_OFFSET_RESET } from '../consumer/consumer-options.ts';
 export { withAbort } from '../errors/with-abort.ts';

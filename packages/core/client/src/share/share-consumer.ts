@@ -30,6 +30,7 @@ import { watchStalls } from '../consumer/watch-stalls.ts';
 import type { FailureHooks } from '../consumer/run/failure-handler.ts';
 import { processChannel } from '../diagnostics/channels.ts';
 import { failedStatus, type Status } from '../diagnostics/status.ts';
+import { rejectPipe } from '../consumer/delivery/pipe-guard.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import { createProducer } from '../producer/producer.ts';
@@ -266,6 +267,7 @@ class ShareGroupConsumer {
   }
 
   [Symbol.asyncIterator](): AsyncIterableIterator<AcquiredRecord, undefined> {
+    if (this.#config.acknowledge === 'implicit') rejectPipe(this);
     return this.#iterate((record) => record, 1);
   }
 
@@ -468,7 +470,10 @@ class ShareGroupConsumer {
     const iterator: AsyncIterableIterator<Item, undefined> = {
       next,
       return: end,
-      [Symbol.asyncIterator]: () => iterator,
+      [Symbol.asyncIterator]() {
+        if (implicit) rejectPipe(iterator, () => void end());
+        return iterator;
+      },
     };
     return iterator;
   }

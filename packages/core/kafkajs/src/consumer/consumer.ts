@@ -11,7 +11,7 @@
 // - At most one run is active at a time.
 // - The consumer never restarts after `stop` or `disconnect`.
 
-import { waitAtMost } from '@moldau/client/cluster';
+import { KAFKA_OFFSET_RESET, waitAtMost } from '@moldau/client/cluster';
 import { type CommonConsumerOptions, isInHandler, runOutsideHandlers } from '@moldau/client/kafkajs-support';
 import { partitionKey, sleep } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
@@ -266,6 +266,7 @@ class KafkaJSConsumer {
     const { topics, fromBeginning } = this.#subscriptions;
     const consumer = client.consumer({
       ...toConsumerOptions(this.#options),
+      ...KAFKA_OFFSET_RESET,
       assignors: this.#assignors,
       topics,
       // If `fromBeginning` differs by topic, start at earliest. On assignment, #startAtEnd() moves the

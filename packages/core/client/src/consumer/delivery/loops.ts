@@ -10,6 +10,7 @@ import type { ConsumerRecord } from '../../record.ts';
 import type { FetchedRecord } from '../fetch/fetched-record.ts';
 import type { PolledSlice } from './buffered-source.ts';
 import type { Delivery } from './delivery.ts';
+import { rejectPipe } from './pipe-guard.ts';
 
 /**
  * The maximum number of records that one poll decodes. These records form a slice. Raising the limit does not
@@ -42,6 +43,7 @@ export class RecordLoop implements AsyncIterableIterator<FetchedRecord, undefine
   }
 
   [Symbol.asyncIterator](): this {
+    if (this.#options.group !== undefined) rejectPipe(this, () => this.#end());
     return this;
   }
 
@@ -174,6 +176,7 @@ export class BatchLoop implements AsyncIterableIterator<RecordBatch, undefined> 
   }
 
   [Symbol.asyncIterator](): this {
+    if (this.#options.group !== undefined) rejectPipe(this, () => void this.return());
     return this;
   }
 

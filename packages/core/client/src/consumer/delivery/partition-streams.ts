@@ -8,6 +8,7 @@ import type { AssignedPartition } from '../assigned-partition.ts';
 import type { PartitionStream } from '../consumer-api.ts';
 import type { ConsumerCore } from '../consumer-core.ts';
 import { BatchLoop, type LoopOptions, type RecordBatch, RecordLoop } from './loops.ts';
+import { rejectPipe } from './pipe-guard.ts';
 
 const DEFAULT_BATCH_RECORDS = 1000;
 
@@ -82,7 +83,7 @@ export class PartitionStreams implements AsyncIterableIterator<PartitionStream, 
       const onEnd = (): void => void core.deliveries.delete(delivery);
       return create(delivery, { ...options, signal: signal ?? options.signal, onEnd });
     };
-    return {
+    const stream: PartitionStream = {
       topic: partition.topic,
       partition: partition.partition,
       signal: partition.signal,
@@ -91,8 +92,11 @@ export class PartitionStreams implements AsyncIterableIterator<PartitionStream, 
         const { max = DEFAULT_BATCH_RECORDS, signal } = batchOptions;
         return loop(signal, (delivery, loopOptions) => new BatchLoop(delivery, max, loopOptions));
       },
-      [Symbol.asyncIterator]: (): AsyncIterator<ConsumerRecord, undefined> =>
-        loop(undefined, (delivery, loopOptions) => new RecordLoop(delivery, loopOptions)),
+      [Symbol.asyncIterator]: (): AsyncIterator<ConsumerRecord, undefined> => {
+        if (options.group !== undefined) rejectPipe(stream);
+        return loop(undefined, (delivery, loopOptions) => new RecordLoop(delivery, loopOptions));
+      },
     };
+    return stream;
   }
 }

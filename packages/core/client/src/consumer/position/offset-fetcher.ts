@@ -29,6 +29,7 @@ import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.t
 import type { TopicPartition } from '../../record.ts';
 import type { AssignedPartition, ResetCause, StartPoint } from '../assigned-partition.ts';
 import type { CommittedOffsetsResult } from '../membership.ts';
+import type { GroupStart } from './group-start.ts';
 import { type FoundOffset, listOffsetsOnce, type OffsetQuery } from './list-offsets.ts';
 import {
   checkPosition,
@@ -52,6 +53,10 @@ export interface OffsetFetcherOptions {
   readonly committed:
     | ((partitions: readonly TopicPartition[], signal: AbortSignal) => Promise<CommittedOffsetsResult>)
     | undefined;
+  /** Set if `latest` applies only to a group that has no offset at all. */
+  readonly groupStart?: Pick<GroupStart, 'start'> | undefined;
+  /** Whether a position after the log end must not move to the log end. */
+  readonly neverSkips?: boolean;
 }
 
 export interface PositionEvents {
@@ -173,22 +178,33 @@ export class OffsetFetcher {
   }
 
   async #fetchCommitted(partitions: readonly AssignedPartition[]): Promise<void> {
-    const { committed } = this.#options;
+    const { committed, groupStart } = this.#options;
+    const { signal } = this.#closing;
     const positionVersions = partitions.map(({ positionVersion }) => positionVersion);
-    const response = await committed?.(partitions, this.#closing.signal);
+    const isUnchanged = (partition: AssignedPartition, index: number): boolean =>
+      partition.positionVersion === positionVersions[index] && partition.state.phase === 'finding';
+    let response = await committed?.(partitions, signal);
+    let starts: ReadonlyMap<string, FoundOffset> | undefined;
+    const hasNoOffsets = response?.found.length === 0 && response.pending.length < partitions.length;
+    if (groupStart !== undefined && hasNoOffsets && partitions.some(isUnchanged)) {
+      starts = await groupStart.start(partitions, signal);
+      // Another member may have started the group since the first request.
+      if (starts === undefined) response = await committed?.(partitions, signal);
+    }
     const byKey = new Map(response?.found.map((offset) => [partitionKey(offset), offset]));
     const pendingKeys = new Set(
       response?.pending.map(({ topic, partition }) => partitionKey({ topic, partition })),
     );
     for (const [index, partition] of partitions.entries()) {
-      if (partition.positionVersion !== positionVersions[index] || partition.state.phase !== 'finding')
-        continue;
+      if (!isUnchanged(partition, index)) continue;
       const found = byKey.get(partition.key);
       if (pendingKeys.has(partition.key)) this.#handleFailure([partition], response?.error);
       else if (found === undefined) {
         if (committed !== undefined)
           partition.resetCause = { reason: 'no-committed-offset', previousOffset: undefined };
-        partition.resetTo(undefined);
+        const start = starts?.get(partition.key);
+        if (start !== undefined) this.#finishReset(partition, start.offset, start.leaderEpoch);
+        else partition.resetTo(groupStart === undefined ? undefined : 'earliest');
       } else {
         partition.startAt(found.offset, found.leaderEpoch, true);
         partition.lastCommit = { ...found, at: -Infinity };
@@ -254,16 +270,17 @@ export class OffsetFetcher {
     const { to, outOfRangeOffset, end } = partition.state;
     // The reset policy changed because the topic was recreated. Repeat the lookup.
     if (from !== (to ?? this.#options.from(partition))) return;
+    const target =
+      outOfRangeOffset === undefined
+        ? 'earliest'
+        : chooseOutOfRangeReset(outOfRangeOffset, offset, from, this.#options.neverSkips);
     if (offset < 0 && typeof at !== 'object') {
       const { topic, partition: partitionIndex } = partition;
       const reason = `ListOffsets returned the invalid offset ${offset}`;
       const details = { topic, partition: partitionIndex, retriable: true };
       this.#handleFailure([partition], clientError('PROTOCOL_ERROR', reason, details));
-    } else if (
-      outOfRangeOffset !== undefined &&
-      chooseOutOfRangeReset(outOfRangeOffset, offset, from) === 'latest'
-    ) {
-      partition.resetTo('latest');
+    } else if (target !== 'earliest') {
+      partition.resetTo(target);
     } else if (at !== from && outOfRangeOffset === undefined) {
       partition.state = { phase: 'resetting', to, end: offset };
     } else if (offset < 0) {
@@ -448,14 +465,18 @@ async function fetchEpochEnd(
  *   below the log start │ log start    log start        the consumer fails
  *   above the log end   │ log start    log end          the consumer fails
  *
- * A position above the log end means that the broker lost data. `earliest` then rereads everything.
+ * A position above the log end means that the broker lost data. `earliest` then rereads everything. With
+ * `neverSkips`, so does `latest`, and a time rereads the records from that time.
  */
 export function chooseOutOfRangeReset(
   position: number,
   logStart: number,
   from: StartPoint,
-): 'earliest' | 'latest' {
-  return from === 'earliest' || position < logStart ? 'earliest' : 'latest';
+  neverSkips = false,
+): StartPoint {
+  if (from === 'earliest' || position < logStart) return 'earliest';
+  if (!neverSkips) return 'latest';
+  return from === 'latest' ? 'earliest' : from;
 }
 
 /**

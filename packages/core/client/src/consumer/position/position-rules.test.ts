@@ -24,4 +24,6 @@ test('an out-of-range reset never skips existing records', () => {
   assert.equal(chooseOutOfRangeReset(90, 6, 'latest'), 'latest');
   assert.equal(chooseOutOfRangeReset(90, 6, 'earliest'), 'earliest');
   assert.equal(chooseOutOfRangeReset(2, 6, { time: 5 }), 'earliest');
+  assert.equal(chooseOutOfRangeReset(90, 6, 'latest', true), 'earliest');
+  assert.deepEqual(chooseOutOfRangeReset(90, 6, { time: 5 }, true), { time: 5 });
 });
