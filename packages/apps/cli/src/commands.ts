@@ -408,6 +408,14 @@ export const COMMANDS: CommandTable = {
         summary: 'resume paused or stopped connectors',
         add: async (parent) => (await import('./connect/lifecycle.ts')).addConnectLifecycle(parent, 'resume'),
       },
+      'accept-gaps': {
+        summary: 'accept that a destination lacks records',
+        add: async (parent) => (await import('./connect/sink-gaps.ts')).addConnectAcceptGaps(parent),
+      },
+      release: {
+        summary: 'stop retention from waiting for a removed sink',
+        add: async (parent) => (await import('./connect/sink-gaps.ts')).addConnectRelease(parent),
+      },
       stop: {
         summary: 'stop connectors, so that their offsets can be changed',
         add: async (parent) => (await import('./connect/lifecycle.ts')).addConnectLifecycle(parent, 'stop'),

@@ -1,6 +1,8 @@
 // The values on which the broker agrees with Moldau's own clients: Connect, the registry, mirrors and the
 // console. Kafka's protocol does not define them.
 
+import { SINKS_TOPIC } from './records/sink-list.ts';
+
 /** The assignor of Connect workers. They subscribe to topics only to divide their tasks, and never commit. */
 export const CONNECT_ASSIGNOR = 'moldau-connect';
 
@@ -53,6 +55,7 @@ export const CONTROL_TOPICS: readonly string[] = [
   BUILT_IN_CONNECT.statusTopic,
   SERVICES_TOPIC,
   ERASURES_TOPIC,
+  SINKS_TOPIC,
   '_schemas',
   'connect-configs',
   'connect-offsets',

@@ -131,6 +131,8 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'archive restore': ['moldau archive restore clicks --from 2026-11-01 --until 2026-12-01'],
   'archive import': ['moldau archive import clicks --files ./export --url ./archive'],
   forget: ['moldau forget visitor-42 --topic clicks', 'moldau forget visitor-42 --topic clicks --status'],
+  'connect accept-gaps': ['moldau connect accept-gaps archive'],
+  'connect release': ['moldau connect release archive'],
   'connect stop': ['moldau connect stop archive'],
   'connect reset': ['moldau connect reset warehouse'],
   'connect restart': ['moldau connect restart archive'],

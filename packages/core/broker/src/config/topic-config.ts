@@ -94,6 +94,7 @@ export function buildTopicConfig(
     ...config,
     log: {
       ...log,
+      isDefaultRetention: !isSet(TOPIC_CONFIGS.log.retentionMs),
       rollBytes: hasSegmentBytes ? Infinity : retentionRollBytes(log),
       segmentMs: isSet(TOPIC_CONFIGS.log.segmentMs)
         ? log.segmentMs

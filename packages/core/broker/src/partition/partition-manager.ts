@@ -19,6 +19,7 @@ import { type BrokerConfig, withDynamicConfigs } from '../config/broker-config.t
 import { createTopicConfigLookup, getTopicConfig, type TopicConfig } from '../config/topic-config.ts';
 import type { MetadataImage, PartitionImage, TopicImage } from '../metadata-image/image.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
+import type { SinkFacts } from '../instrumentation/health/sink-problems.ts';
 import type { Logger } from '../instrumentation/logger.ts';
 import { TopicTraffic } from '../instrumentation/metrics/topic-traffic.ts';
 import { LogError, type LogStore, type PartitionId, type SharedLogStore } from '../storage/partition-log.ts';
@@ -58,6 +59,14 @@ export interface PartitionManagerOptions {
   readonly createPreparer: (id: PartitionId, traffic: TopicTraffic) => Preparer;
   readonly producerMemory: ProducerMemory;
   readonly logger: Logger;
+}
+
+/** What a default retention waits for. Neither method rejects. */
+export interface RetentionHolds {
+  /** See `LogObserver.limitExpiry`. */
+  limitExpiry(id: PartitionId, expiredEnd: number): Promise<number>;
+  /** Resolves to undefined if no sink was ever listed. */
+  describe(maxWaitMs: number): Promise<SinkFacts | undefined>;
 }
 
 /** A partition that has been opened. It may have been closed since. */
@@ -101,6 +110,8 @@ export class PartitionManager {
   readonly #retryTimers = new Map<string, Timer>();
   /** Called when a recovered partition is about to be opened again. `whenIdle` waits for the new one. */
   onReopening: (id: PartitionId) => void = () => {};
+  /** Set it before `start`. */
+  holds: RetentionHolds | undefined;
 
   constructor(options: PartitionManagerOptions) {
     this.#options = options;
@@ -331,7 +342,9 @@ export class PartitionManager {
     const { clock, createPreparer, producerMemory } = this.#options;
     const id: PartitionId = { topic: name, topicId, partition: index };
     const preparer = createPreparer(id, traffic);
-    return new Partition(id, config, clock, preparer, producerMemory, traffic);
+    const partition = new Partition(id, config, clock, preparer, producerMemory, traffic);
+    partition.holds = this.holds;
+    return partition;
   }
 
   #onRecovered(id: PartitionId): void {

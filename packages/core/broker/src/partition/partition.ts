@@ -124,6 +124,8 @@ export class Partition implements LogObserver, AppendTarget {
   /** Aborted transactions found during recovery. They are passed to the log once it is attached. */
   #replayedAborts: AbortedTransaction[] | undefined;
   #closed = false;
+  /** Set by the partition manager. */
+  holds: { limitExpiry(id: PartitionId, expiredEnd: number): Promise<number> } | undefined;
 
   /** Open the log with the new partition as its observer, and then call `attach`. */
   constructor(
@@ -483,6 +485,10 @@ export class Partition implements LogObserver, AppendTarget {
 
   wentOffline(): void {
     this.wake();
+  }
+
+  async limitExpiry(expiredEnd: number): Promise<number> {
+    return (await this.holds?.limitExpiry(this.id, expiredEnd)) ?? expiredEnd;
   }
 
   stableEndOffset(): number {

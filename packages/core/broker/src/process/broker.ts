@@ -27,6 +27,7 @@ import { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import { ImageTopicCatalog } from '../coordinator/group/topic-catalog.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
 import type { MonitoredBroker } from '../monitoring/activity-monitor.ts';
+import { SinkHolds } from '../monitoring/sink-holds.ts';
 import type { NetworkContext } from '../network/client-session.ts';
 import { ConnectionServer } from '../network/connection-server.ts';
 import { Dispatcher } from '../network/dispatcher.ts';
@@ -152,6 +153,7 @@ export class Broker {
       ),
     };
     this.#shareRetention = new ShareRetention(this.context);
+    shared.partitions.holds ??= new SinkHolds(this.context);
     this.#listenerContexts = createListenerContexts(this.context, network);
     const dispatcher = new Dispatcher(
       this.context,

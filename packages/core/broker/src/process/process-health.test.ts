@@ -118,12 +118,15 @@ test('exports a gauge for every check, and the expiry of each certificate', asyn
     series.filter((line) => line.startsWith('moldau_health_problem 0')).length,
     HEALTH_CHECKS.length - 2,
   );
-  assert.deepEqual(series.slice(-10), [
+  assert.deepEqual(series.slice(-13), [
     'moldau_health_problem 1 certificate',
     'moldau_health_problem 1 schema_registry',
     'moldau_health_problem 0 connect',
     'moldau_health_problem 0 connector',
     'moldau_health_problem 0 stalled_connector',
+    'moldau_health_problem 0 sink_gap',
+    'moldau_health_problem 0 dead_letters',
+    'moldau_health_problem 0 retention_waits',
     'moldau_health_problem 0 backup',
     'moldau_health_problem 0 fence',
     'moldau_health_problem 0 drill',

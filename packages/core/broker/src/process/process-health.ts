@@ -122,11 +122,12 @@ export class ProcessHealth {
    */
   async report(maxWaitMs = DEFAULT_MAX_WAIT_MS): Promise<HealthReport> {
     const { clock, logs, metadata, holdsLease } = this.#sources;
-    const [postgresError, objectStorageError, peers, disk] = await Promise.all([
+    const [postgresError, objectStorageError, peers, disk, sinks] = await Promise.all([
       this.#postgres.get(maxWaitMs),
       this.#objectStorage.get(maxWaitMs),
       this.#peers.get(maxWaitMs),
       this.#disk.get(maxWaitMs),
+      this.#sources.partitions.holds?.describe(maxWaitMs),
     ]);
     const lease = holdsLease() ? 'held' : 'expired';
     return assessHealth({
@@ -149,6 +150,7 @@ export class ProcessHealth {
       identity: this.#identityProblems(),
       backup: this.#backup(),
       drill: this.#sources.owner.drill,
+      sinks,
       isFenced: isFrozen(metadata.image),
       registryError: this.#services().registryError,
       connectError: this.#services().connectError,

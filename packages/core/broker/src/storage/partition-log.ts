@@ -92,6 +92,8 @@ export interface LogConfig {
   readonly indexIntervalBytes: number;
   /** `retention.ms`, or -1 for unlimited. */
   readonly retentionMs: number;
+  /** True if nobody has chosen `retentionMs`. It then asks `LogObserver.limitExpiry`. */
+  readonly isDefaultRetention?: boolean;
   /** `retention.bytes`, or -1 for unlimited. */
   readonly retentionBytes: number;
   readonly fileDeleteDelayMs: number;
@@ -148,6 +150,11 @@ export interface LogObserver {
   startMoved(startOffset: number): void;
   /** Called when `offlineError` has been set. */
   wentOffline?(): void;
+  /**
+   * Resolves to the offset before which a default retention may delete records, which is at most
+   * `expiredEnd`. It is the only asynchronous method, and never rejects.
+   */
+  limitExpiry?(expiredEnd: number): Promise<number>;
   /** Returns the last stable offset. Records at or above it are not compacted. */
   stableEndOffset(): number;
   /** Returns the position of the producer's last batch, or undefined if the producer is not active. */

@@ -29,6 +29,7 @@ import { SourceWrites } from '../source/source-writes.ts';
 import type { Conversion } from '../runtime/conversion.ts';
 import type { TaskScope } from '../runtime/task-scope.ts';
 import type { OffsetBackup } from './offset-backup.ts';
+import type { SinkWatcher } from './sink-watcher.ts';
 
 /**
  * `stalled` means that the connector retries a failing destination or input, or waits for Kafka or for a call
@@ -86,6 +87,7 @@ export interface ConnectorDeps {
   /** The topics that decide what runs and where it resumes. A source cannot send records to them. */
   readonly internalTopics: readonly string[];
   readonly offsetBackup: OffsetBackup;
+  readonly sinkWatcher?: SinkWatcher;
   readonly collectors: CollectorListener;
   readonly scope: TaskScope;
   /** The id of the connector's first task. Default: 0. */
@@ -137,10 +139,8 @@ export function describeState(
   return { state: scope.signal.aborted ? 'closing' : 'running' };
 }
 
-async function openSink(
-  planned: PlannedSink,
-  { kafka, producer, offsetBackup, scope, firstTask = 0, sessionTimeout, findLostOffsets }: ConnectorDeps,
-): Promise<RunningConnector> {
+async function openSink(planned: PlannedSink, deps: ConnectorDeps): Promise<RunningConnector> {
+  const { kafka, producer, offsetBackup, sinkWatcher, scope, firstTask = 0, sessionTimeout } = deps;
   const { name, definition, common, config, conversion, allowedPaths, maskValues } = planned;
   const { clock, random } = kafka.cluster;
   const { logger } = scope;
@@ -230,7 +230,7 @@ async function openSink(
   const run = async (): Promise<void> => {
     const restored = offsetBackup.restore(sink, scope.signal, (reason) => (restoreError = reason));
     const topicsWithLostOffsets = await Promise.race([
-      restored.then(() => findLostOffsets?.(planned)),
+      restored.then(() => deps.findLostOffsets?.(planned)),
       stopped,
     ]);
     await erasures?.load((reason) => (restoreError = reason));
@@ -256,6 +256,7 @@ async function openSink(
           sessionTimeout,
           topicsWithLostOffsets,
           backup,
+          gaps: sinkWatcher?.forTask(sink),
           maskValues,
           logger,
         }),
@@ -292,7 +293,11 @@ async function openSink(
             (tables && describeSetAside(tables)),
         ),
         ...describeTables(tables, maskValues),
-        ...describeWarning([...findSinkWarnings(tasks, writer), erasures?.warning], pipeline, maskValues),
+        ...describeWarning(
+          [...findSinkWarnings(tasks, writer), erasures?.warning, sinkWatcher?.findWarning(sink)],
+          pipeline,
+          maskValues,
+        ),
         ...describeErasures(erasures?.status, maskValues),
         records: sum((task) => task.counts.records),
         skipped: sum((task) => task.counts.skipped),

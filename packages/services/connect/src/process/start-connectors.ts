@@ -35,7 +35,9 @@ import { CollectorListener, type CollectorOptions } from '../source/collector-li
 import { type OffsetsTopic, SourceOffsetStore } from '../source/source-offsets.ts';
 import { TaskScope } from '../runtime/task-scope.ts';
 import { CompactedTopic, OFFSETS_TOPIC } from '../runtime/compacted-topic.ts';
-import { OffsetBackup, type SinkGroup } from '../lifecycle/offset-backup.ts';
+import { OffsetBackup } from '../lifecycle/offset-backup.ts';
+import type { WatchedSink } from '../lifecycle/sink-survey.ts';
+import { SinkWatcher } from '../lifecycle/sink-watcher.ts';
 
 /** The connector name under which the offsets topic has the copies of the sinks' offsets. */
 const OFFSET_BACKUP_NAME = 'moldau.sink-offsets';
@@ -111,7 +113,8 @@ export class RunningConnectors extends BaseService {
   readonly #stopped = Promise.race([super.stopped, this.#failed.promise]);
   readonly #running: RunningConnector[] = [];
   readonly #scopes: TaskScope[] = [];
-  readonly #sinks: SinkGroup[] = [];
+  readonly #sinks: WatchedSink[] = [];
+  readonly #sinkWatcher: SinkWatcher;
   readonly #offsetBackup: OffsetBackup;
   readonly #collectors: CollectorListener;
   #producer: Producer | undefined;
@@ -137,6 +140,13 @@ export class RunningConnectors extends BaseService {
     this.#logger = logger;
     this.#collectors = new CollectorListener(options, kafka.cluster.clock);
     this.#collectors.setState('starting');
+    this.#sinkWatcher = new SinkWatcher({
+      kafka,
+      owner: '',
+      sinks: () => this.#sinks,
+      isResponsible: () => true,
+      logger,
+    });
     this.#offsetBackup = new OffsetBackup({
       kafka,
       sinks: () => this.#sinks,
@@ -191,6 +201,7 @@ export class RunningConnectors extends BaseService {
     const closed = Promise.all(this.#running.map((item) => item.close()));
     await waitAtMost(clock, closeTimeout, closed, () => this.#scopes.forEach((scope) => scope.abandon()));
     await closed;
+    this.#sinkWatcher.close();
     await this.#offsetBackup.close();
     // The topic is still being opened if Kafka is unavailable, which must not delay the shutdown.
     this.#offsetsTopic?.then((topic) => topic.close()).catch(() => {});
@@ -224,8 +235,12 @@ export class RunningConnectors extends BaseService {
   /** @internal */
   async open(planned: PlannedSink | PlannedSource): Promise<void> {
     const connector = planned.name;
-    if (planned.kind === 'sink')
-      this.#sinks.push({ connector, group: sinkGroupId(connector, planned.common['group.id']) });
+    if (planned.kind === 'sink') {
+      const { common: config } = planned;
+      const group = sinkGroupId(connector, config['group.id']);
+      this.#sinks.push({ connector, group, config, startsAtEnd: config['auto.offset.reset'] === 'latest' });
+      this.#sinkWatcher.check();
+    }
     const scope = new TaskScope(this.#kafka.cluster.clock, withFields(this.#logger, { connector }));
     this.#scopes.push(scope);
     if (planned.kind === 'source' && planned.definition.collectorPath !== undefined)
@@ -240,6 +255,7 @@ export class RunningConnectors extends BaseService {
         transactionalIdPrefix: 'connect',
         internalTopics: ['connect-configs', 'connect-offsets', 'connect-status'],
         offsetBackup: this.#offsetBackup,
+        sinkWatcher: this.#sinkWatcher,
         collectors: this.#collectors,
         scope,
       }),

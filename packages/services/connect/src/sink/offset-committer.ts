@@ -2,6 +2,7 @@
 //
 // Invariants:
 // - All records before a committed offset are durable in the destination, or precede the task's start.
+// - A gap is stored before an offset after it is committed.
 // - A restored offset is not committed if the sink has been reset.
 
 import type { Consumer, TopicPartition } from '@moldau/client';
@@ -22,6 +23,7 @@ export interface OffsetCommitterOptions {
   readonly storesOffsets: boolean;
   readonly refills: Refills | undefined;
   readonly backup: TaskOffsetBackup;
+  readonly gaps?: TaskGaps | undefined;
   /** Fails the task. */
   readonly onFailure: (error: ConnectorFailure) => void;
 }
@@ -33,6 +35,15 @@ export interface TaskOffsetBackup {
   /** Returns true if the sink has been reset, so that an expired offset must not be committed. */
   readonly wasReset: () => Promise<boolean>;
   readonly onAssigned: () => void;
+  readonly onCommit: () => void;
+}
+
+/** Stores the ranges that a task has to skip, because their records were deleted. */
+export interface TaskGaps {
+  /** @param from the position before the skip, or undefined if the group has no offset */
+  readonly onSkip: (partition: TopicPartition, from: number | undefined, end: number) => void;
+  /** Resolves when every skip is stored. */
+  readonly store: () => Promise<void>;
   readonly onCommit: () => void;
 }
 
@@ -131,6 +142,7 @@ export class OffsetCommitter {
     }));
     const starts = this.#uncommittedStarts();
     if (durable.length + starts.length === 0) return;
+    await this.#options.gaps?.store();
     const offsets = [...durable, ...starts.map((start) => ({ ...start, metadata: prefix }))];
     for (let index = 0; index < offsets.length; index += MAX_COMMIT_PARTITIONS)
       await this.#options.consumer.commit(
@@ -138,6 +150,7 @@ export class OffsetCommitter {
         signal && { signal },
       );
     this.#options.backup.onCommit();
+    this.#options.gaps?.onCommit();
     advanced.forEach((pipeline, index) => (pipeline.committed = durable[index]!.offset));
     for (const start of starts) this.#unstarted.delete(partitionKey(start));
   }

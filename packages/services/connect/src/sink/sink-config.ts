@@ -1,6 +1,7 @@
 // The configs that every sink has, with Kafka Connect's names.
 
 import { BUILT_IN_CONNECT } from '@moldau/protocol';
+import { SINKS_TOPIC } from '@moldau/protocol/records/sink-list';
 import { RESTORED_PREFIX } from '@moldau/protocol/reserved-names';
 import type { RawConfig } from '../config/parse-config.ts';
 import {
@@ -132,10 +133,11 @@ export function consumesTopic(
  * Excludes the built-in worker's configs, so that `.*` does not copy their passwords to a destination. Also
  * excludes the default dead-letter topics, between which two such sinks would pass a bad record forever,
  * and the topics that are restored from an archive, whose records the sinks have had before.
+ * The list of sinks is excluded because a sink's progress changes it.
  */
 export function compileTopicsRegex(pattern: string): RegExp {
   return new RegExp(
-    `^(?!${BUILT_IN_CONNECT.configTopic}$|${DEFAULT_DEAD_LETTER_TOPICS}$|${RESTORED_PREFIX.replace('.', '[.]')})(?:${pattern})$`,
+    `^(?!${BUILT_IN_CONNECT.configTopic}$|${SINKS_TOPIC}$|${DEFAULT_DEAD_LETTER_TOPICS}$|${RESTORED_PREFIX.replace('.', '[.]')})(?:${pattern})$`,
     'u',
   );
 }

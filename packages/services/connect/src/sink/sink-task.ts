@@ -22,7 +22,7 @@ import type { RetryPolicy } from '../api/connector.ts';
 import type { BufferingSinkWriter, SetAsideTable } from '../api/writer-api.ts';
 import type { Conversion } from '../runtime/conversion.ts';
 import { DeadLetters, type DeadLettersOptions } from './dead-letters.ts';
-import { OffsetCommitter, type TaskOffsetBackup } from './offset-committer.ts';
+import { OffsetCommitter, type TaskGaps, type TaskOffsetBackup } from './offset-committer.ts';
 import { PartitionPipeline } from './partition-pipeline.ts';
 import { PartitionRetries } from './partition-retries.ts';
 import { errorMessage, isTransient, type RetryOptions } from '../toolkit/retry.ts';
@@ -62,6 +62,7 @@ export interface SinkTaskOptions {
   readonly hasDefaultTolerance: boolean;
   readonly isReplica: boolean;
   readonly backup: TaskOffsetBackup;
+  readonly gaps?: TaskGaps | undefined;
   readonly maskValues: DeadLettersOptions['maskValues'];
   readonly logger: Logger;
 }
@@ -140,6 +141,7 @@ export class SinkTask {
       config,
       storesOffsets: options.storesOffsets === true,
       backup: options.backup,
+      gaps: options.gaps,
       onFailure: (error) => this.#fail(error),
     });
     this.#retries = new PartitionRetries({
@@ -397,6 +399,8 @@ export class SinkTask {
     }
     this.#committer.onReset(partition);
     if (reason === 'no-committed-offset' && this.#committer.restore(partition)) return;
+    if (reason === 'out-of-range') this.#options.gaps?.onSkip(partition, previousOffset, offset);
+    else if (reason === 'no-committed-offset') this.#options.gaps?.onSkip(partition, undefined, offset);
     const fields = { ...partition, offset, reason: message };
     if (reason === 'no-committed-offset' && topicsWithLostOffsets?.has(topic) !== true)
       logger.info(

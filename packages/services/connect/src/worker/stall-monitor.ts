@@ -14,6 +14,7 @@ import { partitionKey } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import type { RawConfig } from '../config/parse-config.ts';
 import type { PlannedSink, PlannedSource } from '../plan/connector-plan.ts';
+import { findDeletedCopyDelay } from '../runtime/cluster-recovery.ts';
 import { compileTopicsRegex } from '../sink/sink-config.ts';
 import type { StoredConnector, StoredConnectors } from './config-store.ts';
 import type { StoredState } from './status-store.ts';
@@ -153,6 +154,9 @@ async function findExpiry(kafka: Kafka, backlog: readonly Position[], signal: Ab
   for (const topic of new Set(backlog.map((position) => position.topic))) {
     const configs = await kafka.admin.configs.describe({ type: 'topic', name: topic }, { signal });
     const retentionMs = Number(configs.get('retention.ms')?.value ?? -1);
+    // Moldau's default retention waits for the sink.
+    const isDefault = configs.get('retention.ms')?.source === 'default';
+    if (isDefault && (await findDeletedCopyDelay(kafka, signal)) !== undefined) continue;
     if (retentionMs >= 0 && configs.get('cleanup.policy')?.value?.includes('delete') === true)
       retentions.set(topic, retentionMs);
   }

@@ -15,17 +15,15 @@ import type { Kafka, Logger, Producer, Status } from '@moldau/client';
 import { waitAtMost } from '@moldau/client/cluster';
 import { withFields } from '@moldau/client/logger';
 import { Mutex } from '@moldau/primitives';
-import { resolvePlaceholders } from '@moldau/primitives/config';
 import type { Timer } from '@moldau/runtime';
-import { type RawConfig, toConfigString } from '../config/parse-config.ts';
+import type { RawConfig } from '../config/parse-config.ts';
 import type { ConnectorAccess } from '../plan/connector-access.ts';
 import { planConnectors, type PlannedSink } from '../plan/connector-plan.ts';
-import { findRegisteredConnector } from '../plan/connector-registry.ts';
 import { type ConnectorDefinition, ConnectorFailure } from '../api/connector.ts';
 import type { ConnectorStatus, RunningConnector } from '../lifecycle/running-connector.ts';
 import { openSupervisedConnector } from '../lifecycle/supervised-connector.ts';
 import { errorMessage } from '../toolkit/retry.ts';
-import { resolveConfigAliases, sinkGroupId } from '../sink/sink-config.ts';
+import { sinkGroupId } from '../sink/sink-config.ts';
 import { CollectorListener, type CollectorOptions } from '../source/collector-listener.ts';
 import { type OffsetsTopic, SourceOffsetStore } from '../source/source-offsets.ts';
 import { fenceSource, toTransactionalId } from '../source/source-producer.ts';
@@ -39,7 +37,8 @@ import {
 import { ConfigMigration } from './config-migration.ts';
 import { ConfigSecrets, rejectEncrypted } from './config-secrets.ts';
 import { type StoredConnector, StoredConnectors } from './config-store.ts';
-import { OffsetBackup, type SinkGroup } from '../lifecycle/offset-backup.ts';
+import { OffsetBackup } from '../lifecycle/offset-backup.ts';
+import { SinkWatcher } from '../lifecycle/sink-watcher.ts';
 import {
   offsetsKey,
   resetKey,
@@ -55,6 +54,7 @@ import { inheritConverters } from './inherit-converters.ts';
 import { type Leader, missingConfigRecords, missingStatusRecords, slotLoads } from './task-assignment.ts';
 import { findTaskDemand, type PlacedTask, placeTasks, summarizeCollectors } from './task-placement.ts';
 import { StallMonitor } from './stall-monitor.ts';
+import { findSinkGroup, storedSinks } from './stored-sinks.ts';
 import { WorkerGroup } from './worker-group.ts';
 import { type TaskSpec, type WorkerTask, WorkerTasks } from './worker-tasks.ts';
 
@@ -106,6 +106,7 @@ export class ConnectWorker {
   readonly ended: Promise<never>;
   readonly collectors: CollectorListener;
   readonly stalls: StallMonitor = new StallMonitor(this);
+  readonly sinkWatcher: SinkWatcher;
   /** A request or the migration holds it to change a connector, so that changes apply one at a time. */
   readonly changeMutex = new Mutex();
   readonly #migration: ConfigMigration = new ConfigMigration(this);
@@ -121,6 +122,7 @@ export class ConnectWorker {
   readonly #group: WorkerGroup;
   #offsetBackup!: OffsetBackup;
   #timer: Timer | undefined;
+  #watchedSinks = '';
   #hasJoined = false;
   #closing = false;
   #loading: Promise<void> | undefined;
@@ -149,6 +151,12 @@ export class ConnectWorker {
       (name, config) => this.secrets.decrypt(name, config),
     );
     this.#group = this.#createGroup();
+    this.sinkWatcher = new SinkWatcher({
+      ...options,
+      owner: options.group,
+      sinks: () => storedSinks(this.connectors.all, options),
+      isResponsible: () => this.#group.isLeader,
+    });
   }
 
   /**
@@ -295,14 +303,8 @@ export class ConnectWorker {
   }
 
   /** Returns the id of a sink's consumer group. */
-  sinkGroup({ name, config }: StoredConnector): string {
-    const configured = toConfigString(resolveConfigAliases(config)['group.id']) ?? '';
-    try {
-      return sinkGroupId(name, resolvePlaceholders(configured, this.options.access.providers));
-    } catch {
-      // The sink's tasks fail with the same error, and report it.
-      return configured;
-    }
+  sinkGroup(connector: StoredConnector): string {
+    return findSinkGroup(connector, this.options.access);
   }
 
   /** Resolves when `connectors` has the changes that other workers have stored. */
@@ -341,6 +343,7 @@ export class ConnectWorker {
     const { cluster } = this.options.kafka;
     this.#closing = true;
     this.stalls.close();
+    this.sinkWatcher.close();
     this.#timer?.cancel();
     if (this.#offsetBackup === undefined) return await this.#producer.close();
     const unassignedRecords = this.#tasks.all.map(({ spec }) => this.#stateRecord(spec, 'UNASSIGNED'));
@@ -410,7 +413,7 @@ export class ConnectWorker {
   #createOffsetBackup(): void {
     this.#offsetBackup = new OffsetBackup({
       kafka: this.options.kafka,
-      sinks: () => this.#sinkGroups(),
+      sinks: () => storedSinks(this.connectors.all, this.options),
       isResponsible: () => this.#group.isLeader,
       openStore: async () => ({
         get: ({ connector }) => this.states.sinkOffsets(connector),
@@ -425,18 +428,10 @@ export class ConnectWorker {
     });
   }
 
-  #sinkGroups(): readonly SinkGroup[] {
-    return this.connectors.all.flatMap((connector) => {
-      const found = findRegisteredConnector(connector.config['connector.class'], this.options.plugins);
-      // A connector whose plugin is missing can be a sink.
-      return typeof found !== 'string' && found.kind === 'source'
-        ? []
-        : {
-            connector: connector.name,
-            group: this.sinkGroup(connector),
-            isStopped: connector.targetState === 'STOPPED',
-          };
-    });
+  #watchSinks(): void {
+    const described = JSON.stringify([this.#group.isLeader, storedSinks(this.connectors.all, this.options)]);
+    if (described !== this.#watchedSinks) this.sinkWatcher.check();
+    this.#watchedSinks = described;
   }
 
   #schedulePeriodicReconcile(): void {
@@ -473,6 +468,7 @@ export class ConnectWorker {
     this.#tasks.reconcile([...kept, ...started].map(({ spec }) => spec));
     this.collectors.setState(summarizeCollectors(collectors.map(({ spec }) => this.#tasks.get(spec))));
     if (!isStable) return;
+    this.#watchSinks();
     for (const { connector, spec } of placed) {
       // The leader would delete the status of a collector task that it has not listed yet.
       if (spec.task >= connector.slots.length) continue;
@@ -574,6 +570,7 @@ export class ConnectWorker {
       firstTask: task,
       sessionTimeout,
       offsetBackup: this.#offsetBackup,
+      sinkWatcher: this.sinkWatcher,
       collectors: this.collectors,
       findLostOffsets: (sink) => this.#findLostOffsets(sink, scope.signal),
     }).catch((error: unknown) => {

@@ -36,10 +36,17 @@ test("keeps the numbers and the commands of a broker's problems in Korean", () =
     failedConnectors: ['sink-6'],
     stalledConnectors: [{ name: 'sink-8', expiresAtMs: 9e8 }],
     backup: { ageMs: 90_000, hasPoint: true, error: 'error 7' },
+    sinks: {
+      waits: [{ connector: 'sink-9', topic: 'orders' }],
+      gaps: [undefined, -9e8].map((waitsSinceMs) => {
+        const place = { topic: 'orders', topicId: '', partition: 3, start: 40, end: 52 };
+        return { group: 'g', connector: 'sink-9', ...place, waitsSinceMs };
+      }),
+    },
     isFenced: true,
   };
   const { problems } = assessHealth(facts);
-  assert.equal(problems.length, 17);
+  assert.equal(problems.length, 20);
   for (const problem of problems) {
     const { text } = describeProblem(problem, 'ko');
     assert.doesNotMatch(text, /undefined/);

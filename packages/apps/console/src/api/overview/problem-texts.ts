@@ -47,6 +47,9 @@ export const PROBLEM_TITLES: Readonly<Record<string, { readonly en: string; read
   failing_connector: { en: 'A connector is failing', ko: '문제가 있는 커넥터가 있습니다' },
   connect_worker: { en: 'The Connect worker is unavailable', ko: 'Connect 워커를 사용할 수 없습니다' },
   connector: { en: 'A connector has failed', ko: '실패한 커넥터가 있습니다' },
+  sink_gap: { en: 'A destination lacks records', ko: '대상에 전달되지 않은 레코드가 있습니다' },
+  dead_letters: { en: 'Dead letters are unhandled', ko: '처리하지 않은 데드 레터가 있습니다' },
+  retention_waits: { en: 'Retention waits for a sink', ko: '싱크 때문에 레코드 삭제가 미뤄지고 있습니다' },
   stalled_connector: { en: 'A connector is stalled', ko: '정체된 커넥터가 있습니다' },
   backup: { en: 'The backup needs attention', ko: '백업에 문제가 있습니다' },
   fence: { en: 'The node is fenced', ko: '노드가 차단되었습니다' },
@@ -184,6 +187,18 @@ export const KOREAN_PROBLEMS: Readonly<Record<string, (...values: string[]) => T
         ? ''
         : ` 대기 중인 레코드는 보존 기간이 끝나는 ${hours === '0' ? '1시간 안에' : `${hours}시간 뒤에`} 삭제될 수 있습니다.`),
     '"moldau connect status"로 원인을 찾으세요. 싱크에 시간이 더 필요하면 토픽의 retention.ms를 늘리고, retention.bytes가 설정되어 있다면 함께 늘리세요.',
+  ],
+  sink_gap: (name, partition, first, last, count) => [
+    `${name} 커넥터가 전달하기 전에 ${partition}의 오프셋 ${first}~${last} 범위에서 레코드가 삭제되었습니다. 누락이 있는 파티션: ${count}개.`,
+    `사본이 있으면 레코드를 다시 보내세요. 그런 다음 "moldau connect accept-gaps ${name}" 명령을 실행하세요.`,
+  ],
+  dead_letters: (name, topic, count) => [
+    `${topic} 토픽에 ${name} 커넥터의 처리하지 않은 데드 레터가 ${count}개 있습니다.`,
+    `컨슈머 그룹으로 재처리하세요. 만료되도록 두려면 "moldau connect accept-gaps ${name}" 명령을 실행하세요.`,
+  ],
+  retention_waits: (name, topic) => [
+    `${topic} 토픽은 디스크가 거의 찰 때까지 ${name} 커넥터를 기다리며, 보존 기간이 지난 레코드를 삭제하지 않습니다.`,
+    `커넥터를 고치거나 재개하거나 삭제하세요. 데드 레터가 있으면 처리하세요. 더 이상 없는 커넥터라면 "moldau connect release ${name}" 명령을 실행하세요. 삭제 기한을 정하려면 토픽의 retention.ms를 설정하세요.`,
   ],
   'backup.damaged': (damage, error) => [
     `백업이 손상되었습니다. (${damage})${cause(error) || ' 새 전체 복사가 진행 중입니다.'}`,

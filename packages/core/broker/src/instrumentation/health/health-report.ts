@@ -3,6 +3,7 @@
 // A problem does not affect liveness or readiness. Restarting a broker or removing it from service does not
 // fix a full disk or an outage of a shared dependency.
 import type { HEALTH_CHECKS, ProblemCode } from './health-checks.ts';
+import { type SinkFacts, sinkProblems } from './sink-problems.ts';
 
 export { PROBLEM_CODES } from './health-checks.ts';
 
@@ -148,6 +149,7 @@ export interface HealthFacts extends Partial<ClusterFacts>, Omit<ServiceFacts, '
   readonly certificates: readonly CertificateExpiry[];
   /** Empty or absent for the local engine. */
   readonly identity?: readonly IdentityProblem[];
+  readonly sinks?: SinkFacts | undefined;
   /** True during a switch. */
   readonly isFenced?: boolean;
   readonly drill?: DrillFacts | undefined;
@@ -198,6 +200,7 @@ export function assessHealth(facts: HealthFacts): HealthReport {
     checkConnect(facts),
     checkConnectors(facts),
     ...checkStalledConnectors(facts),
+    ...(facts.sinks === undefined ? [] : sinkProblems(facts.sinks, facts.nowMs)),
     checkBackup(facts),
     checkFence(facts),
     checkDrill(facts),

@@ -10,6 +10,7 @@ import {
   Authorizer,
   type Subject,
 } from '@moldau/protocol/acls';
+import { SINKS_TOPIC } from '@moldau/protocol/records/sink-list';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
 
 export interface AccessConfig {
@@ -62,7 +63,11 @@ export class AccessControl {
     if (!this.enabled || client.principal === BROKER_PRINCIPAL) return true;
     if (this.#isReserved(client, operation, resourceType, name)) return false;
     if (client.principal === BUILT_IN_CONNECT.user) return true;
-    return this.#current.isAllowed(toSubject(client), operation, resourceType, name);
+    const isAllowedOn = (resource: string): boolean =>
+      this.#current.isAllowed(toSubject(client), operation, resourceType, resource);
+    // Whoever decides where connectors resume may also list them, so a sink needs no further ACL to be safe.
+    const isSinkList = name === SINKS_TOPIC && resourceType === ResourceType.TOPIC;
+    return isAllowedOn(name) || (isSinkList && isAllowedOn('connect-offsets'));
   }
 
   /** Returns true if the client has the CREATE permission on the cluster or on the topic. */

@@ -379,13 +379,33 @@ export class ClusterPartitionLog
     let rows = 0;
     for (let hasMore = true; hasMore;) {
       const found = await this.#expiredRows.find(this.#context.sequencer, this, nowMs, this.#deletableEnd);
+      const limit = await this.#limitExpiry(found.startOffset);
+      if (limit < found.startOffset) return rows + (await this.#applySizeLimit(nowMs, limit));
       await this.deleteBefore(found.startOffset);
       rows += found.rows;
       hasMore = found.hasMore;
     }
     if (this.#context.isDatabaseFull()) return rows;
-    await this.deleteBefore(await this.#expiredBatches.findEnd(this.#context.stored, this, nowMs));
+    const end = await this.#expiredBatches.findEnd(this.#context.stored, this, nowMs);
+    await this.deleteBefore(await this.#limitExpiry(end));
     return rows;
+  }
+
+  /** A default retention waits for sinks, unless the database is full. */
+  async #limitExpiry(end: number): Promise<number> {
+    if (end <= this.startOffset || this.config.isDefaultRetention !== true || this.#context.isDatabaseFull())
+      return end;
+    return Math.max(this.startOffset, (await this.#observer.limitExpiry?.(end)) ?? end);
+  }
+
+  /** Deletes the records before `offset`, and those that exceed `retention.bytes`, which does not wait. */
+  async #applySizeLimit(nowMs: number, offset: number): Promise<number> {
+    const { logId, startOffset, durableEndOffset, sizeInBytes } = this;
+    const config = { retentionBytes: this.config.retentionBytes, retentionMs: -1 };
+    const log = { logId, startOffset, durableEndOffset, sizeInBytes, config };
+    const found = await new ExpiredRows().find(this.#context.sequencer, log, nowMs, this.#deletableEnd);
+    await this.deleteBefore(Math.max(offset, found.startOffset));
+    return found.rows;
   }
 
   /**

@@ -39,15 +39,17 @@ async function startOffsetBySize(log: LogState): Promise<number> {
 /**
  * Returns the start offset that `retention.ms` allows. A segment expires once its largest timestamp is older
  * than `retention.ms`. As in Kafka, a timestamp in the future prevents the deletion of its segment. For a
- * segment without timestamps, the age counts from its last write.
+ * segment without timestamps, the age counts from its last write. A default retention waits for sinks.
  */
 async function startOffsetByTime(log: LogState, nowMs: number): Promise<number> {
   const { retentionMs } = log.config;
   if (retentionMs < 0) return 0;
-  return endOfDeletableSegments(log, async (segment) => {
+  const end = await endOfDeletableSegments(log, async (segment) => {
     const newestMs = (await segment.newestMs()) ?? log.openedMs;
     return nowMs - newestMs > retentionMs;
   });
+  if (end <= log.startOffset || log.config.isDefaultRetention !== true) return end;
+  return (await log.observer?.limitExpiry?.(end)) ?? end;
 }
 
 /**
