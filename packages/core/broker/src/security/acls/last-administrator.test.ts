@@ -22,6 +22,7 @@ import { removesLastAdministrator } from './last-administrator.ts';
 const ACLS = 'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer';
 const SASL = ['listeners=SASL_PLAINTEXT://:9092', 'sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512'];
 const SECURE = [...SASL, ACLS, 'super.users=User:admin'];
+const LENIENT = [...SECURE, 'allow.everyone.if.no.acl.found=true'];
 const STATIC = [
   ...SECURE,
   'sasl.enabled.mechanisms=PLAIN',
@@ -73,17 +74,13 @@ const REJECTED: Case[] = [
   ['the last ACL', SECURE, ADA, revoke(acl('ada'))],
   ['the last permission with a denial', SECURE, ADA, deny('ada')],
   ['the last ACL of a token', [...OAUTH, 'super.users='], [add(acl('sso'))], revoke(acl('sso'))],
-  [
-    'the default permission',
-    [...SECURE, 'allow.everyone.if.no.acl.found=true'],
-    [create('ada')],
-    add(acl('x')),
-  ],
+  ['the last user that has the default permission', LENIENT, [create('ada')], remove('ada')],
   ['the last user without an authorizer', SASL, [create('ada')], remove('ada')],
   ['the only static password', STATIC, [], OVERRIDE],
 ];
 
 const ACCEPTED: Case[] = [
+  ['the default permission, as Kafka does', LENIENT, [create('ada')], add(acl('other'))],
   ['another user', SECURE, [BOTH], remove('ada')],
   ['admin, if another user may alter the cluster', SECURE, [BOTH, ...ADA], remove('admin')],
   [

@@ -55,9 +55,12 @@ export function removesLastAdministrator(
   if (removedUsers.size === 0 && !changes.some(canRemove)) return false;
   // A name that has a password is no evidence that an identity provider or a CA knows it too.
   const isExternal = (user: string): boolean => findCredentials(image, user).length === 0;
+  // As in Kafka, the first ACL on the cluster may end what `allow.everyone.if.no.acl.found` has permitted.
+  const changesAcls = changes.some(({ kind }) => kind === 'acls-changed');
+  const before = changesAcls ? { ...config, allowEveryoneIfNoAclFound: false } : config;
   return (
     !hasAdministrator(config, applyChanges(image, changes), removedUsers, isExternal) &&
-    hasAdministrator(config, image, new Set(), isExternal)
+    hasAdministrator(before, image, new Set(), isExternal)
   );
 }
 
