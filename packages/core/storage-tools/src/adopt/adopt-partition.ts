@@ -76,6 +76,8 @@ export interface AdoptedPartition {
   readonly checkpoint: PartitionCheckpoint;
   /** The highest producer ID in the batches and producer snapshots, or -1 if there is none. */
   readonly maxProducerId: number;
+  /** The highest timestamp of the oldest segment that has one. */
+  readonly firstSegmentMs: number | undefined;
   readonly notices: readonly string[];
 }
 
@@ -104,7 +106,8 @@ export async function adoptPartition(
   await importer.importSegments();
   const snapshots = await adoptSnapshots(source, target, names, importer);
   const checkpoint = await importer.finish(snapshots);
-  return { checkpoint, maxProducerId: importer.scan.maxProducerId, notices: importer.notices };
+  const { maxProducerId, firstSegmentMs } = importer.scan;
+  return { checkpoint, maxProducerId, firstSegmentMs, notices: importer.notices };
 }
 
 class PartitionImporter {
@@ -127,6 +130,7 @@ class PartitionImporter {
       hasGaps: false,
       maxProducerId: -1,
       batches: 0,
+      firstSegmentMs: undefined,
       epochs: new LeaderEpochCache(),
       transactions: new TransactionScan(),
     };

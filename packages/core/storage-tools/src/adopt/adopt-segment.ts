@@ -40,6 +40,8 @@ export interface PartitionScan {
   hasGaps: boolean;
   maxProducerId: number;
   batches: number;
+  /** The highest timestamp of the first segment that has one. Retention deletes that segment first. */
+  firstSegmentMs: number | undefined;
   readonly epochs: LeaderEpochCache;
   readonly transactions: TransactionScan;
 }
@@ -91,6 +93,7 @@ export async function adoptSegment(
       source.progress(length);
     });
     await writer?.flush();
+    if (indexes.maxTimestamp >= 0) scan.firstSegmentMs ??= indexes.maxTimestamp;
     if (problem === 'old-magic') {
       throw new AdoptError(
         'UNSUPPORTED',
@@ -309,6 +312,10 @@ class IndexBuilder {
   constructor(baseOffset: number, indexIntervalBytes: number) {
     this.#baseOffset = baseOffset;
     this.#indexIntervalBytes = indexIntervalBytes;
+  }
+
+  get maxTimestamp(): number {
+    return this.#progress.maxTimestamp;
   }
 
   addBatch(bytes: Uint8Array, at: number, position: number, length: number): void {

@@ -1,7 +1,7 @@
 // Adoption on a simulated disk.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { buildEndTransactionBatch } from '@moldau/protocol/records';
+import { buildBatch, buildEndTransactionBatch } from '@moldau/protocol/records';
 import { writeMetadataRecord } from '@moldau/protocol/records/metadata';
 import { newConfigRecord } from '@moldau/protocol/messages/metadata/config-record';
 import { SimulatedDisk, SimulatedScheduler } from '@moldau/runtime/simulated';
@@ -68,6 +68,36 @@ describe('adopt', () => {
     });
     assert.deepEqual(await readAdoptedBatches(disk, 'orders', 0), ['5-9', '10-12', '13-14']);
     assert.deepEqual(await readAdoptedBatches(disk, 'orders', 1), []);
+  });
+
+  it('keeps the records that the default retention would delete, unless their topic has its own', async () => {
+    const disk = new SimulatedDisk();
+    const kafka = new KafkaLogDirBuilder(disk);
+    const { clock } = SimulatedScheduler.fromSeed(1);
+    const batchOfAge = (offset: number, days: number) =>
+      buildBatch({
+        baseOffset: offset,
+        leaderEpoch: 0,
+        records: [{ timestamp: Math.floor(clock.now()) - days * 86_400_000, value: null }],
+      });
+    const topics = { old: {}, chosen: { 'retention.ms': '5' }, table: { 'cleanup.policy': 'compact' } };
+    for (const [name, configs] of Object.entries(topics)) {
+      kafka.topic(name, { configs });
+      kafka.segment(`${name}-0`, 0, [batchOfAge(0, 30)]);
+      kafka.segment(`${name}-0`, 1, [batchOfAge(1, 1)], 2);
+    }
+    // Kafka's default keeps a segment until its newest record has expired.
+    kafka.topic('usual');
+    kafka.segment('usual-0', 0, [batchOfAge(0, 13), batchOfAge(1, 6)], 2);
+    await kafka.write();
+
+    const { notices } = await runAdopt(disk, { clock });
+    const { topicConfigs } = await readAdoptedImage(disk);
+    assert.deepEqual(
+      ['old', 'chosen', 'table', 'usual'].map((name) => topicConfigs.get(name)?.get('retention.ms')),
+      ['-1', '5', undefined, undefined],
+    );
+    assert.match(notices.join('\n'), /^old gets retention\.ms=-1/m);
   });
 
   it("supports timestamp lookups without Kafka's indexes", async () => {

@@ -11,6 +11,7 @@
 // - The source is never modified.
 // - After a crash at any point, the target has either all of the topics or none.
 // - Existing topics in the target are unchanged.
+// - The default retention does not delete what Kafka has kept with a longer one.
 import type { Clock, Disk, Random } from '@moldau/runtime';
 import {
   type DataDirectory,
@@ -87,6 +88,8 @@ const STAGING = 'adopting';
 /** Extra free space needed for the checkpoint, metadata and WAL. */
 const SPACE_RESERVE_BYTES = 64 * 1024 * 1024;
 const DEFAULT_INDEX_INTERVAL_BYTES = 4096;
+/** The default retention, plus a day for which Kafka can have been stopped. */
+const MAX_DEFAULT_AGE_MS = 8 * 24 * 60 * 60 * 1000;
 
 /**
  * Imports the selected topics. If the import fails before it creates the topics, the target has none of them.
@@ -324,13 +327,14 @@ class Adoption {
     const epochs: number[] = [];
     let offsets = 0;
     let bytes = 0;
+    let oldestSegmentMs = Infinity;
     for (const { index, source, leaderEpoch } of topic.partitions) {
       epochs.push(leaderEpoch);
       if (source === undefined) continue;
       const { dir, directory } = source;
       const id = { topic: name, topicId: this.#topicIds.get(name)!, partition: index };
       const key = `${name}-${index}`;
-      const { checkpoint, maxProducerId, notices } = await adoptPartition(
+      const { checkpoint, maxProducerId, firstSegmentMs, notices } = await adoptPartition(
         {
           id,
           directory: directory.path,
@@ -354,6 +358,7 @@ class Adoption {
       epochs[index] = Math.max(leaderEpoch, checkpoint.epochs.at(-1)?.epoch ?? -1);
       offsets += checkpoint.endOffset - checkpoint.startOffset;
       bytes += checkpoint.sizeInBytes;
+      oldestSegmentMs = Math.min(oldestSegmentMs, firstSegmentMs ?? Infinity);
     }
     this.#topics.push({ name, partitions: topic.partitions.length, offsets, bytes });
     this.#changes.push({
@@ -364,8 +369,21 @@ class Adoption {
       // Leader 0 is a placeholder, because broker startup assigns the leaders. Bump the epoch, because
       // leadership moves from Kafka to Moldau.
       partitions: epochs.map((epoch) => ({ leader: 0, leaderEpoch: epoch + 1, replicas: [0], isr: [0] })),
-      configs: Object.fromEntries(configs),
+      configs: { ...Object.fromEntries(configs), ...this.#keepOldRecords(topic, oldestSegmentMs) },
     });
+  }
+
+  /** The log directories lack Kafka's `server.properties`, but an old segment shows a longer retention. */
+  #keepOldRecords({ name, configs }: PlannedTopic, oldestSegmentMs: number): Record<string, string> {
+    const deletes =
+      !INTERNAL_TOPICS.has(name) && (configs.get('cleanup.policy') ?? 'delete').includes('delete');
+    const isOld = this.#options.clock.now() - oldestSegmentMs > MAX_DEFAULT_AGE_MS;
+    if (!deletes || !isOld || configs.has('retention.ms')) return {};
+    this.#notices.push(
+      `${name} gets retention.ms=-1, because the default of 7 days would delete records that Kafka has kept. ` +
+        `Set its retention with "moldau topics alter ${name} -c retention.ms=DURATION".`,
+    );
+    return { 'retention.ms': '-1' };
   }
 
   #reportProgress(partition: string, bytesRead: number): void {
