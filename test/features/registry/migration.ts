@@ -105,6 +105,7 @@ export async function run(): Promise<void> {
 
   const imported = await startMoldau('imported');
   await runGuideScripts(source.url, imported.url);
+  assert.deepEqual(await restJson(`${imported.url}/subjects/orders-value/versions`), [2]);
   assert.equal(await register(imported.url, 'new', 'n'), maxId + 1);
 
   await source.stop();
@@ -123,12 +124,12 @@ export async function run(): Promise<void> {
   assert((await register(adopted.url, 'new', 'n')) > maxId);
 }
 
-/** Runs the import, with the soft-deleted versions, and then the comparison. */
+/** Runs the import, and then the comparison. */
 async function runGuideScripts(oldUrl: string, newUrl: string): Promise<void> {
   await debianCommand('jq');
   const scripts = guideBlocks('schemas/migrating-from-confluent.md', 'bash');
   assert.equal(scripts.length, 2);
-  const script = scripts.join('').replace('?limit=-1', '$&&deleted=true');
+  const script = scripts.join('');
   await runCommand('bash', ['-e', '-o', 'pipefail', '-c', script], { env: { OLD: oldUrl, NEW: newUrl } });
 }
 
