@@ -15,6 +15,7 @@ import {
   type RecordInput,
   tryDecodeUtf8,
 } from '@moldau/client/record-lines';
+import { rejectEncryptionRules } from '@moldau/schemas/client/encryption-rules';
 import { createJsonEncoder } from '@moldau/schemas/client/record-encoder';
 import {
   type RecordPart,
@@ -79,6 +80,7 @@ async function loadPartEncoder(
     'file' in parsed
       ? await (await context.registry()).register(subjectName('topic', topic!, part), toDefinition(schema))
       : schema;
+  withSchema(schema, () => rejectEncryptionRules(registered));
   const prefix = writePrefix(registered.id ?? registered.guid!);
   const encodePart: PartEncoder = (json, alternative) => {
     try {

@@ -256,7 +256,7 @@ export class RegistryClient {
     subject: string,
     schema: SchemaDefinition & { readonly id?: number | undefined; readonly version?: number | undefined },
     options: Normalize = {},
-  ): Promise<{ id: number; version?: number; guid?: string }> {
+  ): Promise<{ id: number; version?: number; guid?: string; ruleSet?: object }> {
     checkOptions('register()', options, { normalize: 'boolean' });
     checkOptions<SchemaDefinition>('the schema of register()', schema, DEFINITION_RULES);
     return this.#send({

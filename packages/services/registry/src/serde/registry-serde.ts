@@ -19,7 +19,9 @@ import {
   type ResolvedSchema,
   type SchemaDefinition,
   type SchemaReference,
+  type SchemaVersion,
 } from '@moldau/schemas/client/registry-client';
+import { rejectEncryptionRules } from '@moldau/schemas/client/encryption-rules';
 import { LostIdWait } from '@moldau/schemas/client/lost-id-wait';
 import { registerIfMissing, SchemaCache } from '@moldau/schemas/client/schema-cache';
 import { SchemaIdGuard, type SchemaIdGuardOptions } from '@moldau/schemas/client/schema-id-guard';
@@ -227,6 +229,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     const message = own?.recordName ?? this.#options.message;
     if (schemaId !== undefined) {
       const definition = await client.getSchema(schemaId);
+      rejectEncryptionRules(definition);
       const codec = await this.#parse(await client.resolve(definition), message);
       return toWriter(schemaId, codec, () => ({
         subject: this.#subject(topic, part, codec.recordName),
@@ -241,6 +244,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     const subject = this.#subject(topic, part, own?.recordName);
     if (useLatest === true) {
       const latest = await client.getVersion(subject).catch(explainUnregistered);
+      rejectEncryptionRules(latest);
       const codec = await this.#parse(await client.resolve(latest), message);
       return toWriter(latest.id, codec, () => ({ subject, definition: latest }));
     }
@@ -269,11 +273,12 @@ export class CachingSerde<T> implements RegistrySerde<T> {
   async #findId(subject: string, definition: SchemaDefinition, isRefresh: boolean): Promise<number> {
     const { client } = this.#context;
     const { autoRegister = true, normalize } = this.#options;
-    if (autoRegister && isRefresh)
-      return (await registerIfMissing(client, subject, definition, { normalize })).id;
-    const found = autoRegister
-      ? await client.register(subject, definition, { normalize })
-      : await client.lookup(subject, definition, { normalize }).catch(explainUnregistered);
+    const request = [subject, definition, { normalize }] as const;
+    const register = () => (isRefresh ? registerIfMissing(client, ...request) : client.register(...request));
+    const found: Pick<SchemaVersion, 'id' | 'ruleSet'> = await (autoRegister
+      ? register()
+      : client.lookup(...request).catch(explainUnregistered));
+    rejectEncryptionRules(found);
     return found.id;
   }
 

@@ -334,3 +334,12 @@ test('rejects unknown connection options, incomplete credentials and a path as t
   ] as const)
     assert.throws(() => new SchemaRegistry(options as never), message);
 });
+
+test('does not write a record that a rule of its schema must encrypt', async () => {
+  const { registry } = open();
+  const rule = { name: 'pii', kind: 'TRANSFORM', mode: 'WRITEREAD', type: 'ENCRYPT', tags: ['PII'] };
+  const { id } = await registry.register('t-value', { ...V1, ruleSet: { domainRules: [rule] } });
+  // The second schema is a new version, which inherits the rule.
+  for (const options of [V1, V2, { ...V1, autoRegister: false }, { useLatest: true }, { schemaId: id }])
+    await assert.rejects(registry.avro(options).encode({ id: 1 }, 't'), { message: /unencrypted/ });
+});

@@ -6,6 +6,7 @@
 import { createRoute, z } from '@hono/zod-openapi';
 import type { Kafka } from '@moldau/client';
 import { forEachConcurrent } from '@moldau/primitives';
+import { rejectEncryptionRules } from '@moldau/schemas/client/encryption-rules';
 import {
   type RegistryClient,
   RegistryError,
@@ -256,6 +257,7 @@ export function schemaEndpoints(options: RegistryOptions | undefined): Endpoints
       const schema = await registry.resolve(stored);
       const { encodeWithSchema } = await import('@moldau/schemas/client/record-encoder');
       try {
+        rejectEncryptionRules(stored);
         const bytes = encodeWithSchema(schema, stored.id, c.req.valid('json').json);
         return c.json({ base64: Buffer.from(bytes).toString('base64') }, 200);
       } catch (cause) {
