@@ -291,8 +291,13 @@ async function checkCompaction(f: Fixture, format: 'json' | 'avro'): Promise<voi
 
   // The tombstones already have their expiry, so this only makes the readers doubt.
   await configure(f, { 'delete.retention.ms': 1, 'min.cleanable.dirty.ratio': 1 });
-  assert.deepEqual(await readBoth(f, 'away', format, converters), [
-    'streams.deletes_missed',
+  await assert.rejects(readTable(f, 'away', format), {
+    code: 'DATA_LOST',
+    message: /compaction has removed/,
+  });
+  const acceptGaps = [topicOf(f).replaceAll('.', '-')];
+  assert.deepEqual(await readBoth(f, 'away', format, converters, acceptGaps), [
+    'streams.store_has_gap',
     'sink.deletes_missed',
   ]);
 }
@@ -309,8 +314,9 @@ async function readBoth(
   reader: string,
   format: 'json' | 'avro',
   converters: RawConfig,
+  acceptGaps: readonly string[] = [],
 ): Promise<string[]> {
-  const logged = await readTable(f, reader, format);
+  const logged = await readTable(f, reader, format, acceptGaps);
   const name = `${f.name}_${reader}`;
   if ((await f.sql(`select from pg_database where datname = '${name}'`)).length === 0) {
     await f.postgres.createDatabase(name);
@@ -325,7 +331,9 @@ async function readBoth(
   });
   const expected = await dump(f.postgres, f.name, 't');
   await f.until(async () => isDeepStrictEqual(await dump(f.postgres, name, 't'), expected));
-  return [...new Set(logged.map(({ event }) => event))].filter((event) => event.endsWith('deletes_missed'));
+  return [...new Set(logged.map(({ event }) => event))].filter((event) =>
+    /(deletes_missed|has_gap)$/.test(event),
+  );
 }
 
 /** Runs an application until its `cdcTable()` equals the table. Returns its log. */
@@ -333,12 +341,14 @@ async function readTable(
   f: Fixture,
   reader: string,
   format: 'json' | 'avro' = 'json',
+  acceptGaps: readonly string[] = [],
 ): Promise<LoggedEvent[]> {
   const logged: LoggedEvent[] = [];
   const options = {
     id: `${f.name}-${reader}`,
     stateDirectory: f.options.scratch(),
     logger: recordInto(logged),
+    acceptGaps,
   };
   await using app = streams(f.kafka, options);
   const value =

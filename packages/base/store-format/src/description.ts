@@ -45,6 +45,8 @@ export interface Description {
   readonly from: 'earliest' | 'latest';
   /** The time of the first start, or of the first after a reset. */
   readonly startedAtMs: number;
+  /** The inputs that a later topology has added, with the time of its first start. */
+  readonly addedInputs?: readonly (readonly [topic: string, startedAtMs: number])[];
 }
 
 /** The version of everything that an application stores in Kafka: its description, commits and topics. */
@@ -71,6 +73,7 @@ export function parseDescription(text: string): Description | undefined {
       ]) &&
       Number.isSafeInteger(revision) &&
       Number.isFinite(parsed.startedAtMs) &&
+      (parsed.addedInputs ?? []).every(([, startedAtMs]) => Number.isFinite(startedAtMs)) &&
       [inputs, outputs, parsed.queues, repartitionTopics, [mermaid]].every(areStrings) &&
       parsed.initialPartitions.every(([, count]) => Number.isSafeInteger(count)) &&
       stores.every((store) =>

@@ -183,26 +183,29 @@ describe('an application', { concurrency: true }, () => {
     assert.equal(apps[0]!.status.state, 'running');
   });
 
-  it('warns if retention has deleted rows from the topic of a cdcTable()', async () => {
+  it('does not start a cdcTable() whose rows retention has deleted, unless the gap is accepted', async () => {
     await using fixture = await createFixture();
     const { kafka, producer } = fixture;
-    const warned: unknown[] = [];
-    const logger = createLogger(
-      (_, { event, topic: name }) => event === 'streams.rows_expired' && warned.push(name),
-    );
-    const app = fixture.create({ logger });
-    for (const name of ['whole', 'expired']) {
+    for (const name of ['whole', 'expired'])
       await kafka.admin.topics.create({
         topic: name,
         partitions: 1,
         configs: { 'retention.ms': 86_400_000 },
       });
-      app.cdcTable(name, { key: (row: { id: number }) => row.id });
-    }
     await producer.send('expired', { value: '{}' });
     await kafka.admin.topics.deleteRecords({ topic: 'expired', partition: 0, before: 1 });
-    await app.start();
-    assert.deepEqual(warned, ['expired']);
+    const gaps: unknown[] = [];
+    const logger = createLogger(
+      (_, { event, store }) => event === 'streams.store_has_gap' && gaps.push(store),
+    );
+    const start = (acceptGaps: string[]) => {
+      const app = fixture.create({ logger, acceptGaps });
+      for (const name of ['whole', 'expired']) app.cdcTable(name, { key: (row: { id: number }) => row.id });
+      return app.start();
+    };
+    await assert.rejects(start([]), { code: 'DATA_LOST', message: /table expired .* whole\.table\.topics/ });
+    await start(['expired']);
+    assert.deepEqual(gaps, ['expired']);
   });
 
   it('commits the records before a failed one, and then stops', async () => {

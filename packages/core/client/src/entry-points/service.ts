@@ -19,7 +19,7 @@ export { type Leader, StateTopic } from '../service/state-topic.ts';
 
 // What retention and compaction remove from a topic.
 export { type ExpiryCheck, openExpiryCheck } from '../service/expiry-check.ts';
-export { canMissTombstones, describeCleanup } from '../service/topic-cleanup.ts';
+export { canMissTombstones, describeCleanup, hasMissedOldRecords } from '../service/topic-cleanup.ts';
 
 // Failed records: retries, the retry topic of a group, and dead letters.
 export {

@@ -1,7 +1,12 @@
 // Finds out what retention and compaction can have removed from a topic.
 
+import { days } from '@moldau/primitives';
+import { batchBaseOffset, batchRecordCount } from '@moldau/protocol/records';
 import type { OffsetLookup } from '../admin/list-offsets.ts';
 import type { Kafka } from '../kafka.ts';
+import type { TopicPartition } from '../record.ts';
+import { StaleStateError } from './partition-cursor.ts';
+import { StateReader } from './state-reader.ts';
 
 interface TopicCleanup {
   readonly compacts: boolean;
@@ -21,7 +26,12 @@ interface ReaderTimes {
   readonly nowMs: number;
   /** When the reader's copy was still empty, if that is known. */
   readonly startedAtMs: number | undefined;
+  readonly signal: AbortSignal;
 }
+
+type ReaderPlace = TopicPartition & { readonly offset: number };
+
+const DEFAULT_COMPACTION = { compacts: true, compactionLagMs: 0, deleteRetentionMs: days(1) };
 
 /**
  * Omits the topics that do not exist, or whose configs the client may not describe.
@@ -64,24 +74,68 @@ export async function describeCleanup(
  */
 export async function canMissTombstones(
   kafka: Kafka,
-  {
-    topic,
-    partition,
-    offset,
-  }: { readonly topic: string; readonly partition: number; readonly offset: number },
-  { nowMs, startedAtMs, signal }: ReaderTimes & { readonly signal: AbortSignal },
+  place: ReaderPlace,
+  times: ReaderTimes,
 ): Promise<boolean> {
+  if (place.offset === 0) return false;
+  const cleanup = (await describeCleanup(kafka, [place.topic], times.signal)).get(place.topic);
+  // A reader that has every record can still be before the marker of the last transaction.
+  return cleanup !== undefined && place.offset + 1 < (await findEndOfOld(kafka, place, cleanup, times));
+}
+
+/**
+ * Like `canMissTombstones()`, but it reads those old records, and returns true only if compaction has removed
+ * one of them. It assumes Kafka's defaults if it may not describe the topic's configs.
+ *
+ * @throws KafkaError
+ */
+export async function hasMissedOldRecords(
+  kafka: Kafka,
+  place: ReaderPlace,
+  times: ReaderTimes,
+): Promise<boolean> {
+  const { topic, partition, offset } = place;
   if (offset === 0) return false;
-  const cleanup = (await describeCleanup(kafka, [topic], signal)).get(topic);
-  if (cleanup?.compacts !== true) return false;
+  const cleanup = (await describeCleanup(kafka, [topic], times.signal)).get(topic) ?? DEFAULT_COMPACTION;
+  const end = await findEndOfOld(kafka, place, cleanup, times);
+  let hasGap = false;
+  const reader = new StateReader(kafka.cluster, {
+    topic,
+    partitions: [partition],
+    startOffset: offset,
+    maxLagMs: Infinity,
+    signal: times.signal,
+    apply({ bytes, at, fromOffset, nextOffset }) {
+      const span = nextOffset - Math.min(fromOffset, batchBaseOffset(bytes, at));
+      hasGap ||= fromOffset < end && batchRecordCount(bytes, at) < span;
+    },
+  });
+  try {
+    for (let next = offset; next < end; next = reader.position(partition)) {
+      await reader.readTo(partition, next + 1);
+      if (hasGap) return true;
+    }
+  } catch (error) {
+    // The log no longer has the offset, which the reader's own consumer reports.
+    if (!(error instanceof StaleStateError)) throw error;
+  }
+  return false;
+}
+
+/** Returns the offset before which compaction can have removed a tombstone that the reader needs. */
+async function findEndOfOld(
+  kafka: Kafka,
+  { topic, partition }: ReaderPlace,
+  { compacts, compactionLagMs, deleteRetentionMs }: typeof DEFAULT_COMPACTION,
+  { nowMs, startedAtMs, signal }: ReaderTimes,
+): Promise<number> {
   // A tombstone stays for this long after compaction has removed the row that the reader has seen.
-  if (startedAtMs !== undefined && nowMs - startedAtMs < cleanup.deleteRetentionMs) return false;
-  const completeSinceMs = nowMs - cleanup.compactionLagMs - cleanup.deleteRetentionMs;
-  if (completeSinceMs <= 0) return false;
+  if (!compacts || (startedAtMs !== undefined && nowMs - startedAtMs < deleteRetentionMs)) return 0;
+  const completeSinceMs = nowMs - compactionLagMs - deleteRetentionMs;
+  if (completeSinceMs <= 0) return 0;
   const list = async (at: OffsetLookup): Promise<number> =>
     (await kafka.admin.offsets.list([{ topic, partition, at }], { signal })).orThrow()[0]!.offset;
   const end = await list('latest');
   const firstRecent = await list({ time: completeSinceMs });
-  // A reader that has every record can still be before the marker of the last transaction.
-  return offset + 1 < (firstRecent < 0 ? end : firstRecent);
+  return firstRecent < 0 ? end : firstRecent;
 }

@@ -80,8 +80,9 @@ export interface StreamsOptions {
    */
   readonly ordering?: 'time' | 'arrival';
   /**
-   * The stores that may continue although they have missed records while a topology without them was running.
-   * Any other such store stops the application with INCOMPATIBLE_CHANGE. Default: none.
+   * The stores that may continue although they have missed records. Any other store stops the application:
+   * with INCOMPATIBLE_CHANGE if a topology without it was running, and with DATA_LOST if it is a table whose
+   * topic has lost changes to retention or compaction. Default: none.
    */
   readonly acceptGaps?: readonly string[];
   /** Receives the application's log events. Default: the client's logger. */

@@ -44,7 +44,7 @@ const REPARTITION = {
   'message.timestamp.type': 'CreateTime',
 };
 /** What `moldau cdc` creates. It is assumed if the application may not describe a topic's configs. */
-const CDC_CLEANUP = { compacts: true, expires: false, compactionLagMs: days(7) };
+const CDC_CLEANUP = { compacts: true, compactionLagMs: days(7) };
 /** Without a lag, every live record would count. A broker hardly compacts a record this soon. */
 const MIN_COMPACTION_LAG_MS = 60_000;
 const CDC_TOPIC_POLL_MS = 500;
@@ -127,7 +127,7 @@ export async function prepareTopics(
   await rejectAbandonedRecords(env, metadata, previous?.queues ?? [], signal);
   await ensureTopics(env, internal, existing, signal);
   await readLimits(env, internalTopics, signal);
-  await readCdcCleanup(env, counts, signal);
+  await readCompactionLags(env, signal);
   if (description !== previous) await metadata.writeDescription(description, signal);
   // The group leader reads the partition counts from the client's cache.
   await kafka.cluster.topics(
@@ -231,30 +231,12 @@ function listCdcTopics({ sources }: Topology): string[] {
   return sources.flatMap(({ topic, changeTime }) => (changeTime === undefined ? [] : topic));
 }
 
-async function readCdcCleanup(
-  env: Environment,
-  counts: ReadonlyMap<string, number>,
-  signal: AbortSignal,
-): Promise<void> {
+async function readCompactionLags(env: Environment, signal: AbortSignal): Promise<void> {
   const topics = listCdcTopics(env.topology);
   const cleanups = await describeCleanup(env.kafka, topics, signal);
   for (const topic of topics) {
-    const { compacts, expires, compactionLagMs } = cleanups.get(topic) ?? CDC_CLEANUP;
+    const { compacts, compactionLagMs } = cleanups.get(topic) ?? CDC_CLEANUP;
     if (compacts) env.compactionLags.set(topic, Math.max(compactionLagMs, MIN_COMPACTION_LAG_MS));
-    if (!expires) continue;
-    const starts = await env.kafka.admin.offsets.list(
-      Array.from({ length: counts.get(topic)! }, (_, partition) => ({
-        topic,
-        partition,
-        at: 'earliest' as const,
-      })),
-      { signal },
-    );
-    if (starts.values.some(({ offset }) => offset > 0))
-      env.logger.warn(
-        { event: 'streams.rows_expired', topic },
-        'retention has deleted change events, so a table that has not read them can lack rows',
-      );
   }
 }
 
@@ -265,7 +247,7 @@ async function readLimits(env: Environment, internal: readonly string[], signal:
   const outputs = [...topology.outputs, ...(typeof deadLetters === 'string' ? [deadLetters] : [])];
   await kafka.cluster.topics(outputs, { autoCreate: true, signal });
   const written = new Set([...outputs, ...internal]);
-  // The checks of a table's retention skip a topic that is denied, so this request reports it for them.
+  // The checks of a table assume defaults for a topic that is denied, so this request reports it for them.
   const tables = topology.sources.flatMap(({ topic, kind }) => (kind === 'table' ? topic : []));
   const resources = [...new Set([...written, ...tables, ...listCdcTopics(topology)])].map((name) => ({
     type: 'topic' as const,

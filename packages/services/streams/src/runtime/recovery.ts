@@ -13,12 +13,15 @@
 // - The offsets are read first, and that read waits for the previous owner's transaction (KIP-447). The end
 //   of a changelog then includes everything that was committed.
 // - A task never starts with a store that differs from the committed header.
+// - A table never starts after retention or compaction has removed a change that it needs, unless it is in
+//   `acceptGaps`.
 // - A task never starts without a `mapAsync()` in which its records wait.
 
 import type { Consumer, TopicPartition } from '@moldau/client';
 import {
-  canMissTombstones,
   checkPosition,
+  describeCleanup,
+  hasMissedOldRecords,
   type LogHistory,
   openLogReader,
   parsePosition,
@@ -100,6 +103,9 @@ export async function recoverTask(recovery: Recovery, task: TaskToRecover): Prom
   const offsets = await retry(env, signal, () =>
     Promise.all(task.inputs.map((input, index) => findOffset(input, committed[index]))),
   );
+  for (const [index, input] of task.inputs.entries())
+    if (committed[index] !== undefined)
+      await retry(env, signal, () => checkMissedDeletes(recovery, input, offsets[index]!.offset));
   return { offsets, coverage, rollBack };
 }
 
@@ -359,26 +365,54 @@ async function findStart(
     { topic, partition, at },
     { isolation: 'read_committed', signal },
   );
+  const lacksChanges = source.changeTime !== undefined && offset > 0;
+  // The source copies the table again after its topic has become compacted.
+  if (lacksChanges && (await describeCleanup(env.kafka, [topic], signal)).get(topic)?.expires !== false)
+    reportTableGap(
+      env,
+      topic,
+      `the first ${offset} offsets of ${topic}-${partition}, which retention has deleted`,
+      'It would lack rows. Set whole.table.topics=true on the source, and run the command in its status. For ' +
+        "another source, set the topic's cleanup.policy to compact, and take a new snapshot.",
+    );
   return { offset, isInGroup: false, isTentative: at === 'latest' };
 }
 
-/** Warns about the tables that a task has not read for so long that their topics can lack tombstones. */
-export async function reportMissedDeletes(
-  { env, description: { startedAtMs }, signal }: Recovery,
-  { inputs }: TaskToRecover,
-  { offsets }: RecoveredTask,
+/**
+ * Checks that a table can still read the tombstones that it needs.
+ *
+ * @throws StreamsError DATA_LOST
+ */
+async function checkMissedDeletes(
+  { env, description, signal }: Recovery,
+  { topic, partition, source }: InputPartition,
+  offset: number,
 ): Promise<void> {
-  for (const [index, { topic, partition, source }] of inputs.entries()) {
-    if (source.kind !== 'table') continue;
-    const place = { topic, partition, offset: offsets[index]!.offset };
-    if (
-      await retry(env, signal, () =>
-        canMissTombstones(env.kafka, place, { nowMs: env.clock.now(), startedAtMs, signal }),
-      )
-    )
-      env.logger.warn(
-        { event: 'streams.deletes_missed', ...place },
-        'table can keep deleted rows until a reset, because compaction can have removed unread tombstones',
+  if (source.kind !== 'table') return;
+  const startedAtMs = new Map(description.addedInputs).get(topic) ?? description.startedAtMs;
+  const times = { nowMs: env.clock.now(), startedAtMs, signal };
+  if (!(await hasMissedOldRecords(env.kafka, { topic, partition, offset }, times))) return;
+  reportTableGap(
+    env,
+    topic,
+    `records that compaction has removed from ${topic}-${partition} after offset ${offset - 1}`,
+    "They are older than the topic's delete.retention.ms, so the table can keep rows that were deleted.",
+  );
+}
+
+/** @throws StreamsError DATA_LOST unless the application accepts the gap in the table of the topic */
+function reportTableGap(
+  { topology, config, logger }: Environment,
+  topic: string,
+  records: string,
+  effect: string,
+): void {
+  for (const { name: store } of topology.stores.filter(({ reflects }) => reflects === topic)) {
+    if (config.acceptGaps?.includes(store) !== true)
+      throw dataLost(
+        topology.id,
+        `the table ${store} has missed ${records}. ${effect} To continue as it is, add "${store}" to \`acceptGaps\`.`,
       );
+    logger.warn({ event: 'streams.store_has_gap', store, records }, 'store has missed records');
   }
 }

@@ -27,7 +27,7 @@ import { type Assignment, taskId } from './assignor.ts';
 import { describeTopics, type Environment, retry, type TopicInfo } from './environment.ts';
 import { requireInternalTopics, requireTopics, toCounts } from './internal-topics.ts';
 import type { MetadataTopic } from './metadata-topic.ts';
-import { reportMissedDeletes, recoverTask } from './recovery.ts';
+import { recoverTask } from './recovery.ts';
 import { type Replica, Restorer } from './restorer.ts';
 import { Standby } from './standby.ts';
 import { Surveyor } from './surveyor.ts';
@@ -348,7 +348,6 @@ export class TaskManager {
     const { signal } = this.#stopped;
     const recovery = { ...this.#options, env, restorer: this.restorer, signal };
     const recovered = await recoverTask(recovery, assigned);
-    await reportMissedDeletes(recovery, assigned, recovered);
     signal.throwIfAborted();
     const retries = new RetryPolicy(config.retry ?? {}, env.kafka.cluster.random);
     recovered.rollBack();

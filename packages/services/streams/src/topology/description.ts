@@ -67,6 +67,12 @@ export function describeTopology(
   };
   const byName = new Map([...(previous?.stores ?? []), ...stores].map((store) => [store.name, store]));
   const backfills = [...new Set([...(previous?.backfills ?? []), ...added])];
+  const addedInputs = [
+    ...(previous?.addedInputs ?? []),
+    ...topicsOf(false).flatMap((topic) =>
+      previous === undefined || previous.inputs.includes(topic) ? [] : [[topic, clock.now()] as const],
+    ),
+  ];
   const next: Description = {
     format: APPLICATION_FORMAT,
     revision: previous?.revision ?? 0,
@@ -87,6 +93,7 @@ export function describeTopology(
     stateInputs: listStateInputs(topology),
     from: config.from ?? 'earliest',
     startedAtMs: previous === undefined ? clock.now() : previous.startedAtMs,
+    ...(addedInputs.length > 0 && { addedInputs }),
   };
   const isSame = JSON.stringify(next) === JSON.stringify(previous);
   return isSame ? previous! : { ...next, revision: next.revision + 1 };
