@@ -18,7 +18,10 @@ import { isAllowedPath } from '@moldau/primitives/config';
 import type { Disk, DiskFile } from '@moldau/runtime';
 import { NodeDisk } from '@moldau/runtime/node/files';
 
-export type LogFile = Pick<DiskFile, 'read' | 'size' | 'close'>;
+export interface LogFile extends Pick<DiskFile, 'read' | 'size' | 'close'> {
+  /** The file's modification time when it was opened, in ms since the Unix epoch. */
+  readonly modifiedMs: number;
+}
 
 export interface LogFiles extends Pick<Disk, 'list' | 'exists'> {
   /**
@@ -98,6 +101,7 @@ export function nodeLogFiles({ roots, allowedPaths }: LogLocations): LogFiles {
           throw error;
         }
         return {
+          modifiedMs: Number(stats.mtimeMs),
           read: async (target, position) => (await handle.read(target, 0, target.length, position)).bytesRead,
           size: async () => (await handle.stat()).size,
           close: () => handle.close(),

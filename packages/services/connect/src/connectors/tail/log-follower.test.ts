@@ -46,7 +46,8 @@ class LogFixture {
         realPath: (path: string) => Promise.resolve(path),
         open: async (path: string) => {
           if (path === this.unreadable) throw new Error('permission denied');
-          return (await disk.exists(path)) ? disk.open(path, { mode: 'read' }) : undefined;
+          if (!(await disk.exists(path))) return undefined;
+          return Object.assign(await disk.open(path, { mode: 'read' }), { modifiedMs: 0 });
         },
       },
       now: () => this.clock.monotonic(),

@@ -15,8 +15,9 @@
 //     access.log.1   same mark: the same file, renamed or copied
 //                    different mark, or too short: a different file
 //
-// After a rename, this module still has the file open. After a copy and truncation, it searches for the copy
-// in the same directory.
+// After a rename, this module still has the file open. After a copy and truncation, or a restart, it searches
+// the rotated files for the mark. A file that came and went while the source was stopped has no mark. It is
+// recognized by its name, and by a modification time after that of all rotated files that were accounted for.
 //
 // Invariants:
 // - Memory is bounded by one buffer.
@@ -34,6 +35,7 @@ import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
 import type { SourceTransactions } from '../../api/source-api.ts';
 import { errorMessage } from '../../toolkit/retry.ts';
 import { findFiles, type LogFile, type LogFiles } from './log-files.ts';
+import { findRotatedFiles, isRotatedName, MARK_BYTES, openRotatedFile } from './rotated-files.ts';
 
 export interface LogPosition {
   /** The read position, in bytes. */
@@ -53,6 +55,8 @@ export interface LogPosition {
  */
 export interface LogState extends Partial<LogPosition> {
   readonly rotated?: readonly LogPosition[];
+  /** Rotated files up to this modification time are read, are in `rotated`, or precede the first start. */
+  readonly rotatedUntilMs?: number | undefined;
 }
 
 export interface LogReader {
@@ -76,7 +80,6 @@ export interface LogReader {
 
 /** How long a rotated file is still polled after it last grew, in case a program is still writing to it. */
 const ROTATED_IDLE_TIMEOUT_MS = 30_000;
-const MARK_BYTES = 1024;
 /** One buffer can hold a million empty lines, and a record takes far more memory than its line. */
 const MAX_LINES = 10_000;
 const NEWLINE = 10;
@@ -157,10 +160,11 @@ export class LogFollower {
     let hasMore = false;
     await forEachLog((log) => log.detectRotation());
     await forEachLog((log) => log.openNewFile(logs));
+    await forEachLog((log) => log.findMissedFiles(logs));
     // A rotation can move a file from one log to another, so their offsets change together.
     await this.#storeOffsets(logs);
     await forEachLog(async (log) => {
-      if (await log.read()) hasMore = true;
+      if (await log.read(logs)) hasMore = true;
     });
     await this.#storeOffsets(logs);
     for (const { path, isFinished } of logs) if (isFinished) this.#logs.delete(path);
@@ -190,6 +194,9 @@ export class FollowedLog {
   #skipsExistingLines: boolean;
   #current: TrackedFile | undefined;
   #rotated: readonly TrackedFile[];
+  #rotatedUntilMs: number | undefined;
+  /** True after a start or a rotation, until the rotated files have been listed. */
+  #canHaveMissed = true;
   /** Halved whenever the brokers reject a line, until that line is alone. */
   #maxLines = MAX_LINES;
 
@@ -208,6 +215,7 @@ export class FollowedLog {
     });
     this.#current = position === undefined ? undefined : track({ position, mark, midLine });
     this.#rotated = (rotated ?? []).map(track);
+    this.#rotatedUntilMs = state.rotatedUntilMs;
   }
 
   get state(): LogState {
@@ -218,6 +226,7 @@ export class FollowedLog {
     return {
       ...(this.#current === undefined ? {} : toLogPosition(update(this.#current))),
       ...(this.#rotated.length === 0 ? {} : { rotated: this.#rotated.map(update).map(toLogPosition) }),
+      rotatedUntilMs: this.#rotatedUntilMs,
     };
   }
 
@@ -230,9 +239,14 @@ export class FollowedLog {
   async detectRotation(): Promise<void> {
     const current = this.#current;
     if (current === undefined) return;
-    const atPath = await this.#openIfSame(this.path, current);
+    const atPath = await this.#openIf(this.#reader.files.open(this.path), async (file) => {
+      // Every file has the mark of an empty one. But the file that is open cannot be shorter than itself.
+      const isLonger = current.file !== undefined && (await file.size()) > (await current.file.size());
+      return !isLonger && (await hasSameMark(file, current));
+    });
     if (atPath === undefined) {
       this.#current = undefined;
+      this.#canHaveMissed = true;
       this.#rotated = [...this.#rotated, { ...current, grewAt: this.#reader.now() }];
     } else if (current.file === undefined) this.#current = { ...current, file: atPath };
     else await atPath.close();
@@ -255,8 +269,14 @@ export class FollowedLog {
     }
   }
 
-  /** Step 3: reads one buffer from each file. Resolves to true if more lines may be available. */
-  async read(): Promise<boolean> {
+  /** Step 3: tracks the files that were rotated before they could be opened at the path. */
+  async findMissedFiles(logs: readonly FollowedLog[]): Promise<void> {
+    if (this.#canHaveMissed && !this.isFinished) await this.#scanRotated(logs);
+    this.#canHaveMissed = false;
+  }
+
+  /** Step 4: reads one buffer from each file. Resolves to true if more lines may be available. */
+  async read(logs: readonly FollowedLog[]): Promise<boolean> {
     let hasMore = false;
     for (const tracked of this.#rotated) {
       const found = await this.#locate(tracked);
@@ -266,6 +286,9 @@ export class FollowedLog {
       const { next, isPartial } = await this.#readLines(found, isIdle);
       hasMore ||= isPartial;
       const isDone = isIdle && next === found && !isPartial;
+      // The last writes have changed the file's time. Without its mark, it would count as missed.
+      for (const log of isDone ? logs : [])
+        if (log === this || isRotatedName(this.path, log.path)) await log.#scanRotated(logs);
       this.#replaceRotated(found, isDone ? undefined : next);
       if (isDone) await found.file?.close();
     }
@@ -316,27 +339,93 @@ export class FollowedLog {
 
   async #findCopy(logPosition: LogPosition): Promise<LogFile | undefined> {
     const { files } = this.#reader;
-    const path = await files.realPath(this.path);
-    const slash = path.lastIndexOf('/');
-    const directory = path.slice(0, slash) || '/';
-    const name = path.slice(slash + 1);
-    for (const entry of (await files.exists(directory)) ? await files.list(directory) : []) {
-      if (entry.kind !== 'file' || entry.name === name || !entry.name.startsWith(name)) continue;
-      const file = await this.#openIfSame(`${directory}/${entry.name}`, logPosition);
+    for (const { path } of await findRotatedFiles(files, await files.realPath(this.path))) {
+      // A damaged old file must not hide the copy.
+      const matches = (file: LogFile) => hasSameMark(file, logPosition).catch(ignoreIfDamaged);
+      const file = await this.#openIf(openRotatedFile(files, path), matches);
       if (file !== undefined) return file;
     }
     return undefined;
   }
 
-  async #openIfSame(path: string, logPosition: LogPosition): Promise<LogFile | undefined> {
-    const file = await this.#reader.files.open(path);
-    let isSame = false;
+  /** Adds the missed files to `#rotated`, and advances `#rotatedUntilMs` over the others. */
+  async #scanRotated(logs: readonly FollowedLog[]): Promise<void> {
+    const { files, now } = this.#reader;
+    const untilMs = this.#rotatedUntilMs;
+    const real = await files.realPath(this.path);
+    // Another log can have a subdirectory. It counts as this log's only if one of its files has a known mark.
+    const directories = new Set([real.slice(0, real.lastIndexOf('/'))]);
+    const found: { file: LogFile; directory: string; path: string }[] = [];
     try {
-      isSame = file !== undefined && (await hasSameMark(file, logPosition));
+      for (const { directory, path, isCertain } of await findRotatedFiles(files, real)) {
+        // Old files can belong to another user. #locate() reports an error for a file that is needed.
+        const file = isCertain ? await openRotatedFile(files, path).catch(() => undefined) : undefined;
+        if (file === undefined) continue;
+        found.push({ file, directory, path });
+        if (untilMs !== undefined && !directories.has(directory) && (await this.#hasMarkOf(file)))
+          directories.add(directory);
+        // A log can have more rotated files than the process may open.
+        if (untilMs === undefined || file.modifiedMs <= untilMs) await file.close();
+      }
+      found.sort((a, b) => a.file.modifiedMs - b.file.modifiedMs);
+      let nextUntilMs = untilMs ?? 0;
+      let hasUnread = false;
+      for (const { file, directory, path } of found) {
+        const isNew = untilMs !== undefined && file.modifiedMs > untilMs && directories.has(directory);
+        if (isNew && !(await FollowedLog.#isAccountedFor(file, path, logs))) {
+          // A restart must find such a file again, until a line of it has given it a mark.
+          hasUnread = true;
+          if (!(await this.#isOpenAsUnread(file)))
+            this.#rotated = [
+              ...this.#rotated,
+              { position: 0, mark: await markAt(file, 0), file, grewAt: now() },
+            ];
+        }
+        if (!hasUnread) nextUntilMs = Math.max(nextUntilMs, file.modifiedMs);
+      }
+      this.#rotatedUntilMs = nextUntilMs;
     } finally {
-      if (!isSame) await file?.close();
+      for (const { file } of found) {
+        const isOpen = untilMs !== undefined && file.modifiedMs > untilMs;
+        if (isOpen && !this.#rotated.some((tracked) => tracked.file === file)) await file.close();
+      }
     }
-    return isSame ? file : undefined;
+  }
+
+  static async #isAccountedFor(file: LogFile, path: string, logs: readonly FollowedLog[]): Promise<boolean> {
+    if (logs.some((log) => log.path === path) || (await readHead(file)).length === 0) return true;
+    for (const log of logs) if (await log.#hasMarkOf(file)) return true;
+    return false;
+  }
+
+  async #hasMarkOf(file: LogFile): Promise<boolean> {
+    for (const tracked of [...this.#rotated, this.#current])
+      if (tracked !== undefined && isIdentifiable(tracked))
+        if (await hasSameMark(file, tracked).catch(ignoreIfDamaged)) return true;
+    return false;
+  }
+
+  /** Whether the file, or its original, is tracked but has no mark yet. */
+  async #isOpenAsUnread(file: LogFile): Promise<boolean> {
+    const head = await readHead(file);
+    for (const tracked of [...this.#rotated, this.#current])
+      if (tracked?.position === 0 && tracked.file !== undefined)
+        if ((await readHead(tracked.file)).subarray(0, head.length).equals(head)) return true;
+    return false;
+  }
+
+  async #openIf(
+    opening: Promise<LogFile | undefined>,
+    matches: (file: LogFile) => Promise<boolean>,
+  ): Promise<LogFile | undefined> {
+    const file = await opening;
+    let isMatch = false;
+    try {
+      isMatch = file !== undefined && (await matches(file));
+    } finally {
+      if (!isMatch) await file?.close();
+    }
+    return isMatch ? file : undefined;
   }
 
   /**
@@ -387,6 +476,17 @@ async function markAt(file: LogFile, position: number): Promise<string> {
   const bytes = new Uint8Array(Math.min(position, MARK_BYTES));
   const length = bytes.length === 0 ? 0 : await file.read(bytes, position - bytes.length);
   return length < bytes.length ? '' : createHash('sha256').update(bytes).digest('base64url').slice(0, 16);
+}
+
+/** A file that cannot be decompressed counts as empty. */
+async function readHead(file: LogFile): Promise<Buffer> {
+  const head = Buffer.alloc(MARK_BYTES);
+  return head.subarray(0, Number(await file.read(head, 0).catch(ignoreIfDamaged)));
+}
+
+function ignoreIfDamaged(error: NodeJS.ErrnoException): false {
+  if (error.code !== 'Z_DATA_ERROR') throw error;
+  return false;
 }
 
 async function hasSameMark(file: LogFile, { position, mark }: LogPosition): Promise<boolean> {
