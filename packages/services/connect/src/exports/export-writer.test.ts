@@ -297,7 +297,7 @@ void test('rejects a record whose path is too long or reserved, and keeps a rout
   assert.equal(await writer.flush(true), 5);
   assert.deepEqual(rejected, [0, 1, 2]);
   const names = (await disk.list('/export')).map(({ name }) => name);
-  assert.deepEqual(names.sort(), ['%2E.', '..%2F..%2Fetc', '_moldau']);
+  assert.deepEqual(names.sort(), ['%2E%2E', '..%2F..%2Fetc', '_moldau']);
 });
 
 void test('writes buffered records to the disk when they exceed the memory budget', async () => {

@@ -5,7 +5,7 @@
 //     by time              'year'=YYYY/'month'=MM  ──>  year=2026/month=12
 //
 // Invariants:
-// - Each value from a record becomes exactly one path segment, which is never `.` or `..`.
+// - Each value from a record becomes exactly one path segment, which every store accepts as a name.
 // - Values with different text get different segments. A null or missing value has the text `null`.
 // - A value that cannot be a segment causes a DataError. It is never truncated.
 
@@ -39,9 +39,12 @@ export const DAILY = "'year'=YYYY/'month'=MM/'day'=dd";
 export const MAX_SEGMENT_BYTES = 255;
 /**
  * Matches the characters that must be escaped in a path segment: those that Hive's FileUtils.escapePathName
- * escapes, plus `;`, which WebHDFS misreads.
+ * escapes, plus `;`, which WebHDFS misreads. Azure and Windows have no name that ends with a dot, and HDFS
+ * reserves `.snapshot`.
  */
-const UNSAFE = /[\p{Cc}"#%'*/:=?\\{[\]^;\uFFFE\uFFFF]|^\.(?=\.?$)/gu;
+const UNSAFE = /[\p{Cc}"#%'*/:=?\\{[\]^;\uFFFE\uFFFF]|^\.(?=\.?$|snapshot$)|\.$/gu;
+/** As in Hive, these are escaped only on Windows, so that other systems keep readable names. */
+const UNSAFE_ON_WINDOWS = /[<>|]| $|^(?:con|prn|aux|nul|com\d|lpt\d)(?=\.|$)/gi;
 const MINUTE_MS = 60_000;
 const MIN_TIME = Date.parse('0001-01-02T00:00Z');
 const MAX_TIME = Date.parse('9999-12-31T00:00Z');
@@ -53,10 +56,11 @@ const QUOTED_OR_LETTERS = /'[^']*'|([A-Za-z])\1*/g;
 const LETTERS = 'yYMdDEHhkKmsSa';
 
 /** Percent-encodes the characters that are unsafe in a path segment. Hive and Spark decode them. */
-export function escapeSegment(text: string): string {
+export function escapeSegment(text: string, platform = process.platform): string {
   const escape = (char: string): string =>
     Buffer.from(char).toString('hex').toUpperCase().replaceAll(/../g, '%$&');
-  return wellFormed(text).replaceAll(UNSAFE, escape);
+  const segment = wellFormed(text).replaceAll(UNSAFE, escape);
+  return platform === 'win32' ? segment.replaceAll(UNSAFE_ON_WINDOWS, escape) : segment;
 }
 
 export const byKafkaPartition: Partitioner = ({ partition }) => `partition=${partition}`;
