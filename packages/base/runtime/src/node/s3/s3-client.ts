@@ -160,6 +160,9 @@ export class S3Client {
     if (status < 300) return read(response, signal);
     const region = headers['x-amz-bucket-region']?.toString();
     const error = new S3Error(action, { status, body: await readText(response), region }, ifDenied);
+    // A proxy without a route also responds with 404. The caller would take the object for lost.
+    if (request.key !== undefined && error.code === 'NOT_FOUND' && error.s3Code === '')
+      throw new ObjectStoreError('UNAVAILABLE', 'HTTP 404, but not from an object store');
     this.#adjustAfterError(error, headers.date);
     throw error;
   }

@@ -20,7 +20,7 @@ import { Sha256 } from '@smithy/core/checksum';
 import { loadConfig } from '@smithy/core/config';
 import { SignatureV4 } from '@smithy/signature-v4';
 import { ObjectStoreError } from '../../object-store.ts';
-import { type HttpTransport, readBounded, toReason } from '../buckets/http-transport.ts';
+import { type HttpTransport, readBounded, toErrorCode, toReason } from '../buckets/http-transport.ts';
 
 const MAX_CREDENTIALS_BYTES = 64 * 1024;
 /** All requests wait for the same credentials, so a request for them must not hang. */
@@ -51,6 +51,20 @@ interface AwsRequest {
   readonly body?: string | Uint8Array;
 }
 
+/** The fields that the AWS libraries add to an error. */
+interface ProviderError extends NodeJS.ErrnoException {
+  readonly $metadata?: { readonly httpStatusCode?: number };
+}
+
+/** If the service that one of these names fails, the libraries only say that no source has credentials. */
+const SERVICE_VARIABLES = [
+  'AWS_CONTAINER_CREDENTIALS_FULL_URI',
+  'AWS_CONTAINER_CREDENTIALS_RELATIVE_URI',
+  'AWS_EC2_METADATA_SERVICE_ENDPOINT',
+];
+/** STS reports these temporary conditions with the status 400. */
+const TEMPORARY_STS_ERRORS = /^(?:Throttling|IDPCommunicationError|ExpiredToken)/;
+
 export class S3Signer {
   readonly #region: string;
   readonly #staticCredentials: S3Credentials | undefined;
@@ -69,8 +83,7 @@ export class S3Signer {
    * Returns the signed request headers.
    *
    * @throws ObjectStoreError if no credentials are found. The code is `UNAVAILABLE` if an earlier call found
-   *   credentials, because the credential provider is then probably unreachable. Otherwise the code is
-   *   `NON_RETRIABLE`.
+   *   credentials, or if a credential service can be down. Otherwise the code is `NON_RETRIABLE`.
    */
   async sign(request: AwsRequest, nowMs: number): Promise<Record<string, string>> {
     try {
@@ -80,9 +93,12 @@ export class S3Signer {
     } catch (error) {
       this.reloadCredentials();
       // The message from the library lists the sources that it tried and contains no secrets.
+      const reason = toReason((error as Error).message);
+      if (isServiceOutage(error as ProviderError))
+        throw new ObjectStoreError('UNAVAILABLE', `the credential service issued no credentials (${reason})`);
       throw new ObjectStoreError(
         this.#hadCredentials ? 'UNAVAILABLE' : 'NON_RETRIABLE',
-        `no credentials were found (${toReason((error as Error).message)}). Set AWS_ACCESS_KEY_ID and ` +
+        `no credentials were found (${reason}). Set AWS_ACCESS_KEY_ID and ` +
           'AWS_SECRET_ACCESS_KEY, name a profile in AWS_PROFILE, or attach an IAM role to this machine',
       );
     }
@@ -117,6 +133,12 @@ export async function loadS3Config(): Promise<S3Config> {
     loadConfigValue(['AWS_CA_BUNDLE'], 'ca_bundle'),
   ]);
   return { endpoint, region, ca: caFile === undefined ? undefined : await readCaBundle(caFile) };
+}
+
+function isServiceOutage({ name, $metadata }: ProviderError): boolean {
+  if ($metadata === undefined) return SERVICE_VARIABLES.some((variable) => Boolean(process.env[variable]));
+  // A request without a status got no response.
+  return toErrorCode($metadata.httpStatusCode ?? 503) === 'UNAVAILABLE' || TEMPORARY_STS_ERRORS.test(name);
 }
 
 async function readCaBundle(file: string): Promise<string> {
