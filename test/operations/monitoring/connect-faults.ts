@@ -9,7 +9,7 @@ import type { Fault } from './fault.ts';
 
 export const CONNECT_FAULTS: readonly Fault[] = [
   destinationFault('destination-unavailable', 503, 'MoldauConnectorStalled'),
-  destinationFault('destination-rejects', 401, 'MoldauConnectorFailed'),
+  destinationFault('destination-rejects', 401, 'MoldauConnectorFailed', { 'max.retries': '0' }),
   // The default would also stall the sink, because all its records are rejected.
   destinationFault('records-rejected', 400, 'MoldauConnectorDeadLetters', {
     'errors.tolerance': 'all',

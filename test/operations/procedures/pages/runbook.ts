@@ -298,13 +298,14 @@ const connectors = defineProcedure({
     await assertShows(site, stalled, /topic.*orders/i);
     await host.sh('curl -s -X PUT http://127.0.0.1:9070/collect');
     await assertShows(site, refused, /collect +0 +method +1/);
-    await site.produce('orders', ['{"id":1}']);
+    // No sink skips a change of a table, so its rejection fails the connector.
+    await site.produce('orders', ['{"op":"c","before":null,"after":{"id":1},"source":{}}']);
     await assertShows(site, stalled, /ECONNREFUSED|refused/);
 
-    const respond = `response.writeHead(fs.existsSync('${DATA}.accept') ? 200 : 401).end()`;
+    const respond = `response.writeHead(fs.existsSync('${DATA}.accept') ? 200 : 422).end()`;
     const destination = `http.createServer((_, response) => ${respond}).listen(8000, () => console.log('READY now'))`;
     await host.start(`/opt/moldau/libexec/node -e "${destination}"`);
-    await assertShows(site, failed, /FAILED[^]*401/);
+    await assertShows(site, failed, /FAILED[^]*422/);
     host.write(`${DATA}.accept`, '');
     await diagnose(site, restart);
     await eventually(

@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { freePort } from '@moldau/runtime/test-support';
-import { ConnectorFailure } from '../api/connector.ts';
+import { AccessError } from '../toolkit/access-error.ts';
 import { openSink } from '../../test-support/open-sink.ts';
 
 const CREDENTIALS = { 'connection.username': 'shop', 'connection.password': 'hidden' };
@@ -18,15 +18,19 @@ const sinks = (url: string): Readonly<Record<string, Readonly<Record<string, str
   s3: { 's3.bucket.name': 'shop', 'store.url': url, ...KEYS },
 });
 
-void test('fails immediately on rejected credentials, and names the configs that hold them', async (t) => {
+void test('waits after rejected credentials, except in a dry run, and names their configs', async (t) => {
   const errorBody = '<Error><Code>InvalidAccessKeyId</Code><Message>no such key</Message></Error>';
   const server = createServer((_, response) => response.writeHead(401).end(errorBody)).listen(0, '127.0.0.1');
   await once(server, 'listening');
   t.after(() => server.close());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   for (const [name, config] of Object.entries(sinks(url))) {
-    await assert.rejects(openSink({ 'connector.class': name, ...config }), (error: Error) => {
-      assert.ok(error instanceof ConnectorFailure, `${name}: ${error.message}`);
+    const sink = await openSink({ 'connector.class': name, ...config });
+    await assert.rejects(sink.openPartition({ topic: 'clicks', partition: 0 }, t.signal), AccessError);
+    await sink.close?.();
+    const dryRun = { topics: [], records: [], reject() {} };
+    await assert.rejects(openSink({ 'connector.class': name, ...config }, dryRun), (error: Error) => {
+      assert.ok(error instanceof AccessError, `${name}: ${error.message}`);
       assert.match(error.message, name === 's3' ? /"aws.secret.access.key"/ : /"connection.password"/);
       assert.doesNotMatch(error.message, /hidden/);
       return true;

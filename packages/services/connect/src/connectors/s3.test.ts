@@ -176,7 +176,7 @@ for (const behavior of ['ignores', 'rejects'])
       });
       await once(proxy.listen(0, '127.0.0.1'), 'listening');
       t.after(() => proxy.close().closeAllConnections());
-      const opening = openSink({
+      const sink = await openSink({
         'connector.class': 's3',
         's3.bucket.name': name,
         'topics.dir': prefix,
@@ -184,8 +184,8 @@ for (const behavior of ['ignores', 'rejects'])
         'aws.access.key.id': credentials!.accessKeyId,
         'aws.secret.access.key': credentials!.secretAccessKey,
       });
-      await assert.rejects(opening, {
-        name: 'ConnectorFailure',
+      await assert.rejects(sink.openPartition({ topic: 'clicks', partition: 0 }, t.signal), {
+        name: 'AccessError',
         message: /is not safe to use.*If-None-Match/,
       });
     },

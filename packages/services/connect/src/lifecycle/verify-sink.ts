@@ -14,6 +14,7 @@ import type { SinkRecord } from '../api/writer-api.ts';
 import type { PlannedSink } from '../plan/connector-plan.ts';
 import { TaskScope } from '../runtime/task-scope.ts';
 import { convertRecords, type RawConsumerRecord } from '../sink/convert-records.ts';
+import { AccessError } from '../toolkit/access-error.ts';
 import { isCertificateError } from '../toolkit/http-client.ts';
 import { asSentence, errorMessage, isTransient } from '../toolkit/retry.ts';
 
@@ -52,7 +53,8 @@ export async function probeSink(
   const failures = await runInScope(kafka, PROBE_TIMEOUT_MS, (scope) =>
     openDryRun(planned, kafka, scope, { topics: [], records: [], reject() {} }),
   );
-  const isError = (failure: unknown): boolean => !isTransient(failure) || isCertificateError(failure);
+  const isError = (failure: unknown): boolean =>
+    !isTransient(failure) || failure instanceof AccessError || isCertificateError(failure);
   return {
     errors: failures.filter(isError).map(errorMessage),
     warnings: failures

@@ -14,6 +14,7 @@ import { partitionKey, sleep } from '@moldau/primitives';
 import { ConnectorFailure, RetriableError, RewindError } from '../api/connector.ts';
 import type { BufferingSinkWriter, SetAsideTable } from '../api/writer-api.ts';
 import { BlockedError } from '../toolkit/blocked-error.ts';
+import { LookAheadError } from '../toolkit/look-ahead-error.ts';
 import {
   asSentence,
   createRetryLoop,
@@ -162,6 +163,7 @@ export class PartitionRetries {
     if (partition.signal.aborted) return;
     const isRepeated = this.#retries.has(partitionKey(partition));
     const retry = this.#getOrCreate(partition, pipeline.durable);
+    if (error instanceof LookAheadError) retry.skipped = pipeline.skipped;
     if (isRepeated || error.cause instanceof RetriableError) {
       const delayMs = retry.loop.reportFailure(error);
       retryOptions.onFailure(error, delayMs);

@@ -14,8 +14,9 @@ import {
   probeObjectStore,
 } from '@moldau/runtime';
 import type { BucketOptions } from '@moldau/runtime/node/buckets';
-import { ConnectorFailure, RetriableError, type SinkContext } from '../api/connector.ts';
+import { RetriableError, type SinkContext } from '../api/connector.ts';
 import type { ConfigDef } from '../config/config-def.ts';
+import { AccessError } from '../toolkit/access-error.ts';
 import { ConfinedDisk } from '../toolkit/allowed-files.ts';
 import { caHint, loadCa } from '../toolkit/http-client.ts';
 import { asSentence, probeDestination } from '../toolkit/retry.ts';
@@ -35,7 +36,7 @@ interface ExportBucket {
   readonly stagingDirectory: string;
   /** The config to name if the store is unreachable. */
   readonly locationConfig: string;
-  /** Ends the message of a permanent error. */
+  /** Ends the message if the store refuses the sink. */
   readonly hint: string;
 }
 
@@ -167,7 +168,7 @@ export async function connectExportBucket(
       if (!(error instanceof ObjectStoreError)) throw error;
       if (error.code === 'UNAVAILABLE')
         throw new RetriableError(`${error.message} ("${locationConfig}")${caHint(error)}`, { cause: error });
-      throw new ConnectorFailure(`${asSentence(error.message)} ${hint}`, { cause: error });
+      throw new AccessError(`${asSentence(error.message)} ${hint}`, { cause: error });
     });
   const connectAndProbe = async (): Promise<ObjectStore> => {
     const store = await connectToBucket();

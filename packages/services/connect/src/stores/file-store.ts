@@ -13,6 +13,7 @@ import { dirname } from 'node:path';
 import type { TableStore } from '@moldau/archive-format/table-store';
 import { type Disk, DiskError, makeDurableDirectory, ObjectStoreError } from '@moldau/runtime';
 import { ConnectorFailure, RetriableError } from '../api/connector.ts';
+import { AccessError } from '../toolkit/access-error.ts';
 
 export interface FileStore extends TableStore {
   /** Copies or moves a complete local file to `to`, and verifies that `bytes` bytes have arrived. */
@@ -37,6 +38,9 @@ const PERMANENT_SYSTEM_CODES: ReadonlySet<unknown> = new Set([
   'ELOOP',
 ]);
 
+/** A directory also denies access while its volume is not mounted. */
+const DENIED_SYSTEM_CODES: ReadonlySet<unknown> = new Set(['EACCES', 'EPERM']);
+
 /**
  * Converts a disk or object store error to a RetriableError or ConnectorFailure. Returns other errors
  * unchanged.
@@ -44,8 +48,9 @@ const PERMANENT_SYSTEM_CODES: ReadonlySet<unknown> = new Set([
 export function classify(error: unknown): unknown {
   if (!(error instanceof DiskError || error instanceof ObjectStoreError)) return error;
   const systemCode = (error.cause as { code?: unknown } | undefined)?.code;
-  const permanent =
-    error.code === 'DENIED' || error.code === 'NON_RETRIABLE' || PERMANENT_SYSTEM_CODES.has(systemCode);
+  if (error.code === 'NON_RETRIABLE' || DENIED_SYSTEM_CODES.has(systemCode))
+    return new AccessError(error.message, { cause: error });
+  const permanent = error.code === 'DENIED' || PERMANENT_SYSTEM_CODES.has(systemCode);
   return new (permanent ? ConnectorFailure : RetriableError)(error.message, { cause: error });
 }
 

@@ -9,6 +9,7 @@ import { createLogger } from '@moldau/client/logger';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { imitateS3, ScriptedS3, POSIX_ONLY } from '@moldau/runtime/test-support';
 import { storeContract } from '../../test-support/store-contract.ts';
+import { RetriableError } from '../api/connector.ts';
 import { checkStoreConfig, openStore } from './open-store.ts';
 
 type Config = Parameters<typeof checkStoreConfig>[0];
@@ -68,9 +69,22 @@ void test('a bucket keeps the contract, and checking it leaves nothing behind', 
 void test('a bucket without conditional writes can be read, but not written', async (t) => {
   const { opened } = await openBucketStore(t, imitateS3({ ignoresIfNoneMatch: true }));
   assert.deepEqual(await opened.store.list('data'), []);
-  const failure = /^ConnectorFailure: .*If-None-Match.*"url"/;
+  const failure = /^AccessError: .*If-None-Match.*"url"/;
   await assert.rejects(opened.checkWritable(), failure);
   await assert.rejects(opened.store.write('data/a', BYTE), failure);
+});
+
+void test("waits while a bucket denies access, and takes no proxy's 404 for a missing file", async (t) => {
+  const bucket = imitateS3();
+  let status: number | undefined = 403;
+  const { opened } = await openBucketStore(t, (request) => (status ? { status } : bucket(request)));
+  await assert.rejects(opened.store.write('data/a', BYTE), RetriableError);
+  status = undefined;
+  await opened.store.write('data/a', BYTE);
+  await opened.store.read('data/a');
+  for (status of [301, 401, 403, 404]) await assert.rejects(opened.store.read('data/a'), RetriableError);
+  status = undefined;
+  assert.deepEqual(await opened.store.read('data/a'), Uint8Array.of(1));
 });
 
 void test('reading or checking a missing bucket does not create it', async (t) => {

@@ -17,6 +17,7 @@ import { bucketScheme, parseBucketUrl } from '@moldau/runtime/bucket-url';
 import { type ConnectorContext, ConnectorFailure, RetriableError } from '../api/connector.ts';
 import type { WorkerCredentials } from '../api/connector.ts';
 import { important, nonEmptyString, optional, type ParsedConfig, secret, url } from '../config/config-def.ts';
+import { AccessError } from '../toolkit/access-error.ts';
 import { ConfinedDisk } from '../toolkit/allowed-files.ts';
 import {
   CA_CONFIG_DEF,
@@ -301,9 +302,9 @@ async function listAll(files: FileStore, directory: string): Promise<string[]> {
 
 function rethrowWithHint(cause: unknown, hint: string): never {
   const error = classify(cause);
-  if (!(error instanceof RetriableError || error instanceof ConnectorFailure)) throw error;
-  const Failure = error instanceof RetriableError ? RetriableError : ConnectorFailure;
-  throw new Failure(`${asSentence(error.message + caHint(cause))} ${hint}`, { cause });
+  const Failure = [AccessError, RetriableError, ConnectorFailure].find((type) => error instanceof type);
+  if (Failure === undefined) throw error;
+  throw new Failure(`${asSentence((error as Error).message + caHint(cause))} ${hint}`, { cause });
 }
 
 /** Returns undefined for a path. A drive letter is no scheme. */

@@ -16,6 +16,7 @@ import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { ConnectorFailure, RetriableError, type WorkerCredentials } from '../api/connector.ts';
 import { important, nonEmptyString, optional, type ParsedConfig, secret } from '../config/config-def.ts';
+import { AccessError } from '../toolkit/access-error.ts';
 import {
   basicAuthHeader,
   type HttpEndpoint,
@@ -104,7 +105,7 @@ export class WebHdfsClient {
   /**
    * Sends a request to the active NameNode, and follows no redirect.
    *
-   * @throws RetriableError if no NameNode is active, or ConnectorFailure if it rejects the credentials
+   * @throws RetriableError if no NameNode is active, or AccessError if it rejects the credentials
    */
   async send(operation: Operation): Promise<Reply> {
     const failures: RetriableError[] = [];
@@ -122,7 +123,7 @@ export class WebHdfsClient {
         if (isLast || reply.status < 400 || reply.exception !== undefined) return reply;
         failures.push(new RetriableError(`${this.#describe(url)} responded with status ${reply.status}`));
       } catch (error) {
-        if (!(error instanceof RetriableError)) throw error;
+        if (!(error instanceof RetriableError) || error instanceof AccessError) throw error;
         failures.push(error);
       }
     }
@@ -193,7 +194,7 @@ export class WebHdfsClient {
     if (reply.status !== 401) return reply;
     if (usesKerberos) throw this.#rejectedTicketError(base, reply);
     if (!this.#mayUseKerberos)
-      throw new ConnectorFailure(
+      throw new AccessError(
         `${this.#describe(base)} denied access (status 401). For Kerberos, start the worker with a keytab ` +
           'in KRB5_CLIENT_KTNAME, and set neither "hadoop.user" nor "delegation.token". For Knox, check ' +
           '"connection.username" and "connection.password".',
@@ -235,7 +236,7 @@ export class WebHdfsClient {
     const isDataNode = (to: URL): boolean =>
       to.pathname.startsWith('/webhdfs/v1/') && (to.protocol === url.protocol || to.protocol === 'https:');
     if (location !== undefined && !this.#isNameNode(location) && !isDataNode(location))
-      throw new ConnectorFailure(
+      throw new AccessError(
         `${this.#describe(url.href)} redirects to ${location.origin}${location.pathname}, which is not a ` +
           "DataNode's WebHDFS with the same protection. Behind a gateway, use the address that it redirects to.",
       );

@@ -153,8 +153,8 @@ void test('follows a redirect to another server only for WebHDFS, and without th
     credentials: { 'connection.username': 'knox', 'connection.password': 'pw' },
     endpoint: { configKey: 'url', timeoutMs: 60_000 },
   });
-  await assert.rejects(store.read('secret'), /^ConnectorFailure: .* redirects to .*meta-data, which is not/);
-  await assert.rejects(store.write('secret', Buffer.of(1)), /^ConnectorFailure: .* redirects to/);
+  await assert.rejects(store.read('secret'), /^AccessError: .* redirects to .*meta-data, which is not/);
+  await assert.rejects(store.write('secret', Buffer.of(1)), /^AccessError: .* redirects to/);
   assert.deepEqual(received, []);
   await store.write('a', Buffer.of(1)).catch(() => {});
   assert.deepEqual(received[0], ['/webhdfs/v1/a', undefined]);
@@ -179,7 +179,7 @@ void test('reads only the start of an endless error, and does not retry a perman
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.after(() => server.close().closeAllConnections());
   const store = createStore(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
-  await assert.rejects(store.read('denied'), /^ConnectorFailure: .* failed: Permission denied$/);
+  await assert.rejects(store.read('denied'), /^AccessError: .* failed: Permission denied$/);
   await assert.rejects(store.read('endless'), /^RetriableError: .* failed: status 403: /);
 });
 

@@ -11,6 +11,7 @@ import { randomUUID } from 'node:crypto';
 import { posix } from 'node:path';
 import { DiskError } from '@moldau/runtime';
 import { ConnectorFailure, RetriableError } from '../api/connector.ts';
+import { AccessError } from '../toolkit/access-error.ts';
 import type { ConfinedDisk } from '../toolkit/allowed-files.ts';
 import { asSentence } from '../toolkit/retry.ts';
 import { checkSize, type FileStore, IncompleteFile } from './file-store.ts';
@@ -36,7 +37,9 @@ interface FileStatus {
  * 403 for temporary conditions such as safe mode.
  */
 const PERMANENT_EXCEPTIONS =
-  /^(?:AccessControl|Security|InvalidPath|IllegalArgument|ParentNotDirectory|PathComponentTooLong)Exception$/;
+  /^(?:InvalidPath|IllegalArgument|ParentNotDirectory|PathComponentTooLong)Exception$/;
+/** The NameNode also denies access while it cannot look up the user's groups. */
+const ACCESS_EXCEPTIONS = /^(?:AccessControl|Security)Exception$/;
 const MISSING = 'FileNotFoundException';
 /** Without `sync_block`, a DataNode acknowledges a file that is only in its page cache. */
 const CREATE_QUERY = { overwrite: 'true', createflag: 'create,sync_block' };
@@ -212,12 +215,13 @@ export class WebHdfsStore implements FileStore {
       const [other, command] = inode.startsWith(`${directory}/`)
         ? [`the owner, ${owner}`, `hdfs dfs -chown -R ${user} ${quoted}`]
         : ['another user', `hdfs dfs -mkdir -p ${quoted} && hdfs dfs -chown ${user} ${quoted}`];
-      return new ConnectorFailure(
+      return new AccessError(
         `HDFS denies writing to ${directory} ("${directoryConfig}"): ${asSentence(message)} Without ` +
           `Kerberos, "hadoop.user" selects ${other}. Otherwise, run this as the HDFS superuser: ${command}`,
       );
     }
-    const Failure = PERMANENT_EXCEPTIONS.test(exception) ? ConnectorFailure : RetriableError;
+    const Temporary = ACCESS_EXCEPTIONS.test(exception) ? AccessError : RetriableError;
+    const Failure = PERMANENT_EXCEPTIONS.test(exception) ? ConnectorFailure : Temporary;
     const hasToken = exception === 'SecurityException' && this.#options.credentials['delegation.token'];
     const remedy = hasToken ? '. Replace "delegation.token", or give the worker a keytab instead.' : '';
     return new Failure(`HDFS request for ${path} ("${endpoint.configKey}") failed: ${message}${remedy}`);

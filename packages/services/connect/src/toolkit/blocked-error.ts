@@ -8,5 +8,5 @@ export class BlockedError extends RetriableError {
     this.brand('BlockedError');
   }
 
-  override readonly name = 'BlockedError';
+  override readonly name: string = 'BlockedError';
 }

@@ -145,8 +145,8 @@ export function asSentence(text: string): string {
 }
 
 /**
- * Probes a destination when a sink starts, so that a wrong address or wrong credentials are reported
- * immediately. A RetriableError is only logged, because the sink retries when it writes its first records.
+ * Probes a destination when a sink starts, so that a wrong address or wrong credentials are logged
+ * immediately. A RetriableError is not thrown, because the sink retries when it writes its first records.
  * Other errors are thrown. A dry run throws every error.
  */
 export async function probeDestination(

@@ -138,7 +138,7 @@ void test('classifies each item as stored, conflicting, rejected, retriable or f
   assert.throws(() => outcome(403, 'cluster_block_exception'), RetriableError);
   assert.throws(() => outcome(400, 'index_closed_exception'), RetriableError);
   assert.throws(() => outcome(409, 'version_conflict_engine_exception'), RetriableError);
-  assert.throws(() => outcome(403, 'security_exception'), ConnectorFailure);
+  assert.throws(() => outcome(403, 'security_exception'), /^AccessError/);
   assert.throws(
     () => outcome(400, 'illegal_argument_exception', 'no write index is defined'),
     ConnectorFailure,

@@ -18,6 +18,7 @@ import { isNumeric } from '@moldau/schemas/data/exact-number';
 import { quoteJson, READABLE, toPayload } from '@moldau/schemas/data/payload';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RecordError, RetriableError } from '../../api/connector.ts';
+import { AccessError } from '../../toolkit/access-error.ts';
 import { BlockedError } from '../../toolkit/blocked-error.ts';
 import { OverloadError } from '../../toolkit/request-limit.ts';
 import type { SinkRecord } from '../../api/writer-api.ts';
@@ -398,9 +399,7 @@ export function readResponse(
     if (versionMatch !== null)
       return { outcome: 'conflict', error: rejection, storedVersion: BigInt(versionMatch[1]!) };
     if (kind === 'security_exception')
-      throw new ConnectorFailure(
-        `The search engine denied the write: ${detail}. Check the user's privileges.`,
-      );
+      throw new AccessError(`The search engine denied the write: ${detail}. Check the user's privileges.`);
     if (!kind.includes('parsing') && MISCONFIGURED.test(reason))
       throw new ConnectorFailure(`The index does not accept writes from this connector: ${detail}`);
     // A full disk also has status 429, with the type of a block.

@@ -37,6 +37,6 @@ test('fails if it may not store a history', async () => {
   const histories = setUp({ handle: (method) => ({ status: method === 'GET' ? 404 : 403, body: {} }) });
   await assert.rejects(
     histories.update(PARTITION, () => 'a', signal),
-    /^ConnectorFailure: Cannot write the index histories/,
+    /^AccessError: Cannot write the index histories/,
   );
 });

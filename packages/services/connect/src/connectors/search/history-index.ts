@@ -4,13 +4,13 @@
 // Invariants:
 // - A history is replaced only if it has not changed since it was read.
 // - A page is never replaced by an earlier one, because its document has an external version.
-// - If the history cannot be read or stored, the task fails before it writes a document.
+// - If the history cannot be read or stored, the task writes no document.
 
 import type { TopicPartition } from '@moldau/client';
-import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
+import { RetriableError } from '../../api/connector.ts';
 import type { HistoryStore } from '../../api/writer-api.ts';
 import type { HttpResponse } from '../../toolkit/http-client.ts';
-import { requireJson, type SearchEngine } from './search-engine.ts';
+import { requireJson, type SearchEngine, toResponseError } from './search-engine.ts';
 
 export interface HistoryIndexOptions {
   readonly engine: SearchEngine;
@@ -119,7 +119,8 @@ export class HistoryIndex implements HistoryStore {
     if (status < 300) return;
     if (/index_closed_exception|index_create_block_exception|shards open/.test(text))
       throw new RetriableError(`Cannot ${action} the index ${this.#options.index}: ${text.slice(0, 300)}`);
-    throw new ConnectorFailure(
+    throw toResponseError(
+      { status, text },
       `Cannot ${action} the index ${this.#options.index}. Without it, new records would replace other documents ` +
         'after a failover or a restore. Let the user create, read and write it, or set "offsets.index" to a ' +
         `name that the user may use. The search engine responded with ${status}: ${text.slice(0, 300)}`,

@@ -7,6 +7,7 @@
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { ConnectorFailure, RecordError, RetriableError } from '../../api/connector.ts';
+import { AccessError } from '../../toolkit/access-error.ts';
 import { BlockedError } from '../../toolkit/blocked-error.ts';
 import { OverloadError } from '../../toolkit/request-limit.ts';
 import {
@@ -15,6 +16,7 @@ import {
   type HttpResponse,
   HttpTimeoutError,
 } from '../../toolkit/http-client.ts';
+import { asSentence } from '../../toolkit/retry.ts';
 import type { MappingNode } from './index-mapping.ts';
 import { DEFAULT_FIELD_LIMIT } from './mapping-limits.ts';
 import { describeUnauthorized } from './search-access.ts';
@@ -25,6 +27,9 @@ export interface SearchRequest {
   readonly body?: string;
   readonly signal?: AbortSignal | undefined;
 }
+
+/** Matches the bodies with which the engine itself reports a missing index, document, alias or scroll. */
+const ENGINE_404 = /^\{\s*\}\s*$|"(?:found|result|succeeded)"\s*:|_exception"|"alias(?:es)? \[/;
 
 export class SearchEngine {
   readonly #endpoint: HttpEndpoint;
@@ -42,22 +47,20 @@ export class SearchEngine {
   /**
    * Checks that the server is reachable and is a search engine.
    *
-   * @throws ConnectorFailure if the server is not a search engine, or rejects the credentials
+   * @throws AccessError if the server is not a search engine, or rejects the credentials
    */
   async ping(): Promise<void> {
     const { status, text } = await this.send({ method: 'GET', path: '/' });
     if (status < 300 && !/"version"\s*:\s*\{/.test(text))
-      throw new ConnectorFailure(
-        'The server is neither Elasticsearch nor OpenSearch. Check "connection.url".',
-      );
+      throw new AccessError('The server is neither Elasticsearch nor OpenSearch. Check "connection.url".');
   }
 
   /**
-   * Sends a request and returns the response. A response with a permanent client error other than 401, such
-   * as invalid content or a missing privilege, is also returned.
+   * Sends a request and returns the response. A client error such as invalid content, a missing index or a
+   * missing privilege is also returned.
    *
    * @throws RetriableError if the search engine is unavailable or overloaded
-   * @throws ConnectorFailure if the search engine rejects the credentials
+   * @throws AccessError if it rejects the credentials, or if a proxy redirects or has no route to it
    */
   async send({ method, path, body, signal }: SearchRequest): Promise<HttpResponse> {
     const headers: Record<string, string> = {
@@ -74,12 +77,15 @@ export class SearchEngine {
       const response = await exchange(
         this.#endpoint,
         `${url}${path}`,
-        { method, headers, body: payload },
+        { method, headers, body: payload, redirect: 'manual' },
         signal,
       );
       const { status, text } = response;
-      if (status === 401) throw new ConnectorFailure(describeUnauthorized(this.#endpoint));
+      if (status === 401) throw new AccessError(describeUnauthorized(this.#endpoint));
       const message = `The search engine at ${url} responded with ${status}: ${text.slice(0, 300)}`;
+      // The caller would take a proxy's 404 for a missing index or document. Some services have no root.
+      if ((status >= 300 && status < 400) || (status === 404 && path !== '/' && !ENGINE_404.test(text)))
+        throw new AccessError(`${asSentence(message.trim())} Check "connection.url".`);
       // An index or a cluster that is temporarily read-only responds with 403.
       if (status === 403 && text.includes('cluster_block')) throw new BlockedError(message);
       if (status >= 500 || status === 408 || status === 429) throw new RetriableStatusError(status, message);
@@ -96,7 +102,7 @@ export class SearchEngine {
 /**
  * Returns the JSON body of a successful response.
  *
- * @throws ConnectorFailure for any other response
+ * @throws the error of `toResponseError` for any other response
  */
 export function requireJson(response: HttpResponse, action: string): unknown {
   try {
@@ -105,7 +111,16 @@ export function requireJson(response: HttpResponse, action: string): unknown {
     // The body is not JSON. Fall through to the error below, which quotes the body.
   }
   const hint = response.status === 403 ? `Check the user's privileges.` : 'Check "connection.url".';
-  throw new ConnectorFailure(`Cannot ${action}: the search engine ${describeResponse(response)}. ${hint}`);
+  throw toResponseError(
+    response,
+    `Cannot ${action}: the search engine ${describeResponse(response)}. ${hint}`,
+  );
+}
+
+/** Only the engine's own verdict on a request is final. A proxy's page or a missing privilege can end. */
+export function toResponseError({ status, text }: HttpResponse, message: string): Error {
+  const isFinal = status >= 400 && status !== 403 && text.includes('_exception"');
+  return isFinal ? new ConnectorFailure(message) : new AccessError(message);
 }
 
 export const isMissingIndex = ({ status, text }: HttpResponse): boolean =>
@@ -219,14 +234,15 @@ export class IndexCatalog {
     if (status < 300 || text.includes('resource_already_exists')) return;
     const message = `Cannot create ${name}: the search engine ${describeResponse(response)}`;
     if (text.includes('invalid_index_name')) throw new RecordError(message);
-    throw text.includes('shards open') ? new RetriableError(message) : new ConnectorFailure(message);
+    throw text.includes('shards open') ? new RetriableError(message) : toResponseError(response, message);
   }
 
   async #putTemplate(name: string, body: string): Promise<void> {
     const path = `/_index_template/${encodeURIComponent(name.toLowerCase())}`;
     const { status, text } = await this.#options.engine.send({ method: 'PUT', path, body });
     if (status >= 300)
-      throw new ConnectorFailure(
+      throw toResponseError(
+        { status, text },
         `The search engine rejected the index template ${name} ("template.file") with ${status}: ${text.slice(0, 300)}`,
       );
   }

@@ -20,6 +20,7 @@ import type {
   WriteContext,
 } from '../../api/writer-api.ts';
 import { bisectBatch } from '../../toolkit/bisect-batch.ts';
+import type { HttpResponse } from '../../toolkit/http-client.ts';
 import {
   BULK_PATH,
   type BulkAction,
@@ -379,7 +380,8 @@ export class SearchWriter implements SinkWriter {
   /**
    * Sends one bulk request.
    *
-   * @throws RecordError if the search engine rejects the entire request for its size or syntax
+   * @throws RecordError if the search engine rejects the entire request for its size or syntax, or if a
+   *   firewall blocks its content
    */
   async #sendBulk(
     items: readonly BulkItem[],
@@ -387,13 +389,23 @@ export class SearchWriter implements SinkWriter {
     signal: AbortSignal,
   ): Promise<readonly ItemResult[]> {
     const body = formatBulk(items, alias);
-    const response = await this.#options.engine.send({ method: 'POST', path: BULK_PATH, body, signal });
+    const { engine } = this.#options;
+    const post = (text: string) => engine.send({ method: 'POST', path: BULK_PATH, body: text, signal });
+    let response = await post(body);
+    // A firewall has blocked the content if an empty request reaches the engine, and this one again does not.
+    const canBeContent = isFirewallDenial(response) && (await post('\n')).text.includes('_exception"');
+    if (canBeContent && isFirewallDenial((response = await post(body))))
+      throw new RecordError(`A proxy blocks the document with 403: ${response.text.slice(0, 300)}`);
     if (response.status === 400 || response.status === 413)
       throw new RecordError(
         `The search engine rejected the request with ${response.status}: ${response.text.slice(0, 300)}`,
       );
     return readResponse(requireJson(response, 'write documents'), items, alias);
   }
+}
+
+function isFirewallDenial({ status, text }: HttpResponse): boolean {
+  return status === 403 && !text.includes('_exception"');
 }
 
 function hasNewFields({ document }: Encoded): boolean {

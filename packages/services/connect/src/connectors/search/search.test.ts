@@ -226,6 +226,45 @@ test('maps long strings as keywords, and reports those that are too long', async
   }
 });
 
+for (const [status, body] of [
+  [302, ''],
+  [401, ''],
+  [403, 'Forbidden'],
+  [404, '{"message":"no Route matched"}'],
+  [200, '<p>Down for maintenance</p>'],
+] as const)
+  test(`waits while a proxy responds with ${status}, also at startup`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const { engine, network, send, start } = await setUp(simulation, 'delete');
+      const deliver = network.send;
+      let sink: Awaited<ReturnType<typeof start>> | undefined;
+      for (const n of [1, 2]) {
+        network.send = async () => new Response(body, { status });
+        sink ??= await start();
+        await send('ada', { n });
+        assert.match((await sink.watch()).reason!, new RegExp(String(status)));
+        network.send = deliver;
+        await sink.watch();
+        assert.partialDeepStrictEqual(await sink.watch(), { state: 'running', deadLetters: 0, lag: 0 });
+      }
+      assert.equal(Object.keys(engine.documents('clicks')).length, 2);
+      assert.equal((await sink!.watch()).warning, undefined);
+    }));
+
+test('rejects only the document that a firewall blocks', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { engine, network, send, start } = await setUp(simulation, 'delete');
+    const deliver = network.send;
+    network.send = async (url, init) => {
+      if (init.body === '\n') return Response.json({ error: { type: 'parse_exception' } }, { status: 400 });
+      const isBlocked = typeof init.body === 'string' && init.body.includes('<script>');
+      return isBlocked ? new Response('Blocked', { status: 403 }) : await deliver(url, init);
+    };
+    for (const page of ['/a', '<script>', '/b']) await send('ada', { page });
+    assert.partialDeepStrictEqual(await (await start()).watch(), { state: 'running', deadLetters: 1 });
+    assert.equal(Object.keys(engine.documents('clicks')).length, 2);
+  }));
+
 for (const policy of ['delete', 'compact'])
   for (const seed of [1, 2])
     test(`the index equals the topic after lost and late requests and lost workers (${policy}, seed ${seed})`, () =>

@@ -12,7 +12,8 @@
 // Invariant: no error message contains a token or a secret.
 
 import { createHmac } from 'node:crypto';
-import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
+import { RetriableError } from '../../api/connector.ts';
+import { AccessError } from '../../toolkit/access-error.ts';
 import { basicAuthHeader, exchange, type Transport } from '../../toolkit/http-client.ts';
 
 export interface OAuthOptions {
@@ -72,7 +73,7 @@ export class OAuthClient {
     const summary = `The token endpoint at ${new URL(tokenUrl).origin} responded with ${status}`;
     if (status >= 500 || status === 408 || status === 429) throw new RetriableError(`${summary}.`);
     if (status >= 300)
-      throw new ConnectorFailure(`${summary}. Check "oauth2.client.id" and "oauth2.client.secret".`);
+      throw new AccessError(`${summary}. Check "oauth2.client.id" and "oauth2.client.secret".`);
     let token: unknown;
     try {
       token = (JSON.parse(text) as Record<string, unknown>)[tokenField];
@@ -80,7 +81,7 @@ export class OAuthClient {
       // The body is not a JSON object. Fall through to the error below.
     }
     if (typeof token === 'string' && /^[!-~]+$/.test(token)) return token;
-    throw new ConnectorFailure(
+    throw new AccessError(
       `${summary}, but without a token in "${tokenField}". Check "oauth2.token.property".`,
     );
   }

@@ -1,49 +1,27 @@
 // Delivers records to an HTTP receiver, and classifies its responses. With the default configs:
 //
-//     2xx                               delivered
-//     408, 425, 429, 5xx, no response   the receiver is unavailable: retried
-//     401                               a config error
-//     any other status                  a record error
-//
-// A firewall blocks one record with 403, 404, 405 or a redirect, and a wrong config causes the same statuses.
-// Only the next record distinguishes them, so the task's RejectionBreaker decides, as for the other sinks.
+//     2xx                                 delivered
+//     400, 409, 412, 413, 414, 422        a record error
+//     401, 408, 425, 429, 5xx, none       the receiver is unavailable: retried
+//     any other, such as 302, 403, 404    retried, until a witness shows that the record is the cause
 //
 // Invariants:
-// - Requests are sent in the order of the records.
-// - When a batch is retried, records whose outcome is known are not sent again.
-// - A request body preserves values exactly, including every digit of a number.
-// - Record data is percent-encoded in a URL, so it cannot change the host or escape the configured path.
+// - Requests are sent in the order of the records. refusals.ts has the one exception.
+// - When a batch is retried, records whose outcome is known are not sent again, except as a witness.
 
 import { createHash } from 'node:crypto';
 import type { Clock } from '@moldau/runtime';
 import { DataError } from '@moldau/schemas/data/data-error';
-import { READABLE, stringifyJson, toPayload } from '@moldau/schemas/data/payload';
-import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RecordError, RetriableError, type SinkContext } from '../../api/connector.ts';
 import type { SinkRecord, SinkWriter, WriteContext } from '../../api/writer-api.ts';
+import { AccessError } from '../../toolkit/access-error.ts';
 import { bisectBatch } from '../../toolkit/bisect-batch.ts';
-import { javaReplace } from '../../transforms/java-pattern.ts';
 import { exchange, type HttpEndpoint, type HttpResponse } from '../../toolkit/http-client.ts';
+import { LookAheadError } from '../../toolkit/look-ahead-error.ts';
+import { Refusals } from './refusals.ts';
 import { type OAuthClient, signatureHeaders } from './webhook-auth.ts';
-import { batchSize, replacements, type WebhookConfig } from './webhook-config.ts';
-
-/** One record's part of a request. */
-export interface Message {
-  readonly record: SinkRecord;
-  readonly method: string;
-  readonly url: string;
-  readonly batchKey: string;
-  /** The encoded record value. Undefined for a DELETE request. */
-  readonly body: Uint8Array | undefined;
-}
-
-const PLACEHOLDER = /\$\{([^}]+)\}/g;
-
-/**
- * The maximum length of one placeholder's value after percent-encoding. Common servers reject a request line
- * that is longer than this.
- */
-const MAX_URL_PART_LENGTH = 8000;
+import type { WebhookConfig } from './webhook-config.ts';
+import type { Message, WebhookRequests } from './webhook-requests.ts';
 
 export interface WebhookWriterOptions extends Pick<SinkContext<never>, 'name' | 'produce' | 'logger'> {
   readonly config: WebhookConfig;
@@ -53,11 +31,20 @@ export interface WebhookWriterOptions extends Pick<SinkContext<never>, 'name' | 
   readonly oauth: OAuthClient | undefined;
 }
 
+/** What the requests of one write() share. */
+interface Delivery {
+  readonly messages: readonly Message[];
+  readonly refusals: Refusals;
+  readonly signal: AbortSignal;
+}
+
 /**
- * The retry limit for a status that is normally permanent, such as 404, but is listed in
- * `retry.on.status.codes`. It applies if `max.retries` is not set, and equals Confluent's default.
+ * The retry limit for a status that can be permanent, such as 400, but is listed in `retry.on.status.codes`.
+ * It applies if `max.retries` is not set, and equals Confluent's default.
  */
 const DEFAULT_RECORD_RETRIES = 10;
+/** The statuses that describe the content of a request. */
+const RECORD_STATUSES: ReadonlySet<number> = new Set([400, 409, 412, 413, 414, 422]);
 
 export class WebhookWriter implements SinkWriter {
   readonly #options: WebhookWriterOptions;
@@ -69,6 +56,8 @@ export class WebhookWriter implements SinkWriter {
   readonly #reported = new WeakSet<SinkRecord>();
   /** The number of failed attempts of each request, keyed by its first record. */
   readonly #failedAttempts = new WeakMap<SinkRecord, number>();
+  /** By the signal of the partition's assignment. */
+  readonly #refusals = new WeakMap<AbortSignal, Refusals>();
 
   constructor(options: WebhookWriterOptions) {
     this.#options = options;
@@ -79,10 +68,13 @@ export class WebhookWriter implements SinkWriter {
     const messages = records.flatMap((record) =>
       this.#outcomes.has(record) ? [] : (this.#toMessage(record) ?? []),
     );
+    const refusals = this.#refusals.get(signal) ?? new Refusals(requests.url);
+    this.#refusals.set(signal, refusals);
     for (const batch of requests.toBatches(messages))
       await bisectBatch(
         batch,
-        (part) => this.#deliver(part, signal),
+        // A record of the batch can have been delivered as a witness.
+        (part) => this.#deliver(this.#waiting(part), { messages, refusals, signal }),
         ({ record }, error) => this.#outcomes.set(record, error as Error),
       );
     await Promise.all(records.map((record) => this.#report(record)));
@@ -126,34 +118,96 @@ export class WebhookWriter implements SinkWriter {
    * @throws RetriableError if the request must be retried
    * @throws ConnectorFailure if the connector must stop
    */
-  async #deliver(batch: readonly Message[], signal: AbortSignal): Promise<void> {
-    const { config, oauth } = this.#options;
+  async #deliver(batch: readonly Message[], delivery: Delivery): Promise<void> {
+    if (batch.length === 0) return;
+    const { config } = this.#options;
     let response: HttpResponse | undefined;
     let failure: RetriableError;
     try {
-      response = await this.#send(batch, false, signal);
-      if (response.status === 401 && oauth !== undefined) response = await this.#send(batch, true, signal);
+      response = await this.#attempt(batch, delivery);
+      if (this.#isAmbiguous(response)) response = await this.#examine(batch, response, delivery);
       const { status } = response;
-      if (status < 300 || (status === 404 && batch[0]!.method === 'DELETE')) {
-        for (const { record } of batch) this.#outcomes.set(record, response);
-        return;
-      }
+      if (status < 300) return;
+      if (status === 404 && batch[0]!.method === 'DELETE')
+        return void this.#outcomes.set(batch[0]!.record, response);
+      const message = this.#describe(response);
+      if (status === 401) throw new RetriableError(`${message} If that lasts, check the credentials.`);
       const shouldRetry = config['retry.on.status.codes']?.(status) ?? isTransient(status);
-      throw shouldRetry ? new RetriableError(this.#describe(response)) : this.#permanentError(response);
+      throw shouldRetry ? new RetriableError(message) : new DeliveryError(message, response);
     } catch (error) {
       if (!(error instanceof RetriableError)) throw error;
-      failure = error;
+      // A partition that is set aside would send the delivered records of its batch again.
+      failure = error instanceof AccessError ? new RetriableError(error.message) : error;
     }
     const { record } = batch[0]!;
     const failedAttempts = (this.#failedAttempts.get(record) ?? 0) + 1;
     this.#failedAttempts.set(record, failedAttempts);
-    const transient = response === undefined || isTransient(response.status);
+    const transient = response === undefined || isTransient(response.status) || this.#isAmbiguous(response);
     if (failedAttempts <= (config['max.retries'] ?? (transient ? Infinity : DEFAULT_RECORD_RETRIES)))
       throw failure;
-    if (!transient) throw this.#permanentError(response!);
+    if (!transient) throw new DeliveryError(failure.message, response);
     const message = `${failure.message} The request failed ${failedAttempts} times ("max.retries").`;
     if (config['behavior.on.error'] === 'fail') throw new ConnectorFailure(message, { cause: failure });
     for (const item of batch) this.#outcomes.set(item.record, new DeliveryError(message, response));
+  }
+
+  #waiting(messages: readonly Message[]): readonly Message[] {
+    return messages.filter(({ record }) => !this.#outcomes.has(record));
+  }
+
+  /** Whether both a record and an outage can cause the response. A user's list of statuses decides that. */
+  #isAmbiguous({ status }: HttpResponse): boolean {
+    if (this.#options.config['retry.on.status.codes'] !== undefined) return false;
+    return status >= 300 && !isTransient(status) && !RECORD_STATUSES.has(status);
+  }
+
+  /**
+   * Returns the response to a refused record after the receiver has accepted a witness.
+   *
+   * @throws RetriableError or LookAheadError while the refusal can be an outage
+   * @throws RecordError to split a request with several records
+   */
+  async #examine(
+    batch: readonly Message[],
+    refusal: HttpResponse,
+    delivery: Delivery,
+  ): Promise<HttpResponse> {
+    const { config, endpoint } = this.#options;
+    const { refusals, messages } = delivery;
+    const suspect = refusal.status === 403 ? 'the credentials' : `"${endpoint.configKey}"`;
+    const outage = new RetriableError(`${this.#describe(refusal)} If that lasts, check ${suspect}.`);
+    if (!refusals.add(batch, refusal.status)) throw outage;
+    if (batch.length > 1) throw new DeliveryError(outage.message, refusal);
+    const later = refusals.findLaterWitness(this.#waiting(messages));
+    const hasTriedAll = later === undefined || refusals.count(later) > 0;
+    for (const witness of [later && [later], refusals.lastDelivered]) {
+      if (witness === undefined) continue;
+      const { status } = await this.#attempt(witness, delivery);
+      // A receiver can reject a repeated request, for example with 409. It is there nevertheless.
+      if (status >= 300 && !(witness[0] !== later && RECORD_STATUSES.has(status))) {
+        refusals.add(witness, status);
+        continue;
+      }
+      const response = await this.#attempt(batch, delivery);
+      if (response.status === refusal.status) refusals.onProven(refusal.status);
+      else if (this.#isAmbiguous(response)) throw outage;
+      return response;
+    }
+    // Nothing was delivered, so reading the partition again repeats nothing. It would renew `max.retries`.
+    const looksAhead = hasTriedAll && (refusals.lastDelivered ?? config['max.retries']) === undefined;
+    throw looksAhead ? new LookAheadError(outage.message, { cause: outage }) : outage;
+  }
+
+  /** Sends a request, and stores a successful response as the outcome of its records. */
+  async #attempt(batch: readonly Message[], { refusals, signal }: Delivery): Promise<HttpResponse> {
+    let response = await this.#send(batch, false, signal);
+    // Some gateways respond to an expired token with 403.
+    if ([401, 403].includes(response.status) && this.#options.oauth !== undefined)
+      response = await this.#send(batch, true, signal);
+    if (response.status >= 300) return response;
+    for (const { record } of this.#waiting(batch)) this.#outcomes.set(record, response);
+    refusals.onDelivered(batch);
+    return response;
   }
 
   async #send(batch: readonly Message[], refreshToken: boolean, signal: AbortSignal): Promise<HttpResponse> {
@@ -168,23 +222,6 @@ export class WebhookWriter implements SinkWriter {
       ...(oauth === undefined ? {} : { authorization: await oauth.authorization(refreshToken, signal) }),
     };
     return exchange(endpoint, url, { method, body, headers, redirect: 'manual' }, signal, MAX_RESPONSE_BYTES);
-  }
-
-  #permanentError(response: HttpResponse): Error {
-    const { requests, config, endpoint } = this.#options;
-    const { status } = response;
-    const message = this.#describe(response);
-    let suspect: string | undefined;
-    if (status === 401 || status === 403) suspect = 'the credentials';
-    else if (status < 400 || status === 405 || (!requests.isTemplate && (status === 404 || status === 410)))
-      suspect = `"${endpoint.configKey}"`;
-    if (status === 401 && config['behavior.on.error'] === 'fail')
-      return new ConnectorFailure(`${message} Check ${suspect}.`);
-    const hint =
-      suspect === undefined || config['behavior.on.error'] !== 'fail'
-        ? ''
-        : ` If that happens to every record, check ${suspect}.`;
-    return new DeliveryError(message + hint, response);
   }
 
   #describe({ status, text }: HttpResponse): string {
@@ -226,125 +263,6 @@ export class WebhookWriter implements SinkWriter {
   }
 }
 
-/** Converts records to the URLs and bodies of webhook requests. */
-export class WebhookRequests {
-  /** The configured URL, which can have placeholders. */
-  readonly url: string;
-  readonly #config: WebhookConfig;
-  readonly #replacements: NonNullable<ReturnType<typeof replacements>>;
-  readonly #framing: readonly [prefix: Buffer, separator: Buffer, suffix: Buffer];
-
-  constructor(config: WebhookConfig) {
-    this.url = (config['http.url'] ?? config['http.api.url'])!;
-    this.#config = config;
-    this.#replacements = replacements(config)!;
-    let framing = ['', '', ''];
-    if (config['request.body.format'] === 'json') {
-      if (config['batch.json.as.array']) framing = ['[', ',', ']'];
-    } else if (config['batching.enabled'])
-      framing = [config['batch.prefix'], config['batch.separator'], config['batch.suffix']];
-    this.#framing = framing.map((text) => Buffer.from(text)) as [Buffer, Buffer, Buffer];
-  }
-
-  /** Whether the URL depends on the record. */
-  get isTemplate(): boolean {
-    return this.url.includes('${');
-  }
-
-  /**
-   * Converts a record to its part of a request.
-   *
-   * @throws RecordError or DataError if the URL or the body cannot be built from the record
-   */
-  toMessage(record: SinkRecord): Message {
-    const deletes = record.value === null && this.#config['behavior.on.null.values'] === 'delete';
-    return {
-      record,
-      method: deletes ? 'DELETE' : this.#config['request.method'],
-      url: this.url.replaceAll(PLACEHOLDER, (_, name: string) =>
-        urlPart(name, placeholderValue(name, record)),
-      ),
-      batchKey: this.#config['batch.key.pattern'].replaceAll(
-        PLACEHOLDER,
-        (_, name: string) => placeholderValue(name, record) ?? '',
-      ),
-      body: deletes ? undefined : this.#encode(record),
-    };
-  }
-
-  /**
-   * Groups messages into batches. Each batch is sent as one request. Only consecutive messages are grouped,
-   * which preserves the order of the records.
-   */
-  toBatches(messages: readonly Message[]): readonly (readonly Message[])[] {
-    const batches: Message[][] = [];
-    for (const message of messages) {
-      const batch = batches.at(-1);
-      const first = batch?.[0];
-      const fits =
-        first?.body !== undefined &&
-        message.body !== undefined &&
-        first.url === message.url &&
-        first.batchKey === message.batchKey &&
-        batch!.length < batchSize(this.#config);
-      if (fits) batch!.push(message);
-      else batches.push([message]);
-    }
-    return batches;
-  }
-
-  /** Returns the request body for a batch, or null for a DELETE request. */
-  body(batch: readonly Message[]): Buffer<ArrayBuffer> | null {
-    if (batch[0]!.body === undefined) return null;
-    const [prefix, separator, suffix] = this.#framing;
-    return Buffer.concat([
-      ...batch.flatMap(({ body }, index) => [index === 0 ? prefix : separator, body!]),
-      suffix,
-    ]);
-  }
-
-  #encode({ value, valueSchema }: SinkRecord): Uint8Array {
-    const raw = this.#config['request.body.format'] === 'string';
-    if (raw && value instanceof Uint8Array) {
-      if (this.#replacements.length > 0)
-        throw new RecordError('"regex.patterns" cannot be applied to bytes.');
-      return value;
-    }
-    let text =
-      raw && typeof value === 'string'
-        ? value
-        : stringifyJson(value, value === null ? undefined : valueSchema);
-    // The patterns are global, so this replaces every match.
-    for (const [pattern, replacement] of this.#replacements) text = javaReplace(text, pattern, replacement);
-    if (!text.isWellFormed())
-      throw new RecordError('The value has an unpaired surrogate, which UTF-8 cannot encode.');
-    return Buffer.from(text);
-  }
-}
-
-function placeholderValue(
-  name: string,
-  { topic, key, keySchema, value, valueSchema }: SinkRecord,
-): string | undefined {
-  if (name === 'topic') return topic;
-  const [data, schema] = name === 'key' ? [key, keySchema] : [value, valueSchema];
-  let found = data === null ? null : toPayload(schema, data, READABLE);
-  if (name !== 'key')
-    for (const step of name.split('.')) found = isPlainObject(found) ? getField(found, step) : undefined;
-  if (found === null || found === undefined) return undefined;
-  return typeof found === 'string' ? found : JSON.stringify(found);
-}
-
-function urlPart(name: string, text: string | undefined): string {
-  // Reject "." and "..", because URL parsers resolve dot segments even if they are percent-encoded.
-  if (text === undefined || ['', '.', '..'].includes(text) || !text.isWellFormed())
-    throw new RecordError(`The record has no valid value for \${${name}} in the URL.`);
-  const encoded = encodeURIComponent(text);
-  if (encoded.length > MAX_URL_PART_LENGTH)
-    throw new RecordError(`The value for \${${name}} is too long for a URL.`);
-  return encoded;
-}
-
 /** The receiver did not accept a request. */
 class DeliveryError extends RecordError {
   readonly response: HttpResponse | undefined;
@@ -359,7 +277,7 @@ class DeliveryError extends RecordError {
 const MAX_RESPONSE_BYTES = 65_536;
 
 function isTransient(status: number): boolean {
-  return status >= 500 || status === 408 || status === 425 || status === 429;
+  return status >= 500 || [401, 408, 425, 429].includes(status);
 }
 
 /**

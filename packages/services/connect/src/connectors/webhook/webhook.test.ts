@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { parseJson } from '@moldau/schemas/data/json';
-import { ConnectorFailure, RetriableError } from '../../api/connector.ts';
+import { RetriableError } from '../../api/connector.ts';
 import type { SinkRecord } from '../../api/writer-api.ts';
 import { startDisconnectingProxy } from '../../../test-support/disconnecting-proxy.ts';
 import { writeAndFlush, openSink, type TestSink, sinkRecord } from '../../../test-support/open-sink.ts';
@@ -89,35 +89,22 @@ void test('posts records one by one, or in batches with the configured framing',
   assert.match(String(received[0]!.headers['webhook-signature']), /^v1,.{44}$/);
 });
 
-void test('rejects only the record that a firewall blocks, but fails at a 401', async (t) => {
-  for (const status of [302, 403, 404, 405]) {
-    const { url, received } = await receiver(t, (body) => (body.includes('3') ? status : 200));
-    for (const config of [{}, { 'errors.tolerance': 'all' }])
-      assert.match(
-        (await post(url, config)).join('\n'),
-        /^3: .* responded with \d+.* to every record, check .*$/,
-      );
-    assert.equal(received.at(-1)!.body, '{"n":4}');
-  }
-  await assert.rejects(post((await receiver(t, () => 401)).url), ConnectorFailure);
-});
-
-void test('classifies responses as record errors, config errors or retriable errors', async (t) => {
+void test('classifies responses as record errors or retriable errors', async (t) => {
   const { url } = await receiver(t, (body) => (body.includes('3') ? 422 : 200));
   assert.match(
     (await post(url, { 'batching.enabled': true })).join(),
     /^3: The receiver at http.* responded with 422/,
   );
   for (const [status, expected] of [
-    [401, /401.*Check the credentials/],
+    [401, /401.*check the credentials/],
+    [404, /404.*check "http.url"/],
     [503, /responded with 503/],
     [429, /responded with 429/],
   ] as const) {
     const { url: receiverUrl } = await receiver(t, () => status);
-    const final = status < 429;
     await assert.rejects(
       post(receiverUrl),
-      (error: Error) => expected.test(error.message) && error instanceof ConnectorFailure === final,
+      (error: Error) => expected.test(error.message) && error instanceof RetriableError,
     );
   }
 });
@@ -287,10 +274,17 @@ void test('batches only records with the same URL and method, up to batch.max.si
   );
 });
 
-void test('takes a 404 for the success of a repeated DELETE', async (t) => {
-  const { url } = await receiver(t, () => 404);
-  const config = { 'behavior.on.null.values': 'delete' };
-  assert.deepEqual((await deliver(url, config, numbered(null, 'a'))).rejected, [1]);
+void test('rejects a status at once if retry.on.status.codes omits it, except for a DELETE or a 401', async (t) => {
+  const statuses = [404, 401, 404];
+  const { url } = await receiver(t, () => statuses.shift()!);
+  const config = { 'behavior.on.null.values': 'delete', 'retry.on.status.codes': '500-' };
+  assert.deepEqual([(await deliver(url, config, numbered(null, 'a'))).rejected, statuses], [[1], []]);
+});
+
+void test('rejects a record whose values are together too long for a URL', async (t) => {
+  const { url } = await receiver(t, () => 200);
+  const records = [sinkRecord(0, 'k'.repeat(5000), 'x'), sinkRecord(1, '\0\r\n', 'x')];
+  assert.deepEqual((await deliver(`${url}/\${key}/\${key}`, {}, records)).rejected, [0]);
 });
 
 void test('retries a temporary status without a limit, also that of the token endpoint', async (t) => {
@@ -307,7 +301,7 @@ void test('does not follow a redirect of the token endpoint with the client secr
   const { url, received } = await receiver(t, () => 307);
   const oauth = { 'oauth2.token.url': url, 'oauth2.client.id': 'a', 'oauth2.client.secret': 'b' };
   const config = { ...oauth, 'oauth2.client.auth.mode': 'url', 'oauth2.client.scope': 'shop' };
-  await assert.rejects(post(url, { 'auth.type': 'oauth2', ...config }), ConnectorFailure);
+  await assert.rejects(post(url, { 'auth.type': 'oauth2', ...config }), /responded with 307/);
   assert.deepEqual(
     received.map(({ body }) => body),
     ['grant_type=client_credentials&scope=shop&client_id=a&client_secret=b'],

@@ -22,7 +22,8 @@ import {
   webhookDefaults,
   webhookWarnings,
 } from './webhook-config.ts';
-import { WebhookRequests, WebhookWriter } from './webhook-writer.ts';
+import { WebhookRequests } from './webhook-requests.ts';
+import { WebhookWriter } from './webhook-writer.ts';
 
 /**
  * The lower bound of the record limit for one write() call. It applies even if each request holds fewer
@@ -71,14 +72,14 @@ export const webhook = defineSink({
   // decides what happens after the last retry.
   retryPolicy: (config) => ({ initialBackoff: config['retry.backoff.ms'] }),
   supportsDryRun: true,
-  async open({ name, config, clock, logger, produce, dryRun, allowedPaths }) {
+  async open({ name, config, clock, logger, produce, dryRun, allowedPaths, transport }) {
     const requests = new WebhookRequests(config);
     const endpoint = {
       displayName: 'The receiver',
       configKey: config['http.url'] === undefined ? 'http.api.url' : 'http.url',
       timeoutMs: config['http.request.timeout.ms'] ?? config['http.timeout'] * 1000,
       headers: requestHeaders(config),
-      transport: createTransport(WEBHOOK_TRANSPORT, config, allowedPaths),
+      transport: transport ?? createTransport(WEBHOOK_TRANSPORT, config, allowedPaths),
     };
     // Any response shows that the receiver is reachable.
     const probeUrl = requests.isTemplate ? new URL(requests.url).origin : requests.url;

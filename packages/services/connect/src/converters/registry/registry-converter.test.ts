@@ -143,17 +143,17 @@ void test('authenticates, and names the config to fix if the credentials are rej
       'basic.auth.user.info': credentials,
     }).read(Buffer.from([0, 0, 0, 0, 1, 2, 97]), 'clicks');
   assert.deepEqual(await read('me:secret'), { schema: { type: 'string' }, value: 'a' });
-  await assert.rejects(read('me:wrong'), { name: 'ConnectorFailure', message: /basic.auth.user.info/ });
+  await assert.rejects(read('me:wrong'), { name: 'AccessError', message: /basic.auth.user.info/ });
 });
 
-void test('retries on the next URL, and fails the task if a URL is not a registry', async () => {
+void test('retries on the next URL, and waits if a URL is not a registry', async () => {
   await using down = await startTestRegistry();
   await using up = await startTestRegistry();
   await up.client.register('clicks-value', { schema: '"string"' });
   const record = Buffer.from([0, 0, 0, 0, 1, 0]);
   down.status = 404;
   await assert.rejects(async () => converter('avro', down).read(record, 'clicks'), {
-    name: 'ConnectorFailure',
+    name: 'AccessError',
   });
   down.status = 408;
   const both = openConverter('avro', { 'schema.registry.url': `${down.url},${up.url}` });

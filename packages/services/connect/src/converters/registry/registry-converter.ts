@@ -4,7 +4,7 @@
 //     no response, 408, 429, 5xx, malformed body     RegistryUnavailableError   the conversion is retried
 //     lost id (see LostIdWait)                       RegistryUnavailableError   the conversion is retried
 //     unknown id or subject, incompatible schema     DataError                  the record is rejected
-//     401, 403, any other status (a wrong URL)       ConnectorFailure           the task fails
+//     401, 403, any other status (a wrong URL)       AccessError                the conversion is retried
 //
 // Invariants:
 // - A record waits for the registry only if its schema is not cached.
@@ -34,6 +34,7 @@ import { DataError } from '@moldau/schemas/data/data-error';
 import { type Data, type DataSchema, memoizeBySchema } from '@moldau/schemas/data/schema';
 import type { SchemaType } from '@moldau/schemas/language';
 import { ConnectorFailure } from '../../api/connector.ts';
+import { AccessError } from '../../toolkit/access-error.ts';
 import { type Converter, RegistryUnavailableError } from '../converter.ts';
 import type { ConverterRegistry } from '../../api/converter-registry.ts';
 import { registerExternalSchema } from './register-external-schema.ts';
@@ -230,9 +231,9 @@ export class RegistryConverter implements Converter {
       const hint = `Check "${this.#options.part}.converter.schema.registry.url".`;
       if (code === 'UNAVAILABLE')
         throw new RegistryUnavailableError(status === undefined ? `${message}. ${hint}` : message, { cause });
-      if (code === 'UNEXPECTED_RESPONSE') throw new ConnectorFailure(`${message}. ${hint}`);
+      if (code === 'UNEXPECTED_RESPONSE') throw new AccessError(`${message}. ${hint}`);
       if (code !== 'ACCESS_DENIED') throw new DataError(message);
-      throw new ConnectorFailure(
+      throw new AccessError(
         `${message}. Check "basic.auth.user.info" or "bearer.auth.token", and the principal's permissions.`,
       );
     }
