@@ -124,7 +124,9 @@ const migrate = defineProcedure({
     await host.sh('unset MOLDAU_CLUSTER MOLDAU_BUCKET');
     await host.run(blocks.adopt);
     assert.match(await host.run(blocks.dump), /three/);
-    await host.start('moldau serve --data data --listen 0.0.0.0:9092 --advertise host-1:9092');
+    const serve = 'moldau serve --data data --listen 0.0.0.0:9092 --advertise host-1:9092';
+    await site.assertFails(serve, /without ACLs/);
+    await host.start(`${serve} --reset-security`);
     const adopted = 'kcat -q -m 30 -b host-1:9092';
     assert.deepEqual(await site.consume('orders', adopted), records);
     assert.deepEqual(await resume(adopted), records.slice(3));
