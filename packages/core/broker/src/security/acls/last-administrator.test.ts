@@ -68,7 +68,7 @@ type Case = readonly [name: string, configs: string[], state: MetadataChange[], 
 const REJECTED: Case[] = [
   ['one credential of the only super user', SECURE, [BOTH], remove('admin')],
   ['both administrators at once', SECURE, [BOTH, ...ADA], remove('admin', 'ada')],
-  ['admin, if the ACL is of no user', SECURE, [BOTH, add(acl('nobody'))], remove('admin')],
+  ['admin, if the ACL is of no user', SECURE, [BOTH, add(acl('unknown'))], remove('admin')],
   ['admin, if the other one is denied', SECURE, [BOTH, ...ADA, deny('*')], remove('admin')],
   ['admin, although a token could have its name', OAUTH, [BOTH], remove('admin')],
   ['the last ACL', SECURE, ADA, revoke(acl('ada'))],
@@ -94,7 +94,7 @@ const ACCEPTED: Case[] = [
   ['every permission, beside a super user', SECURE, [BOTH, ...ADA], deny('*')],
   ['a credential, beside a static password', STATIC, [BOTH], remove('admin')],
   ['the last user of an unsecured broker', [], [create('ada')], remove('ada')],
-  ['a user where nobody is an administrator', SECURE, [create('ada')], remove('ada')],
+  ['a user of a cluster without an administrator', SECURE, [create('ada')], remove('ada')],
 ];
 
 for (const [cases, isRejected] of [

@@ -1,4 +1,4 @@
-// Finds the changes of users and ACLs after which nobody could manage users and ACLs any more.
+// Finds the changes of users and ACLs after which no client could manage users and ACLs any more.
 //
 // An administrator is a principal that can authenticate on a listener of this broker, and may alter the
 // cluster. A delegation token does not count, because it expires.
