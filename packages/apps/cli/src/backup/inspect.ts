@@ -19,7 +19,7 @@ export function addBackupList(parent: Command): void {
 export function addBackupVerify(parent: Command): void {
   addInspection(parent, 'verify').description(
     'Download and check every object of a backup, and show the usable points. The exit code is 1 if an ' +
-      'object is damaged, no point is usable, or the newest one lacks a partition.',
+      'object is damaged, no point is usable, or the newest one lacks a partition or files.',
   );
 }
 
@@ -47,8 +47,8 @@ function findFailure({ cycles, isComplete }: BackupReport): CommandFailure | und
   if (!isComplete)
     return new CommandFailure(
       EXIT.failed,
-      'The newest point lacks records, because the broker cannot read a partition.',
-      'Repair the partition. Keep any earlier backup, which can have its records.',
+      'The newest point lacks records or files, as the warning says.',
+      'Repair the partition, or wait for the upload of the files. Keep any earlier backup until then.',
     );
   if (cycles.some(({ usable }) => usable.length > 0)) return undefined;
   return new CommandFailure(EXIT.failed, 'The backup has no point yet.', 'Wait for its first full copy.');
@@ -71,7 +71,9 @@ function toView(report: BackupReport, isVerified: boolean): View {
       problems.length > 0 ? 'damaged' : intactState,
     ]);
   });
+  const fileBytes = cycles.findLast(({ usable }) => usable.length > 0)?.fileBytes ?? 0;
   const lines = [
+    ...(fileBytes === 0 ? [] : [`The connectors' files add ${formatByteSize(fileBytes)}.`]),
     ...cycles.flatMap(({ problems }) => problems),
     ...warnings.map((warning) => `Warning: ${warning}`),
     ...(isVerified ? ['All objects are valid.'] : []),

@@ -97,6 +97,7 @@ test('escapes the names that come from the backup', () => {
     downloadedBytes: 0,
     retentionDelayMs: 0,
     isResumed: false,
+    files: 0,
     isEncrypted: false,
     predatesEncryption: false,
   };

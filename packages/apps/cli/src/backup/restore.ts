@@ -18,7 +18,8 @@ export function addRestore(program: Command): void {
   backupCommand(program, 'restore')
     .description(
       'Build a new data directory from the backup that "moldau serve --backup" writes. The result is one ' +
-        'consistent point of all topics, transactions, committed offsets, schemas, configs, users and ACLs. ' +
+        'consistent point of all topics, transactions, committed offsets, schemas, configs, users and ACLs, ' +
+        'with the archives and exports of the data directory. ' +
         'The backup is only read, so this is safe while the broker runs. After an interruption, the same ' +
         'command continues.',
     )
@@ -54,8 +55,9 @@ function parseAt(text: string): number {
 export function toView(report: RestoreReport, { data }: RestoreFlags): View {
   const { timeMs, topics, partitions, downloadedBytes, retentionDelayMs, omittedConfigs, mirrors } = report;
   const size = formatByteSize(downloadedBytes) + (report.isResumed ? ' after the interruption' : '');
+  const files = report.files === 0 ? '' : `, and ${pluralize(report.files, 'file')} of connectors`;
   const lines = [
-    `Restored ${pluralize(topics, 'topic')} with ${pluralize(partitions, 'partition')} (${size}) to ` +
+    `Restored ${pluralize(topics, 'topic')} with ${pluralize(partitions, 'partition')}${files} (${size}) to ` +
       `${data}, as of ${new Date(timeMs).toISOString()}.`,
     ...report.warnings.map((warning) => `Warning: ${warning}`),
     'Start it with the same flags as the original. It is a drill until you run "moldau takeover".',

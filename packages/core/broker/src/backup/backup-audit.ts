@@ -13,6 +13,7 @@ import {
   dataKey,
   EMPTY_INVENTORY,
   cyclePrefix,
+  listPointObjects,
   manifestKey,
   sequenceOf,
   type StoredManifest,
@@ -78,7 +79,7 @@ export class BackupAudit {
 
   async #checkChain(head: StoredManifest, dataSizes: ReadonlyMap<string, number>): Promise<undefined> {
     for await (const { cycle, objects, point } of this.#store.readChain(head)) {
-      for (const object of point === null ? objects : [...objects, point.metadata]) {
+      for (const object of [...objects, ...listPointObjects(point)]) {
         const key = dataKey(cycle, object);
         if (dataSizes.get(key) !== object.bytes)
           throw damageError(key, dataSizes.has(key) ? 'has a wrong size' : 'is missing');

@@ -252,7 +252,7 @@ export class BackupStore {
   async #loadManifest(cycle: number, object: StoredObject): Promise<StoredManifest> {
     const { key, bytes } = object;
     const earlier = this.#findEarlier(cycle);
-    if (earlier === undefined) return decodeManifest(await this.#download(key, bytes), object);
+    if (earlier === undefined) return decodeManifest(await this.download(key, bytes), object);
     const { content, digest, predatesEncryption } = await this.#explaining(
       key,
       earlier.readManifest(key, bytes),
@@ -300,7 +300,7 @@ export class BackupStore {
   readMetadata(cycle: number, object: DataObject): Promise<Uint8Array> {
     const key = dataKey(cycle, object);
     const converting = this.#findEarlier(cycle)?.readMetadata(key, object);
-    return converting === undefined ? this.#download(key, object.bytes) : this.#explaining(key, converting);
+    return converting === undefined ? this.download(key, object.bytes) : this.#explaining(key, converting);
   }
 
   async readRecords(cycle: number, object: RecordsObject, onProgress?: OnProgress): Promise<ChunkedBatches> {
@@ -308,7 +308,7 @@ export class BackupStore {
     const key = dataKey(cycle, object);
     const converting = this.#findEarlier(cycle)?.readData(key, object, onProgress);
     const content = await (converting === undefined
-      ? this.#download(key, object.bytes, onProgress)
+      ? this.download(key, object.bytes, onProgress)
       : this.#explaining(key, converting));
     return { chunks, batches: decodeBatches(content, chunks, key) };
   }
@@ -320,8 +320,8 @@ export class BackupStore {
     this.#lastSequences.delete(cycle);
   }
 
-  /** Every download reports its progress, so that a slow one does not time out. */
-  async #download(key: string, length: number, onProgress: OnProgress = () => {}): Promise<Uint8Array> {
+  /** Returns the content of an object. It always reports its progress, so that it does not time out. */
+  async download(key: string, length: number, onProgress: OnProgress = () => {}): Promise<Uint8Array> {
     const downloading = this.objects.get(key, { start: 0, length, onProgress });
     return this.cipher.open(key, await this.#explaining(key, downloading));
   }

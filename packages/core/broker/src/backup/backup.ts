@@ -34,6 +34,7 @@ import type { OwnerRecords } from '../owner/owner-records.ts';
 import type { ComparedBackup, OwnedBackup, Owner } from '../owner/owner.ts';
 import type { ConsistentPoint } from '../partition/consistent-point.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
+import { CONNECT_DIRECTORY } from '../storage/files/file-tree.ts';
 import type { LogStore, PartitionLog } from '../storage/partition-log.ts';
 import { BackupAudit } from './backup-audit.ts';
 import { BackupCipher } from './backup-cipher.ts';
@@ -41,6 +42,7 @@ import { BackupPoint } from './backup-point.ts';
 import { BackupStore, catchBackupError, checkCycle } from './backup-store.ts';
 import { compareHistory, findCommonPoint } from './compare-history.ts';
 import { type BrokerState, CycleWriter, type RoundOutcome, type WriterContext } from './cycle-writer.ts';
+import { FileCopies } from './file-copies.ts';
 import {
   BackupError,
   damageError,
@@ -147,6 +149,8 @@ export class Backup implements OwnedBackup {
   #damage: { readonly cycle: number; readonly message: string } | undefined;
   #context: BackupContext | undefined;
   #secrets: ReadSecrets | undefined;
+  /** Undefined until the first check. */
+  #files: FileCopies | undefined;
   #lastCycle = 0;
   #checks = 0;
   #claimSequence = 0;
@@ -205,7 +209,7 @@ export class Backup implements OwnedBackup {
       ageMs: nowMs - this.#upToDateMs,
       hasPoint: hasPoint(this.#current?.head),
       damage: this.#damage?.message,
-      error: this.#error,
+      error: this.#error ?? this.#files?.error,
       unreadError: this.#current?.unread.values().next().value?.error.message,
       ownerError: this.#sources.owner.error,
       fullCopyError:
@@ -251,7 +255,7 @@ export class Backup implements OwnedBackup {
     this.#context?.objects.close();
     if (this.#upToDateMs < startMs && !this.#sources.owner.isPassive)
       logger.warn(
-        { event: 'backup.incomplete', ageMs: Math.round(this.status.ageMs), reason: this.#error },
+        { event: 'backup.incomplete', ageMs: Math.round(this.status.ageMs), reason: this.status.error },
         'stopping before the backup has the newest changes',
       );
   }
@@ -327,6 +331,8 @@ export class Backup implements OwnedBackup {
   #forgetWriters(): void {
     this.#current = undefined;
     this.#next = undefined;
+    this.#files?.stop();
+    this.#files = undefined;
     this.#exactMs = undefined;
     this.#nextCheckMs = -Infinity;
     this.#upToDateMs = this.#sources.clock.monotonic();
@@ -368,7 +374,11 @@ export class Backup implements OwnedBackup {
     const { clock, logger } = this.#sources;
     const taken = await waitForPoint(this.#sources, this.#closed.signal);
     const takenMs = clock.monotonic();
-    const point: BrokerState = { ...taken, secrets: await this.#readSecrets(taken.image, isLast) };
+    const files = this.#files!;
+    const point: BrokerState = { ...taken, files, secrets: await this.#readSecrets(taken.image, isLast) };
+    // A sink commits its offsets after it has written files, so an idle broker scans only for a due point.
+    const scansFirst = isLast || files.behindSinceMs < Infinity;
+    if (scansFirst) await files.update();
     const changes =
       takenMs < this.#pointDueMs && writer.unread.size === 0 ? writer.listChanges(point) : undefined;
     // If this round fails, the next one must not take the inspected changes for renewals.
@@ -382,6 +392,7 @@ export class Backup implements OwnedBackup {
       this.#markUpToDate(takenMs, changes.length === 0);
       return { outcome: 'complete', point };
     }
+    if (!scansFirst) await files.update();
     const isFirstPoint = !hasPoint(writer.head);
     // The next cycle would hide the current one, which has the older records of an unreadable log.
     const outcome = await writer.write(point, writer !== this.#current).catch((error: unknown) => {
@@ -407,7 +418,7 @@ export class Backup implements OwnedBackup {
 
   #markUpToDate(takenMs: number, isExact: boolean): void {
     if (this.#damage !== undefined) return;
-    this.#upToDateMs = takenMs;
+    this.#upToDateMs = Math.min(takenMs, this.#files!.behindSinceMs);
     if (isExact) this.#exactMs = takenMs;
   }
 
@@ -479,6 +490,7 @@ export class Backup implements OwnedBackup {
     const heads = await this.#readHeads(context);
     if (!this.#isProbed) await probeObjectStore(context.objects, { clock, random });
     this.#isProbed = true;
+    this.#files ??= await this.#openFiles(context, heads);
     const [current, next] = await this.#findWriters(context, heads);
     const point = current.head?.point ?? null;
     if (this.#current === undefined && point !== null)
@@ -488,6 +500,17 @@ export class Backup implements OwnedBackup {
     this.#current = current;
     this.#next = next;
     if (!this.#isAuditing) void this.#audit(context, heads);
+  }
+
+  #openFiles(context: BackupContext, heads: readonly StoredManifest[]): Promise<FileCopies> {
+    const { store, signal, onUploaded } = context;
+    const { disk, clock, random, dir } = this.#sources;
+    const onFailure = (error: unknown): void => this.#reportFailure(error);
+    return FileCopies.open(
+      { store, disk, clock, random, root: `${dir}/${CONNECT_DIRECTORY}`, signal, onUploaded, onFailure },
+      heads,
+      (cycle, error) => this.#reportDamage(cycle, catchBackupError(error), true),
+    );
   }
 
   /** Returns the valid last manifests of the cycles, oldest first. */
@@ -554,6 +577,7 @@ export class Backup implements OwnedBackup {
     const { clock, logger } = this.#sources;
     this.#isAuditing = true;
     const firstWritten = this.#current!.cycle;
+    const files = this.#files!;
     this.#checks += 1;
     try {
       for (const head of heads.toReversed()) {
@@ -564,10 +588,15 @@ export class Backup implements OwnedBackup {
         const damage = isDue && !this.#damaged.has(cycle) ? await audit.findDamage(head) : undefined;
         if (damage !== undefined) this.#reportDamage(cycle, damage, isWritten);
       }
+      const isFilesDue = (this.#checks - 1) % Math.ceil(files.files.size / EARLIER_OBJECTS_PER_CHECK) === 0;
+      const lost = isFilesDue || this.#damage !== undefined ? await files.findDamage() : undefined;
+      if (lost !== undefined) this.#logDamage(firstWritten, lost.message, true);
       await this.#confirmOwner();
       const cycles = await audit.expire(backupId, expiryNow(clock) - this.#options.retentionMs);
       if (cycles.length > 0)
         logger.info({ event: 'backup.expired', cycles }, 'deleted expired cycles of the backup');
+      const oldest = heads.find((head) => hasPoint(head) && !cycles.includes(head.cycle));
+      if (oldest !== undefined) await files.sweep(oldest);
     } catch (err) {
       if (this.#closed.signal.aborted || this.#sources.owner.isPassive) return;
       this.#failures += 1;
@@ -582,10 +611,14 @@ export class Backup implements OwnedBackup {
     if (this.#damaged.has(cycle)) return;
     const message = this.#context!.store.toStoredNames(error.message);
     this.#damaged.add(cycle);
-    this.#failures += 1;
     if (needsRepair && cycle > (this.#damage?.cycle ?? 0)) this.#damage = { cycle, message };
+    this.#logDamage(cycle, message, needsRepair);
+  }
+
+  #logDamage(cycle: number, reason: string, needsRepair: boolean): void {
+    this.#failures += 1;
     this.#sources.logger.warn(
-      { event: 'backup.damaged', cycle, reason: message, needsRepair },
+      { event: 'backup.damaged', cycle, reason, needsRepair },
       'backup has a missing or invalid object',
     );
   }
@@ -593,7 +626,7 @@ export class Backup implements OwnedBackup {
   #reportFailure(err: unknown): void {
     if (this.#closed.signal.aborted || this.#sources.owner.isPassive) return;
     this.#failures += 1;
-    if (this.#error === undefined)
+    if (this.status.error === undefined)
       this.#sources.logger.warn({ event: 'backup.failed', err }, 'backup failed, will retry');
     this.#error = (err as Error).message;
   }

@@ -33,6 +33,8 @@ import {
 } from '../storage/partition-log.ts';
 import { checkObjectSize, type CycleState } from './backup-store.ts';
 import { DataUploads, type UploadContext } from './data-uploads.ts';
+import type { FileCopies } from './file-copies.ts';
+import { FileIndex } from './file-index.ts';
 import { type ChainLimits, ManifestChain } from './manifest-chain.ts';
 import {
   addToInventory,
@@ -60,7 +62,7 @@ export interface WriterContext extends UploadContext, ChainLimits {
   readonly holds: TombstoneHolds;
   readonly roundBytes: number;
   readonly schemasTopic: string | null;
-  onUploaded(bytes: number): void;
+  readonly onUploaded: (bytes: number) => void;
 }
 
 /**
@@ -74,6 +76,7 @@ export type RoundOutcome = 'complete' | 'more' | 'overtaken';
 export interface BrokerState extends ConsistentPoint {
   /** The same object for as long as no file changes. */
   readonly secrets: SecretFiles;
+  readonly files: FileCopies;
 }
 
 /** What the metadata object of a point was made from. */
@@ -101,6 +104,8 @@ interface Round {
   readonly updates: Map<string, TrackedCopy>;
   readonly unread: Map<string, UnreadLog>;
   outcome: RoundOutcome;
+  /** Set if the round has a point. */
+  fileIndex?: FileIndex;
 }
 
 /** A round whose objects are stored. */
@@ -125,6 +130,7 @@ export class CycleWriter {
   readonly #chain: ManifestChain;
   /** That of the newest point. Undefined until this writer has stored a point. */
   #source: MetadataSource | undefined;
+  #fileIndex: FileIndex | undefined;
   /** The round whose manifest was sent, but is not known to be stored. */
   #unconfirmed: UploadedRound | undefined;
 
@@ -144,7 +150,8 @@ export class CycleWriter {
   /** Returns the partitions that differ from the newest point, or undefined if more than partitions do. */
   listChanges(point: BrokerState): PartitionPoint[] | undefined {
     const isAtPoint = this.#unconfirmed === undefined && this.head?.point?.sequence === this.head?.sequence;
-    return isAtPoint && this.#hasMetadata(point) ? this.#listChanged(point) : undefined;
+    const hasFiles = this.#fileIndex?.revision === point.files.revision;
+    return isAtPoint && hasFiles && this.#hasMetadata(point) ? this.#listChanged(point) : undefined;
   }
 
   /** Returns the offset from which this cycle needs the tombstones of the log, or Infinity. */
@@ -334,12 +341,14 @@ export class CycleWriter {
     this.head = manifest;
     this.#chain.add(manifest);
     if (outcome === 'complete') this.#source = source;
+    this.#fileIndex = round.fileIndex ?? this.#fileIndex;
     if (manifest.isCheckpoint) this.#copies.clear();
     for (const [partitionKey, tracked] of listed) this.#copies.set(partitionKey, tracked);
     this.#context.onUploaded(sumBytes(uploads.started) + manifest.link.bytes);
   }
 
-  async #storePoint(point: BrokerState, { sequence, uploads, unread }: Round): Promise<StoredPoint> {
+  async #storePoint(point: BrokerState, round: Round): Promise<StoredPoint> {
+    const { sequence, uploads, unread } = round;
     const { cipher, scheduler, schemasTopic } = this.#context;
     const previous = this.head?.point;
     const unchanged = this.#hasMetadata(point) ? previous?.metadata : undefined;
@@ -351,16 +360,22 @@ export class CycleWriter {
       timeMs = Math.max(timeMs, previous.timeMs + 1);
       takeovers.push({ formerEpoch: previous.ownerEpoch, lastMs: previous.timeMs, firstMs: timeMs });
     }
+    const changedMs = this.listChanges(point)?.length === 0 ? previous!.changedMs : timeMs;
+    this.#fileIndex ??= point.files.takeIndex(previous?.files);
+    round.fileIndex = await FileIndex.write(point.files, this.#fileIndex, (content) =>
+      uploads.addMetadata(content),
+    );
     return {
       sequence,
       timeMs,
       firstTimeMs: previous?.firstTimeMs ?? timeMs,
-      changedMs: this.listChanges(point)?.length === 0 ? previous!.changedMs : timeMs,
+      changedMs,
       ownerEpoch,
       takeovers,
       unread: Array.from(unread, ([key, log]) => ({ key, endOffset: log.point.endOffset })),
       metadata: unchanged ?? (await uploads.addMetadata(await encodeMetadata(point, cipher, scheduler))),
       schemasTopic,
+      files: round.fileIndex.stored,
     };
   }
 

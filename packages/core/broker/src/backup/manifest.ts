@@ -3,7 +3,8 @@
 // (backup-cipher.ts), and their batches can be compressed (chunk-compression.ts).
 //
 //   cycles/000001/manifests/0000000/042       JSON \n the batches of a small round
-//   cycles/000001/data/0000000/042-<name>     record batches in wire format, or a metadata snapshot
+//   cycles/000001/data/0000000/042-<name>     record batches in wire format, a metadata snapshot, or file names
+//   files/...                                 the content of the connectors' files (file-index.ts)
 //
 // Invariants:
 // - A manifest is written once, after all objects that it lists. A cycle needs no object of another one.
@@ -97,6 +98,15 @@ export interface StoredPoint {
   readonly metadata: DataObject;
   /** The topic of the built-in schema registry. Null if the registry is disabled. */
   readonly schemasTopic: string | null;
+  /** The connectors' files. A point of an earlier release has none. */
+  readonly files?: StoredFiles | undefined;
+}
+
+export interface StoredFiles {
+  /** When the scan of the files began, in ms since the Unix epoch. 0 until their first copy is complete. */
+  readonly scanMs: number;
+  /** See file-index.ts. */
+  readonly index: readonly DataObject[];
 }
 
 interface StoredTakeover {
@@ -222,6 +232,10 @@ export function addToInventory(inventory: Inventory, { key, bytes }: StoredObjec
   };
 }
 
+/** Returns the data objects that a point needs besides the batches. */
+export const listPointObjects = (point: StoredPoint | null): DataObject[] =>
+  point === null ? [] : [point.metadata, ...(point.files?.index ?? [])];
+
 /** Returns -Infinity if there is no point. */
 export const pointTimeOf = (manifest: Manifest | undefined): number => manifest?.point?.timeMs ?? -Infinity;
 
@@ -301,7 +315,16 @@ function isPoint(point: StoredPoint, maxSequence: number): boolean {
     isArrayOf(point.takeovers, isTakeover) &&
     isArrayOf(point.unread, ({ key, endOffset }) => isKey(key) && isInteger(endOffset, MAX_OFFSET)) &&
     isDataObject(point.metadata, maxSequence) &&
-    (point.schemasTopic === null || typeof point.schemasTopic === 'string')
+    (point.schemasTopic === null || typeof point.schemasTopic === 'string') &&
+    (point.files === undefined || isFiles(point.files, maxSequence))
+  );
+}
+
+function isFiles(files: StoredFiles, maxSequence: number): boolean {
+  return (
+    isObject(files) &&
+    isInteger(files.scanMs, MAX_TIME_MS) &&
+    isArrayOf(files.index, (object) => isDataObject(object, maxSequence))
   );
 }
 

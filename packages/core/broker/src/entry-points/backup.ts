@@ -13,6 +13,15 @@ export {
   type Cycle,
 } from '../backup/backup-store.ts';
 export {
+  type CopiedFile,
+  digestPiece,
+  listPieces,
+  type Piece,
+  pieceKey,
+  readFileIndex,
+  readPiece,
+} from '../backup/file-index.ts';
+export {
   BackupError,
   damageError,
   dataKey,
@@ -20,6 +29,7 @@ export {
   type DataObject,
   cyclePrefix,
   isDamage,
+  listPointObjects,
   manifestKey,
   MAX_POINT_INTERVAL_MS,
   type PartitionCopy,
@@ -38,5 +48,6 @@ export { createMetadataFile } from '../metadata/local/metadata-file.ts';
 export { OWNER_FILE, OwnerFile } from '../owner/owner-file.ts';
 export { makeDataPrivate, RESTORE_DIRECTORY } from '../process/data-directory.ts';
 export { SECRETS_KEY_FILE } from '../security/secrets-key.ts';
+export { CONNECT_DIRECTORY, readPart, syncParents } from '../storage/files/file-tree.ts';
 export { partitionIdKey } from '../storage/partition-log.ts';
 export { CLOCK_FILE, saveClockCheckpoint } from '../storage/time/local-clock.ts';

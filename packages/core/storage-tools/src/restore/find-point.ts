@@ -17,6 +17,7 @@ import {
   dataKey,
   type Cycle,
   cyclePrefix,
+  listPointObjects,
   MAX_POINT_INTERVAL_MS,
   pointTimeOf,
   sequenceOf,
@@ -147,6 +148,17 @@ export function describeUnread({ manifest, image, copies }: BackupPoint): string
   });
 }
 
+/** Says so if the broker stored the point while it was still uploading the connectors' files. */
+export function describeOlderFiles({ point }: StoredManifest): string[] {
+  const { timeMs, files } = point!;
+  if (files === undefined || (files.scanMs > 0 && timeMs - files.scanMs <= SUSPICIOUS_SILENCE_MS)) return [];
+  return [
+    files.scanMs === 0
+      ? "This point lacks the connectors' files, such as archives, because their first upload was not complete."
+      : `This point has the connectors' files of ${formatTime(files.scanMs)}, because their upload was behind.`,
+  ];
+}
+
 /**
  * Returns the error for a damaged object of `cycle`, with the last usable point before it.
  * @throws ObjectStoreError
@@ -198,7 +210,7 @@ async function findUsableTime(
   const sizes = await listDataSizes(store, cycle);
   const check = async (head: StoredManifest): Promise<undefined> => {
     for await (const { objects } of store.readChain(head))
-      for (const object of [...objects, head.point!.metadata]) {
+      for (const object of [...objects, ...listPointObjects(head.point)]) {
         const key = dataKey(cycle, object);
         if (sizes.get(key) !== object.bytes) throw damageError(key, 'is missing');
       }

@@ -28,7 +28,9 @@ import {
   type StoredPoint,
 } from '@moldau/broker/backup';
 import type { ObjectStore } from '@moldau/runtime';
+import { FileChecks } from './file-checks.ts';
 import {
+  describeOlderFiles,
   describeUnread,
   findSuccessionMs,
   listDataSizes,
@@ -51,7 +53,7 @@ export interface InspectOptions extends RetryOptions {
 export interface BackupReport {
   /** Oldest first. */
   readonly cycles: readonly CycleReport[];
-  /** False if the newest point lacks records of a partition that the broker could not read. */
+  /** False if the newest point lacks records of a partition that the broker could not read, or files. */
   readonly isComplete: boolean;
   readonly warnings: readonly string[];
 }
@@ -59,6 +61,8 @@ export interface BackupReport {
 interface CycleReport {
   readonly cycle: number;
   readonly bytes: number;
+  /** The size of the connectors' files at the cycle's last point. The cycles share them. */
+  readonly fileBytes: number;
   readonly usable: readonly HistoryRange[];
   /** The first missing or invalid objects. */
   readonly problems: readonly string[];
@@ -89,9 +93,10 @@ export async function inspectBackup(options: InspectOptions): Promise<BackupRepo
   const totalBytes = cycles.reduce((sum, { head }) => sum + sizeOf(head), 0);
   let checkedBytes = 0;
   const onChecked = (bytes: number): void => onProgress?.((checkedBytes += bytes), totalBytes);
+  const files = new FileChecks(store, depth);
   const inspect = async (head: StoredManifest): Promise<Findings> => {
     if (depth === 'content' || (await new BackupAudit(store).findDamage(head)) !== undefined)
-      return await new CycleScan(store, head, depth, onChecked).run();
+      return await new CycleScan(store, head, depth, onChecked, files).run();
     onChecked(sizeOf(head));
     const { point } = head;
     return {
@@ -103,11 +108,13 @@ export async function inspectBackup(options: InspectOptions): Promise<BackupRepo
   for (const { cycle, head, damage } of cycles) {
     const { usable, problems }: Findings =
       head === undefined ? { usable: [], problems: [] } : await inspect(head);
+    const last = await files.check(cycle, head?.point?.files?.index ?? []);
     const lastMs = findSuccessionMs(cycles, cycle) - 1;
     const histories = head?.point ? listHistories(head.point) : [];
     reports.push({
       cycle,
       bytes: sizeOf(head),
+      fileBytes: last.bytes,
       usable: usable
         .flatMap((range) =>
           histories.map(({ ownerEpoch, fromMs, toMs }) => ({
@@ -117,15 +124,19 @@ export async function inspectBackup(options: InspectOptions): Promise<BackupRepo
           })),
         )
         .filter(({ fromMs, toMs }) => fromMs <= toMs),
-      problems: problems.concat(damage?.message ?? []).map((problem) => store.toStoredNames(problem)),
+      problems: [
+        ...new Set([...problems, ...last.problems.slice(0, MAX_PROBLEMS).map(({ message }) => message)]),
+      ]
+        .concat(damage?.message ?? [])
+        .map((problem) => store.toStoredNames(problem)),
     });
   }
   const newest = cycles.findLast(({ head }) => head !== undefined && head.point !== null)?.head;
   if (newest === undefined) return { cycles: reports, isComplete: true, warnings: [] };
   const warnings = listWarnings(store, cycles, newest, clock.now());
-  const isComplete = newest.point!.unread.length === 0;
-  if (!isComplete) warnings.push(...describeUnread(await BackupPoint.open(store, newest)));
-  return { cycles: reports, isComplete, warnings };
+  const lacking = describeOlderFiles(newest);
+  if (newest.point!.unread.length > 0) lacking.push(...describeUnread(await BackupPoint.open(store, newest)));
+  return { cycles: reports, isComplete: lacking.length === 0, warnings: [...warnings, ...lacking] };
 }
 
 /** Reads every manifest of a cycle. */
@@ -134,6 +145,7 @@ class CycleScan {
   readonly #head: StoredManifest;
   readonly #depth: InspectOptions['depth'];
   readonly #onChecked: (bytes: number) => void;
+  readonly #files: FileChecks;
   readonly #problems: string[] = [];
   /** Whether each data object is valid. */
   readonly #checked = new Map<string, boolean>();
@@ -146,7 +158,9 @@ class CycleScan {
     head: StoredManifest,
     depth: InspectOptions['depth'],
     onChecked: (bytes: number) => void,
+    files: FileChecks,
   ) {
+    this.#files = files;
     this.#store = store;
     this.#head = head;
     this.#depth = depth;
@@ -208,7 +222,16 @@ class CycleScan {
     if (isIntact) this.#intact.set(link.sequence, link.digest);
     const hasMetadata =
       point === null || (await this.#checkObject(point.metadata, () => readMetadata(this.#store, manifest)));
-    return isIntact && hasMetadata;
+    let hasIndex = true;
+    for (const object of point?.files?.index ?? []) {
+      const isValid = await this.#checkObject(object, async () => {
+        const { problems, isReadable } = await this.#files.check(cycle, [object]);
+        if (!isReadable) throw problems[0]!;
+        for (const problem of problems) this.#report(problem);
+      });
+      hasIndex &&= isValid;
+    }
+    return isIntact && hasMetadata && hasIndex;
   }
 
   async #checkObject(object: DataObject, checkContent: (key: string) => Promise<unknown>): Promise<boolean> {

@@ -1,12 +1,14 @@
 // `moldau restore` builds a new data directory from one point of a continuous backup.
 //
-//   find the point --> write the metadata --> import the batches --> start a new history --> move into place
+//   find the point --> write the metadata and the connectors' files --> import the batches
+//                  --> start a new history --> move into place
 //
 // Invariant: the backup is only read, and the result is a drill.
 import {
   BackupCipher,
   BackupPoint,
   BackupStore,
+  CONNECT_DIRECTORY,
   createMetadataFile,
   damageError,
   isDamage,
@@ -35,6 +37,7 @@ import {
   listWarnings,
   readCycles,
 } from './find-point.ts';
+import { restoreFiles } from './restore-files.ts';
 import { RestoredLogs } from './restored-logs.ts';
 import { type RetryOptions, RetryingStore } from './retrying-store.ts';
 import { Staging } from './staging.ts';
@@ -62,6 +65,8 @@ export interface RestoreReport {
   readonly clusterId: string;
   readonly topics: number;
   readonly partitions: number;
+  /** The number of the connectors' files, such as those of archives. */
+  readonly files: number;
   readonly downloadedBytes: number;
   /** True if the restore has continued an interrupted one. */
   readonly isResumed: boolean;
@@ -99,9 +104,10 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
     try {
       const point = await BackupPoint.open(store, manifest);
       checkKeyIsUsed(store, cycles, point);
+      const report = await new Restore(options, point, staging).run(store);
       return {
-        ...(await new Restore(options, point, staging).run()),
-        warnings: [...warnings, ...describeUnread(point), ...store.notices],
+        ...report,
+        warnings: [...warnings, ...describeUnread(point), ...report.warnings, ...store.notices],
       };
     } catch (error) {
       throw isDamage(error) ? await explainDamage(store, cycles, error, manifest.cycle) : error;
@@ -127,7 +133,7 @@ class Restore {
     this.#history = new NewHistory(point.timeMs, options.clock.now());
   }
 
-  async run(): Promise<Omit<RestoreReport, 'warnings'>> {
+  async run(store: BackupStore): Promise<RestoreReport> {
     const { disk, secret } = this.#options;
     const { timeMs, metadata } = this.#point;
     const predatesEncryption = this.#point.manifest.predatesEncryption === true;
@@ -141,7 +147,14 @@ class Restore {
     ]);
     await disk.makeDirectory(`${path}/metadata`);
     await (await createMetadataFile(disk, `${path}/metadata`, image)).file.close();
-    await this.#restoreLogs();
+    const files = await restoreFiles({
+      store,
+      manifest: this.#point.manifest,
+      disk,
+      root: `${path}/${CONNECT_DIRECTORY}`,
+      onProgress: (bytes, totalBytes) => this.#options.onProgress?.(bytes, totalBytes),
+    });
+    await this.#restoreLogs(files.downloadedBytes);
     await new OwnerFile(disk, path).update({ inheritedVersion: metadata.image.version, inheritedMs: timeMs });
     const retentionDelayMs = await this.#delayRetention();
     await this.#staging.commit(metadata.secrets);
@@ -150,7 +163,9 @@ class Restore {
       clusterId: image.clusterId,
       topics: image.topics.size,
       partitions: image.topics.values().reduce((sum, { partitions }) => sum + partitions.length, 0),
-      downloadedBytes: this.#downloadedBytes,
+      files: files.count,
+      warnings: files.warnings,
+      downloadedBytes: files.downloadedBytes + this.#downloadedBytes,
       isResumed,
       isEncrypted: secret !== undefined && !predatesEncryption,
       predatesEncryption,
@@ -189,7 +204,7 @@ class Restore {
     return applyChanges(image, createTopics(image, [topic], context).changes);
   }
 
-  async #restoreLogs(): Promise<void> {
+  async #restoreLogs(earlierBytes: number): Promise<void> {
     const { copies, endOffsets, manifest } = this.#point;
     const { schemasTopic } = manifest.point!;
     let fatalError: Error | undefined;
@@ -214,7 +229,7 @@ class Restore {
       await logs.open();
       const batches = this.#point.readBatches(logs.listEndOffsets(), (bytes, totalBytes) => {
         this.#downloadedBytes = bytes;
-        this.#options.onProgress?.(bytes, totalBytes);
+        this.#options.onProgress?.(earlierBytes + bytes, earlierBytes + totalBytes);
       });
       for await (const { key, batch, objectKey } of batches)
         if (!(await logs.add(key, batch))) throw damageError(objectKey, 'has an invalid batch');

@@ -11,6 +11,7 @@ import {
   BackupError,
   type BackupPoint,
   CLOCK_FILE,
+  CONNECT_DIRECTORY,
   OWNER_FILE,
   type PartitionCopy,
   RESTORE_DIRECTORY,
@@ -22,7 +23,7 @@ import { type Disk, makeDurableDirectory, readFileIfExists, replaceFileAtomicall
 
 const PROGRESS_FILE = 'progress.json';
 /** What a restore moves into the data directory. */
-const RESULTS = ['logs', 'metadata', 'moldau.json', CLOCK_FILE, OWNER_FILE];
+const RESULTS = ['logs', 'metadata', 'moldau.json', CLOCK_FILE, OWNER_FILE, CONNECT_DIRECTORY];
 /** With another version of these, clients would not trust the broker, or connectors would lack passwords. */
 const IDENTITY_FILES = [SECRETS_KEY_FILE, `${SECURITY_DIRECTORY}/ca.pem`, `${SECURITY_DIRECTORY}/ca.key`];
 /** What an otherwise empty data directory may contain. */
@@ -99,6 +100,8 @@ export class Staging {
     const isResumed = earlier !== undefined && canResume(earlier, point);
     if (!isResumed) await this.#removeProgress();
     const kept = isResumed ? ['logs', 'moldau.json', PROGRESS_FILE] : [];
+    // A later point can lack some of the files.
+    if (isResumed && earlier.sequence === point.manifest.sequence) kept.push(CONNECT_DIRECTORY);
     for (const name of RESULTS) await disk.removeTree(`${this.#dir}/${name}`);
     for (const { name } of await disk.list(this.path))
       if (!kept.includes(name)) await disk.removeTree(`${this.path}/${name}`);
@@ -116,7 +119,9 @@ export class Staging {
     const disk = this.#disk;
     await this.#writeSecrets(secrets);
     await this.#removeProgress();
-    for (const name of RESULTS) await disk.rename(`${this.path}/${name}`, `${this.#dir}/${name}`);
+    for (const name of RESULTS)
+      if (name !== CONNECT_DIRECTORY || (await disk.exists(`${this.path}/${name}`)))
+        await disk.rename(`${this.path}/${name}`, `${this.#dir}/${name}`);
     await disk.syncDirectory(this.#dir);
     await disk.removeTree(this.path);
     await disk.syncDirectory(this.#dir);
