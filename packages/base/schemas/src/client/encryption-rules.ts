@@ -1,5 +1,5 @@
-// Finds the rules with which Confluent's serializers encrypt a record. Moldau executes no rules, so its writers
-// would store those fields in plain text. Not a public API.
+// Finds the rules with which Confluent's serializers encrypt a record. Moldau executes no rules, so its
+// writers would store those fields in plain text. Not a public API.
 
 import { MoldauError } from '@moldau/primitives';
 import type { SchemaDefinition } from './registry-client.ts';
