@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test, type TestContext } from 'node:test';
-import { connect, type ConsumerRecord } from '@moldau/client';
+import { connect, type ConsumerRecord, days } from '@moldau/client';
 import { redrive } from '@moldau/client/service';
 import { eventually, TcpProxy } from '@moldau/runtime/test-support';
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
@@ -157,6 +157,23 @@ test('checks redriven events again, and stores a fixed one once with its time an
     assert.equal((await kafka.admin.groups.committed('redrive.connect-collect'))[0]?.offset, 3),
   );
   assert.deepEqual([status().records, status().deadLetters], [1, 2]);
+});
+
+test('keeps a redriven event as a dead letter while the retention would delete it', async (t) => {
+  const { kafka, post, read } = await setUp(t);
+  await post('{"schema":null,"payload":{}}');
+  await read(DEAD_LETTERS, 1);
+  const receivedAt = Date.now() - days(30);
+  const redriveOld = () =>
+    kafka
+      .producer()
+      .send('redrive.connect-collect', { value: '{}', headers: { receivedAt: `${receivedAt}` } });
+  await redriveOld();
+  const [, letter] = await read(DEAD_LETTERS, 2);
+  assert.match(headersOf(letter!)['__connect.errors.exception.message']!, /retention\.ms=7d of clicks/);
+  await kafka.admin.configs.alter({ type: 'topic', name: 'clicks', set: { 'retention.ms': -1 } });
+  await redriveOld();
+  assert.equal((await read('clicks', 1))[0]!.timestamp, receivedAt);
 });
 
 test('serves its script at its path, and counts no rejection for that', async (t) => {

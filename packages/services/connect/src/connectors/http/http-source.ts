@@ -100,7 +100,16 @@ export const httpSource = defineSource({
     });
     const rejected = await useKafka(
       async (kafka) =>
-        new RejectedEvents({ kafka, connector: name, store, budget, enrichment, rejections, logger }),
+        new RejectedEvents({
+          kafka,
+          connector: name,
+          topic: topic!,
+          store,
+          budget,
+          enrichment,
+          rejections,
+          logger,
+        }),
     );
     const collector = new Collector({
       origins: config['cors.origins'],

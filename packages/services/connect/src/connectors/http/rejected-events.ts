@@ -11,13 +11,20 @@
 // Invariants:
 // - A dead letter's value is the event exactly as it was sent.
 // - A dead letter is one event, also if its value is an array. A redrive would otherwise multiply it.
-// - A redriven event keeps its original time and facts, and is stored or rejected again at least once.
+// - A redriven event keeps its original time and facts, and is stored or rejected again at least once. It is
+//   rejected if that time is beyond the topic's retention.
 // - A failure here never affects valid events.
 // - There are no topics and no consumer until the first rejection.
 
 import { type ConsumerRecord, type Kafka, KafkaError, type Logger } from '@moldau/client';
 import { waitAtMost } from '@moldau/client/cluster';
-import { createTopicIfMissing, DeadLetterDraft, SupervisedLoop } from '@moldau/client/service';
+import {
+  createTopicIfMissing,
+  DeadLetterDraft,
+  type ExpiryCheck,
+  openExpiryCheck,
+  SupervisedLoop,
+} from '@moldau/client/service';
 import { days, hours, minutes, sleep } from '@moldau/primitives';
 import { RetriableError } from '../../api/connector.ts';
 import { DeadLetterTopic, redriveTopic } from '../../runtime/dead-letter-topic.ts';
@@ -30,6 +37,8 @@ import { type Rejections, REPORT_MS } from './rejections.ts';
 interface RejectedEventsOptions {
   readonly kafka: Kafka;
   readonly connector: string;
+  /** The topic of the valid events. */
+  readonly topic: string;
   readonly store: EventStore;
   readonly budget: ByteBudget;
   readonly enrichment: Enrichment;
@@ -184,13 +193,14 @@ export class RejectedEvents {
     for await (const { records } of consumer.batches({ max: MAX_CONCURRENT_REDRIVES, signal })) {
       // The operator has usually just changed the schema.
       await this.#loop.retry(() => this.#options.store.refreshSchema());
-      await Promise.all(records.map((record) => this.#redrive(record)));
+      const checkExpiry = await this.#loop.retry(() => openExpiryCheck(kafka, this.#options.topic, signal));
+      await Promise.all(records.map((record) => this.#redrive(record, checkExpiry)));
       consumer.processed(records.at(-1)!);
       await consumer.commit();
     }
   }
 
-  async #redrive({ value, headers, timestamp }: ConsumerRecord): Promise<void> {
+  async #redrive({ value, headers, timestamp }: ConsumerRecord, checkExpiry: ExpiryCheck): Promise<void> {
     const { store, enrichment, rejections } = this.#options;
     const body = value instanceof Uint8Array ? value : new Uint8Array(0);
     const receivedAt = headers.text(RECEIVED_AT_HEADER) ?? '';
@@ -199,7 +209,10 @@ export class RejectedEvents {
       facts: enrichment.fromRecord(headers),
       receivedAt: /^\d{1,15}$/.test(receivedAt) ? Number(receivedAt) : timestamp,
     };
-    const rejected = await this.#loop.retry(async () => {
+    const expired = checkExpiry({ timestamp: batch.receivedAt });
+    const rejected = await this.#loop.retry(async (): Promise<readonly EventRejection[]> => {
+      if (expired !== undefined)
+        return [{ index: 0, reason: 'schema', message: `${expired.problem} ${expired.remedy}` }];
       const result = await store.store(batch, REDRIVE);
       if (result.state === 'refused') throw new RetriableError(result.cause ?? REDRIVE_WAITS);
       return result.rejected;
