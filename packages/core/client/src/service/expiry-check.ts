@@ -6,7 +6,7 @@ import type { Kafka } from '../kafka.ts';
 import type { ScheduleOptions } from '../record.ts';
 import { describeCleanup } from './topic-cleanup.ts';
 
-export interface Expired {
+interface Expired {
   /** A sentence that names the retention. */
   readonly problem: string;
   readonly remedy: string;
