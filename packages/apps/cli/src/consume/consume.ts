@@ -198,6 +198,8 @@ async function consume(
         if (backpressure !== undefined) await backpressure;
         if (++printed === options.count) break;
       }
+      // A group must not commit records that are still in the output's buffer.
+      if (options.group !== undefined) await context.output.flush();
       if (lastProcessed !== undefined) consumer.processed(lastProcessed);
       if (printed === options.count) break;
       const firstPastEnd = batch.records.find(({ offset }) => offset >= end);
