@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { queue } from '@moldau/client';
 import type { Acl } from '@moldau/client/admin';
+import { prepareWorker } from '@moldau/client/test-support/internals';
 import { useSynchronousCrypto } from '../synchronous-crypto.ts';
 import { MINUTE, SECOND, simulate, type World } from '../world.ts';
 
@@ -103,4 +104,33 @@ test('a purge stores no state for an invented group', () =>
     const kafka = world.connect();
     await queue(kafka, 'q').add(1);
     await assert.rejects(kafka.admin.shareGroups.purge('invented', ['q']), { code: 'GROUP_ID_NOT_FOUND' });
+  }));
+
+test('a queue rejects jobs while it may not replace the default retention of its topics', () =>
+  simulate({ config: SECURE }, async (world) => {
+    const { admin } = logIn(world, 'operator');
+    await admin.acls.create(allow('web', ['write', 'create', 'describe-configs'], 'topic', JOB_TOPICS));
+    await admin.topics.create({ topic: 'q', partitions: 1 });
+    const add = () => queue<string>(logIn(world, 'web'), 'q').add('a');
+    await assert.rejects(add(), { code: 'TOPIC_AUTHORIZATION_FAILED', message: /would delete waiting jobs/ });
+    await admin.acls.create(allow('web', ['alter-configs'], 'topic', ['q']));
+    await add();
+  }));
+
+test('a worker on Apache Kafka does not start a group that would skip the waiting jobs', () =>
+  simulate({ config: SECURE }, async (world) => {
+    const { admin } = logIn(world, 'operator');
+    await admin.acls.create(allow('worker', ['read', 'describe-configs'], 'group', ['q']));
+    const context = {
+      cluster: logIn(world, 'worker').cluster,
+      group: 'q',
+      support: { supportsWorkers: false, hasScheduler: false, allowsRetryTopic: false },
+      reads: () => true,
+      deadLetters: () => assert.fail('the worker has no dead letters'),
+    };
+    const prepare = () => prepareWorker(context, undefined, new AbortController().signal);
+    await assert.rejects(prepare(), /share\.auto\.offset\.reset=earliest/);
+    const set = { 'share.auto.offset.reset': 'earliest', 'share.isolation.level': 'read_committed' };
+    await admin.configs.alter({ type: 'group', name: 'q', set });
+    assert.equal(await prepare(), undefined);
   }));

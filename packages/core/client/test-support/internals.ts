@@ -15,5 +15,6 @@ export { exactlyOnce } from '../src/exactly-once/exactly-once.ts';
 export { partitionForKey } from '../src/producer/partitioner.ts';
 export { createProducer } from '../src/producer/producer.ts';
 export { createTransactionalProducer } from '../src/producer/transaction/transactional-producer.ts';
+export { prepareWorker } from '../src/share/run/prepare-worker.ts';
 export { createShareConsumer } from '../src/share/share-consumer.ts';
 export type { AcknowledgeResult } from '../src/share/share-options.ts';

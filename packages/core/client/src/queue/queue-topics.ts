@@ -3,6 +3,7 @@
 // Invariants:
 // - A config that was set on a topic is never replaced.
 // - A topic that becomes a queue keeps its records for at least its former `retention.ms`.
+// - A queue does not use a topic whose default retention is known to delete waiting jobs.
 // - `Q.ids` is created only when a job has an id.
 
 import { updateJobsRequest, updateJobsResponse } from '@moldau/protocol/messages/update-jobs';
@@ -105,6 +106,7 @@ export class QueueTopics {
     const { admin, cluster } = this.#kafka;
     await ensureTopic(cluster, name, configs, CREATE_TOPIC_TIMEOUT_MS, replicas);
     const { partitions } = (await cluster.topics([name])).get(name)!;
+    let expiresJobs = false;
     try {
       const names = [...Object.keys(configs), FINISHED_RETENTION];
       // Any broker can receive these requests, and it may not have learned of a new topic yet.
@@ -121,9 +123,17 @@ export class QueueTopics {
         ([key, value]) => current.get(key)?.source !== 'topic' && current.get(key)?.value !== value,
       );
       const set = Object.fromEntries(missing);
+      expiresJobs = 'retention.ms' in set;
       if (missing.length > 0) await topic.retry(deadline, () => admin.configs.alter({ ...resource, set }));
     } catch (error) {
       if (!(error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED')) throw error;
+      if (expiresJobs)
+        throw new KafkaError('TOPIC_AUTHORIZATION_FAILED', {
+          topic: name,
+          message: "the topic's default retention would delete waiting jobs, and the queue may not change it",
+          hint: 'List it under `queues` in moldau.yaml, set its `retention.ms`, or grant `alter-configs` on it.',
+          cause: error,
+        });
       cluster.logger.warn(
         { event: 'queue.configs_denied', topic: name, configs },
         'queue cannot check or set the configs of its topic',

@@ -25,7 +25,8 @@ const GROUP_DEFAULTS = { 'share.auto.offset.reset': 'earliest', 'share.isolation
 /**
  * Returns the retry topic, or undefined if retries wait in the worker.
  *
- * @throws KafkaError if `retry` has a list of delays, and the retry topic cannot be used
+ * @throws KafkaError if `retry` has a list of delays, and the retry topic cannot be used, or if the
+ *   group is known to skip the waiting jobs
  */
 export async function prepareWorker(
   context: WorkerContext,
@@ -36,6 +37,7 @@ export async function prepareWorker(
   const { logger } = cluster;
   if (!support.supportsWorkers) {
     const err = await attempt(cluster, () => configureNewGroup(cluster, group), stopping);
+    if (err !== undefined) await rejectUnsetDefaults(cluster, group, err);
     if (err !== undefined)
       logger.warn(
         { event: 'consumer.group_defaults_not_set', group, ...GROUP_DEFAULTS, err },
@@ -101,6 +103,18 @@ async function findUnsetDefaults(cluster: Cluster, group: string): Promise<[stri
   if (offsets.length > 0) return undefined;
   const current = await configs.describe({ type: 'group', name: group });
   return Object.entries(GROUP_DEFAULTS).filter(([name]) => current.get(name)?.isDefault === true);
+}
+
+/** Does nothing if the worker may not even read the configs, because an operator may have set them. */
+async function rejectUnsetDefaults(cluster: Cluster, group: string, cause: KafkaError): Promise<void> {
+  const unset = (await findUnsetDefaults(cluster, group).catch(() => undefined)) ?? [];
+  if (unset.length === 0) return;
+  const configs = unset.map(([name, value]) => `${name}=${value}`).join(' ');
+  throw clientError(
+    'INVALID_STATE',
+    'the new group would skip waiting jobs or run aborted ones, and the worker cannot change its configs',
+    { group, cause, hint: `Grant \`alter-configs\` on the group, or set its configs ${configs}.` },
+  );
 }
 
 async function configureNewGroup(cluster: Cluster, group: string): Promise<void> {
