@@ -71,8 +71,12 @@ test("the README's click reaches a search engine and Hadoop that start later", a
   // The program must be in the clone to find the client.
   mkdirSync(join(root, '.cache'), { recursive: true });
   using inCache = mkdtempDisposableSync(join(root, '.cache', 'readme-'));
-  writeFileSync(join(inCache.path, 'hello.ts'), program.replace('localhost:9092', listen.split(' ')[1]!));
-  assert.equal((await user.run('npx node hello.ts', inCache.path)).trim(), printed);
+  // A second run prints its own order, and not the first one again.
+  for (const total of ['12', '13']) {
+    const edited = program.replace('total: 12', `total: ${total}`);
+    writeFileSync(join(inCache.path, 'hello.ts'), edited.replace('localhost:9092', listen.split(' ')[1]!));
+    assert.equal((await user.run('npx node hello.ts', inCache.path)).trim(), printed.replace('12', total));
+  }
   await inClone(apply);
   await inClone(click);
   assert.equal((await inClone(count)).trim(), output);

@@ -1,5 +1,6 @@
 // Runs every example in docs/ and the READMEs against its own broker, and compares the output with the page.
-// That includes the examples of earlier releases that today's pages no longer have.
+// Each runs a second time on that broker, where only numbers such as offsets may differ.
+// The test includes the examples of earlier releases that today's pages no longer have.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -23,6 +24,8 @@ const RUN_TIMEOUT_MS = 300_000;
 const EXPECTED_WARNINGS = ['handler_failed', 'record_skipped', 'record_dead_lettered'].map(
   (event) => `--disable-warning=consumer.${event}`,
 );
+/** The example of this page prints a plan, which is empty the second time. */
+const PRINTS_A_PLAN = 'docs/guides/client/admin.md';
 
 after(() => rmSync(directory, { recursive: true, force: true }));
 mkdirSync(directory, { recursive: true });
@@ -56,12 +59,12 @@ for (const [page, examples] of pages) {
         // Loading the type stripper would take longer than most examples run.
         const script = `${file}.mjs`;
         writeFileSync(script, stripTypeScriptTypes(source));
-        const { stdout, stderr } = await run(process.execPath, [OWN_IMPORTS, ...EXPECTED_WARNINGS, script], {
-          timeout: RUN_TIMEOUT_MS,
-          cwd: root,
-        });
-        assert.equal(stderr, '');
-        if (expectedOutput !== undefined) assert.equal(stdout, expectedOutput);
+        const stdout = await runScript(script);
+        if (expectedOutput === undefined) return;
+        assert.equal(stdout, expectedOutput);
+        if (RELEASED_DOCS.some((commit) => page.startsWith(commit)) || withBroker === program) return;
+        const again = await runScript(script);
+        if (page !== PRINTS_A_PLAN) assert.equal(again.replace(/\d+/g, 'N'), stdout.replace(/\d+/g, 'N'));
       });
     }
   });
@@ -87,6 +90,15 @@ it('all examples type-check', async () => {
     assert.fail(error.stdout),
   );
 });
+
+async function runScript(script: string): Promise<string> {
+  const { stdout, stderr } = await run(process.execPath, [OWN_IMPORTS, ...EXPECTED_WARNINGS, script], {
+    timeout: RUN_TIMEOUT_MS,
+    cwd: root,
+  });
+  assert.equal(stderr, '');
+  return stdout;
+}
 
 function readPages(cwd: string): Map<string, Example[]> {
   const paths = globSync(['README.md', 'docs/**/*.md', 'packages/*/*/README.md'], { cwd }).sort();
