@@ -496,26 +496,28 @@ groups:
 
       - alert: MoldauConnectorDeadLetters
         # A new task can skip records before its first scrape, which increase() does not count.
-        # A task whose scrapes have failed for a while is not new.
+        # A task whose scrapes have failed for a while is not new. The health report names the connector "*".
         expr: |
           sum by (namespace, job, connector) (
             increase(kafka_connect_task_error_total_records_skipped[5m]) > 0
             or kafka_connect_task_error_total_records_skipped > 0
             unless last_over_time(kafka_connect_task_error_total_records_skipped[1h] offset 5m)
+            or label_replace(moldau_health_problem{check=~"sink_gap|dead_letters"} == 1, "connector", "*", "", "")
           )
           and on (namespace, job) moldau_build_info
         labels: { severity: warning }
         annotations:
           summary: A sink has set records aside.
-          description: The destination of connector {{ $labels.connector }} lacks records that were rejected.
+          description: The destination of connector {{ $labels.connector }} lacks rejected or deleted records.
           runbook_url: docs/operations/runbook.md#moldauconnectordeadletters
 
       - alert: MoldauConnectorStalled
         # A built-in worker that keeps crashing reports no tasks, so its broker reports the connector "*".
+        # The same applies to a sink for which retention waits.
         expr: |
           count by (namespace, job, connector) (
             moldau_connect_task_stalled == 1
-            or label_replace(moldau_health_problem{check="connect"} == 1, "connector", "*", "", "")
+            or label_replace(moldau_health_problem{check=~"connect|retention_waits"} == 1, "connector", "*", "", "")
           )
         for: 10m
         labels: { severity: warning }

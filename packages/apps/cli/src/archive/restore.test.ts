@@ -106,12 +106,56 @@ describe('moldau archive restore', () => {
   });
 
   test('continues although the archive has got a partition that the period does not have', async () => {
-    await kafka.admin.topics.create({ topic: 'restored.first', partitions: 1 });
+    await kafka.admin.topics.create({
+      topic: 'restored.first',
+      partitions: 1,
+      configs: { 'retention.ms': '-1' },
+    });
     assert.match(
       await restore('clicks', { worker, into: 'restored.first', until: 2 * DAY_MS }),
       /^0 1 record/,
     );
     assert.match(await restore('clicks', { worker, into: 'restored.first' }), /other records or partitions/);
+  });
+
+  test('fails over a gap, before and after the sink has seen it, and restores the rest', async () => {
+    const call = (path: string, body?: object) =>
+      fetch(`http://${worker}/connectors/orders/${path}`, {
+        method: 'PUT',
+        headers: { 'content-type': 'application/json' },
+        ...(body && { body: JSON.stringify(body) }),
+      });
+    const waitForCommit = (offset: number) =>
+      eventually(async () =>
+        assert.equal((await kafka.admin.groups.committed('connect-orders'))[0]?.offset, offset),
+      );
+    const send = (...values: string[]) =>
+      kafka.producer().sendMany(
+        'orders',
+        values.map((value) => ({ value })),
+      );
+    await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
+    await send('1');
+    const intervals = { 'commit.interval.ms': 1, 'offset.flush.interval.ms': 1 };
+    await call('config', { 'connector.class': 'archive', topics: 'orders', url: directory, ...intervals });
+    await waitForCommit(1);
+    await call('stop');
+    await eventually(async () =>
+      assert.equal((await kafka.admin.groups.describe('connect-orders')).state, 'Empty'),
+    );
+    await send('2', '3', '4');
+    await kafka.admin.topics.deleteRecords({ topic: 'orders', partition: 0, before: 3 });
+    const run = (from = 0) => restore('orders', { url: directory, from });
+    const failure = `${EXIT.partial} The archive of orders lacks records within the offsets 1 to 2 of partition 0.`;
+    assert.equal(await run(), `${failure} restored.orders has the rest of the period: 1 record.`);
+    await call('resume');
+    await waitForCommit(4);
+    assert.equal(await run(), `${failure} restored.orders has the rest of the period: 2 records.`);
+    assert.match(await run(Date.now() + DAY_MS), new RegExp(`^${EXIT.notFound} `));
+    assert.match(
+      await (await fetch(`http://${worker}/health`)).text(),
+      /sink_gap.*offsets 1 to 2 of orders-0/,
+    );
   });
 
   test('creates no topic for invalid options, an empty period, or a missing or damaged archive', async () => {

@@ -12,6 +12,7 @@ import { reportMissingService } from '../command/service-discovery.ts';
 import { workerCommand, type WorkerOptions } from '../connect/worker-options.ts';
 import { pluralize } from '../output/format.ts';
 import { Progress } from '../output/progress.ts';
+import { describeArchiveGaps } from './archive-gaps.ts';
 
 interface RestoreOptions extends WorkerOptions {
   readonly from?: number;
@@ -78,14 +79,24 @@ export async function restoreArchive(
     const period = await readInOrder(table, { min: from, max: until - 1 }, onIndexed, erased);
     progress?.clear();
     const total = period.counts.values().reduce((sum, count) => sum + count, 0);
+    const kafka = await context.kafka();
+    const original = await kafka.admin.topics.describe(topic).catch(ignoreUnavailable);
+    const starts = (original?.partitions ?? []).flatMap(({ partition, leader }) =>
+      leader < 0 ? [] : { topic, partition, at: 'earliest' as const },
+    );
+    const listed = starts.length === 0 ? [] : (await kafka.admin.offsets.list(starts)).orThrow();
+    const logStarts = new Map(listed.map(({ offset }, index) => [starts[index]!.partition, offset]));
+    const findGaps = (outcome: string) =>
+      describeArchiveGaps(table, { topic, fromMs: from, logStarts }, outcome);
     if (total === 0)
-      throw new CommandFailure(EXIT.notFound, `The archive of ${topic} has no record in that period.`);
+      throw (
+        findGaps('It has no other record in that period.') ??
+        new CommandFailure(EXIT.notFound, `The archive of ${topic} has no record in that period.`)
+      );
     await copySchemas(context, topic, into);
     const bar = (progress = new Progress(context.terminal, 'restore', total));
-    const kafka = await context.kafka();
     // A partition that never had a record counts too, so that the keys have the same partitions.
-    const current =
-      (await kafka.admin.topics.describe(topic).catch(ignoreUnavailable))?.partitions.length ?? 0;
+    const current = original?.partitions.length ?? 0;
     const partitions = Math.max(current - 1, ...table.partitions, ...period.counts.keys()) + 1;
     const target = {
       topic: into,
@@ -95,13 +106,10 @@ export async function restoreArchive(
     };
     const skipped = await restorePeriod(kafka, period, target);
     bar.clear();
-    const hasGap = table.partitions.some(
-      (partition) => (table.findPosition(partition)!.gap?.foundAtMs ?? -Infinity) > from,
-    );
-    if (hasGap)
-      context.note('The archive has a gap, so records of the period can be missing. "moldau sql" names it.');
     const changedRows = await table.describeChangedRows();
     if (changedRows !== undefined) context.note(changedRows);
+    const gaps = findGaps(`${into} has the rest of the period: ${pluralize(total, 'record')}.`);
+    if (gaps !== undefined) throw gaps;
     const resumed = skipped === 0 ? '' : ` (${skipped} by an earlier run)`;
     await context.output.show({
       data: { topic: into, records: total, skipped },

@@ -42,6 +42,15 @@ test('only an administrator changes the topics of the built-in worker and of pro
   }
 });
 
+test('the permissions for connect-offsets also apply to the list of sinks', () => {
+  const acls = new Map([['0', testAcl({ resourceName: 'connect-offsets', operation: WRITE })]]);
+  const config = { authorizerEnabled: true, superUsers: new Set<string>(), allowEveryoneIfNoAclFound: false };
+  const access = new AccessControl(config, () => acls);
+  assert.equal(access.isAllowed(ALICE, WRITE, TOPIC, '__moldau_sinks'), true);
+  assert.equal(access.isAllowed(ALICE, DELETE, TOPIC, '__moldau_sinks'), false);
+  assert.equal(access.isAllowed(ALICE, WRITE, TOPIC, 'orders'), false);
+});
+
 test('only an administrator joins the group of the built-in worker', () => {
   assert.deepEqual(ask(READ, GROUP, 'moldau-connect'), [false, false, true]);
   assert.deepEqual(ask(DESCRIBE, GROUP, 'moldau-connect'), [true, true, true]);
