@@ -70,7 +70,7 @@ export class SimulatedSearchEngine {
     if (name === '_aliases') return this.#changeAliases(body.actions!);
     const route = `${method} /${api}`;
     const conditions = Object.fromEntries(searchParams);
-    const index = this.#find(name);
+    const index = route === 'GET /' && name.includes('*') ? this.#match(name).at(-1) : this.#find(name);
     if (searchParams.has('ignore_unavailable') || index !== undefined) {
       if (route === 'POST /_refresh') return ACKNOWLEDGED;
       if (route === 'POST /_search') return search(this.#match(name), body as SearchRequest);

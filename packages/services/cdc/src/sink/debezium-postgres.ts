@@ -173,7 +173,7 @@ export const debeziumPostgres = defineSink({
     }
   },
   supportsDryRun: true,
-  async open({ name, config, logger, dryRun, allowedPaths, clock, countPartitions }) {
+  async open({ name, config, logger, dryRun, allowedPaths, clock, countPartitions, routeTopic }) {
     const rules = changeRules(config);
     const followsSource = config['schema.evolution'] === 'full';
     const evolves = config['schema.evolution'] !== 'none';
@@ -188,6 +188,10 @@ export const debeziumPostgres = defineSink({
         isReplica: config['replica.mode'],
         altersTypes: evolves,
         followsSource,
+        describeTable: (topic) =>
+          foldCase(tableFormat(config), rules).replaceAll(PLACEHOLDER, (_, field: string | undefined) =>
+            field === undefined ? foldCase(topic.replaceAll('.', '_'), rules) : `\${${field} of ${topic}}`,
+          ),
         toChange: (record) => eventToChange(record, rules, config),
         findKeylessTable:
           config['replica.mode'] && rules.keyMode === 'record_key'
@@ -211,7 +215,7 @@ export const debeziumPostgres = defineSink({
               includes: rules.includes,
             }),
       },
-      { logger, dryRun, clock, countPartitions },
+      { logger, dryRun, clock, countPartitions, routeTopic },
     );
   },
 });

@@ -3,18 +3,28 @@
 // Invariant: the background writers start only after the runtime has accepted a partition's history. They
 // start no further step once another cluster has claimed that partition.
 
-import { type BufferingSinkWriter, probeDestination, type SinkContext } from '@moldau/connect/toolkit';
+import {
+  type BufferingSinkWriter,
+  DestinationGuard,
+  probeDestination,
+  type SinkContext,
+} from '@moldau/connect/toolkit';
 import type { PostgresDatabase } from '../database/postgres-database.ts';
 import { PostgresWriter, undoesInserts, type WriterContext, type WriterOptions } from './postgres-writer.ts';
 import { describeKeylessTable } from './replica/keyless-events.ts';
 import { RequiredColumns } from './replica/required-columns.ts';
 import { TypeWarnings } from './replica/type-warnings.ts';
 import { WaitingRowWriter } from './replica/waiting-row-writer.ts';
+import { findTableDestinations } from './table-owners.ts';
 
 /** The sink takes ownership of `options.database` and closes it. */
 export async function openPostgresSink(
-  options: WriterOptions & { readonly database: PostgresDatabase },
-  sink: Pick<SinkContext<never>, 'clock' | 'countPartitions' | 'dryRun' | 'logger'>,
+  options: WriterOptions & {
+    readonly database: PostgresDatabase;
+    /** Returns the name of a topic's table, with the placeholders that depend on the records. */
+    readonly describeTable?: (topic: string) => string;
+  },
+  sink: Pick<SinkContext<never>, 'clock' | 'countPartitions' | 'dryRun' | 'logger' | 'routeTopic'>,
 ): Promise<BufferingSinkWriter> {
   const { database } = options;
   const fenced: WriterOptions['database'] = {
@@ -44,9 +54,18 @@ export async function openPostgresSink(
     await database.close();
     throw error;
   }
+  const offsets = { name: options.offsetsTable, connector: options.connector, logger: sink.logger };
+  const destinations = new DestinationGuard((topic) => {
+    const routedTopic = sink.routeTopic?.(topic) ?? topic;
+    const table = options.describeTable?.(routedTopic === '*' ? `${topic}*` : routedTopic) ?? topic;
+    return findTableDestinations({ database, offsets }, topic, table);
+  });
   return {
-    openPartition: (partition, _, ownership) =>
-      new PostgresWriter(options, partition, context).open(ownership),
+    destinations,
+    async openPartition(partition, signal, ownership) {
+      if (ownership?.cluster) await destinations.claim(partition.topic, ownership.cluster, signal);
+      return await new PostgresWriter(options, partition, context).open(ownership);
+    },
     storesHistory: true,
     undoesInserts: undoesInserts(options),
     findWarning: () => [typeWarnings.warning, options.unsentColumns?.warning].join(' ').trim() || undefined,

@@ -173,7 +173,7 @@ export const postgres = defineSink({
     }
   },
   supportsDryRun: true,
-  async open({ name, config, logger, dryRun, allowedPaths, clock, countPartitions }) {
+  async open({ name, config, logger, dryRun, allowedPaths, clock, countPartitions, routeTopic }) {
     const rules = changeRules(config);
     return openPostgresSink(
       {
@@ -186,6 +186,7 @@ export const postgres = defineSink({
         altersTypes: false,
         followsSource: false,
         toChange: (record) => toChange(record, rules),
+        describeTable: (topic) => foldCase(rules.tableName({ topic } as SinkRecord), rules),
         tableOf: (topic) => tableFor({ topic } as SinkRecord, rules),
         zone: config['db.timezone'] ?? UTC,
         instants: config['timestamp.column.type'],
@@ -194,7 +195,7 @@ export const postgres = defineSink({
           ? undefined
           : 'Add it, set "auto.evolve" to true, or select fields with "fields.whitelist".',
       },
-      { logger, dryRun, clock, countPartitions },
+      { logger, dryRun, clock, countPartitions, routeTopic },
     );
   },
 });

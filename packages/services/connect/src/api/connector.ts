@@ -82,6 +82,8 @@ export interface SinkContext<S extends ConfigDef> extends ConnectorContext<S> {
   readonly hasCommittedOffsets?: (() => Promise<boolean>) | undefined;
   /** @internal Like `hasCommittedOffsets`, but returns the partitions of those records. */
   readonly listDeliveredPartitions?: (() => Promise<readonly TopicPartition[]>) | undefined;
+  /** @internal Returns the topic that the transforms give a topic's records. See `Erasure.routedTopic`. */
+  readonly routeTopic?: ((topic: string) => string) | undefined;
   /** Present if the sink is opened only to validate its config. See `SinkDefinition.supportsDryRun`. */
   readonly dryRun?: DryRun | undefined;
 }

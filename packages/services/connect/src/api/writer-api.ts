@@ -2,6 +2,7 @@
 
 import type { Headers, TopicPartition } from '@moldau/client';
 import type { Data, DataSchema } from '@moldau/schemas/data/schema';
+import type { Claimant, DestinationOwnership } from './destination-api.ts';
 
 /** A record that a sink writes to its destination. */
 export interface SinkRecord extends TopicPartition {
@@ -64,6 +65,8 @@ export interface SinkWriter {
   acquire?(partition: TopicPartition, signal: AbortSignal): Promise<void>;
   /** Provide it if the destination uses the `id` or the `version` of the records. */
   readonly histories?: HistoryStore | undefined;
+  /** @internal Keeps other clusters away. */
+  readonly destinations?: DestinationOwnership | undefined;
   /** Provide it, with `histories`, to delete the rows that lost records have inserted. */
   readonly trackInserts?: ((partition: TopicPartition, signal: AbortSignal) => InsertTracker) | undefined;
   /** Returns how the destination can differ from the records, for the `warning` of the status. */
@@ -92,6 +95,8 @@ export interface Erasure {
   /** Those that the destination can still have: the time of the newest erased record, by the key's digest. */
   readonly due: ReadonlyMap<string, number>;
   readonly signal: AbortSignal;
+  /** With it, the sink claims the destination before it removes anything. */
+  readonly cluster?: Claimant | undefined;
   /** Keeps the task from counting as stalled. */
   readonly onProgress: () => void;
 }
@@ -150,6 +155,8 @@ export interface Ownership {
    * @throws RetriableError if this cluster is an older copy
    */
   readonly verify: (history: string | undefined) => Promise<void>;
+  /** @internal For `destinations.claim`. */
+  readonly cluster?: Claimant | undefined;
 }
 
 /** Where a `PartitionWriter` continues, after the runtime has checked its history against the log. */
@@ -188,6 +195,8 @@ export interface BufferingSinkWriter {
     signal: AbortSignal,
     ownership?: Ownership,
   ): Promise<PartitionWriter>;
+  /** @internal Keeps other clusters away. `openPartition` and `erase` must claim their topic first. */
+  readonly destinations?: DestinationOwnership | undefined;
   /** If true, a partition is opened after a takeover even if it has no new record, to claim it. */
   readonly storesHistory?: boolean | undefined;
   /** If true, a partition is opened for `undoInserts` even if it has no new record. */

@@ -8,7 +8,10 @@ import { ArchiveTable, DAY_MS, type Retention } from '@moldau/archive-format/arc
 import type { TableWriterDeps } from '@moldau/archive-format/table-commit';
 import type { Logger, TopicPartition } from '@moldau/client';
 import { minutes, Mutex, sleep } from '@moldau/primitives';
+import type { Destination } from '../api/destination-api.ts';
 import type { BufferingSinkWriter, Erasure, Ownership } from '../api/writer-api.ts';
+import { DestinationGuard } from '../sink/history/destination-guard.ts';
+import { createOwnerFiles } from '../stores/owner-files.ts';
 import { asSentence, errorMessage } from '../toolkit/retry.ts';
 import { ArchiveWriter, rethrowTableError } from './archive-writer.ts';
 import { eraseArchive } from './erase-archive.ts';
@@ -31,6 +34,7 @@ const GAP_WARNING_MS = 30 * DAY_MS;
 export class ArchiveSink implements BufferingSinkWriter {
   readonly storesHistory = true;
   readonly refills = true;
+  readonly destinations = new DestinationGuard((topic) => [this.#findDestination(topic)]);
   readonly #options: ArchiveSinkOptions;
   readonly #archives = new Map<string, TopicArchive>();
   readonly #lastBuffers = new Map<string, PartitionBuffer>();
@@ -59,10 +63,11 @@ export class ArchiveSink implements BufferingSinkWriter {
 
   async openPartition(
     place: TopicPartition,
-    _signal: AbortSignal,
+    signal: AbortSignal,
     ownership?: Ownership,
   ): Promise<ArchiveWriter> {
     const { clock, random, intervalMs } = this.#options;
+    if (ownership?.cluster) await this.destinations.claim(place.topic, ownership.cluster, signal);
     const archive = this.#openArchive(place.topic);
     const id = Buffer.from(random.bytes(8)).toString('hex');
     const buffer = await archive.openBuffer(place.partition, id).catch(rethrowTableError);
@@ -88,6 +93,7 @@ export class ArchiveSink implements BufferingSinkWriter {
   async erase(erasure: Erasure): Promise<undefined> {
     // Opening the table would create it.
     if ((await ArchiveTable.load(this.#options.store, erasure.topic)) === undefined) return;
+    if (erasure.cluster) await this.destinations.claim(erasure.topic, erasure.cluster, erasure.signal);
     this.#maintenance ??= this.#maintain();
     await eraseArchive(this.#openArchive(erasure.topic), this.#options, this.#rewriting, erasure);
   }
@@ -112,6 +118,19 @@ export class ArchiveSink implements BufferingSinkWriter {
     this.#closing.abort();
     await this.#maintenance;
     await this.#options.closeStore();
+  }
+
+  #findDestination(topic: string): Destination {
+    const { store } = this.#options;
+    let table: Promise<ArchiveTable | undefined> | undefined;
+    const readHistory = async (partition: number): Promise<string | undefined> =>
+      (await (table ??= ArchiveTable.load(store, topic)))?.findPosition(partition)?.history;
+    return {
+      ...createOwnerFiles(() => store, `${topic}/_owner`),
+      name: `the archive of ${topic}`,
+      remedy: 'Give this cluster its own "url".',
+      readHistory: (partition) => readHistory(partition).catch(rethrowTableError),
+    };
   }
 
   #openArchive(topic: string): TopicArchive {

@@ -81,3 +81,5 @@ export { SourceSessions } from '../toolkit/source-sessions.ts';
 export { anchored, javaPattern } from '../transforms/java-pattern.ts';
 export type { TransformChain } from '../transforms/transform-chain.ts';
 export type { DataRecord } from '../transforms/transform.ts';
+export type { Destination } from '../api/destination-api.ts';
+export { DestinationGuard } from '../sink/history/destination-guard.ts';

@@ -18,6 +18,7 @@ import { ERASURES_TOPIC } from '@moldau/protocol';
 import { RESTORED_PREFIX } from '@moldau/protocol/reserved-names';
 import type { Erasure } from '../api/writer-api.ts';
 import { rejectDrill } from '../runtime/cluster-recovery.ts';
+import { createClaimant } from '../sink/recovery/claimant.ts';
 import type { ErasedKeys } from '../toolkit/erased-keys.ts';
 import { asSentence, errorMessage } from '../toolkit/retry.ts';
 import { ErasureLog } from './erasure-log.ts';
@@ -171,14 +172,15 @@ export class SinkErasures {
     const current = new Map(topics.map((topic) => [topic, requests.findKeys(topic)!]));
     const changed = [...current].filter(([topic, keys]) => isRecheck || keys !== this.#applied.get(topic));
     const kept = new Map(Object.entries(this.#done.kept ?? {}));
+    let cluster: Erasure['cluster'];
     if (changed.length > 0) {
-      await rejectDrill(kafka, { signal });
+      cluster = createClaimant(kafka, await rejectDrill(kafka, { signal }), signal);
       await flush();
     }
     for (const [topic, keys] of changed) {
       const applied = isRecheck ? undefined : this.#applied.get(topic);
       const due = keys.untilMs.entries().filter(([digest, ms]) => applied?.untilMs.get(digest) !== ms);
-      const note = await erase({ topic, keys, due: new Map(due), signal });
+      const note = await erase({ topic, keys, due: new Map(due), signal, cluster });
       if (note === undefined) kept.delete(topic);
       else kept.set(topic, note);
     }

@@ -42,6 +42,12 @@ export class ExportChain {
     return this.#end;
   }
 
+  /** Reads the history of the newest link, and changes nothing. */
+  async readHistory(): Promise<string | undefined> {
+    const newest = newestLink(await this.#store.list(this.#directory));
+    return newest === undefined ? undefined : (await this.#read(newest)).history;
+  }
+
   /** Finds the newest link and completes its renames. */
   async open(): Promise<void> {
     const newest = newestLink(await this.#store.list(this.#directory));

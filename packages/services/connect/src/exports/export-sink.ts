@@ -13,13 +13,19 @@
 
 import type { TopicPartition } from '@moldau/client';
 import { type Disk, DiskError, type DiskLock } from '@moldau/runtime';
+import type { Destination } from '../api/destination-api.ts';
 import type { BufferingSinkWriter, Ownership } from '../api/writer-api.ts';
+import { DestinationGuard } from '../sink/history/destination-guard.ts';
+import { createOwnerFiles } from '../stores/owner-files.ts';
+import { ExportChain } from './export-chain.ts';
 import { type ExportOptions, ExportWriter } from './export-writer.ts';
 import { type FileStore, rethrowClassified } from '../stores/file-store.ts';
 
 /** `staging.dir` can be a directory such as /var/tmp, in which other programs have lock files too. */
 const NAME_PREFIX = 'moldau-staging-';
 const LOCK = 'lock';
+/** A topic's commit files are in `_moldau/TOPIC`, and no topic has this name. */
+const OWNERS_DIRECTORY = '_moldau/+owners';
 /**
  * Error codes that indicate a lost race. Another connector found the new directory before this connector had
  * locked it, and is deleting or has deleted it as abandoned.
@@ -48,6 +54,7 @@ const LOSS_WARNING_MS = 30 * 86_400_000;
 export class ExportSink implements BufferingSinkWriter {
   readonly storesHistory = true;
   readonly refills: boolean;
+  readonly destinations = new DestinationGuard((topic) => [this.#findDestination(topic)]);
   readonly #options: ExportSinkOptions;
   readonly #lastWriters = new Map<string, ExportWriter>();
   #staging: Promise<StagingDirectory> | undefined;
@@ -72,11 +79,29 @@ export class ExportSink implements BufferingSinkWriter {
     signal?: AbortSignal,
     ownership?: Ownership,
   ): Promise<ExportWriter> {
+    if (ownership?.cluster)
+      await this.destinations.claim(
+        partition.topic,
+        ownership.cluster,
+        signal ?? new AbortController().signal,
+      );
     const writer = await this.#openWriter(partition, ownership).catch(rethrowClassified);
     this.#lastWriters.set(`${partition.topic}-${partition.partition}`, writer);
     if (signal?.aborted !== true) this.#writerCount++;
     signal?.addEventListener('abort', () => this.#writerCount--, { once: true });
     return writer;
+  }
+
+  #findDestination(topic: string): Destination {
+    const { store } = this.#options;
+    const readHistory = async (partition: number): Promise<string | undefined> =>
+      await new ExportChain(await store(), { topic, partition }).readHistory();
+    return {
+      ...createOwnerFiles(store, `${OWNERS_DIRECTORY}/${topic}`),
+      name: `the export of ${topic}`,
+      remedy: 'Give this cluster its own directory or bucket.',
+      readHistory: (partition) => readHistory(partition).catch(rethrowClassified),
+    };
   }
 
   #describeLoss(): string | undefined {

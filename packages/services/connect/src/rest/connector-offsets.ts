@@ -20,6 +20,7 @@ import type { TopicEntry } from '../runtime/compacted-topic.ts';
 import type { StoredConnector } from '../worker/config-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import type { ConnectorViews } from './connector-views.ts';
+import { findForeignDestinations } from '../lifecycle/sink-destinations.ts';
 import { RestError } from './rest-error.ts';
 
 interface SinkPosition {
@@ -128,13 +129,13 @@ export class ConnectorOffsets {
     const { name, config } = connector;
     const sinkDefinition = this.#sinkDefinition(connector);
     if (sinkDefinition?.resetOffsets === undefined) return;
-    const {
-      config: parsedConfig,
-      allowedPaths,
-      maskValues,
-      hideSecrets,
-    } = await this.#worker.plan(name, config);
+    const planned = await this.#worker.plan(name, config);
+    const { config: parsedConfig, allowedPaths, maskValues, hideSecrets } = planned;
     const { kafka } = this.#worker.options;
+    // A destination that cannot be read cannot be reset either, and the sink decides what that means.
+    const [foreign] =
+      planned.kind === 'sink' ? await findForeignDestinations(planned, kafka).catch(() => []) : [];
+    if (foreign !== undefined) throw new RestError(409, maskValues(foreign.reason));
     const { clock, random } = kafka.cluster;
     const scope = new TaskScope(clock, withFields(this.#worker.options.logger, { connector: name }));
     scope.hideSecrets = hideSecrets;

@@ -9,6 +9,9 @@ import { ConfigError, type RawConfig, toConfigString } from '../config/parse-con
 import { getConfigDef, type PlannedSink, type PlannedSource } from '../plan/connector-plan.ts';
 import { CONNECTORS, findRegisteredConnector } from '../plan/connector-registry.ts';
 import type { ConnectorDefinition } from '../api/connector.ts';
+import type { ForeignDestination } from '../api/destination-api.ts';
+import { findForeignDestinations } from '../lifecycle/sink-destinations.ts';
+import { errorMessage } from '../toolkit/retry.ts';
 import { CONVERTERS } from '../converters/built-in-converters.ts';
 import { maskConnectorConfig } from '../plan/secrets.ts';
 import { probeSink, verifySink } from '../lifecycle/verify-sink.ts';
@@ -86,6 +89,8 @@ interface ValidateOptions {
   readonly compares: boolean;
   /** With `compares`, also tries the destination of a sink whose config differs. */
   readonly probes?: boolean;
+  /** With `probes`: lists the destinations of other clusters instead of refusing them. `true` takes them. */
+  readonly takeover?: string | undefined;
 }
 
 export class ConnectorPlugins {
@@ -123,7 +128,7 @@ export class ConnectorPlugins {
   async validate(
     plugin: string,
     submitted: RawConfig,
-    { verifies, compares, probes = false }: ValidateOptions,
+    { verifies, compares, probes = false, takeover }: ValidateOptions,
   ): Promise<object> {
     const connectorClass = submitted['connector.class'];
     if (connectorClass === undefined) throw new RestError(400, `Connector config contains no connector type`);
@@ -144,9 +149,13 @@ export class ConnectorPlugins {
     );
     const planned = compares && errors.size === 0 ? await this.#worker.plan(name, config) : undefined;
     const warnings = [...(planned?.warnings ?? [])];
-    if (probes && planned?.kind === 'sink' && changed.length > 0) {
+    let foreign: readonly ForeignDestination[] = [];
+    if (probes && planned?.kind === 'sink' && (changed.length > 0 || takeover !== undefined)) {
       const probed = await probeSink(planned, this.#worker.options.kafka);
-      errors = this.#groupProblems(probed.errors, planned, config);
+      const isReachable = probed.errors.length + probed.warnings.length === 0;
+      if (isReachable || takeover === 'true') foreign = await this.#findForeign(planned, takeover === 'true');
+      const refusals = takeover === undefined ? foreign.slice(0, 1).map(({ reason }) => reason) : [];
+      errors = this.#groupProblems([...probed.errors, ...refusals], planned, config);
       for (const reasons of this.#groupProblems(probed.warnings, planned, config).values())
         warnings.push(...reasons);
     }
@@ -159,7 +168,21 @@ export class ConnectorPlugins {
       groups: [GROUP],
       configs,
       ...(compares && { changed_configs: changed, warnings }),
+      ...(takeover !== undefined && {
+        foreign_destinations: foreign.map((each) => planned!.maskValues(each.name)),
+      }),
     };
+  }
+
+  /** @throws RestError if a takeover fails */
+  async #findForeign(planned: PlannedSink, takesOver: boolean): Promise<readonly ForeignDestination[]> {
+    try {
+      return await findForeignDestinations(planned, this.#worker.options.kafka, { takesOver });
+    } catch (error) {
+      if (takesOver) throw new RestError(500, planned.maskValues(errorMessage(error)));
+      // The sink makes the same check before it writes, and its status then has the error.
+      return [];
+    }
   }
 
   async #verify(name: string, config: RawConfig): Promise<ReadonlyMap<string, readonly string[]>> {

@@ -23,7 +23,8 @@ export function toBufferingWriter(writer: SinkWriter | BufferingSinkWriter): Buf
   const limit = new RequestLimit();
   return {
     async openPartition(partition, signal, ownership) {
-      const { histories } = writer;
+      const { histories, destinations } = writer;
+      if (ownership?.cluster) await destinations?.claim(partition.topic, ownership.cluster, signal);
       if (histories !== undefined && ownership !== undefined) {
         await histories.update(partition, ownership.claim, signal);
         // An older copy of the cluster must not fence the real task.

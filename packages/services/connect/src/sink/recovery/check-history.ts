@@ -121,8 +121,8 @@ export function createOwnership(log: SinkLog, ownerEpoch: number | undefined, mi
 }
 
 /** Returns the ownership for a connector's code, in whose scope the Kafka client must not run. */
-export function confineOwnership({ claim, verify }: Ownership, scope: TaskScope): Ownership {
-  return { claim, verify: (history) => scope.callRuntime(() => verify(history)) };
+export function confineOwnership(ownership: Ownership, scope: TaskScope): Ownership {
+  return { ...ownership, verify: (history) => scope.callRuntime(() => ownership.verify(history)) };
 }
 
 /** @throws ConnectorFailure if the stored text is invalid */

@@ -31,6 +31,7 @@ import {
   loadMigration,
   type LogRewind,
 } from './check-history.ts';
+import { createClaimant } from './claimant.ts';
 import { DestinationHistory } from '../history/destination-history.ts';
 import type { Redrives } from '../history/redrives.ts';
 import type { OpenedWriter } from '../partition-pipeline.ts';
@@ -174,6 +175,7 @@ export class RewoundLogs {
     const open = ({ claim, verify }: Ownership): Promise<PartitionWriter> =>
       this.#options.writer.openPartition(partition, signal, {
         claim,
+        cluster: createClaimant(this.#options.kafka, ownerEpoch, signal),
         verify: (history) => verify(history).catch(rethrowAsSinkError),
       });
     const writer = await open(createOwnership(log, ownerEpoch));
