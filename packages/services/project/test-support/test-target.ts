@@ -11,7 +11,8 @@ import { startBroker } from '@moldau/testing';
 import { applyPlan, planProject, readProject, type Target } from '../src/index.ts';
 import type { ConnectApi } from '../src/plan/change.ts';
 
-export async function startTestTarget(t: TestContext) {
+/** @param paths what the worker's connectors may use */
+export async function startTestTarget(t: TestContext, paths = ['archive', 'export', 'logs']) {
   const stack = new AsyncDisposableStack();
   t.after(() => stack.disposeAsync());
   const logger = createLogger(() => {});
@@ -25,7 +26,7 @@ export async function startTestTarget(t: TestContext) {
       ...options,
       plugins: cdcConnectors,
       environment: { OWN: 'own' },
-      allow: { env: ['OWN'], paths: ['archive', 'export', 'logs'] },
+      allow: { env: ['OWN'], paths },
     });
     return restApi(stack.use(worker).address);
   };

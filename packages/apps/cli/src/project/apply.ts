@@ -26,6 +26,7 @@ interface ApplyOptions extends WorkerOptions {
   readonly file: string;
   readonly envDir?: string | false;
   readonly dryRun?: boolean;
+  readonly takeover?: boolean;
   readonly wait?: number;
 }
 
@@ -43,6 +44,7 @@ export function addApply(parent: Command): void {
     )
     .option('-f, --file <file>', 'the project file; - for standard input', 'moldau.yaml')
     .option('--dry-run', `only show the plan, and exit with ${EXIT.different} if it has changes`)
+    .option('--takeover', 'let the sinks take their destinations from another cluster, after a confirmation')
     .option(
       '--env-dir <dir>',
       `for the services' env files and passwords (default: ${ENV_DIRECTORY} beside the file)`,
@@ -55,7 +57,9 @@ export function addApply(parent: Command): void {
     )
     .action(
       commandAction<ApplyOptions>(async (context, options) => {
-        const { file, dryRun = false, wait = 0 } = options;
+        const { file, dryRun = false, takeover: takesOver = false, wait = 0 } = options;
+        if (dryRun && takesOver)
+          throw usageFailure('--dry-run contacts no destination, so it cannot be combined with --takeover.');
         if (file !== '-' && !existsSync(file))
           throw usageFailure(
             `There is no file ${file}.`,
@@ -73,7 +77,7 @@ export function addApply(parent: Command): void {
           const changed = new Set<string>();
           const exitCode = await retryWhileUnavailable(context, wait, async () => {
             const services = await createServiceTarget(context, options, project, envDir);
-            const plan = await planProject(project, { ...target, services, probesSinks: !dryRun });
+            const plan = await planProject(project, { ...target, services, probesSinks: !dryRun, takesOver });
             for (const { kind, name } of plan.changes) if (kind === 'connector') changed.add(name);
             return showAndApply(context, plan, dryRun);
           });

@@ -99,6 +99,15 @@ export const fileDefinition = z.strictObject({
 export type FileContent = z.output<typeof fileDefinition>;
 
 export function renderJsonSchema(): string {
-  const jsonSchema = z.toJSONSchema(fileDefinition, { io: 'input', target: 'draft-7' });
+  const jsonSchema = z.toJSONSchema(fileDefinition, {
+    io: 'input',
+    target: 'draft-7',
+    override({ jsonSchema: node }) {
+      if (node.type !== 'integer' && node.type !== 'boolean' && node.enum === undefined) return;
+      const { description: _, ...literal } = node;
+      for (const key of Object.keys(literal)) delete node[key];
+      node.anyOf = [literal, { type: 'string', pattern: '\\$\\{env:' }];
+    },
+  });
   return `${JSON.stringify({ title: 'Moldau project file', ...jsonSchema }, undefined, 2)}\n`;
 }

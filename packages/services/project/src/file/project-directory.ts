@@ -1,6 +1,7 @@
 // Reads what a project file refers to: other files, and the values of placeholders.
 //
 //   ${env:NAME}        a variable of the environment, or else of the .env file in the directory
+//   ${env:NAME:-TEXT}  the same, or TEXT if the variable is unset or empty. TEXT is no secret.
 //   ${file:PATH}       the content of a file, without its last line break
 //   ${file:PATH:KEY}, ${directory:PATH:FILE}      as in Kafka
 //   $${...}            the text ${...}, which a separate worker can resolve
@@ -24,6 +25,14 @@ import { ProjectError, type ProjectInput } from './project.ts';
 
 /** The entry and the config for which a value is read. */
 type Reader = Omit<ProjectInput, 'text' | 'isOutside'>;
+
+interface Resolved {
+  readonly value: string;
+  readonly file: string | undefined;
+  readonly isDefault?: boolean;
+}
+
+const WITH_DEFAULT = /^(:?[^:]+):-(.*)$/s;
 
 export class ProjectDirectory {
   /** The absolute paths of the files on which the project depends. */
@@ -67,16 +76,33 @@ export class ProjectDirectory {
     return text;
   }
 
-  /** @throws ProjectError */
+  /**
+   * @param onResolved receives each value that the file does not spell out
+   * @throws ProjectError
+   */
   resolve(text: string, reader: Reader, onResolved?: (value: string) => void): string {
-    if (this.#skipsSecrets) return text;
+    const mayBeSecret = findPlaceholders(text).some((each) => !/^\$\{env:[^:]+:-/.test(each));
+    return this.#skipsSecrets && mayBeSecret ? text : this.resolveVisible(text, reader, onResolved);
+  }
+
+  /** Like `resolve`, but also if secrets are skipped. @throws ProjectError */
+  resolveVisible(text: string, reader: Reader, onResolved?: (value: string) => void): string {
+    if (/(?<!\$)\$\{env:[^{}]*\{/.test(text))
+      throw new ProjectError(['a default cannot contain "{". Write that part after the placeholder']);
     const providers = new Map<string, ConfigProvider>();
     for (const provider of ['env', 'file', 'directory'] as const)
       providers.set(provider, (reference) => {
-        const { value, file } =
-          provider === 'env' ? this.#readVariable(reference) : this.#readSecret(provider, reference);
+        const {
+          value,
+          file,
+          isDefault = false,
+        }: Resolved = provider === 'env'
+          ? this.#readVariable(reference)
+          : this.#readSecret(provider, reference);
         const isOutside = file !== undefined && this.#isOutside(file);
-        this.inputs.push({ ...reader, text: `\${${provider}:${reference}}`, isOutside });
+        const written = `\${${provider}:${reference}}`;
+        this.inputs.push({ ...reader, text: isDefault ? `${written} (not set)` : written, isOutside });
+        if (!isDefault) onResolved?.(value);
         return value;
       });
     for (const placeholder of findPlaceholders(text))
@@ -84,17 +110,22 @@ export class ProjectDirectory {
         this.inputs.push({ ...reader, text: `$${placeholder}`, isOutside: false });
     try {
       const parts = text.split('$${');
-      return parts.map((part) => resolvePlaceholders(part, providers, onResolved)).join('${');
+      return parts.map((part) => resolvePlaceholders(part, providers)).join('${');
     } catch (error) {
       throw error instanceof ConfigProviderError ? new ProjectError([error.message]) : error;
     }
   }
 
-  #readVariable(reference: string): { value: string; file: string | undefined } {
+  #readVariable(written: string): Resolved {
+    const [, reference = written, fallback] = WITH_DEFAULT.exec(written) ?? [];
+    const name = reference.replace(/^:/, '');
     const fromFile = existsSync(this.#envFile) ? parseEnv(this.read(this.#envFile)) : {};
-    const provider = envProvider({ ...fromFile, ...this.#environment });
+    const variables = { ...fromFile, ...this.#environment };
+    if (fallback !== undefined && !(Object.hasOwn(variables, name) && variables[name]))
+      return { value: fallback, file: undefined, isDefault: true };
+    const provider = envProvider(variables);
     const value = withErrorHint(provider, `. Set it, or add it to ${this.#envFile}`)(reference);
-    const isFromFile = this.#environment[reference.replace(/^:/, '')] === undefined;
+    const isFromFile = this.#environment[name] === undefined;
     return { value, file: isFromFile ? this.#envFile : undefined };
   }
 
@@ -116,4 +147,9 @@ export class ProjectDirectory {
     const inner = relative(realpathSync.native(this.path), realpathSync.native(file));
     return inner.split(sep)[0] === '..' || isAbsolute(inner);
   }
+}
+
+/** Whether a value is only `${env:NAME:-}` and empty, and so counts as not written. */
+export function isOmitted(written: string, resolved: string): boolean {
+  return resolved === '' && /^\$\{env:[^{}]+:-\}$/.test(written);
 }

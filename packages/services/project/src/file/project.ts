@@ -48,11 +48,11 @@ export interface ProjectConnector {
 
 /** A placeholder or a file from which an entry of the project takes a value. */
 export interface ProjectInput {
-  readonly kind: 'schema' | 'connector' | 'service';
+  readonly kind: 'project' | 'topic' | 'queue' | 'schema' | 'connector' | 'service';
   readonly name: string;
   /** The config that has the placeholder. Undefined for the file of a schema or a connector. */
   readonly key: string | undefined;
-  /** The placeholder or the path, as it is written. */
+  /** The placeholder or the path, as it is written. A placeholder says if its default applies. */
   readonly text: string;
   /** True if it reads a file outside of the project's directory, also through a symbolic link. */
   readonly isOutside: boolean;

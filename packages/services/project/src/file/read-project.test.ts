@@ -81,6 +81,53 @@ void test('resolves placeholders from the environment, .env and files, except fo
   assert.deepEqual([...connector!.secrets.keys()], ['v']);
 });
 
+void test('a default applies to an unset or empty variable, is no secret, and can omit its line', () => {
+  const text = `
+    name: shop-\${env:STAGE:-dev}
+    topics: { a: { partitions: "\${env:COUNT:-1}", configs: { retention.ms: "\${env:KEEP:-}" } } }
+    queues: { q: { rateLimit: { max: "\${env:COUNT:-2}", duration: 1s } } }
+    services: { app: { produces: [a], password: "\${env:PASSWORD:-}" } }
+    connectors:
+      a: { connector.class: x, url: "\${env:URL:-http://localhost:1/a}", linger.ms: "\${env:KEEP:-}" }
+      b: { connector.class: x, absent: "\${env:WITHOUT_B:-true}" }`;
+  const summarize = (options: Parameters<typeof readProject>[1]) => {
+    const { name, topics, queues, services, connectors } = readProject('f', { text, ...options });
+    const { config, secrets } = connectors[0]!;
+    const counts = [topics[0]!.partitions, queues[0]!.rateLimit!.max];
+    return [
+      name,
+      counts,
+      topics[0]!.configs,
+      services[0]!.password,
+      config,
+      secrets.size,
+      connectors[1]!.absent,
+    ];
+  };
+  const laptop = { 'connector.class': 'x', url: 'http://localhost:1/a' };
+  for (const skipSecrets of [false, true])
+    assert.deepEqual(summarize({ environment: { COUNT: '' }, skipSecrets }), [
+      'shop-dev',
+      [1, 2],
+      {},
+      undefined,
+      laptop,
+      0,
+      true,
+    ]);
+  const variables = { STAGE: 'live', COUNT: '12', KEEP: '1s', PASSWORD: 'p', URL: 'u', WITHOUT_B: 'false' };
+  const live = { 'connector.class': 'x', url: 'u', 'linger.ms': '1000' };
+  assert.deepEqual(summarize({ environment: variables }), [
+    'shop-live',
+    [12, 12],
+    { 'retention.ms': '1000' },
+    'p',
+    live,
+    2,
+    false,
+  ]);
+});
+
 void test("reads a connector in each of Kafka Connect's formats", () => {
   const files = {
     'post.json': '{ "name": "a", "config": { "connector.class": "files", "topics": "x,y" } }',
@@ -107,7 +154,12 @@ void test('reports the line and the reason of each problem, and no secret', () =
     'topics:\n  __proto__:': /^f:2:3: .*__proto__/,
     'topics:\n---\ntopics:': /^f:2:1: .*multiple documents$/,
     'topics: { a: { configs: { retention: { ms: 1 } } } }': /retention: must be a single value/,
-    'topics: { a: { configs: { x: "${env:HOOK}" } } }': /only connector configs and passwords/,
+    'topics: { a: { configs: { x: "${env:HOOK}" } } }': /must hold a number, a duration/,
+    'topics: { a: { partitions: "${env:DB_PASSWORD:-1}" } }': /^f:1:16: .*named like a secret/,
+    'topics: { a: { partitions: "${file:count}" } }': /must be variables/,
+    'topics: { a: { partitions: "${env:NONE}" } }': /partitions: .*NONE is not set/,
+    'topics: { a: { partitions: "${env:NONE:-many}" } }': /must be a positive integer/,
+    'connectors: { a: { connector.class: x, index: "${env:A:-{topic}}" } }': /default cannot contain/,
     'topics: { a: { configs: { retention.ms: 7 days } } }': /^f:1:27: .*retention.ms: must be a duration/,
     'connectors: { a: { connector.class: x, flush.bytes: "1${env:HOOK}" } }': /flush.bytes: must be a size/,
     'queues: { a: { rateLimit: { max: 1, duration: soon } } }': /duration: must be a duration/,

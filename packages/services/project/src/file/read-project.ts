@@ -1,6 +1,6 @@
 // Reads a project file and everything that it refers to. It needs no cluster.
 //
-// Invariant: placeholders are resolved only in connector configs and passwords, whose values no plan shows.
+// Invariant: only connector configs and passwords, whose values no plan shows, can get a secret.
 
 import { basename, dirname, resolve } from 'node:path';
 import {
@@ -15,7 +15,7 @@ import { z } from 'zod';
 import { checkServices } from '../services/check-services.ts';
 import { findCapturedTopicConfigs } from './captured-topics.ts';
 import { configValue, type FileContent, fileDefinition } from './file-definition.ts';
-import { ProjectDirectory } from './project-directory.ts';
+import { isOmitted, ProjectDirectory } from './project-directory.ts';
 import {
   type Path,
   type Problem,
@@ -24,6 +24,7 @@ import {
   ProjectError,
   type ProjectSchema,
 } from './project.ts';
+import { resolveVisiblePlaceholders } from './visible-placeholders.ts';
 import { YamlFile } from './yaml-file.ts';
 
 interface ReadOptions {
@@ -31,7 +32,7 @@ interface ReadOptions {
   readonly environment?: Environment;
   /** The content of the file, if the caller has read it. */
   readonly text?: string;
-  /** Leaves the placeholders unresolved, so that the secrets need not be available. */
+  /** Leaves a connector config or a password unresolved unless it has defaults, so that the secrets need not be available. */
   readonly skipSecrets?: boolean;
 }
 
@@ -57,7 +58,9 @@ export function readProject(file: string, options: ReadOptions = {}): Project {
     options.skipSecrets,
   );
   const yaml = new YamlFile(file, options.text ?? directory.read(basename(file)));
-  const content = yaml.validate(fileDefinition);
+  const content = yaml.validate(fileDefinition, (written, problems) =>
+    resolveVisiblePlaceholders(written, directory, problems),
+  );
   const reader = new SectionReader(directory);
   const connectors = reader.readConnectors(content.connectors);
   const project: Project = {
@@ -77,7 +80,7 @@ export function readProject(file: string, options: ReadOptions = {}): Project {
   return project;
 }
 
-function* checkProject({ name, topics, services }: Project): Iterable<Problem> {
+function* checkProject({ name, services }: Project): Iterable<Problem> {
   if (name === undefined && services.length > 0)
     yield { path: ['services'], message: 'a project with services needs a name. Add "name:" at the top' };
   // Each service has an env file, and macOS and Windows ignore the case of file names.
@@ -87,13 +90,6 @@ function* checkProject({ name, topics, services }: Project): Iterable<Problem> {
         path: ['services', other.name],
         message: `the name differs from that of the service ${first!.name} only in letter case. Rename one`,
       };
-  for (const topic of topics)
-    for (const [config, value] of Object.entries(topic.configs))
-      if (value !== null && hasPlaceholder(value))
-        yield {
-          path: ['topics', topic.name, 'configs', config],
-          message: 'only connector configs and passwords can have placeholders',
-        };
 }
 
 function withNames<Entry>(section: Readonly<Record<string, Entry>>): (Entry & { name: string })[] {
@@ -162,7 +158,8 @@ class SectionReader {
       if (password === undefined) return service;
       const path = ['services', name, 'password'];
       const reader = { kind: 'service', name, key: 'password' } as const;
-      return { ...service, password: this.#attempt(path, () => this.#directory.resolve(password, reader)) };
+      const resolved = this.#attempt(path, () => this.#directory.resolve(password, reader));
+      return { ...service, password: isOmitted(password, resolved ?? '') ? undefined : resolved };
     });
   }
 
@@ -211,8 +208,10 @@ class SectionReader {
       if (typeof value !== 'string' || key === 'name') continue;
       const keep = (secret: string): void => void secrets.set(key, [...(secrets.get(key) ?? []), secret]);
       const resolveValue = () => this.#directory.resolve(value, { kind: 'connector', name, key }, keep);
+      const resolved = this.#attempt(['connectors', name, key], resolveValue) ?? '';
+      if (isOmitted(value, resolved)) continue;
       written[key] = value;
-      config[key] = this.#attempt(['connectors', name, key], resolveValue) ?? '';
+      config[key] = resolved;
     }
     // The plan could not show a placeholder that consists of several parts.
     for (const [key, values] of secrets)

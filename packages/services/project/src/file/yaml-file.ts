@@ -63,15 +63,23 @@ export class YamlFile {
     });
   }
 
-  /** @throws ProjectError with all problems */
-  validate<Schema extends z.ZodType>(schema: Schema): z.output<Schema> {
+  /**
+   * @param prepare changes the content first, and appends to `problems`
+   * @throws ProjectError with all problems
+   */
+  validate<Schema extends z.ZodType>(
+    schema: Schema,
+    prepare: (content: unknown, problems: Problem[]) => unknown = (content) => content,
+  ): z.output<Schema> {
     let content: unknown;
     try {
       content = this.#document.toJS();
     } catch (error) {
       throw this.toError([{ path: [], message: `invalid YAML: ${(error as Error).message}` }]);
     }
-    const result = schema.safeParse(content, { error: describeIssue });
+    const problems: Problem[] = [];
+    const result = schema.safeParse(prepare(content, problems), { error: describeIssue });
+    if (problems.length > 0) throw this.toError(problems);
     if (result.success) return result.data;
     throw this.toError(result.error.issues.flatMap((issue) => toProblems(issue, [])));
   }

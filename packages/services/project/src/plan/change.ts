@@ -20,6 +20,8 @@ export interface Target {
   readonly services?: ServiceTarget;
   /** Whether a Moldau worker connects to the destination of each changed sink. Default: false. */
   readonly probesSinks?: boolean;
+  /** With `probesSinks`: takes a sink's destination from another cluster, instead of refusing the sink. */
+  readonly takesOver?: boolean;
   /** The options of each admin call. */
   readonly call?: { readonly signal?: AbortSignal; readonly timeout?: number };
 }

@@ -10,8 +10,10 @@
 // - A connector keeps its state, such as PAUSED, and its offsets.
 // - Deletions come first, because a new connector can need the port or the replication slot of an old one.
 
+import { MoldauError } from '@moldau/primitives';
 import { MASKED_CONFIGS, maskedConfigNames, SECRET_MASK } from '@moldau/primitives/config';
-import { BUILT_IN_CONNECT } from '@moldau/protocol';
+import { BUILT_IN_CONNECT, ErrorCode } from '@moldau/protocol';
+import { takeoverRequest, takeoverResponse } from '@moldau/protocol/messages/takeover';
 import { hideSecrets, type Project, type ProjectConnector } from '../file/project.ts';
 import { type ConnectApi, mergePlans, type SectionPlan, type Target } from './change.ts';
 import { describeHosts } from './describe-hosts.ts';
@@ -23,6 +25,7 @@ interface Validation {
   readonly configs: readonly { readonly value: { name: string; errors: readonly string[] } | null }[];
   readonly warnings?: readonly string[];
   readonly changed_configs?: readonly string[];
+  readonly foreign_destinations?: readonly string[];
 }
 
 /** A connector of the cluster that the file deletes or does not list. */
@@ -32,6 +35,7 @@ interface FormerConnector {
   readonly isDeleted: boolean;
 }
 
+const PROBE = '&probe=true';
 const CONFIG_TOPICS = new Set([BUILT_IN_CONNECT.configTopic, 'connect-configs']);
 
 export async function planConnectors({ connectors, inputs }: Project, target: Target): Promise<SectionPlan> {
@@ -55,7 +59,11 @@ export async function planConnectors({ connectors, inputs }: Project, target: Ta
       ({ kind, name, isOutside }) => isOutside && kind === 'connector' && name === connector.name,
     );
     const probes = target.probesSinks === true && !readsOutside;
-    plans.push(await planConnector(connector, stored, former, api, probes));
+    const takesOver = probes && target.takesOver === true;
+    const query = takesOver ? `${PROBE}&takeover=dry-run` : probes ? PROBE : '';
+    const validation = await validate(toSubmitted(connector, stored), api, query);
+    plans.push(planTakeover(connector, stored, validation, api, target));
+    plans.push(await planConnector(connector, stored, former, api, validation));
   }
   return mergePlans([...plans, { notes: describeUnlisted(unlisted) }]);
 }
@@ -69,11 +77,10 @@ async function planConnector(
   stored: Config | undefined,
   former: readonly FormerConnector[],
   api: ConnectApi,
-  probes: boolean,
+  validation: Validation,
 ): Promise<SectionPlan> {
   const { name } = connector;
   const config = toSubmitted(connector, stored);
-  const validation = await validate(config, api, probes);
   const unknownSecrets = Object.keys(config).filter(
     (key) => config[key] === SECRET_MASK && stored?.[key] === undefined,
   );
@@ -120,6 +127,33 @@ async function planConnector(
   );
   details.push(...describeHosts(connector));
   return { notes, changes: [{ action: 'update', kind: 'connector', name, details, apply }] };
+}
+
+/** The higher owner epoch stops the former owner's running sinks, and the new owner keeps them away. */
+function planTakeover(
+  connector: ProjectConnector,
+  stored: Config | undefined,
+  { foreign_destinations: foreign = [] }: Validation,
+  api: ConnectApi,
+  { kafka: { cluster }, call }: Target,
+): SectionPlan {
+  if (foreign.length === 0) return {};
+  const risks = foreign.map((each) => `takes ${hideSecrets(each, connector)} from another cluster`);
+  const apply = async (): Promise<void> => {
+    const takeover = { request: takeoverRequest, response: takeoverResponse };
+    if ((await cluster.version('any', takeover, call)) !== undefined) {
+      const { message } = await cluster.request('any', takeover, { dryRun: false }, call);
+      if (message.errorCode !== ErrorCode.NONE)
+        throw new MoldauError(
+          'TAKEOVER_FAILED',
+          message.errorMessage ?? 'A takeover requires ALTER on the cluster.',
+        );
+    }
+    await validate(toSubmitted(connector, stored), api, `${PROBE}&takeover=true`);
+  };
+  return {
+    changes: [{ action: 'update', kind: 'connector', name: connector.name, details: [], risks, apply }],
+  };
 }
 
 /** A file without connectors needs no worker, but the user may have just removed the last one. */
@@ -169,12 +203,12 @@ function toSubmitted({ name, config, secrets }: ProjectConnector, stored: Config
   };
 }
 
-async function validate(config: Config, api: ConnectApi, probes: boolean): Promise<Validation> {
+async function validate(config: Config, api: ConnectApi, query: string): Promise<Validation> {
   const plugin = encodeURIComponent(config['connector.class']!);
   try {
     return (await api.call(
       'PUT',
-      `/connector-plugins/${plugin}/config/validate?compare=true${probes ? '&probe=true' : ''}`,
+      `/connector-plugins/${plugin}/config/validate?compare=true${query}`,
       config,
     )) as Validation;
   } catch (error) {
