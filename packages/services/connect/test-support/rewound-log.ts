@@ -1,5 +1,5 @@
 // Runs a sink across two rewinds of its log. A new broker that receives the same first records stands in for
-// a restored one, because it stores the same batches with the same leader epoch.
+// a restored one, because it has the same cluster id, and stores the same batches with the same leader epoch.
 
 import assert from 'node:assert/strict';
 import { cdcConnectors } from '@moldau/cdc';
@@ -41,6 +41,7 @@ export async function deliverAcrossRewinds(config: RawConfig): Promise<void> {
   for (const [index, numbers] of LOGS.entries()) {
     await using broker = await startBroker({
       topics: { clicks: { partitions: 1, configs: { 'retention.ms': -1 } } },
+      config: { 'moldau.cluster.id': 'restored' },
     });
     await using kafka = connect({ brokers: broker.brokers });
     const producer = kafka.producer();

@@ -24,6 +24,7 @@ export class IndexOwners {
   readonly resolving: HistoryStore;
   readonly #options: HistoryIndexOptions;
   readonly #bulk: BulkOptions;
+  readonly #hasDelivered: () => Promise<boolean>;
   readonly #owners: HistoryIndex;
   readonly #plain: HistoryIndex;
   readonly #suffixed: HistoryIndex;
@@ -33,7 +34,9 @@ export class IndexOwners {
   readonly #scope: { -readonly [Key in keyof HistoryIndexOptions]: HistoryIndexOptions[Key] };
   #isSettled = false;
 
-  constructor(options: HistoryIndexOptions, bulk: BulkOptions) {
+  /** @param hasDelivered whether this cluster's connector has written records before */
+  constructor(options: HistoryIndexOptions, bulk: BulkOptions, hasDelivered = async () => false) {
+    this.#hasDelivered = hasDelivered;
     this.#options = options;
     this.#bulk = bulk;
     this.#owners = new HistoryIndex({ ...options, connector: '' });
@@ -83,7 +86,7 @@ export class IndexOwners {
   ): Promise<void> {
     const id = await cluster.readId();
     const own = `${this.#fingerprint} ${id}`;
-    // An earlier release has stored no holder. Its histories describe other indexes if these do not exist.
+    // An earlier release has stored no holder. Its histories are not about indexes that do not exist yet.
     const destination = {
       readHistory: (partition: number) => this.#plain.read({ topic, partition }, signal),
     };
@@ -91,7 +94,8 @@ export class IndexOwners {
       (await this.#suffixed.read(NAME_HOLDER, signal)) !== undefined ||
       ((await this.#plain.read(NAME_HOLDER, signal)) === undefined &&
         (await hasOnlyUnrelatedRecords({ destination, topic, cluster, signal })) &&
-        !(await exists(signal)));
+        !(await exists(signal)) &&
+        !(await this.#hasDelivered()));
     let isPlain = false;
     const claim = (stored: string | undefined): string | undefined => {
       isPlain = stored === undefined || this.#isOwn(stored) || stored.endsWith(` ${id}`);
