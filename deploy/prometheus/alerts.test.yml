@@ -818,6 +818,21 @@ tests:
           - labels: '{alertname="MoldauConnectorStalled",severity="warning",job="moldau",connector="*"}'
             value: 1
 
+  - name: a sink has a gap, and retention waits for a sink
+    interval: 1m
+    input_series:
+      - { series: 'moldau_build_info{job="moldau",instance="a"}', values: 1x15 }
+      - { series: 'moldau_health_problem{job="moldau",instance="a",check="sink_gap"}', values: 0 1x14 }
+      - { series: 'moldau_health_problem{job="moldau",instance="a",check="retention_waits"}', values: 0 1x14 }
+    promql_expr_test:
+      - eval_time: 11m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauConnectorDeadLetters",severity="warning",job="moldau",connector="*"}'
+            value: 1
+          - labels: '{alertname="MoldauConnectorStalled",severity="warning",job="moldau",connector="*"}'
+            value: 1
+
   - name: one source retains WAL for long, and one after a large transaction
     interval: 1m
     input_series:

@@ -502,7 +502,8 @@ groups:
             increase(kafka_connect_task_error_total_records_skipped[5m]) > 0
             or kafka_connect_task_error_total_records_skipped > 0
             unless last_over_time(kafka_connect_task_error_total_records_skipped[1h] offset 5m)
-            or label_replace(moldau_health_problem{check=~"sink_gap|dead_letters"} == 1, "connector", "*", "", "")
+            or label_replace(moldau_health_problem{check="sink_gap"} == 1, "connector", "*", "", "")
+            or label_replace(moldau_health_problem{check="dead_letters"} == 1, "connector", "*", "", "")
           )
           and on (namespace, job) moldau_build_info
         labels: { severity: warning }
@@ -517,7 +518,8 @@ groups:
         expr: |
           count by (namespace, job, connector) (
             moldau_connect_task_stalled == 1
-            or label_replace(moldau_health_problem{check=~"connect|retention_waits"} == 1, "connector", "*", "", "")
+            or label_replace(moldau_health_problem{check="connect"} == 1, "connector", "*", "", "")
+            or label_replace(moldau_health_problem{check="retention_waits"} == 1, "connector", "*", "", "")
           )
         for: 10m
         labels: { severity: warning }

@@ -391,10 +391,7 @@ test('startConnectors() closes cleanly after its offsets topic was deleted, and 
     await simulation.sleep(10 * SECOND);
     await running.close();
     const topics = await simulation.kafka.admin.topics.list();
-    assert.deepEqual(
-      topics.map(({ name }) => name),
-      ['payments'],
-    );
+    assert.deepEqual(topics.map(({ name }) => name).sort(), ['__moldau_sinks', 'payments']);
   }));
 
 test('the task of a disconnected worker does not undo a reset when it reconnects', (t) =>

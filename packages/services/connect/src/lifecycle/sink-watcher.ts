@@ -36,6 +36,9 @@ export interface SinkWatcherOptions {
 }
 
 const CHECK_INTERVAL_MS = 60_000;
+/** A check reads the offsets of every group while dead letters wait, so a slow one runs less often. */
+const MAX_BUSY_FRACTION = 0.1;
+const MAX_INTERVAL_MS = 600_000;
 
 export class SinkWatcher {
   readonly #options: SinkWatcherOptions;
@@ -69,11 +72,13 @@ export class SinkWatcher {
     if (this.#state !== 'idle') return void (this.#state = 'outdated');
     this.#timer?.cancel();
     this.#state = 'checking';
+    const { clock } = this.#options.kafka.cluster;
+    const startMs = clock.monotonic();
     void this.#checkAll().finally(() => {
-      const delayMs = this.#state === 'outdated' ? 0 : CHECK_INTERVAL_MS;
+      const pauseMs = Math.min(MAX_INTERVAL_MS, (clock.monotonic() - startMs) / MAX_BUSY_FRACTION);
+      const delayMs = this.#state === 'outdated' ? 0 : Math.max(CHECK_INTERVAL_MS, pauseMs);
       this.#state = 'idle';
-      if (!this.#closing.signal.aborted)
-        this.#timer = this.#options.kafka.cluster.clock.setTimer(delayMs, () => this.check());
+      if (!this.#closing.signal.aborted) this.#timer = clock.setTimer(delayMs, () => this.check());
     });
   }
 

@@ -118,7 +118,7 @@ void test('warns of the lost records that have expired, also after a restart', a
   f.remove();
   await f.kafka.admin.topics.deleteRecords({ ...PARTITION, before: 2 });
   const idle = await f.start();
-  await waitUntil(() => idle.status.connectors[0]!.warning !== undefined);
+  await waitUntil(() => idle.status.connectors[0]!.warning?.includes('lacks') === true);
   await idle.close();
   await f.send(2);
   assert.match((await f.expect([2])).warning!, /lacks the offsets 0 to 1 of clicks-0/);
