@@ -235,7 +235,12 @@ void test('requests the server-side encryption that its configs name', async (t)
     'aws.secret.access.key': 'secret',
     'staging.dir': staging,
   };
-  await assert.rejects(openSink(config), /set "s3.ssea.name"/);
+  const plain = await openSink(config);
+  await assert.rejects(
+    plain.openPartition({ topic: 'clicks', partition: 0 }, t.signal),
+    /set "s3.ssea.name"/,
+  );
+  await plain.close?.();
   const sink = await openSink({ ...config, 's3.ssea.name': 'aws:kms', 's3.sse.kms.key.id': 'alias/export' });
   await sink.close?.();
   const { headers } = server.requests.findLast(({ method }) => method === 'PUT')!;

@@ -6,7 +6,7 @@
 //     any other, such as 302, 403, 404    retried, until a witness shows that the record is the cause
 //
 // Invariants:
-// - Requests are sent in the order of the records. refusals.ts has the one exception.
+// - Requests are sent in the order of the records. witnesses.ts has the one exception.
 // - When a batch is retried, records whose outcome is known are not sent again, except as a witness.
 
 import { createHash } from 'node:crypto';
@@ -18,7 +18,7 @@ import { AccessError } from '../../toolkit/access-error.ts';
 import { bisectBatch } from '../../toolkit/bisect-batch.ts';
 import { exchange, type HttpEndpoint, type HttpResponse } from '../../toolkit/http-client.ts';
 import { LookAheadError } from '../../toolkit/look-ahead-error.ts';
-import { Refusals } from './refusals.ts';
+import { Witnesses } from './witnesses.ts';
 import { type OAuthClient, signatureHeaders } from './webhook-auth.ts';
 import type { WebhookConfig } from './webhook-config.ts';
 import type { Message, WebhookRequests } from './webhook-requests.ts';
@@ -34,7 +34,7 @@ export interface WebhookWriterOptions extends Pick<SinkContext<never>, 'name' | 
 /** What the requests of one write() share. */
 interface Delivery {
   readonly messages: readonly Message[];
-  readonly refusals: Refusals;
+  readonly witnesses: Witnesses;
   readonly signal: AbortSignal;
 }
 
@@ -57,7 +57,7 @@ export class WebhookWriter implements SinkWriter {
   /** The number of failed attempts of each request, keyed by its first record. */
   readonly #failedAttempts = new WeakMap<SinkRecord, number>();
   /** By the signal of the partition's assignment. */
-  readonly #refusals = new WeakMap<AbortSignal, Refusals>();
+  readonly #witnesses = new WeakMap<AbortSignal, Witnesses>();
 
   constructor(options: WebhookWriterOptions) {
     this.#options = options;
@@ -68,13 +68,13 @@ export class WebhookWriter implements SinkWriter {
     const messages = records.flatMap((record) =>
       this.#outcomes.has(record) ? [] : (this.#toMessage(record) ?? []),
     );
-    const refusals = this.#refusals.get(signal) ?? new Refusals(requests.url);
-    this.#refusals.set(signal, refusals);
+    const witnesses = this.#witnesses.get(signal) ?? new Witnesses(requests.url);
+    this.#witnesses.set(signal, witnesses);
     for (const batch of requests.toBatches(messages))
       await bisectBatch(
         batch,
         // A record of the batch can have been delivered as a witness.
-        (part) => this.#deliver(this.#waiting(part), { messages, refusals, signal }),
+        (part) => this.#deliver(this.#waiting(part), { messages, witnesses, signal }),
         ({ record }, error) => this.#outcomes.set(record, error as Error),
       );
     await Promise.all(records.map((record) => this.#report(record)));
@@ -164,49 +164,49 @@ export class WebhookWriter implements SinkWriter {
   /**
    * Returns the response to a refused record after the receiver has accepted a witness.
    *
-   * @throws RetriableError or LookAheadError while the refusal can be an outage
+   * @throws RetriableError or LookAheadError while the rejection can be an outage
    * @throws RecordError to split a request with several records
    */
   async #examine(
     batch: readonly Message[],
-    refusal: HttpResponse,
+    rejection: HttpResponse,
     delivery: Delivery,
   ): Promise<HttpResponse> {
     const { config, endpoint } = this.#options;
-    const { refusals, messages } = delivery;
-    const suspect = refusal.status === 403 ? 'the credentials' : `"${endpoint.configKey}"`;
-    const outage = new RetriableError(`${this.#describe(refusal)} If that lasts, check ${suspect}.`);
-    if (!refusals.add(batch, refusal.status)) throw outage;
-    if (batch.length > 1) throw new DeliveryError(outage.message, refusal);
-    const later = refusals.findLaterWitness(this.#waiting(messages));
-    const hasTriedAll = later === undefined || refusals.count(later) > 0;
-    for (const witness of [later && [later], refusals.lastDelivered]) {
+    const { witnesses, messages } = delivery;
+    const suspect = rejection.status === 403 ? 'the credentials' : `"${endpoint.configKey}"`;
+    const outage = new RetriableError(`${this.#describe(rejection)} If that lasts, check ${suspect}.`);
+    if (!witnesses.onRejected(batch, rejection.status)) throw outage;
+    if (batch.length > 1) throw new DeliveryError(outage.message, rejection);
+    const later = witnesses.findLaterWitness(this.#waiting(messages));
+    const hasTriedAll = later === undefined || witnesses.count(later) > 0;
+    for (const witness of [later && [later], witnesses.lastDelivered]) {
       if (witness === undefined) continue;
       const { status } = await this.#attempt(witness, delivery);
       // A receiver can reject a repeated request, for example with 409. It is there nevertheless.
       if (status >= 300 && !(witness[0] !== later && RECORD_STATUSES.has(status))) {
-        refusals.add(witness, status);
+        witnesses.onRejected(witness, status);
         continue;
       }
       const response = await this.#attempt(batch, delivery);
-      if (response.status === refusal.status) refusals.onProven(refusal.status);
+      if (response.status === rejection.status) witnesses.onProven(rejection.status);
       else if (this.#isAmbiguous(response)) throw outage;
       return response;
     }
     // Nothing was delivered, so reading the partition again repeats nothing. It would renew `max.retries`.
-    const looksAhead = hasTriedAll && (refusals.lastDelivered ?? config['max.retries']) === undefined;
+    const looksAhead = hasTriedAll && (witnesses.lastDelivered ?? config['max.retries']) === undefined;
     throw looksAhead ? new LookAheadError(outage.message, { cause: outage }) : outage;
   }
 
   /** Sends a request, and stores a successful response as the outcome of its records. */
-  async #attempt(batch: readonly Message[], { refusals, signal }: Delivery): Promise<HttpResponse> {
+  async #attempt(batch: readonly Message[], { witnesses, signal }: Delivery): Promise<HttpResponse> {
     let response = await this.#send(batch, false, signal);
     // Some gateways respond to an expired token with 403.
     if ([401, 403].includes(response.status) && this.#options.oauth !== undefined)
       response = await this.#send(batch, true, signal);
     if (response.status >= 300) return response;
     for (const { record } of this.#waiting(batch)) this.#outcomes.set(record, response);
-    refusals.onDelivered(batch);
+    witnesses.onDelivered(batch);
     return response;
   }
 

@@ -4,7 +4,7 @@
 // every record during a deploy. So the sink first waits, and then sends another request, the witness:
 //
 //     refused again and again ──> witness refused ──> an outage: keep waiting
-//                             └─> witness accepted ──> the record again: refused means that it is the cause
+//                             └─> witness accepted ──> the record again: if refused, it is the cause
 //
 // Invariants:
 // - A witness never overtakes a record with the same key, or with the same URL if that has placeholders.
@@ -15,16 +15,16 @@ import type { SinkRecord } from '../../api/writer-api.ts';
 import type { Message } from './webhook-requests.ts';
 
 /**
- * The refusals before the first witness. With the default backoff, they take a minute. While a deploy
+ * The rejections before the first witness. With the default backoff, they take a minute. While a deploy
  * replaces its servers one by one, a witness can reach another server than the record.
  */
-const FIXED_URL_REFUSALS = 10;
+const FIXED_URL_REJECTIONS = 10;
 /** Three seconds, because an unknown key is ordinary, and each one delays its partition. */
-const TEMPLATE_REFUSALS = 6;
+const TEMPLATE_REJECTIONS = 6;
 const WHOLE_KEY = { depth: null, maxArrayLength: null, sorted: true };
 
-/** The refusals in one assignment of a partition. */
-export class Refusals {
+/** Chooses the witnesses for one assignment of a partition. */
+export class Witnesses {
   /** The last request that the receiver has accepted. Repeating it changes no order. */
   #lastDelivered: readonly Message[] | undefined;
   /** Whether the URL differs among the records of the partition. */
@@ -48,10 +48,10 @@ export class Refusals {
     );
   }
 
-  /** Counts a refusal, and returns true if a witness is due. */
-  add(batch: readonly Message[], status: number): boolean {
+  /** Counts a rejection, and returns true if a witness is due. */
+  onRejected(batch: readonly Message[], status: number): boolean {
     for (const message of batch) this.#counts.set(message.record, this.count(message) + 1);
-    const limit = this.#isTemplate ? TEMPLATE_REFUSALS : FIXED_URL_REFUSALS;
+    const limit = this.#isTemplate ? TEMPLATE_REJECTIONS : FIXED_URL_REJECTIONS;
     return this.#provenStatuses.has(status) || this.count(batch[0]!) >= limit;
   }
 
