@@ -822,6 +822,7 @@ tests:
     interval: 1m
     input_series:
       - { series: 'moldau_build_info{job="moldau",instance="a"}', values: 1x15 }
+      - { series: 'up{job="moldau",instance="a"}', values: 1x15 }
       - { series: 'moldau_health_problem{job="moldau",instance="a",check="sink_gap"}', values: 0 1x14 }
       - { series: 'moldau_health_problem{job="moldau",instance="a",check="retention_waits"}', values: 0 1x14 }
     promql_expr_test:
