@@ -41,7 +41,13 @@ async function simulate(
   options: FixtureOptions,
   body: (fixture: BackupFixture) => Promise<void>,
 ): Promise<void> {
-  const config = ['offsets.topic.num.partitions=1', 'transaction.state.log.num.partitions=1'];
+  const config = [
+    'offsets.topic.num.partitions=1',
+    'transaction.state.log.num.partitions=1',
+    // A sample with an ACL does not start without an authorizer.
+    'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'super.users=User:ANONYMOUS',
+  ];
   const fixture = new BackupFixture({ retentionMs: RETENTION_MS, config, ...options });
   const run = async (): Promise<void> => {
     await addSample(fixture, name);

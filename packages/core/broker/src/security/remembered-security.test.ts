@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AUTHORIZER_CONFIG } from '../../test-support/authorized-cluster.ts';
+import { BackupFixture, HOUR_MS, POINT_MS } from '../../test-support/backup/backup-fixture.ts';
 import { simulate } from '../../test-support/simulation/simulated-cluster.ts';
 import { parseBrokerConfig } from '../config/broker-config.ts';
 import { silentLogger } from '../instrumentation/logger.ts';
@@ -117,4 +118,18 @@ test('a broker that has crashed does not start without its security', () => {
     config.push(...AUTHORIZER_CONFIG);
     await cluster.start();
   });
+});
+
+test('a restored backup does not start without the security of its original', async () => {
+  const config = [ACLS];
+  const fixture = new BackupFixture({ config });
+  const run = async (): Promise<void> => {
+    await fixture.primary.start();
+    await fixture.primary.sleep(10 * POINT_MS);
+    config.length = 0;
+    const node = fixture.createNode(false);
+    await fixture.restoreInto(node);
+    await assert.rejects(node.start(), /without ACLs/);
+  };
+  await fixture.scheduler.run(run(), { limitMs: HOUR_MS });
 });
