@@ -59,7 +59,7 @@ export interface GroupCoordinatorConfig {
   readonly offsetMetadataMaxBytes: number;
   /** `offsets.retention.minutes`, in milliseconds. */
   readonly offsetsRetentionMs: number;
-  /** True if nobody has set `offsets.retention.minutes`. Offsets then expire only to free memory. */
+  /** True if `offsets.retention.minutes` is not set. Offsets then expire only to free memory. */
   readonly keepsIdleOffsets?: boolean;
   /** `offsets.retention.check.interval.ms` */
   readonly offsetsRetentionCheckIntervalMs: number;
