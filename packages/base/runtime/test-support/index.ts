@@ -1,5 +1,6 @@
 // Scaffolding for the tests of other packages and for the suites in test/.
 
+export { readFiles, writeFiles } from './directory-files.ts';
 export { freePort, freePorts, isFree, WITH_IPV6 } from './free-ports.ts';
 export { imitateS3, type S3Differences } from './imitate-s3.ts';
 export { eventually, poll, waitUntil } from './poll.ts';

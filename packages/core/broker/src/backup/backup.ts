@@ -34,7 +34,7 @@ import type { OwnerRecords } from '../owner/owner-records.ts';
 import type { ComparedBackup, OwnedBackup, Owner } from '../owner/owner.ts';
 import type { ConsistentPoint } from '../partition/consistent-point.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
-import { CONNECT_DIRECTORY } from '../storage/files/file-tree.ts';
+import { CONNECT_DIRECTORY } from '@moldau/runtime/file-tree';
 import type { LogStore, PartitionLog } from '../storage/partition-log.ts';
 import { BackupAudit } from './backup-audit.ts';
 import { BackupCipher } from './backup-cipher.ts';

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ObjectStoreError } from '@moldau/runtime';
+import { readFiles, writeFiles } from '@moldau/runtime/test-support';
 import {
   type BackupFixture,
   type FixtureOptions,
@@ -10,7 +11,6 @@ import {
   put,
   simulateBackup,
 } from '../../test-support/backup/backup-fixture.ts';
-import { readFiles, writeFiles } from '../../test-support/files.ts';
 import { createTopic } from '../../test-support/requests/topics.ts';
 import type { SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
 import type { Backup } from './backup.ts';

@@ -14,7 +14,7 @@
 // - A piece has bytes of only one file, so a deleted file leaves the store when its last cycle does.
 import { forEachConcurrent, sleep } from '@moldau/primitives';
 import type { Clock, Disk, Random } from '@moldau/runtime';
-import { FileTree, type FileVersion, readPart } from '../storage/files/file-tree.ts';
+import { FileTree, type FileVersion, readPart } from '@moldau/runtime/file-tree';
 import type { BackupStore } from './backup-store.ts';
 import {
   type CopiedFile,

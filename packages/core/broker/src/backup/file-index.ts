@@ -13,7 +13,7 @@
 // - `readFileIndex` returns only paths that stay in their directory, because a backup is untrusted input.
 // - The writer's state changes only after its manifest is stored.
 import { hash } from 'node:crypto';
-import { type FileVersion, isInnerPath, MAX_FILES } from '../storage/files/file-tree.ts';
+import { type FileVersion, isInnerPath, MAX_FILES } from '@moldau/runtime/file-tree';
 import { type BackupStore, downloadInOrder } from './backup-store.ts';
 import { damageError, dataKey, type DataObject, type StoredFiles } from './manifest.ts';
 

@@ -48,6 +48,5 @@ export { createMetadataFile } from '../metadata/local/metadata-file.ts';
 export { OWNER_FILE, OwnerFile } from '../owner/owner-file.ts';
 export { makeDataPrivate, RESTORE_DIRECTORY } from '../process/data-directory.ts';
 export { SECRETS_KEY_FILE } from '../security/secrets-key.ts';
-export { CONNECT_DIRECTORY, readPart, syncParents } from '../storage/files/file-tree.ts';
 export { partitionIdKey } from '../storage/partition-log.ts';
 export { CLOCK_FILE, saveClockCheckpoint } from '../storage/time/local-clock.ts';

@@ -15,12 +15,11 @@ import {
   type OnDownload,
   type Piece,
   readFileIndex,
-  readPart,
   readPiece,
   type StoredManifest,
-  syncParents,
 } from '@moldau/broker/backup';
 import type { Disk } from '@moldau/runtime';
+import { readPart, syncParents } from '@moldau/runtime/file-tree';
 import { describeOlderFiles } from './find-point.ts';
 
 const MAX_NAMED_FILES = 20;

@@ -8,7 +8,6 @@ import {
   BackupCipher,
   BackupPoint,
   BackupStore,
-  CONNECT_DIRECTORY,
   createMetadataFile,
   damageError,
   isDamage,
@@ -29,6 +28,7 @@ import {
   planPurgeOfAll,
 } from '@moldau/broker/metadata';
 import { type Disk, makeDurableDirectory, type ObjectStore } from '@moldau/runtime';
+import { CONNECT_DIRECTORY } from '@moldau/runtime/file-tree';
 import {
   checkKeyIsUsed,
   describeUnread,

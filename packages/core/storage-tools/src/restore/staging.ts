@@ -11,7 +11,6 @@ import {
   BackupError,
   type BackupPoint,
   CLOCK_FILE,
-  CONNECT_DIRECTORY,
   OWNER_FILE,
   type PartitionCopy,
   RESTORE_DIRECTORY,
@@ -20,6 +19,7 @@ import {
   SECURITY_DIRECTORY,
 } from '@moldau/broker/backup';
 import { type Disk, makeDurableDirectory, readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
+import { CONNECT_DIRECTORY } from '@moldau/runtime/file-tree';
 
 const PROGRESS_FILE = 'progress.json';
 /** What a restore moves into the data directory. */

@@ -10,7 +10,9 @@
 // - Symbolic links are neither followed nor reported.
 // - Every change is reported by `takeChanges`, even if its scan has failed.
 import { MoldauError } from '@moldau/primitives';
-import { type Clock, type Disk, DiskError, readFileIfExists } from '@moldau/runtime';
+import type { Clock } from './clock.ts';
+import { type Disk, DiskError } from './disk.ts';
+import { readFileIfExists } from './small-files.ts';
 
 /** In the data directory. */
 export const CONNECT_DIRECTORY = 'connect';

@@ -1,5 +1,5 @@
 // Writes and reads whole directories of text files.
-import { type Disk, readFileIfExists, writeFileUnsynced } from '@moldau/runtime';
+import { type Disk, readFileIfExists, writeFileUnsynced } from '../src/index.ts';
 
 /** Null removes a file. */
 export async function writeFiles(

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedDisk, SimulatedScheduler } from '@moldau/runtime/simulated';
-import { writeFiles } from '../../../test-support/files.ts';
+import { writeFiles } from '../test-support/directory-files.ts';
 import { FileTree } from './file-tree.ts';
+import { SimulatedDisk, SimulatedScheduler } from './simulated/index.ts';
 
 const TABLE = {
   't/metadata/v1.metadata.json': '1',
