@@ -97,6 +97,7 @@ const modules: Record<string, readonly string[]> = {
     'move.ts',
     'operations',
     'running-mirror.ts',
+    'files',
     'follow',
     'copy',
     'compare',

@@ -250,6 +250,8 @@ export interface MirrorTarget {
     /** Why the node is a drill, or null. */
     readonly drill: string | null;
     readonly clusterId: string;
+    /** What secures this node, such as `acls`. */
+    readonly protections?: readonly string[] | null;
     /** The dynamic configs by broker id. The cluster-wide ones have the empty id. */
     readonly brokerConfigs: ReadonlyMap<string, ReadonlyMap<string, string>>;
     /** The configs that are set on each topic, by its name. */

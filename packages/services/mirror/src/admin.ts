@@ -48,6 +48,7 @@ export type MirrorOperation =
   | 'permit'
   | 'switch'
   | 'fence'
+  | 'read-files'
   | 'invite'
   | 'join'
   | 'revoke';

@@ -26,6 +26,7 @@ import {
   MOVE_MIRROR,
 } from '@moldau/protocol/mirror';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
+import { FileServer } from './files/file-server.ts';
 import {
   describeError,
   finding,
@@ -64,6 +65,7 @@ export interface MirrorServiceOptions extends Omit<MirrorEnvironment, 'targetSit
 
 export class MirrorService extends BaseService implements HostedMirrors {
   readonly #environment: MirrorEnvironment;
+  readonly #files: FileServer | undefined;
   readonly #running = new Map<string, RunningMirror>();
   readonly #stopping = new Set<Promise<void>>();
   readonly #operations = new KeyedMutex<string>();
@@ -76,6 +78,8 @@ export class MirrorService extends BaseService implements HostedMirrors {
       ...environment,
       targetSite: new Site({ ...connection, clientId: MIRROR_CLIENT_ID, logger: environment.logger }),
     };
+    const directory = environment.files?.directory;
+    this.#files = directory && new FileServer(directory, environment);
     this.update();
     this.closeWith(signal);
   }
@@ -103,6 +107,10 @@ export class MirrorService extends BaseService implements HostedMirrors {
     if (!target.isCoordinator || this.closing.aborted)
       return newAlterMirrorResponse({ errorCode: ErrorCode.NOT_CONTROLLER });
     try {
+      if (operation === 'read-files')
+        return newAlterMirrorResponse(
+          await this.#files?.serve(request, target.image.clusterId, target.exposureLockReason),
+        );
       const { isApplied, topics, findings } = await this.#runInTurn(request, signal);
       if (isApplied) logger.info({ event: 'mirror.altered', mirror, operation }, 'mirror operation applied');
       return newAlterMirrorResponse({
@@ -115,7 +123,7 @@ export class MirrorService extends BaseService implements HostedMirrors {
         const errorMessage = 'The broker is shutting down. Run the command again after its restart.';
         return newAlterMirrorResponse({ errorCode: ErrorCode.BROKER_NOT_AVAILABLE, errorMessage });
       }
-      if (!(err instanceof MirrorError || err instanceof KafkaError))
+      if (!(err instanceof MirrorError || err instanceof KafkaError || operation === 'read-files'))
         logger.error({ event: 'mirror.operation_failed', mirror, operation, err }, 'mirror operation failed');
       // The code of a KafkaError can be the source's, and the client would take it for the target's.
       const errorCode = err instanceof MirrorError ? err.errorCode : ErrorCode.INVALID_REQUEST;

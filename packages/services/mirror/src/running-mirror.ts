@@ -14,6 +14,8 @@ import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mi
 import type { Clock, Random } from '@moldau/runtime';
 import { describeMirroredTopics, hasContact, STOPPED_STATES } from './admin.ts';
 import { Copier } from './copy/copier.ts';
+import { FileCopier } from './files/file-copier.ts';
+import type { ConnectDirectory } from './files/file-server.ts';
 import { describeError, finding, type Finding, isBlocked } from './finding.ts';
 import { listMirroredTopics, type TargetContext } from './follow/follow-context.ts';
 import { Follower } from './follow/follower.ts';
@@ -25,6 +27,8 @@ import { SourceConnection } from './site/source-connection.ts';
 import { type SourceConfig, sourceOptions } from './site/source-options.ts';
 
 const FOLLOW_INTERVAL_MS = 5000;
+/** How long one round copies files. */
+const FILES_ROUND_MS = 10_000;
 /** How often copied offsets are renewed, and the progress is stored. */
 const MAINTENANCE_INTERVAL_MS = 5 * 60_000;
 
@@ -37,6 +41,8 @@ export interface MirrorEnvironment {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  /** If set, full mirrors copy the connectors' files. A cluster can lack a directory for them. */
+  readonly files?: { readonly directory: ConnectDirectory | undefined } | undefined;
   /** Replaces the runtime of the clients of sources, in a simulation. */
   readonly sourceRuntime?: ConnectOptions['runtime'];
 }
@@ -48,6 +54,7 @@ export class RunningMirror {
   readonly name: string;
   readonly copier: Copier;
   readonly follower = new Follower();
+  readonly files: FileCopier | undefined;
   /** The findings of the latest round. Only the coordinator has any. */
   findings: readonly Finding[] = [];
   /** The groups that were ahead of the copy, and the time, when topics and offsets were last followed. */
@@ -72,6 +79,7 @@ export class RunningMirror {
     const connect = (config: SourceConfig): Site => connectSource(name, config, environment);
     this.#source = new SourceConnection({ ...environment, name, connect });
     this.copier = new Copier({ ...environment, name, openSource: () => this.openSource() });
+    this.files = environment.files && new FileCopier(environment.files.directory, environment);
     const { target, clock, random, logger } = environment;
     this.#loop = new SupervisedLoop({
       clock,
@@ -251,7 +259,15 @@ export class RunningMirror {
     const clamped = findings.filter(({ kind }) => kind === 'offsets-clamped');
     if (!view.isReplaced) this.lastCopy = { atMs, clamped };
     const unverified = await this.#source.verify(context.mirror.encryptedSource, { signal });
-    return [...view.findings, ...unverified, ...findings.filter(({ kind }) => kind !== 'offsets-clamped')];
+    const files = view.isReplaced
+      ? []
+      : await this.files?.follow(context, clock.monotonic() + FILES_ROUND_MS, false);
+    return [
+      ...view.findings,
+      ...unverified,
+      ...(files ?? []),
+      ...findings.filter(({ kind }) => kind !== 'offsets-clamped'),
+    ];
   }
 
   /** Stores the progress, and renews the copied offsets. */

@@ -12,12 +12,14 @@ import { connect, type ConnectOptions } from '@moldau/client';
 import { alterMirror, describeMirrors } from '@moldau/mirror/admin';
 import { createMoveToken, join as askToJoin, parseMoveToken } from '@moldau/mirror/join';
 import { ADMIN_CLIENT_ID } from '@moldau/protocol';
-import { freePorts, waitUntil } from '@moldau/runtime/test-support';
+import { NodeDisk } from '@moldau/runtime/node/files';
+import { freePorts, readFiles, waitUntil, writeFiles } from '@moldau/runtime/test-support';
 import { SecurityDirectory } from '@moldau/server/security-directory';
 import { CLI } from '../../test-support/cli-file.ts';
 import { createTempDirectory, ServeProcess } from '../../test-support/serve-process.ts';
 
 const WAIT = { timeoutMs: 120_000 };
+const disk = new NodeDisk();
 const logger = { info() {}, warn() {}, error() {} };
 
 function createNode(t: TestContext, port: number, ...flags: string[]) {
@@ -29,6 +31,8 @@ function createNode(t: TestContext, port: number, ...flags: string[]) {
     address,
     data,
     security,
+    writeFiles: (files: Record<string, string | null>) => writeFiles(disk, join(data, 'connect'), files),
+    readArchive: () => readFiles(disk, join(data, 'connect/archive')),
     start: (...more: string[]) =>
       new ServeProcess(t, data, '--listen', address, '--http', 'off', ...flags, ...more),
     /** Redirects the output to a new file that everyone may read. */
@@ -137,6 +141,7 @@ test('joins with a token, switches, and moves back, all with the same flags', as
     },
   );
 
+  await first.writeFiles({ 'archive/early.parquet': 'early' });
   await first.writeToken(tokenFile);
   assert.equal(statSync(tokenFile).mode & 0o077, 0);
   await target.ready();
@@ -166,9 +171,13 @@ test('joins with a token, switches, and moves back, all with the same flags', as
   await assert.rejects(second.moldau('takeover'), /full copy.*moldau\s+move\s+switch/s);
   await assert.rejects(first.moldau('move', 'switch'), /not\s+the\s+target/);
   assert.match(await second.moldau('move', 'switch', '--dry-run'), /Ready to switch/);
+  await first.writeFiles({ 'archive/late.parquet': 'late' });
   assert.match(await second.moldau('move', 'switch'), /Switched without loss/);
+  assert.deepEqual(await second.readArchive(), { 'early.parquet': 'early', 'late.parquet': 'late' });
+  await second.writeFiles({ 'archive/early.parquet': null, 'archive/erased.parquet': 'rest' });
   await kafka.producer().send('orders', { value: 'redirected' });
   assert.match(await first.moldau('move', 'switch'), /Switched without loss/);
+  assert.deepEqual(await first.readArchive(), { 'erased.parquet': 'rest', 'late.parquet': 'late' });
   assert.equal((await copy.admin.offsets.list({ topic: 'orders', partition: 0, at: 'latest' })).offset, 2);
 });
 

@@ -27,10 +27,11 @@ export interface LocalBrokers extends BrokerHost {
 
 /** Loads the storage engine, and returns a function that starts the brokers. */
 export async function prepareLocalBrokers(
-  spec: BrokerSpec,
+  spec: BrokerSpec & { readonly connectDirectory?: string | undefined },
   { clock, logger, onFatal, tuneHeap }: BrokerDeps,
 ): Promise<(config: BrokerConfig) => Promise<LocalBrokers>> {
   const { cluster, backup, data, ...options } = spec;
+  const { connectDirectory = cluster === undefined ? `${data}/connect` : undefined } = spec;
   const storage =
     cluster &&
     (await import('@moldau/broker/cluster-engine')).clusterStorageEngine({
@@ -73,6 +74,10 @@ export async function prepareLocalBrokers(
           clock: brokerClock,
           random,
           logger,
+          files: {
+            directory:
+              connectDirectory === undefined ? undefined : { disk: new NodeDisk(), path: connectDirectory },
+          },
         });
       },
       onFatal: (reason) => {

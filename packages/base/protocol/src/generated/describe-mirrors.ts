@@ -103,6 +103,8 @@ export interface DescribeMirrorsResponse extends Flexible {
   ownerEpoch: number;
   connectUrls: string[];
   deletedCopyDelayMs: number;
+  servesFiles: boolean;
+  protections: string[];
 }
 
 export interface ListenerEndpoint extends Flexible {
@@ -219,6 +221,8 @@ export function newDescribeMirrorsResponse(
     ownerEpoch: init.ownerEpoch ?? -1,
     connectUrls: init.connectUrls ?? [],
     deletedCopyDelayMs: init.deletedCopyDelayMs ?? 0,
+    servesFiles: init.servesFiles ?? false,
+    protections: init.protections ?? [],
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -414,6 +418,8 @@ function readDescribeMirrorsResponse(r: Reader, v: number): DescribeMirrorsRespo
     ownerEpoch: -1,
     connectUrls: [],
     deletedCopyDelayMs: 0,
+    servesFiles: false,
+    protections: [],
   };
   for (let count = r.tagCount(); count > 0; count--) {
     const tag = r.uvarint('tag');
@@ -451,6 +457,14 @@ function readDescribeMirrorsResponse(r: Reader, v: number): DescribeMirrorsRespo
         m.deletedCopyDelayMs = r.int64('deletedCopyDelayMs');
         r.expectTagEnd(end, 'deletedCopyDelayMs');
         break;
+      case 7:
+        m.servesFiles = r.bool('servesFiles');
+        r.expectTagEnd(end, 'servesFiles');
+        break;
+      case 8:
+        m.protections = r.stringArray(r.compactArrayLength('protections', 1), 'protections', true);
+        r.expectTagEnd(end, 'protections');
+        break;
       default:
         m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
     }
@@ -478,7 +492,7 @@ function writeDescribeMirrorsResponse(w: Writer, m: DescribeMirrorsResponse, v: 
   w.compactArrayLength(m.recoveryPoints, 'recoveryPoints');
   writeArray(w, v, writeDescribedRecoveryPoint, m.recoveryPoints, 'recoveryPoints');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1, 2, 3, 4, 5, 6]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1, 2, 3, 4, 5, 6, 7, 8]);
   const has0 = m.lastFailoverMs !== 0;
   if (has0) count++;
   const has1 = m.drillReason !== null;
@@ -493,6 +507,10 @@ function writeDescribeMirrorsResponse(w: Writer, m: DescribeMirrorsResponse, v: 
   if (has5) count++;
   const has6 = m.deletedCopyDelayMs !== 0;
   if (has6) count++;
+  const has7 = m.servesFiles;
+  if (has7) count++;
+  const has8 = m.protections.length > 0;
+  if (has8) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
   if (has0) {
@@ -538,7 +556,20 @@ function writeDescribeMirrorsResponse(w: Writer, m: DescribeMirrorsResponse, v: 
     w.int64(m.deletedCopyDelayMs, 'deletedCopyDelayMs');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 6, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 6, 7);
+  if (has7) {
+    const tag = w.beginTag(7);
+    w.bool(m.servesFiles, 'servesFiles');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 7, 8);
+  if (has8) {
+    const tag = w.beginTag(8);
+    w.compactArrayLength(m.protections, 'protections');
+    w.stringArray(m.protections, 'protections', true);
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 8, Infinity);
 }
 
 function readListenerEndpoint(r: Reader, _v: number): ListenerEndpoint {

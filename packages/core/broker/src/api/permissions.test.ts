@@ -73,6 +73,7 @@ const EXTENSIONS: readonly (readonly [string, Record<string, unknown>, ...Permis
   ['AcquireSharePermits', { groupId: 'group' }, 'CLUSTER_ACTION CLUSTER'],
   ['AlterMirror', { name: 'old', operation: 'promote' }, 'ALTER CLUSTER'],
   ['AlterMirror', { name: 'old', operation: 'fence' }, 'CLUSTER_ACTION CLUSTER'],
+  ['AlterMirror', { name: 'old', operation: 'read-files' }, 'CLUSTER_ACTION CLUSTER'],
   ['DescribeActivity', { includeAudit: true }, 'ALTER CLUSTER'],
   ['DescribeActivity', { includeClients: true }, 'DESCRIBE CLUSTER'],
   ['DescribeActivity', { includeProcess: true }, 'DESCRIBE CLUSTER'],

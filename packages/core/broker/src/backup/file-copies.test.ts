@@ -229,12 +229,13 @@ test('rejects a list of files with a path outside the directory or an invalid en
       ['a'],
     ];
     for (const entry of entries) {
-      await fixture.store.remove([key]);
-      await fixture.store.put(
-        key,
+      const forged = Buffer.concat(
         fixture.cipher.seal(key, Buffer.from(JSON.stringify([entry]).padEnd(length))),
       );
-      const restoring = fixture.restoreInto(fixture.createNode(false));
+      const objects = fixture.store.forProcess();
+      const get = objects.get.bind(objects);
+      objects.get = async (name, range) => (name === key ? forged : await get(name, range));
+      const restoring = fixture.restoreInto(fixture.createNode(false), { objects });
       await assert.rejects(restoring, { code: 'DAMAGED', message: /has an invalid file or path/ });
     }
   }));

@@ -163,7 +163,10 @@ export async function describeCopies(options: DescribeOptions): Promise<Copy[]> 
       describeSinks(search),
       describeStores(search, existing),
     ]);
-    const lastMs = Math.max(...logs.map(({ keptMs = -Infinity }) => keptMs));
+    const isInDirectory = ({ kind, name }: Copy): boolean =>
+      kind === 'archive' && !(options.connectors[name]?.info?.config['url'] ?? '').includes('://');
+    const backedUp = [...logs, ...sinks.filter(isInDirectory)];
+    const lastMs = Math.max(...backedUp.map(({ keptMs = -Infinity }) => keptMs));
     const backups: Copy[] =
       lastMs > -Infinity && (delayMs ?? 0) > 0
         ? [{ kind: 'backup', name: topics.join(', '), outcome: 'expires', keptMs: lastMs + delayMs! }]

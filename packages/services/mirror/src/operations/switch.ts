@@ -13,6 +13,7 @@
 // - The target alone decides, by storing `switching`. It does so only while it reports the id of the switch,
 //   and it never reports that id again otherwise. The source can therefore end a fence whose id is gone.
 // - `switching` is stored only after the target has everything that the fenced source has acknowledged.
+//   Its files are those of a later moment, so no sink's offset is ahead of them.
 import { forEachConcurrent, invariant, partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { type CoordinatorReader, type CoordinatorTopic, MirrorError } from '@moldau/protocol/mirror';
@@ -55,6 +56,7 @@ export async function switchRoles(cutOver: CutOver): Promise<CutOverResult> {
     if (clock.monotonic() - startMs < SHORT_ROUND_MS) break;
   }
   const topics = listMirroredTopics(context);
+  findings.push(...(await findLostProtections(context)));
   if (isBlocked(findings)) return { isApplied: false, topics, findings };
   const leftBehind = [...(await findMissingConfigs(context)), ...(await findKeptDeletions(context))];
 
@@ -120,6 +122,7 @@ async function catchUp(
     ...findings,
     ...(await copyEntries(context)),
     ...(await awaitCopy(context, { topics, ends, readAtMs }, deadlineMs)),
+    ...((await running.files?.follow(context, deadlineMs, true)) ?? []),
     ...listClientNotes(context, topics),
   ];
 }
@@ -149,6 +152,16 @@ async function findUnmirrored(context: FollowContext, source: SiteMetadata): Pro
       );
   const target = await context.targetSite.metadata('all', context.call);
   return [...report(source, 'source', 'Mirror or delete it.'), ...report(target, 'target', targetAdvice)];
+}
+
+/** The target's own configs decide how it serves the source's data. */
+async function findLostProtections({ source, target, call }: FollowContext): Promise<Finding[]> {
+  const { protections = [] } = (await source.describeMoldau({ includeUsers: false }, call)) ?? {};
+  const lost = protections.filter((each) => target.image.protections?.includes(each) !== true);
+  const message =
+    `This node lacks protections of the source: ${listSome(lost)}. Start it with the source's --secure ` +
+    'or security configs.';
+  return lost.length === 0 ? [] : [finding('not-copied', message)];
 }
 
 /** Only the cluster-wide broker configs are copied. */

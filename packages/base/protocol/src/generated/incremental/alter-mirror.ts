@@ -13,10 +13,11 @@ import {
   readMirrorSaslField,
   writeMirrorFinding,
   writeSecurityFile,
+  writeListedFile,
 } from '../alter-mirror.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { readUnknownTags } from '../../codec.ts';
+import { countUnknownTags, readUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
 import { readElements, readElementsOrNull, writeElements, writeArray } from '../../incremental.ts';
@@ -41,8 +42,45 @@ function* readAlterMirrorRequest(r: Reader, v: number): Generator<undefined, Alt
     quietMs: r.int32('quietMs'),
     permit: r.compactString('permit'),
     switchId: r.compactString('switchId'),
+    fileCursor: '',
+    filePath: '',
+    filePosition: 0,
+    fileBytes: 0,
+    fileDigest: '',
+    isNextPage: false,
   };
-  readUnknownTags(r, m);
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 0:
+        m.fileCursor = r.compactString('fileCursor');
+        r.expectTagEnd(end, 'fileCursor');
+        break;
+      case 1:
+        m.filePath = r.compactString('filePath');
+        r.expectTagEnd(end, 'filePath');
+        break;
+      case 2:
+        m.filePosition = r.int64('filePosition');
+        r.expectTagEnd(end, 'filePosition');
+        break;
+      case 3:
+        m.fileBytes = r.int32('fileBytes');
+        r.expectTagEnd(end, 'fileBytes');
+        break;
+      case 4:
+        m.fileDigest = r.compactString('fileDigest');
+        r.expectTagEnd(end, 'fileDigest');
+        break;
+      case 5:
+        m.isNextPage = r.bool('isNextPage');
+        r.expectTagEnd(end, 'isNextPage');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -108,5 +146,49 @@ function* writeAlterMirrorResponse(w: Writer, m: AlterMirrorResponse, v: number)
   w.compactString(m.password, 'password');
   w.compactArrayLength(m.files, 'files');
   yield* writeArray(w, v, writeSecurityFile, m.files, 'files');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1, 2, 3, 4]);
+  const has0 = m.fileCursor !== '';
+  if (has0) count++;
+  const has1 = m.hasMoreFiles;
+  if (has1) count++;
+  const has2 = m.listedFiles.length > 0;
+  if (has2) count++;
+  const has3 = m.fileContent !== null;
+  if (has3) count++;
+  const has4 = m.isSameFile;
+  if (has4) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
+  if (has0) {
+    const tag = w.beginTag(0);
+    w.compactString(m.fileCursor, 'fileCursor');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, 1);
+  if (has1) {
+    const tag = w.beginTag(1);
+    w.bool(m.hasMoreFiles, 'hasMoreFiles');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, 2);
+  if (has2) {
+    const tag = w.beginTag(2);
+    w.compactArrayLength(m.listedFiles, 'listedFiles');
+    yield* writeArray(w, v, writeListedFile, m.listedFiles, 'listedFiles');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 2, 3);
+  if (has3) {
+    const tag = w.beginTag(3);
+    w.compactNullableByteString(m.fileContent, 'fileContent');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 3, 4);
+  if (has4) {
+    const tag = w.beginTag(4);
+    w.bool(m.isSameFile, 'isSameFile');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 4, Infinity);
 }

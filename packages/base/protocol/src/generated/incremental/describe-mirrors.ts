@@ -53,7 +53,7 @@ function* writeDescribeMirrorsResponse(
   w.compactArrayLength(m.recoveryPoints, 'recoveryPoints');
   yield* writeArray(w, v, writeDescribedRecoveryPoint, m.recoveryPoints, 'recoveryPoints');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1, 2, 3, 4, 5, 6]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1, 2, 3, 4, 5, 6, 7, 8]);
   const has0 = m.lastFailoverMs !== 0;
   if (has0) count++;
   const has1 = m.drillReason !== null;
@@ -68,6 +68,10 @@ function* writeDescribeMirrorsResponse(
   if (has5) count++;
   const has6 = m.deletedCopyDelayMs !== 0;
   if (has6) count++;
+  const has7 = m.servesFiles;
+  if (has7) count++;
+  const has8 = m.protections.length > 0;
+  if (has8) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
   if (has0) {
@@ -113,7 +117,20 @@ function* writeDescribeMirrorsResponse(
     w.int64(m.deletedCopyDelayMs, 'deletedCopyDelayMs');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 6, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 6, 7);
+  if (has7) {
+    const tag = w.beginTag(7);
+    w.bool(m.servesFiles, 'servesFiles');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 7, 8);
+  if (has8) {
+    const tag = w.beginTag(8);
+    w.compactArrayLength(m.protections, 'protections');
+    yield* writeElements(m.protections, (chunk) => w.stringArray(chunk, 'protections', true));
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 8, Infinity);
 }
 
 function* writeDescribedDefinition(

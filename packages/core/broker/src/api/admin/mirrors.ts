@@ -3,6 +3,7 @@
 //   request                       requires
 //   AlterMirror                   ALTER on the cluster
 //   ... the operation `fence`     CLUSTER_ACTION on the cluster, and a permit from the operation `permit`
+//   ... `read-files`              CLUSTER_ACTION on the cluster
 //   ... `join`                    the token of a move (move-tokens.ts)
 //   DescribeMirrors               DESCRIBE on the cluster, and on each topic and group that it reports
 //   ... with `includeUsers`       CLUSTER_ACTION on the cluster, and an authorizer that enforces it
@@ -42,6 +43,8 @@ import { advertisedUrls } from '../advertised-brokers.ts';
 
 /** The built-in Connect worker is beside a registry at this path. */
 const REGISTRY_PATH = /\/schema-registry\/*$/;
+/** The operations that a mirror sends to its source. */
+const TARGET_OPERATIONS = ['fence', 'read-files'];
 const UNAVAILABLE = {
   errorCode: ErrorCode.BROKER_NOT_AVAILABLE,
   errorMessage: 'This broker does not run mirrors. It is starting, read-only or a test broker.',
@@ -67,7 +70,9 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
   response: alterMirrorResponse,
   guard: (acl, request) =>
     request.operation === 'join' ||
-    acl.allowsCluster(request.operation === 'fence' ? AclOperation.CLUSTER_ACTION : AclOperation.ALTER)
+    acl.allowsCluster(
+      TARGET_OPERATIONS.includes(request.operation) ? AclOperation.CLUSTER_ACTION : AclOperation.ALTER,
+    )
       ? { allowed: request }
       : { denied: newAlterMirrorResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }) },
   // Dry runs and errors are audited too. Both can make the broker connect to an address of the client's
@@ -76,6 +81,8 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
     const { operation, dryRun } = request;
     if (errorCode === ErrorCode.CLUSTER_AUTHORIZATION_FAILED || errorCode === ErrorCode.NOT_CONTROLLER)
       return [];
+    // A full mirror sends this every few seconds. The handler audits it with a rate limit.
+    if (operation === 'read-files') return [];
     const resource = describeResource(request);
     if (errorCode !== ErrorCode.NONE)
       return [{ action: 'mirror.error', resources: [`${operation} ${resource}`] }];
@@ -86,6 +93,8 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
     const { mirrors, fence } = broker;
     const handled = await alterMoveTokens(broker, context, request);
     if (handled !== undefined) return handled;
+    if (request.operation === 'read-files' && request.filePath !== '')
+      broker.audit.recordRateLimited(context, 'mirror.read-files', [request.name]);
     if (request.operation === 'permit')
       return newAlterMirrorResponse({
         isApplied: true,
@@ -180,6 +189,8 @@ export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrors
       audit.recordRateLimited(context, 'user.export', ['all users']);
       return exported;
     }
+    response.servesFiles = true;
+    response.protections = [...(metadata.image.protections ?? [])];
     response.topicCount = metadata.image.topics.size;
     response.endpoints = listCoordinatorEndpoints(metadata.image, config.listeners);
     if (metadata.image.mirrors.size === 0) return response;
