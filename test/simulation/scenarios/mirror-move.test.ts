@@ -44,6 +44,19 @@ test('rejects a switch in either direction while the cluster has two processes',
     await assertMoved(pair);
   }));
 
+test('rejects a switch to a target that lacks a protection of the source', () => {
+  const acls = [
+    'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'super.users=User:ANONYMOUS',
+  ];
+  return simulatePair({ source: { config: [...config, ...acls] }, target: { config } }, async (pair) => {
+    await pair.target.follow(pair.source, { full: true });
+    const { isApplied, findings } = await pair.target.switch();
+    assert.equal(isApplied, false);
+    assert.match(JSON.stringify(findings), /lacks protections of the source: acls/);
+  });
+});
+
 async function readRetention({ kafka }: Side): Promise<string> {
   const configs = await kafka.admin.configs.describe({ type: 'topic', name: 'orders' });
   const { value, source } = configs.get('retention.ms')!;

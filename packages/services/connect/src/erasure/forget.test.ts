@@ -320,4 +320,19 @@ test('lists every copy with its outcome, and rejects a misspelled topic', () =>
     await assert.rejects(describeCopies({ ...options, topics: ['clikcs'] }), {
       code: 'UNKNOWN_TOPIC_OR_PARTITION',
     });
+
+    // The backup has an archive in a directory, even if it has nothing else that expires.
+    simulation.cluster.running.brokers[0]!.context.mirrors.backup = { pointAgeMs: 0, retentionMs: DAY };
+    const findBackupMs = async (url: string) => {
+      const config = { 'connector.class': 'archive', topics: 'profiles', url };
+      const request = {
+        ...options,
+        ...subject('eve'),
+        topics: ['profiles'],
+        connectors: { lake: { info: { config } } },
+      };
+      return (await describeCopies(request)).find(({ kind }) => kind === 'backup')?.keptMs;
+    };
+    assert.equal(await findBackupMs('archive'), 2 * DAY + hours(4));
+    assert.equal(await findBackupMs('s3://lake/archive'), undefined);
   }));

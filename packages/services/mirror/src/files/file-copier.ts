@@ -166,9 +166,9 @@ export class FileCopier {
     await makeDurableDirectory(disk, path);
     const probe = `${MOVE_FILE_PREFIX}-probe-${Buffer.from(this.#random.bytes(12)).toString('hex')}`;
     await writeFileUnsynced(disk, `${path}/${probe}`, new Uint8Array(1));
-    const { fileContent } = await ask({ filePath: probe, fileBytes: 1 }).finally(() =>
-      disk.remove(`${path}/${probe}`),
-    );
+    await using cleanup = new AsyncDisposableStack();
+    cleanup.defer(() => disk.remove(`${path}/${probe}`));
+    const { fileContent } = await ask({ filePath: probe, fileBytes: 1 });
     if (fileContent !== null) {
       this.#role = 'shared';
       return undefined;
