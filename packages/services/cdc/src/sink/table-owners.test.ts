@@ -43,10 +43,10 @@ describe('the tables of a PostgreSQL sink', { skip: testDb.missing }, () => {
   }))
     void test(`belong to the first cluster of ${config['connector.class']}`, async () => {
       const readOffsets = () => sql('select * from _moldau.moldau_offsets order by 1, 2, 3');
-      const refusal = { name: 'NotOwnerError', message: new RegExp(`owns the table ${topic}\\.`) };
+      const rejection = { name: 'NotOwnerError', message: new RegExp(`owns the table ${topic}\\.`) };
       await write('production', topic, config);
       const offsets = await readOffsets();
-      await assert.rejects(write('staging', topic, config), refusal);
+      await assert.rejects(write('staging', topic, config), rejection);
       const otherTable = { ...config, 'table.name.format': 'staging_${topic}' };
       await assert.rejects(write('staging', topic, otherTable), /its own "offsets.table"/);
       await write('staging', topic, { ...otherTable, 'offsets.table': '_moldau.staging' });
@@ -54,7 +54,7 @@ describe('the tables of a PostgreSQL sink', { skip: testDb.missing }, () => {
 
       // An earlier release has stored no owner.
       await sql("delete from _moldau.moldau_offsets where connector = ''");
-      await assert.rejects(write('staging', topic, config), refusal);
+      await assert.rejects(write('staging', topic, config), rejection);
       await write('production', topic, config);
       assert.deepEqual(await sql(`select id from ${topic}`), [{ id: 'production' }, { id: 'production' }]);
     });

@@ -154,8 +154,8 @@ export class ConnectorPlugins {
       const probed = await probeSink(planned, this.#worker.options.kafka);
       const isReachable = probed.errors.length + probed.warnings.length === 0;
       if (isReachable || takeover === 'true') foreign = await this.#findForeign(planned, takeover === 'true');
-      const refusals = takeover === undefined ? foreign.slice(0, 1).map(({ reason }) => reason) : [];
-      errors = this.#groupProblems([...probed.errors, ...refusals], planned, config);
+      const rejections = takeover === undefined ? foreign.slice(0, 1).map(({ reason }) => reason) : [];
+      errors = this.#groupProblems([...probed.errors, ...rejections], planned, config);
       for (const reasons of this.#groupProblems(probed.warnings, planned, config).values())
         warnings.push(...reasons);
     }

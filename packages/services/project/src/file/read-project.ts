@@ -32,7 +32,7 @@ interface ReadOptions {
   readonly environment?: Environment;
   /** The content of the file, if the caller has read it. */
   readonly text?: string;
-  /** Leaves a connector config or a password unresolved unless it has defaults, so that the secrets need not be available. */
+  /** Resolves a connector config or a password only if it has defaults, so that no secret is needed. */
   readonly skipSecrets?: boolean;
 }
 

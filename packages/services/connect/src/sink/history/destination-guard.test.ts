@@ -4,7 +4,7 @@ import type { Claimant, Destination, Relation } from '../../api/destination-api.
 import { DestinationGuard } from './destination-guard.ts';
 
 const { signal } = new AbortController();
-const REFUSAL = {
+const REJECTION = {
   name: 'NotOwnerError',
   message: /owns the index\. Use another\. .*"moldau apply --takeover"/,
 };
@@ -52,7 +52,7 @@ void test('refuses an unrelated cluster without a write, whatever its owner epoc
     const { state, claim } = setUp(histories);
     await claim(PRODUCTION);
     for (const epoch of [0, Date.UTC(2030, 0), undefined])
-      await assert.rejects(claim(cluster('staging', 'unrelated', { epoch })), REFUSAL);
+      await assert.rejects(claim(cluster('staging', 'unrelated', { epoch })), REJECTION);
     await claim(PRODUCTION);
     assert.equal(state.writes, 1);
   }
@@ -77,7 +77,7 @@ void test('only one of two clusters gets an empty destination', async () => {
 
 void test('the histories of an earlier release show the owner, in any partition', async () => {
   const { state, claim } = setUp([undefined, 'history']);
-  await assert.rejects(claim(cluster('staging', 'unrelated')), REFUSAL);
+  await assert.rejects(claim(cluster('staging', 'unrelated')), REJECTION);
   await claim(cluster('production', 'changed'));
   assert.match(state.owner!, /"cluster":"production"/);
 });
@@ -87,11 +87,11 @@ void test('a mirror continues once it is promoted, and its source does not retur
     const { claim } = setUp(histories);
     const mirror = (more: Partial<Claimant>) => cluster('mirror', 'intact', more, 'topic of production');
     await claim(PRODUCTION);
-    await assert.rejects(claim(mirror({ isMirrored: async () => true })), REFUSAL);
+    await assert.rejects(claim(mirror({ isMirrored: async () => true })), REJECTION);
     await claim(mirror({}));
-    await assert.rejects(claim(PRODUCTION), REFUSAL);
+    await assert.rejects(claim(PRODUCTION), REJECTION);
     await claim({ ...PRODUCTION, epoch: 7 });
-    await assert.rejects(claim(mirror({})), REFUSAL);
+    await assert.rejects(claim(mirror({})), REJECTION);
     await claim(mirror({ epoch: undefined }));
   }
 });
@@ -100,7 +100,7 @@ void test('a promoted mirror that lacks records needs a takeover', async () => {
   const { claim } = setUp();
   await claim(PRODUCTION);
   for (const epoch of [0, undefined])
-    await assert.rejects(claim(cluster('mirror', 'changed', { epoch })), REFUSAL);
+    await assert.rejects(claim(cluster('mirror', 'changed', { epoch })), REJECTION);
   await claim(cluster('mirror', 'changed', { epoch: 7 }));
 });
 
@@ -112,7 +112,7 @@ void test('a new cluster gets a destination that was deleted, or that it takes o
   assert.match(foreign!.reason, /with the id production/);
   await createGuard().takeOver('clicks', laptop, signal);
   await claim(laptop);
-  await assert.rejects(claim(PRODUCTION), REFUSAL);
+  await assert.rejects(claim(PRODUCTION), REJECTION);
   state.exists = false;
   await claim(cluster('another laptop', 'unrelated'));
 });

@@ -5,8 +5,8 @@
 //     the owner is                     a cluster continues if
 //     itself                           always. recovery/check-history.ts then tells its copies apart.
 //     not stored                       no history is there, or its log is the topic of one
-//     another cluster                  its topic is a promoted copy of the owner's, and either has every record
-//                                      of the destination, or has a higher owner epoch
+//     another cluster                  its topic is a promoted copy of the owner's, and either has every
+//                                      record of the destination, or has a higher owner epoch
 //
 // A higher epoch alone proves nothing, because any takeover of any cluster raises it to the current time.
 //
@@ -100,7 +100,7 @@ export class DestinationGuard implements DestinationOwnership {
     const verdicts: Verdict[] = [];
     for (const destination of this.#findDestinations(topic))
       verdicts.push(await judge({ destination, topic, cluster, signal }));
-    // A stored owner is the most exact reason for a refusal.
+    // A stored owner is the most exact reason for a rejection.
     return verdicts.sort((a, b) => Number(a.stored === undefined) - Number(b.stored === undefined));
   }
 }
