@@ -1,7 +1,7 @@
-// Makes a retention that nobody has chosen wait for the sinks of a topic, and describes the sinks for the
+// Makes the default retention wait for the sinks of a topic, and describes the sinks for the
 // health report. A log asks only when it has expired records, so there is no timer.
 //
-//     __moldau_sinks --> the topic's sinks --> the lowest committed offset, or the first unhandled dead letter
+//     __moldau_sinks --> the topic's sinks --> their lowest offset, or the first unhandled dead letter
 //
 // Invariants:
 // - A sink without a committed offset needs the whole partition.

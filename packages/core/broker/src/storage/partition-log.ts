@@ -92,7 +92,7 @@ export interface LogConfig {
   readonly indexIntervalBytes: number;
   /** `retention.ms`, or -1 for unlimited. */
   readonly retentionMs: number;
-  /** True if nobody has chosen `retentionMs`. It then asks `LogObserver.limitExpiry`. */
+  /** True if no config sets `retentionMs`. The log then asks `LogObserver.limitExpiry`. */
   readonly isDefaultRetention?: boolean;
   /** `retention.bytes`, or -1 for unlimited. */
   readonly retentionBytes: number;

@@ -1,7 +1,7 @@
 // Compares one sink with its topics, and returns the records that `__moldau_sinks` lacks about it.
 //
 //     an input partition       starts after the position of a sink without tasks    a gap
-//     a dead-letter partition  has records that no consumer group has committed     a gap that can still close
+//     a dead-letter partition  has records that no consumer group has committed     a gap that can close
 //                              starts after the first of those                      a gap
 //
 // Invariants:

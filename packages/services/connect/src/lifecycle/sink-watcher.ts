@@ -56,7 +56,7 @@ export class SinkWatcher {
     this.#topic = new SinkListTopic(options.kafka, this.#closing.signal);
   }
 
-  /** The deleted records and dead letters that nobody has accepted. */
+  /** The deleted records and dead letters that no operator has accepted. */
   get gaps(): SinkGap[] {
     return this.#topic.list.gaps.filter((gap) => gap.start < gap.end && gap.waitsSinceMs === undefined);
   }

@@ -17,7 +17,7 @@ interface SinkProblem {
   readonly action: string;
 }
 
-/** Dead letters are a problem once nobody has handled them for this long. */
+/** Dead letters are a problem once they have been unhandled for this long. */
 const DEAD_LETTER_GRACE_MS = 86_400_000;
 const MAX_SINKS = 20;
 

@@ -65,7 +65,7 @@ export class AccessControl {
     if (client.principal === BUILT_IN_CONNECT.user) return true;
     const isAllowedOn = (resource: string): boolean =>
       this.#current.isAllowed(toSubject(client), operation, resourceType, resource);
-    // Whoever decides where connectors resume may also list them, so a sink needs no further ACL to be safe.
+    // A client that decides where connectors resume may also list them, so a sink needs no further ACL.
     const isSinkList = name === SINKS_TOPIC && resourceType === ResourceType.TOPIC;
     return isAllowedOn(name) || (isSinkList && isAllowedOn('connect-offsets'));
   }
