@@ -17,7 +17,7 @@ import type { Backup } from './backup.ts';
 import { dataKey } from './manifest.ts';
 
 const ROOT = '/data/connect';
-const SECRET = 'a-key-of-the-backup-which-nobody-guesses';
+const SECRET = 'the-key-of-the-backup-in-this-test';
 const TABLE = {
   'archive/t/metadata/v1.metadata.json': 'version 1',
   'archive/t/metadata/version-hint.text': '1',

@@ -128,7 +128,7 @@ export class FileCopies implements IndexSource {
     return this.#completeMs >= this.#requestedMs ? Infinity : this.#completeMs;
   }
 
-  /** Returns the index of an earlier process, if it is the one that a point names. Only one call can get it. */
+  /** Returns the index of an earlier process if a point names it, but only at the first call. */
   takeIndex(stored: StoredFiles | undefined): FileIndex | undefined {
     const inherited = this.#inherited;
     this.#inherited = undefined;

@@ -17,7 +17,7 @@ import { type FileVersion, isInnerPath, MAX_FILES } from '@moldau/runtime/file-t
 import { type BackupStore, downloadInOrder } from './backup-store.ts';
 import { damageError, dataKey, type DataObject, type StoredFiles } from './manifest.ts';
 
-export const FILES_PREFIX = 'files/';
+const FILES_PREFIX = 'files/';
 export const MAX_PIECE_BYTES = 8 * 1024 * 1024;
 /** More than a cipher adds. */
 const MAX_SEAL_BYTES = 256;

@@ -3,7 +3,7 @@
 // (backup-cipher.ts), and their batches can be compressed (chunk-compression.ts).
 //
 //   cycles/000001/manifests/0000000/042       JSON \n the batches of a small round
-//   cycles/000001/data/0000000/042-<name>     record batches in wire format, a metadata snapshot, or file names
+//   cycles/000001/data/0000000/042-<name>     record batches in wire format, metadata, or file names
 //   files/...                                 the content of the connectors' files (file-index.ts)
 //
 // Invariants:

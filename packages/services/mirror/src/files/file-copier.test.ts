@@ -43,7 +43,7 @@ class Pair {
     return this;
   }
 
-  copy(options: { deadlineMs?: number; refusal?: string } = {}) {
+  copy(options: { deadlineMs?: number; rejection?: string } = {}) {
     const ask = async (request: Partial<FileRequest>) => {
       const replaced = await this.intercept(request);
       const response = newAlterMirrorResponse(replaced ?? (await this.serve(request)));
@@ -53,8 +53,8 @@ class Pair {
     return this.copier.copy({ ask, clusterId: 'id', deadlineMs: Infinity, ...options });
   }
 
-  serve(request: Partial<FileRequest>, refusal?: string) {
-    return this.server.serve(newAlterMirrorRequest(request), 'id', refusal);
+  serve(request: Partial<FileRequest>, rejection?: string) {
+    return this.server.serve(newAlterMirrorRequest(request), 'id', rejection);
   }
 
   /** Copies, and returns the bytes that were sent. */
@@ -130,7 +130,7 @@ test('changes nothing in a directory that both nodes share', async () => {
 test('blocks the move without a directory, with other files in it, or on an exposed node', async () => {
   const pair = await Pair.create();
   const describe = async (options = {}) => JSON.stringify((await pair.copy(options)).findings);
-  assert.match(await describe({ refusal: 'exposed' }), /"isBlocking":true.*exposed/);
+  assert.match(await describe({ rejection: 'exposed' }), /"isBlocking":true.*exposed/);
   await assert.rejects(pair.serve({}, 'exposed'), /exposed/);
   await writeFiles(pair.target, '/c', { mine: 'kept' });
   assert.match(await describe(), /"isBlocking":true.*would replace those in \/c/);

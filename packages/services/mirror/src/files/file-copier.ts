@@ -48,7 +48,7 @@ interface CopyRequest {
   readonly ask: (request: Partial<FileRequest>) => Promise<AlterMirrorResponse>;
   readonly clusterId: string;
   /** Set if strangers can have chosen the source. */
-  readonly refusal?: string | undefined;
+  readonly rejection?: string | undefined;
   /** The monotonic time after which no further part is requested. */
   readonly deadlineMs: number;
 }
@@ -103,7 +103,7 @@ export class FileCopier {
         ask: (request) =>
           alterMirror(source.cluster, { ...request, name: mirror.name, operation: 'read-files' }, call),
         clusterId: target.image.clusterId,
-        refusal: target.exposureLockReason,
+        rejection: target.exposureLockReason,
         deadlineMs,
       });
       const message = `Files of connectors that are not copied yet: ${remaining}.`;
@@ -155,8 +155,8 @@ export class FileCopier {
   }
 
   /** Returns why this directory cannot get the files, if so. */
-  async #findRole({ ask, clusterId, refusal }: CopyRequest): Promise<string | undefined> {
-    if (refusal !== undefined) return refusal;
+  async #findRole({ ask, clusterId, rejection }: CopyRequest): Promise<string | undefined> {
+    if (rejection !== undefined) return rejection;
     if (this.#directory === undefined)
       return (
         'The source has files of connectors, such as an archive, and this cluster has no place for them. ' +

@@ -47,19 +47,19 @@ export class FileServer {
   }
 
   /**
-   * @param refusal if set, the request fails with this message unless there are no files
+   * @param rejection if set, the request fails with this message unless there are no files
    * @throws DiskError, MoldauError or MirrorError
    */
   async serve(
     request: FileRequest,
     clusterId: string,
-    refusal?: string,
+    rejection?: string,
   ): Promise<Partial<AlterMirrorResponse>> {
     const response = await (request.filePath === ''
       ? this.#mutex.run(() => this.#list(request))
       : this.#read(request));
     const hasFiles = this.#tree.files.size > 0;
-    if (hasFiles && refusal !== undefined) throw invalidRequest(refusal);
+    if (hasFiles && rejection !== undefined) throw invalidRequest(rejection);
     if (hasFiles && !this.#isMarked) {
       // After a switch, this node is the target. Without the marker, it only reports that it cannot copy.
       await writeMarker(this.#directory, clusterId).catch(() => {});
