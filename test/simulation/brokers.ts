@@ -29,6 +29,8 @@ export interface BrokersOptions {
   readonly schedulerBytes?: number;
   /** The store of the continuous backup, for the local engine. */
   readonly backup?: SimulatedObjectStore;
+  /** How far back the backup can be restored, in ms. Default: forever. */
+  readonly backupRetentionMs?: number;
   /** Serves the JSON Web Key Set for OAUTHBEARER. */
   readonly readUrl?: (url: string) => Promise<string>;
 }
@@ -53,6 +55,7 @@ export interface Brokers {
 
 export function createBrokers(options: BrokersOptions, shared?: SharedSimulation): Brokers {
   const { seed = 1, engine = 'local', brokers, config = [], readUrl, backup } = options;
+  const { backupRetentionMs: retentionMs = Infinity } = options;
   const length = brokers ?? (engine === 'local' ? 1 : 2);
   let network: SimulatedNetwork;
   const loadScheduler = async (running: RunningBrokers): Promise<Scheduler> => {
@@ -81,8 +84,7 @@ export function createBrokers(options: BrokersOptions, shared?: SharedSimulation
       brokers: length,
       createBackup:
         backup &&
-        ((sources) =>
-          new Backup({ retentionMs: Infinity, openStore: async () => backup.forProcess() }, sources)),
+        ((sources) => new Backup({ retentionMs, openStore: async () => backup.forProcess() }, sources)),
       config,
       readUrl,
       loadScheduler,

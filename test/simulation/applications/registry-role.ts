@@ -15,7 +15,7 @@ export class SimulatedRegistry {
   #running: { readonly server: RegistryServer; readonly process: ApplicationProcess } | undefined;
 
   /** The registry's role. Requests go to the process that has started last. */
-  readonly start = ({ process, credentials }: RoleContext): Application => {
+  readonly start = ({ process, credentials }: Pick<RoleContext, 'process' | 'credentials'>): Application => {
     const server = new RegistryServer({
       connection: { ...process.connectOptions, ...credentials },
       topic: '_schemas',
@@ -27,18 +27,23 @@ export class SimulatedRegistry {
     return { close: () => server.close() };
   };
 
-  /** Creates the serde of a process. Each `version` of the schema has a different description. */
-  createSerde(format: Plan['format'], process: ApplicationProcess, version: number): Serde<Order> {
-    if (format === 'json') return json<Order>();
-    const registry = new SchemaRegistry({
+  /** Returns the options that connect a client in `process` to the registry. */
+  clientOptions(process: ApplicationProcess) {
+    return {
       url: 'http://registry:8081',
       clock: process.runtime.clock,
-      transport: async (url, init) => {
+      transport: async (url: string, init: RequestInit): Promise<Response> => {
         const response = await this.#handle(new URL(url), init);
         await process.sleep(1);
         return response;
       },
-    });
+    };
+  }
+
+  /** Creates the serde of a process. Each `version` of the schema has a different description. */
+  createSerde(format: Plan['format'], process: ApplicationProcess, version: number): Serde<Order> {
+    if (format === 'json') return json<Order>();
+    const registry = new SchemaRegistry(this.clientOptions(process));
     const doc = `version ${version}`;
     if (format === 'avro') {
       const schema = { type: 'record', name: 'Order', doc, fields: [{ name: 'id', type: 'int' }] };

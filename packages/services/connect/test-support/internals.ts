@@ -37,3 +37,5 @@ export {
 } from '../src/transforms/transform-chain.ts';
 export { configRecord, targetRecord } from '../src/worker/config-store.ts';
 export { ConnectWorker } from '../src/worker/worker.ts';
+export { DirectoryStore } from '../src/stores/file-store.ts';
+export { SimulatedWorker } from './simulated-worker.ts';
