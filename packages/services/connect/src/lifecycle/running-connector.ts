@@ -186,6 +186,7 @@ async function openSink(planned: PlannedSink, deps: ConnectorDeps): Promise<Runn
       },
       hasCommittedOffsets: async () => (await listDeliveredPartitions()).length > 0,
       listDeliveredPartitions,
+      routeTopic: converters.transform?.findDestinationPattern,
       async produce(topic, record) {
         try {
           await scope.callRuntime(() => producer().send(topic, { key: null, ...record }));

@@ -297,6 +297,7 @@ function pluginRoutes(plugins: ConnectorPlugins): readonly Route[] {
             verifies: query.get('verify') === 'true',
             compares: query.get('compare') === 'true',
             probes: query.get('probe') === 'true',
+            takeover: query.get('takeover') ?? undefined,
           }),
         ),
     },

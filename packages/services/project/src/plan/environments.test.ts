@@ -85,4 +85,13 @@ for (const [kind, key, configs] of [
     await production.send({ page: '/second' });
     await waitForFiles(2);
     assert.equal(listOwners().length, 1);
+
+    const takeover = await staging.plan(text.replace('"partitions":1', '"partitions":2'), true);
+    assert.deepEqual(
+      takeover.changes.map(({ risks }) => risks),
+      [[`takes the ${kind} of clicks from another cluster`]],
+    );
+    assert.equal(listOwners().length, 1);
+    await applyPlan(takeover);
+    await waitForFiles(3);
   });

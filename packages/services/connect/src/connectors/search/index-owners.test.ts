@@ -79,6 +79,22 @@ void test('another cluster changes nothing under any connector name, until it ta
   });
 });
 
+void test('the index that a transform names is the destination', async () => {
+  const engine = new SimulatedSearchEngine();
+  const routeTo = (index: string) => ({
+    transforms: 'route',
+    'transforms.route.type': 'org.apache.kafka.connect.transforms.RegexRouter',
+    'transforms.route.regex': '.+',
+    'transforms.route.replacement': index,
+  });
+  await withCluster(engine, 1, async ({ run }) => void (await run('index', routeTo('live'))));
+  await withCluster(engine, 2, async ({ run }) => {
+    assert.match(await run('direct', { index: 'live' }), /Another cluster.* owns the index live/);
+    await run('other', routeTo('staging'));
+  });
+  assert.deepEqual([listClusters(engine, 'live'), listClusters(engine, 'staging')], [[1], [2, 2]]);
+});
+
 for (const isEarlier of [false, true])
   void test(`connectors of one name write different indexes, beside ${isEarlier ? 'an earlier' : 'this'} release`, async () => {
     const engine = new SimulatedSearchEngine();
