@@ -90,6 +90,7 @@ export async function planServer(options: ServerOptions, deps: PlanDeps): Promis
   const spec: BrokerSpec = {
     ...location,
     moveFrom,
+    connectDirectory: connect.directory,
     securityDirectory: secureMode?.directory,
     resetSecurity: options.resetSecurity,
     startupUsers: [...(secureMode?.users ?? []), ...(options.users ?? []).map(({ name }) => name)],

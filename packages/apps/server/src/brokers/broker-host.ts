@@ -38,6 +38,8 @@ export interface BrokerSpec {
   readonly cluster: Omit<ClusterStorageOptions, 'program'> | undefined;
   /** Undefined without --backup. */
   readonly backup?: BackupSpec | undefined;
+  /** The directory of the connectors' files. Undefined in a cluster without --connect-dir. */
+  readonly connectDirectory?: string | undefined;
   /** Undefined without --move-from. */
   readonly moveFrom?: JoinedSource | 'stored' | undefined;
   /** Undefined without --secure. */

@@ -27,11 +27,10 @@ export interface LocalBrokers extends BrokerHost {
 
 /** Loads the storage engine, and returns a function that starts the brokers. */
 export async function prepareLocalBrokers(
-  spec: BrokerSpec & { readonly connectDirectory?: string | undefined },
+  spec: BrokerSpec,
   { clock, logger, onFatal, tuneHeap }: BrokerDeps,
 ): Promise<(config: BrokerConfig) => Promise<LocalBrokers>> {
-  const { cluster, backup, data, ...options } = spec;
-  const { connectDirectory = cluster === undefined ? `${data}/connect` : undefined } = spec;
+  const { cluster, backup, data, connectDirectory, ...options } = spec;
   const storage =
     cluster &&
     (await import('@moldau/broker/cluster-engine')).clusterStorageEngine({
