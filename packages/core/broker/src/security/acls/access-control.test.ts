@@ -23,7 +23,12 @@ function withWildcards(operation: number): AccessControl {
   ];
   const acls = new Map(bindings.map((each, index) => [String(index), each]));
   return new AccessControl(
-    { authorizerEnabled: true, superUsers: new Set(), allowEveryoneIfNoAclFound: false },
+    {
+      authorizerEnabled: true,
+      superUsers: new Set(),
+      allowEveryoneIfNoAclFound: false,
+      schemaRegistry: { topic: '_schemas' },
+    },
     () => acls,
   );
 }
@@ -55,6 +60,12 @@ test('only an administrator joins the group of the built-in worker', () => {
   assert.deepEqual(ask(READ, GROUP, 'moldau-connect'), [false, false, true]);
   assert.deepEqual(ask(DESCRIBE, GROUP, 'moldau-connect'), [true, true, true]);
   assert(app.isAllowed({ ...ALICE, principal: '__moldau_connect' }, READ, GROUP, 'moldau-connect'));
+});
+
+test('a wildcard allows reading the topic of the schemas, but no change', () => {
+  for (const operation of [WRITE, DELETE, ALTER_CONFIGS])
+    assert.deepEqual(ask(operation, TOPIC, '_schemas'), [false, false, true]);
+  assert.deepEqual(ask(READ, TOPIC, '_schemas'), [true, true, true]);
 });
 
 test('only an administrator or an ACL with the exact name allows a change of the erasure requests', () => {

@@ -18,6 +18,7 @@ export interface AccessConfig {
   /** The principals that bypass ACLs (`super.users`), each in the form `User:name`. */
   readonly superUsers: ReadonlySet<string>;
   readonly allowEveryoneIfNoAclFound: boolean;
+  readonly schemaRegistry?: { readonly topic: string };
 }
 
 /**
@@ -99,9 +100,9 @@ export class AccessControl {
   #isReserved(client: Client, operation: number, resourceType: number, name: string): boolean {
     if (resourceType === ResourceType.TOPIC) {
       const target = scheduleTargetOf(name);
-      if (target !== undefined) return target === ERASURES_TOPIC || ADMIN_TOPICS.includes(target);
-      if (name === ERASURES_TOPIC)
-        return !READS.includes(operation) && !this.#mayChangeErasures(client, operation);
+      if (target !== undefined) return this.#needsExactAcl(target) || ADMIN_TOPICS.includes(target);
+      if (this.#needsExactAcl(name))
+        return !READS.includes(operation) && !this.#hasExactAcl(client, operation, name);
       if (!ADMIN_TOPICS.includes(name)) return false;
       const mayRead =
         name !== BUILT_IN_CONNECT.configTopic ||
@@ -114,15 +115,17 @@ export class AccessControl {
     return !this.#isAllowedOnCluster(client, AclOperation.ALTER);
   }
 
-  /** A record of that topic erases data of any other, so only an ACL that names it counts, and no pattern. */
-  #mayChangeErasures(client: Client, operation: number): boolean {
-    const literal = this.#current
-      .named(ERASURES_TOPIC)
-      .filter((acl) => acl.patternType === PatternType.LITERAL);
+  /** A change of these topics can erase the data or the schemas of any other, so no pattern allows one. */
+  #needsExactAcl(topic: string): boolean {
+    return topic === ERASURES_TOPIC || topic === this.#config.schemaRegistry?.topic;
+  }
+
+  #hasExactAcl(client: Client, operation: number, topic: string): boolean {
+    const literal = this.#current.named(topic).filter((acl) => acl.patternType === PatternType.LITERAL);
     const acls = new Map(literal.map((acl, index) => [String(index), acl]));
     const authorizer = new Authorizer({ ...this.#config, acls, allowEveryoneIfNoAclFound: false });
     return (
-      authorizer.isAllowed(toSubject(client), operation, ResourceType.TOPIC, ERASURES_TOPIC) ||
+      authorizer.isAllowed(toSubject(client), operation, ResourceType.TOPIC, topic) ||
       this.#isAllowedOnCluster(client, AclOperation.ALTER)
     );
   }
