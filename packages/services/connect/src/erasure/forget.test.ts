@@ -298,7 +298,10 @@ test('lists every copy with its outcome, and rejects a misspelled topic', () =>
       other: { 'connector.class': 's3', topics: 'orders' },
     };
     const connectors = Object.fromEntries(
-      Object.entries(configs).map(([name, config]) => [name, { info: { config } }]),
+      Object.entries(configs).map(([name, config]) => [
+        name,
+        { info: { config }, status: { tasks: [{ state: 'RUNNING' }] } },
+      ]),
     );
     const options = { ...subject('ada'), connectors, openArchive };
     assert.deepEqual(
@@ -320,6 +323,22 @@ test('lists every copy with its outcome, and rejects a misspelled topic', () =>
     await assert.rejects(describeCopies({ ...options, topics: ['clikcs'] }), {
       code: 'UNKNOWN_TOPIC_OR_PARTITION',
     });
+
+    // The default retention waits for a sink that is away, so only a chosen one has a date.
+    simulation.cluster.running.brokers[0]!.context.mirrors.backup = undefined;
+    const describeTopic = async (tasks: { state: string; trace?: string }[]) => {
+      const hook = { ...connectors['hook']!, status: { tasks } };
+      const copies = await describeCopies({ ...options, connectors: { ...connectors, hook } });
+      const { outcome, reason } = copies.find(({ kind }) => kind === 'topic')!;
+      return [outcome, reason];
+    };
+    for (const tasks of [[], [{ state: 'PAUSED' }], [{ state: 'RUNNING', trace: 'no route' }]])
+      assert.deepEqual(await describeTopic(tasks), [
+        'stays',
+        'Its default retention waits for the connector hook.',
+      ]);
+    await kafka.admin.configs.alter({ type: 'topic', name: 'clicks', set: { 'retention.ms': String(DAY) } });
+    assert.deepEqual(await describeTopic([]), ['expires', undefined]);
 
     // The backup has an archive in a directory, even if it has nothing else that expires.
     simulation.cluster.running.brokers[0]!.context.mirrors.backup = { pointAgeMs: 0, retentionMs: DAY };

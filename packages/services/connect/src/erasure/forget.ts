@@ -71,7 +71,7 @@ export interface Copy {
   readonly outcome: 'planned' | 'waiting' | 'erased' | 'expires' | 'stays' | 'unknown';
   /** The time from the request's `untilMs` until the last byte is gone, if the sink is not delayed. */
   readonly keptMs?: number | undefined;
-  /** Why a sink is waiting, why its documents stay, or why the outcome is unknown. */
+  /** Why a sink is waiting, why a copy stays, or why the outcome is unknown. */
   readonly reason?: string | undefined;
 }
 
@@ -241,12 +241,28 @@ async function describeTopics(
       copies.push({ kind, name, count: shown, outcome: 'stays' });
       continue;
     }
+    const waitsForSinks = isMoldau && configs.get('retention.ms')?.source === 'default';
+    const absentSink = waitsForSinks ? findAbsentSink(search, name) : undefined;
+    if (absentSink !== undefined) {
+      const reason = `Its default retention waits for the connector ${absentSink}.`;
+      copies.push({ kind, name, count: shown, outcome: 'stays', reason });
+      continue;
+    }
     const segment = configs.get('segment.ms');
     const rollMs = isMoldau && segment?.source === 'default' ? 0 : Number(segment?.value ?? 0);
     const keptMs = retentionMs + Math.max(retentionMs / 10, minutes(1), rollMs) + DISK_DELAY_MS;
     copies.push({ kind, name, count: shown, outcome: 'expires', keptMs: Math.ceil(keptMs) });
   }
   return copies;
+}
+
+/** Returns a sink of the topic that is not delivering. A stalled task has a `trace`. */
+function findAbsentSink({ connectors }: Search, topic: string): string | undefined {
+  return listConnectors({ connectors, topics: [topic] }).find(
+    ({ consumed, tasks }) =>
+      consumed.includes(topic) &&
+      (tasks.length === 0 || tasks.some(({ state, trace }) => state !== 'RUNNING' || Boolean(trace))),
+  )?.name;
 }
 
 function classifyTopic(name: string, policy: string, hasDeadLetters: boolean): CopyKind {
