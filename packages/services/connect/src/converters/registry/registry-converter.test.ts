@@ -92,6 +92,17 @@ void test("writes schemaless records with the subject's latest schema if use.lat
   await assert.rejects(write({ page: 7 }), /Field "page": Expected a string, but found 7/);
 });
 
+void test('writes nothing with a schema that has an encryption rule', async () => {
+  await using registry = await startTestRegistry();
+  const rule = { name: 'pii', kind: 'TRANSFORM', mode: 'WRITEREAD', type: 'ENCRYPT', tags: ['PII'] };
+  await registry.client.register('clicks-value', { schema: '"string"', ruleSet: { domainRules: [rule] } });
+  const newest = converter('avro', registry, { 'use.latest.version': true });
+  await assert.rejects(async () => newest.write({ schema: undefined, value: 'ada' }, 'clicks'), {
+    name: 'ConnectorFailure',
+    message: /unencrypted/,
+  });
+});
+
 void test('resolves Protobuf message indexes in a schema with references', async () => {
   await using registry = await startTestRegistry();
   await registry.client.register('common.proto', {

@@ -18,6 +18,7 @@ import {
   type ResolvedSchema,
   type SchemaDefinition,
 } from '@moldau/schemas/client/registry-client';
+import { rejectEncryptionRules } from '@moldau/schemas/client/encryption-rules';
 import { LostIdWait } from '@moldau/schemas/client/lost-id-wait';
 import { registerIfMissing, SchemaCache } from '@moldau/schemas/client/schema-cache';
 import { SchemaIdGuard } from '@moldau/schemas/client/schema-id-guard';
@@ -172,8 +173,13 @@ export class RegistryConverter implements Converter {
         if (!register) return registry.lookup(...request);
         return isExternal ? registerExternalSchema(registry, subject, registerSchema) : registerSchema();
       };
-      const { id } = await this.#ask(findId());
-      return this.#createWriter(cacheKey, id, definition, () => subject);
+      const found: { readonly id: number; readonly ruleSet?: object } = await this.#ask(findId());
+      return this.#createWriter(
+        cacheKey,
+        found.id,
+        { ...definition, ...(found.ruleSet && { ruleSet: found.ruleSet }) },
+        () => subject,
+      );
     });
   }
 
@@ -183,6 +189,11 @@ export class RegistryConverter implements Converter {
     definition: SchemaDefinition,
     getSubject: () => string,
   ): Promise<WriterSchema> {
+    try {
+      rejectEncryptionRules(definition);
+    } catch (cause) {
+      throw new ConnectorFailure((cause as Error).message, { cause });
+    }
     const guard = new SchemaIdGuard({
       client: this.#registry,
       clock: GUARD_CLOCK,
