@@ -14,6 +14,7 @@
 //   commit is retried at the next interval, and stalls the task if the failure persists.
 
 import type { Consumer, FetchedRecords, Kafka, Logger, OwnedPartition, TopicPartition } from '@moldau/client';
+import { KAFKA_OFFSET_RESET } from '@moldau/client/cluster';
 import type { OffsetResetMessage as OffsetReset } from '@moldau/client/diagnostics';
 import { hasMoved } from '@moldau/client/service';
 import { invariant, partitionKey } from '@moldau/primitives';
@@ -122,6 +123,8 @@ export class SinkTask {
       group,
       topics,
       from: config['auto.offset.reset'],
+      // A start that the consumer commits would replace expired offsets before their copy is restored.
+      ...KAFKA_OFFSET_RESET,
       autoCommit: false,
       bufferBytes: config['buffer.memory'],
       sessionTimeout,
