@@ -158,6 +158,14 @@ describe('moldau archive restore', () => {
     );
   });
 
+  test('rejects an existing topic whose retention would delete the period', async () => {
+    await kafka.admin.topics.create({ topic: 'restored.short', partitions: 4 });
+    assert.match(
+      await restore('clicks', { url: directory, into: 'restored.short' }),
+      /^1 .*retention\.ms=7d/,
+    );
+  });
+
   test('creates no topic for invalid options, an empty period, or a missing or damaged archive', async () => {
     const [file] = globSync('clicks/data/1970-01-03/*', { cwd: directory });
     writeFileSync(join(directory, file!), 'damaged');

@@ -182,7 +182,7 @@ test('a secured broker admits only administrators, and gives connectors only its
     assert.match(await call(LINES_PATH, { ...LINES, file }), /^400.*cannot read the broker's/);
   const s3 = { 'connector.class': 's3', topics: 'clicks', 's3.bucket.name': 'archive' };
   assert.match(await call(LINES_PATH, s3), /^400.*aws\.access\.key\.id/);
-  const webhook = { 'connector.class': 'webhook', topics: 'clicks', 'http.url': 'http://169.254.169.254/' };
+  const webhook = { 'connector.class': 'webhook', topics: 'clicks', 'http.url': 'http://169.254.0.1/' };
   assert.match(
     await call('/connect/connectors/hook/config', { ...webhook, 'value.converter': 'avro' }),
     /^201/,

@@ -16,6 +16,7 @@ import { streams } from '@moldau/streams';
 import { until } from '../deployment.ts';
 import { checkArchive, writeArchive } from './archive-state.ts';
 import { checkCdc, writeCdc } from './cdc-state.ts';
+import { checkConnectorFile, checkSinkGap, writeConnectorFile, writeSinkGap } from './connect-state.ts';
 import { ADMIN, type FixtureBroker } from './fixture-broker.ts';
 import { CALL, callConnect, format, type Isolation, readUntil, send } from './fixture-requests.ts';
 import {
@@ -366,6 +367,13 @@ export const STORED_STATE: Readonly<Record<string, StoredState>> = {
 
   "a connector's secret": { write: writeSecret, check: checkSecret },
   'an archive': { write: writeArchive, check: checkArchive },
+
+  "a sink's gap": { write: writeSinkGap, check: checkSinkGap },
+  "a connector's file": {
+    onlyIn: ['directory', 'backup'],
+    write: writeConnectorFile,
+    check: checkConnectorFile,
+  },
 
   'a killed export': KILLED_EXPORT,
   'a killed archive': KILLED_ARCHIVE,
