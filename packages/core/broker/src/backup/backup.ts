@@ -24,6 +24,7 @@ import {
   probeObjectStore,
   type Random,
 } from '@moldau/runtime';
+import { CONNECT_DIRECTORY } from '@moldau/runtime/file-tree';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import type { BackupFacts } from '../instrumentation/health/health-report.ts';
 import type { Logger } from '../instrumentation/logger.ts';
@@ -34,7 +35,6 @@ import type { OwnerRecords } from '../owner/owner-records.ts';
 import type { ComparedBackup, OwnedBackup, Owner } from '../owner/owner.ts';
 import type { ConsistentPoint } from '../partition/consistent-point.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
-import { CONNECT_DIRECTORY } from '@moldau/runtime/file-tree';
 import type { LogStore, PartitionLog } from '../storage/partition-log.ts';
 import { BackupAudit } from './backup-audit.ts';
 import { BackupCipher } from './backup-cipher.ts';

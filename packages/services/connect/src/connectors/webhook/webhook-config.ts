@@ -136,7 +136,7 @@ export const WEBHOOK_CONFIG_DEF = {
   'retry.on.status.codes': optional(
     statusCodes(
       'the status codes that are retried, as codes and ranges; `500-` means 500 and above. Default: ' +
-        '408,425,429,500-',
+        'all except 400, 409, 412, 413, 414 and 422',
     ),
   ),
   ...RETRY_CONFIG_DEF,
