@@ -1,5 +1,5 @@
 // Decides which URLs in configs are secrets. A token can be anywhere in the path or the query of an HTTP URL,
-// and is often a webhook's only credential. Nothing tells it from other text, so the whole URL is a secret.
+// and is often a webhook's only credential. It looks like any other text, so the whole URL is a secret.
 //
 // The console's page uses this module too, so it imports nothing.
 

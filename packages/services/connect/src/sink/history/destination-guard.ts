@@ -3,7 +3,7 @@
 //     {"format":1,"cluster":"ID","epoch":0,"topicId":"ID"}
 //
 //     the owner is                     a cluster continues if
-//     itself                           always. recovery/check-history.ts then tells its copies apart.
+//     itself                           always. recovery/check-history.ts then distinguishes its copies.
 //     not stored                       no history is there, or its log is the topic of one
 //     another cluster                  its topic is a promoted copy of the owner's, and either has every
 //                                      record of the destination, or has a higher owner epoch

@@ -1,4 +1,4 @@
-// Answers the questions that history/destination-guard.ts has about this cluster.
+// Describes this cluster and its topics to history/destination-guard.ts.
 //
 // Invariant: the Kafka client runs in the context of the creator, and never in the scope of a connector.
 
