@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { connect, type Kafka } from '@moldau/client';
 import { startConnectWorker } from '@moldau/connect';
+import { SinkListTopic } from '@moldau/connect/inspect';
 import { eventually } from '@moldau/runtime/test-support';
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { startBroker } from '@moldau/testing';
@@ -119,12 +120,7 @@ describe('moldau archive restore', () => {
   });
 
   test('fails over a gap, before and after the sink has seen it, and restores the rest', async () => {
-    const call = (path: string, body?: object) =>
-      fetch(`http://${worker}/connectors/orders/${path}`, {
-        method: 'PUT',
-        headers: { 'content-type': 'application/json' },
-        ...(body && { body: JSON.stringify(body) }),
-      });
+    const call = (path: string, body?: object) => callWorker(`orders/${path}`, body);
     const waitForCommit = (offset: number) =>
       eventually(async () =>
         assert.equal((await kafka.admin.groups.committed('connect-orders'))[0]?.offset, offset),
@@ -156,6 +152,46 @@ describe('moldau archive restore', () => {
       await (await fetch(`http://${worker}/health`)).text(),
       /sink_gap.*offsets 1 to 2 of orders-0/,
     );
+  });
+
+  test("fails over a gap that precedes a partition's first archived record", async () => {
+    const send = (partition: number, ...values: string[]) =>
+      kafka.producer().sendMany(
+        'carts',
+        values.map((value) => ({ partition, value })),
+      );
+    const waitForCommits = (...offsets: number[]) =>
+      eventually(async () => {
+        const commits = await kafka.admin.groups.committed('connect-carts');
+        assert.deepEqual(
+          commits.map(({ offset }) => offset).toSorted((a, b) => a - b),
+          offsets,
+        );
+      });
+    await kafka.admin.topics.create({ topic: 'carts', partitions: 2 });
+    await send(0, '1');
+    const intervals = { 'commit.interval.ms': 1, 'offset.flush.interval.ms': 1 };
+    await callWorker('carts/config', {
+      'connector.class': 'archive',
+      topics: 'carts',
+      url: directory,
+      ...intervals,
+    });
+    await waitForCommits(1);
+    await callWorker('carts/stop');
+    const sinks = new SinkListTopic(kafka, new AbortController().signal);
+    await eventually(async () => {
+      assert.equal((await kafka.admin.groups.describe('connect-carts')).state, 'Empty');
+      assert.equal((await sinks.findStarts('carts')).get(1), 0);
+    });
+    await send(1, '2', '3', '4');
+    await kafka.admin.topics.deleteRecords({ topic: 'carts', partition: 1, before: 2 });
+    const run = () => restore('carts', { url: directory });
+    const failure = `${EXIT.partial} The archive of carts lacks records within the offsets 0 to 1 of partition 1.`;
+    assert.equal(await run(), `${failure} restored.carts has the rest of the period: 1 record.`);
+    await callWorker('carts/resume');
+    await waitForCommits(1, 3);
+    assert.equal(await run(), `${failure} restored.carts has the rest of the period: 2 records.`);
   });
 
   test('rejects an existing topic whose retention would delete the period', async () => {
@@ -217,4 +253,12 @@ async function read(topic: string, count: number) {
     if (records.push({ partition, timestamp, key: toHex(key), value: toHex(value), pairs }) === count) break;
   }
   return records.sort((a, b) => a.partition - b.partition);
+}
+
+function callWorker(path: string, body?: object): Promise<Response> {
+  return fetch(`http://${worker}/connectors/${path}`, {
+    method: 'PUT',
+    headers: { 'content-type': 'application/json' },
+    ...(body && { body: JSON.stringify(body) }),
+  });
 }

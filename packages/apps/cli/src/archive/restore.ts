@@ -86,8 +86,10 @@ export async function restoreArchive(
     );
     const listed = starts.length === 0 ? [] : (await kafka.admin.offsets.list(starts)).orThrow();
     const logStarts = new Map(listed.map(({ offset }, index) => [starts[index]!.partition, offset]));
+    const { SinkListTopic } = await import('@moldau/connect/inspect');
+    const sinkStarts = await new SinkListTopic(kafka, context.signal).findStarts(topic);
     const findGaps = (outcome: string) =>
-      describeArchiveGaps(table, { topic, fromMs: from, logStarts }, outcome);
+      describeArchiveGaps(table, { topic, fromMs: from, logStarts, sinkStarts }, outcome);
     if (total === 0)
       throw (
         findGaps('It has no other record in that period.') ??

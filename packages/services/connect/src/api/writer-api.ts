@@ -168,6 +168,8 @@ export interface WriterStart {
    * records have expired, for example. The writer never receives the offsets in between.
    */
   readonly readFrom?: number | undefined;
+  /** Set if the writer has no position, and the records from this offset on were deleted unread. */
+  readonly lostFrom?: number | undefined;
   /** A record's `version` is this value plus its offset. It rises whenever the log's offsets change. */
   readonly baseVersion: bigint;
   /**

@@ -66,8 +66,9 @@ export class ArchiveWriter implements PartitionWriter {
     this.#start = start;
     this.#storedAtStart = stored;
     this.#next = start.position;
-    // A new archive may begin at any offset.
-    if ((stored?.next ?? 0) > 0) this.#addGap(start.readFrom ?? 0);
+    // A new archive may begin at any offset, unless the sink already existed when the earlier ones were there.
+    const from = (stored?.next ?? 0) > 0 ? this.position : start.lostFrom;
+    if (from !== undefined) this.#addGap(start.readFrom ?? 0, from);
   }
 
   async prepareRefill(logStartOffset: number): Promise<void> {
@@ -142,10 +143,10 @@ export class ArchiveWriter implements PartitionWriter {
     return this.#due.atMs;
   }
 
-  /** Notes that the writer will never get the offsets from its position up to `end`, if there are any. */
-  #addGap(end: number): boolean {
-    if (end <= this.position) return false;
-    const start = Math.min(this.position, this.#gap?.start ?? Infinity);
+  /** Notes that the writer will never get the offsets from `from` up to `end`, if there are any. */
+  #addGap(end: number, from = this.position): boolean {
+    if (end <= from) return false;
+    const start = Math.min(from, this.#gap?.start ?? Infinity);
     this.#gap = {
       start,
       end: Math.max(end, this.#gap?.end ?? 0),

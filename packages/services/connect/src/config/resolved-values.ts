@@ -21,11 +21,12 @@ const URL_PASSWORD = /:\/\/[^/:]*:([^/]*)@|password=([^&]*)/gi;
  * message unreadable, and the remaining sentence would reveal them anyway.
  */
 const COMMON_WORDS = new Set(
-  `and are for from has not the with api avro aws broker bucket cluster config connect connection connector data
-  database elasticsearch error event events file host http https index jdbc json kafka key log moldau name
-  offset offsets opensearch password path port postgres postgresql primary publication record records registry
-  replica replication request schema schemas search server service sink slot source ssl sslmode store subject
-  secret subjects table tables tls token topic topics url user value version webhook worker`.split(/\s+/),
+  `and are for from has not the with api archive avro aws broker bucket cluster config connect connection
+  connector data database elasticsearch error event events export file host http https index jdbc json kafka
+  key log moldau name offset offsets opensearch password path port postgres postgresql primary publication
+  record records registry replica replication request schema schemas search server service sink slot source
+  ssl sslmode store subject secret subjects table tables tls token topic topics url user value version webhook
+  worker`.split(/\s+/),
 );
 
 /** Returns a function that replaces the `values` in a text with a mask. */

@@ -12,7 +12,7 @@ import { uuidToString, ZERO_UUID } from '@moldau/protocol';
 import {
   type SinkGap,
   type SinkId,
-  SinkList,
+  type SinkList,
   type SinkListRecord,
   SINKS_TOPIC,
   toSinkListRecord,
@@ -20,7 +20,7 @@ import {
 } from '@moldau/protocol/records/sink-list';
 import type { Timer } from '@moldau/runtime';
 import { findDeletedCopyDelay } from '../runtime/cluster-recovery.ts';
-import { isDenied, SinkListTopic } from '../runtime/sink-list-topic.ts';
+import { rethrowUnlessDenied, SinkListTopic } from '../runtime/sink-list-topic.ts';
 import type { TaskGaps } from '../sink/offset-committer.ts';
 import { asSentence, errorMessage, isRejection } from '../toolkit/retry.ts';
 import { extendGap, type Place, sinkSurvey, toName, type WatchedSink } from './sink-survey.ts';
@@ -61,9 +61,9 @@ export class SinkWatcher {
     return this.#topic.list.gaps.filter((gap) => gap.start < gap.end && gap.waitsSinceMs === undefined);
   }
 
-  findWarning({ group, connector }: SinkId): string | undefined {
-    const gap = this.gaps.find((each) => each.group === group && each.connector === connector);
-    return gap === undefined ? this.#rejection : describeGap(gap);
+  findWarning(sink: SinkId): string | undefined {
+    const gaps = this.gaps.filter((gap) => isSame(gap, sink));
+    return gaps.length === 0 ? this.#rejection : describeGaps(gaps);
   }
 
   /** Checks the sinks now, and then every minute. Call it again when they have changed. */
@@ -97,12 +97,18 @@ export class SinkWatcher {
     return {
       onSkip: ({ topic, partition }, from, end) => {
         if (end <= (from ?? 0)) return;
-        const id = this.#options.kafka.cluster.image.topics.get(topic)?.id ?? ZERO_UUID;
-        skips.add({ topic, partition, topicId: id.some(Boolean) ? uuidToString(id) : '', from, end });
+        skips.add({ topic, partition, topicId: this.#findTopicId(topic), from, end });
         // The next commit repeats the attempt, and reports its failure.
         store().catch(() => {});
       },
       store: async () => (skips.size === 0 ? undefined : await store()),
+      findLeadingGap: async ({ topic, partition }) => {
+        await store();
+        const list = await this.#read();
+        const start = list.findSink(sink)?.starts[toName({ topic, partition })];
+        const gap = list.findGap({ ...sink, topic, partition }, this.#findTopicId(topic));
+        return start !== undefined && start < (gap?.end ?? 0) ? start : undefined;
+      },
       onCommit: () => {
         // After a reset of the offsets, the sink's first start would look like a position.
         if (!hasCommitted) this.check();
@@ -114,6 +120,11 @@ export class SinkWatcher {
   close(): void {
     this.#closing.abort();
     this.#timer?.cancel();
+  }
+
+  #findTopicId(topic: string): string {
+    const id = this.#options.kafka.cluster.image.topics.get(topic)?.id ?? ZERO_UUID;
+    return id.some(Boolean) ? uuidToString(id) : '';
   }
 
   /** Never rejects. */
@@ -143,10 +154,7 @@ export class SinkWatcher {
 
   /** A missing permission matters only when there is something to write. */
   #read(): Promise<SinkList> {
-    return this.#topic.read().catch((error: unknown) => {
-      if (isDenied(error)) return new SinkList();
-      throw error;
-    });
+    return this.#topic.read().catch(rethrowUnlessDenied);
   }
 
   async #write(records: readonly SinkListRecord[]): Promise<void> {
@@ -176,10 +184,13 @@ export class SinkWatcher {
   }
 }
 
-export function describeGap({ connector, topic, partition, start, end }: SinkGap): string {
+/** @param gaps at least one, and all of the same sink */
+export function describeGaps(gaps: readonly SinkGap[]): string {
+  const { connector, topic, partition, start, end } = gaps[0]!;
+  const others = gaps.length > 1 ? ` Partitions with a gap: ${gaps.length}.` : '';
   return (
     `Records within the offsets ${start} to ${end - 1} of ${topic}-${partition} were deleted before they were ` +
-    `delivered. To accept that, run "moldau connect accept-gaps ${connector}".`
+    `delivered.${others} To accept that, run "moldau connect accept-gaps ${connector}".`
   );
 }
 

@@ -6,7 +6,7 @@
 import { isObject, toDisplayText } from '@moldau/schemas/data/json';
 import { CONNECT_API_VERSION } from '@moldau/protocol';
 import type { RawConfig } from '../config/parse-config.ts';
-import { describeGap } from '../lifecycle/sink-watcher.ts';
+import { describeGaps } from '../lifecycle/sink-watcher.ts';
 import { loggerRecord, type TargetState } from '../worker/config-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import type { ArchiveFiles } from './archive-files.ts';
@@ -79,11 +79,11 @@ export function createRoutes(
             message: `The connector ${name} makes no progress.${expiry}`,
           });
         }
-        for (const [name, [gap]] of Map.groupBy(worker.sinkWatcher.gaps, ({ connector }) => connector))
+        for (const [name, gaps] of Map.groupBy(worker.sinkWatcher.gaps, ({ connector }) => connector))
           if (worker.connectors.get(name) !== undefined)
             problems.push({
               id: 'sink_gap',
-              message: `The connector ${name} has a gap. ${describeGap(gap!)}`,
+              message: `The connector ${name} has a gap. ${describeGaps(gaps)}`,
             });
         const message = 'Worker has completed startup and is ready to handle requests.';
         return ok({ status: 'healthy', message, ...(problems.length > 0 && { problems }) });

@@ -55,6 +55,21 @@ export class SinkListTopic {
     await this.read();
   }
 
+  /**
+   * Returns the lowest offset that a sink without a commit must deliver, for each partition of the topic. The
+   * result is empty if the client may not read the list.
+   */
+  async findStarts(topic: string): Promise<Map<number, number>> {
+    const { sinks } = await this.read().catch(rethrowUnlessDenied);
+    const found = new Map<number, number>();
+    for (const [name, start] of sinks.flatMap(({ starts }) => Object.entries(starts))) {
+      const partition = Number(name.slice(name.lastIndexOf('-') + 1));
+      if (name === `${topic}-${partition}`)
+        found.set(partition, Math.min(start, found.get(partition) ?? Infinity));
+    }
+    return found;
+  }
+
   /** Accepts the gaps and the unhandled dead letters of a sink. Resolves to undefined if it is unknown. */
   async acceptGaps(connector: string): Promise<SinkGap[] | undefined> {
     const entries = await this.#findEntries(connector);
@@ -108,6 +123,8 @@ export class SinkListTopic {
   }
 }
 
-export function isDenied(error: unknown): boolean {
-  return error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED';
+/** Returns an empty list for a client that may not read the topic. */
+export function rethrowUnlessDenied(error: unknown): SinkList {
+  if (error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED') return new SinkList();
+  throw error;
 }

@@ -44,6 +44,8 @@ export interface TaskGaps {
   readonly onSkip: (partition: TopicPartition, from: number | undefined, end: number) => void;
   /** Resolves when every skip is stored. */
   readonly store: () => Promise<void>;
+  /** Resolves to the first offset of a gap that precedes the sink's first commit in the partition. */
+  readonly findLeadingGap: (partition: TopicPartition) => Promise<number | undefined>;
   readonly onCommit: () => void;
 }
 

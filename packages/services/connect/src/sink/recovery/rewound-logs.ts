@@ -34,6 +34,7 @@ import {
 import { createClaimant } from './claimant.ts';
 import { DestinationHistory } from '../history/destination-history.ts';
 import type { Redrives } from '../history/redrives.ts';
+import type { TaskGaps } from '../offset-committer.ts';
 import type { OpenedWriter } from '../partition-pipeline.ts';
 import { NotOwnerError } from '../../toolkit/not-owner-error.ts';
 import { errorMessage, isRetriableKafkaError } from '../../toolkit/retry.ts';
@@ -49,6 +50,7 @@ export interface RewoundLogsOptions {
   readonly storesOffsets?: boolean | undefined;
   /** Whether an operator can reset the offsets that the destination stores. */
   readonly resetsOffsets?: boolean | undefined;
+  readonly gaps?: Pick<TaskGaps, 'findLeadingGap'> | undefined;
   readonly readCommit: (partition: TopicPartition, signal: AbortSignal) => Promise<Commit | undefined>;
 }
 
@@ -150,9 +152,12 @@ export class RewoundLogs {
       this.#updateLoss(partition, history.checked, { isUndeleted, isUndone });
 
       const storedPosition = writer.position;
+      const startsLate = storesOffsets && storedPosition === 0 && (readFrom ?? 0) > 0;
+      const lostFrom = startsLate ? await this.#options.gaps?.findLeadingGap(partition) : undefined;
       writer.start?.({
         position: deliveries.next,
         readFrom,
+        lostFrom,
         baseVersion,
         history: (next, written = storesOffsets ? 0 : checked.rereadEnd) => history.format(next, written),
       });
