@@ -77,7 +77,7 @@ test('drops the response to a commit that ends after the node has moved', () => 
 });
 
 for (const mirror of [{ state: 'fenced' }, MOVED])
-  test(`refuses only a coordinator's requests with an error while the mirror is ${mirror.state}`, async () => {
+  test(`refuses a coordinator's requests with an error while the mirror is ${mirror.state}`, async () => {
     const { fence, mirrors, scheduler } = createFence();
     const member = client('ada', 'shop');
     mirrors.set('m', mirror);
@@ -90,9 +90,30 @@ for (const mirror of [{ state: 'fenced' }, MOVED])
       await scheduler.run(fence.refuse(ApiKey.FindCoordinator, { coordinatorKeys: ['g'] })),
       { coordinators: [{ key: 'g', errorCode: ErrorCode.COORDINATOR_NOT_AVAILABLE }] },
     );
-    await assert.rejects(scheduler.run(fence.refuse(ApiKey.Produce, {})), FencedError);
+    await assert.rejects(scheduler.run(fence.refuse(ApiKey.ListOffsets, {})), FencedError);
 
     // The connection has stayed open, so it must work again if the switch is cancelled.
     mirrors.clear();
     assert.equal(fence.admit(ApiKey.Heartbeat, member), 'serve');
   });
+
+test('lets a producer or a consumer ask for metadata on its connection once the node has moved', async () => {
+  const { fence, mirrors, scheduler } = createFence();
+  const kcat = client('ada', 'rdkafka');
+  const produce = { acks: -1, topicData: [{ name: 't', partitionData: [{ index: 0 }] }] };
+  const fetch = { sessionId: 0, topics: [{ topic: 't', partitions: [{ partition: 0 }] }] };
+  const refuse = (apiKey: number, request: object) => scheduler.run(fence.refuse(apiKey, request));
+  mirrors.set('m', { state: 'fenced' });
+  assert.equal(fence.admit(ApiKey.Produce, kcat), 'refuse');
+  await assert.rejects(refuse(ApiKey.Produce, produce), FencedError);
+
+  mirrors.set('m', MOVED);
+  const errors = [{ errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER }];
+  assert.partialDeepStrictEqual(await refuse(ApiKey.Produce, produce), {
+    responses: [{ partitionResponses: errors }],
+  });
+  assert.partialDeepStrictEqual(await refuse(ApiKey.Fetch, fetch), { responses: [{ partitions: errors }] });
+  assert.equal(fence.admit(ApiKey.Metadata, kcat), 'redirect');
+  await assert.rejects(refuse(ApiKey.Produce, { ...produce, acks: 0 }), FencedError);
+  await assert.rejects(refuse(ApiKey.Fetch, { sessionId: 7, topics: [] }), FencedError);
+});

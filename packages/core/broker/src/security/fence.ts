@@ -6,8 +6,8 @@
 //   application                  refused                    sent to the other node
 //
 // A refused request is never started, and its connection closes. Every client retries after that, as it does
-// after a restart. Only COORDINATOR_APIS get an error instead. The direct clients are the services of this
-// process, and those of `isDirectClient`.
+// after a restart. Only COORDINATOR_APIS get an error instead, and Produce and Fetch once the node has moved.
+// The direct clients are the services of this process, and those of `isDirectClient`.
 //
 // Invariants:
 // - While the node is frozen, it acknowledges no write, whatever the principal and the client id.
@@ -16,6 +16,7 @@
 import { sleep } from '@moldau/primitives';
 import { ApiKey, ErrorCode, isDirectClient, MIRROR_CLIENT_ID } from '@moldau/protocol';
 import { createErrorResponse, type RejectableApi } from '@moldau/protocol/error-responses';
+import type { FetchRequest } from '@moldau/protocol/messages/fetch';
 import type { Clock, Random } from '@moldau/runtime';
 import type { Endpoint, MetadataImage } from '../metadata-image/image.ts';
 import { isFrozen } from '../metadata-image/mirrored-topic.ts';
@@ -121,8 +122,8 @@ export class Fence {
 
   /** Decides on a request that has not started. */
   admit(apiKey: number, client: Client): 'serve' | 'redirect' | 'refuse' {
-    if (this.#refused.has(client.connection)) return 'refuse';
     const admission = this.#decide(apiKey, client, this.#isClosed);
+    if (admission === 'serve' && this.#refused.has(client.connection)) return 'refuse';
     if (admission === 'refuse' && !COORDINATOR_APIS.has(apiKey)) this.#refused.add(client.connection);
     return admission;
   }
@@ -154,12 +155,14 @@ export class Fence {
 
   /**
    * Waits until the client has somewhere to go, or has waited long enough. Returns the response that makes it
-   * look for its coordinator again.
+   * look for its coordinator or leader again.
    *
-   * @throws FencedError if the request is not one of COORDINATOR_APIS
+   * @throws FencedError if the request gets no response
    */
   async refuse(apiKey: number, request: unknown): Promise<unknown> {
     await this.#waitWhile(() => this.#isClosed && this.#reverseMirror === undefined, MAX_HOLD_MS);
+    const response = this.hasMoved ? toNotLeaderResponse(apiKey, request) : undefined;
+    if (response !== undefined) return response;
     const api = COORDINATOR_APIS.get(apiKey);
     if (api === undefined) throw new FencedError();
     const error = api === 'FindCoordinator' ? ErrorCode.COORDINATOR_NOT_AVAILABLE : ErrorCode.NOT_COORDINATOR;
@@ -237,6 +240,17 @@ export class Fence {
 /** The fence has refused a request. The connection must be closed. */
 export class FencedError extends Error {
   override readonly name = 'FencedError';
+}
+
+/**
+ * librdkafka 2.0 repeats a Produce or a Fetch on each new connection, and asks for metadata only while one
+ * stays open. Returns undefined for acks=0, and for a fetch session, whose request can omit its partitions.
+ */
+function toNotLeaderResponse(apiKey: number, request: unknown): unknown {
+  const error = ErrorCode.NOT_LEADER_OR_FOLLOWER;
+  if (apiKey === ApiKey.Produce) return createErrorResponse('Produce', error, request);
+  const isFullFetch = apiKey === ApiKey.Fetch && (request as FetchRequest).sessionId === 0;
+  return isFullFetch ? createErrorResponse('Fetch', error, request) : undefined;
 }
 
 const isDirect = ({ principal, clientId }: Client): boolean =>
