@@ -41,6 +41,8 @@ const click = (n: number) => ({
 async function setUp(t: TestContext, schema: object | null = SCHEMA) {
   const broker = await startBroker({
     topics: { clicks: { partitions: 1, configs: { 'retention.ms': -1 } } },
+    // Some tests use a second broker as the restored copy of another one, such as deliverAcrossRewinds().
+    config: { 'moldau.cluster.id': 'restored' },
   });
   const kafka = connect({ brokers: broker.brokers });
   const registry = new RegistryClient({ url: broker.schemaRegistryUrl });
