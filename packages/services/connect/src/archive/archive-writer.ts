@@ -66,7 +66,7 @@ export class ArchiveWriter implements PartitionWriter {
     this.#start = start;
     this.#storedAtStart = stored;
     this.#next = start.position;
-    // A new archive may begin at any offset, unless the sink already existed when the earlier ones were there.
+    // A new archive may begin at any offset, unless its sink has missed the earlier ones.
     const from = (stored?.next ?? 0) > 0 ? this.position : start.lostFrom;
     if (from !== undefined) this.#addGap(start.readFrom ?? 0, from);
   }
