@@ -105,6 +105,10 @@ export function parseListeners(values: ConfigValues): readonly ListenerConfig[] 
   });
 }
 
+export function authenticates({ sasl, tls }: ListenerConfig): boolean {
+  return sasl !== undefined || tls?.clientAuth === 'required';
+}
+
 /**
  * Selects the inter-broker listener. In order of preference, it is the listener named by
  * `inter.broker.listener.name`, the first listener that uses the inter-broker protocol (PLAINTEXT by

@@ -26,7 +26,7 @@ import {
 import { isEncryptedKey, type KeyEncoder } from '../metadata/postgres/key-encoder.ts';
 import { MetadataError } from '../metadata/metadata-store.ts';
 import type { IdentityProblem } from '../instrumentation/health/health-report.ts';
-import { authenticates } from '../security/remembered-security.ts';
+import { authenticates } from '../config/listeners.ts';
 import { getCommonName, SHARED_FILES } from '../security/tls/certificate-authority.ts';
 import type { Certificates } from '../security/tls/certificate-store.ts';
 import { DatabaseError } from '../storage/postgres/database.ts';

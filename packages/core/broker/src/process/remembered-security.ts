@@ -7,7 +7,7 @@
 // - A read-only process stores nothing here, so a drill cannot open the cluster that it reads.
 import type { Disk } from '@moldau/runtime';
 import type { BrokerConfig } from '../config/broker-config.ts';
-import type { ListenerConfig } from '../config/listeners.ts';
+import { authenticates } from '../config/listeners.ts';
 import type { Logger } from '../instrumentation/logger.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
 import { type Protection, PROTECTIONS } from '../metadata-image/protections.ts';
@@ -77,9 +77,6 @@ export class RememberedSecurity {
     }
   }
 }
-
-export const authenticates = ({ sasl, tls }: ListenerConfig): boolean =>
-  sasl !== undefined || tls?.clientAuth === 'required';
 
 function listProtections({ listeners, authorizerEnabled }: SecurityOptions['config']): Protection[] {
   const isOn: Record<Protection, boolean> = {

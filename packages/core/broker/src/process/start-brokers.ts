@@ -53,7 +53,7 @@ import {
 import { maxWorkerThreads, WorkerPool } from '../resources/worker-pool.ts';
 import { QUOTA_TYPE_COUNT } from '../security/quotas/client-quotas.ts';
 import { Fence } from '../security/fence.ts';
-import { RememberedSecurity } from '../security/remembered-security.ts';
+import { RememberedSecurity } from './remembered-security.ts';
 import { JobStores } from '../share/jobs/job-stores.ts';
 import { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
 import { BufferPool } from '../storage/buffer-pool.ts';

@@ -325,7 +325,6 @@ test('lists every copy with its outcome, and rejects a misspelled topic', () =>
     });
 
     // The default retention waits for a sink that is away, so only a chosen one has a date.
-    simulation.cluster.running.brokers[0]!.context.mirrors.backup = undefined;
     const describeTopic = async (tasks: { state: string; trace?: string }[]) => {
       const hook = { ...connectors['hook']!, status: { tasks } };
       const copies = await describeCopies({ ...options, connectors: { ...connectors, hook } });

@@ -99,6 +99,7 @@ void test('a sink keeps running if one flush fails during a rebalance, while ano
     const member = kafka.consumer({
       group: 'connect-shop',
       topics: ['clicks'],
+      from: 'earliest',
       autoCommit: false,
       protocol: 'classic',
     });

@@ -19,13 +19,13 @@ import {
   WILDCARD_PRINCIPAL,
 } from '@moldau/protocol/acls';
 import type { BrokerConfig } from '../../config/broker-config.ts';
+import { authenticates } from '../../config/listeners.ts';
 import { errorOutcome } from '../../config/outcome.ts';
 import type { SaslConfig } from '../../config/sasl-config.ts';
 import { applyChanges } from '../../metadata-image/apply-change.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import { ScramMechanism } from '../../metadata-image/credentials.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
-import { authenticates } from '../remembered-security.ts';
 import { findCredentials } from '../scram-credentials.ts';
 import type { AccessConfig } from './access-control.ts';
 
