@@ -330,7 +330,13 @@ export const FAULTS: readonly Fault[] = [
     fires: ['MoldauConsumerGroupNeverCommitted'],
     consequences: [],
     async inject(_, workload) {
-      const consumer = workload.kafka.consumer({ group: 'forgetful', topics: ['orders'], autoCommit: false });
+      // With `latest`, the group would commit its start, and then count as lagging.
+      const consumer = workload.kafka.consumer({
+        group: 'forgetful',
+        topics: ['orders'],
+        from: 'earliest',
+        autoCommit: false,
+      });
       const reading = (async () => {
         for await (const _record of consumer);
       })();
