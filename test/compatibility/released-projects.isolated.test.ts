@@ -2,7 +2,7 @@
 // Applies the README's project file of each earlier release, and sends its click. It replaces only ports.
 import assert from 'node:assert/strict';
 import { globSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir, userInfo } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { createLogger } from '@moldau/client/logger';
@@ -60,7 +60,7 @@ test("the README's project file of each earlier release delivers its click to ev
       await followReadme(commit, search.port, hadoop.port);
       // The next broker is another cluster, which may not write to these.
       await fetch(`http://127.0.0.1:${search.port}/clicks`, { method: 'DELETE' });
-      const query = `op=DELETE&recursive=true&user.name=${userInfo().username}`;
+      const query = 'op=DELETE&recursive=true&user.name=hdfs';
       await fetch(`http://127.0.0.1:${hadoop.port}/webhdfs/v1/archive?${query}`, { method: 'DELETE' });
     });
 });

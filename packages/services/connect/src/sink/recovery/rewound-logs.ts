@@ -34,7 +34,6 @@ import {
 import { createClaimant } from './claimant.ts';
 import { DestinationHistory } from '../history/destination-history.ts';
 import type { Redrives } from '../history/redrives.ts';
-import type { TaskGaps } from '../offset-committer.ts';
 import type { OpenedWriter } from '../partition-pipeline.ts';
 import { NotOwnerError } from '../../toolkit/not-owner-error.ts';
 import { errorMessage, isRetriableKafkaError } from '../../toolkit/retry.ts';
@@ -50,7 +49,9 @@ export interface RewoundLogsOptions {
   readonly storesOffsets?: boolean | undefined;
   /** Whether an operator can reset the offsets that the destination stores. */
   readonly resetsOffsets?: boolean | undefined;
-  readonly gaps?: Pick<TaskGaps, 'findLeadingGap'> | undefined;
+  readonly gaps?:
+    | { readonly findLeadingGap: (partition: TopicPartition) => Promise<number | undefined> }
+    | undefined;
   readonly readCommit: (partition: TopicPartition, signal: AbortSignal) => Promise<Commit | undefined>;
 }
 
