@@ -61,7 +61,7 @@ test("the README's project file of each earlier release delivers its click to ev
       // The next broker is another cluster, which may not write to these.
       await fetch(`http://127.0.0.1:${search.port}/clicks`, { method: 'DELETE' });
       const query = 'op=DELETE&recursive=true&user.name=hdfs';
-      await fetch(`http://127.0.0.1:${hadoop.port}/webhdfs/v1/archive?${query}`, { method: 'DELETE' });
+      await fetch(`http://127.0.0.1:${hadoop.port}/webhdfs/v1/archive/clicks?${query}`, { method: 'DELETE' });
     });
 });
 
