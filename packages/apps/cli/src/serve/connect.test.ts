@@ -299,16 +299,20 @@ test('moves the connectors to the target of a move only at the switch', async (t
   await source.call('/connect/connectors/collect/config', { 'connector.class': 'http', topic: 'visits' });
   await onTarget('mirror', 'create', 'move', '--full', '--from', source.brokers[0]!);
   await target.waitFor(() => target.call('/connect/connectors'), /^503.*full copy/);
+  // The target copies the file. A sink of its own would add the record a second time.
+  await target.waitFor(() => target.read('connect/clicks.txt'), /1/);
   await source.waitFor(clickBoth, /204 refused/);
-  assert.equal(target.read('connect/clicks.txt'), '');
+  assert.equal(target.read('connect/clicks.txt'), '1');
 
   await onTarget('move', 'switch');
   await target.waitFor(clickBoth, /refused 204/);
   await using moved = target.connectAdmin();
   await moved.producer().send('clicks', { value: '2' });
-  await target.waitFor(() => target.read('connect/clicks.txt'), /2/);
+  await target.waitFor(() => target.read('connect/clicks.txt'), /^1\n.*2$/s);
   assert.match(await source.call('/connect/connectors'), /^503.*full copy/);
   await eventually(async () => assert.throws(() => process.kill(source.pids()[0]!, 0)));
   assert.doesNotMatch(source.broker.output, /connect\.stop_timed_out/);
-  assert.equal(source.read('connect/clicks.txt'), '1');
+  await eventually(async () =>
+    assert.equal(source.read('connect/clicks.txt'), target.read('connect/clicks.txt')),
+  );
 });
