@@ -131,7 +131,8 @@ export class FileTree {
     );
     const namesOf = (wanted: string) =>
       new Set(entries.flatMap(({ name, kind }) => (kind === wanted ? name : [])));
-    const [files, directories] = [namesOf('file'), namesOf('directory')];
+    const files = namesOf('file');
+    const directories = namesOf('directory');
     for (const name of directory.files) if (!files.has(name)) this.#remove(prefix + name);
     for (const [name, child] of directory.directories)
       if (!directories.has(name)) {

@@ -170,7 +170,8 @@ async function listExtents({ kafka: { admin }, signal }: Survey, topics: string[
   const starts = [...(await list('earliest'))];
   const ends = [...(await list('latest'))];
   return places.flatMap((place, index) => {
-    const [start, end] = [starts[index]!.value?.offset, ends[index]!.value?.offset];
+    const start = starts[index]!.value?.offset;
+    const end = ends[index]!.value?.offset;
     return start === undefined || end === undefined ? [] : { ...place, start, end };
   });
 }

@@ -24,7 +24,8 @@ const DATED = /^[._-]\d{4}-?\d\d-?\d\d[\d._T:-]*$/;
 /** Lists the candidates in the log's directory, and then those in its subdirectories. */
 export async function findRotatedFiles(files: LogFiles, log: string): Promise<readonly RotatedName[]> {
   const slash = log.lastIndexOf('/');
-  const [parent, name] = [log.slice(0, slash), log.slice(slash + 1)];
+  const parent = log.slice(0, slash);
+  const name = log.slice(slash + 1);
   const entries = (await files.exists(parent || '/')) ? await files.list(parent || '/') : [];
   const listings = [{ directory: parent, entries }];
   for (const entry of entries) {

@@ -70,7 +70,8 @@ export class Witnesses {
    */
   findLaterWitness(waiting: readonly Message[]): Message | undefined {
     if (!this.#isTemplate && this.lastDelivered !== undefined) return undefined;
-    const [keys, urls] = [new Set<string>(), new Set<string>()];
+    const keys = new Set<string>();
+    const urls = new Set<string>();
     let witness: Message | undefined;
     for (const message of waiting) {
       const { record, url } = message;
