@@ -5,7 +5,7 @@ import { root } from '../install-cache.ts';
 import { runCommand } from '../run-command.ts';
 
 /** Add a commit before you change or remove one of its examples. */
-export const RELEASED_DOCS = ['ab9632bdd', '18fbffd5f', '62e753731'] as const;
+export const RELEASED_DOCS = ['ab9632bdd', '18fbffd5f', '62e753731', 'd2f4c886c'] as const;
 
 /** Writes the pages and the README's project of `commit` to `directory`. It fails in a shallow clone. */
 export async function extractReleasedDocs(commit: string, directory: string): Promise<void> {
