@@ -34,6 +34,8 @@ const CONFIG = [
   // The cases of the suite cdc share a server, and leave their slots.
   'max_replication_slots = 500',
   'max_wal_senders = 50',
+  // A source creates no slot without a limit. No test reaches this one.
+  'max_slot_wal_keep_size = 50GB',
   // A test kills processes, and never the machine.
   'fsync = off',
   "unix_socket_directories = ''",
