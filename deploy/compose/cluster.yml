@@ -14,7 +14,8 @@
 name: moldau-cluster
 
 x-broker-environment: &broker-environment
-  MOLDAU_CLUSTER: postgres://moldau@postgres:5432/moldau
+  # This PostgreSQL has no TLS, and only the containers of this file can reach it.
+  MOLDAU_CLUSTER: postgres://moldau@postgres:5432/moldau?sslmode=disable
   PGPASSWORD: ${POSTGRES_PASSWORD:-moldau-secret}
   KAFKA_LISTENERS: HOST://:9092,INTERNAL://:19092
   KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: HOST:PLAINTEXT,INTERNAL:PLAINTEXT

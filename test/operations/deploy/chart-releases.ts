@@ -137,7 +137,9 @@ export async function checkClusterEngine(kubernetes: Kubernetes, services: Servi
   const { s3, keys } = await exposeStore(kubernetes, services);
   const tls = await createTlsSecret(directory, ['cluster']);
   const release = await Release.create(kubernetes, 'cluster', {
-    postgres: { url: `postgres://postgres@${await nodes.exposePort(services.primaryPort)}/postgres` },
+    postgres: {
+      url: `postgres://postgres@${await nodes.exposePort(services.primaryPort)}/postgres?sslmode=disable`,
+    },
     s3: keys,
     encoder: { key: 'e'.repeat(64) },
     admin: { username: 'admin', password: PASSWORD },

@@ -20,11 +20,11 @@ test('accepts the default URLs of Neon, Supabase, RDS and Prisma', () => {
     'jdbc:postgresql://ep-a.aws.neon.tech/neondb?user=owner&password=npg_1&sslmode=require&channelBinding=require':
       'owner npg_1 ep-a.aws.neon.tech:5432 neondb verified -',
     'postgresql://postgres.ref:pw@aws-0.pooler.supabase.com:6543/postgres?pgbouncer=true':
-      'postgres.ref pw aws-0.pooler.supabase.com:6543 postgres optional - pgbouncer',
+      'postgres.ref pw aws-0.pooler.supabase.com:6543 postgres default - pgbouncer',
     'postgres://app:pw@db.c1.rds.amazonaws.com:5432/shop?target_session_attrs=read-write':
-      'app pw db.c1.rds.amazonaws.com:5432 shop optional -',
+      'app pw db.c1.rds.amazonaws.com:5432 shop default -',
     'postgresql://app:pw@localhost:5432/shop?schema=public&connection_limit=5':
-      'app pw localhost:5432 shop optional public connection_limit',
+      'app pw localhost:5432 shop default public connection_limit',
     'postgres://app:pw@db.prisma.io:5432/postgres?sslmode=require&pool=true':
       'app pw db.prisma.io:5432 postgres verified - pool',
     'postgres://app:pw@localhost:51214/shop?sslmode=disable&max_idle_connection_lifetime=0&single_use_connections=true':
@@ -36,12 +36,12 @@ test('accepts the default URLs of Neon, Supabase, RDS and Prisma', () => {
 test('parses several servers, escapes, sockets and the forms of the JDBC driver', () => {
   for (const [url, expected] of Object.entries({
     'jdbc:postgresql://a,[::1]:6000/my%20shop%2F1?currentSchema=x,y':
-      '- - a:5432,::1:6000 my shop/1 optional x,y',
-    'jdbc:postgresql:shop': '- - localhost:5432 shop optional -',
-    'postgresql+psycopg://app:p%2Fw:@#x y@db/shop': 'app p/w:@#x y db:5432 shop optional -',
-    'postgres://app@:6000/shop': 'app - localhost:6000 shop optional -',
-    'postgres://%2Frun%2Fpg/shop': '- - /run/pg:5432 shop optional -',
-    'postgres://app@/?host=/run/pg&port=7&dbname=shop&user=me@corp': 'me@corp - /run/pg:7 shop optional -',
+      '- - a:5432,::1:6000 my shop/1 default x,y',
+    'jdbc:postgresql:shop': '- - localhost:5432 shop default -',
+    'postgresql+psycopg://app:p%2Fw:@#x y@db/shop': 'app p/w:@#x y db:5432 shop default -',
+    'postgres://app@:6000/shop': 'app - localhost:6000 shop default -',
+    'postgres://%2Frun%2Fpg/shop': '- - /run/pg:5432 shop default -',
+    'postgres://app@/?host=/run/pg&port=7&dbname=shop&user=me@corp': 'me@corp - /run/pg:7 shop default -',
   }))
     assert.equal(summarize(url), expected);
 });
@@ -61,10 +61,12 @@ test('takes only the missing parts from the environment', () => {
 
 test('verifies the server whenever a URL asks for TLS, unless it explicitly says not to', () => {
   for (const [query, level] of Object.entries({
-    'ssl=false': 'optional',
+    '': 'default',
+    'ssl=false': 'off',
     'sslmode=disable': 'off',
     'sslmode=no-verify': 'encrypted',
-    'channel_binding=require': 'encrypted',
+    'channel_binding=require': 'default',
+    'sslfactory=org.postgresql.ssl.NonValidatingFactory': 'encrypted',
     'ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory': 'encrypted',
     ssl: 'verified',
     'sslmode=allow': 'verified',

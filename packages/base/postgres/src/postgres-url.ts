@@ -40,11 +40,11 @@ export interface PostgresUrl {
 export interface TlsSettings {
   /**
    * - `off`: no TLS.
-   * - `optional`: TLS if the server accepts it, without checking the certificate.
+   * - `default`: `verified`, except on loopback. There, TLS is optional and the certificate is not checked.
    * - `encrypted`: always TLS. The certificate is checked only against `rootCertFile`, if there is one.
    * - `verified`: always TLS, with a trusted certificate for the server's name.
    */
-  readonly level: 'off' | 'optional' | 'encrypted' | 'verified';
+  readonly level: 'off' | 'default' | 'encrypted' | 'verified';
   /** If undefined, the CAs that Node.js trusts apply. */
   readonly rootCertFile: string | undefined;
   readonly certFile: string | undefined;
@@ -246,25 +246,26 @@ function takeTlsSettings(parameters: Parameters, isJdbc: boolean, environment: E
       parameters.takeChoice('channelBinding', ['disable', 'prefer', 'require']) ??
       'disable',
   };
+  const ssl = parameters.takeBoolean('ssl');
   const impliesVerification = [
-    parameters.takeBoolean('ssl') === true,
+    ssl === true,
     parameters.takeChoice('sslaccept', ['strict']) !== undefined,
     (rootCert ?? settings.certFile ?? settings.keyFile) !== undefined,
     settings.negotiation === 'direct',
   ].includes(true);
   const mode =
     parameters.takeChoice('sslmode', SSL_MODES) ??
-    (impliesVerification
-      ? 'verify-full'
-      : toChoice('The variable PGSSLMODE', environment.PGSSLMODE || undefined, SSL_MODES));
+    (impliesVerification ? 'verify-full' : undefined) ??
+    (ssl === false ? 'disable' : undefined) ??
+    toChoice('The variable PGSSLMODE', environment.PGSSLMODE || undefined, SSL_MODES);
   const factory = isJdbc
     ? parameters.takeChoice('sslfactory', [DEFAULT_FACTORY, NON_VALIDATING_FACTORY])
     : undefined;
   const needsTls = settings.channelBinding === 'require' || settings.negotiation === 'direct';
-  if (mode === undefined) return { ...settings, level: needsTls ? 'encrypted' : 'optional' };
+  if (mode === undefined && factory !== NON_VALIDATING_FACTORY) return { ...settings, level: 'default' };
   if (mode === 'disable' && needsTls)
     throw new PostgresUrlError(
-      'channel_binding=require and sslnegotiation=direct need TLS. Remove sslmode=disable.',
+      'channel_binding=require and sslnegotiation=direct need TLS. Remove sslmode=disable or ssl=false.',
     );
   if (mode === 'disable') return { ...settings, level: 'off' };
   if (mode !== 'no-verify' && factory !== NON_VALIDATING_FACTORY) return { ...settings, level: 'verified' };

@@ -1,9 +1,10 @@
 // Turns a parsed URL into the driver's options, and connects with or without TLS as the URL says.
 //
-// Invariant: a server has a route without TLS only if the URL's TLS level is `off` or `optional`, or if the
-// server is a Unix socket and the level is `optional`.
+// Invariant: unless the URL says otherwise, only a server on loopback or a Unix socket has a route without
+// TLS, or without a check of its certificate. The host's text decides that, and never DNS.
 
 import { createPrivateKey } from 'node:crypto';
+import { BlockList, isIP } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import type { ClientConfig } from 'pg';
 import type { ChannelBindingConfig } from './channel-binding.ts';
@@ -21,6 +22,9 @@ type ReadFile = (path: string) => Promise<Buffer>;
 /** The SQLSTATE with which pg_hba.conf rejects a kind of connection. */
 const INVALID_AUTHORIZATION = '28000';
 const CERTIFICATE_ERRORS = /CERT|SELF_SIGNED|UNABLE_TO_VERIFY|^ERR_OSSL/;
+const LOOPBACK = new BlockList();
+LOOPBACK.addSubnet('127.0.0.0', 8);
+LOOPBACK.addAddress('::1', 'ipv6');
 
 /**
  * Reads the certificates and keys that the URL names, and returns its servers.
@@ -35,16 +39,22 @@ export async function loadServers(
 ): Promise<PostgresServer[]> {
   const { level, negotiation, channelBinding } = url.tls;
   const withoutTls = { ssl: false, sslnegotiation: 'postgres' } as const;
-  const withTls: ChannelBindingConfig = {
-    ssl: level !== 'off' && (await loadTlsOptions(url.tls, readFile)),
+  const files = level === 'off' ? {} : await loadTlsFiles(url.tls, readFile);
+  const withTls = (isVerified: boolean): ChannelBindingConfig => ({
+    ssl: {
+      ...files,
+      rejectUnauthorized: isVerified || files.ca !== undefined,
+      ...(!isVerified && { checkServerIdentity: () => undefined }),
+    },
     sslnegotiation: negotiation,
     enableChannelBinding: channelBinding !== 'disable',
     requireChannelBinding: channelBinding === 'require',
-  };
+  });
   const chooseRoutes = (host: string): readonly ClientConfig[] => {
     if (level === 'off') return [withoutTls];
-    if (level !== 'optional') return [withTls];
-    return host.startsWith('/') ? [withoutTls] : [withTls, withoutTls];
+    if (level !== 'default' || !isLocal(host)) return [withTls(level !== 'encrypted')];
+    if (channelBinding === 'require') return [withTls(false)];
+    return host.startsWith('/') ? [withoutTls] : [withTls(false), withoutTls];
   };
   const { database } = url;
   return url.servers.map(({ host, port }) => ({
@@ -81,14 +91,23 @@ export async function connectToServer<Route, Connection>(
  * Returns what the operator can do if a connection has failed because of TLS. Otherwise returns undefined.
  */
 export function findTlsAdvice(error: unknown): string | undefined {
-  if (lacksTls(error)) return 'Enable TLS on the server, or remove the ssl parameters from the URL.';
+  if (lacksTls(error))
+    return 'Enable TLS on the server. If you trust the network, set sslmode=disable instead, as in postgres://host/database?sslmode=disable.';
   const { code } = (error ?? {}) as { code?: unknown };
   if (code === 'CHANNEL_BINDING_FAILED')
     return 'Let the server authenticate the user with scram-sha-256, or remove channel_binding from the URL.';
   if (sqlState(error) !== undefined || !CERTIFICATE_ERRORS.test(String(code))) return undefined;
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
+    return (
+      'Use a host name that the certificate has. If it has none, as can be on Cloud SQL, name the ' +
+      "server's own CA file in sslrootcert and set sslmode=no-verify, which then checks only the CA."
+    );
+  if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')
+    return "Renew the server's certificate, or correct this machine's clock.";
   return (
-    "Name the server's CA file in sslrootcert, and use a host name of its certificate. " +
-    'sslmode=no-verify checks only sslrootcert, or nothing.'
+    'Name the CA file of the server in sslrootcert, as in postgres://host/database?sslrootcert=ca.pem. ' +
+    'Amazon RDS, Cloud SQL and Supabase offer it for download, and a self-signed certificate is its own CA. ' +
+    'If you trust the network, sslmode=no-verify encrypts without a check.'
   );
 }
 
@@ -98,17 +117,20 @@ export function sqlState(error: unknown): string | undefined {
   return typeof code === 'string' && typeof severity === 'string' ? code : undefined;
 }
 
+function isLocal(host: string): boolean {
+  const family = isIP(host);
+  if (family !== 0) return LOOPBACK.check(host, family === 6 ? 'ipv6' : 'ipv4');
+  return host.startsWith('/') || host.toLowerCase() === 'localhost';
+}
+
 /** The driver gives this error no code. */
 function lacksTls(error: unknown): boolean {
   return error instanceof Error && error.message === 'The server does not support SSL connections';
 }
 
-async function loadTlsOptions(tls: TlsSettings, readFile: ReadFile): Promise<ConnectionOptions> {
-  const { level, rootCertFile, certFile, keyFile, keyPassword } = tls;
-  const options: ConnectionOptions = {
-    rejectUnauthorized: level === 'verified' || rootCertFile !== undefined,
-  };
-  if (level !== 'verified') options.checkServerIdentity = () => undefined;
+async function loadTlsFiles(tls: TlsSettings, readFile: ReadFile): Promise<ConnectionOptions> {
+  const { rootCertFile, certFile, keyFile, keyPassword } = tls;
+  const options: ConnectionOptions = {};
   try {
     if (rootCertFile !== undefined) options.ca = await readFile(rootCertFile);
     if (certFile !== undefined) options.cert = await readFile(certFile);
