@@ -1,10 +1,20 @@
 // Events that an application publishes within its own transactions.
 import assert from 'node:assert/strict';
-import { connect, json, type OutboxConnection, queue, sendToOutbox, string, topic } from '@moldau/client';
+import {
+  connect,
+  json,
+  type OutboxConnection,
+  queue,
+  sendToOutbox,
+  string,
+  topic,
+  toOutboxMessage,
+} from '@moldau/client';
 import { brief, type CaseTable, type Fixture, UNCOMPRESSED } from './fixture.ts';
 
 const text = (bytes: Uint8Array | null): string | null => bytes && Buffer.from(bytes).toString();
 
+const EMIT = "select pg_logical_emit_message(true, 'moldau.outbox', $1::text)";
 const ROUTED_TABLE =
   'create table events (id text primary key, aggregatetype text, aggregateid text, payload text);';
 const PARTITIONED_TABLE = `${ROUTED_TABLE.replace(';', ' partition by list (id);')}
@@ -19,9 +29,93 @@ const ROUTER = {
 };
 
 export const CASES: CaseTable = {
-  'logical messages publish the records of committed transactions': (f) => checkOutbox(f, undefined),
+  'the default outbox publishes the records of committed transactions': (f) => checkOutbox(f, undefined),
   'an outbox table publishes the records of committed transactions': (f) => checkOutbox(f, 'public.outbox'),
   'jobs are added, delayed and canceled with their transaction': (f) => checkJobs(f, f.kafka, undefined),
+
+  async 'only a role that was granted it can write to the outbox, without a superuser'(f) {
+    const [name, app] = [`${f.name}-orders`, `${f.name}_app`];
+    const { 'connection.url': url } = await useOwner(f);
+    await f.sql(`create role ${app}; create table t (id int primary key); grant all on t to ${app};
+      alter default privileges for role ${f.name} grant all on tables to ${app}, public;
+      alter default privileges for role ${f.name} grant all on functions to ${app}`);
+    await f.start({ 'connection.url': url, 'outbox.topics': `${name}.*`, 'table.exclude.list': '.*' });
+    const client = await f.connect();
+    await client.query(`set role ${app}`);
+    const message = await toOutboxMessage(name, { value: 'not granted' });
+    await assert.rejects(sendToOutbox(client, name, { value: '0' }), /may not write.*GRANT EXECUTE/s);
+    await assert.rejects(queue<string>(f.kafka, name).outbox(client).add('0'), /may not write/);
+    const insert = 'insert into _moldau_outbox.messages (message) values ($1)';
+    await assert.rejects(client.query(insert, [message]), /permission denied/);
+    await client.query(EMIT, [message]);
+    await f.sql(`set role ${f.name}; grant execute on function _moldau_outbox.send to ${app}`);
+    await sendToOutbox(client, name, { value: '1' });
+    await assertValues(f, name, ['1']);
+    const [rejected] = await f.rejectedEvents(1);
+    assert.deepEqual([rejected!.content, /logical message/.test(rejected!.reason)], [message, true]);
+  },
+
+  async 'serializable transactions do not conflict through the outbox'(f) {
+    const name = `${f.name}-orders`;
+    await f.start({ 'outbox.topics': name, 'table.exclude.list': '.*' });
+    await f.sql('vacuum analyze _moldau_outbox.messages');
+    const clients = [await f.connect(), await f.connect()];
+    for (const client of clients) await client.query('begin isolation level serializable');
+    for (const value of ['a', 'b']) for (const client of clients) await sendToOutbox(client, name, { value });
+    for (const client of clients) await client.query('commit');
+    await assertValues(f, name, ['a', 'b', 'a', 'b']);
+  },
+
+  async 'a source that can only read prints the statements that create its outbox'(f) {
+    const name = `${f.name}-orders`;
+    await useOwner(f);
+    await f.sql(`create role ${f.name}_cdc login replication password 'a'`);
+    const url = Object.assign(new URL(f.postgres.url(f.name)), { username: `${f.name}_cdc`, password: 'a' });
+    const config = { 'connection.url': url.href, 'outbox.topics': name, 'table.exclude.list': '.*' };
+    const [problem] = await f.verify(config);
+    await f.sql(`set role ${f.name}; ${problem!.split(', run: ')[1]}`);
+    assert.deepEqual(await f.verify(config), []);
+    await f.start(config);
+    await sendToOutbox(await f.connect(), name, { value: '1' });
+    await assertValues(f, name, ['1']);
+  },
+
+  async "the source neither uses another role's outbox, nor adds a table to another's publication"(f) {
+    const config = { 'outbox.topics': 'orders', 'table.exclude.list': '.*' };
+    await f.sql('create publication theirs for all tables');
+    await f.launch(config);
+    await f.waitForFailure(/publication theirs would send the outbox's new table/);
+    await f.sql(`drop publication theirs; create role ${f.name};
+      create schema _moldau_outbox authorization ${f.name} create table messages (id int primary key, message text)`);
+    await f.launch(config);
+    await f.waitForFailure(/belongs to the role db\d+, which could publish any event/);
+    await f.sql('drop table _moldau_outbox.messages');
+    assert.match((await f.verify(config)).join(), /DROP SCHEMA _moldau_outbox CASCADE/);
+  },
+
+  async 'an application moves from logical messages to the outbox without losing an event or the order'(f) {
+    const name = `${f.name}-orders`;
+    const config = { 'outbox.topics': name, 'table.exclude.list': '.*' };
+    const withMessages = { ...config, 'message.prefix.include.list': 'moldau.outbox' };
+    const client = await f.connect();
+    const emit = async (value: string) => await client.query(EMIT, [await toOutboxMessage(name, { value })]);
+    // As after an upgrade, the slot has events and is older than the outbox's table.
+    await f.start({ 'table.exclude.list': '.*' });
+    await f.stop();
+    await emit('1');
+    await f.start(withMessages);
+    await sendToOutbox(client, name, { value: '2' });
+    await f.launch(config);
+    await f.waitForFailure(/add moldau.outbox to "message.prefix.include.list"/);
+    await emit('3');
+    await f.start(withMessages);
+    await assertValues(f, name, ['1', '2', '3']);
+    await f.start({ ...config, 'outbox.allow.change': true });
+    await f.start(config);
+    await sendToOutbox(client, name, { value: '4' });
+    await assertValues(f, name, ['1', '2', '3', '4']);
+    assert.equal(f.status.warning, undefined);
+  },
 
   async 'the transactions of Prisma and TypeORM publish their records, and other objects are rejected'(f) {
     const name = `${f.name}-orders`;
@@ -34,7 +128,7 @@ export const CASES: CaseTable = {
     };
     await assert.rejects(sendToOutbox({} as never, name, { value: '' }), /no method query\(\)/);
     for (const connection of Object.values(connections))
-      await assert.rejects(sendToOutbox(connection, name, { value: '' }), /no replication slot/);
+      await assert.rejects(sendToOutbox(connection, name, { value: '' }), /has no outbox/);
     await f.start({ 'outbox.topics': name, 'table.exclude.list': '.*' });
     for (const [value, connection] of Object.entries(connections))
       await sendToOutbox(connection, name, { value });
@@ -179,6 +273,15 @@ export const CASES: CaseTable = {
   },
 };
 
+async function assertValues(f: Fixture, name: string, expected: readonly string[]): Promise<void> {
+  const records = f.follow(name);
+  await f.until(() => records.length >= expected.length);
+  assert.deepEqual(
+    records.map(({ value }) => text(value)),
+    expected,
+  );
+}
+
 function insertEvents(f: Fixture, ...numbers: number[]): string {
   return numbers.map((n) => `insert into events values (md5('${n}'), '${f.name}', 'a', '${n}');`).join('');
 }
@@ -308,7 +411,7 @@ async function checkOutbox(f: Fixture, table: string | undefined): Promise<void>
   const client = await f.connect();
   const send = (key: string): Promise<void> =>
     sendToOutbox(client, orders, { key, value: { total: 1 }, headers: { a: 'b' } }, options);
-  await assert.rejects(send('before the slot'), /no replication slot/);
+  await assert.rejects(send('before the slot'), table ? /no replication slot/ : /has no outbox/);
   await assert.rejects(sendToOutbox(client, 'large', { value: 'x'.repeat(800_000) }), /outbox allows/);
   await f.start({
     'outbox.topics': orders.name,
@@ -333,7 +436,7 @@ async function checkOutbox(f: Fixture, table: string | undefined): Promise<void>
   );
   const [rejected] = await f.rejectedEvents(1);
   assert.match(rejected!.content, /"topic":"connect-offsets"/);
-  assert.deepEqual(await f.sql('select from outbox'), []);
+  assert.deepEqual(await f.sql(`select from ${table ?? '_moldau_outbox.messages'}`), []);
   await f.launch();
   await f.waitForFailure(/has published an outbox/);
   await f.start({ 'outbox.allow.change': true });

@@ -59,7 +59,10 @@ export const CASES: CaseTable = {
   },
 
   async 'hostile outbox messages are diverted, and the source continues'(f) {
-    await f.start({ 'outbox.topics': `${f.name}-orders,_.*,connect.*` });
+    await f.start({
+      'outbox.topics': `${f.name}-orders,_.*,connect.*`,
+      'message.prefix.include.list': 'moldau.outbox',
+    });
     const to = (topic: string, value = 'null'): string => `'{"topic":"${topic}","value":${value}}'`;
     const hostile = [
       emit(to(`${f.name}-orders`), false),

@@ -14,6 +14,11 @@ import type { CommittedRecord, KafkaModel } from './kafka-model.ts';
 import type { ModelTable, PostgresModel } from './postgres-model.ts';
 
 export const MESSAGE_TOPIC = 'messages';
+/** The configs of an outbox that accepts the logical messages of the model's writers. */
+export const MESSAGE_OUTBOX = {
+  'outbox.topics': MESSAGE_TOPIC,
+  'message.prefix.include.list': OUTBOX_PREFIX,
+};
 /** The guide promises an atomic commit only for a transaction that is sent within this time. */
 const MAX_ATOMIC_MS = 30_000;
 const PLACEHOLDER = '__debezium_unavailable_value';

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { SeededRandom } from '@moldau/runtime/simulated';
-import { checkTopics, MESSAGE_TOPIC, readEvents } from './check-topics.ts';
+import { checkTopics, MESSAGE_OUTBOX, readEvents } from './check-topics.ts';
 import { MIGRATIONS } from './postgres-model.ts';
 import { type Fault, parseSourceConfigs, SimulatedSource } from './simulated-source.ts';
 
@@ -34,7 +34,7 @@ export async function runSourceSimulation(swarm: Swarm): Promise<void> {
     seed: swarm.seed,
     config: await parseSourceConfigs({
       'whole.table.topics': String(isCompacted),
-      ...(hasOutbox && { 'outbox.topics': MESSAGE_TOPIC }),
+      ...(hasOutbox && MESSAGE_OUTBOX),
     }),
     partitions: swarm.limit('partitions', 3, 1),
     routedTopic: hasOutbox ? 'shop.public.outbox' : undefined,

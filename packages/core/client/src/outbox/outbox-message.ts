@@ -19,7 +19,12 @@ import {
 import { resolveScheduleId, type ScheduleRequest, toScheduleRecord } from '../producer/scheduled-records.ts';
 import type { BytesWithoutId } from '../serde/serde.ts';
 
-/** The prefix of the logical messages that hold such a record. */
+/** The default outbox, which the source creates. Its function takes such a record, and writes to its table. */
+export const OUTBOX_SCHEMA = '_moldau_outbox';
+export const OUTBOX_TABLE = `${OUTBOX_SCHEMA}.messages`;
+export const OUTBOX_FUNCTION = `${OUTBOX_SCHEMA}.send`;
+
+/** The prefix of the logical messages that hold such a record. A source accepts them only on request. */
 export const OUTBOX_PREFIX = 'moldau.outbox';
 
 /** The maximum size of a message. Its record then fits into a topic with the default limit. */

@@ -15,7 +15,7 @@ import {
 } from '../producer/record-serialization.ts';
 import { resolveSchedule } from '../producer/scheduled-records.ts';
 import type { AnyTopic } from '../topic.ts';
-import { formatOutboxMessage, MAX_OUTBOX_BYTES, OUTBOX_PREFIX } from './outbox-message.ts';
+import { formatOutboxMessage, MAX_OUTBOX_BYTES, OUTBOX_FUNCTION } from './outbox-message.ts';
 import { resolvePart } from './resolve-part.ts';
 
 /**
@@ -30,8 +30,8 @@ type Rows = readonly unknown[];
 
 export interface OutboxOptions {
   /**
-   * The outbox table, as `schema.table`. It must match the source's `outbox.table`. Default: none, and the
-   * record is written with `pg_logical_emit_message`.
+   * The outbox table, as `schema.table`. It must match the source's `outbox.table`. Default: the outbox that
+   * the source has created.
    */
   readonly table?: string;
 }
@@ -41,6 +41,19 @@ export type OutboxRecord<T extends AnyTopic | string> = Omit<Sendable<T>, 'parti
 
 /** The WAL keeps a record only for the slots that exist. Without one, it would be lost without an error. */
 const HAS_SLOT = 'exists (select from pg_catalog.pg_replication_slots where database = current_database())';
+const START_SOURCE = 'Start "moldau cdc --outbox" once before the application.';
+
+/** The failures of a call of the outbox's function, by SQLSTATE. */
+const CALL_FAILURES = new Map([
+  ['3F000', { problem: 'the database has no outbox', hint: START_SOURCE }],
+  [
+    '42501',
+    {
+      problem: "the database's user may not write to the outbox",
+      hint: `As the source's user, or as the outbox's owner, run: GRANT EXECUTE ON FUNCTION ${OUTBOX_FUNCTION} TO the_user;`,
+    },
+  ],
+]);
 
 /**
  * Sends a record if, and only if, the connection's transaction commits. Records arrive in the order of the
@@ -52,8 +65,8 @@ const HAS_SLOT = 'exists (select from pg_catalog.pg_replication_slots where data
  *     await client.query('commit');
  *
  * @throws KafkaError SERIALIZATION_FAILED, INVALID_ARGUMENT (for example above about 750 kB),
- *   INVALID_STATE if the database has no replication slot yet, or the connection's error. Roll the
- *   transaction back after any of them.
+ *   INVALID_STATE if no source has started yet or the user lacks the grant, or the connection's error. Roll
+ *   the transaction back after any of them.
  */
 export async function sendToOutbox<T extends AnyTopic | string>(
   connection: OutboxConnection,
@@ -78,23 +91,33 @@ export async function writeToOutbox(
     ?.split('.')
     .map((part) => `"${part.replaceAll('"', '""')}"`)
     .join('.');
-  // The results are text, because Prisma cannot read a `pg_lsn`.
+  // The results are text, because Prisma cannot read `void`.
   const rows = await query(
     connection,
     table === undefined
-      ? `select pg_catalog.pg_logical_emit_message(true, '${OUTBOX_PREFIX}', message)::text ${source}`
+      ? `select ${OUTBOX_FUNCTION}(message)::text ${source}`
       : `insert into ${table} (message) select message ${source} returning id::text`,
     messages,
-  );
+  ).catch((cause: unknown) => {
+    const failure = table === undefined ? CALL_FAILURES.get(sqlStateOf(cause)) : undefined;
+    if (failure === undefined) throw cause;
+    throw clientError('INVALID_STATE', failure.problem, { topic, hint: failure.hint, cause });
+  });
   if (rows.length === 0)
     throw clientError('INVALID_STATE', 'the database has no replication slot, so the record would be lost', {
       topic,
-      hint: 'Start "moldau cdc --outbox" once before the application.',
+      hint: START_SOURCE,
     });
   // The insert is in the WAL now, so the table can stay empty.
   if (table === undefined) return;
   for (const { id } of rows as { id: string }[])
     await query(connection, `delete from ${table} where id = $1`, [id]);
+}
+
+/** Prisma has a code of its own, and PostgreSQL's in `meta`. */
+function sqlStateOf(error: unknown): string {
+  const { code, meta } = (error ?? {}) as { code?: unknown; meta?: { code?: unknown } };
+  return String(meta?.code ?? code);
 }
 
 async function query(connection: OutboxConnection, text: string, values: string[]): Promise<Rows> {
@@ -110,7 +133,7 @@ async function query(connection: OutboxConnection, text: string, values: string[
 
 /**
  * Returns the text that `sendToOutbox` writes, for an ORM that builds its own statements. Pass it to
- * `pg_logical_emit_message(true, 'moldau.outbox', text)`, or insert it into the outbox table.
+ * `_moldau_outbox.send(text)`, or insert it into your own outbox table.
  *
  * @throws KafkaError SERIALIZATION_FAILED or INVALID_ARGUMENT, or a schema registry's error
  */

@@ -25,6 +25,28 @@ test("captures only the tables whose whole names the filters select, and never a
   }
 });
 
+test('only a source with the default outbox reads its table, and never as data', async () => {
+  const table = { schema: '_moldau_outbox', name: 'messages' };
+  const roleWith = async (raw: RawConfig) =>
+    (await parse({ 'table.include.list': '.*', ...raw })).roleOf(table);
+  assert.equal(await roleWith({}), undefined);
+  assert.equal(await roleWith({ 'outbox.topics': 'a' }), 'outbox');
+  assert.equal(await roleWith({ 'outbox.topics': 'a', 'outbox.table': 'public.outbox' }), undefined);
+});
+
+test('an outbox can gain logical messages, but cannot lose them or its table', async () => {
+  const own = await parse({ 'outbox.topics': 'a' });
+  const both = await parse({ 'outbox.topics': 'a', 'message.prefix.include.list': 'audit,moldau.outbox' });
+  const other = await parse({ 'outbox.topics': 'a', 'outbox.table': 'public.outbox' });
+  for (const earlier of ['logical messages', own.outbox!, both.outbox!])
+    assert.equal(both.findOutboxRemedy(earlier), undefined);
+  assert.equal(other.findOutboxRemedy('the table public.outbox'), undefined);
+  for (const earlier of ['logical messages', both.outbox!])
+    assert.match(own.findOutboxRemedy(earlier)!, /add moldau.outbox to "message.prefix.include.list"/);
+  for (const config of [other, await parse()])
+    assert.match(config.findOutboxRemedy(own.outbox!)!, /^Restore/);
+});
+
 test('an outbox writes only to the listed topics, and no wildcard matches an internal one', async () => {
   const topics = [
     'orders',

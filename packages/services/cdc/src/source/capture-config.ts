@@ -1,5 +1,6 @@
 // Applies the source's configs: what is captured, how it is named, and where the database is.
 
+import { OUTBOX_PREFIX, OUTBOX_SCHEMA, OUTBOX_TABLE } from '@moldau/client/outbox-message';
 import type { ConversionConfig, RawConfig } from '@moldau/connect/toolkit';
 import type { PostgresUrl } from '@moldau/postgres';
 import { hash } from 'node:crypto';
@@ -29,6 +30,7 @@ export interface ColumnRule {
 type Patterns = readonly RegExp[] | undefined;
 type KeyRule = readonly [tables: readonly RegExp[], columns: readonly RegExp[]];
 
+const LOGICAL_MESSAGES = 'logical messages';
 const MAX_IDENTIFIER_LENGTH = 63;
 const MAX_TOPIC_LENGTH = 249;
 const TOPIC_POLICY = /^topic\.creation\..*\.cleanup\.policy$/;
@@ -117,29 +119,53 @@ export class CaptureConfig {
   get readsMessages(): boolean {
     const { configs } = this;
     return (
-      this.hasOutboxMessages ||
+      this.hasOwnOutbox ||
       (configs['message.prefix.include.list'] ?? configs['message.prefix.exclude.list']) !== undefined
     );
   }
 
-  get hasOutboxMessages(): boolean {
+  /** True if the outbox is the one that the source creates. See own-outbox.ts. */
+  get hasOwnOutbox(): boolean {
     return this.configs['outbox.topics'] !== undefined && this.configs['outbox.table'] === undefined;
+  }
+
+  /** True if logical messages are outbox events too. Every role can emit them, so no wildcard selects them. */
+  get hasOutboxMessages(): boolean {
+    const { 'outbox.topics': topics, 'message.prefix.include.list': prefixes = [] } = this.configs;
+    return topics !== undefined && prefixes.some((pattern) => textOf(pattern) === OUTBOX_PREFIX);
+  }
+
+  get #outboxTable(): string | undefined {
+    return this.hasOwnOutbox ? OUTBOX_TABLE : this.configs['outbox.table'];
   }
 
   /** Describes where the outbox's events are, if there is an outbox. */
   get outbox(): string | undefined {
-    const table = this.configs['outbox.table'];
-    return this.hasOutboxMessages ? 'logical messages' : table && `the table ${table}`;
+    const table = this.#outboxTable;
+    return table && `the table ${table}${this.hasOutboxMessages ? ` and ${LOGICAL_MESSAGES}` : ''}`;
+  }
+
+  /**
+   * Returns the remedy if the config omits a part of an earlier outbox.
+   *
+   * @param earlier the value that `outbox` had
+   */
+  findOutboxRemedy(earlier: string): string | undefined {
+    if (earlier === this.outbox || earlier === `the table ${this.#outboxTable}`) return undefined;
+    if (earlier === LOGICAL_MESSAGES && this.hasOutboxMessages) return undefined;
+    return earlier.endsWith(LOGICAL_MESSAGES) && this.outbox !== undefined && !this.hasOutboxMessages
+      ? `Every user of the database can write such messages. To accept them, add ${OUTBOX_PREFIX} to "message.prefix.include.list"`
+      : 'Restore "outbox.topics" and "outbox.table"';
   }
 
   /** Returns what the source does with the changes of a table. */
   roleOf(table: TableName): 'data' | 'outbox' | 'signal' | undefined {
     const { configs } = this;
     const name = qualify(table);
-    if (name === configs['outbox.table']) return 'outbox';
+    if (name === this.#outboxTable) return 'outbox';
     if (name === configs['signal.data.collection']) return 'signal';
     const isSelected =
-      table.schema !== OWN_SCHEMA &&
+      !isOwnSchema(table.schema) &&
       selects(configs['schema.include.list'], configs['schema.exclude.list'], table.schema) &&
       selects(configs['table.include.list'], configs['table.exclude.list'], name);
     return isSelected ? 'data' : undefined;
@@ -169,7 +195,7 @@ export class CaptureConfig {
   /** Returns each name or pattern of the config that matches none of the tables. */
   findUnmatched(tables: readonly TableName[]): UnmatchedName[] {
     const names = tables.map(qualify);
-    const capturable = tables.filter(({ schema }) => schema !== OWN_SCHEMA).map(qualify);
+    const capturable = tables.filter(({ schema }) => !isOwnSchema(schema)).map(qualify);
     const patterns = (['table.include.list', 'snapshot.request.tables'] as const).flatMap((config) =>
       (this.configs[config] ?? [])
         .filter((pattern) => !capturable.some((name) => pattern.test(name)))
@@ -344,6 +370,10 @@ export function matches(patterns: Patterns, text: string): boolean {
 /** Returns a pattern as the config has it, with plain dots. */
 export function textOf({ source }: RegExp): string {
   return source.slice('^(?:'.length, -')$'.length).replaceAll('\\.', '.');
+}
+
+function isOwnSchema(schema: string): boolean {
+  return schema === OWN_SCHEMA || schema === OUTBOX_SCHEMA;
 }
 
 function selects(included: Patterns, excluded: Patterns, text: string): boolean {

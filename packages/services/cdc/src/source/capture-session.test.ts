@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { overrideLimits } from '@moldau/primitives';
-import { checkTopics, MESSAGE_TOPIC, readEvents } from '../../test-support/check-topics.ts';
+import { checkTopics, MESSAGE_OUTBOX, readEvents } from '../../test-support/check-topics.ts';
 import type { ModelTable } from '../../test-support/postgres-model.ts';
 import { parseSourceConfigs, SimulatedSource } from '../../test-support/simulated-source.ts';
 
@@ -34,7 +34,7 @@ const LOOKUPS = new Set([
   'read the version',
   'read the visibility',
 ]);
-const config = await parseSourceConfigs({ 'outbox.topics': MESSAGE_TOPIC });
+const config = await parseSourceConfigs(MESSAGE_OUTBOX);
 const ONE_PARTITION = { seed: 1, config, partitions: 1, routedTopic: undefined, maxLatencyMs: 0 };
 
 const SCENARIOS: Readonly<Record<string, Scenario>> = {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { formatOutboxMessage, OUTBOX_PREFIX } from '@moldau/client/outbox-message';
 import type { RawConfig } from '@moldau/connect/toolkit';
-import { MESSAGE_TOPIC, readEvents } from '../../test-support/check-topics.ts';
+import { MESSAGE_OUTBOX, MESSAGE_TOPIC, readEvents } from '../../test-support/check-topics.ts';
 import type { ModelTable } from '../../test-support/postgres-model.ts';
 import { parseSourceConfigs, SimulatedSource } from '../../test-support/simulated-source.ts';
 import type { Change } from './server/pgoutput.ts';
@@ -39,7 +39,7 @@ test('sets an outbox message aside unless it is complete, transactional and for 
     [format(MESSAGE_TOPIC), { isTransactional: false }],
     [format(MESSAGE_TOPIC)],
   ];
-  const { source } = await stream({ 'outbox.topics': MESSAGE_TOPIC }, ({ model }) => {
+  const { source } = await stream(MESSAGE_OUTBOX, ({ model }) => {
     for (const [text, flags] of cases)
       model.transact((writer) => {
         model.emit(writer, OUTBOX_PREFIX, text);
@@ -50,6 +50,23 @@ test('sets an outbox message aside unless it is complete, transactional and for 
     ['payments', 'shop.rejected', MESSAGE_TOPIC].map((topic) => source.kafka.read(topic).length),
     [0, 4, 1],
   );
+});
+
+test('sets a logical message aside, without failing, unless the config names the prefix of the outbox', async () => {
+  const text = formatOutboxMessage({ topic: MESSAGE_TOPIC, key: null, value: Buffer.from('1'), headers: [] });
+  for (const raw of [
+    {},
+    { 'message.prefix.include.list': '.*' },
+    { 'event.processing.failure.handling.mode': 'fail' },
+  ]) {
+    const { source } = await stream({ 'outbox.topics': MESSAGE_TOPIC, ...raw }, ({ model }) =>
+      model.transact((writer) => model.emit(writer, OUTBOX_PREFIX, text)),
+    );
+    assert.deepEqual(
+      ['shop.rejected', 'shop.message', MESSAGE_TOPIC].map((topic) => source.kafka.read(topic).length),
+      [1, 0, 0],
+    );
+  }
 });
 
 test('never passes over a change that is too large to read', async () => {

@@ -14,7 +14,13 @@
 // - Every change is counted before it is filtered, so a position stays valid when the config changes.
 // - A change that was published before the restart adds no event.
 
-import { lacksId, OUTBOX_PREFIX, parseOutboxMessage, toPublishedRecord } from '@moldau/client/outbox-message';
+import {
+  lacksId,
+  OUTBOX_FUNCTION,
+  OUTBOX_PREFIX,
+  parseOutboxMessage,
+  toPublishedRecord,
+} from '@moldau/client/outbox-message';
 import { ConnectorFailure, RetriableError } from '@moldau/connect/toolkit';
 import { invariant } from '@moldau/primitives';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
@@ -46,6 +52,9 @@ import { ToastReader } from './toast-reader.ts';
 const MAX_TABLES = 50_000;
 const MAX_SIGNAL_CHARS = 10_000;
 const TOO_LARGE = `exceeds the limit of ${MAX_MESSAGE_BYTES / 2 ** 20} MiB`;
+const UNAUTHORIZED =
+  'The event is a logical message, which any user of the database can have written. ' +
+  `Let the application upgrade @moldau/client, or call ${OUTBOX_FUNCTION}().`;
 /** A signal's pattern has at most two wildcards. Any other repetition could take exponential time. */
 const SIGNAL_PATTERN = /^[^*+?{|]*(?:(?<=\.)\*[^*+?{|]*){0,2}$/;
 
@@ -373,13 +382,15 @@ export class ChangeProcessor implements AsyncDisposable {
   #addMessage(message: LogicalMessage, origin: Origin, isNew = true): Promise<void> | void {
     const { config, events } = this.#context;
     const { lsn, prefix, content } = message;
-    const isOutbox = prefix === OUTBOX_PREFIX && config.hasOutboxMessages;
+    const isOutbox = prefix === OUTBOX_PREFIX && (config.hasOwnOutbox || config.hasOutboxMessages);
     const isInternal =
       prefix === WATERMARK_PREFIX || (prefix === CLUSTER_MESSAGE_PREFIX && content.length === 0);
     if (!isOutbox && (isInternal || !config.capturesMessage(prefix))) return;
     if (!isOutbox && !message.isCut) return events.addMessage(message, origin);
     if (!isNew) return;
     const event = { lsn, origin: prefix, content };
+    if (isOutbox && !config.hasOutboxMessages)
+      return events.addRejected({ ...event, isUnauthorized: true }, UNAUTHORIZED);
     if (message.isCut) {
       const reason = `The message ${TOO_LARGE}, so only its start is kept.`;
       return isOutbox ? events.addRejected(event, reason) : events.addUntransformed(event, reason);

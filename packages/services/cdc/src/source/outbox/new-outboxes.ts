@@ -10,6 +10,7 @@
 // - The state is stored with the position, and the slot is not confirmed beyond what the copy can need.
 // - Unless the copy has had the table's creation and everything since, the gap is reported.
 
+import { OUTBOX_TABLE } from '@moldau/client/outbox-message';
 import {
   asSentence,
   ConnectorFailure,
@@ -137,6 +138,8 @@ export class NewOutboxes {
     if (this.#tables.size > 0 && this.#copy === undefined) await this.#resume();
     for (const table of plan.findUnstreamed(publication)) {
       if (!repairs.hasEvents(table)) continue;
+      // The default outbox is published from its creation.
+      if (qualify(table) === OUTBOX_TABLE && !plan.knows(OUTBOX_TABLE)) continue;
       if (config.roleOf(table) === 'data') await this.observe(table);
       if (!plan.isNew(table) || !(this.has(table) || (await this.#isStreamedPartition(table))))
         repairs.onUnstreamed([table]);

@@ -29,6 +29,8 @@ export interface RawEvent {
   /** The prefix of a logical message, or the qualified name of a table. */
   readonly origin: string;
   readonly content: Uint8Array;
+  /** True if its writer needed no grant. Such an event never fails the task. */
+  readonly isUnauthorized?: true;
 }
 
 export class RejectedEvents {
@@ -58,7 +60,7 @@ export class RejectedEvents {
   setAside(event: RawEvent, cause: string, published?: string): SourceRecord[] {
     const { lsn, origin, content } = event;
     const { rejectedTopic: topic, configs } = this.#config;
-    if (configs['event.processing.failure.handling.mode'] === 'fail')
+    if (configs['event.processing.failure.handling.mode'] === 'fail' && event.isUnauthorized !== true)
       throw new ConnectorFailure(
         `${describeRejection(event, cause)} To set it aside, remove "event.processing.failure.handling.mode".`,
       );

@@ -11,8 +11,8 @@ import { describeRelation } from './catalog.ts';
 import { type Connection, Server } from './connection.ts';
 import { type Catalog, type Database, type Replication, WATERMARK_PREFIX } from './database.ts';
 import { includeFuturePartitions, readInclusion } from './outbox-publication.ts';
+import { extendWithOutbox, inspectWithOutbox } from './own-outbox.ts';
 import { parseLsn } from './pgoutput.ts';
-import { extendPublication, inspectPublication } from './publication.ts';
 import { ReplicationStream } from './replication-stream.ts';
 import { readServerState, readSlot } from './server-state.ts';
 import { addClaim, evictClient, hasClient, identifyClient, readClaim } from './slot-claims.ts';
@@ -51,8 +51,8 @@ export function createCatalog(connection: Connection, config: CaptureConfig): Ca
     evictClient: () => evictClient(connection, config.slot),
     readVersion: () => readCatalogVersion(connection),
     hasWaitingVerifier: () => hasWaitingVerifier(connection),
-    inspectPublication: () => inspectPublication(connection, config),
-    extendPublication: (state) => extendPublication(connection, config, state),
+    inspectPublication: () => inspectWithOutbox(connection, config),
+    extendPublication: (state) => extendWithOutbox(connection, config, state),
     includeFuturePartitions: (state, oids) => includeFuturePartitions(connection, config, state, oids),
     readInclusion: (oid) => readInclusion(connection, config, oid),
     readAttributes: () => readAttributes(connection),

@@ -133,10 +133,11 @@ export class SnapshotPlan {
     if (stored === undefined) return;
     const { outbox, hasStableKeys } = stored;
     this.#hadStableKeys = hasStableKeys === true;
+    const remedy = typeof outbox === 'string' ? config.findOutboxRemedy(outbox) : undefined;
     // The slot would advance past its events.
-    if (typeof outbox === 'string' && outbox !== config.outbox && !config.configs['outbox.allow.change'])
+    if (remedy !== undefined && !config.configs['outbox.allow.change'])
       throw new ConnectorFailure(
-        `This source has published an outbox from ${outbox}, whose events it would now lose. Restore "outbox.topics" and "outbox.table", or start it once with outbox.allow.change=true.`,
+        `This source has published an outbox from ${outbox as string}, whose events it would now lose. ${remedy}, or start it once with outbox.allow.change=true.`,
       );
     try {
       const { tables, formerNames, divergences, pending, overlaps, newestOid, requestId } =
