@@ -96,6 +96,12 @@ export const ConfigDefinition = z
 export type ConfigDefinition = z.infer<typeof ConfigDefinition>;
 
 export const Validation = z
-  .object({ errors: z.array(z.object({ name: z.string(), message: z.string() })) })
+  .object({
+    errors: z.array(z.object({ name: z.string(), message: z.string() })),
+    publishes: z
+      .array(z.string())
+      .optional()
+      .describe('What a source would publish, such as a table and its columns.'),
+  })
   .openapi('ConnectorValidation');
 export type Validation = z.infer<typeof Validation>;

@@ -52,6 +52,7 @@ const RESPONSES: Readonly<Record<string, unknown>> = {
   '/connector-plugins/Jdbc/config': [{ name: 'pin', type: 'PASSWORD', required: true }],
   '/connector-plugins/Jdbc/config/validate?verify=true': {
     configs: [{ value: { name: 'pin', errors: ['Missing'] } }],
+    publishes: ['public.t: id'],
   },
 };
 
@@ -149,7 +150,10 @@ test('reports failed tasks and lag, masks secrets, and never submits a stored se
   assert.deepEqual([edit.status, edit.body.code], [400, 'SECRET_REQUIRED']);
   assert.ok(stub.requests.every(({ line }) => line.startsWith('GET')));
   const validation = await api.request('POST', '/connector-plugins/Jdbc/validate', { config: {} });
-  assert.deepEqual(validation.body, { errors: [{ name: 'pin', message: 'Missing' }] });
+  assert.deepEqual(validation.body, {
+    errors: [{ name: 'pin', message: 'Missing' }],
+    publishes: ['public.t: id'],
+  });
   for (const name of ['..', 'a/b', '100%'])
     assert.equal((await api.request('POST', '/connectors', { name, config: {} })).status, 400);
 });

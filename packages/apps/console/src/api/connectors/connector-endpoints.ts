@@ -80,6 +80,7 @@ const WorkerValidation = z.object({
   configs: z.array(
     z.object({ value: z.object({ name: z.string(), errors: z.array(z.string()) }).nullable() }),
   ),
+  publishes: z.array(z.string()).optional(),
 });
 
 /** Apache Kafka Connect has no status for a connector that has not started yet. */
@@ -417,11 +418,11 @@ function addPluginEndpoints(endpoints: Endpoints, authorize: Authorize): void {
       const worker = await authorize(c);
       const { name } = c.req.valid('param');
       const config = { ...c.req.valid('json').config, 'connector.class': name };
-      const { configs } = await worker.validate(name, config);
+      const { configs, publishes } = await worker.validate(name, config);
       const errors = configs.flatMap(
         ({ value }) => value?.errors.map((message) => ({ name: value.name, message })) ?? [],
       );
-      return c.json({ errors }, 200);
+      return c.json({ errors, ...(publishes && { publishes }) }, 200);
     },
   );
 }

@@ -12,6 +12,7 @@ export const CONSOLE_PROBLEM_CODES = [
   'failing_connector.never_committed',
   'failing_connector.not_committing',
   'sink_warning',
+  'source_warning',
   'connect_worker',
   'stalled_group.stalled',
   'stalled_group.uncommitted',

@@ -55,3 +55,15 @@ test('reports a sink once, limits the list, and reports a worker that fails', ()
   assert.deepEqual([problems.length, problems.at(-1)!.message], [6, 'More connectors with a problem: 3.']);
   assert.equal(listPipelineProblems([], new Error('It is unreachable.'))[0]!.id, 'connect_worker');
 });
+
+test('reports the warning of a PostgreSQL source, such as a slot without a limit', () => {
+  const sources = [
+    { name: 'unlimited', plugin: 'postgres-source', hasWarning: true },
+    { name: 'healthy', plugin: 'postgres-source', hasWarning: false },
+    { name: 'clicks', plugin: 'http', hasWarning: true },
+  ].map((source) => ({ ...source, ...RUNNING, type: 'source' }) as ConnectorSummary);
+  assert.deepEqual(
+    listPipelineProblems([], sources).map(({ id, values }) => [id, values]),
+    [['source_warning', ['unlimited']]],
+  );
+});

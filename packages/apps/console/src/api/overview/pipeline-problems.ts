@@ -12,6 +12,8 @@ type Problem = Overview['problems'][number];
 /** More problems of one kind are only counted. */
 const MAX_LISTED = 5;
 
+/** Any visitor can cause the warning of a collector, so only this source's is a problem. */
+const CDC_SOURCE = /^postgres-source$|\bPostgresConnector$/;
 const SEE_ERROR = "The connector's page shows the error.";
 const MAY_BUFFER =
   "Check its destination and the worker's log, unless it publishes files less often than that.";
@@ -50,6 +52,16 @@ export function listPipelineProblems(
       action: "See the connector's warning, and its dead letters if it has any.",
       resource: { kind: 'connector', name },
     }));
+  const ofSources = known
+    .filter(({ plugin, state, hasWarning }) => hasWarning && CDC_SOURCE.test(plugin) && !isUnhealthy(state))
+    .map(({ name }): Warning => ({
+      id: 'source_warning',
+      code: 'source_warning',
+      values: [name],
+      message: `The database or the topics of ${name} need attention.`,
+      action: "The connector's warning has the reason and the remedy.",
+      resource: { kind: 'connector', name },
+    }));
   const sinkGroups = new Set(known.map(({ group }) => group));
   const ofGroups = groups
     .filter(({ name }) => !sinkGroups.has(name))
@@ -57,7 +69,10 @@ export function listPipelineProblems(
     .flatMap((group) => checkGroup(group) ?? []);
   const warnings = [
     ...(connectors instanceof Error ? [describeWorkerFailure(connectors)] : []),
-    ...limit([...known.flatMap((connector) => checkConnector(connector) ?? []), ...ofSinks], 'connectors'),
+    ...limit(
+      [...known.flatMap((connector) => checkConnector(connector) ?? []), ...ofSinks, ...ofSources],
+      'connectors',
+    ),
     ...limit(ofGroups, 'groups'),
   ];
   return warnings.map((warning) => ({ ...warning, severity: 'warning', brokerIds: [] }));

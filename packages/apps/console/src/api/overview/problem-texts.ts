@@ -44,6 +44,7 @@ export const PROBLEM_TITLES: Readonly<Record<string, { readonly en: string; read
   },
   stalled_group: { en: 'A group is stalled', ko: '정체된 그룹이 있습니다' },
   sink_warning: { en: 'A sink has a warning', ko: '경고가 있는 싱크가 있습니다' },
+  source_warning: { en: 'A source has a warning', ko: '경고가 있는 소스가 있습니다' },
   failing_connector: { en: 'A connector is failing', ko: '문제가 있는 커넥터가 있습니다' },
   connect_worker: { en: 'The Connect worker is unavailable', ko: 'Connect 워커를 사용할 수 없습니다' },
   connector: { en: 'A connector has failed', ko: '실패한 커넥터가 있습니다' },
@@ -273,6 +274,10 @@ export const KOREAN_PROBLEMS: Readonly<Record<string, (...values: string[]) => T
   sink_warning: (name) => [
     `${name} 커넥터의 대상 시스템이 토픽과 다를 수 있습니다.`,
     '커넥터의 경고를 확인하고, 데드 레터가 있다면 함께 확인하세요.',
+  ],
+  source_warning: (name) => [
+    `${name} 커넥터의 데이터베이스나 토픽을 확인해야 합니다.`,
+    '커넥터의 경고에 원인과 해결 방법이 있습니다.',
   ],
   connect_worker: (error) => [
     `Connect 워커에 보낸 요청이 실패했습니다.${cause(error)}`,

@@ -4,6 +4,7 @@
 // Invariants:
 // - The CLI equivalent contains no value that the form treats as a secret.
 // - A config that fails the validation is saved only after the user has seen the errors.
+// - A source is saved only after the user has seen what it will publish.
 import { Alert, Button, Group, NativeSelect, SimpleGrid, Text, Textarea, TextInput } from '@mantine/core';
 import { useMutation } from '@tanstack/react-query';
 import { useState } from 'react';
@@ -41,6 +42,8 @@ const t = defineMessages({
     fieldError: (message: string, _isMissing: boolean) => message,
     invalid: 'The connector would not work with the marked fields.',
     anyway: 'Save anyway',
+    publishes: 'The source will publish these columns',
+    review: 'Check the listed columns, and then submit the form again.',
     paste: 'Paste a config',
     pasteHelp:
       "A connector's JSON, or a PostgreSQL URL such as the value of DATABASE_URL. It fills in the form.",
@@ -68,6 +71,8 @@ const t = defineMessages({
       isMissing ? '필수 항목입니다. 값을 입력하세요.' : `이 값으로는 동작하지 않습니다. (원문: ${message})`,
     invalid: '표시된 항목 때문에 커넥터가 동작하지 않습니다.',
     anyway: '그래도 저장',
+    publishes: '소스가 다음 열을 게시합니다',
+    review: '나열된 열을 확인한 다음 양식을 다시 제출하세요.',
     paste: '설정 붙여넣기',
     pasteHelp: '커넥터 JSON이나 DATABASE_URL 값 같은 PostgreSQL URL을 붙여 넣으면 양식이 채워집니다.',
     unreadable: '설정을 담은 JSON 객체나 PostgreSQL URL이 아닙니다.',
@@ -122,9 +127,13 @@ export function ConnectorForm({
   const fingerprint = JSON.stringify(config);
   const verdict = validation.variables === fingerprint && !validation.isPending ? validation : undefined;
   const isValidated = verdict?.data?.errors.length === 0;
+  const published = verdict?.data?.publishes ?? [];
   const save = async (): Promise<unknown> => {
-    if (verdict === undefined && (await validation.mutateAsync(fingerprint)).errors.length > 0)
-      throw new RequestError(400, 'INVALID_CONNECTOR', t.invalid);
+    if (verdict === undefined) {
+      const { errors, publishes = [] } = await validation.mutateAsync(fingerprint);
+      if (errors.length + publishes.length > 0)
+        throw new RequestError(400, 'INVALID_CONNECTOR', errors.length > 0 ? t.invalid : t.review);
+    }
     return existing === undefined
       ? request('POST', '/connectors', { name, config })
       : request('PUT', path`/connectors/${name}/config`, { config });
@@ -238,6 +247,13 @@ export function ConnectorForm({
                   {message}
                 </Alert>
               ),
+          )}
+          {published.length > 0 && (
+            <Alert title={t.publishes} className="name">
+              {published.map((line) => (
+                <div key={line}>{line}</div>
+              ))}
+            </Alert>
           )}
           <Group gap="sm">
             <Button
